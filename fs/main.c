@@ -37,8 +37,8 @@ struct program {
     char *log;    /* Absolute log file; NULL to log to standard error. */
     int ready_fd; /* Pipe to the waiting parent; -1 in the foreground. */
     int error_fd; /* The original standard error. */
-    struct handover handover;
-    struct handover_call call;
+    struct live_upgrade live_upgrade;
+    struct live_upgrade_call call;
     bool is_supervised; /* The supervisor was started. */
 };
 
@@ -94,7 +94,7 @@ static int print_error(const char *what, const char *path)
 static int find_paths(struct program *p, bool is_root)
 {
     const struct options *o = &p->options;
-    if (o->make_dir && !o->fake && !o->remount && p->handover.records_fd < 0)
+    if (o->make_dir && !o->fake && !o->remount && p->live_upgrade.records_fd < 0)
         (void)host_make_directory(o->dir); /* A failure is reported when mounting. */
     p->dir = host_mount_point(o->dir);
     if (p->dir == NULL)
@@ -152,7 +152,7 @@ static void on_ready(void *arg, bool mounted, const char *message)
 {
     struct program *p = arg;
     if (mounted)
-        succession_ready(&p->handover);
+        mount_takeover_ready(&p->live_upgrade);
     if (p->ready_fd < 0) {
         if (mounted)
             notify_systemd(
@@ -226,18 +226,18 @@ static int run_daemon(void *arg, const struct inheritance *inherited)
 
 static int run(struct program *p)
 {
-    const struct keeper_config config = {
+    const struct supervisor_config config = {
         .run = run_daemon,
         .on_ready = on_ready,
         .arg = p,
         .call = &p->call,
-        .fuse_fd = p->handover.fuse_fd,
-        .records_fd = p->handover.fuse_fd >= 0 ? p->handover.records_fd : -1,
-        .socket_fd = p->handover.socket_fd,
+        .fuse_fd = p->live_upgrade.fuse_fd,
+        .records_fd = p->live_upgrade.fuse_fd >= 0 ? p->live_upgrade.records_fd : -1,
+        .socket_fd = p->live_upgrade.socket_fd,
         .dir = p->dir,
         .options = &p->options,
     };
-    handover_call_set_mount(&p->call, p->dir);
+    live_upgrade_call_set_mount(&p->call, p->dir);
     if (chdir("/") < 0)
         return print_error("can't go there", "/");
     p->is_supervised = true;
@@ -246,7 +246,7 @@ static int run(struct program *p)
     (void)prctl(PR_SET_NAME, "mount.holdfast");
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGXFSZ, SIG_IGN); /* `ulimit -f` also limits the memfd of the saved state. */
-    return keeper_run(&config);
+    return supervisor_run(&config);
 }
 
 /* Close all inherited descriptors except stdio and `keep`, so that a long-lived mount does not hold
@@ -292,7 +292,7 @@ static int run_in_foreground(struct program *p)
 {
     p->error_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
     /* After a live upgrade, the log is already open. */
-    int status = p->handover.by_program ? 0 : open_log(p);
+    int status = p->live_upgrade.by_program ? 0 : open_log(p);
     return status != 0 ? status : run(p);
 }
 
@@ -320,7 +320,7 @@ static int run_check(struct program *p)
         LOG_ERROR("the mount's options are not understood", "why=%s",
                   log_quote(bytes_str(message)));
     else
-        r = handover_judge(p->handover.records_fd);
+        r = live_upgrade_check_records(p->live_upgrade.records_fd);
     free(message);
     return r < 0 ? DAEMON_EXIT_MOUNT : 0;
 }
@@ -356,16 +356,16 @@ static int run_command(struct program *p, bool is_root)
     int status = find_paths(p, is_root);
     if (status != 0)
         return status;
-    if (p->handover.is_check)
+    if (p->live_upgrade.is_check)
         return run_check(p);
-    if (p->handover.fuse_fd >= 0)
+    if (p->live_upgrade.fuse_fd >= 0)
         return run_in_foreground(p); /* An inherited mount must not fork again. */
     if (p->options.fake)
         return run_fake(p);
     if (p->options.remount)
         return run_remount(p);
     if (p->options.take_over)
-        succession_take(p->dir, &p->handover);
+        mount_takeover_take(p->dir, &p->live_upgrade);
     return p->options.foreground ? run_in_foreground(p) : run_in_background(p);
 }
 
@@ -409,24 +409,24 @@ int main(int argc, char **argv)
 {
     struct program p = {.ready_fd = -1, .error_fd = STDERR_FILENO};
     bool is_root = geteuid() == 0;
-    standard_files_fill();
-    handover_take(&p.handover);
-    bool by_mount = p.handover.by_mount || mount_call(argc, argv);
+    stdio_fds_reserve();
+    live_upgrade_take(&p.live_upgrade);
+    bool by_mount = p.live_upgrade.by_mount || mount_helper_detect(argc, argv);
     memory_init();
-    handover_call_init(&p.call, argv, by_mount);
+    live_upgrade_call_init(&p.call, argv, by_mount);
     if (by_mount)
-        argv[1] = mount_call_source(argv[1]);
+        argv[1] = mount_helper_source(argv[1]);
     if (!is_root)
         find_home();
     int status =
         parse(&p, argc, argv, is_root, by_mount) < 0 ? EXIT_USAGE : run_command(&p, is_root);
-    if (!p.is_supervised && p.handover.fuse_fd >= 0)
-        handover_unstore();
+    if (!p.is_supervised && p.live_upgrade.fuse_fd >= 0)
+        live_upgrade_unstore();
     options_deinit(&p.options);
     free(p.dir);
     free(p.data);
     free(p.tls);
     free(p.log);
-    handover_call_deinit(&p.call);
+    live_upgrade_call_deinit(&p.call);
     return status;
 }

@@ -11,7 +11,7 @@ static bool is_letter(const char *word, char letter)
     return word != NULL && word[0] == '-' && word[1] == letter && word[2] == '\0';
 }
 
-bool mount_call_shaped(int argc, char *const *argv, bool strict)
+bool mount_helper_args_match(int argc, char *const *argv, bool strict)
 {
     int i = 3;
     bool is_writable_said = false;
@@ -48,10 +48,10 @@ static size_t read_parent(const char *what, bool is_link, char *ret, size_t size
     return n > 0 ? (size_t)n : 0;
 }
 
-bool mount_call(int argc, char *const *argv)
+bool mount_helper_detect(int argc, char *const *argv)
 {
     char text[4096];
-    if (!mount_call_shaped(argc, argv, false) || getppid() == 0)
+    if (!mount_helper_args_match(argc, argv, false) || getppid() == 0)
         return false;
     /* Prefer the executable's name, because a script can also be called "mount". */
     if (read_parent("exe", true, text, sizeof text) > 0) {
@@ -62,10 +62,10 @@ bool mount_call(int argc, char *const *argv)
     /* /proc hides the executable of a setuid program from the user who started it. */
     if (read_parent("comm", false, text, sizeof text) > 0)
         return strcmp(text, "mount\n") == 0;
-    return mount_call_shaped(argc, argv, true);
+    return mount_helper_args_match(argc, argv, true);
 }
 
-char *mount_call_source(char *source)
+char *mount_helper_source(char *source)
 {
     static char local[] = "local";
     char *path = source[0] == '/' ? realpath(local, NULL) : NULL;

@@ -10,15 +10,15 @@
 
 /* Return whether the arguments have the form that mount(8) passes to a helper.  Does no I/O.
  * @strict: also require that the options begin with rw or ro, as in most versions of mount(8). */
-bool mount_call_shaped(int argc, char *const *argv, bool strict);
+bool mount_helper_args_match(int argc, char *const *argv, bool strict);
 
 /* Return whether mount(8) started this process, based on the arguments and the parent process.  If
  * /proc hides the parent, the arguments alone decide. */
-bool mount_call(int argc, char *const *argv);
+bool mount_helper_detect(int argc, char *const *argv);
 
 /* Return SOURCE as the user typed it.  mount(8) turns `local` into a path if the working directory
  * has an entry of that name.
  * Return: "local", or `source` itself. */
-char *mount_call_source(char *source);
+char *mount_helper_source(char *source);
 
 #endif

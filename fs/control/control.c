@@ -77,7 +77,7 @@ static void reply_entry(fuse_req_t req, enum control_file file)
 {
     struct fuse_entry_param e = {.ino = CONTROL_NUMBER(file)};
     stat_of(fuse_request_fs(req)->control, file, &e.attr);
-    snapshot_on_lookup(&fuse_request_fs(req)->control->snapshots[file], &e);
+    report_snapshot_on_lookup(&fuse_request_fs(req)->control->snapshots[file], &e);
     (void)fuse_reply_entry(req, &e); /* These inodes are permanent, so lookups are not counted. */
 }
 
@@ -123,9 +123,9 @@ static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         (void)fuse_reply_err(req, ESTALE);
         return;
     }
-    const struct snapshot *snapshot = control_snapshot(fs->control, ino);
+    const struct report_snapshot *snapshot = control_snapshot(fs->control, ino);
     if (snapshot != NULL && fi == NULL)
-        (void)snapshot_on_getattr(snapshot, fs, ino, &st);
+        (void)report_snapshot_on_getattr(snapshot, fs, ino, &st);
     (void)fuse_reply_attr(req, &st, 0);
 }
 
@@ -240,9 +240,9 @@ on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file
     }
     if ((h = handle_from(req, fi)) == NULL)
         return;
-    if (h->open_error != 0 && snapshot_serves(fi))
+    if (h->open_error != 0 && report_snapshot_serves(fi))
         (void)fuse_reply_err(req, h->open_error);
-    else if (h->snapshot != NULL && snapshot_serves(fi))
+    else if (h->snapshot != NULL && report_snapshot_serves(fi))
         control_reply_text(req, &h->snapshot->text, size, off);
     else
         control_read(req, h, size, off);

@@ -22,7 +22,7 @@
 
 #include "fs/core/fs.h"
 
-struct locker;
+struct lock_owner;
 
 struct control *control_new(struct fs *fs);
 
@@ -49,6 +49,6 @@ void control_session(struct fs *fs, enum client_session_event event);
 
 /* Record the loss of a lease, or of all ranges of a lock owner. */
 void control_lease_lost(struct fs *fs, const struct lease *h);
-void control_lock_lost(struct fs *fs, const struct locker *l);
+void control_lock_lost(struct fs *fs, const struct lock_owner *l);
 
 #endif

@@ -62,8 +62,8 @@ struct control_handle {
     struct buf text; /* Content captured by the read at offset 0, and served to later offsets. */
     bool has_text;   /* `text` is valid. */
     uint64_t node;   /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
-    struct snapshot *snapshot; /* NULL unless the handle is one of its readers. */
-    fuse_req_t open_request;   /* Valid only while OPEN waits for snapshot_publish(). */
+    struct report_snapshot *snapshot; /* NULL unless the handle is one of its readers. */
+    fuse_req_t open_request; /* Valid only while OPEN waits for report_snapshot_publish(). */
     int open_error; /* errno of the query in OPEN, until read(2) has returned it.  Not saved. */
     struct event_reader reader;   /* CONTROL_EVENTS: the read position. */
     struct fuse_pollhandle *poll; /* CONTROL_EVENTS: the poller to wake, or NULL. Owned. */
@@ -76,7 +76,7 @@ struct control_events {
     struct event_log log;
     unsigned n_open; /* Number of open handles. */
     bool active;     /* The log is being recorded: the file is open, or was recently. */
-    struct follower follower;
+    struct subscriber subscriber;
     uv_timer_t linger; /* Runs from the last close until the log is discarded. */
     uint64_t time_ms;  /* Wall-clock time of the last line. */
     uint64_t n_lines;  /* Total number of lines written. */
@@ -88,7 +88,7 @@ struct control_view {
     uint64_t number;    /* FUSE node ID; the key of control.views. */
     char *key;          /* The path, with a trailing slash for a directory. Owned. */
     struct stat attr;   /* Attributes from the last lookup. */
-    struct snapshot snapshot;
+    struct report_snapshot snapshot;
     uint64_t n_lookups; /* The kernel's lookup count. */
     UT_hash_handle hh;
     UT_hash_handle hh_key;
@@ -102,21 +102,21 @@ struct control {
     struct control_view *views;        /* The inodes below `locks`: hash table by number. */
     struct control_view *views_by_key; /* The inodes below `locks`: hash table by `key`. */
     uint64_t n_views_made;
-    struct snapshot snapshots[CONTROL_FILES];
+    struct report_snapshot snapshots[CONTROL_FILES];
     struct control_events events;
     uint64_t session_id; /* The mount's most recent session; 0 if none. */
     uint64_t term;       /* Raft term in the last status response; 0 if none. */
     uint64_t index;      /* Applied index in the last status response. */
     uint64_t n_session_events[CONTROL_SESSION_EVENTS];
     uint64_t n_leases_lost;
-    uint64_t n_locks_lost[2]; /* Indexed by enum locker_kind. */
+    uint64_t n_locks_lost[2]; /* Indexed by enum lock_owner_kind. */
     bool closed;
 };
 
 /* The numbers of this mount's holds and waiters. */
 struct control_counts {
     uint64_t leases;
-    uint64_t locks[2]; /* Lock owners with ranges, indexed by enum locker_kind. */
+    uint64_t locks[2]; /* Lock owners with ranges, indexed by enum lock_owner_kind. */
     uint64_t waiting;
 };
 struct control_counts control_count(struct fs *fs);
@@ -154,7 +154,7 @@ void control_query_for_open(fuse_req_t req, struct control_handle *h);
 
 /* locks.c */
 /* Return the snapshot of FUSE node @node, or NULL if it is a directory, `events` or unknown. */
-struct snapshot *control_snapshot(struct control *c, fuse_ino_t node);
+struct report_snapshot *control_snapshot(struct control *c, fuse_ino_t node);
 void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void control_locks_forget(struct control *c, fuse_ino_t number, uint64_t n_lookups);
 void control_locks_free(struct control *c);

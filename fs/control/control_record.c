@@ -47,7 +47,7 @@ static void pack_handle(const struct saved *s, struct buf *out)
     m.gap_at = h->reader.gap_at;
     m.poll = h->poll_number;
     m.node = h->node;
-    m.snapshot = pack_binary(snapshot_text(h->open_error == 0 ? h->snapshot : NULL));
+    m.snapshot = pack_binary(report_snapshot_text(h->open_error == 0 ? h->snapshot : NULL));
     pack_add(out, &m.base);
 }
 
@@ -119,9 +119,9 @@ static bool take_handle(void *arg, const ProtobufCMessage *message, uint64_t pla
     h->reader.gap_at = m->gap_at;
     h->poll_number = m->poll;
     h->node = m->node;
-    struct snapshot *snapshot = control_snapshot(c, h->node);
+    struct report_snapshot *snapshot = control_snapshot(c, h->node);
     if (snapshot != NULL && m->snapshot.len > 0)
-        snapshot_attach(snapshot, &h->snapshot, pack_bytes(m->snapshot));
+        report_snapshot_attach(snapshot, &h->snapshot, pack_bytes(m->snapshot));
     return true;
 }
 
@@ -135,7 +135,7 @@ static bool take_events(void *arg, const ProtobufCMessage *message, uint64_t pla
         return false;
     control_events_begin(c);
     e->saved.place = place;
-    event_log_go_on(&e->log, m->end - m->lines.len);
+    event_log_resume(&e->log, m->end - m->lines.len);
     if (m->lines.len > 0)
         event_log_add(&e->log, bytes_of(m->lines.data, m->lines.len));
     e->time_ms = m->time_ms;

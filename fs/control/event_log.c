@@ -139,7 +139,7 @@ void event_log_read(const struct event_log *l,
         r->mid_line = out->data[out->size - 1] != '\n';
 }
 
-void event_log_go_on(struct event_log *l, uint64_t position)
+void event_log_resume(struct event_log *l, uint64_t position)
 {
     l->begin = l->end = position;
 }

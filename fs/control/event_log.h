@@ -46,7 +46,7 @@ void event_log_init(struct event_log *l);
 void event_log_clear(struct event_log *l);
 
 /* Make an empty log continue the previous daemon's stream at `position`. */
-void event_log_go_on(struct event_log *l, uint64_t position);
+void event_log_resume(struct event_log *l, uint64_t position);
 
 /* Append the last whole lines to `out`, at most `size` bytes. */
 void event_log_last(const struct event_log *l, size_t size, struct buf *out);

@@ -16,9 +16,9 @@
 
 #define LINGER_MS 5000u
 
-static struct control *of_follower(struct follower *f)
+static struct control *of_follower(struct subscriber *f)
 {
-    return (struct control *)((char *)f - offsetof(struct control, events.follower));
+    return (struct control *)((char *)f - offsetof(struct control, events.subscriber));
 }
 
 /* ---- Lines ------------------------------------------------------------------------------ */
@@ -58,7 +58,7 @@ static void end_line(struct control *c, struct buf *line)
     buf_deinit(line);
 }
 
-static void on_event(struct follower *f, const Hf__Event *event)
+static void on_event(struct subscriber *f, const Hf__Event *event)
 {
     struct buf line = BUF_INIT;
     event_line(event, &line);
@@ -66,11 +66,11 @@ static void on_event(struct follower *f, const Hf__Event *event)
     buf_deinit(&line);
 }
 
-static void on_news(struct follower *f, enum path_events_news news, uint64_t index)
+static void on_news(struct subscriber *f, enum subscriptions_status news, uint64_t index)
 {
     struct buf line = BUF_INIT;
-    begin_line(&line, news == PATH_EVENTS_BEGUN ? "following" : "missed");
-    if (news == PATH_EVENTS_BEGUN)
+    begin_line(&line, news == SUBSCRIPTIONS_BEGUN ? "following" : "missed");
+    if (news == SUBSCRIPTIONS_BEGUN)
         field_u64(&line, "index", index);
     end_line(of_follower(f), &line);
 }
@@ -124,16 +124,16 @@ static void add_lost(struct control *c,
 
 void control_lease_lost(struct fs *fs, const struct lease *h)
 {
-    struct process_id process = h->n_heirs > 0 ? h->heirs[0] : (struct process_id){0, 0};
+    struct process_id process = h->n_successors > 0 ? h->successors[0] : (struct process_id){0, 0};
     fs->control->n_leases_lost++;
     add_lost(fs->control, h->at->path, NULL, h->token, "lease", process, h->uid);
 }
 
-void control_lock_lost(struct fs *fs, const struct locker *l)
+void control_lock_lost(struct fs *fs, const struct lock_owner *l)
 {
     fs->control->n_locks_lost[l->kind]++;
-    add_lost(fs->control, l->path, l->text, l->token, l->kind == LOCKER_FLOCK ? "flock" : "fcntl",
-             l->process, l->uid);
+    add_lost(fs->control, l->path, l->text, l->token,
+             l->kind == LOCK_OWNER_FLOCK ? "flock" : "fcntl", l->process, l->uid);
 }
 
 /* ---- Open, read, wait, close ------------------------------------------------------------ */
@@ -141,7 +141,7 @@ void control_lock_lost(struct fs *fs, const struct locker *l)
 static void on_linger(uv_timer_t *timer)
 {
     struct control *c = timer->data;
-    path_events_stop(&c->fs->path_events, &c->events.follower);
+    subscriptions_stop(&c->fs->subscriptions, &c->events.subscriber);
     event_log_clear(&c->events.log);
     c->events.active = false;
     saved_end(&c->fs->saved, &c->events.saved);
@@ -151,8 +151,8 @@ void control_events_init(struct control *c)
 {
     struct control_events *e = &c->events;
     event_log_init(&e->log);
-    e->follower.on_event = on_event;
-    e->follower.on_news = on_news;
+    e->subscriber.on_event = on_event;
+    e->subscriber.on_news = on_news;
     e->time_ms = c->begin_wall_ms;
     (void)uv_timer_init(c->fs->loop, &e->linger); /* Never fails. */
     e->linger.data = c;
@@ -161,7 +161,7 @@ void control_events_init(struct control *c)
 void control_events_begin(struct control *c)
 {
     struct control_events *e = &c->events;
-    path_events_start(&c->fs->path_events, &e->follower, "");
+    subscriptions_start(&c->fs->subscriptions, &e->subscriber, "");
     e->active = true;
     saved_begin(&c->fs->saved, &e->saved, &control_events_saved_type, 0);
     (void)uv_timer_start(&e->linger, on_linger, LINGER_MS, 0); /* Never fails. */
@@ -190,7 +190,7 @@ void control_events_closed(struct control *c, struct control_handle *h)
 
 void control_events_close(struct control *c)
 {
-    path_events_stop(&c->fs->path_events, &c->events.follower);
+    subscriptions_stop(&c->fs->subscriptions, &c->events.subscriber);
     uv_close((uv_handle_t *)&c->events.linger, NULL);
 }
 

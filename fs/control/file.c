@@ -49,7 +49,7 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
         control_handle_unref(h); /* No RELEASE follows an interrupted OPEN. */
         return;
     }
-    struct snapshot *snapshot = control_snapshot(h->control, h->node);
+    struct report_snapshot *snapshot = control_snapshot(h->control, h->node);
     if (snapshot == NULL) {
         reply_open(req, h);
         return;
@@ -57,13 +57,13 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
     h->open_request = req;
     h->open_error = error; /* Programs expect the error from read(2), not open(2). */
     if (error == 0) {
-        snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
+        report_snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));
     } else if (snapshot->n_readers == 0) {
         /* With a cached size of 0, sendfile would send no READ and report an empty file. */
-        snapshot_attach(snapshot, &h->snapshot, bytes_str("\n"));
+        report_snapshot_attach(snapshot, &h->snapshot, bytes_str("\n"));
     }
     control_handle_changed(h);
-    snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);
+    report_snapshot_publish(snapshot, h->control->fs, h->node, on_published, h);
 }
 
 void control_open(fuse_req_t req, fuse_ino_t node, enum control_file file, char *path)
@@ -98,7 +98,7 @@ void control_handle_unref(struct control_handle *h)
     saved_end(&h->control->fs->saved, &h->saved);
     if (h->file == CONTROL_EVENTS)
         control_events_closed(h->control, h);
-    snapshot_detach(&h->snapshot);
+    report_snapshot_detach(&h->snapshot);
     buf_deinit(&h->text);
     control_locks_page_free(h->page);
     free(h->path);
@@ -131,7 +131,7 @@ void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t o
     if (h->open_error != 0) {
         (void)fuse_reply_err(req, h->open_error);
         h->open_error = 0;
-        snapshot_detach(&h->snapshot);
+        report_snapshot_detach(&h->snapshot);
     } else if (h->file == CONTROL_EVENTS) {
         control_events_read(req, h, size, off);
     } else if (off != 0 && h->has_text) {

@@ -69,7 +69,7 @@ static void view_free(struct control *c, struct control_view *v)
     for (struct control_handle *h = c->handles; h != NULL && v->snapshot.n_readers > 0;
          h = h->hh.next) {
         if (h->snapshot == &v->snapshot)
-            snapshot_detach(&h->snapshot);
+            report_snapshot_detach(&h->snapshot);
     }
     free(v->key);
     free(v);
@@ -115,7 +115,7 @@ bool control_locks_stat(const struct control *c, fuse_ino_t number, struct stat 
     return v != NULL;
 }
 
-struct snapshot *control_snapshot(struct control *c, fuse_ino_t node)
+struct report_snapshot *control_snapshot(struct control *c, fuse_ino_t node)
 {
     struct control_view *v = view_find(c, node);
     uint64_t file = node - CONTROL_NUMBER(0);
@@ -177,7 +177,7 @@ static void reply_entry(struct view_lookup *l, const struct stat *attr)
     struct fuse_entry_param e = {.ino = v->number, .attr = *attr};
     v->attr = *attr;
     v->n_lookups++;
-    snapshot_on_lookup(&v->snapshot, &e);
+    report_snapshot_on_lookup(&v->snapshot, &e);
     saved_changed(&c->fs->saved, &v->saved);
     if (fuse_reply_entry(request, &e) < 0)
         control_locks_forget(c, v->number, 1);

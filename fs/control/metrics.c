@@ -13,8 +13,8 @@ struct control_counts control_count(struct fs *fs)
 {
     return (struct control_counts){
         .leases = fs->leases.n_live,
-        .locks =
-            {[LOCKER_FLOCK] = fs->n_held[LOCKER_FLOCK], [LOCKER_FCNTL] = fs->n_held[LOCKER_FCNTL]},
+        .locks = {[LOCK_OWNER_FLOCK] = fs->n_held[LOCK_OWNER_FLOCK],
+                  [LOCK_OWNER_FCNTL] = fs->n_held[LOCK_OWNER_FCNTL]},
         .waiting = flock_n_waiting(fs),
     };
 }
@@ -82,8 +82,8 @@ static void add_holds(struct fs *fs, struct buf *out)
     struct prometheus p = prometheus_begin(out, "holdfast_mount_holds", "gauge",
                                            "Locks held through this mount, by kind.");
     prometheus_labelled(&p, "kind", "lease", n.leases);
-    prometheus_labelled(&p, "kind", "flock", n.locks[LOCKER_FLOCK]);
-    prometheus_labelled(&p, "kind", "fcntl", n.locks[LOCKER_FCNTL]);
+    prometheus_labelled(&p, "kind", "flock", n.locks[LOCK_OWNER_FLOCK]);
+    prometheus_labelled(&p, "kind", "fcntl", n.locks[LOCK_OWNER_FCNTL]);
     prometheus_single(out, "holdfast_mount_rate_limited_total", "counter",
                       "Lock requests delayed or refused by rate=.", user_rate_n_limited(fs->rate));
     prometheus_single(out, "holdfast_mount_waiters", "gauge",
@@ -91,8 +91,8 @@ static void add_holds(struct fs *fs, struct buf *out)
     p = prometheus_begin(out, "holdfast_mount_lost_holds_total", "counter",
                          "Holds lost because they expired or were broken.");
     prometheus_labelled(&p, "kind", "lease", c->n_leases_lost);
-    prometheus_labelled(&p, "kind", "flock", c->n_locks_lost[LOCKER_FLOCK]);
-    prometheus_labelled(&p, "kind", "fcntl", c->n_locks_lost[LOCKER_FCNTL]);
+    prometheus_labelled(&p, "kind", "flock", c->n_locks_lost[LOCK_OWNER_FLOCK]);
+    prometheus_labelled(&p, "kind", "fcntl", c->n_locks_lost[LOCK_OWNER_FCNTL]);
 }
 
 static void add_events(const struct control_events *e, struct buf *out)

@@ -130,10 +130,10 @@ static void status_text(struct control *c, const Hf__Status *status, struct buf 
              (clock_boot_ns(clock_system()) - fs->life.began_boot_ns) / NS_PER_MS);
     add_connection(c, &info, status, out);
     add_session(&info, out);
-    line_u64(out, "holds", n.leases + n.locks[LOCKER_FLOCK] + n.locks[LOCKER_FCNTL]);
+    line_u64(out, "holds", n.leases + n.locks[LOCK_OWNER_FLOCK] + n.locks[LOCK_OWNER_FCNTL]);
     line_u64(out, "leases", n.leases);
-    line_u64(out, "flock", n.locks[LOCKER_FLOCK]);
-    line_u64(out, "fcntl", n.locks[LOCKER_FCNTL]);
+    line_u64(out, "flock", n.locks[LOCK_OWNER_FLOCK]);
+    line_u64(out, "fcntl", n.locks[LOCK_OWNER_FCNTL]);
     line_u64(out, "waiters", n.waiting);
     line_u64(out, "commands_pending", info.n_pending);
 }
@@ -270,7 +270,7 @@ static void on_lock(void *arg, const struct client_reply *reply)
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node != NULL)
-        lock_text_add(node, &a->text);
+        lock_report_add(node, &a->text);
     text_request_done(a, error);
 }
 

@@ -23,24 +23,24 @@
 #include <bsd/sys/queue.h>
 #include <fuse_lowlevel.h>
 
-struct channel;
+struct fuse_channel;
 struct control;
 struct handle;
 struct dir_handle;
 LIST_HEAD(handle_list, handle);
-struct locker;
+struct lock_owner;
 struct lock_file;
-struct lock_rechecks;
-struct notifier;
+struct revalidation_queue;
+struct inotify_thread;
 struct poller;
-struct watchers;
+struct inotify_state;
 LIST_HEAD(frozen_list, frozen);
-LIST_HEAD(locker_list, locker);
+LIST_HEAD(lock_owner_list, lock_owner);
 LIST_HEAD(poller_list, poller);
 
 /* Observers of lost locks.  fs_init() sets them, because they belong to higher layers. */
 struct loss_hooks {
-    void (*on_lock_lost)(struct fs *fs, const struct locker *l);
+    void (*on_lock_lost)(struct fs *fs, const struct lock_owner *l);
     void (*on_lease_lost)(struct fs *fs, const struct lease *lease);
     void (*wake_pollers)(struct handle *h); /* `h` may be NULL. */
 };
@@ -51,7 +51,7 @@ struct fs {
     const char *cluster;      /* Node addresses, in the format that the CLI accepts. */
     const char *dir;          /* Mount point; NULL before it is known. */
     struct saved_state saved; /* Records that survive a daemon restart. */
-    struct mount_life life;   /* Mount state shared by successive daemons. */
+    struct mount_record life; /* Mount state shared by successive daemons. */
     struct control *control;  /* The `.holdfast` directory. */
     const char *socket; /* Path of the socket for local clients (fs/proxy/proxy.h), or NULL. */
     char *socket_key;   /* Key that clients of that socket present; owned by the proxy. */
@@ -59,16 +59,18 @@ struct fs {
     bool root_stale;       /* The root's cached attributes may be stale (fs/ops/root_getattr.h). */
     uint64_t root_look_ms; /* Twice the latency of the last query for the root. */
     struct client *client;
-    struct half_done *half_done;  /* uthash: requests that are between their two steps. */
-    struct inherited *inherited;  /* The previous daemon's commands; NULL except during recovery. */
+    struct request_progress
+        *request_progress; /* uthash: requests that are between their two steps. */
+    struct pending_commands
+        *pending_commands;        /* The previous daemon's commands; NULL except during recovery. */
     struct fuse_session *session; /* libfuse's session, while mounted. */
-    struct channel *channel;      /* The event loop's connection to /dev/fuse, while mounted. */
-    uint64_t init_unique; /* ID of the FUSE_INIT request until it has a reply; otherwise 0. */
-    uint64_t unique;      /* ID of the FUSE request being processed. */
-    uint64_t told_lease;  /* Token of the lease that the next FUSE reply grants, or 0. */
-    uint64_t told_locker; /* Lock owner that the next FUSE reply grants a lock to, or 0. */
-    uint64_t poll_number; /* The kernel's poll handle in the last POLL request. */
-    bool had_session;     /* A session was opened, so the cluster's feature level is known. */
+    struct fuse_channel *channel; /* The event loop's connection to /dev/fuse, while mounted. */
+    uint64_t init_unique;       /* ID of the FUSE_INIT request until it has a reply; otherwise 0. */
+    uint64_t unique;            /* ID of the FUSE request being processed. */
+    uint64_t reply_lease_token; /* Token of the lease that the next FUSE reply grants, or 0. */
+    uint64_t reply_lock_owner;  /* Lock owner that the next FUSE reply grants a lock to, or 0. */
+    uint64_t poll_number;       /* The kernel's poll handle in the last POLL request. */
+    bool had_session;           /* A session was opened, so the cluster's feature level is known. */
     struct inode_table inodes;
     struct lease_table leases;
     struct process_table *processes;
@@ -77,19 +79,19 @@ struct fs {
     struct dir_handle *dir_handles;   /* uthash, by number: open directories. */
     struct poller_list pollers;       /* One for each open file that was polled. */
     struct lock_file *lock_files;     /* uthash: files and names with local flock or fcntl locks. */
-    struct locker *lockers_by_text;   /* uthash: lock owners, by owner string. */
-    struct lock_release *releases_by_text; /* uthash: releases in flight, by owner string. */
+    struct lock_owner *lock_owners_by_text; /* uthash: lock owners, by owner string. */
+    struct lock_release *releases_by_text;  /* uthash: releases in flight, by owner string. */
     uint64_t n_held[2]; /* Number of lock owners that have their own hold, by kind. */
     LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
     uint64_t n_lockers_made;
-    struct lock_rechecks *rechecks; /* Holds that may be lost and need revalidation. */
-    struct path_events path_events; /* Subscriptions to the cluster's events, by path. */
-    struct watchers *watchers;      /* Decides which inotify events to generate. */
-    struct notifier *notifier;      /* Thread that generates the inotify events. */
+    struct revalidation_queue *revalidations; /* Holds that may be lost and need revalidation. */
+    struct subscriptions subscriptions;       /* Subscriptions to the cluster's events, by path. */
+    struct inotify_state *inotify_state;      /* Decides which inotify events to generate. */
+    struct inotify_thread *inotify_thread;    /* Thread that generates the inotify events. */
     struct owner_namer namer;
     struct user_rate *rate;    /* Per-user rate limit (fs/ops/rate_limit.h), or NULL. */
     uint64_t quota_log_due_ns; /* Earliest time of the next quota_log() line. */
-    struct name_searches name_searches;
+    struct mkstemp_guard mkstemp_guard;
     struct loss_hooks loss;
     struct frozen_list frozen;
     struct grace grace;

@@ -139,7 +139,7 @@ void fuse_stats_end(struct fuse_stats *t)
     t->now.unique = 0;
 }
 
-void fuse_stats_answer(struct fuse_stats *t, uint64_t unique, uint32_t error, uint64_t now_ns)
+void fuse_stats_reply(struct fuse_stats *t, uint64_t unique, uint32_t error, uint64_t now_ns)
 {
     if (unique == 0)
         return;

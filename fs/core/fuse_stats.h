@@ -47,7 +47,7 @@ void fuse_stats_end(struct fuse_stats *t);
  *
  * @unique: the request ID; ignored if it is 0 or unknown.
  * @error: 0 or a positive errno. */
-void fuse_stats_answer(struct fuse_stats *t, uint64_t unique, uint32_t error, uint64_t now_ns);
+void fuse_stats_reply(struct fuse_stats *t, uint64_t unique, uint32_t error, uint64_t now_ns);
 
 /* Return the name of a FUSE opcode, or "other" if it has none. */
 const char *fuse_stats_name(uint32_t opcode);

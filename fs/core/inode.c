@@ -224,11 +224,11 @@ static struct inode *find_or_add(
     return i;
 }
 
-void inode_set_draft(struct inode_table *t, struct inode *i)
+void inode_set_provisional_dir(struct inode_table *t, struct inode *i)
 {
-    if (i->is_draft)
+    if (i->is_provisional_dir)
         return;
-    i->is_draft = true;
+    i->is_provisional_dir = true;
     directory_add(t, i);
     inode_changed(i);
 }
@@ -239,13 +239,13 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
     /* From feature level 4 on, the ID shows whether this is the directory that the lease became. */
     bool is_other =
         (directory_id & WIRE_LEASE_DIRECTORY) != 0 && directory_id != inode_directory_id(i);
-    if (is_other || i->kind != INODE_HOLD || !i->is_draft || i->ended || i->unlinked ||
+    if (is_other || i->kind != INODE_HOLD || !i->is_provisional_dir || i->ended || i->unlinked ||
         (known != NULL && known->kind == INODE_DIRECTORY && known->id == directory_id))
         return;
     i->kind = INODE_DIRECTORY;
     i->id = directory_id;
     i->n_links = 1;
-    i->is_draft = false;
+    i->is_provisional_dir = false;
     if (!i->by_path)
         directory_add(t, i);
     inode_changed(i);
@@ -310,7 +310,7 @@ struct inode *inode_name(struct inode_table *t, struct inode *directory, const c
 
 static void set_path(struct inode_table *t, struct inode *i, const char *path)
 {
-    bool is_directory = i->kind == INODE_DIRECTORY || i->is_draft;
+    bool is_directory = i->kind == INODE_DIRECTORY || i->is_provisional_dir;
     char *old = i->path; /* `path` may point into this string. */
     if (i->by_path && is_directory) {
         assert(t->directory_by_path != NULL);
@@ -359,7 +359,7 @@ void inode_found(struct inode_table *t, struct inode *i, struct inode *directory
 {
     struct inode *old = i->parent;
     inode_moved(t, i, path);
-    if (!i->by_path && (i->kind != INODE_HOLD || i->is_draft))
+    if (!i->by_path && (i->kind != INODE_HOLD || i->is_provisional_dir))
         set_path(t, i, path); /* Another inode had the path in the meantime. */
     else if (!i->by_path)
         vacate(t, path);

@@ -60,11 +60,11 @@ struct inode {
     uint64_t
         /* DIRECTORY: when the attributes were queried; 0 if they are stale.  Not saved. */
         asked_mono_ns;
-    bool ended;           /* HOLD: the cluster reported that the lease has ended. */
-    bool unlinked;        /* HOLD: a local unlink(2) or rmdir(2) removed the name. */
-    bool is_draft;        /* HOLD: a mkdir lease that can become an ordinary directory. */
-    struct inode *parent; /* The directory it was last found in, with a reference; or NULL. */
-    unsigned n_open;      /* Number of open files that the kernel has not released. */
+    bool ended;              /* HOLD: the cluster reported that the lease has ended. */
+    bool unlinked;           /* HOLD: a local unlink(2) or rmdir(2) removed the name. */
+    bool is_provisional_dir; /* HOLD: a mkdir lease that can become an ordinary directory. */
+    struct inode *parent;    /* The directory it was last found in, with a reference; or NULL. */
+    unsigned n_open;         /* Number of open files that the kernel has not released. */
     uint64_t
         /* Loop time at which fs/watch/inotify.c made it a candidate for notifications, or 0.  Not
          * saved. */
@@ -75,7 +75,7 @@ struct inode {
     bool by_path;           /* The inode is in one of the by-path tables. */
     UT_hash_handle hh_path; /* By path: FREE, DIRECTORY and provisional directories. */
 
-    struct snapshot snapshot; /* Saved with the handles that read it. */
+    struct report_snapshot snapshot; /* Saved with the handles that read it. */
 };
 
 /* All inodes of a mount.  A directory stays in the table while any inode found in it does, so that
@@ -142,7 +142,7 @@ struct inode *inode_free_lock(struct inode_table *t, const char *path);
 
 /* Mark a lease as a provisional directory, which becomes an ordinary directory when an entry is
  * created in it. */
-void inode_set_draft(struct inode_table *t, struct inode *i);
+void inode_set_provisional_dir(struct inode_table *t, struct inode *i);
 
 /* Convert a provisional directory's inode into the ordinary directory `directory_id` that is now at
  * its path.  Does nothing if the lease was removed or the directory already has an inode. */

@@ -32,7 +32,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.size = (uint64_t)i->size;
     m.ended = i->ended;
     m.unlinked = i->unlinked;
-    m.draft = i->is_draft;
+    m.draft = i->is_provisional_dir;
     m.leased = i->is_leased;
     m.narrow = !i->is_wide;
     pack_add(out, &m.base);
@@ -71,7 +71,7 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->size = (off_t)m->size;
     i->ended = m->ended;
     i->unlinked = m->unlinked;
-    i->is_draft = m->draft;
+    i->is_provisional_dir = m->draft;
     i->is_leased = m->leased;
     i->is_wide = !m->narrow;
     i->n_lookups = m->lookups;

@@ -9,13 +9,13 @@ static uint64_t hash_of(const char *path)
     return hash;
 }
 
-bool name_search_is_over(struct name_searches *s, uint32_t thread, const char *path)
+bool mkstemp_guard_count(struct mkstemp_guard *s, uint32_t thread, const char *path)
 {
-    struct name_search *search = &s->places[thread % NAME_SEARCHES];
+    struct mkstemp_search *search = &s->places[thread % MKSTEMP_GUARD_THREADS];
     uint64_t hash = hash_of(path);
     if (search->n == 0 || search->thread != thread || search->first == hash)
-        *search = (struct name_search){.first = hash, .thread = thread};
-    if (++search->n < NAME_SEARCH_MAX)
+        *search = (struct mkstemp_search){.first = hash, .thread = thread};
+    if (++search->n < MKSTEMP_GUARD_NAMES_MAX)
         return false;
     search->n = 0;
     return true;

@@ -10,10 +10,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define NAME_SEARCH_MAX 256u /* Refused names after which a search is stopped. */
-#define NAME_SEARCHES   64u  /* Number of threads that can be tracked at a time. */
+#define MKSTEMP_GUARD_NAMES_MAX 256u /* Refused names after which a search is stopped. */
+#define MKSTEMP_GUARD_THREADS   64u  /* Number of threads that can be tracked at a time. */
 
-struct name_search {
+struct mkstemp_search {
     uint64_t first; /* Hash of the first name that the thread tried. */
     uint32_t thread;
     unsigned n; /* Number of refused names; 0 if no search is in progress. */
@@ -21,12 +21,12 @@ struct name_search {
 
 /* The searches in progress, indexed by thread ID.  A colliding thread replaces the slot's entry.  A
  * zeroed struct is empty. */
-struct name_searches {
-    struct name_search places[NAME_SEARCHES];
+struct mkstemp_guard {
+    struct mkstemp_search places[MKSTEMP_GUARD_THREADS];
 };
 
 /* Count a name that was refused to a thread.
  * Return: true if the thread has reached the limit, which also resets its count. */
-bool name_search_is_over(struct name_searches *s, uint32_t thread, const char *path);
+bool mkstemp_guard_count(struct mkstemp_guard *s, uint32_t thread, const char *path);
 
 #endif

@@ -19,42 +19,43 @@
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct mount_life *life = (const struct mount_life *)s; /* `saved` is the first member. */
+    const struct mount_record *life =
+        (const struct mount_record *)s; /* `saved` is the first member. */
     Saved__Mount m = SAVED__MOUNT__INIT;
     m.version = (char *)(uintptr_t)version_text();
     m.began_boot_ns = life->began_boot_ns;
     m.restarts = life->n_restarts;
     m.init = pack_binary(bytes_of(life->init.data, life->init.size));
     m.nonce = life->fs->namer.nonce;
-    m.lockers = life->counters[LIFE_LOCKERS].ahead;
-    m.free_locks = life->counters[LIFE_FREE_LOCKS].ahead;
+    m.lockers = life->counters[MOUNT_RECORD_LOCKERS].ahead;
+    m.free_locks = life->counters[MOUNT_RECORD_FREE_LOCKS].ahead;
     m.had_session = life->fs->had_session;
     m.socket_key = (char *)(uintptr_t)life->socket_key;
     m.notifiers = (uint32_t *)(uintptr_t)life->notifiers;
-    while (m.n_notifiers < LIFE_NOTIFIERS && life->notifiers[m.n_notifiers] != 0)
+    while (m.n_notifiers < MOUNT_RECORD_NOTIFIERS && life->notifiers[m.n_notifiers] != 0)
         m.n_notifiers++;
     pack_add(out, &m.base);
 }
 
 static const struct saved_type type = {.kind = SAVED_MOUNT, .pack = pack};
 
-void mount_life_begin(struct fs *fs)
+void mount_record_begin(struct fs *fs)
 {
-    fs->life = (struct mount_life){
+    fs->life = (struct mount_record){
         .fs = fs, .began_boot_ns = clock_boot_ns(clock_system()), .pid = getppid()};
-    fs->life.counters[LIFE_LOCKERS].now = &fs->n_lockers_made;
-    fs->life.counters[LIFE_FREE_LOCKS].now = &fs->inodes.n_free_made;
+    fs->life.counters[MOUNT_RECORD_LOCKERS].now = &fs->n_lockers_made;
+    fs->life.counters[MOUNT_RECORD_FREE_LOCKS].now = &fs->inodes.n_free_made;
     saved_begin(&fs->saved, &fs->life.saved, &type, 0);
 }
 
-void mount_life_deinit(struct fs *fs)
+void mount_record_deinit(struct fs *fs)
 {
     buf_deinit(&fs->life.init);
 }
 
-void mount_life_check(struct fs *fs)
+void mount_record_check(struct fs *fs)
 {
-    for (int i = 0; i < LIFE_COUNTERS; i++) {
+    for (int i = 0; i < MOUNT_RECORD_COUNTERS; i++) {
         uint64_t now = *fs->life.counters[i].now;
         if (now < fs->life.counters[i].ahead)
             continue;
@@ -63,12 +64,12 @@ void mount_life_check(struct fs *fs)
     }
 }
 
-void mount_life_set_notifier(struct fs *fs, pid_t thread_id)
+void mount_record_set_notifier(struct fs *fs, pid_t thread_id)
 {
     uint32_t *list = fs->life.notifiers;
     if (list[0] == (uint32_t)thread_id)
         return;
-    memmove(list + 1, list, (LIFE_NOTIFIERS - 1) * sizeof list[0]);
+    memmove(list + 1, list, (MOUNT_RECORD_NOTIFIERS - 1) * sizeof list[0]);
     list[0] = (uint32_t)thread_id;
     saved_changed(&fs->saved, &fs->life.saved);
 }
@@ -89,15 +90,15 @@ static bool is_killed(pid_t thread_id)
            (strtoull(pending + strlen("\nSigPnd:"), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
 }
 
-bool mount_life_had_notifier(const struct fs *fs, pid_t thread_id)
+bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id)
 {
-    for (size_t i = 0; i < LIFE_NOTIFIERS && fs->life.notifiers[i] != 0; i++)
+    for (size_t i = 0; i < MOUNT_RECORD_NOTIFIERS && fs->life.notifiers[i] != 0; i++)
         if (fs->life.notifiers[i] == (uint32_t)thread_id)
             return is_killed(thread_id);
     return false;
 }
 
-void mount_life_set_init(struct fs *fs, struct bytes message)
+void mount_record_set_init(struct fs *fs, struct bytes message)
 {
     fs->life.init.size = 0;
     buf_add(&fs->life.init, message.data, message.size);
@@ -106,7 +107,7 @@ void mount_life_set_init(struct fs *fs, struct bytes message)
 
 static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
 {
-    struct mount_life *life = &fs->life;
+    struct mount_record *life = &fs->life;
     life->began_boot_ns = m->began_boot_ns;
     life->n_restarts = m->restarts + 1;
     buf_add(&life->init, m->init.data, m->init.len);
@@ -115,13 +116,13 @@ static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
     fs->inodes.n_free_made = m->free_locks;
     fs->had_session = m->had_session;
     (void)snprintf(life->socket_key, sizeof life->socket_key, "%s", m->socket_key);
-    for (size_t i = 0; i < m->n_notifiers && i < LIFE_NOTIFIERS; i++)
+    for (size_t i = 0; i < m->n_notifiers && i < MOUNT_RECORD_NOTIFIERS; i++)
         life->notifiers[i] = m->notifiers[i];
     life->saved.place = place;
     saved_changed(&fs->saved, &life->saved);
 }
 
-int mount_life_restore(struct fs *fs)
+int mount_record_restore(struct fs *fs)
 {
     struct arena arena;
     struct record r = {0};

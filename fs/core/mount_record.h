@@ -12,11 +12,11 @@ struct fs;
 
 /* Counters whose values must never repeat.  The record stores a value ahead of each counter, so
  * that it rarely needs to be rewritten. */
-enum life_counter { LIFE_LOCKERS, LIFE_FREE_LOCKS, LIFE_COUNTERS };
+enum life_counter { MOUNT_RECORD_LOCKERS, MOUNT_RECORD_FREE_LOCKS, MOUNT_RECORD_COUNTERS };
 
-#define LIFE_NOTIFIERS 8u
+#define MOUNT_RECORD_NOTIFIERS 8u
 
-struct mount_life {
+struct mount_record {
     struct saved saved;
     const struct fs *fs;
     uint64_t began_boot_ns; /* When the file system was mounted. */
@@ -27,31 +27,31 @@ struct mount_life {
     struct buf init;        /* The FUSE_INIT request; empty until it arrives. */
     uint32_t notifiers
         /* IDs of the daemons' inotify threads (fs/watch/inotify_thread.h), newest first. */
-        [LIFE_NOTIFIERS];
+        [MOUNT_RECORD_NOTIFIERS];
     struct {
         uint64_t *now;  /* The live counter. */
         uint64_t ahead; /* The value in the record. */
-    } counters[LIFE_COUNTERS];
+    } counters[MOUNT_RECORD_COUNTERS];
 };
 
 /* Initialize the record with the values for a new mount. */
-void mount_life_begin(struct fs *fs);
-void mount_life_deinit(struct fs *fs);
+void mount_record_begin(struct fs *fs);
+void mount_record_deinit(struct fs *fs);
 
 /* Load the record in a restarted daemon.
  * Return: 0, or -EBADMSG if the record is missing, duplicated or corrupt. */
-int mount_life_restore(struct fs *fs);
+int mount_record_restore(struct fs *fs);
 
 /* Advance the saved value of each counter that has reached it.  Call before saved_write(). */
-void mount_life_check(struct fs *fs);
+void mount_record_check(struct fs *fs);
 
 /* Record the ID of this daemon's inotify thread, which is cheap if it is unchanged.  The second
  * function returns whether a thread belongs to a dead daemon and is blocked in a request to the
  * mount.  Such a request is an obsolete notification and must not be executed. */
-void mount_life_set_notifier(struct fs *fs, pid_t thread_id);
-bool mount_life_had_notifier(const struct fs *fs, pid_t thread_id);
+void mount_record_set_notifier(struct fs *fs, pid_t thread_id);
+bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id);
 
 /* Save the FUSE_INIT request, which a restarted daemon replays to libfuse. */
-void mount_life_set_init(struct fs *fs, struct bytes message);
+void mount_record_set_init(struct fs *fs, struct bytes message);
 
 #endif

@@ -12,7 +12,7 @@
  * their pids refer to different processes. */
 static void add_pid_namespace(struct owner_namer *n)
 {
-    uint64_t namespace_inode = process_name_space();
+    uint64_t namespace_inode = process_pid_namespace();
     uint32_t key = UINT32_C(0x811c9dc5); /* FNV-1a. */
     if (namespace_inode == 0)
         return;

@@ -6,29 +6,30 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-TAILQ_HEAD(inherited_list, inherited_command);
+TAILQ_HEAD(pending_commands_list, pending_command);
 
 /* The pending commands whose first path is `path`, in their original order. */
-struct inherited_path {
+struct pending_commands_path {
     struct bytes path; /* Key; in the arena. */
-    struct inherited_list commands;
+    struct pending_commands_list commands;
     UT_hash_handle hh;
 };
 
-struct inherited {
+struct pending_commands {
     struct arena arena;
-    struct inherited_path *paths; /* uthash. */
+    struct pending_commands_path *paths; /* uthash. */
 };
 
-static struct inherited_path *path_find(const struct inherited *all, struct bytes path)
+static struct pending_commands_path *path_find(const struct pending_commands *all,
+                                               struct bytes path)
 {
-    struct inherited_path *p = NULL;
+    struct pending_commands_path *p = NULL;
     if (all->paths != NULL)
         HASH_FIND(hh, all->paths, path.data, path.size, p);
     return p;
 }
 
-static void add(struct inherited *all, const struct client_claimable *found)
+static void add(struct pending_commands *all, const struct client_claimable *found)
 {
     struct buf packed = BUF_INIT; /* The client's copy is only valid briefly. */
     pack_add(&packed, &found->command->base);
@@ -38,31 +39,31 @@ static void add(struct inherited *all, const struct client_claimable *found)
     if (command == NULL || command->n_paths == 0)
         return;
     struct bytes path = pack_bytes(command->paths[0]);
-    struct inherited_path *p = path_find(all, path);
+    struct pending_commands_path *p = path_find(all, path);
     if (p == NULL) {
         p = xcalloc(1, sizeof *p);
         p->path = path;
         TAILQ_INIT(&p->commands);
         HASH_ADD_KEYPTR(hh, all->paths, p->path.data, p->path.size, p);
     }
-    struct inherited_command *c = arena_alloc(&all->arena, sizeof *c);
-    *c = (struct inherited_command){.handle = found->handle, .command = command};
+    struct pending_command *c = arena_alloc(&all->arena, sizeof *c);
+    *c = (struct pending_command){.handle = found->handle, .command = command};
     TAILQ_INSERT_TAIL(&p->commands, c, link);
 }
 
-void inherited_begin(struct fs *fs)
+void pending_commands_begin(struct fs *fs)
 {
     struct client_claimable found = {0};
-    fs->inherited = xcalloc(1, sizeof *fs->inherited);
-    arena_init(&fs->inherited->arena);
+    fs->pending_commands = xcalloc(1, sizeof *fs->pending_commands);
+    arena_init(&fs->pending_commands->arena);
     while (client_claimable_next(fs->client, found.handle, &found))
-        add(fs->inherited, &found);
+        add(fs->pending_commands, &found);
 }
 
-void inherited_end(struct fs *fs)
+void pending_commands_end(struct fs *fs)
 {
-    struct inherited *all = fs->inherited;
-    struct inherited_path *p, *next;
+    struct pending_commands *all = fs->pending_commands;
+    struct pending_commands_path *p, *next;
     if (all == NULL)
         return;
     HASH_ITER(hh, all->paths, p, next)
@@ -72,12 +73,12 @@ void inherited_end(struct fs *fs)
     }
     arena_deinit(&all->arena);
     free(all);
-    fs->inherited = NULL;
+    fs->pending_commands = NULL;
 }
 
 /* ---- Matching replayed requests ---- */
 
-bool inherited_is_lock(const Hf__Command *command)
+bool pending_commands_is_lock(const Hf__Command *command)
 {
     return command->kind == WIRE_KIND_FLOCK || command->kind == WIRE_KIND_POSIX;
 }
@@ -89,11 +90,13 @@ static bool same_lock(const Hf__Command *a, const Hf__Command *b)
            a->agent == b->agent && bytes_equal(pack_bytes(a->owner), pack_bytes(b->owner));
 }
 
-struct inherited_command *inherited_lock(struct fs *fs, const Hf__Command *command)
+struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Command *command)
 {
-    struct inherited_path *p =
-        fs->inherited != NULL ? path_find(fs->inherited, pack_bytes(command->paths[0])) : NULL;
-    struct inherited_command *c = NULL;
+    struct pending_commands_path *p =
+        fs->pending_commands != NULL
+            ? path_find(fs->pending_commands, pack_bytes(command->paths[0]))
+            : NULL;
+    struct pending_command *c = NULL;
     if (p != NULL)
         TAILQ_FOREACH(c, &p->commands, link)
         {
@@ -107,17 +110,18 @@ struct inherited_command *inherited_lock(struct fs *fs, const Hf__Command *comma
  * Background commands address a specific hold (WIRE_F_ANYWHERE) and never match. */
 static bool does(const Hf__Command *command, uint32_t op, const char *to)
 {
-    bool by_name = !inherited_is_lock(command) && (command->flags & WIRE_F_ANYWHERE) == 0;
+    bool by_name = !pending_commands_is_lock(command) && (command->flags & WIRE_F_ANYWHERE) == 0;
     bool is_there = to == NULL || (command->n_paths > 1 &&
                                    bytes_equal(pack_bytes(command->paths[1]), bytes_str(to)));
     return command->op == op && by_name && is_there;
 }
 
-struct inherited_command *inherited_at(struct fs *fs, uint32_t op, const char *path, const char *to)
+struct pending_command *
+pending_commands_find(struct fs *fs, uint32_t op, const char *path, const char *to)
 {
-    struct inherited_path *p =
-        fs->inherited != NULL ? path_find(fs->inherited, bytes_str(path)) : NULL;
-    struct inherited_command *c = NULL;
+    struct pending_commands_path *p =
+        fs->pending_commands != NULL ? path_find(fs->pending_commands, bytes_str(path)) : NULL;
+    struct pending_command *c = NULL;
     if (p != NULL)
         TAILQ_FOREACH(c, &p->commands, link)
         {
@@ -127,19 +131,19 @@ struct inherited_command *inherited_at(struct fs *fs, uint32_t op, const char *p
     return c;
 }
 
-int inherited_claim(
-    struct fs *fs, struct inherited_command *c, uint64_t timeout_ms, client_result_cb cb, void *arg)
+int pending_commands_claim(
+    struct fs *fs, struct pending_command *c, uint64_t timeout_ms, client_result_cb cb, void *arg)
 {
     c->claimed = true;
     return client_claim(fs->client, c->handle, timeout_ms, cb, arg);
 }
 
-void inherited_each_unclaimed(struct fs *fs,
-                              void (*visit)(struct fs *fs, const Hf__Command *command))
+void pending_commands_each_unclaimed(struct fs *fs,
+                                     void (*visit)(struct fs *fs, const Hf__Command *command))
 {
-    struct inherited_path *p, *next;
-    struct inherited_command *c;
-    HASH_ITER(hh, fs->inherited->paths, p, next)
+    struct pending_commands_path *p, *next;
+    struct pending_command *c;
+    HASH_ITER(hh, fs->pending_commands->paths, p, next)
     {
         TAILQ_FOREACH(c, &p->commands, link)
         {

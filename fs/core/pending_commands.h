@@ -12,44 +12,41 @@
 #include "fs/core/fs.h"
 #include "raftstore/client/resume.h"
 
-struct inherited;
+struct pending_commands;
 
-struct inherited_command {
+struct pending_command {
     uint64_t handle; /* For client_claim(). */
     const Hf__Command *command;
     bool claimed; /* A replayed request has claimed the command. */
-    TAILQ_ENTRY(inherited_command) link;
+    TAILQ_ENTRY(pending_command) link;
 };
 
 /* Build the index.  Call before submitting any new command to the client. */
-void inherited_begin(struct fs *fs);
+void pending_commands_begin(struct fs *fs);
 
 /* Find an unclaimed command that acquires or releases the same lock for the same owner.  The
  * attributes of a new file are not compared, because the daemon may have learned them since.
  *
  * Return: the command, for pending_commands_claim(); or NULL. */
-struct inherited_command *inherited_lock(struct fs *fs, const Hf__Command *command);
+struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Command *command);
 
 /* Find an unclaimed command that performs `op` on `path`.  `to` is its second path, or NULL.
  * Return: the command, for pending_commands_claim(); or NULL. */
-struct inherited_command *
-inherited_at(struct fs *fs, uint32_t op, const char *path, const char *to);
+struct pending_command *
+pending_commands_find(struct fs *fs, uint32_t op, const char *path, const char *to);
 
 /* Claim a command, so that `cb` receives its result.  Return: as client_claim(). */
-int inherited_claim(struct fs *fs,
-                    struct inherited_command *c,
-                    uint64_t timeout_ms,
-                    client_result_cb cb,
-                    void *arg);
+int pending_commands_claim(
+    struct fs *fs, struct pending_command *c, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
 /* Free the index, if there is one. */
-void inherited_end(struct fs *fs);
+void pending_commands_end(struct fs *fs);
 
 /* Return true for a command of flock or fcntl. */
-bool inherited_is_lock(const Hf__Command *command);
+bool pending_commands_is_lock(const Hf__Command *command);
 
 /* Visit the commands that no request has claimed, in their original order for each path. */
-void inherited_each_unclaimed(struct fs *fs,
-                              void (*visit)(struct fs *fs, const Hf__Command *command));
+void pending_commands_each_unclaimed(struct fs *fs,
+                                     void (*visit)(struct fs *fs, const Hf__Command *command));
 
 #endif

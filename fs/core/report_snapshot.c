@@ -3,7 +3,9 @@
 #include "fs/core/cached_size.h"
 #include "fs/core/fs.h"
 
-void snapshot_attach(struct snapshot *s, struct snapshot **reader, struct bytes text)
+void report_snapshot_attach(struct report_snapshot *s,
+                            struct report_snapshot **reader,
+                            struct bytes text)
 {
     s->text.size = 0;
     buf_add(&s->text, text.data, text.size);
@@ -14,15 +16,15 @@ void snapshot_attach(struct snapshot *s, struct snapshot **reader, struct bytes 
     *reader = s;
 }
 
-void snapshot_detach(struct snapshot **reader)
+void report_snapshot_detach(struct report_snapshot **reader)
 {
-    struct snapshot *s = *reader;
+    struct report_snapshot *s = *reader;
     *reader = NULL;
     if (s != NULL && --s->n_readers == 0)
         buf_deinit(&s->text);
 }
 
-struct bytes snapshot_text(const struct snapshot *s)
+struct bytes report_snapshot_text(const struct report_snapshot *s)
 {
     return s != NULL ? bytes_of(s->text.data, s->text.size) : bytes_str("");
 }
@@ -34,29 +36,29 @@ static void invalidate_attributes(const struct fs *fs, uint64_t node)
     (void)fuse_lowlevel_notify_inval_inode(fs->session, node, -1, 0);
 }
 
-void snapshot_publish(const struct snapshot *s,
-                      const struct fs *fs,
-                      uint64_t node,
-                      void (*done)(void *arg),
-                      void *arg)
+void report_snapshot_publish(const struct report_snapshot *s,
+                             const struct fs *fs,
+                             uint64_t node,
+                             void (*done)(void *arg),
+                             void *arg)
 {
     if (s->n_readers == 1) /* Responses in flight have size 0. */
         invalidate_attributes(fs, node);
-    cached_size_raise(fs, node, snapshot_text(s), done, arg);
+    cached_size_raise(fs, node, report_snapshot_text(s), done, arg);
 }
 
-bool snapshot_serves(const struct fuse_file_info *fi)
+bool report_snapshot_serves(const struct fuse_file_info *fi)
 {
     return fi->lock_owner == 0; /* The kernel sends the lock owner only with direct I/O. */
 }
 
 /* A size other than 0 belongs to a small file whose lock is free, and takes precedence. */
-static bool is_in_use(const struct snapshot *s, const struct stat *st)
+static bool is_in_use(const struct report_snapshot *s, const struct stat *st)
 {
     return s->n_readers > 0 && st->st_size == 0;
 }
 
-void snapshot_on_lookup(struct snapshot *s, struct fuse_entry_param *entry)
+void report_snapshot_on_lookup(struct report_snapshot *s, struct fuse_entry_param *entry)
 {
     s->mode = entry->attr.st_mode;
     s->uid = entry->attr.st_uid;
@@ -69,10 +71,10 @@ void snapshot_on_lookup(struct snapshot *s, struct fuse_entry_param *entry)
     entry->attr_timeout = 0;
 }
 
-bool snapshot_on_getattr(const struct snapshot *s,
-                         const struct fs *fs,
-                         uint64_t node,
-                         struct stat *st)
+bool report_snapshot_on_getattr(const struct report_snapshot *s,
+                                const struct fs *fs,
+                                uint64_t node,
+                                struct stat *st)
 {
     if (!is_in_use(s, st) || st->st_nlink == 0)
         return false;

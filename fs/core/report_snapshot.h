@@ -28,7 +28,7 @@ struct fuse_entry_param;
 struct fuse_file_info;
 
 /* Embedded in the state of an inode.  All zeros is a snapshot without readers. */
-struct snapshot {
+struct report_snapshot {
     struct buf text;
     unsigned n_readers;
     size_t cached_size_max; /* Upper bound of the size that the kernel has cached. */
@@ -38,35 +38,37 @@ struct snapshot {
 };
 
 /* Replace the text of @s and add a reader.  Sets *@reader, the descriptor's reference, to @s. */
-void snapshot_attach(struct snapshot *s, struct snapshot **reader, struct bytes text);
+void report_snapshot_attach(struct report_snapshot *s,
+                            struct report_snapshot **reader,
+                            struct bytes text);
 
 /* Remove a reader and set *@reader to NULL.  Does nothing if it is NULL already. */
-void snapshot_detach(struct snapshot **reader);
+void report_snapshot_detach(struct report_snapshot **reader);
 
 /* Return the text of @s, or an empty text if @s is NULL. */
-struct bytes snapshot_text(const struct snapshot *s);
+struct bytes report_snapshot_text(const struct report_snapshot *s);
 
 /* Give the kernel the length of @s as the size of FUSE node @node, then call @done(@arg), which must
  * respond to OPEN.  @done may be called before the function returns. */
-void snapshot_publish(const struct snapshot *s,
-                      const struct fs *fs,
-                      uint64_t node,
-                      void (*done)(void *arg),
-                      void *arg);
+void report_snapshot_publish(const struct report_snapshot *s,
+                             const struct fs *fs,
+                             uint64_t node,
+                             void (*done)(void *arg),
+                             void *arg);
 
 /* Return whether a READ request fills the page cache, as opposed to serving read(2). */
-bool snapshot_serves(const struct fuse_file_info *fi);
+bool report_snapshot_serves(const struct fuse_file_info *fi);
 
 /* Adjust a LOOKUP response before it is sent. */
-void snapshot_on_lookup(struct snapshot *s, struct fuse_entry_param *entry);
+void report_snapshot_on_lookup(struct report_snapshot *s, struct fuse_entry_param *entry);
 
 /* Adjust a GETATTR response for FUSE node @node before it is sent.  Do not call this for a request
  * with a file handle: it comes from lseek(SEEK_END), which returns the cached size.
  *
  * Return: true if the response must have an attribute timeout of 0. */
-bool snapshot_on_getattr(const struct snapshot *s,
-                         const struct fs *fs,
-                         uint64_t node,
-                         struct stat *st);
+bool report_snapshot_on_getattr(const struct report_snapshot *s,
+                                const struct fs *fs,
+                                uint64_t node,
+                                struct stat *st);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-struct half_done {
+struct request_progress {
     struct saved saved; /* Must be first. */
     uint64_t unique;    /* FUSE request ID; the hash key. */
     uint64_t what;
@@ -16,62 +16,62 @@ struct half_done {
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct half_done *h = (const struct half_done *)s;
+    const struct request_progress *h = (const struct request_progress *)s;
     Saved__HalfDone m = SAVED__HALF_DONE__INIT;
     m.unique = h->unique;
     m.what = h->what;
     pack_add(out, &m.base);
 }
 
-static const struct saved_type type = {.kind = SAVED_HALF_DONE, .pack = pack};
+static const struct saved_type type = {.kind = SAVED_REQUEST_PROGRESS, .pack = pack};
 
-static struct half_done *find(const struct fs *fs, uint64_t unique)
+static struct request_progress *find(const struct fs *fs, uint64_t unique)
 {
-    struct half_done *h = NULL;
-    if (fs->half_done != NULL)
-        HASH_FIND(hh, fs->half_done, &unique, sizeof unique, h);
+    struct request_progress *h = NULL;
+    if (fs->request_progress != NULL)
+        HASH_FIND(hh, fs->request_progress, &unique, sizeof unique, h);
     return h;
 }
 
 static void add(struct fs *fs, uint64_t unique, uint64_t what, uint64_t place)
 {
-    struct half_done *h = xcalloc(1, sizeof *h);
+    struct request_progress *h = xcalloc(1, sizeof *h);
     h->unique = unique;
     h->what = what;
-    HASH_ADD(hh, fs->half_done, unique, sizeof h->unique, h);
+    HASH_ADD(hh, fs->request_progress, unique, sizeof h->unique, h);
     saved_begin(&fs->saved, &h->saved, &type, place);
 }
 
-void half_done_set(struct fs *fs, uint64_t unique, uint64_t what)
+void request_progress_set(struct fs *fs, uint64_t unique, uint64_t what)
 {
     if (fs->saved.records != NULL && find(fs, unique) == NULL)
         add(fs, unique, what, 0);
 }
 
-uint64_t half_done(const struct fs *fs)
+uint64_t request_progress(const struct fs *fs)
 {
-    const struct half_done *h = fs->inherited != NULL ? find(fs, fs->unique) : NULL;
+    const struct request_progress *h = fs->pending_commands != NULL ? find(fs, fs->unique) : NULL;
     return h != NULL ? h->what : 0;
 }
 
-static void drop(struct fs *fs, struct half_done *h)
+static void drop(struct fs *fs, struct request_progress *h)
 {
-    HASH_DEL(fs->half_done, h);
+    HASH_DEL(fs->request_progress, h);
     saved_end(&fs->saved, &h->saved);
     free(h);
 }
 
-void half_done_end(struct fs *fs, uint64_t unique)
+void request_progress_end(struct fs *fs, uint64_t unique)
 {
-    struct half_done *h = find(fs, unique);
+    struct request_progress *h = find(fs, unique);
     if (h != NULL)
         drop(fs, h);
 }
 
-void half_done_free(struct fs *fs)
+void request_progress_free(struct fs *fs)
 {
-    while (fs->half_done != NULL)
-        drop(fs, fs->half_done);
+    while (fs->request_progress != NULL)
+        drop(fs, fs->request_progress);
 }
 
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
@@ -84,8 +84,8 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     return true;
 }
 
-int half_done_restore(struct fs *fs)
+int request_progress_restore(struct fs *fs)
 {
-    saved_restore(&fs->saved, SAVED_HALF_DONE, &saved__half_done__descriptor, take, fs);
+    saved_restore(&fs->saved, SAVED_REQUEST_PROGRESS, &saved__half_done__descriptor, take, fs);
     return 0;
 }

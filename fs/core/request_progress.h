@@ -10,25 +10,25 @@
 #include <stdint.h>
 
 struct fs;
-struct half_done;
+struct request_progress;
 
 /* Save the result of a request's first step.  Call before starting the second step.
  *
  * @unique: the FUSE request ID.
  * @what: a non-zero value whose meaning the operation defines. */
-void half_done_set(struct fs *fs, uint64_t unique, uint64_t what);
+void request_progress_set(struct fs *fs, uint64_t unique, uint64_t what);
 
 /* Return the saved result for the request being replayed after a restart (pending_commands.h), or 0
  * if the request must start from the beginning. */
-uint64_t half_done(const struct fs *fs);
+uint64_t request_progress(const struct fs *fs);
 
 /* Discard the saved progress of a request, if any, when it gets its reply. */
-void half_done_end(struct fs *fs, uint64_t unique);
+void request_progress_end(struct fs *fs, uint64_t unique);
 
 /* Discard the progress of all requests at unmount. */
-void half_done_free(struct fs *fs);
+void request_progress_free(struct fs *fs);
 
 /* Restore the progress that the previous daemon saved.  Return: 0. */
-int half_done_restore(struct fs *fs);
+int request_progress_restore(struct fs *fs);
 
 #endif

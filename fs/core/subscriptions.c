@@ -6,9 +6,9 @@
 
 #include <stdlib.h>
 
-struct path_events_path {
+struct subscriptions_path {
     char *path; /* Key; owned. */
-    struct follower_list followers;
+    struct subscriber_list subscribers;
     uint64_t version; /* First version of the watch set that covers the path; 0 if unsent. */
     uint64_t left_ms; /* Loop time at which a subscriber last left. */
     UT_hash_handle hh;
@@ -16,13 +16,13 @@ struct path_events_path {
 
 static void on_timer(uv_timer_t *timer);
 
-static uint64_t now_ms(const struct path_events *t)
+static uint64_t now_ms(const struct subscriptions *t)
 {
     return uv_now(t->timer.loop);
 }
 
 /* Make the timer fire within `in_ms`. */
-static void schedule(struct path_events *t, uint64_t in_ms)
+static void schedule(struct subscriptions *t, uint64_t in_ms)
 {
     if (t->closed)
         return;
@@ -32,65 +32,65 @@ static void schedule(struct path_events *t, uint64_t in_ms)
 
 /* Schedule an update of the watch set: immediately, unless one was sent within the batch interval.
  */
-static void schedule_send(struct path_events *t)
+static void schedule_send(struct subscriptions *t)
 {
     uint64_t since = now_ms(t) - t->sent_ms;
     t->changed = true;
-    schedule(t,
-             t->sent_ms == 0 || since >= PATH_EVENTS_BATCH_MS ? 0 : PATH_EVENTS_BATCH_MS - since);
+    schedule(
+        t, t->sent_ms == 0 || since >= SUBSCRIPTIONS_BATCH_MS ? 0 : SUBSCRIPTIONS_BATCH_MS - since);
 }
 
-void path_events_init(struct path_events *t, uv_loop_t *loop)
+void subscriptions_init(struct subscriptions *t, uv_loop_t *loop)
 {
-    *t = (struct path_events){0};
+    *t = (struct subscriptions){0};
     LIST_INIT(&t->silent);
     (void)uv_timer_init(loop, &t->timer); /* Never fails. */
     t->timer.data = t;
 }
 
-void path_events_close(struct path_events *t)
+void subscriptions_close(struct subscriptions *t)
 {
     t->closed = true;
     uv_close((uv_handle_t *)&t->timer, NULL);
 }
 
-static void path_free(struct path_events *t, struct path_events_path *p)
+static void path_free(struct subscriptions *t, struct subscriptions_path *p)
 {
     HASH_DEL(t->paths, p);
     free(p->path);
     free(p);
 }
 
-void path_events_deinit(struct path_events *t)
+void subscriptions_deinit(struct subscriptions *t)
 {
-    struct path_events_path *p, *next;
-    struct follower *f;
+    struct subscriptions_path *p, *next;
+    struct subscriber *f;
     HASH_ITER(hh, t->paths, p, next)
     {
-        while ((f = LIST_FIRST(&p->followers)) != NULL)
-            path_events_stop(t, f);
+        while ((f = LIST_FIRST(&p->subscribers)) != NULL)
+            subscriptions_stop(t, f);
         path_free(t, p);
     }
 }
 
 /* ---- Subscribers ---- */
 
-static struct path_events_path *path_find(const struct path_events *t, struct bytes path)
+static struct subscriptions_path *path_find(const struct subscriptions *t, struct bytes path)
 {
-    struct path_events_path *p = NULL;
+    struct subscriptions_path *p = NULL;
     const void *key = path.size > 0 ? path.data : "";
     if (t->paths != NULL)
         HASH_FIND(hh, t->paths, key, path.size, p);
     return p;
 }
 
-void path_events_start(struct path_events *t, struct follower *f, const char *path)
+void subscriptions_start(struct subscriptions *t, struct subscriber *f, const char *path)
 {
-    struct path_events_path *p = path_find(t, bytes_str(path));
+    struct subscriptions_path *p = path_find(t, bytes_str(path));
     if (p == NULL) {
         p = xcalloc(1, sizeof *p);
         p->path = xstrdup(path);
-        LIST_INIT(&p->followers);
+        LIST_INIT(&p->subscribers);
         HASH_ADD_KEYPTR(hh, t->paths, p->path, strlen(p->path), p);
         if (t->all)
             p->version = t->version;
@@ -101,19 +101,19 @@ void path_events_start(struct path_events *t, struct follower *f, const char *pa
         schedule(t, 0); /* The path is already active: notify the subscriber. */
     f->at = p;
     f->begun = false;
-    LIST_INSERT_HEAD(&p->followers, f, link);
+    LIST_INSERT_HEAD(&p->subscribers, f, link);
     LIST_INSERT_HEAD(&t->silent, f, silent);
 }
 
-void path_events_restored(struct path_events *t)
+void subscriptions_restored(struct subscriptions *t)
 {
     t->changed = true;
     schedule_send(t);
 }
 
-void path_events_stop(struct path_events *t, struct follower *f)
+void subscriptions_stop(struct subscriptions *t, struct subscriber *f)
 {
-    struct path_events_path *p = f->at;
+    struct subscriptions_path *p = f->at;
     if (p == NULL)
         return;
     f->at = NULL;
@@ -122,20 +122,20 @@ void path_events_stop(struct path_events *t, struct follower *f)
         LIST_REMOVE(f, silent);
     p->left_ms = now_ms(t);
     if (t->drop_ms == 0)
-        t->drop_ms = p->left_ms + PATH_EVENTS_LINGER_MS;
-    schedule(t, PATH_EVENTS_LINGER_MS);
+        t->drop_ms = p->left_ms + SUBSCRIPTIONS_LINGER_MS;
+    schedule(t, SUBSCRIPTIONS_LINGER_MS);
 }
 
-void path_events_again(struct path_events *t, struct follower *f)
+void subscriptions_again(struct subscriptions *t, struct subscriber *f)
 {
     if (f->at == NULL || !f->begun || t->closed)
         return;
     f->begun = false;
     LIST_INSERT_HEAD(&t->silent, f, silent);
-    schedule(t, PATH_EVENTS_AGAIN_MS);
+    schedule(t, SUBSCRIPTIONS_AGAIN_MS);
 }
 
-const char *follower_path(const struct follower *f)
+const char *subscriber_path(const struct subscriber *f)
 {
     return f->at != NULL ? f->at->path : NULL;
 }
@@ -143,13 +143,13 @@ const char *follower_path(const struct follower *f)
 /* ---- The watch set ---- */
 
 /* Drop the paths that have had no subscriber for `age_ms`. */
-static void drop_unused(struct path_events *t, uint64_t age_ms)
+static void drop_unused(struct subscriptions *t, uint64_t age_ms)
 {
-    struct path_events_path *p, *next;
+    struct subscriptions_path *p, *next;
     t->drop_ms = 0;
     HASH_ITER(hh, t->paths, p, next)
     {
-        if (!LIST_EMPTY(&p->followers))
+        if (!LIST_EMPTY(&p->subscribers))
             continue;
         uint64_t age = now_ms(t) - p->left_ms;
         if (age < age_ms) {
@@ -164,11 +164,12 @@ static void drop_unused(struct path_events *t, uint64_t age_ms)
         schedule(t, t->drop_ms - now_ms(t));
 }
 
-static void send_set(struct path_events *t)
+static void send_set(struct subscriptions *t)
 {
-    const char *prefixes[PATH_EVENTS_PATHS_MAX];
-    unsigned room = t->all ? PATH_EVENTS_PATHS_MAX / 2 : PATH_EVENTS_PATHS_MAX; /* Hysteresis. */
-    struct path_events_path *p, *next;
+    const char *prefixes[SUBSCRIPTIONS_PATHS_MAX];
+    unsigned room =
+        t->all ? SUBSCRIPTIONS_PATHS_MAX / 2 : SUBSCRIPTIONS_PATHS_MAX; /* Hysteresis. */
+    struct subscriptions_path *p, *next;
     size_t n = 0;
     t->changed = false;
     if (HASH_COUNT(t->paths) > room)
@@ -196,10 +197,10 @@ static void send_set(struct path_events *t)
 }
 
 /* Send SUBSCRIPTIONS_BEGUN to the waiting subscribers whose path is now active. */
-static void notify_begun(struct path_events *t)
+static void notify_begun(struct subscriptions *t)
 {
-    struct follower_list ready;
-    struct follower *f, *next;
+    struct subscriber_list ready;
+    struct subscriber *f, *next;
     LIST_INIT(&ready);
     LIST_FOREACH_SAFE(f, &t->silent, silent, next)
     {
@@ -211,18 +212,18 @@ static void notify_begun(struct path_events *t)
     while ((f = LIST_FIRST(&ready)) != NULL) {
         LIST_REMOVE(f, silent);
         f->begun = true;
-        f->on_news(f, PATH_EVENTS_BEGUN, t->begun_index);
+        f->on_news(f, SUBSCRIPTIONS_BEGUN, t->begun_index);
     }
 }
 
 static void on_timer(uv_timer_t *timer)
 {
-    struct path_events *t = timer->data;
+    struct subscriptions *t = timer->data;
     if (t->drop_ms != 0 && now_ms(t) >= t->drop_ms)
-        drop_unused(t, PATH_EVENTS_LINGER_MS);
+        drop_unused(t, SUBSCRIPTIONS_LINGER_MS);
     else if (t->drop_ms != 0)
         schedule(t, t->drop_ms - now_ms(t));
-    if (t->changed && (t->sent_ms == 0 || now_ms(t) - t->sent_ms >= PATH_EVENTS_BATCH_MS))
+    if (t->changed && (t->sent_ms == 0 || now_ms(t) - t->sent_ms >= SUBSCRIPTIONS_BATCH_MS))
         send_set(t);
     else if (t->changed)
         schedule_send(t);
@@ -233,18 +234,18 @@ static void on_timer(uv_timer_t *timer)
 
 /* Deliver an event or a status to the subscribers of one path.  A callback may stop any subscriber,
  * so each one is put back on the list before it is called. */
-static void notify_path(struct path_events_path *p,
+static void notify_path(struct subscriptions_path *p,
                         const Hf__Event *event,
-                        enum path_events_news news,
+                        enum subscriptions_status news,
                         uint64_t index)
 {
-    struct follower_list list;
-    struct follower *f;
+    struct subscriber_list list;
+    struct subscriber *f;
     LIST_INIT(&list);
-    LIST_SWAP(&list, &p->followers, follower, link);
+    LIST_SWAP(&list, &p->subscribers, subscriber, link);
     while ((f = LIST_FIRST(&list)) != NULL) {
         LIST_REMOVE(f, link);
-        LIST_INSERT_HEAD(&p->followers, f, link);
+        LIST_INSERT_HEAD(&p->subscribers, f, link);
         if (event != NULL)
             f->on_event(f, event);
         else if (f->begun)
@@ -261,7 +262,7 @@ static bool covers(struct bytes prefix, struct bytes path)
 
 /* Deliver an event to the subscribers of `path` and its ancestors.  Those that also cover `but`
  * have already received it and are skipped. */
-static void notify_ancestors(struct path_events *t,
+static void notify_ancestors(struct subscriptions *t,
                              const Hf__Event *event,
                              struct bytes path,
                              const struct bytes *but)
@@ -270,13 +271,13 @@ static void notify_ancestors(struct path_events *t,
     for (size_t n = 0; n <= path.size; n++) {
         bool boundary = n == 0 || n == path.size || p[n] == '/';
         struct bytes prefix = bytes_of(p, n);
-        struct path_events_path *at = boundary ? path_find(t, prefix) : NULL;
+        struct subscriptions_path *at = boundary ? path_find(t, prefix) : NULL;
         if (at != NULL && (but == NULL || !covers(prefix, *but)))
-            notify_path(at, event, PATH_EVENTS_GAP, 0);
+            notify_path(at, event, SUBSCRIPTIONS_GAP, 0);
     }
 }
 
-void path_events_on_event(struct path_events *t, const Hf__Event *event)
+void subscriptions_on_event(struct subscriptions *t, const Hf__Event *event)
 {
     struct bytes path = pack_bytes(event->path), path2 = pack_bytes(event->path2);
     if (t->closed || t->paths == NULL)
@@ -286,7 +287,7 @@ void path_events_on_event(struct path_events *t, const Hf__Event *event)
         notify_ancestors(t, event, path2, &path);
 }
 
-void path_events_on_watch(struct path_events *t, uint64_t version, uint64_t index)
+void subscriptions_on_watch(struct subscriptions *t, uint64_t version, uint64_t index)
 {
     t->begun_version = version;
     t->begun_index = index;
@@ -294,13 +295,13 @@ void path_events_on_watch(struct path_events *t, uint64_t version, uint64_t inde
         notify_begun(t);
 }
 
-void path_events_on_gap(struct path_events *t)
+void subscriptions_on_gap(struct subscriptions *t)
 {
-    struct path_events_path *p, *next;
+    struct subscriptions_path *p, *next;
     if (t->closed)
         return;
     HASH_ITER(hh, t->paths, p, next)
     {
-        notify_path(p, NULL, PATH_EVENTS_GAP, 0);
+        notify_path(p, NULL, SUBSCRIPTIONS_GAP, 0);
     }
 }

@@ -23,80 +23,80 @@
 #include <stdbool.h>
 #include <uthash.h>
 
-#define PATH_EVENTS_BATCH_MS  20u
-#define PATH_EVENTS_LINGER_MS 5000u
-#define PATH_EVENTS_AGAIN_MS  500u
-#define PATH_EVENTS_PATHS_MAX CLIENT_PREFIXES_MAX
+#define SUBSCRIPTIONS_BATCH_MS  20u
+#define SUBSCRIPTIONS_LINGER_MS 5000u
+#define SUBSCRIPTIONS_AGAIN_MS  500u
+#define SUBSCRIPTIONS_PATHS_MAX CLIENT_PREFIXES_MAX
 
-enum path_events_news {
+enum subscriptions_status {
     /* The path's events after log index `index` will be delivered.  Sent once, and again after each
      * subscriptions_again(). */
-    PATH_EVENTS_BEGUN,
-    PATH_EVENTS_GAP, /* Events may have been missed, but delivery has resumed.  `index` is 0. */
+    SUBSCRIPTIONS_BEGUN,
+    SUBSCRIPTIONS_GAP, /* Events may have been missed, but delivery has resumed.  `index` is 0. */
 };
 
-struct path_events_path;
+struct subscriptions_path;
 
 /* A subscriber to one path.  The caller zeroes it before first use and must not move it while it is
  * subscribed. */
-struct follower {
-    struct path_events_path *at; /* NULL if not subscribed. */
-    bool begun;                  /* SUBSCRIPTIONS_BEGUN was delivered. */
-    LIST_ENTRY(follower) link;   /* In the path's list of subscribers. */
-    LIST_ENTRY(follower) silent; /* In subscriptions.silent until `begun` is set. */
+struct subscriber {
+    struct subscriptions_path *at; /* NULL if not subscribed. */
+    bool begun;                    /* SUBSCRIPTIONS_BEGUN was delivered. */
+    LIST_ENTRY(subscriber) link;   /* In the path's list of subscribers. */
+    LIST_ENTRY(subscriber) silent; /* In subscriptions.silent until `begun` is set. */
     /* Called for an event at or below the path.  `event` is valid only during the call. */
-    void (*on_event)(struct follower *f, const Hf__Event *event);
-    void (*on_news)(struct follower *f, enum path_events_news news, uint64_t index);
+    void (*on_event)(struct subscriber *f, const Hf__Event *event);
+    void (*on_news)(struct subscriber *f, enum subscriptions_status news, uint64_t index);
 };
-LIST_HEAD(follower_list, follower);
+LIST_HEAD(subscriber_list, subscriber);
 
-struct path_events {
+struct subscriptions {
     struct client *client;
-    uv_timer_t timer;               /* Schedules the next update of the watch set. */
-    bool closed;                    /* subscriptions_close() was called. */
-    bool all;                       /* The last set sent was "", which covers all paths. */
-    bool changed;                   /* The last set sent differs from the subscribed paths. */
-    struct path_events_path *paths; /* uthash. */
-    struct follower_list silent;    /* Subscribers that await SUBSCRIPTIONS_BEGUN. */
-    uint64_t sent_ms;               /* Loop time at which the set was last sent; 0: never. */
-    uint64_t version;               /* Version of the last set sent; 0: none. */
-    uint64_t begun_version;         /* Version of the newest active set. */
-    uint64_t begun_index;           /* Log index at which that set became active. */
-    uint64_t drop_ms;               /* Loop time at which unused paths are next dropped; 0: none. */
+    uv_timer_t timer;                 /* Schedules the next update of the watch set. */
+    bool closed;                      /* subscriptions_close() was called. */
+    bool all;                         /* The last set sent was "", which covers all paths. */
+    bool changed;                     /* The last set sent differs from the subscribed paths. */
+    struct subscriptions_path *paths; /* uthash. */
+    struct subscriber_list silent;    /* Subscribers that await SUBSCRIPTIONS_BEGUN. */
+    uint64_t sent_ms;                 /* Loop time at which the set was last sent; 0: never. */
+    uint64_t version;                 /* Version of the last set sent; 0: none. */
+    uint64_t begun_version;           /* Version of the newest active set. */
+    uint64_t begun_index;             /* Log index at which that set became active. */
+    uint64_t drop_ms; /* Loop time at which unused paths are next dropped; 0: none. */
 };
 
 /* Initialize an empty table.  The caller must set `t->client` before the loop runs again. */
-void path_events_init(struct path_events *t, uv_loop_t *loop);
+void subscriptions_init(struct subscriptions *t, uv_loop_t *loop);
 
 /* Stop all notifications at unmount.  Call before closing the client. */
-void path_events_close(struct path_events *t);
+void subscriptions_close(struct subscriptions *t);
 
 /* Free the table and detach any remaining subscribers. */
-void path_events_deinit(struct path_events *t);
+void subscriptions_deinit(struct subscriptions *t);
 
 /* Subscribe to a path and everything below it; "" covers the whole mount.  The caller sets
  * `on_event` and `on_news` first.  SUBSCRIPTIONS_BEGUN is delivered from the event loop, never from
  * within this call.
  *
  * @path: copied. */
-void path_events_start(struct path_events *t, struct follower *f, const char *path);
+void subscriptions_start(struct subscriptions *t, struct subscriber *f, const char *path);
 
 /* After a daemon restart, replace the previous daemon's watch set, which the cluster still uses. */
-void path_events_restored(struct path_events *t);
+void subscriptions_restored(struct subscriptions *t);
 
 /* Unsubscribe.  Does nothing if `f` is not subscribed. */
-void path_events_stop(struct path_events *t, struct follower *f);
+void subscriptions_stop(struct subscriptions *t, struct subscriber *f);
 
 /* Deliver SUBSCRIPTIONS_BEGUN again within SUBSCRIPTIONS_AGAIN_MS, so that a subscriber can retry a
  * failed read of the state. */
-void path_events_again(struct path_events *t, struct follower *f);
+void subscriptions_again(struct subscriptions *t, struct subscriber *f);
 
 /* Return the subscribed path, or NULL. */
-const char *follower_path(const struct follower *f);
+const char *subscriber_path(const struct subscriber *f);
 
 /* Handlers for the client library's callbacks. */
-void path_events_on_event(struct path_events *t, const Hf__Event *event);
-void path_events_on_watch(struct path_events *t, uint64_t version, uint64_t index);
-void path_events_on_gap(struct path_events *t);
+void subscriptions_on_event(struct subscriptions *t, const Hf__Event *event);
+void subscriptions_on_watch(struct subscriptions *t, uint64_t version, uint64_t index);
+void subscriptions_on_gap(struct subscriptions *t);
 
 #endif

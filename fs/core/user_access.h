@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct relay_user {
+struct access_user {
     uid_t uid;
     gid_t gid;
     uint32_t pid;  /* 0 if outside the daemon's PID namespace. */
@@ -17,13 +17,13 @@ struct relay_user {
     bool is_owner;
 };
 
-#define RELAY_READ    4u
-#define RELAY_WRITE   2u
-#define RELAY_EXECUTE 1u
+#define USER_ACCESS_READ    4u
+#define USER_ACCESS_WRITE   2u
+#define USER_ACCESS_EXECUTE 1u
 
 /* Return whether a file's owner, group and mode grant the user all access in `mask`, by the
  * kernel's rules for default_permissions. */
-bool relay_user_may(
-    const struct relay_user *u, uint32_t uid, uint32_t gid, uint32_t perm, unsigned mask);
+bool user_access_allowed(
+    const struct access_user *u, uint32_t uid, uint32_t gid, uint32_t perm, unsigned mask);
 
 #endif

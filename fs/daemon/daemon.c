@@ -53,8 +53,8 @@ struct daemon {
     struct client *client;
     struct tls_context *tls; /* NULL: plaintext. */
     struct fs fs;
-    struct relay *relay; /* NULL before mounting, or if there is no socket. */
-    struct channel channel;
+    struct proxy *proxy; /* NULL before mounting, or if there is no socket. */
+    struct fuse_channel channel;
     struct endpoint *endpoint; /* Metrics and health endpoint, or NULL. */
     struct otlp *otlp;         /* Trace exporter, or NULL. */
     struct spans *spans;       /* Span buffer, or NULL. */
@@ -81,7 +81,7 @@ static void report_result(struct daemon *d, bool mounted, const char *message)
     if (d->ready)
         return;
     d->ready = true;
-    keeper_link_ready(d->config->inherited->link, mounted, message);
+    daemon_link_ready(d->config->inherited->link, mounted, message);
 }
 
 /* Return whether this daemon resumes a mount that a previous daemon created. */
@@ -160,11 +160,11 @@ static void daemon_stop(struct daemon *d)
         return;
     d->stopping = true;
     (void)uv_timer_start(&d->late, on_late, CLOSE_LATE_MS, 0); /* Never fails. */
-    keeper_link_over(d->config->inherited->link);
+    daemon_link_stopping(d->config->inherited->link);
     heartbeat_close(&d->heartbeat);
     if (is_restarted(d) && !d->channel.mounted) /* The inherited mount has not been resumed yet. */
-        channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
-    channel_close(&d->channel);
+        fuse_channel_unmount(d->config->inherited->fuse_fd, d->config->dir);
+    fuse_channel_close(&d->channel);
     signals_close(&d->signals);
     uv_close((uv_handle_t *)&d->retry, NULL);
     uv_close((uv_handle_t *)&d->look, NULL);
@@ -174,7 +174,7 @@ static void daemon_stop(struct daemon *d)
     if (d->endpoint != NULL)
         endpoint_close(d->endpoint, NULL, NULL);
     d->endpoint = NULL;
-    relay_close(d->relay);
+    proxy_close(d->proxy);
     grace_finish(&d->fs);
     if (d->client != NULL)
         client_close(d->client, CLOSE_GRACE_MS, on_client_closed, d);
@@ -248,7 +248,7 @@ static void reload(struct daemon *d)
                   log_quote(bytes_str(message)));
     } else if (d->client != NULL) {
         client_set_tls(d->client, d->tls);
-        relay_set_tls(d->relay, d->tls);
+        proxy_set_tls(d->proxy, d->tls);
         LOG_INFO("certificates reloaded", "expires=%lld", (long long)tls_context_expires_s(d->tls));
     }
     free(message);
@@ -262,7 +262,7 @@ static void on_renewed(void *arg)
 static void on_certificate_timer(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
-    renewal_look(&d->renewal, &d->loop);
+    renewal_poll(&d->renewal, &d->loop);
 }
 
 static void on_signal(void *arg, int number)
@@ -287,7 +287,7 @@ static void on_unmounted(void *arg)
 static void on_wake(void *arg)
 {
     struct daemon *d = arg;
-    if (keeper_link_follow(d->config->inherited->link, uv_now(&d->loop)))
+    if (daemon_link_follow(d->config->inherited->link, uv_now(&d->loop)))
         uv_update_time(&d->loop);
 }
 
@@ -302,15 +302,15 @@ static void on_relay_session(void *arg)
 static void on_mount_usable(void *arg)
 {
     struct daemon *d = arg;
-    const struct relay_config relay = {.listen_fd = d->config->inherited->socket_fd,
+    const struct proxy_config proxy = {.listen_fd = d->config->inherited->socket_fd,
                                        .path = d->config->inherited->socket_path,
                                        .host = d->host,
                                        .tls = d->tls,
                                        .on_session = on_relay_session,
                                        .arg = d};
-    if (relay.listen_fd >= 0)
-        d->relay = relay_open(&d->fs, &relay);
-    heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->relay);
+    if (proxy.listen_fd >= 0)
+        d->proxy = proxy_open(&d->fs, &proxy);
+    heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy);
     d->channel.heartbeat = &d->heartbeat;
     if (is_restarted(d))
         LOG_INFO("the mount goes on", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
@@ -331,8 +331,8 @@ static void daemon_mount(struct daemon *d)
     d->fs.on_wake = on_wake;
     d->fs.on_init = on_mount_usable;
     d->fs.arg = d;
-    if (channel_open(&d->channel, &d->fs, d->config->dir, on_unmounted, d, &message) == 0) {
-        keeper_link_mounted(d->config->inherited->link, d->channel.fd);
+    if (fuse_channel_open(&d->channel, &d->fs, d->config->dir, on_unmounted, d, &message) == 0) {
+        daemon_link_mounted(d->config->inherited->link, d->channel.fd);
         return;
     }
     fail(d, "%s: %s", d->config->dir, message);
@@ -428,13 +428,13 @@ static void on_gap(void *arg)
     if (d->stopping)
         return;
     fs_on_gap(&d->fs);
-    path_events_on_gap(&d->fs.path_events);
+    subscriptions_on_gap(&d->fs.subscriptions);
 }
 
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct daemon *d = arg;
-    path_events_on_watch(&d->fs.path_events, version, index);
+    subscriptions_on_watch(&d->fs.subscriptions, version, index);
 }
 
 static char *no_addresses(const char *source)
@@ -447,7 +447,7 @@ static char *no_addresses(const char *source)
 static void refuse(struct daemon *d, int error)
 {
     LOG_ERROR("the mount's state can't be gone on with", "error=\"%s\"", strerror(-error));
-    keeper_link_over(d->config->inherited->link);
+    daemon_link_stopping(d->config->inherited->link);
     exit(DAEMON_EXIT_MOUNT);
 }
 
@@ -461,14 +461,15 @@ static void adopt(struct daemon *d)
     d->fs.arg = d;
     d->fs.root_stale = true;
     d->had_session = true;
-    int r = saved_judge(d->fs.saved.records); /* systemd may have started an older program. */
+    int r =
+        saved_check_compat(d->fs.saved.records); /* systemd may have started an older program. */
     if (r == 0)
         r = fs_restore(&d->fs);
     if (r < 0)
         refuse(d, r);
     const struct inheritance *i = d->config->inherited;
-    r = channel_adopt(&d->channel, &d->fs, i->fuse_fd, i->n_crashes >= CRASHES_CAREFUL, i->killed,
-                      on_unmounted, d);
+    r = fuse_channel_adopt(&d->channel, &d->fs, i->fuse_fd, i->n_crashes >= CRASHES_CAREFUL,
+                           i->killed, on_unmounted, d);
     if (r < 0)
         refuse(d, r);
 }
@@ -479,7 +480,7 @@ static void on_write(void *arg)
     struct daemon *d = arg;
     on_wake(d);
     if (d->channel.inflight != NULL)
-        channel_settle(&d->channel);
+        fuse_channel_settle(&d->channel);
     else
         fs_save(&d->fs);
 }
@@ -541,7 +542,7 @@ static void on_node_failed(void *arg, const char *message)
     d->fs.failed = true;
     report_result(d, false, message);
     lock_lost_close(&d->fs);
-    keeper_link_over(d->config->inherited->link);
+    daemon_link_stopping(d->config->inherited->link);
     grace_finish(&d->fs);
     exit(d->channel.mounted ? DAEMON_EXIT_FAILED : DAEMON_EXIT_MOUNT);
 }
@@ -673,7 +674,7 @@ static int start(struct daemon *d)
     d->renewal.on_renewed = on_renewed;
     d->renewal.arg = d;
     if (d->tls != NULL)
-        (void)uv_timer_start(&d->look, on_certificate_timer, RENEWAL_LOOK_MS, RENEWAL_LOOK_MS);
+        (void)uv_timer_start(&d->look, on_certificate_timer, RENEWAL_POLL_MS, RENEWAL_POLL_MS);
     (void)uv_timer_init(&d->loop, &d->late);
     uv_unref((uv_handle_t *)&d->late);
     d->late.data = d;
@@ -738,7 +739,7 @@ static void begin(struct daemon *d)
              "out",
              d->config->dir, n_hidden);
     host_check_request_timeout();
-    host_check_pid_name_space(d->config->options->unseen_by_uid);
+    host_check_pid_namespace(d->config->options->unseen_by_uid);
     if (r == -EBUSY)
         fail(d, "%s has a Holdfast mount already", d->config->dir);
     else if (r < 0)
@@ -804,8 +805,8 @@ int daemon_run(const struct daemon_config *config)
     (void)uv_run(&d.loop, UV_RUN_DEFAULT); /* Returns when daemon_stop() has closed all handles. */
     uv_close((uv_handle_t *)&d.late, NULL);
     (void)uv_run(&d.loop, UV_RUN_DEFAULT);
-    channel_deinit(&d.channel);
-    relay_free(d.relay);
+    fuse_channel_deinit(&d.channel);
+    proxy_free(d.proxy);
     fs_deinit(&d.fs);
     otlp_stop(d.otlp);
     buf_deinit(&d.warnings);

@@ -69,7 +69,7 @@ static void allow_parallel_lookups(struct fs *fs, struct iovec *parts, int n)
 /* libfuse's write hook: counts each reply and passes it to the in-flight table. */
 static ssize_t io_writev(int fd, struct iovec *parts, int n, void *userdata)
 {
-    struct channel *c = ((struct fs *)userdata)->channel;
+    struct fuse_channel *c = ((struct fs *)userdata)->channel;
     const struct fuse_out_header *head = parts[0].iov_base;
     if (head->unique == 0) /* A notification, possibly from another thread. */
         return writev(fd, parts, n);
@@ -78,8 +78,8 @@ static ssize_t io_writev(int fd, struct iovec *parts, int n, void *userdata)
     if (c->heartbeat != NULL)
         heartbeat_check_leases(c->heartbeat);
     allow_parallel_lookups(c->fs, parts, n);
-    fuse_stats_answer(c->stats, head->unique, (uint32_t)-head->error, now());
-    return inflight_answer(c->inflight, parts, n);
+    fuse_stats_reply(c->stats, head->unique, (uint32_t)-head->error, now());
+    return inflight_reply(c->inflight, parts, n);
 }
 
 /* libfuse requires a read hook, although fs/recovery/inflight.c reads all requests. */
@@ -91,7 +91,7 @@ static ssize_t io_read(int fd, void *data, size_t size, void *userdata)
 
 static const struct fuse_custom_io io = {.read = io_read, .writev = io_writev};
 
-static void dispatch(struct channel *c, struct bytes message)
+static void dispatch(struct fuse_channel *c, struct bytes message)
 {
     struct fuse_buf buf = {.mem = (void *)(uintptr_t)message.data, .size = message.size};
     const struct fuse_in_header *head = message.data;
@@ -101,13 +101,13 @@ static void dispatch(struct channel *c, struct bytes message)
     fuse_session_process_buf(c->session, &buf);
 }
 
-static void process(struct channel *c, struct bytes message)
+static void process(struct fuse_channel *c, struct bytes message)
 {
     const struct fuse_in_header *head = message.data; /* The kernel sends whole messages. */
     bool is_init = head->opcode == FUSE_INIT;
     if (is_init) {
         c->fs->init_unique = head->unique;
-        mount_life_set_init(c->fs, message);
+        mount_record_set_init(c->fs, message);
     }
     fuse_stats_begin(c->stats, head->opcode, head->unique, now());
     dispatch(c, message);
@@ -119,7 +119,7 @@ static void process(struct channel *c, struct bytes message)
 
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
-    struct channel *c = poll->data;
+    struct fuse_channel *c = poll->data;
     struct bytes message;
     (void)status; /* An error also makes the read fail. */
     (void)events;
@@ -149,7 +149,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 static void take_requests(void *arg)
 {
-    struct channel *c = arg;
+    struct fuse_channel *c = arg;
     struct bytes message;
     /* on_readable() encounters and handles any read error later. */
     for (unsigned i = 0; i < TAKEN_MAX && !fuse_session_exited(c->session) &&
@@ -158,7 +158,7 @@ static void take_requests(void *arg)
         process(c, message);
 }
 
-void channel_settle(struct channel *c)
+void fuse_channel_settle(struct fuse_channel *c)
 {
     if (c->inflight != NULL)
         inflight_settle(c->inflight);
@@ -166,9 +166,9 @@ void channel_settle(struct channel *c)
 
 static void before_wait(uv_prepare_t *handle)
 {
-    struct channel *c = handle->data;
+    struct fuse_channel *c = handle->data;
     c->n_turns++;
-    channel_settle(c);
+    fuse_channel_settle(c);
 }
 
 /* Append a value in libfuse's option syntax, which escapes commas and backslashes. */
@@ -205,7 +205,7 @@ static int fail(const char *what, char **ret_message)
     return -EIO;
 }
 
-static int watch_device(struct channel *c)
+static int watch_device(struct fuse_channel *c)
 {
     int flags = fcntl(c->fd, F_GETFL);
     if (flags < 0 || fcntl(c->fd, F_SETFL, flags | O_NONBLOCK) < 0 ||
@@ -222,7 +222,7 @@ static int watch_device(struct channel *c)
 }
 
 /* Start reading new requests from the kernel. */
-static int start_reading(struct channel *c)
+static int start_reading(struct fuse_channel *c)
 {
     c->fs->take_requests = take_requests;
     c->fs->take_arg = c;
@@ -230,9 +230,10 @@ static int start_reading(struct channel *c)
 }
 
 /* Create the libfuse session.  Return: false if libfuse rejects the options. */
-static bool open_session(struct channel *c, struct fs *fs, void (*on_gone)(void *arg), void *arg)
+static bool
+open_session(struct fuse_channel *c, struct fs *fs, void (*on_gone)(void *arg), void *arg)
 {
-    *c = (struct channel){
+    *c = (struct fuse_channel){
         .fs = fs, .loop = fs->loop, .stats = &fs->stats, .fd = -1, .on_gone = on_gone, .arg = arg};
     fuse_set_log_func(on_fuse_log);
     char *options = mount_options(fs->options);
@@ -249,7 +250,7 @@ static bool open_session(struct channel *c, struct fs *fs, void (*on_gone)(void 
     return c->session != NULL;
 }
 
-static int begin(struct channel *c, int fd)
+static int begin(struct fuse_channel *c, int fd)
 {
     c->fd = fd;
     c->inflight = inflight_new(c->fs, fd);
@@ -262,19 +263,19 @@ static int begin(struct channel *c, int fd)
     return 0;
 }
 
-int channel_open(struct channel *c,
-                 struct fs *fs,
-                 const char *dir,
-                 void (*on_gone)(void *arg),
-                 void *arg,
-                 char **ret_message)
+int fuse_channel_open(struct fuse_channel *c,
+                      struct fs *fs,
+                      const char *dir,
+                      void (*on_gone)(void *arg),
+                      void *arg,
+                      char **ret_message)
 {
     if (!open_session(c, fs, on_gone, arg))
         return fail("libfuse refuses the options", ret_message);
-    struct overheard overheard;
-    overheard_begin(&overheard);
+    struct stderr_capture stderr_capture;
+    stderr_capture_begin(&stderr_capture);
     int mounted = fuse_session_mount(c->session, dir);
-    overheard_end(&overheard, last_message, sizeof last_message);
+    stderr_capture_end(&stderr_capture, last_message, sizeof last_message);
     if (mounted != 0) {
         (void)fail("mount failed", ret_message);
     } else if (begin(c, fuse_session_fd(c->session)) < 0 || start_reading(c) < 0) {
@@ -292,7 +293,7 @@ static void on_trial(uv_timer_t *timer);
 
 /* Replay the requests that the previous daemon left without a reply, then start reading new ones.
  */
-static void replay_requests(struct channel *c)
+static void replay_requests(struct fuse_channel *c)
 {
     struct bytes message;
     while (inflight_next(c->inflight, c->careful, &message)) {
@@ -309,20 +310,20 @@ static void replay_requests(struct channel *c)
 
 static void on_trial(uv_timer_t *timer)
 {
-    struct channel *c = timer->data;
+    struct fuse_channel *c = timer->data;
     if (inflight_is_tried(c->inflight) && ++c->n_ticks < TRIAL_TICKS)
         return;
     (void)uv_timer_stop(timer);
     replay_requests(c);
 }
 
-int channel_adopt(struct channel *c,
-                  struct fs *fs,
-                  int fd,
-                  bool careful,
-                  bool killed,
-                  void (*on_gone)(void *arg),
-                  void *arg)
+int fuse_channel_adopt(struct fuse_channel *c,
+                       struct fs *fs,
+                       int fd,
+                       bool careful,
+                       bool killed,
+                       void (*on_gone)(void *arg),
+                       void *arg)
 {
     if (!open_session(c, fs, on_gone, arg))
         return -ENOMEM;
@@ -341,7 +342,7 @@ int channel_adopt(struct channel *c,
     return 0;
 }
 
-void channel_unmount(int fd, const char *dir)
+void fuse_channel_unmount(int fd, const char *dir)
 {
     struct pollfd p = {.fd = fd};
     bool gone = poll(&p, 1, 0) == 1 && (p.revents & POLLERR) != 0;
@@ -350,7 +351,7 @@ void channel_unmount(int fd, const char *dir)
         LOG_WARN("can't be unmounted", "dir=%s", log_quote(bytes_str(dir)));
 }
 
-void channel_close(struct channel *c)
+void fuse_channel_close(struct fuse_channel *c)
 {
     if (!c->mounted)
         return;
@@ -362,12 +363,12 @@ void channel_close(struct channel *c)
     uv_close((uv_handle_t *)&c->before_wait, NULL);
     uv_close((uv_handle_t *)&c->trial, NULL);
     if (c->adopted)
-        channel_unmount(c->fd, c->fs->dir);
+        fuse_channel_unmount(c->fd, c->fs->dir);
     else
         fuse_session_unmount(c->session);
 }
 
-void channel_deinit(struct channel *c)
+void fuse_channel_deinit(struct fuse_channel *c)
 {
     if (c->session != NULL)
         fuse_session_destroy(c->session);

@@ -9,7 +9,7 @@
 
 struct inflight;
 
-struct channel {
+struct fuse_channel {
     struct heartbeat *heartbeat; /* Set by the daemon once the mount is usable. */
     struct fs *fs;
     uv_loop_t *loop;
@@ -35,12 +35,12 @@ struct channel {
  *
  * @ret_message: receives a malloc()ed error message on failure.
  * Return: 0, or -EIO. */
-int channel_open(struct channel *c,
-                 struct fs *fs,
-                 const char *dir,
-                 void (*on_gone)(void *arg),
-                 void *arg,
-                 char **ret_message);
+int fuse_channel_open(struct fuse_channel *c,
+                      struct fs *fs,
+                      const char *dir,
+                      void (*on_gone)(void *arg),
+                      void *arg,
+                      char **ret_message);
 
 /* Resume a previous daemon's mount after fs_restore(), and replay its pending requests.
  *
@@ -48,28 +48,28 @@ int channel_open(struct channel *c,
  * @careful: several daemons have crashed in a row, so replay requests one at a time.
  * @killed: the previous daemon died of SIGKILL.
  * Return: 0; -EBADMSG if the saved requests are corrupt; another negative errno. */
-int channel_adopt(struct channel *c,
-                  struct fs *fs,
-                  int fd,
-                  bool careful,
-                  bool killed,
-                  void (*on_gone)(void *arg),
-                  void *arg);
+int fuse_channel_adopt(struct fuse_channel *c,
+                       struct fs *fs,
+                       int fd,
+                       bool careful,
+                       bool killed,
+                       void (*on_gone)(void *arg),
+                       void *arg);
 
 /* Commit the changed state, then write the queued replies. */
-void channel_settle(struct channel *c);
+void fuse_channel_settle(struct fuse_channel *c);
 
 /* Unmount lazily, so that open files do not prevent it, and close the loop handles.  The kernel
  * fails all pending requests, but their objects stay valid until fuse_channel_deinit(). */
-void channel_close(struct channel *c);
+void fuse_channel_close(struct fuse_channel *c);
 
 /* Unmount a file system that a previous daemon mounted.  If it is already unmounted, `dir` is left
  * alone, because a new mount may be there.
  *
  * @fd: /dev/fuse; closed by this call. */
-void channel_unmount(int fd, const char *dir);
+void fuse_channel_unmount(int fd, const char *dir);
 
 /* Free the session.  Call only when no libfuse request is referenced any more. */
-void channel_deinit(struct channel *c);
+void fuse_channel_deinit(struct fuse_channel *c);
 
 #endif

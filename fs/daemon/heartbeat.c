@@ -11,7 +11,7 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 
 static uint64_t lease_deadline_boot_ns(const struct fs *fs)
 {
-    return client_leases_first_deadline_boot_ns(fs->client, !holders_expect_signal(fs->options));
+    return client_leases_first_deadline_boot_ns(fs->client, !lost_signal_is_enabled(fs->options));
 }
 
 static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_boot_ns)
@@ -21,7 +21,7 @@ static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_bo
     if (info.session_id != 0 && !info.session_lost)
         deadline = earlier(deadline, info.session_deadline_boot_ns);
     /* A client sends a keepalive when a third of its TTL has passed. */
-    uint64_t ttl_ms = h->relay != NULL ? relay_shortest_ttl_ms(h->relay) : 0;
+    uint64_t ttl_ms = h->proxy != NULL ? proxy_shortest_ttl_ms(h->proxy) : 0;
     if (ttl_ms != 0)
         deadline = earlier(deadline, now_boot_ns + ttl_ms * 2 / 3 * NS_PER_MS);
     return deadline;
@@ -39,16 +39,16 @@ void heartbeat_send(struct heartbeat *h)
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     h->deadline_boot_ns = next_deadline_boot_ns(h, now_boot_ns);
     uint64_t timeout_ms = watchdog_timeout_ms(h->deadline_boot_ns, now_boot_ns);
-    keeper_link_heartbeat(h->link, timeout_ms, h->deadline_boot_ns);
+    daemon_link_heartbeat(h->link, timeout_ms, h->deadline_boot_ns);
     (void)uv_timer_start(&h->timer, on_timer, timeout_ms / WATCHDOG_CHECKS, 0); /* Never fails. */
 }
 
 void heartbeat_start(struct heartbeat *h,
-                     struct keeper_link *link,
+                     struct daemon_link *link,
                      const struct fs *fs,
-                     const struct relay *relay)
+                     const struct proxy *proxy)
 {
-    *h = (struct heartbeat){.link = link, .fs = fs, .relay = relay};
+    *h = (struct heartbeat){.link = link, .fs = fs, .proxy = proxy};
     (void)uv_timer_init(fs->loop, &h->timer); /* Never fails. */
     h->timer.data = h;
     heartbeat_send(h);

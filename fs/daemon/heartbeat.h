@@ -15,17 +15,17 @@
 
 struct heartbeat {
     uv_timer_t timer;
-    struct keeper_link *link; /* NULL: not started, or closed. */
+    struct daemon_link *link; /* NULL: not started, or closed. */
     const struct fs *fs;
-    const struct relay *relay; /* The proxy for local clients, or NULL. */
+    const struct proxy *proxy; /* The proxy for local clients, or NULL. */
     uint64_t deadline_boot_ns; /* The deadline sent in the last heartbeat. */
 };
 
 /* Send the first heartbeat.  `h` must stay in place until it is closed and the loop has run. */
 void heartbeat_start(struct heartbeat *h,
-                     struct keeper_link *link,
+                     struct daemon_link *link,
                      const struct fs *fs,
-                     const struct relay *relay);
+                     const struct proxy *proxy);
 
 /* The remaining functions do nothing on a zeroed or closed heartbeat. */
 

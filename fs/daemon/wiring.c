@@ -29,7 +29,7 @@
 #define EXIT_AT_ONCE_NS (2 * NS_PER_S)
 
 /* Release an auto-renewed lease whose holder process has exited. */
-static void on_keeper_gone(void *arg, struct lease *h)
+static void on_holder_gone(void *arg, struct lease *h)
 {
     struct fs *fs = arg;
     LOG_INFO("kept hold released: its process has ended", "path=%s token=%" PRIu64,
@@ -52,7 +52,7 @@ static void on_lease_lost(void *arg, struct lease *h)
     poll_wake_lease(arg, h);
     struct inode *inode = inode_get(&((struct fs *)arg)->inodes, inode_hold_number(h->token));
     if (inode != NULL) /* Notify inotify watchers when the cluster confirms the loss. */
-        watchers_known(arg, inode);
+        inotify_add_candidate(arg, inode);
 }
 
 void fs_init(struct fs *fs,
@@ -73,12 +73,12 @@ void fs_init(struct fs *fs,
     fs->control = control_new(fs);
     inode_table_init(&fs->inodes, &fs->saved);
     owner_namer_init(&fs->namer, host);
-    path_events_init(&fs->path_events, loop);
-    fs->rechecks = lock_rechecks_new(fs, lock_lost);
-    fs->watchers = watchers_new(fs);
-    fs->notifier = notifier_new(loop, dir, watchers_on_done, fs);
-    mount_life_begin(fs);
-    leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_keeper_gone, fs);
+    subscriptions_init(&fs->subscriptions, loop);
+    fs->revalidations = revalidate_new(fs, lock_lost);
+    fs->inotify_state = inotify_new(fs);
+    fs->inotify_thread = inotify_thread_new(loop, dir, inotify_on_done, fs);
+    mount_record_begin(fs);
+    leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_holder_gone, fs);
     fs->leases.on_lost = on_lease_lost;
     fs->leases.keep_all = options->keep;
     fs->leases.unseen_by_uid = options->unseen_by_uid;
@@ -88,7 +88,7 @@ void fs_set_client(struct fs *fs, struct client *client)
 {
     fs->client = client;
     fs->leases.client = client;
-    fs->path_events.client = client;
+    fs->subscriptions.client = client;
 }
 
 static void handle_free_all(struct fs *fs)
@@ -97,7 +97,7 @@ static void handle_free_all(struct fs *fs)
     LIST_FOREACH_SAFE(h, &fs->handles, link, next)
     {
         handle_ref(h);
-        lockers_forget(h); /* Lock owners hold references to other handles. */
+        lock_owners_forget(h); /* Lock owners hold references to other handles. */
         next = LIST_NEXT(h, link);
         handle_unref(fs, h);
     }
@@ -109,27 +109,27 @@ void fs_deinit(struct fs *fs)
 {
     handle_free_all(fs);
     user_rate_free(fs->rate);
-    frozen_free(fs);
+    freeze_clear(fs);
     grace_free(fs);
     dir_handle_free_all(fs);
-    inherited_end(fs);
-    half_done_free(fs);
-    free(fs->rechecks);
-    watchers_free(fs->watchers);
-    notifier_free(fs->notifier);
-    path_events_deinit(&fs->path_events);
+    pending_commands_end(fs);
+    request_progress_free(fs);
+    free(fs->revalidations);
+    inotify_free(fs->inotify_state);
+    inotify_thread_free(fs->inotify_thread);
+    subscriptions_deinit(&fs->subscriptions);
     leases_deinit(&fs->leases);
     inode_table_deinit(&fs->inodes);
     process_table_free(fs->processes);
     control_free(fs->control);
     fuse_stats_deinit(&fs->stats);
-    mount_life_deinit(fs);
+    mount_record_deinit(fs);
     saved_deinit(&fs->saved);
 }
 
 static void on_own_event(struct fs *fs, const Hf__Event *event)
 {
-    if (fs->inherited != NULL)
+    if (fs->pending_commands != NULL)
         /* The event may stem from a request that has not been replayed yet.  fs_restored()
          * revalidates all leases afterwards. */
         return;
@@ -147,7 +147,7 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
     if (event->type == WIRE_EFFECT_ENDED) {
         /* A provisional directory's lease ends when an entry is created in it.  That is not a loss.
          */
-        bool entered = h->is_draft && event->code == WIRE_CODE_RELEASED;
+        bool entered = h->is_provisional_dir && event->code == WIRE_CODE_RELEASED;
         h->left = h->left || event->left;
         bool lost = h->state == LEASE_LIVE && !entered &&
                     !event->left; /* A release by another client also counts as a loss. */
@@ -168,12 +168,12 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
 void fs_on_event(struct fs *fs, const Hf__Event *event)
 {
     if (event->type == WIRE_EFFECT_WANTED && event->code == WIRE_CODE_CONFLICT) {
-        locking_on_inquiry(fs, event);
+        holder_probe_respond(fs, event);
         return;
     }
-    watchers_on_own_event(fs, event);
+    inotify_on_own_event(fs, event);
     on_own_event(fs, event);
-    path_events_on_event(&fs->path_events, event);
+    subscriptions_on_event(&fs->subscriptions, event);
 }
 
 void fs_on_session(struct fs *fs, enum client_session_event event)
@@ -196,13 +196,13 @@ void fs_close(struct fs *fs)
     fs->closed = true;
     lock_lost_close(fs);
     control_close(fs->control);
-    watchers_close(fs->watchers);
-    notifier_close(fs->notifier);
-    path_events_close(&fs->path_events);
-    lock_rechecks_close(fs->rechecks);
+    inotify_close(fs->inotify_state);
+    inotify_thread_close(fs->inotify_thread);
+    subscriptions_close(&fs->subscriptions);
+    revalidate_close(fs->revalidations);
     poll_close(fs);
     user_rate_close(fs->rate);
-    locking_close(fs);
+    flock_close(fs);
     leases_close(&fs->leases);
     signal_queue_close(&fs->signals);
 }

@@ -13,7 +13,7 @@ struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, s
     h->number = number;
     h->n_refs = 1;
     h->fs = fs;
-    LIST_INIT(&h->lockers);
+    LIST_INIT(&h->lock_owners);
     h->inode = inode;
     inode_ref(inode);
     inode->n_open++;
@@ -72,7 +72,7 @@ void handle_unref(struct fs *fs, struct handle *h)
 void handle_closed(struct handle *h)
 {
     h->closed = true;
-    snapshot_detach(&h->snapshot);
+    report_snapshot_detach(&h->snapshot);
     h->inode->n_open--;
     saved_end(&h->fs->saved, &h->saved);
 }

@@ -40,13 +40,13 @@ struct handle {
     bool wanted;         /* For poll(2): the lock held through this handle has a waiter. */
     enum poll_reading reading;
     /* The inode's snapshot, if this handle is one of its readers; otherwise NULL. */
-    struct snapshot *snapshot;
+    struct report_snapshot *snapshot;
     void (*free_poller)(struct handle *h); /* Set together with `poller`. */
     struct poller *poller;                 /* NULL until the first poll. Not saved. */
-    uint64_t poll_number;       /* The kernel's poll handle; 0 if the file was never polled. */
-    struct locker_list lockers; /* Lock owners that first locked through this handle. */
-    LIST_ENTRY(handle) link;    /* In fs.handles. */
-    UT_hash_handle hh;          /* In fs.handles_by_number. */
+    uint64_t poll_number; /* The kernel's poll handle; 0 if the file was never polled. */
+    struct lock_owner_list lock_owners; /* Lock owners that first locked through this handle. */
+    LIST_ENTRY(handle) link;            /* In fs.handles. */
+    UT_hash_handle hh;                  /* In fs.handles_by_number. */
 };
 
 /* Create a handle with one reference, which belongs to the kernel's open file.

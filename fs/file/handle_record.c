@@ -24,7 +24,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.news_index = h->news_index;
     m.wanted = h->wanted;
     m.reading = h->reading;
-    m.snapshot = pack_binary(snapshot_text(h->snapshot));
+    m.snapshot = pack_binary(report_snapshot_text(h->snapshot));
     pack_add(out, &m.base);
 }
 
@@ -56,7 +56,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->wanted = m->wanted;
     h->reading = (enum poll_reading)m->reading;
     if (m->snapshot.len > 0)
-        snapshot_attach(&inode->snapshot, &h->snapshot, pack_bytes(m->snapshot));
+        report_snapshot_attach(&inode->snapshot, &h->snapshot, pack_bytes(m->snapshot));
     return true;
 }
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 /* Read the caller's supplementary groups from /proc.  Return: false if that fails. */
-static bool read_groups(fuse_req_t req, struct relay_user *user)
+static bool read_groups(fuse_req_t req, struct access_user *user)
 {
     int n = fuse_req_getgroups(req, 0, NULL);
     if (n <= 0)
@@ -20,14 +20,14 @@ static bool read_groups(fuse_req_t req, struct relay_user *user)
 bool permission_by_mode(fuse_req_t req, const struct inode *inode, unsigned access)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(req);
-    struct relay_user user = {.uid = caller->uid, .gid = caller->gid};
+    struct access_user user = {.uid = caller->uid, .gid = caller->gid};
     if (caller->uid == 0)
         return true;
     bool has_groups = read_groups(req, &user);
-    bool may = relay_user_may(&user, inode->uid, inode->gid, inode->perm, access);
+    bool may = user_access_allowed(&user, inode->uid, inode->gid, inode->perm, access);
     if (!has_groups) { /* The caller may be in a group to which the mode denies this access. */
         user.gid = inode->gid;
-        may = may && relay_user_may(&user, inode->uid, inode->gid, inode->perm, access);
+        may = may && user_access_allowed(&user, inode->uid, inode->gid, inode->perm, access);
     }
     free(user.groups);
     return may;
@@ -45,7 +45,7 @@ bool permission_for_lease(fuse_req_t req, const struct lease *lease)
 bool permission_to_remove_in(fuse_req_t req, const struct inode *directory)
 {
     const struct inode *d = directory;
-    while (d != NULL && (d->kind != INODE_HOLD || d->is_draft || d->ended))
+    while (d != NULL && (d->kind != INODE_HOLD || d->is_provisional_dir || d->ended))
         d = d->parent;
     if (d == NULL)
         return true;

@@ -4,7 +4,7 @@
 
 #include "fs/core/fs.h"
 
-/* Does the mode of an inode give the caller this access (RELAY_READ, RELAY_WRITE)? */
+/* Does the mode of an inode give the caller this access (USER_ACCESS_READ, USER_ACCESS_WRITE)? */
 bool permission_by_mode(fuse_req_t req, const struct inode *inode, unsigned access);
 
 /* May the caller remove or rename entries of this directory?  The contents of a held lock

@@ -45,5 +45,5 @@ int tree_lock_refusal(fuse_req_t req, const struct inode *directory)
         return uid == 0 ? 0 : EACCES;
     if ((directory->perm & S_ISVTX) != 0 && uid != directory->uid)
         return EPERM;
-    return permission_by_mode(req, directory, RELAY_WRITE) ? 0 : EACCES;
+    return permission_by_mode(req, directory, USER_ACCESS_WRITE) ? 0 : EACCES;
 }

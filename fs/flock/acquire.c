@@ -54,7 +54,7 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         return;
     r->lease = NULL;
     if (r->orphan)
-        locker_changed(r->locker);
+        lock_owner_changed(r->lock_owner);
     if (granted || unknown)
         leases_ended(lease, unknown);
     else
@@ -77,17 +77,17 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
 uint64_t lock_request_agent(const struct lock_request *r)
 {
     uint32_t thread = (uint32_t)r->request.caller.pid;
-    if (r->want.kind == LOCKER_FLOCK)
+    if (r->want.kind == LOCK_OWNER_FLOCK)
         return 0;
     if (thread == 0) /* The caller is outside the daemon's PID namespace. */
-        return r->locker->kernel_owner;
+        return r->lock_owner->kernel_owner;
     return r->process.start << 32 | thread; /* Thread IDs are reused. */
 }
 
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
 {
     if (r->orphan || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
-        locker_changed(r->locker);
+        lock_owner_changed(r->lock_owner);
     r->step = step;
     int error = lock_command_send(lock_request_fs(r), command, on_response, r, &r->command);
     if (error != 0) {
@@ -101,7 +101,7 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
 
 void lock_request_send_step(struct lock_request *r, enum step step)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     Hf__Command command;
     ProtobufCBinaryData path;
     bool releases = step == STEP_DROP_SHARED || step == STEP_UNLOCK;
@@ -134,10 +134,10 @@ struct lock_request *lock_request_new(struct fs *fs)
     return r;
 }
 
-void lock_request_join(struct lock_request *r, struct locker *l)
+void lock_request_join(struct lock_request *r, struct lock_owner *l)
 {
-    r->locker = l;
-    locker_ref(l);
+    r->lock_owner = l;
+    lock_owner_ref(l);
     TAILQ_INSERT_TAIL(&l->requests, r, link);
 }
 
@@ -145,30 +145,30 @@ void lock_request_join(struct lock_request *r, struct locker *l)
  * hold or covers another owner. Sets up the covering if a suitable owner exists. */
 static bool is_covered(struct lock_request *r, bool alone)
 {
-    struct locker *l = r->locker;
-    if (l->leans != NULL || l->leaner != NULL)
+    struct lock_owner *l = r->lock_owner;
+    if (l->covered_by != NULL || l->covers != NULL)
         return true;
     if (!alone || l->ranges.n > 0 || r->want.mode == RANGE_NONE)
         return false;
-    struct locker *on = lock_owner_find_covering(r->handle, l->kind, r->process);
-    if (on == NULL || on->leaner != NULL || !TAILQ_EMPTY(&on->requests) ||
+    struct lock_owner *on = lock_owner_find_covering(r->handle, l->kind, r->process);
+    if (on == NULL || on->covers != NULL || !TAILQ_EMPTY(&on->requests) ||
         !client_session_live(lock_request_fs(r)->client))
         return false;
-    locker_lean(l, on);
+    lock_owner_cover(l, on);
     lock_owner_set_process(l, r->request.caller.uid, r->process);
     return true;
 }
 
 /* Return true if the lock owner holds nothing, locally or possibly in the cluster. */
-static bool is_idle(const struct locker *l)
+static bool is_idle(const struct lock_owner *l)
 {
-    return l->ranges.n == 0 && l->adopted == NULL && l->leans == NULL && l->leaner == NULL &&
+    return l->ranges.n == 0 && l->adopted == NULL && l->covered_by == NULL && l->covers == NULL &&
            l->handle != NULL && !flock_has_sent_command(l);
 }
 
 void lock_request_begin(struct lock_request *r)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     const struct lock_want *want = &r->want;
     uint64_t end;
     enum range_mode mode = byte_ranges_piece(&l->ranges, want->start, want->end, &end);
@@ -182,9 +182,9 @@ void lock_request_begin(struct lock_request *r)
     if (late) {
         r->orphan = true;
         l->n_orphans++;
-        locker_changed(l);
+        lock_owner_changed(l);
     }
-    if (!late && (r->handle->lost || !locker_check(l))) {
+    if (!late && (r->handle->lost || !lock_owner_check(l))) {
         lock_request_finish(r, ESTALE);
     } else if (l->adopted != NULL) {
         lock_owner_set(l, want->start, want->end, want->mode);
@@ -194,12 +194,12 @@ void lock_request_begin(struct lock_request *r)
         lock_request_finish(r, 0); /* The range already has this mode. */
     } else if (is_covered(r, alone)) {
         lock_owner_set(l, want->start, want->end, want->mode);
-        if (l->leans != NULL && l->ranges.n == 0)
+        if (l->covered_by != NULL && l->ranges.n == 0)
             flock_uncover(l);
         lock_request_finish(r, 0);
     } else if (want->mode == RANGE_NONE) {
         lock_request_send_step(r, STEP_UNLOCK);
-    } else if (want->kind == LOCKER_FLOCK && mode == RANGE_SHARED && want->mode != mode) {
+    } else if (want->kind == LOCK_OWNER_FLOCK && mode == RANGE_SHARED && want->mode != mode) {
         lock_request_send_step(r, STEP_TRY_UPGRADE);
     } else {
         lock_request_send_step(r, STEP_ACQUIRE);
@@ -208,17 +208,17 @@ void lock_request_begin(struct lock_request *r)
 
 void lock_request_granted(struct lock_request *r)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     if (lock_request_fs(r)->closed) {
         lock_request_finish(r, EIO); /* Closing the session releases the lock. */
     } else if (r->orphan && r->in_place) {
         r->step = STEP_AWAIT_RESTART;
-        locker_changed(l);
+        lock_owner_changed(l);
     } else if (r->orphan) {
         lock_request_undo(r);
     } else if (l->lost) {
         /* The range may overlap a hold that must last until the grace period ends. */
-        if (!locker_holds(l) || !grace_session_pending(lock_request_fs(r)))
+        if (!lock_owner_holds(l) || !grace_session_pending(lock_request_fs(r)))
             flock_send_release(l, r->want.start, r->want.end);
         lock_request_finish(r, ESTALE);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
@@ -239,11 +239,11 @@ static void on_undone(void *arg, const struct client_result *result)
 
 void lock_request_undo(struct lock_request *r)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     uint64_t at = r->want.start, end;
     r->step = STEP_UNDO;
     r->in_place = false; /* A restarted call must not mistake this request for a grant. */
-    locker_changed(l);
+    lock_owner_changed(l);
     r->n_undo = 1;
     for (;; at = end + 1) {
         enum range_mode mode = byte_ranges_piece(&l->ranges, at, r->want.end, &end);
@@ -267,7 +267,7 @@ void lock_request_undo(struct lock_request *r)
 /* Handle a request that was rejected because of a conflicting hold. */
 static void request_conflict(struct lock_request *r)
 {
-    struct lock_file *f = r->locker->file;
+    struct lock_file *f = r->lock_owner->file;
     if (r->orphan) {
         lock_request_finish(r, 0);
     } else if (!LIST_EMPTY(&f->releases) && !r->retried) {
@@ -288,7 +288,7 @@ static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
     } else if (r->orphan) {
         lock_request_finish(r, 0);
     } else { /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
-        lock_owner_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_send_step(r, STEP_DROP_SHARED);
     }
 }
@@ -307,12 +307,12 @@ static void handle_shared_dropped(struct lock_request *r)
 static void handle_session_loss(struct lock_request *r)
 {
     if (r->step == STEP_UNLOCK) /* An unlocked range must not be reported as lost. */
-        lock_owner_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
     if (r->orphan)
         lock_request_finish(r, 0);
     else if (r->step == STEP_UNLOCK)
-        lock_request_finish(r, r->locker->lost ? ESTALE : 0);
-    else if (r->locker->lost || r->step == STEP_TRY_UPGRADE)
+        lock_request_finish(r, r->lock_owner->lost ? ESTALE : 0);
+    else if (r->lock_owner->lost || r->step == STEP_TRY_UPGRADE)
         lock_request_finish(r, ESTALE);
     else if (r->step == STEP_DROP_SHARED)
         handle_shared_dropped(r);
@@ -338,11 +338,11 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
     const Hf__Node *node =
         reply->status == 0 && reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
     bool is_elsewhere =
-        node != NULL && (!bytes_equal(pack_bytes(node->path), bytes_str(r->locker->path)) ||
+        node != NULL && (!bytes_equal(pack_bytes(node->path), bytes_str(r->lock_owner->path)) ||
                          (node->file != NULL && node->file->n_links > 1));
     r->sent = false;
     if (r->restart) {
-        flock_send_release(r->locker, r->want.start, r->want.end);
+        flock_send_release(r->lock_owner, r->want.start, r->want.end);
         lock_request_restart(r);
         return;
     }
@@ -351,7 +351,7 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
         return;
     }
     fuse_request_reply_errno(&r->request, is_elsewhere ? ESTALE : errno_of_status(reply->status));
-    r->locker->n_orphans += !r->orphan;
+    r->lock_owner->n_orphans += !r->orphan;
     r->orphan = true;
     lock_request_undo(r);
 }
@@ -376,13 +376,13 @@ static void check_file(struct lock_request *r)
  * session from renaming it. */
 static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
 {
-    const struct locker *other;
+    const struct lock_owner *other;
     if (!r->by_name || !r->want.sleep || r->handle->inode->file_id != 0 || file_id == 0 ||
-        file_id == r->doubted_file_id || r->locker->ranges.n > 0)
+        file_id == r->doubted_file_id || r->lock_owner->ranges.n > 0)
         return false;
-    LIST_FOREACH(other, &r->locker->file->lockers, in_file)
+    LIST_FOREACH(other, &r->lock_owner->file->lock_owners, in_file)
     {
-        if (locker_holds(other))
+        if (lock_owner_holds(other))
             return true;
     }
     return false;
@@ -391,7 +391,7 @@ static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
 static void handle_grant(struct lock_request *r, const Hf__Result *result)
 {
     struct fs *fs = lock_request_fs(r);
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     struct inode *inode = r->handle->inode;
     /* The inode was bound while the request was in flight, and its file has left the name. */
     bool has_left = r->by_name && inode->file_id != 0 && result->file_id != inode->file_id &&
@@ -405,7 +405,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     if (has_left || is_doubted) {
         r->doubted_file_id = result->file_id;
         flock_send_release(l, 0, RANGE_END);
-        locker_rename(l);
+        lock_owner_reset_text(l);
         lock_request_send_step(r, STEP_ACQUIRE);
         return;
     }
@@ -416,7 +416,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
         inode_changed(inode);
     }
     l->token = result->token;
-    locker_changed(l);
+    lock_owner_changed(l);
     invalidate_attributes(r);
     if (inode->file_id != 0 && !fs_has_identity(fs) && !fs->closed)
         check_file(r);
@@ -436,10 +436,10 @@ static void on_response(void *arg, const struct client_result *result)
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     settle_lease(r, has_left, result->status != 0);
     if (locks && code == WIRE_CODE_OK)
-        lock_owner_granted_on(r->locker, result->result->file_id);
+        lock_owner_granted_on(r->lock_owner, result->result->file_id);
     if (r->restart) {
         if (locks && code == WIRE_CODE_OK)
-            flock_send_release(r->locker, r->want.start, r->want.end);
+            flock_send_release(r->lock_owner, r->want.start, r->want.end);
         lock_request_restart(r);
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
@@ -453,7 +453,7 @@ static void on_response(void *arg, const struct client_result *result)
         handle_shared_dropped(r);
     } else if (r->step == STEP_UNLOCK) {
         bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
-        lock_owner_set(r->locker, r->want.start, r->want.end, RANGE_NONE);
+        lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
         request_conflict(r);

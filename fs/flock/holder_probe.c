@@ -14,7 +14,7 @@ static void on_response(void *arg, const struct client_result *result)
     (void)result; /* The leader proceeds even without a response. */
 }
 
-void locking_on_inquiry(struct fs *fs, const Hf__Event *event)
+void holder_probe_respond(struct fs *fs, const Hf__Event *event)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = event->path;
@@ -23,8 +23,8 @@ void locking_on_inquiry(struct fs *fs, const Hf__Event *event)
     fs->take_requests(fs->take_arg); /* RELEASE is queued before close(2) returns. */
     /* Never release for an existing lock owner, even an idle one: the release could hit the owner's
      * next lock. */
-    command.op =
-        locker_with_text(fs, pack_bytes(event->owner)) != NULL ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
+    command.op = lock_owner_with_text(fs, pack_bytes(event->owner)) != NULL ? WIRE_OP_RENEW
+                                                                            : WIRE_OP_RELEASE;
     command.paths = &path;
     command.n_paths = 1;
     command.owner = event->owner;

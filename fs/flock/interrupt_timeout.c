@@ -21,23 +21,23 @@ static void on_timer_closed(uv_handle_t *timer)
 
 static void request_free(struct lock_request *r)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     struct fs *fs = lock_request_fs(r);
     if (lock_request_outlives(r))
-        locker_changed(l);
+        lock_owner_changed(l);
     TAILQ_REMOVE(&l->requests, r, link);
     LIST_REMOVE(r, in_fs);
     if (r->step == STEP_RETRY)
         TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
     handle_unref(fs, r->handle);
-    locker_unref(l);
+    lock_owner_unref(l);
     if (r->has_timer)
         uv_close((uv_handle_t *)&r->timer, on_timer_closed);
     else
         free(r);
 }
 
-bool flock_has_sent_command(const struct locker *l)
+bool flock_has_sent_command(const struct lock_owner *l)
 {
     const struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link)
@@ -48,45 +48,45 @@ bool flock_has_sent_command(const struct locker *l)
     return false;
 }
 
-bool locking_may_begin(const struct locker *l)
+bool flock_may_begin(const struct lock_owner *l)
 {
     return l->n_orphans == 0 && (!l->file->is_moving || flock_has_sent_command(l));
 }
 
-void flock_run_queue(struct locker *l)
+void flock_run_queue(struct lock_owner *l)
 {
     struct lock_request *r, *next;
     if (l->visited)
         return;
-    locker_ref(l);
+    lock_owner_ref(l);
     l->visited = true;
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {
-        if (!locking_may_begin(l))
+        if (!flock_may_begin(l))
             break;
         if (r->step == STEP_WAIT_FOR_CANCEL)
             lock_request_begin(r);
     }
     l->visited = false;
-    locker_unref(l);
+    lock_owner_unref(l);
 }
 
 void lock_request_finish(struct lock_request *r, int error)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     bool was_orphan = r->orphan;
     struct fs *fs = lock_request_fs(r);
-    fs->told_locker = error == 0 && r->want.mode != RANGE_NONE ? l->number : 0;
+    fs->reply_lock_owner = error == 0 && r->want.mode != RANGE_NONE ? l->number : 0;
     fuse_request_reply_errno(&r->request, error);
-    fs->told_locker = 0;
-    locker_ref(l);
+    fs->reply_lock_owner = 0;
+    lock_owner_ref(l);
     request_free(r);
     assert(!was_orphan || l->n_orphans > 0);
     if (was_orphan)
         l->n_orphans--;
     if (was_orphan && l->n_orphans == 0)
         flock_run_queue(l);
-    locker_unref(l);
+    lock_owner_unref(l);
 }
 
 /* ---- Timeouts and interrupts ---- */
@@ -119,7 +119,7 @@ void lock_request_cancel_orphan(struct lock_request *r)
 {
     if (r->in_place) {
         stop_timer(r);
-        locker_changed(r->locker);
+        lock_owner_changed(r->lock_owner);
     }
     r->in_place = false;
     if (r->step == STEP_AWAIT_RESTART)
@@ -131,12 +131,12 @@ void lock_request_cancel_orphan(struct lock_request *r)
 /* Apply the request's unlock or downgrade to the local ranges, whether or not the cluster has. */
 static void apply_downgrade(struct lock_request *r)
 {
-    const struct byte_ranges *held = &r->locker->ranges;
+    const struct byte_ranges *held = &r->lock_owner->ranges;
     uint64_t at = r->want.start, end;
     for (;;) {
         enum range_mode mode = byte_ranges_piece(held, at, r->want.end, &end);
         if (mode > r->want.mode)
-            lock_owner_set(r->locker, at, end, r->want.mode);
+            lock_owner_set(r->lock_owner, at, end, r->want.mode);
         if (end == r->want.end)
             return;
         at = end + 1;
@@ -150,7 +150,7 @@ static bool become_orphan(struct lock_request *r)
 {
     if (r->step == STEP_WAIT_FOR_CANCEL && r->want.mode == RANGE_NONE) {
         apply_downgrade(r); /* The unlock is sent when its turn comes. */
-        locker_changed(r->locker);
+        lock_owner_changed(r->lock_owner);
         return false;
     }
     if (r->step != STEP_SESSION && !r->sent) {
@@ -160,8 +160,8 @@ static bool become_orphan(struct lock_request *r)
     if (r->restart)
         return false; /* lock_request_restart() will finish the request. */
     r->orphan = true;
-    r->locker->n_orphans++;
-    locker_changed(r->locker);
+    r->lock_owner->n_orphans++;
+    lock_owner_changed(r->lock_owner);
     if (r->lease != NULL)
         leases_for_request(r->lease, false);
     if (r->step == STEP_SESSION) {
@@ -195,7 +195,7 @@ static void on_tree_deadlock(struct fs *fs, uint64_t unique)
 
 void lock_request_watch_tree(struct lock_request *r)
 {
-    const char *path = r->locker->path;
+    const char *path = r->lock_owner->path;
     /* The root of a mount has no tree lock. */
     if (strchr(path, '/') == NULL)
         return;
@@ -213,7 +213,7 @@ static void on_timer(uv_timer_t *timer)
     } else if (fuse_request_waiting(&r->request)) {
         r->check_after_ms *= 2;
         lock_request_set_timer(r, r->check_after_ms);
-        tree_deadlock_check(&r->request, r->locker->path, r->want.mode == RANGE_EXCLUSIVE,
+        tree_deadlock_check(&r->request, r->lock_owner->path, r->want.mode == RANGE_EXCLUSIVE,
                             on_tree_deadlock);
     }
 }
@@ -233,7 +233,7 @@ void lock_request_interrupted(struct fuse_request *request)
 }
 
 struct lock_request *
-lock_request_find_interrupted(struct locker *l, const struct lock_want *want, pid_t thread)
+lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want, pid_t thread)
 {
     struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link)
@@ -250,18 +250,18 @@ bool flock_has_queue_position(const struct handle *h,
                               const struct lock_want *want,
                               pid_t thread)
 {
-    struct locker *l = locker_find(h, want->kind, owner);
+    struct lock_owner *l = lock_owner_find(h, want->kind, owner);
     return l != NULL && lock_request_find_interrupted(l, want, thread) != NULL;
 }
 
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h)
 {
-    struct locker *l = r->locker;
+    struct lock_owner *l = r->lock_owner;
     stop_timer(r);
     assert(r->orphan && l->n_orphans > 0);
     r->in_place = r->orphan = false;
     l->n_orphans--;
-    locker_changed(l);
+    lock_owner_changed(l);
     if (r->lease != NULL)
         leases_for_request(r->lease, true);
     handle_ref(h);

@@ -67,7 +67,7 @@ struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
     if (f->file_id == 0)
         f->inode = directory != NULL ? inode_name(&fs->inodes, directory, f->path)
                                      : inode_free_lock(&fs->inodes, f->path);
-    LIST_INIT(&f->lockers);
+    LIST_INIT(&f->lock_owners);
     LIST_INIT(&f->fcntl);
     LIST_INIT(&f->releases);
     TAILQ_INIT(&f->retry);
@@ -85,7 +85,7 @@ void lock_file_unref(struct lock_file *f)
     assert(f->n_refs > 0);
     if (--f->n_refs > 0)
         return;
-    assert(LIST_EMPTY(&f->lockers) && LIST_EMPTY(&f->fcntl));
+    assert(LIST_EMPTY(&f->lock_owners) && LIST_EMPTY(&f->fcntl));
     assert(LIST_EMPTY(&f->releases) && TAILQ_EMPTY(&f->retry));
     HASH_DEL(f->fs->lock_files, f);
     if (f->inode != NULL)
@@ -97,15 +97,15 @@ void lock_file_unref(struct lock_file *f)
 
 bool lock_file_may_move(const struct lock_file *f)
 {
-    const struct locker *l;
+    const struct lock_owner *l;
     if (f == NULL || (f->file_id != 0 && fs_has_identity(f->fs)))
         return true;
-    LIST_FOREACH(l, &f->lockers, in_file)
+    LIST_FOREACH(l, &f->lock_owners, in_file)
     {
         bool has_requests = !TAILQ_EMPTY(&l->requests);
         /* A request by name may reach the cluster after the rename. */
-        if (fs_has_identity(f->fs) ? locker_holds(l) && has_requests
-                                   : locker_holds(l) || has_requests)
+        if (fs_has_identity(f->fs) ? lock_owner_holds(l) && has_requests
+                                   : lock_owner_holds(l) || has_requests)
             return false;
     }
     return true;
@@ -113,13 +113,13 @@ bool lock_file_may_move(const struct lock_file *f)
 
 bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id)
 {
-    const struct locker *l;
+    const struct lock_owner *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         if (f->file_id == 0 || f->file_id == file_id)
             continue;
-        LIST_FOREACH(l, &f->lockers, in_file)
+        LIST_FOREACH(l, &f->lock_owners, in_file)
         {
-            if (!l->is_of_file && (locker_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
+            if (!l->is_of_file && (lock_owner_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
                 strcmp(l->path, path) == 0 && strcmp(l->handle->inode->path, path) == 0)
                 return true;
         }

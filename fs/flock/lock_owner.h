@@ -19,7 +19,7 @@
 #include "fs/file/handle.h"
 #include "fs/flock/byte_ranges.h"
 
-enum locker_kind { LOCKER_FLOCK, LOCKER_FCNTL };
+enum lock_owner_kind { LOCK_OWNER_FLOCK, LOCK_OWNER_FCNTL };
 
 struct lock_request;
 TAILQ_HEAD(lock_request_list, lock_request);
@@ -39,9 +39,9 @@ struct lock_file {
     char *path;       /* The path at the time of the first lock. Owned. */
     uint64_t file_id; /* 0 for a name without a file. */
     struct fs *fs;
-    struct locker_list lockers;     /* All attached lock owners. */
-    struct locker_list fcntl;       /* The fcntl owners among `lockers`. */
-    struct lock_request_list retry; /* Requests to retry once `releases` is empty. */
+    struct lock_owner_list lock_owners; /* All attached lock owners. */
+    struct lock_owner_list fcntl;       /* The fcntl owners among `lock_owners`. */
+    struct lock_request_list retry;     /* Requests to retry once `releases` is empty. */
     struct lock_release_list releases;
     unsigned n_refs; /* One for each lock owner and each release. */
     bool is_moving;  /* This mount is renaming the name, which turns it into a file. */
@@ -50,21 +50,21 @@ struct lock_file {
     UT_hash_handle hh;
 };
 
-struct locker {
+struct lock_owner {
     struct saved saved; /* Must be first. */
     uint64_t number;    /* Unique within the mount; never reused. */
-    unsigned n_refs;    /* One while attached, one for each request, and one from `leaner`. */
-    enum locker_kind kind;
+    unsigned n_refs;    /* One while attached, one for each request, and one from `covers`. */
+    enum lock_owner_kind kind;
     struct lock_file *file;
-    uint64_t kernel_owner;     /* fuse_file_info.lock_owner. */
-    struct handle *handle;     /* The handle of the first lock; NULL once detached. */
-    struct handle *latest;     /* Another handle used since (holds a reference), or NULL. */
-    char *text;                /* Owner text in the cluster. Owned. */
-    struct byte_ranges ranges; /* The ranges that the program was told it holds. */
-    uint64_t token;            /* Token of the latest grant. */
-    struct lease *adopted;     /* The adopted lease (holds a reference), or NULL. */
-    struct locker *leans;      /* The covering owner (holds a reference), or NULL. */
-    struct locker *leaner;     /* The owner that this one covers, or NULL. */
+    uint64_t kernel_owner;         /* fuse_file_info.lock_owner. */
+    struct handle *handle;         /* The handle of the first lock; NULL once detached. */
+    struct handle *latest;         /* Another handle used since (holds a reference), or NULL. */
+    char *text;                    /* Owner text in the cluster. Owned. */
+    struct byte_ranges ranges;     /* The ranges that the program was told it holds. */
+    uint64_t token;                /* Token of the latest grant. */
+    struct lease *adopted;         /* The adopted lease (holds a reference), or NULL. */
+    struct lock_owner *covered_by; /* The covering owner (holds a reference), or NULL. */
+    struct lock_owner *covers;     /* The owner that this one covers, or NULL. */
     /* With `parent_id`, the name used in commands. Fixed while ranges are held. Owned. */
     char *path;
     uint64_t parent_id;
@@ -72,20 +72,20 @@ struct locker {
      * name waits for the file that has the name, and moves with it when it is renamed. */
     uint64_t granted_file_id;
     bool is_of_file; /* Copy of handle.is_of_file. */
-    bool by_text;    /* The owner is in fs.lockers_by_text. */
+    bool by_text;    /* The owner is in fs.lock_owners_by_text. */
     UT_hash_handle hh;
     bool lost; /* The session was lost, or an operator broke the hold. */
     bool told; /* The program was notified of the loss, or will be killed: the loss is final. */
     uid_t uid; /* User of the latest lock request. */
-    struct process_id process; /* Process of the latest lock request; {0, 0} if unknown. */
-    unsigned n_heirs;          /* Length of `heirs`. */
-    struct process_id *heirs;  /* Owned: `process`, then its ancestors, nearest first. */
-    bool visited;              /* `requests` is being iterated. */
+    struct process_id process;     /* Process of the latest lock request; {0, 0} if unknown. */
+    unsigned n_successors;         /* Length of `heirs`. */
+    struct process_id *successors; /* Owned: `process`, then its ancestors, nearest first. */
+    bool visited;                  /* `requests` is being iterated. */
     unsigned n_orphans; /* Requests that got their FUSE reply before the cluster's response. */
     struct lock_request_list requests; /* All pending requests of this owner. */
-    LIST_ENTRY(locker) in_file;
-    LIST_ENTRY(locker) in_fcntl; /* In lock_file.fcntl. */
-    LIST_ENTRY(locker) in_handle;
+    LIST_ENTRY(lock_owner) in_file;
+    LIST_ENTRY(lock_owner) in_fcntl; /* In lock_file.fcntl. */
+    LIST_ENTRY(lock_owner) in_handle;
 };
 
 /* Return the lock_file of a file or name, or NULL if the mount has no locks there. */
@@ -114,111 +114,114 @@ void lock_owners_bind(struct fs *fs,
                       const struct inode *inode);
 
 /* Return the file or name that a lock owner's commands address. */
-struct target lock_owner_target(const struct locker *l);
+struct target lock_owner_target(const struct lock_owner *l);
 
 /* Record the file on which the cluster has granted a request (0: a name without a file). */
-void lock_owner_granted_on(struct locker *l, uint64_t file_id);
+void lock_owner_granted_on(struct lock_owner *l, uint64_t file_id);
 
 /* Retarget an idle lock owner (no ranges, no commands in flight) to the file of a handle. */
-void lock_owner_retarget(struct locker *l, const struct handle *h);
+void lock_owner_retarget(struct lock_owner *l, const struct handle *h);
 
 /* Return the lock owner with this owner text, whether or not it holds a range; or NULL. */
-struct locker *locker_with_text(const struct fs *fs, struct bytes text);
+struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text);
 
 /* Return the lock owner that holds a range under this owner text, which may be the covered owner;
  * or NULL. */
-struct locker *lock_owner_find_holder(const struct fs *fs, struct bytes text);
+struct lock_owner *lock_owner_find_holder(const struct fs *fs, struct bytes text);
 
 /* Return true if a release of all holds of this owner text is in flight. The cluster may still show
  * the holds. */
 bool lock_owner_is_releasing(const struct fs *fs, struct bytes owner);
 
 /* Set the owner text. Takes ownership of `text`, which may be NULL. */
-void locker_set_text(struct locker *l, char *text);
+void lock_owner_set_text(struct lock_owner *l, char *text);
 
 /* Make a lock owner rely on a lease instead of a hold of its own. */
-void locker_adopt(struct locker *l, struct lease *lease);
+void lock_owner_adopt(struct lock_owner *l, struct lease *lease);
 
 /* Return the lock owner for a request on handle `h`, or NULL if none exists yet.
  *
  * The kernel identifies an open file by its address, and sends RELEASE late, so a closed file may
  * have had the same ID. flock owners are therefore looked up by handle; fcntl owners also by file.
  */
-struct locker *locker_find(const struct handle *h, enum locker_kind kind, uint64_t kernel_owner);
+struct lock_owner *
+lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
 
 /* Create and attach a lock owner. Its one reference is dropped by lock_owner_detach(). */
-struct locker *lock_owner_new(struct handle *h, enum locker_kind kind, uint64_t kernel_owner);
+struct lock_owner *
+lock_owner_new(struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
 
 /* Allocate a detached lock owner with one reference, for example to restore a saved one. The caller
- * fills it in. If the caller sets `handle` and calls locker_attach(), the reference passes to the
+ * fills it in. If the caller sets `handle` and calls lock_owner_attach(), the reference passes to the
  * file. */
-struct locker *locker_add_again(struct fs *fs,
-                                const struct target *target,
-                                enum locker_kind kind,
-                                uint64_t kernel_owner);
-void locker_attach(struct locker *l);
+struct lock_owner *lock_owner_alloc(struct fs *fs,
+                                    const struct target *target,
+                                    enum lock_owner_kind kind,
+                                    uint64_t kernel_owner);
+void lock_owner_attach(struct lock_owner *l);
 
 /* Mark the lock owner's saved record (fs/state/record.h) as modified. */
-void locker_changed(struct locker *l);
+void lock_owner_changed(struct lock_owner *l);
 
 /* Record that the program holds the bytes start..end in `mode` (RANGE_NONE: not at all). */
-void lock_owner_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
+void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode);
 
 /* Detach all lock owners of a handle after unmount, without releasing their locks. */
-void lockers_forget(struct handle *h);
+void lock_owners_forget(struct handle *h);
 
 /* Record that a lock owner uses handle `h`, which may differ from its first handle. */
-void locker_through(struct locker *l, struct handle *h);
+void lock_owner_use_handle(struct lock_owner *l, struct handle *h);
 
 /* Move a lock owner whose handle is being closed to the handle that it used most recently. This
  * happens when the kernel reuses the ID of an open file; the old file's remaining ranges are then
  * released with the new file. (FLUSH has already released a process's fcntl locks.)
  *
  * Return: false if the owner has no other open handle. */
-bool locker_move(struct locker *l);
+bool lock_owner_move(struct lock_owner *l);
 
 /* Return a lock owner of `h` that can cover a new lock of this kind and process, or NULL. */
-struct locker *
-lock_owner_find_covering(const struct handle *h, enum locker_kind kind, struct process_id process);
+struct lock_owner *lock_owner_find_covering(const struct handle *h,
+                                            enum lock_owner_kind kind,
+                                            struct process_id process);
 
-void locker_lean(struct locker *l, struct locker *on);
+void lock_owner_cover(struct lock_owner *l, struct lock_owner *on);
 
 /* End the covering of `l` and give it a new owner text. Does nothing if `l` is not covered. */
-void lock_owner_uncover(struct locker *l);
+void lock_owner_uncover(struct lock_owner *l);
 
 /* Remove a lock owner from its file and handle. Pending requests keep it allocated. */
-void lock_owner_detach(struct locker *l);
+void lock_owner_detach(struct lock_owner *l);
 
-void locker_ref(struct locker *l);
-void locker_unref(struct locker *l);
+void lock_owner_ref(struct lock_owner *l);
+void lock_owner_unref(struct lock_owner *l);
 
 /* Assign a new owner text, so that commands in flight for the old text cannot affect later locks.
  */
-void locker_rename(struct locker *l);
+void lock_owner_reset_text(struct lock_owner *l);
 
 /* Record the locking user and process, for authorization and for lost= signals. */
-void lock_owner_set_process(struct locker *l, uid_t uid, struct process_id process);
+void lock_owner_set_process(struct lock_owner *l, uid_t uid, struct process_id process);
 
 /* Return true if the lock owner holds a range and has not adopted a lease. */
-bool locker_holds(const struct locker *l);
+bool lock_owner_holds(const struct lock_owner *l);
 
 /* Return true if the owner's locks are still valid. If not, the caller must report the loss,
  * because the program now counts as notified. */
-bool locker_check(struct locker *l);
+bool lock_owner_check(struct lock_owner *l);
 
 /* Return true if a process with this uid and ancestry may act for the lock owner. The rules are
  * those for leases (fs/lease/lease_table.h). */
-bool lock_owner_authorized(const struct locker *l, uid_t uid, const struct lineage *caller);
+bool lock_owner_authorized(const struct lock_owner *l, uid_t uid, const struct lineage *caller);
 
 /* Return a holder on `target` that the caller may act for, or NULL. The caller needs the same uid,
  * and must be the locking process, a descendant or, after that process exits, a successor. */
-struct locker *lock_owner_find_authorized(struct fs *fs,
-                                          const struct target *target,
-                                          uid_t uid,
-                                          const struct lineage *caller);
+struct lock_owner *lock_owner_find_authorized(struct fs *fs,
+                                              const struct target *target,
+                                              uid_t uid,
+                                              const struct lineage *caller);
 
-/* Return a lock owner of this handle for which locker_holds() is true, or NULL. */
-struct locker *lock_owner_of_handle(const struct handle *h);
+/* Return a lock owner of this handle for which lock_owner_holds() is true, or NULL. */
+struct lock_owner *lock_owner_of_handle(const struct handle *h);
 
 /* Return true if an open file of this inode holds a flock or fcntl lock. */
 bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode);

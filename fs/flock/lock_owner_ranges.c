@@ -8,12 +8,12 @@
 
 /* ---- Saving ---- */
 
-static bool is_inline(const struct locker *l)
+static bool is_inline(const struct lock_owner *l)
 {
     return l->ranges.n <= LOCK_OWNER_RANGES_INLINE_MAX;
 }
 
-static void put_record(const struct locker *l, struct byte_range *r)
+static void put_record(const struct lock_owner *l, struct byte_range *r)
 {
     struct saved_state *saved = &l->file->fs->saved;
     Saved__LockerRange m = SAVED__LOCKER_RANGE__INIT;
@@ -32,12 +32,12 @@ static void remove_record(void *records, struct byte_range *r)
         records_remove(records, &r->place);
 }
 
-void lock_owner_ranges_init(struct locker *l)
+void lock_owner_ranges_init(struct lock_owner *l)
 {
     l->ranges = (struct byte_ranges){.on_remove = remove_record, .arg = l->file->fs->saved.records};
 }
 
-void lock_owner_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode)
+void lock_owner_ranges_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode)
 {
     struct records *records = l->file->fs->saved.records;
     bool was_inline = is_inline(l);
@@ -58,7 +58,7 @@ void lock_owner_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum 
     }
 }
 
-void lock_owner_ranges_fill(const struct locker *l,
+void lock_owner_ranges_fill(const struct lock_owner *l,
                             struct inline_ranges *memory,
                             Saved__Locker *out)
 {
@@ -80,7 +80,7 @@ void lock_owner_ranges_fill(const struct locker *l,
 /* ---- Restoring ---- */
 
 struct range_record {
-    uint64_t locker;
+    uint64_t lock_owner;
     uint64_t start;
     uint64_t end_inverted;
     uint64_t place;
@@ -90,8 +90,8 @@ struct range_record {
 static int compare_records(const void *a, const void *b)
 {
     const struct range_record *x = a, *y = b;
-    if (x->locker != y->locker)
-        return x->locker < y->locker ? -1 : 1;
+    if (x->lock_owner != y->lock_owner)
+        return x->lock_owner < y->lock_owner ? -1 : 1;
     return (x->start > y->start) - (x->start < y->start);
 }
 
@@ -126,13 +126,13 @@ int range_records_load(struct fs *fs, struct range_records *ret)
     return error;
 }
 
-/* Return the index of the first record whose lock owner number is at least `locker`. */
-static size_t lower_bound(const struct range_records *all, uint64_t locker)
+/* Return the index of the first record whose lock owner number is at least `lock_owner`. */
+static size_t lower_bound(const struct range_records *all, uint64_t lock_owner)
 {
     size_t low = 0, high = all->n;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (all->list[middle].locker < locker)
+        if (all->list[middle].lock_owner < lock_owner)
             low = middle + 1;
         else
             high = middle;
@@ -141,7 +141,8 @@ static size_t lower_bound(const struct range_records *all, uint64_t locker)
 }
 
 /* Return: false if the range is invalid or overlaps one that is already restored. */
-static bool restore_range(struct locker *l, uint64_t start, uint64_t end_inverted, uint32_t mode)
+static bool
+restore_range(struct lock_owner *l, uint64_t start, uint64_t end_inverted, uint32_t mode)
 {
     uint64_t end = UINT64_MAX - end_inverted;
     if (mode == RANGE_NONE || mode > RANGE_EXCLUSIVE || start > end ||
@@ -151,7 +152,9 @@ static bool restore_range(struct locker *l, uint64_t start, uint64_t end_inverte
     return true;
 }
 
-int locker_ranges_restore(struct locker *l, const Saved__Locker *m, struct range_records *all)
+int lock_owner_ranges_restore(struct lock_owner *l,
+                              const Saved__Locker *m,
+                              struct range_records *all)
 {
     size_t first = lower_bound(all, l->number), end = lower_bound(all, l->number + 1);
     if (end - first != m->range_records)

@@ -17,10 +17,13 @@
 #endif
 
 /* Initialize the empty range set of a new lock owner. */
-void lock_owner_ranges_init(struct locker *l);
+void lock_owner_ranges_init(struct lock_owner *l);
 
 /* Set the mode of the bytes start..end. The caller marks the lock owner's record as changed. */
-void lock_owner_ranges_set(struct locker *l, uint64_t start, uint64_t end, enum range_mode mode);
+void lock_owner_ranges_set(struct lock_owner *l,
+                           uint64_t start,
+                           uint64_t end,
+                           enum range_mode mode);
 
 /* Memory that a Saved__Locker refers to after lock_owner_ranges_fill(). */
 struct inline_ranges {
@@ -28,7 +31,7 @@ struct inline_ranges {
     Saved__Range *list[LOCK_OWNER_RANGES_INLINE_MAX];
 };
 
-void lock_owner_ranges_fill(const struct locker *l,
+void lock_owner_ranges_fill(const struct lock_owner *l,
                             struct inline_ranges *memory,
                             Saved__Locker *out);
 
@@ -44,7 +47,9 @@ int range_records_load(struct fs *fs, struct range_records *ret);
 /* Restore the ranges of a lock owner whose `number` is already set.
  *
  * Return: 0; -EBADMSG if ranges are missing, overlap or are invalid. */
-int locker_ranges_restore(struct locker *l, const Saved__Locker *m, struct range_records *all);
+int lock_owner_ranges_restore(struct lock_owner *l,
+                              const Saved__Locker *m,
+                              struct range_records *all);
 
 static inline Saved__Range saved_range(uint64_t start, uint64_t end, enum range_mode mode)
 {

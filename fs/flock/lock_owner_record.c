@@ -9,11 +9,11 @@
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct locker *l = (const struct locker *)s;
+    const struct lock_owner *l = (const struct lock_owner *)s;
     struct inline_ranges ranges;
     Saved__Locker m = SAVED__LOCKER__INIT;
     Saved__Process process = saved_process(l->process);
-    struct saved_heirs heirs;
+    struct saved_successors successors;
     struct saved_orphans *orphans = flock_orphans_pack(l);
     m.number = l->number;
     m.kind = (uint32_t)l->kind;
@@ -28,16 +28,16 @@ static void pack(const struct saved *s, struct buf *out)
     lock_owner_ranges_fill(l, &ranges, &m);
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
-    m.leans = l->leans != NULL ? l->leans->number : 0;
+    m.leans = l->covered_by != NULL ? l->covered_by->number : 0;
     m.of_file = l->is_of_file;
     m.lost = l->lost;
     m.told = l->told;
     m.uid = l->uid;
     m.process = &process;
-    saved_heirs_fill(&heirs, l->heirs, l->n_heirs);
-    m.heir_pids = heirs.pids;
-    m.heir_starts = heirs.starts;
-    m.n_heir_pids = m.n_heir_starts = l->n_heirs;
+    saved_successors_fill(&successors, l->successors, l->n_successors);
+    m.heir_pids = successors.pids;
+    m.heir_starts = successors.starts;
+    m.n_heir_pids = m.n_heir_starts = l->n_successors;
     if (orphans != NULL) {
         m.orphans = orphans->list;
         m.n_orphans = orphans->n;

@@ -40,13 +40,13 @@ static void found(struct search *s, const char *path, uint64_t token)
 
 /* Return true if the lock may belong to the caller. Unlike the full authorization check, this
  * filter needs no system call for each lock. */
-static bool is_related(struct search *s, const struct process_id *heirs, unsigned n_heirs)
+static bool is_related(struct search *s, const struct process_id *successors, unsigned n_successors)
 {
     const struct lineage *caller = caller_of(s);
     unsigned i = 0;
-    while (i < n_heirs && !lineage_contains(caller, heirs[i]))
+    while (i < n_successors && !lineage_contains(caller, successors[i]))
         i++;
-    return i < n_heirs;
+    return i < n_successors;
 }
 
 static void search_lock_owners(struct search *s)
@@ -54,12 +54,13 @@ static void search_lock_owners(struct search *s)
     const struct lock_file *f = s->fs->lock_files;
     f = f != NULL ? ELMT_FROM_HH(f->hh.tbl, f->hh.tbl->tail) : NULL;
     for (unsigned n = 0; f != NULL && n < SEARCH_MAX; f = f->hh.prev, n++) {
-        const struct locker *l = LIST_FIRST(&f->lockers);
+        const struct lock_owner *l = LIST_FIRST(&f->lock_owners);
         /* Skip the requested lock, which may have many waiters. */
         if (strcmp(f->path, s->path) == 0)
             continue;
         for (; l != NULL && n < SEARCH_MAX && common_with(s, f->path) > s->common; n++) {
-            if (locker_holds(l) && l->token != 0 && is_related(s, l->heirs, l->n_heirs) &&
+            if (lock_owner_holds(l) && l->token != 0 &&
+                is_related(s, l->successors, l->n_successors) &&
                 lock_owner_authorized(l, s->uid, caller_of(s)))
                 found(s, f->path, l->token);
             l = LIST_NEXT(l, in_file);
@@ -74,7 +75,8 @@ static void search_leases(struct search *s)
     l = l != NULL ? ELMT_FROM_HH(l->hh.tbl, l->hh.tbl->tail) : NULL;
     for (unsigned n = 0; l != NULL && n < SEARCH_MAX; l = l->hh.prev, n++) {
         if (l->state == LEASE_LIVE && common_with(s, l->at->path) > s->common &&
-            is_related(s, l->heirs, l->n_heirs) && leases_authorised(t, l, s->uid, caller_of(s)))
+            is_related(s, l->successors, l->n_successors) &&
+            leases_authorised(t, l, s->uid, caller_of(s)))
             found(s, l->at->path, l->token);
     }
 }

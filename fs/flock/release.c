@@ -38,7 +38,7 @@ static void on_released(void *arg, const struct client_result *result)
 
 void lock_command_fill(Hf__Command *command,
                        ProtobufCBinaryData *path,
-                       const struct locker *l,
+                       const struct lock_owner *l,
                        uint32_t op,
                        uint64_t start,
                        uint64_t end)
@@ -52,7 +52,7 @@ void lock_command_fill(Hf__Command *command,
     if (command->file_id != 0)
         command->flags = !l->is_of_file ? WIRE_F_OR_NAME : fs->options->files ? WIRE_F_REMOVED : 0;
     command->owner = pack_binary(bytes_str(l->text));
-    command->kind = l->kind == LOCKER_FLOCK ? WIRE_KIND_FLOCK : WIRE_KIND_POSIX;
+    command->kind = l->kind == LOCK_OWNER_FLOCK ? WIRE_KIND_FLOCK : WIRE_KIND_POSIX;
     command->start = start;
     command->end_inverted = UINT64_MAX - end;
 }
@@ -62,8 +62,8 @@ int lock_command_send(
 {
     if (fs->failed || fs->closed)
         return EIO;
-    struct inherited_command *old = inherited_lock(fs, command);
-    if (old != NULL && inherited_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0) {
+    struct pending_command *old = pending_commands_find_lock(fs, command);
+    if (old != NULL && pending_commands_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0) {
         *ret_handle = old->handle;
         return 0;
     }
@@ -78,8 +78,8 @@ int lock_command_send_release(struct fs *fs,
 {
     if (fs->failed || fs->closed)
         return EIO;
-    struct inherited_command *old = inherited_lock(fs, command);
-    if (old != NULL && inherited_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0)
+    struct pending_command *old = pending_commands_find_lock(fs, command);
+    if (old != NULL && pending_commands_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0)
         return 0;
     int r = client_upkeep(fs->client, command, CLIENT_NO_TIMEOUT, cb, arg, NULL);
     return r < 0 ? errno_of_status(r) : 0;
@@ -94,7 +94,7 @@ static void release_add(struct lock_release *release, struct lock_file *f)
     lock_file_ref(f);
 }
 
-void flock_send_release(const struct locker *l, uint64_t start, uint64_t end)
+void flock_send_release(const struct lock_owner *l, uint64_t start, uint64_t end)
 {
     Hf__Command command;
     ProtobufCBinaryData path;
@@ -113,7 +113,7 @@ void flock_send_release(const struct locker *l, uint64_t start, uint64_t end)
     release_add(release, f);
 }
 
-void locking_release_again(struct fs *fs, const char *path, const Hf__Command *command)
+void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *command)
 {
     struct lock_release *release = xcalloc(1, sizeof *release);
     bool is_whole = command->start == 0 && command->end_inverted == 0;
@@ -130,7 +130,7 @@ void locking_release_again(struct fs *fs, const char *path, const Hf__Command *c
                                                             command->file_id, false}));
 }
 
-bool flock_is_unlocking(const struct locker *l)
+bool flock_is_unlocking(const struct lock_owner *l)
 {
     const struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link)
@@ -145,13 +145,13 @@ bool flock_is_unlocking(const struct locker *l)
 
 /* Reduce the cluster's hold to the ranges that `l` still holds, now that it covers no other owner.
  */
-static void reconcile(struct locker *l)
+static void reconcile(struct lock_owner *l)
 {
     if (byte_ranges_all(&l->ranges))
         return;
     if (l->ranges.n == 0) {
         flock_send_release(l, 0, RANGE_END);
-        locker_rename(l);
+        lock_owner_reset_text(l);
         return;
     }
     struct lock_request *r = lock_request_new(l->file->fs);
@@ -165,37 +165,37 @@ static void reconcile(struct locker *l)
     lock_request_undo(r);
 }
 
-void flock_uncover(struct locker *l)
+void flock_uncover(struct lock_owner *l)
 {
-    struct locker *on = l->leans;
-    locker_ref(on);
+    struct lock_owner *on = l->covered_by;
+    lock_owner_ref(on);
     lock_owner_uncover(l);
     reconcile(on);
-    locker_unref(on);
+    lock_owner_unref(on);
 }
 
-void flock_drop_covered(struct locker *l)
+void flock_drop_covered(struct lock_owner *l)
 {
-    struct locker *leaner = l->leaner;
-    if (leaner == NULL)
+    struct lock_owner *covers = l->covers;
+    if (covers == NULL)
         return;
-    lock_owner_set(leaner, 0, RANGE_END, RANGE_NONE);
-    lock_owner_uncover(leaner);
+    lock_owner_set(covers, 0, RANGE_END, RANGE_NONE);
+    lock_owner_uncover(covers);
 }
 
 /* ---- Close ---- */
 
-static void drop(struct locker *l)
+static void drop(struct lock_owner *l)
 {
     struct lock_request *r, *next;
     bool any = l->adopted == NULL && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests));
-    locker_ref(l);
+    lock_owner_ref(l);
     lock_owner_detach(l);
     if (l->ranges.n > 0)
         lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
-    if (l->leans != NULL)
+    if (l->covered_by != NULL)
         flock_uncover(l);
-    else if (any && l->leaner == NULL) /* Otherwise the covered owner needs the hold. */
+    else if (any && l->covers == NULL) /* Otherwise the covered owner needs the hold. */
         flock_send_release(l, 0, RANGE_END);
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {
@@ -211,32 +211,32 @@ static void drop(struct locker *l)
         if (r->orphan)
             lock_request_cancel_orphan(r);
     }
-    locker_unref(l);
+    lock_owner_unref(l);
 }
 
-void locking_flush(const struct handle *h, uint64_t owner)
+void flock_flush(const struct handle *h, uint64_t owner)
 {
-    struct locker *l = locker_find(h, LOCKER_FCNTL, owner);
+    struct lock_owner *l = lock_owner_find(h, LOCK_OWNER_FCNTL, owner);
     if (l != NULL)
         drop(l);
 }
 
-void locking_release_handle(struct handle *h)
+void flock_release_handle(struct handle *h)
 {
-    struct locker *l, *next;
+    struct lock_owner *l, *next;
     h->closed = true;
-    LIST_FOREACH_SAFE(l, &h->lockers, in_handle, next)
+    LIST_FOREACH_SAFE(l, &h->lock_owners, in_handle, next)
     {
-        (void)locker_move(l); /* Owners that cannot move are dropped below. */
+        (void)lock_owner_move(l); /* Owners that cannot move are dropped below. */
     }
-    while ((l = LIST_FIRST(&h->lockers)) != NULL)
+    while ((l = LIST_FIRST(&h->lock_owners)) != NULL)
         drop(l);
 }
 
-void flock_release_owner(struct locker *l)
+void flock_release_owner(struct lock_owner *l)
 {
     lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
-    if (l->leans != NULL) {
+    if (l->covered_by != NULL) {
         flock_uncover(l);
         return;
     }
@@ -246,5 +246,5 @@ void flock_release_owner(struct locker *l)
         return;
     }
     flock_send_release(l, 0, RANGE_END);
-    locker_rename(l);
+    lock_owner_reset_text(l);
 }

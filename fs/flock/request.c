@@ -22,20 +22,21 @@
 
 struct fs *lock_request_fs(const struct lock_request *r)
 {
-    return r->locker->file->fs;
+    return r->lock_owner->file->fs;
 }
 
 /* ---- Start ---- */
 
-static struct locker *lock_owner_get(struct handle *h, enum locker_kind kind, uint64_t owner)
+static struct lock_owner *
+lock_owner_get(struct handle *h, enum lock_owner_kind kind, uint64_t owner)
 {
-    struct locker *l = locker_find(h, kind, owner);
+    struct lock_owner *l = lock_owner_find(h, kind, owner);
     return l != NULL ? l : lock_owner_new(h, kind, owner);
 }
 
 void lock_request_restart(struct lock_request *r)
 {
-    struct locker *old = r->locker;
+    struct lock_owner *old = r->lock_owner;
     if (!fuse_request_waiting(&r->request)) {
         lock_request_finish(r, 0);
         return;
@@ -46,14 +47,14 @@ void lock_request_restart(struct lock_request *r)
     r->restart = false;
     TAILQ_REMOVE(&old->requests, r, link);
     lock_request_join(r, lock_owner_get(r->handle, r->want.kind, old->kernel_owner));
-    locker_unref(old);
-    if (locking_may_begin(r->locker))
+    lock_owner_unref(old);
+    if (flock_may_begin(r->lock_owner))
         lock_request_begin(r);
 }
 
 /* Cancel the owner's interrupted waits that still keep their queue positions, because the program
  * has made a different call. */
-static void cancel_interrupted_waits(struct locker *l)
+static void cancel_interrupted_waits(struct lock_owner *l)
 {
     struct lock_request *r;
     do {
@@ -73,9 +74,9 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         (void)fuse_reply_err(req, ESTALE);
         return;
     }
-    struct locker *l = locker_find(h, want->kind, owner);
+    struct lock_owner *l = lock_owner_find(h, want->kind, owner);
     if (l != NULL)
-        locker_through(l, h);
+        lock_owner_use_handle(l, h);
     struct lock_request *r = NULL;
     if (l != NULL && want->mode != RANGE_NONE)
         r = lock_request_find_interrupted(l, want, fuse_req_ctx(req)->pid);
@@ -93,7 +94,7 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
     handle_ref(h);
     if (!h->was_locked) {
         h->was_locked = true;
-        snapshot_detach(&h->snapshot); /* It shows the previous holder. */
+        report_snapshot_detach(&h->snapshot); /* It shows the previous holder. */
         handle_changed(h);
     }
     r->want = *want;
@@ -108,17 +109,17 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
     else
         lock_request_watch_tree(r);
-    if (locking_may_begin(r->locker) || lock_request_was_begun(r))
+    if (flock_may_begin(r->lock_owner) || lock_request_was_begun(r))
         lock_request_begin(r);
 }
 
 void flock_resume_after_rename(struct lock_file *f)
 {
-    struct locker *l, *next;
+    struct lock_owner *l, *next;
     if (f == NULL)
         return;
     lock_file_ref(f);
-    LIST_FOREACH_SAFE(l, &f->lockers, in_file, next)
+    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
     {
         flock_run_queue(l);
     }
@@ -131,14 +132,14 @@ void flock_resume_after_rename(struct lock_file *f)
 static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
 {
     struct lock_file *f, *next_file;
-    struct locker *l, *next_owner;
+    struct lock_owner *l, *next_owner;
     struct lock_request *r, *next;
     HASH_ITER(hh, fs->lock_files, f, next_file)
     {
         lock_file_ref(f);
-        LIST_FOREACH_SAFE(l, &f->lockers, in_file, next_owner)
+        LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next_owner)
         {
-            locker_ref(l);
+            lock_owner_ref(l);
             l->visited = true;
             TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
             {
@@ -147,7 +148,7 @@ static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
             l->visited = false;
             if (l->n_orphans == 0)
                 flock_run_queue(l);
-            locker_unref(l);
+            lock_owner_unref(l);
         }
         lock_file_unref(f);
     }
@@ -163,7 +164,7 @@ static void on_resumed(struct lock_request *r)
 
 static void on_ended(struct lock_request *r)
 {
-    if (r->step == STEP_SESSION && r->locker->lost)
+    if (r->step == STEP_SESSION && r->lock_owner->lost)
         lock_request_finish(r, ESTALE);
     else if (r->step == STEP_SESSION)
         lock_request_send_step(r, STEP_ACQUIRE);
@@ -196,7 +197,7 @@ static void on_close(struct lock_request *r)
         lock_request_finish(r, EIO);
 }
 
-void locking_close(struct fs *fs)
+void flock_close(struct fs *fs)
 {
     visit_all(fs, on_close);
 }

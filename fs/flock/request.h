@@ -22,7 +22,7 @@
 
 /* The parameters of a flock or fcntl request. */
 struct lock_want {
-    enum locker_kind kind;
+    enum lock_owner_kind kind;
     enum range_mode mode; /* RANGE_NONE: unlock. */
     bool sleep;
     uint64_t start; /* flock always uses the whole range. */
@@ -40,32 +40,32 @@ bool flock_has_queue_position(const struct handle *h,
                               pid_t thread);
 
 /* Release a process's fcntl locks on a file, asynchronously, because it closed a descriptor. */
-void locking_flush(const struct handle *h, uint64_t owner);
+void flock_flush(const struct handle *h, uint64_t owner);
 
 /* Release all locks of an open file after its last close. */
-void locking_release_handle(struct handle *h);
+void flock_release_handle(struct handle *h);
 
 /* Release all ranges of a lock owner and of the owner that it covers. The caller checks
  * authorization. Pending requests restart on a new lock owner, and `l` may be freed. */
-void flock_release_owner(struct locker *l);
+void flock_release_owner(struct lock_owner *l);
 
 /* Track and resend a release that the previous daemon left in flight.
  * @path: the command's only path. */
-void locking_release_again(struct fs *fs, const char *path, const Hf__Command *command);
+void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *command);
 
 /* Clear the ranges of the owner that `l` covers, and end the covering. The caller must hold a
  * reference to `l`. */
-void flock_drop_covered(struct locker *l);
+void flock_drop_covered(struct lock_owner *l);
 
 /* Respond to the leader's probe whether a lock that another client requests is still in use. The
  * file may be closed already while its release has not been sent yet. */
-void locking_on_inquiry(struct fs *fs, const Hf__Event *event);
+void holder_probe_respond(struct fs *fs, const Hf__Event *event);
 
 /* Start the requests on `f` (may be NULL) that waited for a rename to finish. */
 void flock_resume_after_rename(struct lock_file *f);
 
 /* Return true if an unlock of this owner is in flight. The cluster may have applied it already. */
-bool flock_is_unlocking(const struct locker *l);
+bool flock_is_unlocking(const struct lock_owner *l);
 
 /* Continue the requests that wait for the session to resume or end. */
 void flock_session_resumed(struct fs *fs);
@@ -83,12 +83,12 @@ struct saved_orphans {
         Saved__Range want;
     } all[];
 };
-struct saved_orphans *flock_orphans_pack(const struct locker *l); /* NULL if there are none. */
+struct saved_orphans *flock_orphans_pack(const struct lock_owner *l); /* NULL if there are none. */
 void flock_orphans_free(struct saved_orphans *o);
-void locking_orphan_restore(struct locker *l, const Saved__Orphan *m);
+void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m);
 
 /* Shut down: fail the requests that have no command in flight. The others finish when the client
  * closes. No request may wait for a timer afterward, because the client may be freed first. */
-void locking_close(struct fs *fs);
+void flock_close(struct fs *fs);
 
 #endif

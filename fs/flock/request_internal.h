@@ -26,8 +26,8 @@ enum step {
 
 struct lock_request {
     struct fuse_request request;
-    struct handle *handle; /* Holds a reference. */
-    struct locker *locker; /* Holds a reference. */
+    struct handle *handle;         /* Holds a reference. */
+    struct lock_owner *lock_owner; /* Holds a reference. */
     struct lock_want want;
     enum step step;
     bool sent;     /* A command is awaiting its response. */
@@ -64,9 +64,9 @@ void lock_request_restart(struct lock_request *r);
 struct lock_request *lock_request_new(struct fs *fs);
 
 /* Append a request to a lock owner's list. The request takes a reference to the owner. */
-void lock_request_join(struct lock_request *r, struct locker *l);
+void lock_request_join(struct lock_request *r, struct lock_owner *l);
 
-/* Run a request. Its lock owner must be free to send commands: see locking_may_begin(). */
+/* Run a request. Its lock owner must be free to send commands: see flock_may_begin(). */
 void lock_request_begin(struct lock_request *r);
 
 /* Return the ID of the waiter for deadlock detection, or 0 for none. */
@@ -91,15 +91,15 @@ void lock_request_undo(struct lock_request *r);
 void lock_request_finish(struct lock_request *r, int error);
 
 /* Return true if a request of this lock owner has already sent a command. */
-bool flock_has_sent_command(const struct locker *l);
+bool flock_has_sent_command(const struct lock_owner *l);
 
 /* Return true if the owner may start a request. It may not while it has orphans, or while its file
  * is being renamed and the right name is unknown, unless it already sent a command under the old
  * name. */
-bool locking_may_begin(const struct locker *l);
+bool flock_may_begin(const struct lock_owner *l);
 
-/* Start the owner's queued requests, as far as locking_may_begin() allows. */
-void flock_run_queue(struct locker *l);
+/* Start the owner's queued requests, as far as flock_may_begin() allows. */
+void flock_run_queue(struct lock_owner *l);
 
 /* Start the request's timer: its timeout, next deadlock check, or the end of `in_place`. */
 void lock_request_set_timer(struct lock_request *r, uint64_t ms);
@@ -118,7 +118,7 @@ void lock_request_cancel_orphan(struct lock_request *r);
  *
  * @thread: the calling thread; a call from another thread is a separate wait. */
 struct lock_request *
-lock_request_find_interrupted(struct locker *l, const struct lock_want *want, pid_t thread);
+lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want, pid_t thread);
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h);
 
 /* ---- release.c ---- */
@@ -128,7 +128,7 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
  * @path: storage that the command points to. */
 void lock_command_fill(Hf__Command *command,
                        ProtobufCBinaryData *path,
-                       const struct locker *l,
+                       const struct lock_owner *l,
                        uint32_t op,
                        uint64_t start,
                        uint64_t end);
@@ -147,10 +147,10 @@ int lock_command_send_release(struct fs *fs,
                               void *arg);
 
 /* Release the bytes start..end asynchronously. */
-void flock_send_release(const struct locker *l, uint64_t start, uint64_t end);
+void flock_send_release(const struct lock_owner *l, uint64_t start, uint64_t end);
 
 /* End the covering of `l`, and reduce the cluster's hold to the covering owner's ranges. */
-void flock_uncover(struct locker *l);
+void flock_uncover(struct lock_owner *l);
 
 /* ---- request_record.c ---- */
 

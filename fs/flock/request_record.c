@@ -60,7 +60,7 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
 }
 
 /* The requests of a detached owner are not saved: the client library undoes their commands. */
-struct saved_orphans *flock_orphans_pack(const struct locker *l)
+struct saved_orphans *flock_orphans_pack(const struct lock_owner *l)
 {
     const struct lock_request *r;
     size_t n = 0;
@@ -96,18 +96,18 @@ bool lock_request_was_begun(const struct lock_request *r)
     bool unlocks = r->want.mode == RANGE_NONE;
     Hf__Command command;
     ProtobufCBinaryData path;
-    if (fs->inherited == NULL)
+    if (fs->pending_commands == NULL)
         return false;
-    lock_command_fill(&command, &path, r->locker, unlocks ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
+    lock_command_fill(&command, &path, r->lock_owner, unlocks ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
                       r->want.start, r->want.end);
     if (!unlocks) {
         command.mode = (uint32_t)r->want.mode;
         command.agent = lock_request_agent(r);
     }
-    if (inherited_lock(fs, &command) != NULL)
+    if (pending_commands_find_lock(fs, &command) != NULL)
         return true;
     command.wait_ms = r->want.sleep ? UINT64_MAX : 0;
-    return inherited_lock(fs, &command) != NULL;
+    return pending_commands_find_lock(fs, &command) != NULL;
 }
 
 /* Reattach a restored orphan to its pending command. If the client has no such command, undo the
@@ -116,11 +116,11 @@ static void reattach_command(struct lock_request *r)
 {
     Hf__Command command;
     ProtobufCBinaryData path;
-    lock_command_fill(&command, &path, r->locker, WIRE_OP_ACQUIRE, r->want.start, r->want.end);
+    lock_command_fill(&command, &path, r->lock_owner, WIRE_OP_ACQUIRE, r->want.start, r->want.end);
     command.mode = (uint32_t)r->want.mode;
     command.wait_ms = r->want.sleep ? UINT64_MAX : 0;
     command.agent = lock_request_agent(r);
-    if (inherited_lock(lock_request_fs(r), &command) == NULL) {
+    if (pending_commands_find_lock(lock_request_fs(r), &command) == NULL) {
         if (r->lease != NULL) {
             leases_ended(r->lease, true);
             lease_unref(r->lease);
@@ -142,20 +142,20 @@ static void reattach_command(struct lock_request *r)
 static void release_renamed(const struct lock_request *r)
 {
     struct fs *fs = lock_request_fs(r);
-    const struct inherited_command *renamed =
-        inherited_at(fs, WIRE_OP_RENAME, r->locker->path, NULL);
+    const struct pending_command *renamed =
+        pending_commands_find(fs, WIRE_OP_RENAME, r->lock_owner->path, NULL);
     Hf__Command command;
     ProtobufCBinaryData path;
-    if (renamed == NULL || renamed->command->n_paths < 2 || r->locker->file->file_id != 0)
+    if (renamed == NULL || renamed->command->n_paths < 2 || r->lock_owner->file->file_id != 0)
         return;
-    lock_command_fill(&command, &path, r->locker, WIRE_OP_RELEASE, r->want.start, r->want.end);
+    lock_command_fill(&command, &path, r->lock_owner, WIRE_OP_RELEASE, r->want.start, r->want.end);
     path = renamed->command->paths[1];
     command.parent_id = renamed->command->parent2_id;
     /* Best effort: the session's end also releases it. */
     (void)lock_command_send_release(fs, &command, NULL, NULL);
 }
 
-void locking_orphan_restore(struct locker *l, const Saved__Orphan *m)
+void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
 {
     struct fs *fs = l->file->fs;
     struct lock_request *r = lock_request_new(fs);

@@ -34,7 +34,7 @@ void stale_holds_release(struct fs *fs, const Hf__QueryReply *reply)
         const Hf__Node *node = reply->nodes[i];
         const Hf__Hold *h = node->n_holds > 0 ? node->holds[0] : NULL;
         if (h != NULL && h->session_bound && owner_is_of(&fs->namer, pack_bytes(h->owner)) &&
-            locker_with_text(fs, pack_bytes(h->owner)) == NULL)
+            lock_owner_with_text(fs, pack_bytes(h->owner)) == NULL)
             release(fs, node, h);
     }
 }

@@ -2,13 +2,13 @@
  *
  * A daemon leaves such a hold if it dies just before sending the release, for example of a file
  * that was renamed and immediately closed. A non-blocking request would clear the hold through a
- * holder probe (locking_on_inquiry()), but a blocking request would wait until unmount. */
+ * holder probe (holder_probe_respond()), but a blocking request would wait until unmount. */
 #ifndef HOLDFAST_FS_FLOCK_STALE_HOLD_H
 #define HOLDFAST_FS_FLOCK_STALE_HOLD_H
 
 #include "fs/core/fs.h"
 
-/* Release the stale holds in the response to the query that session_recheck() sends. */
+/* Release the stale holds in the response to the query that revalidate_session() sends. */
 void stale_holds_release(struct fs *fs, const Hf__QueryReply *reply);
 
 #endif

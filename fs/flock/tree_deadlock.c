@@ -44,14 +44,16 @@ static bool is_held_by_caller(const struct tree_check *c, const Hf__Hold *h)
         return false;
     if (h->kind == WIRE_KIND_API)
         return is_run_above(c, h, &caller);
-    const struct locker *locker = lock_owner_find_holder(fs, pack_bytes(h->owner));
+    const struct lock_owner *lock_owner = lock_owner_find_holder(fs, pack_bytes(h->owner));
     const struct lease *lease = leases_find(&fs->leases, h->token);
-    if ((locker != NULL && process_equal(locker->process, c->process)) ||
-        (lease != NULL && lease->n_heirs > 0 && process_equal(lease->heirs[0], c->process)))
+    if ((lock_owner != NULL && process_equal(lock_owner->process, c->process)) ||
+        (lease != NULL && lease->n_successors > 0 &&
+         process_equal(lease->successors[0], c->process)))
         return true;
-    bool is_related = locker != NULL ? lock_owner_authorized(locker, c->caller.uid, &caller)
-                                     : lease != NULL && leases_authorised(&fs->leases, lease,
-                                                                          c->caller.uid, &caller);
+    bool is_related =
+        lock_owner != NULL
+            ? lock_owner_authorized(lock_owner, c->caller.uid, &caller)
+            : lease != NULL && leases_authorised(&fs->leases, lease, c->caller.uid, &caller);
     return is_related && open_files_has((uint32_t)c->caller.pid, LOCK_COMPONENT_RESERVED);
 }
 

@@ -20,13 +20,13 @@ struct succession {
         struct process_id id;
         struct process_watch *watch; /* Holds a reference; NULL if it exited before a restore. */
         struct process_job job;      /* Recorded when the lease was acquired. */
-    } heirs[];                       /* The acquiring process, then its ancestors, nearest first. */
+    } successors[];                  /* The acquiring process, then its ancestors, nearest first. */
 };
 
 static void succession_free(struct succession *s)
 {
     for (unsigned i = 0; s != NULL && i < s->n; i++)
-        process_watch_unref(s->heirs[i].watch);
+        process_watch_unref(s->successors[i].watch);
     free(s);
 }
 
@@ -41,12 +41,12 @@ static struct process_watch *watch(const struct lease *h, struct process_id id)
 /* Detach the lease from the process that it is renewed for. */
 static void detach(struct lease *h)
 {
-    struct process_watch *w = h->keeper;
+    struct process_watch *w = h->holder;
     if (w == NULL)
         return;
-    h->keeper = NULL;
+    h->holder = NULL;
     lease_changed(h);
-    TAILQ_REMOVE(&w->leases, h, in_keeper);
+    TAILQ_REMOVE(&w->leases, h, in_holder);
     process_watch_unref(w);
 }
 
@@ -58,8 +58,8 @@ static bool attach(struct lease *h, struct process_watch *w)
         return false;
     process_watch_ref(w);
     detach(h);
-    TAILQ_INSERT_TAIL(&w->leases, h, in_keeper);
-    h->keeper = w;
+    TAILQ_INSERT_TAIL(&w->leases, h, in_holder);
+    h->holder = w;
     lease_changed(h);
     return true;
 }
@@ -78,9 +78,9 @@ static bool attach_id(struct lease *h, struct process_id id)
 static void release_unheld(struct lease *h)
 {
     h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
-    lease_unkeep(h);
+    auto_renew_stop(h);
     client_lease_keep(h->deadline, false);
-    h->table->on_keeper_gone(h->table->arg, h);
+    h->table->on_holder_gone(h->table->arg, h);
 }
 
 /* Pass the lease to the next successor after its holder has exited and its file is closed.  A
@@ -89,7 +89,7 @@ static void pass_to_successor(struct lease *h)
 {
     struct succession *s = h->succession;
     while (s->next < s->n) {
-        const struct successor_process *successor = &s->heirs[s->next++];
+        const struct successor_process *successor = &s->successors[s->next++];
         if (!process_inherits(successor->job, s->job, s->end))
             break;
         s->job = successor->job;
@@ -101,7 +101,7 @@ static void pass_to_successor(struct lease *h)
     release_unheld(h);
 }
 
-void lease_keeper_exited(struct process_watch *w)
+void auto_renew_holder_exited(struct process_watch *w)
 {
     enum process_end end = process_watch_end(w);
     struct lease *h;
@@ -131,19 +131,19 @@ static int refuse(uid_t uid, uint32_t pid, int error)
     return -ENOSPC;
 }
 
-int leases_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage)
+int auto_renew_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage)
 {
     int r = process_identify(t->processes, tid, ret_lineage);
     if (r == -EACCES && !t->keep_all)
         return 0; /* The option `unseen` applies to a hidden caller. */
     if (r == 0 && t->keep_all)
-        r = process_watches_admit(&t->watches, uid, ret_lineage->ids, ret_lineage->n_heirs);
+        r = process_watches_admit(&t->watches, uid, ret_lineage->ids, ret_lineage->n_successors);
     return r < 0 ? refuse(uid, tid, r) : 0;
 }
 
-int leases_keep(struct lease *h, struct process_id process)
+int auto_renew_for_process(struct lease *h, struct process_id process)
 {
-    bool is_kept = lease_is_kept(h);
+    bool is_kept = auto_renew_is_active(h);
     int r = process_watches_admit(&h->table->watches, h->uid, &process, 1);
     if (r < 0)
         return refuse(h->uid, process.pid, r);
@@ -157,33 +157,33 @@ int leases_keep(struct lease *h, struct process_id process)
     return 0;
 }
 
-void lease_keep_made(struct lease *h)
+void auto_renew_start(struct lease *h)
 {
-    struct succession *s = xcalloc(1, sizeof *s + h->n_heirs * sizeof s->heirs[0]);
+    struct succession *s = xcalloc(1, sizeof *s + h->n_successors * sizeof s->successors[0]);
     h->succession = s;
-    for (unsigned i = 0; i < h->n_heirs; i++) {
-        struct process_watch *w = watch(h, h->heirs[i]);
+    for (unsigned i = 0; i < h->n_successors; i++) {
+        struct process_watch *w = watch(h, h->successors[i]);
         if (w != NULL)
-            s->heirs[s->n++] =
-                (struct successor_process){h->heirs[i], w, process_job_of(h->heirs[i])};
+            s->successors[s->n++] =
+                (struct successor_process){h->successors[i], w, process_job_of(h->successors[i])};
     }
     /* The acquiring process is waiting for the reply, so it normally runs.  A hard link, however,
      * copies the successors of the original lease, which may have exited. */
     while (s->next < s->n) {
-        const struct successor_process *successor = &s->heirs[s->next++];
+        const struct successor_process *successor = &s->successors[s->next++];
         s->job = successor->job;
         if (attach(h, successor->watch))
             return;
     }
-    lease_unkeep(h);
+    auto_renew_stop(h);
 }
 
-bool lease_is_kept(const struct lease *h)
+bool auto_renew_is_active(const struct lease *h)
 {
-    return h->keeper != NULL || h->succession != NULL;
+    return h->holder != NULL || h->succession != NULL;
 }
 
-void lease_unkeep(struct lease *h)
+void auto_renew_stop(struct lease *h)
 {
     detach(h);
     succession_free(h->succession);
@@ -199,11 +199,11 @@ void lease_file_opened(struct lease *h)
 void lease_file_closing(struct lease *h, uint32_t tid)
 {
     struct succession *s = h->succession;
-    if (s == NULL || (h->keeper != NULL && !process_watch_has_exited(h->keeper)))
+    if (s == NULL || (h->holder != NULL && !process_watch_has_exited(h->holder)))
         return;
     struct process_id process = process_of_thread(h->table->processes, tid);
     struct process_job job = process_job_of(process);
-    if (process.pid != 0 && job.session != s->heirs[0].job.session)
+    if (process.pid != 0 && job.session != s->successors[0].job.session)
         s->job = job;
     lease_changed(h);
 }
@@ -211,18 +211,18 @@ void lease_file_closing(struct lease *h, uint32_t tid)
 void lease_file_closed(struct lease *h)
 {
     h->is_open = false;
-    if (h->succession != NULL && h->keeper == NULL)
+    if (h->succession != NULL && h->holder == NULL)
         pass_to_successor(h);
 }
 
 /* ---- Saving and restoring ---- */
 
-void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Saved__Lease *out)
+void auto_renew_fill(const struct lease *h, struct auto_renew_record *r, Saved__Lease *out)
 {
     const struct succession *s = h->succession;
-    if (h->keeper != NULL) {
-        r->keeper = saved_process(h->keeper->id);
-        out->keeper = &r->keeper;
+    if (h->holder != NULL) {
+        r->holder = saved_process(h->holder->id);
+        out->keeper = &r->holder;
     }
     if (s == NULL)
         return;
@@ -232,12 +232,12 @@ void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Sav
     out->end = (uint32_t)s->end;
     out->next = s->next;
     for (unsigned i = 0; i < s->n; i++) {
-        r->processes[i] = saved_process(s->heirs[i].id);
-        r->heirs[i] = (Saved__Heir)SAVED__HEIR__INIT;
-        r->heirs[i].process = &r->processes[i];
-        r->heirs[i].group = s->heirs[i].job.group;
-        r->heirs[i].session = s->heirs[i].job.session;
-        r->list[i] = &r->heirs[i];
+        r->processes[i] = saved_process(s->successors[i].id);
+        r->successors[i] = (Saved__Heir)SAVED__HEIR__INIT;
+        r->successors[i].process = &r->processes[i];
+        r->successors[i].group = s->successors[i].job.group;
+        r->successors[i].session = s->successors[i].job.session;
+        r->list[i] = &r->successors[i];
     }
     out->heirs = r->list;
     out->n_heirs = s->n;
@@ -246,7 +246,7 @@ void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Sav
 static struct succession *succession_restore(const struct lease *h, const Saved__Lease *record)
 {
     unsigned n = record->n_heirs < LINEAGE_MAX ? (unsigned)record->n_heirs : LINEAGE_MAX;
-    struct succession *s = xcalloc(1, sizeof *s + n * sizeof s->heirs[0]);
+    struct succession *s = xcalloc(1, sizeof *s + n * sizeof s->successors[0]);
     s->job = (struct process_job){record->job_group, record->job_session};
     s->end = record->end <= PROCESS_KILLED ? (enum process_end)record->end : PROCESS_KILLED;
     s->n = n;
@@ -254,28 +254,28 @@ static struct succession *succession_restore(const struct lease *h, const Saved_
     for (unsigned i = 0; i < n; i++) {
         const Saved__Heir *successor = record->heirs[i];
         struct process_id id = saved_process_id(successor->process);
-        s->heirs[i] =
+        s->successors[i] =
             (struct successor_process){id, watch(h, id), {successor->group, successor->session}};
     }
     return s;
 }
 
-void lease_keeper_restore(struct lease *h, const Saved__Lease *record)
+void auto_renew_restore(struct lease *h, const Saved__Lease *record)
 {
     struct process_id id = saved_process_id(record->keeper);
-    h->keeper_ended = id.pid != 0 && !attach_id(h, id);
+    h->holder_exited = id.pid != 0 && !attach_id(h, id);
     if (record->has_succession)
         h->succession = succession_restore(h, record);
-    if (h->keeper_ended && h->succession != NULL)
+    if (h->holder_exited && h->succession != NULL)
         h->succession->end = process_end_of(id);
-    client_lease_keep(h->deadline, lease_is_kept(h));
+    client_lease_keep(h->deadline, auto_renew_is_active(h));
 }
 
-void lease_keeper_restored(struct lease *h)
+void auto_renew_restored(struct lease *h)
 {
-    bool ended = h->keeper_ended;
-    h->keeper_ended = false;
-    if (h->keeper != NULL)
+    bool ended = h->holder_exited;
+    h->holder_exited = false;
+    if (h->holder != NULL)
         return;
     if (h->succession != NULL && !h->is_open)
         pass_to_successor(h);

@@ -39,23 +39,23 @@
  *
  * @tid: the calling thread, as in a FUSE request.
  * Return: 0; -ENOSPC if the request must be refused.  The reason is logged. */
-int leases_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage);
+int auto_renew_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct lineage *ret_lineage);
 
 /* Handle the written command `keep`: renew the lease until `process` exits, and then call
  * lease_table.on_holder_gone().
  *
  * Return: 0; -ESRCH if the process has exited; -ENOSPC as for auto_renew_admit(). */
-int leases_keep(struct lease *h, struct process_id process);
+int auto_renew_for_process(struct lease *h, struct process_id process);
 
 /* Attach a new lease to its creator on a mount with the option `keep`.
  * lease_table.on_holder_gone() is called when no successor process remains.  The caller must start
  * the renewals if auto_renew_is_active() returns true afterwards. */
-void lease_keep_made(struct lease *h);
+void auto_renew_start(struct lease *h);
 
-bool lease_is_kept(const struct lease *h);
+bool auto_renew_is_active(const struct lease *h);
 
 /* Detach a lease from its holder and its successor processes. */
-void lease_unkeep(struct lease *h);
+void auto_renew_stop(struct lease *h);
 
 /* Report the state of the descriptor that acquired the lease: it was opened, a process is closing a
  * copy of it, or its last copy was closed.
@@ -66,25 +66,25 @@ void lease_file_closing(struct lease *h, uint32_t tid);
 void lease_file_closed(struct lease *h);
 
 /* The callback of lease_table.watches: pass on or release the leases of a process that exited. */
-void lease_keeper_exited(struct process_watch *w);
+void auto_renew_holder_exited(struct process_watch *w);
 
 /* ---- Saving and restoring ---- */
 
 /* Storage for the submessages that auto_renew_fill() adds to a lease's record. */
-struct lease_keeper_record {
-    Saved__Process keeper;
+struct auto_renew_record {
+    Saved__Process holder;
     Saved__Process processes[LINEAGE_MAX];
-    Saved__Heir heirs[LINEAGE_MAX];
+    Saved__Heir successors[LINEAGE_MAX];
     Saved__Heir *list[LINEAGE_MAX];
 };
 
-void lease_keeper_fill(const struct lease *h, struct lease_keeper_record *r, Saved__Lease *out);
+void auto_renew_fill(const struct lease *h, struct auto_renew_record *r, Saved__Lease *out);
 
 /* Restore the holder and the successor processes of a lease that has not ended. */
-void lease_keeper_restore(struct lease *h, const Saved__Lease *record);
+void auto_renew_restore(struct lease *h, const Saved__Lease *record);
 
 /* Call after the open files have been restored.  If the holder exited while no daemon was running,
  * pass the lease to a successor or release it. */
-void lease_keeper_restored(struct lease *h);
+void auto_renew_restored(struct lease *h);
 
 #endif

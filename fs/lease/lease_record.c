@@ -25,26 +25,26 @@ static void pack(const struct saved *s, struct buf *out)
 {
     const struct lease *h = (const struct lease *)s;
     Saved__Lease m = SAVED__LEASE__INIT;
-    struct saved_heirs heirs;
-    struct lease_keeper_record keeper;
+    struct saved_successors successors;
+    struct auto_renew_record holder;
     m.token = h->token;
     m.path = pack_binary(bytes_str(h->at->path));
     m.state = h->for_request ? LEASE_LIVE : (uint32_t)h->state;
     m.left = h->left && !h->for_request;
     m.lost = h->lost;
-    m.is_draft = h->is_draft;
+    m.is_draft = h->is_provisional_dir;
     m.file_id = h->file_id != h->token ? h->file_id : 0;
     m.is_published = h->is_published;
     m.is_private = h->is_private;
     m.grace_ms = h->grace_ms;
     m.uid = h->uid;
     m.moved_index = h->moved_index;
-    saved_heirs_fill(&heirs, h->heirs, h->n_heirs);
-    m.heir_pids = heirs.pids;
-    m.heir_starts = heirs.starts;
-    m.n_heir_pids = m.n_heir_starts = h->n_heirs;
+    saved_successors_fill(&successors, h->successors, h->n_successors);
+    m.heir_pids = successors.pids;
+    m.heir_starts = successors.starts;
+    m.n_heir_pids = m.n_heir_starts = h->n_successors;
     pack_deadline(h, &m);
-    lease_keeper_fill(h, &keeper, &m);
+    auto_renew_fill(h, &holder, &m);
     pack_add(out, &m.base);
 }
 

@@ -15,17 +15,17 @@ void leases_init(struct lease_table *t,
                  uv_loop_t *loop,
                  struct saved_state *saved,
                  struct process_table *processes,
-                 void (*on_keeper_gone)(void *arg, struct lease *h),
+                 void (*on_holder_gone)(void *arg, struct lease *h),
                  void *arg)
 {
     *t = (struct lease_table){
         .saved = saved,
         .processes = processes,
-        .on_keeper_gone = on_keeper_gone,
+        .on_holder_gone = on_holder_gone,
         .arg = arg,
     };
     TAILQ_INIT(&t->ended);
-    process_watches_init(&t->watches, loop, processes, lease_keeper_exited);
+    process_watches_init(&t->watches, loop, processes, auto_renew_holder_exited);
 }
 
 void lease_changed(struct lease *h)
@@ -62,7 +62,7 @@ static void path_leave(struct lease *h)
 static void lease_free(struct lease *h)
 {
     struct lease_table *t = h->table;
-    lease_unkeep(h);
+    auto_renew_stop(h);
     saved_end(t->saved, &h->saved);
     client_lease_free(h->deadline);
     HASH_DEL(t->by_token, h);
@@ -72,7 +72,7 @@ static void lease_free(struct lease *h)
         t->n_ended--;
     }
     free(h->moves_to);
-    free(h->heirs);
+    free(h->successors);
     free(h);
 }
 
@@ -122,7 +122,8 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
     struct lease *h = arg;
     (void)lease;
     LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s kept=%d",
-             log_quote(bytes_str(h->at->path)), h->token, wire_code_name(reason), lease_is_kept(h));
+             log_quote(bytes_str(h->at->path)), h->token, wire_code_name(reason),
+             auto_renew_is_active(h));
     leases_ended(h, h->state == LEASE_LIVE);
 }
 
@@ -161,18 +162,18 @@ struct lease *leases_add(struct lease_table *t,
     h = lease_new(t, path, token);
     h->uid = uid;
     h->made_boot_ns = clock_boot_ns(clock_system());
-    h->n_heirs = lineage->n_heirs;
-    if (h->n_heirs > 0)
-        h->heirs = xmemdup(lineage->ids, h->n_heirs * sizeof h->heirs[0]);
+    h->n_successors = lineage->n_successors;
+    if (h->n_successors > 0)
+        h->successors = xmemdup(lineage->ids, h->n_successors * sizeof h->successors[0]);
     if (t->closed) {
         h->state = LEASE_ENDED;
         return h;
     }
     t->n_live++;
     if (t->keep_all)
-        lease_keep_made(h);
+        auto_renew_start(h);
     h->deadline = client_lease_new(t->client, bytes_str(path), token, ttl_ms, deadline_boot_ns,
-                                   lease_is_kept(h), on_lost, h);
+                                   auto_renew_is_active(h), on_lost, h);
     client_lease_on_change(h->deadline, on_change);
     return h;
 }
@@ -268,8 +269,9 @@ bool leases_authorised(struct lease_table *t,
 {
     if (uid != h->uid)
         return false;
-    return h->n_heirs == 0 ? t->unseen_by_uid
-                           : heirs_authorise(t->processes, h->heirs, h->n_heirs, caller);
+    return h->n_successors == 0
+               ? t->unseen_by_uid
+               : successors_authorize(t->processes, h->successors, h->n_successors, caller);
 }
 
 bool leases_know(const struct lease_table *t, const char *path)
@@ -394,16 +396,16 @@ void leases_ended(struct lease *h, bool lost)
     lease_changed(h);
     if (lost && h->table->on_lost != NULL)
         h->table->on_lost(h->table->arg, h);
-    lease_unkeep(h);
+    auto_renew_stop(h);
     client_lease_free(h->deadline);
     h->deadline = NULL;
     if (h->n_refs == 0)
         lease_retire(h);
 }
 
-struct process_id leases_heir(struct lease_table *t, const struct lease *h)
+struct process_id leases_successor(struct lease_table *t, const struct lease *h)
 {
-    return heirs_living(t->processes, h->heirs, h->n_heirs);
+    return successors_first_alive(t->processes, h->successors, h->n_successors);
 }
 
 void lease_ref(struct lease *h)

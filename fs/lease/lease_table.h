@@ -39,9 +39,10 @@ struct lease {
     enum lease_state state;
     bool for_request; /* RELEASING: a pending FUSE request caused the release. */
     bool lost;        /* ENDED: expired, broken, or released by another client. */
-    bool is_draft;    /* A mkdir lease that ends when an entry is created in the directory. */
-    bool left;        /* Ended deliberately: replaced by a lock, or its file became a small file. */
-    bool is_private;  /* Created without access for others, as temporary files are. */
+    bool
+        is_provisional_dir; /* A mkdir lease that ends when an entry is created in the directory. */
+    bool left;       /* Ended deliberately: replaced by a lock, or its file became a small file. */
+    bool is_private; /* Created without access for others, as temporary files are. */
     bool is_published;     /* Renamed into place: its file stays unless the holder is killed. */
     bool holder_killed;    /* A signal killed the holder.  Set for on_holder_gone(). */
     uint64_t file_id;      /* ID of the file that the lease is on, or that it will become. */
@@ -53,17 +54,17 @@ struct lease {
     char *moves_to;        /* Destination of a rename in flight; owned, or NULL. */
     uint64_t moved_index;  /* Log index of the latest known rename. */
     struct client_lease *deadline; /* Tracks the expiry; NULL once ENDED. */
-    struct process_watch *keeper;  /* The process that the lease is auto-renewed for, or NULL. */
+    struct process_watch *holder;  /* The process that the lease is auto-renewed for, or NULL. */
     struct succession *succession; /* Option `keep`: processes that may inherit it, or NULL. */
-    bool keeper_ended;             /* The holder exited while no daemon was running. */
+    bool holder_exited;            /* The holder exited while no daemon was running. */
     bool is_open;                  /* The descriptor that acquired the lease is open. */
-    unsigned n_refs;            /* From handles and requests.  At 0, an ended lease may be freed. */
-    unsigned n_heirs;           /* Length of `successors`. */
-    struct process_id *heirs;   /* Owned: the acquiring process, then its ancestors. */
-    UT_hash_handle hh;          /* By token. */
-    TAILQ_ENTRY(lease) in_path; /* In lease_path.leases, oldest first. */
-    TAILQ_ENTRY(lease) in_ended;  /* In lease_table.ended, oldest first. */
-    TAILQ_ENTRY(lease) in_keeper; /* In process_watch.leases. */
+    unsigned n_refs;       /* From handles and requests.  At 0, an ended lease may be freed. */
+    unsigned n_successors; /* Length of `successors`. */
+    struct process_id *successors; /* Owned: the acquiring process, then its ancestors. */
+    UT_hash_handle hh;             /* By token. */
+    TAILQ_ENTRY(lease) in_path;    /* In lease_path.leases, oldest first. */
+    TAILQ_ENTRY(lease) in_ended;   /* In lease_table.ended, oldest first. */
+    TAILQ_ENTRY(lease) in_holder;  /* In process_watch.leases. */
 };
 TAILQ_HEAD(lease_list, lease);
 
@@ -87,7 +88,7 @@ struct lease_table {
     bool unseen_by_uid; /* Option `unseen=uid`: the uid alone authorizes for invisible processes. */
     struct process_table *processes;
     /* Called when an auto-renewed lease has no running holder left. */
-    void (*on_keeper_gone)(void *arg, struct lease *h);
+    void (*on_holder_gone)(void *arg, struct lease *h);
     void (*on_lost)(void *arg, struct lease *h); /* Called when a lease is lost; may be NULL. */
     void *arg;
 };
@@ -96,7 +97,7 @@ void leases_init(struct lease_table *t,
                  uv_loop_t *loop,
                  struct saved_state *saved,
                  struct process_table *processes,
-                 void (*on_keeper_gone)(void *arg, struct lease *h),
+                 void (*on_holder_gone)(void *arg, struct lease *h),
                  void *arg);
 void leases_deinit(struct lease_table *t);
 
@@ -193,7 +194,7 @@ void leases_ended(struct lease *h, bool lost);
 
 /* Return the acquiring process if it still runs, else its nearest running successor, else {0, 0}.
  */
-struct process_id leases_heir(struct lease_table *t, const struct lease *h);
+struct process_id leases_successor(struct lease_table *t, const struct lease *h);
 
 void lease_ref(struct lease *h);
 void lease_unref(struct lease *h);

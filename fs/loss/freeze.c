@@ -58,10 +58,10 @@ void freeze_signal_all(struct fs *fs, int number)
     {
         signal_queue_send(&fs->signals, f->process, number);
     }
-    frozen_free(fs);
+    freeze_clear(fs);
 }
 
-void frozen_free(struct fs *fs)
+void freeze_clear(struct fs *fs)
 {
     struct frozen *f;
     while ((f = LIST_FIRST(&fs->frozen)) != NULL) {

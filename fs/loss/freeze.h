@@ -15,7 +15,7 @@ void freeze_process(struct fs *fs, struct process_id process);
 void freeze_signal_all(struct fs *fs, int number);
 
 /* Clear the list of frozen processes without signaling them. */
-void frozen_free(struct fs *fs);
+void freeze_clear(struct fs *fs);
 
 /* Restore the previous daemon's list of frozen processes. */
 void freeze_restore(struct fs *fs);

@@ -14,13 +14,13 @@
 #include <stdlib.h>
 
 /* Return the process to notify when this owner's lock is lost. */
-static struct process_id process_of(const struct locker *l)
+static struct process_id process_of(const struct lock_owner *l)
 {
-    return heirs_living(l->file->fs->processes, l->heirs, l->n_heirs);
+    return successors_first_alive(l->file->fs->processes, l->successors, l->n_successors);
 }
 
 /* Make the loss final: the owner's handles return ESTALE from now on. */
-static void lose(struct locker *l)
+static void lose(struct lock_owner *l)
 {
     l->lost = l->told = true;
     if (l->handle != NULL) {
@@ -34,21 +34,21 @@ static void lose(struct locker *l)
     lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     l->file->fs->loss.wake_pollers(l->handle);
     l->file->fs->loss.wake_pollers(l->latest);
-    if (l->leaner != NULL)
-        lose(l->leaner);
+    if (l->covers != NULL)
+        lose(l->covers);
 }
 
-/* Call `visit` for every lock owner for which locker_holds() is true. */
-static void each(struct fs *fs, void (*visit)(struct fs *fs, struct locker *l))
+/* Call `visit` for every lock owner for which lock_owner_holds() is true. */
+static void each(struct fs *fs, void (*visit)(struct fs *fs, struct lock_owner *l))
 {
     struct lock_file *f, *next_file;
-    struct locker *l, *next;
+    struct lock_owner *l, *next;
     HASH_ITER(hh, fs->lock_files, f, next_file)
     {
         lock_file_ref(f);
-        LIST_FOREACH_SAFE(l, &f->lockers, in_file, next)
+        LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
         {
-            if (locker_holds(l))
+            if (lock_owner_holds(l))
                 visit(fs, l);
         }
         lock_file_unref(f);
@@ -56,14 +56,14 @@ static void each(struct fs *fs, void (*visit)(struct fs *fs, struct locker *l))
 }
 
 /* Mark an owner's locks as in doubt, because the session's local deadline has passed. */
-static void on_lost(struct fs *fs, struct locker *l)
+static void on_lost(struct fs *fs, struct lock_owner *l)
 {
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
     if (l->lost)
         return;
     l->lost = true;
-    locker_changed(l);
+    lock_owner_changed(l);
     fs->loss.on_lock_lost(fs, l);
     l->file->fs->loss.wake_pollers(l->handle);
     l->file->fs->loss.wake_pollers(l->latest);
@@ -79,7 +79,7 @@ static void on_lost(struct fs *fs, struct locker *l)
     grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
 }
 
-static void release_if_notified(struct fs *fs, struct locker *l)
+static void release_if_notified(struct fs *fs, struct lock_owner *l)
 {
     (void)fs;
     if (!l->told)
@@ -89,23 +89,23 @@ static void release_if_notified(struct fs *fs, struct locker *l)
 }
 
 /* Handle a resumed session, whose holds are all intact in the cluster. */
-static void on_resumed(struct fs *fs, struct locker *l)
+static void on_resumed(struct fs *fs, struct lock_owner *l)
 {
     if (!l->told) {
         l->lost = false;
-        locker_changed(l);
+        lock_owner_changed(l);
     } else if (!grace_session_pending(fs)) {
         release_if_notified(fs, l);
     }
 }
 
-static void on_ended(struct fs *fs, struct locker *l)
+static void on_ended(struct fs *fs, struct lock_owner *l)
 {
     on_lost(fs, l); /* Does nothing if the loss is already known. */
     lose(l);
     lock_owner_uncover(l);
-    if (l->leaner != NULL)
-        lock_owner_uncover(l->leaner);
+    if (l->covers != NULL)
+        lock_owner_uncover(l->covers);
 }
 
 void lock_lost_session(struct fs *fs, enum client_session_event event)
@@ -141,7 +141,7 @@ void lock_lost_restored(struct fs *fs)
         client_check_session(fs->client); /* Leads to lock_lost_session(). */
 }
 
-void lock_lost(struct fs *fs, struct locker *l)
+void lock_lost(struct fs *fs, struct lock_owner *l)
 {
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
@@ -160,14 +160,14 @@ void lock_lost(struct fs *fs, struct locker *l)
  * completed, or from a client that knows the token. */
 static void on_released(struct fs *fs, const Hf__Event *event)
 {
-    struct locker *l = lock_owner_find_holder(fs, pack_bytes(event->owner));
+    struct lock_owner *l = lock_owner_find_holder(fs, pack_bytes(event->owner));
     if (l != NULL && byte_ranges_any(&l->ranges, event->start, UINT64_MAX - event->end_inverted))
         revalidate_lock_owner(fs, l);
 }
 
 static void on_taken_away(struct fs *fs, const Hf__Event *event)
 {
-    struct locker *l;
+    struct lock_owner *l;
     while ((l = lock_owner_find_holder(fs, pack_bytes(event->owner))) != NULL)
         lock_lost(fs, l); /* The next iteration finds the covered owner. */
 }
@@ -178,7 +178,7 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
 {
     struct bytes owner = pack_bytes(event->owner);
     if (!owner_is_of(&fs->namer, owner) || event->deadline_ns != 0 ||
-        (event->file_id != 0 && locker_with_text(fs, owner) != NULL))
+        (event->file_id != 0 && lock_owner_with_text(fs, owner) != NULL))
         return;
     char *path = pack_text(event->path2);
     cluster_release(fs, path, event->token);
@@ -208,7 +208,7 @@ void lease_lost(struct fs *fs, struct lease *h)
     fs->loss.on_lease_lost(fs, h);
     if (o->lost_signal == 0 && !o->lost_freeze)
         return;
-    struct process_id process = leases_heir(&fs->leases, h);
+    struct process_id process = leases_successor(&fs->leases, h);
     /* A lease is never resumed, so lost=freeze kills the process. */
     signal_queue_send(&fs->signals, process, o->lost_freeze ? SIGKILL : o->lost_signal);
     if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
@@ -223,7 +223,7 @@ void lock_lost_close(struct fs *fs)
     each(fs, on_lost);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
-        if (h->state == LEASE_LIVE && lease_is_kept(h))
+        if (h->state == LEASE_LIVE && auto_renew_is_active(h))
             lease_lost(fs, h);
     }
     freeze_signal_all(fs, SIGKILL); /* No daemon will be left to resume them. */
@@ -232,9 +232,9 @@ void lock_lost_close(struct fs *fs)
 void fs_on_gap(struct fs *fs)
 {
     struct lease *h, *next;
-    if (fs->inherited != NULL)
+    if (fs->pending_commands != NULL)
         return; /* fs_restored() revalidates all holds later. */
-    revalidate_clear(fs->rechecks);
+    revalidate_clear(fs->revalidations);
     lock_lost_gap(fs);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {

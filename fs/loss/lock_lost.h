@@ -24,7 +24,7 @@ void lock_lost_restored(struct fs *fs);
 void lock_lost_grace_ended(struct fs *fs);
 
 /* Handle the loss of one lock while the session is still alive. May free `l`. */
-void lock_lost(struct fs *fs, struct locker *l);
+void lock_lost(struct fs *fs, struct lock_owner *l);
 
 /* Handle an event that reports a lock of this mount as broken, renamed or released. */
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event);

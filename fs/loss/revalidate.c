@@ -26,11 +26,11 @@ struct revalidation {
     TAILQ_ENTRY(revalidation) link;
 };
 
-struct lock_rechecks *lock_rechecks_new(struct fs *fs,
-                                        void (*on_gone)(struct fs *fs, struct locker *l))
+struct revalidation_queue *revalidate_new(struct fs *fs,
+                                          void (*on_gone)(struct fs *fs, struct lock_owner *l))
 {
-    struct lock_rechecks *all = xmalloc(sizeof *all);
-    *all = (struct lock_rechecks){.on_gone = on_gone};
+    struct revalidation_queue *all = xmalloc(sizeof *all);
+    *all = (struct revalidation_queue){.on_gone = on_gone};
     TAILQ_INIT(&all->waiting);
     (void)uv_timer_init(fs->loop, &all->again); /* Never fails. */
     all->again.data = fs;
@@ -44,7 +44,7 @@ static void revalidation_free(struct revalidation *d)
     free(d);
 }
 
-void revalidate_clear(struct lock_rechecks *all)
+void revalidate_clear(struct revalidation_queue *all)
 {
     struct revalidation *d, *next;
     TAILQ_FOREACH_SAFE(d, &all->waiting, link, next)
@@ -56,7 +56,7 @@ void revalidate_clear(struct lock_rechecks *all)
     }
 }
 
-void lock_rechecks_close(struct lock_rechecks *all)
+void revalidate_close(struct revalidation_queue *all)
 {
     all->closed = true;
     revalidate_clear(all);
@@ -65,7 +65,7 @@ void lock_rechecks_close(struct lock_rechecks *all)
 
 /* ---- Locks of the session ---- */
 
-static struct locker *lock_owner_of_check(const struct revalidation *d)
+static struct lock_owner *lock_owner_of_check(const struct revalidation *d)
 {
     return lock_owner_find_holder(d->fs, bytes_str(d->owner));
 }
@@ -73,7 +73,7 @@ static struct locker *lock_owner_of_check(const struct revalidation *d)
 /* Build the query for a lock owner. Return: false if the owner holds nothing any more. */
 static bool build_lock_query(struct revalidation *d, Hf__Query *query)
 {
-    const struct locker *l = lock_owner_of_check(d);
+    const struct lock_owner *l = lock_owner_of_check(d);
     if (l == NULL)
         return false;
     d->token = l->token;
@@ -117,14 +117,14 @@ static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
  * Return: false if the response is inconclusive because of a concurrent lock, unlock or rename. */
 static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply)
 {
-    struct locker *l;
+    struct lock_owner *l;
     while ((l = lock_owner_of_check(d)) != NULL) {
         if (l->token != d->token || flock_is_unlocking(l) || l->file->is_moving ||
             lock_owner_target(l).file_id != d->file_id || reply->n_nodes == 0)
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
-        d->fs->rechecks->on_gone(d->fs, l); /* The next iteration checks the covered owner. */
+        d->fs->revalidations->on_gone(d->fs, l); /* The next iteration checks the covered owner. */
     }
     return true;
 }
@@ -238,7 +238,7 @@ static void on_retry(uv_timer_t *timer)
 
 static void retry_later(struct revalidation *d, uint64_t in_ms)
 {
-    struct lock_rechecks *all = d->fs->rechecks;
+    struct revalidation_queue *all = d->fs->revalidations;
     TAILQ_INSERT_TAIL(&all->waiting, d, link);
     (void)uv_timer_start(&all->again, on_retry, in_ms, 0); /* Never fails. */
 }
@@ -248,14 +248,14 @@ static void on_response(void *arg, const struct client_reply *reply)
     struct revalidation *d = arg;
     struct fs *fs = d->fs;
     bool decided = true; /* A query that the access policy denies is not retried. */
-    fs->rechecks->n_in_flight--;
+    fs->revalidations->n_in_flight--;
     if (reply->status == 0 && d->of_session)
         decided = check_session(d, reply->query);
     else if (reply->status == 0 && d->owner != NULL)
         decided = check_lock(d, reply->query);
     else if (reply->status == 0)
         check_lease(d, reply->query);
-    if (fs->rechecks->closed || (decided && reply->status != -EBUSY))
+    if (fs->revalidations->closed || (decided && reply->status != -EBUSY))
         revalidation_free(d);
     else
         retry_later(d, decided ? BUSY_MS : RETRY_MS);
@@ -264,7 +264,7 @@ static void on_response(void *arg, const struct client_reply *reply)
 
 static void send_next(struct fs *fs)
 {
-    struct lock_rechecks *all = fs->rechecks;
+    struct revalidation_queue *all = fs->revalidations;
     struct revalidation *d;
     while (!all->closed && !uv_is_active((uv_handle_t *)&all->again) &&
            all->n_in_flight < REVALIDATE_IN_FLIGHT_MAX &&
@@ -284,11 +284,11 @@ static void send_next(struct fs *fs)
 
 static void add(struct revalidation *d)
 {
-    TAILQ_INSERT_TAIL(&d->fs->rechecks->waiting, d, link);
+    TAILQ_INSERT_TAIL(&d->fs->revalidations->waiting, d, link);
     send_next(d->fs);
 }
 
-void revalidate_lock_owner(struct fs *fs, struct locker *l)
+void revalidate_lock_owner(struct fs *fs, struct lock_owner *l)
 {
     struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
@@ -305,7 +305,7 @@ void revalidate_lease(struct fs *fs, const struct lease *h)
     add(d);
 }
 
-void session_recheck(struct fs *fs)
+void revalidate_session(struct fs *fs)
 {
     struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;

@@ -16,36 +16,36 @@
 struct revalidation;
 struct fs;
 struct lease;
-struct locker;
+struct lock_owner;
 TAILQ_HEAD(revalidation_list, revalidation);
 
-struct lock_rechecks {
+struct revalidation_queue {
     struct revalidation_list waiting; /* Checks that have not been sent yet. */
     unsigned n_in_flight;             /* Number of queries in flight. */
     uv_timer_t again;                 /* Retry delay; no query is sent while it runs. */
     bool closed;
     /* Called when the cluster lacks a range of this lock owner. May free `l`. */
-    void (*on_gone)(struct fs *fs, struct locker *l);
+    void (*on_gone)(struct fs *fs, struct lock_owner *l);
 };
 
 /* The caller frees the result with free() once the loop has closed its timer. */
-struct lock_rechecks *lock_rechecks_new(struct fs *fs,
-                                        void (*on_gone)(struct fs *fs, struct locker *l));
+struct revalidation_queue *revalidate_new(struct fs *fs,
+                                          void (*on_gone)(struct fs *fs, struct lock_owner *l));
 
 /* Stop sending queries. Call this before closing the client. */
-void lock_rechecks_close(struct lock_rechecks *all);
+void revalidate_close(struct revalidation_queue *all);
 
 /* Discard the queued checks of locks and leases, before the caller queues all of them again. */
-void revalidate_clear(struct lock_rechecks *all);
+void revalidate_clear(struct revalidation_queue *all);
 
 /* Queue a check of a lock owner's ranges. The check is skipped if the owner holds nothing when its
  * turn comes. */
-void revalidate_lock_owner(struct fs *fs, struct locker *l);
+void revalidate_lock_owner(struct fs *fs, struct lock_owner *l);
 
 /* Queue a check that the cluster still has this lease. */
 void revalidate_lease(struct fs *fs, const struct lease *h);
 
 /* Queue a search for holds of the session that have no local owner (fs/flock/stale_hold.h). */
-void session_recheck(struct fs *fs);
+void revalidate_session(struct fs *fs);
 
 #endif

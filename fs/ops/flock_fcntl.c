@@ -39,7 +39,7 @@ static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct
 struct lock_want lock_want_of_flock(int op)
 {
     return (struct lock_want){
-        .kind = LOCKER_FLOCK,
+        .kind = LOCK_OWNER_FLOCK,
         .mode = (op & LOCK_EX) != 0   ? RANGE_EXCLUSIVE
                 : (op & LOCK_SH) != 0 ? RANGE_SHARED
                                       : RANGE_NONE,
@@ -78,7 +78,7 @@ static bool refuse_tree(fuse_req_t req, const struct handle *h)
 struct lock_want lock_want_of_fcntl(const struct flock *lock, bool sleep)
 {
     return (struct lock_want){
-        .kind = LOCKER_FCNTL,
+        .kind = LOCK_OWNER_FCNTL,
         .mode = lock->l_type == F_WRLCK   ? RANGE_EXCLUSIVE
                 : lock->l_type == F_RDLCK ? RANGE_SHARED
                                           : RANGE_NONE,
@@ -107,7 +107,7 @@ struct getlk {
 };
 
 /* Return true if the hold belongs to lock owner `l` (may be NULL). */
-static bool is_own(const struct locker *l, const Hf__Hold *h)
+static bool is_own(const struct lock_owner *l, const Hf__Hold *h)
 {
     if (l == NULL)
         return false;
@@ -128,11 +128,11 @@ static pid_t local_pid(const struct fs *fs, const Hf__Hold *h)
 
 static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node)
 {
-    const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
+    const struct lock_owner *l = lock_owner_find(g->handle, LOCK_OWNER_FCNTL, g->owner);
     /* The process's own flock lock on this descriptor does not conflict either. */
-    const struct locker *covering =
-        lock_owner_find_covering(g->handle, LOCKER_FCNTL, fuse_request_process(&g->request));
-    if (covering != NULL && covering->leaner != NULL && covering->leaner != l)
+    const struct lock_owner *covering =
+        lock_owner_find_covering(g->handle, LOCK_OWNER_FCNTL, fuse_request_process(&g->request));
+    if (covering != NULL && covering->covers != NULL && covering->covers != l)
         covering = NULL; /* The flock lock already covers another owner. */
     const Hf__Hold *first = NULL;
     for (size_t i = 0; i < node->n_holds; i++) {
@@ -175,11 +175,11 @@ static void on_getlk(void *arg, const struct client_reply *reply)
 static int send_query(struct getlk *g)
 {
     struct fs *fs = g->request.fs;
-    const struct locker *l = locker_find(g->handle, LOCKER_FCNTL, g->owner);
+    const struct lock_owner *l = lock_owner_find(g->handle, LOCK_OWNER_FCNTL, g->owner);
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     struct target target =
-        l != NULL && locker_holds(l) ? lock_owner_target(l) : target_of_inode(g->handle->inode);
+        l != NULL && lock_owner_holds(l) ? lock_owner_target(l) : target_of_inode(g->handle->inode);
     target_query(fs, &target, &query);
     query.or_name = !g->handle->is_of_file;
     query.brief = true;

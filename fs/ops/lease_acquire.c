@@ -79,7 +79,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     }
     struct lease *l = leases_add(&fs->leases, a->path, token, a->request.caller.uid, &a->lineage,
                                  r->result->ttl_ms, r->deadline_boot_ns);
-    l->is_draft = a->kind == WIRE_KIND_DIRECTORY;
+    l->is_provisional_dir = a->kind == WIRE_KIND_DIRECTORY;
     l->is_private = (a->perm & 077u) == 0;
     l->grace_ms = fs->options->grace_ms;
     leases_end_earlier(l);
@@ -89,8 +89,8 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     inode->is_leased = inode->is_local = true;
     inode->type = attr_type_of_kind(a->kind);
     inode->n_links = inode->type == S_IFDIR ? 2 : 1;
-    if (l->is_draft)
-        inode_set_draft(&fs->inodes, inode);
+    if (l->is_provisional_dir)
+        inode_set_provisional_dir(&fs->inodes, inode);
     inode->uid = a->request.caller.uid;
     inode->gid = a->gid;
     inode->perm = a->perm;
@@ -101,9 +101,9 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     LOG_DEBUG("acquired", "path=%s kind=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
               wire_kind_name(a->kind), token);
     inode_entries_changed(&fs->inodes, a->parent);
-    fs->told_lease = token;
+    fs->reply_lease_token = token;
     bool replied = a->reply(a, inode, l);
-    fs->told_lease = 0;
+    fs->reply_lease_token = 0;
     if (!replied)
         cluster_release(fs, a->path, token);
     inode_unref(&fs->inodes, inode);
@@ -117,7 +117,7 @@ static bool is_futile_mkstemp(const struct lease_acquire *a, const Hf__Result *r
 {
     bool is_in_tree = r->code == WIRE_CODE_CONFLICT && r->holder_path.len > 0;
     return is_in_tree && (a->perm & 077u) == 0 &&
-           name_search_is_over(&a->request.fs->name_searches, (uint32_t)a->request.caller.pid,
+           mkstemp_guard_count(&a->request.fs->mkstemp_guard, (uint32_t)a->request.caller.pid,
                                a->path);
 }
 
@@ -141,8 +141,8 @@ static void on_acquire(void *arg, const struct client_result *r)
 void lease_acquire_start(struct lease_acquire *a)
 {
     struct fs *fs = a->request.fs;
-    int r = leases_admit(&fs->leases, a->request.caller.uid, (uint32_t)a->request.caller.pid,
-                         &a->lineage);
+    int r = auto_renew_admit(&fs->leases, a->request.caller.uid, (uint32_t)a->request.caller.pid,
+                             &a->lineage);
     if (r < 0) {
         lease_acquire_done(a, -r);
         return;

@@ -24,8 +24,8 @@ static void lease_change_done(struct lease_change *a, int error)
         leases_moving(a->lease, NULL);
     if (a->lease != NULL)
         lease_unref(a->lease);
-    if (a->locker != NULL)
-        locker_unref(a->locker);
+    if (a->lock_owner != NULL)
+        lock_owner_unref(a->lock_owner);
     buf_deinit(&a->note);
     free(a->to);
     target_free(&a->target);
@@ -70,11 +70,11 @@ static enum errno_context context_of(const struct lease_change *a)
 static int lease_change_keep(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
-    bool known = a->keeper.pid != 0;
-    struct process_id process = known ? a->keeper : leases_heir(&fs->leases, a->lease);
+    bool known = a->holder.pid != 0;
+    struct process_id process = known ? a->holder : leases_successor(&fs->leases, a->lease);
     if (process.pid == 0 && a->lineage.n > 0)
         process = a->lineage.ids[0];
-    int r = process.pid != 0 ? leases_keep(a->lease, process) : -ESRCH;
+    int r = process.pid != 0 ? auto_renew_for_process(a->lease, process) : -ESRCH;
     if (r != -ESRCH || !known)
         return r == -ESRCH ? EPERM : -r;
     cluster_release(fs, a->path, a->token); /* The process has already exited. */
@@ -199,8 +199,8 @@ static void lease_change_send(struct lease_change *a)
     struct fs *fs = a->request.fs;
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData paths[2];
-    struct target target = a->locker != NULL ? lock_owner_target(a->locker) : a->target;
-    if (a->token != 0 && a->locker == NULL)
+    struct target target = a->lock_owner != NULL ? lock_owner_target(a->lock_owner) : a->target;
+    if (a->token != 0 && a->lock_owner == NULL)
         target.file_id = 0; /* The token identifies the lease. */
     /* A lock directory's identity ends with its lease, and would make the command invalid. */
     if (a->token != 0 && target.is_directory && follows_rename(a))
@@ -223,11 +223,11 @@ static void lease_change_send(struct lease_change *a)
     command.kind = a->command.kind;
     command.flags = follows_rename(a) ? WIRE_F_ANYWHERE : 0;
     command.token = a->token;
-    if (a->locker != NULL && a->token == 0)
-        command.owner = pack_binary(bytes_str(a->locker->text));
+    if (a->lock_owner != NULL && a->token == 0)
+        command.owner = pack_binary(bytes_str(a->lock_owner->text));
     command.ttl_ms = a->command.ttl_ms;
     command.mtime_ns = a->command.mtime_ns;
-    if (a->locker != NULL && command.file_id != 0 && !a->locker->is_of_file)
+    if (a->lock_owner != NULL && command.file_id != 0 && !a->lock_owner->is_of_file)
         command.flags |= WIRE_F_OR_NAME;
     if (command.op == WIRE_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
         command.mtime_ns = clock_wall_ns(clock_system()); /* Auto-renewal does not change mtime. */
@@ -240,7 +240,7 @@ static void lease_change_send(struct lease_change *a)
         return;
     }
     if (h != NULL && a->command.verb == COMMAND_KEEP)
-        a->keeper = leases_heir(&fs->leases, h);
+        a->holder = leases_successor(&fs->leases, h);
     if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
         a->shortens = leases_shorten(h, a->command.ttl_ms);
     int error =
@@ -376,30 +376,31 @@ static void lease_change_by_handle(struct lease_change *a, struct lease *h)
  * free even while the old file is open. */
 static void lease_change_release_lock_owner(struct lease_change *a)
 {
-    struct locker *other, *l = a->locker, *holder = l->leans != NULL ? l->leans : l;
+    struct lock_owner *other, *l = a->lock_owner,
+                              *holder = l->covered_by != NULL ? l->covered_by : l;
     a->unlocks = true;
     uid_t uid = a->request.caller.uid;
-    locker_ref(holder);
-    locker_ref(holder);
+    lock_owner_ref(holder);
+    lock_owner_ref(holder);
 
-    a->locker = holder;
+    a->lock_owner = holder;
     lock_owner_set(holder, 0, RANGE_END, RANGE_NONE);
     flock_drop_covered(holder);
-    locker_unref(l);
+    lock_owner_unref(l);
     while ((other = lock_owner_find_authorized(a->request.fs, &a->target, uid, &a->lineage)) !=
            NULL)
         flock_release_owner(other);
     lease_change_send(a); /* Provides the result for the reply; may free `a`. */
     flock_release_owner(holder);
-    locker_unref(holder);
+    lock_owner_unref(holder);
 }
 
 /* Act on a flock or fcntl lock of this mount. The session keeps it alive, so renewal is a no-op. */
-static void lease_change_by_lock_owner(struct lease_change *a, struct locker *l)
+static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner *l)
 {
-    a->locker = l;
-    locker_ref(l);
-    if (!locker_check(l)) {
+    a->lock_owner = l;
+    lock_owner_ref(l);
+    if (!lock_owner_check(l)) {
         lease_change_done(a, ESTALE);
     } else if (has_two_paths(a)) {
         /* The lock is tied to its name, and only a lease can be linked. */
@@ -425,10 +426,10 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct locker *l)
 static bool lease_change_inherit(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
-    struct inherited_command *old =
-        a->command.verb == COMMAND_RELEASE || has_two_paths(a)
-            ? inherited_at(fs, ops[a->command.verb], a->path, has_two_paths(a) ? a->to : NULL)
-            : NULL;
+    struct pending_command *old = a->command.verb == COMMAND_RELEASE || has_two_paths(a)
+                                      ? pending_commands_find(fs, ops[a->command.verb], a->path,
+                                                              has_two_paths(a) ? a->to : NULL)
+                                      : NULL;
     if (old == NULL)
         return false;
     old->claimed = true; /* The client library matches the identical command below. */
@@ -449,7 +450,7 @@ static void lease_change_by_process(struct lease_change *a)
     struct fs *fs = a->request.fs;
     struct lease *h = target_lease(fs, &a->target);
     fuse_request_lineage(&a->request, &a->lineage);
-    struct locker *l =
+    struct lock_owner *l =
         h == NULL ? lock_owner_find_authorized(fs, &a->target, a->request.caller.uid, &a->lineage)
                   : NULL;
     if (l != NULL) {

@@ -19,16 +19,17 @@ struct lease_change {
     const char *path;     /* Alias of target.path. */
     bool by_name;         /* A path operation such as unlink(2), not one on an open file. */
     struct written_command command;
-    struct buf note;       /* Copy of the command's note. */
-    char *to;              /* Copy of the command's destination path, or NULL. */
-    struct locker *locker; /* The flock or fcntl owner acted on (holds a reference), or NULL. */
-    struct lease *lease;   /* The lease acted on (holds a reference); NULL if not tracked. */
-    uint64_t token;        /* Token of the hold acted on. */
-    bool by_handle;        /* Authorized by the descriptor that acquired the hold. */
-    bool shortens;         /* leases_shortened() must be called with the outcome. */
-    bool unlocks;          /* RELEASE: the hold is a flock or fcntl lock. */
+    struct buf note; /* Copy of the command's note. */
+    char *to;        /* Copy of the command's destination path, or NULL. */
+    struct lock_owner
+        *lock_owner;     /* The flock or fcntl owner acted on (holds a reference), or NULL. */
+    struct lease *lease; /* The lease acted on (holds a reference); NULL if not tracked. */
+    uint64_t token;      /* Token of the hold acted on. */
+    bool by_handle;      /* Authorized by the descriptor that acquired the hold. */
+    bool shortens;       /* leases_shortened() must be called with the outcome. */
+    bool unlocks;        /* RELEASE: the hold is a flock or fcntl lock. */
     bool others; /* RELEASE by token: another process holds the lease, and must be notified. */
-    struct process_id keeper; /* KEEP: renew while this process lives; pid 0 if not known yet. */
+    struct process_id holder; /* KEEP: renew while this process lives; pid 0 if not known yet. */
     bool given_up; /* RENAME was interrupted: the lease is unusable until the response. */
     /* The caller's ancestry; for KEEP of an untracked hold, the acquirer's. */
     struct lineage lineage;

@@ -26,9 +26,9 @@ static struct lineage owner_of(const struct lease_change *a)
     struct lineage lineage = {0};
     if (a->lease == NULL)
         return a->lineage;
-    lineage.n = lineage.n_heirs = a->lease->n_heirs;
-    for (unsigned i = 0; i < a->lease->n_heirs; i++)
-        lineage.ids[i] = a->lease->heirs[i];
+    lineage.n = lineage.n_successors = a->lease->n_successors;
+    for (unsigned i = 0; i < a->lease->n_successors; i++)
+        lineage.ids[i] = a->lease->successors[i];
     return lineage;
 }
 
@@ -39,9 +39,9 @@ static bool reply_link(struct lease_change *a, struct inode *inode)
     struct fuse_entry_param entry = {.ino = inode->number};
     attr_inode(inode, &entry.attr);
     inode_looked_up(inode);
-    fs->told_lease = a->result->result->token;
+    fs->reply_lease_token = a->result->result->token;
     int r = fuse_reply_entry(fuse_request_take(&a->request), &entry);
-    fs->told_lease = 0;
+    fs->reply_lease_token = 0;
     if (r == 0)
         return true;
     inode_forget(&fs->inodes, inode->number, 1);

@@ -58,11 +58,11 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     request = fuse_request_take(&l->request);
     if (request != NULL) {
         inode_looked_up(inode);
-        snapshot_on_lookup(&inode->snapshot, &entry);
+        report_snapshot_on_lookup(&inode->snapshot, &entry);
         if (fuse_reply_entry(request, &entry) < 0)
             inode_forget(&fs->inodes, inode->number, 1);
         else
-            watchers_known(fs, inode);
+            inotify_add_candidate(fs, inode);
     }
     inode_unref(&fs->inodes, inode);
     lookup_done(l, 0);
@@ -154,7 +154,7 @@ static void getattr_done(struct getattr *g, int error, nlink_t n_links)
         st.st_nlink = n_links;
         double timeout_s = n_links > 0 ? attr_timeout_s(g->request.fs, g->inode) : 0;
         if (!g->is_seek &&
-            snapshot_on_getattr(&g->inode->snapshot, g->request.fs, g->inode->number, &st))
+            report_snapshot_on_getattr(&g->inode->snapshot, g->request.fs, g->inode->number, &st))
             timeout_s = 0;
         (void)fuse_reply_attr(request, &st, timeout_s);
     }

@@ -97,14 +97,14 @@ static void on_dir_changed(void *arg, const struct client_result *r)
     if (error == 0)
         error = errno_of_code(d->context, r->result->code);
     if (error == 0 && d->context != ERRNO_RMDIR && fuse_request_waiting(&d->request)) {
-        half_done_set(d->request.fs, d->request.unique, STEP_SHOW);
+        request_progress_set(d->request.fs, d->request.unique, STEP_SHOW);
         dir_show(d);
         return;
     }
     if (error == ENOTDIR && d->context == ERRNO_RMDIR && fuse_request_waiting(&d->request) &&
         /* A name of a lock was tried as a lock first. */
         !path_names_lock(path_name(d->target.path))) {
-        half_done_set(d->request.fs, d->request.unique, STEP_LOCK);
+        request_progress_set(d->request.fs, d->request.unique, STEP_LOCK);
         rmdir_lock(fuse_request_take(&d->request), &d->target);
     }
     dir_done(d, error);
@@ -125,7 +125,7 @@ static void dir_start(fuse_req_t req,
     d->number = context == ERRNO_MKDIR ? 0 : number;
     d->parent = context == ERRNO_MKDIR ? number : 0;
     fuse_request_init(&d->request, req, NULL);
-    if (half_done(d->request.fs) == STEP_SHOW) {
+    if (request_progress(d->request.fs) == STEP_SHOW) {
         dir_show(d);
         return;
     }
@@ -142,7 +142,7 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
  * directories. */
 static void on_draft_refused(struct lease_acquire *a)
 {
-    half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
+    request_progress_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
     mkdir_directory(fuse_request_take(&a->request), a->parent, path_name(a->path), a->mode);
     lease_acquire_done(a, 0);
 }
@@ -168,7 +168,7 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
         inotify_reply_create(req, parent, name, S_IFDIR);
     else if (fs->options->persist && !fs_may_have_identity(fs))
         (void)fuse_reply_err(req, EOPNOTSUPP);
-    else if (is_lock && !fs->options->persist && half_done(fs) == 0)
+    else if (is_lock && !fs->options->persist && request_progress(fs) == 0)
         mkdir_lock(req, parent, name, mode);
     else
         mkdir_directory(req, parent, name, mode);
@@ -207,7 +207,7 @@ static void on_lock_removed(struct lease_change *a, int error)
 {
     /* An ordinary directory has a lock's name; it was not created by mkdir(2) on a mount. */
     if (error == EISDIR && fuse_request_waiting(&a->request)) {
-        half_done_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
+        request_progress_set(a->request.fs, a->request.unique, STEP_DIRECTORY);
         rmdir_directory(fuse_request_take(&a->request), &a->target);
     } else if (error == 0 && fuse_request_waiting(&a->request))
         inotify_unlinked(a->request.fs, inode_hold_number(a->token));
@@ -237,7 +237,7 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
         return;
     }
     directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
-    uint64_t step = half_done(fs);
+    uint64_t step = request_progress(fs);
     struct target target = target_of_name(directory, path);
     if (step == STEP_LOCK || (step == 0 && path_names_lock(name)))
         rmdir_lock(req, &target);

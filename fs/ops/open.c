@@ -117,7 +117,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 /* As POSIX requires, closing any descriptor releases the process's fcntl locks on the file. The
  * reply does not wait for the release, because it would delay the caller's exit. Holder probes keep
- * other hosts from seeing a conflict in the meantime: see locking_on_inquiry(). */
+ * other hosts from seeing a conflict in the meantime: see holder_probe_respond(). */
 void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct handle *h = handle_of(req, fi);
@@ -125,7 +125,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (h == NULL)
         return;
     if (h->fs->lock_files != NULL)
-        locking_flush(h, fi->lock_owner);
+        flock_flush(h, fi->lock_owner);
     if (handle_lease(h) != NULL)
         lease_file_closing(handle_lease(h), (uint32_t)fuse_req_ctx(req)->pid);
     if (!small_file_ops_flush(req, h))
@@ -140,9 +140,9 @@ void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (h == NULL)
         return;
     small_file_ops_release(h);
-    locking_release_handle(h);
+    flock_release_handle(h);
     handle_closed(h);
-    watchers_known(h->fs, h->inode);
+    inotify_add_candidate(h->fs, h->inode);
     handle_unref(h->fs, h);
     (void)fuse_reply_err(req, 0);
 }

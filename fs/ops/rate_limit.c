@@ -93,7 +93,7 @@ bool user_rate_allows(struct user_rate *rate, uid_t uid)
  * delayed.  Its command may be in flight, so it must be neither delayed nor refused. */
 static bool is_replay(const struct fs *fs)
 {
-    return fs->inherited != NULL;
+    return fs->pending_commands != NULL;
 }
 
 /* ---- flock and fcntl ---- */
@@ -167,7 +167,7 @@ static void on_timer(uv_timer_t *timer)
             break;
         call_dequeue(c);
         fuse_req_interrupt_func(c->req, NULL, NULL);
-        half_done_end(rate->fs, c->unique);
+        request_progress_end(rate->fs, c->unique);
         call_run(rate, c);
         free(c);
     }
@@ -235,7 +235,8 @@ static void delay(struct user_rate *rate, uid_t uid, const struct lock_call *cal
     } else {
         TAILQ_INSERT_TAIL(&q->calls, c, link);
     }
-    half_done_set(rate->fs, c->unique, 1); /* Tells the next daemon that the call is delayed. */
+    request_progress_set(rate->fs, c->unique,
+                         1); /* Tells the next daemon that the call is delayed. */
     fuse_req_interrupt_func(c->req, on_interrupt, c);
 }
 
@@ -267,7 +268,7 @@ static void limit_call(struct lock_call *c)
     const struct fuse_ctx *caller = fuse_req_ctx(c->req);
     c->unique = fs->unique;
     c->thread = caller->pid;
-    bool was_delayed = half_done(fs) != 0;
+    bool was_delayed = request_progress(fs) != 0;
     if (!was_delayed && (is_replay(fs) || is_exempt(fs, c) || user_rate_allows(rate, caller->uid)))
         call_run(rate, c);
     else if (c->blocking || is_wait_short(rate, caller->uid))

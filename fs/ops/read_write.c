@@ -41,7 +41,7 @@ static bool is_plain(const struct handle *h)
 static void add_text(const struct handle *h, const Hf__Node *node, struct buf *out)
 {
     if (!is_plain(h) && attr_hold(h->fs, node) != NULL)
-        lock_text_add(node, out);
+        lock_report_add(node, out);
     else if (node->file != NULL)
         buf_add(out, node->file->text.data, node->file->text.len);
 }
@@ -103,7 +103,7 @@ void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fus
         (void)fuse_reply_err(req, ESTALE);
         return;
     }
-    if (handle->snapshot != NULL && snapshot_serves(fi)) {
+    if (handle->snapshot != NULL && report_snapshot_serves(fi)) {
         reply_slice(req, &handle->snapshot->text, size, off);
         return;
     }

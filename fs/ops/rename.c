@@ -138,7 +138,7 @@ static void on_file_renamed(struct file_change *c, int error)
         flock_resume_after_rename(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
     /* The source is a lease, perhaps one that the caller acquired through an earlier mount. */
     if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
-        half_done_set(fs, c->request.unique, 1);
+        request_progress_set(fs, c->request.unique, 1);
         rename_lock(fuse_request_take(&c->request),
                     &(struct names){c->target, c->to, c->new_parent, false});
     }
@@ -169,10 +169,10 @@ static struct lease *lease_to_publish(fuse_req_t req, const struct names *n)
         lease = n->replaces && inode_directory_at(&fs->inodes, n->to.path) != NULL
                     ? own_lease(req, n->from.path, S_IFDIR)
                     : NULL;
-        return lease != NULL && lease->is_draft ? lease : NULL;
+        return lease != NULL && lease->is_provisional_dir ? lease : NULL;
     }
-    bool locks = !n->replaces && !lease->is_private && lease->n_heirs > 0 &&
-                 process_alive(fs->processes, lease->heirs[0]);
+    bool locks = !n->replaces && !lease->is_private && lease->n_successors > 0 &&
+                 process_alive(fs->processes, lease->successors[0]);
     return locks ? NULL : lease;
 }
 
@@ -252,12 +252,12 @@ static void rename_names(fuse_req_t req,
 {
     struct fs *fs = fuse_request_fs(req);
     struct lease *lease = lease_to_publish(req, n);
-    const struct inherited_command *old =
-        inherited_at(fs, WIRE_OP_RENAME, n->from.path, n->to.path);
+    const struct pending_command *old =
+        pending_commands_find(fs, WIRE_OP_RENAME, n->from.path, n->to.path);
     bool is_lease = lease == NULL && leases_find_live(&fs->leases, n->from.path) != NULL;
-    if (half_done(fs) == 0 && old != NULL && (old->command->flags & WIRE_F_FILE) != 0)
+    if (request_progress(fs) == 0 && old != NULL && (old->command->flags & WIRE_F_FILE) != 0)
         rename_file(req, n, leases_find(&fs->leases, old->command->token), old->command);
-    else if (half_done(fs) != 0 || old != NULL || is_lease || !fs_has_files(fs))
+    else if (request_progress(fs) != 0 || old != NULL || is_lease || !fs_has_files(fs))
         rename_lock(req, n);
     else if ((lease == NULL && !permission_to_remove_in(req, from)) ||
              (n->replaces && inode_free_lock_at(&fs->inodes, n->to.path) != NULL &&

@@ -43,13 +43,13 @@ static void on_report(void *arg, const struct client_reply *reply)
         return;
     }
     if (attr_hold(h->fs, node) != NULL)
-        lock_text_add(node, &text);
+        lock_report_add(node, &text);
     else if (node->file != NULL) /* The lock is free, and the cached size may still be 0. */
         buf_add(&text, node->file->text.data, node->file->text.len);
-    snapshot_attach(&h->inode->snapshot, &h->snapshot, bytes_of(text.data, text.size));
+    report_snapshot_attach(&h->inode->snapshot, &h->snapshot, bytes_of(text.data, text.size));
     buf_deinit(&text);
     handle_changed(h);
-    snapshot_publish(h->snapshot, h->fs, h->inode->number, on_published, q);
+    report_snapshot_publish(h->snapshot, h->fs, h->inode->number, on_published, q);
 }
 
 /* The open has failed with EINTR, so a restarted daemon must not restore the handle. */

@@ -114,8 +114,8 @@ static int refusal(const struct creation *c, const struct inode *inode)
     bool writes = access_mode != O_RDONLY || (c->fi.flags & O_TRUNC) != 0;
     if (inode->type != S_IFREG) /* ESTALE makes the kernel look the name up again. */
         return inode->type == S_IFDIR ? EISDIR : ESTALE;
-    if ((writes && !permission_by_mode(c->request.req, inode, RELAY_WRITE)) ||
-        (access_mode != O_WRONLY && !permission_by_mode(c->request.req, inode, RELAY_READ)))
+    if ((writes && !permission_by_mode(c->request.req, inode, USER_ACCESS_WRITE)) ||
+        (access_mode != O_WRONLY && !permission_by_mode(c->request.req, inode, USER_ACCESS_READ)))
         return EACCES;
     return 0;
 }

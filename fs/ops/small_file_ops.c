@@ -182,7 +182,8 @@ static bool is_creator(const struct file_change *c, const struct lease *lease)
 {
     struct lineage caller;
     fuse_request_lineage(&c->request, &caller);
-    return lease->n_heirs > 0 && caller.n > 0 && process_equal(lease->heirs[0], caller.ids[0]);
+    return lease->n_successors > 0 && caller.n > 0 &&
+           process_equal(lease->successors[0], caller.ids[0]);
 }
 
 /* Return true if the caller may turn the lease into an ordinary file. */
@@ -237,7 +238,7 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
 static bool
 is_no_op(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
 {
-    return fs->inherited == NULL &&
+    return fs->pending_commands == NULL &&
            (to_set & ~(FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_CTIME)) == 0 &&
            ((to_set & FUSE_SET_ATTR_UID) == 0 || attr->st_uid == i->uid) &&
            ((to_set & FUSE_SET_ATTR_GID) == 0 || attr->st_gid == i->gid);

@@ -25,7 +25,7 @@ static void on_unlinked(struct lease_change *a, int error)
         may_be_file = false;
     if (may_be_file && fs_has_files_at(a->request.fs, a->path) &&
         fuse_request_waiting(&a->request)) {
-        half_done_set(a->request.fs, a->request.unique, (uint64_t)error + 1);
+        request_progress_set(a->request.fs, a->request.unique, (uint64_t)error + 1);
         small_file_ops_remove(fuse_request_take(&a->request), &a->target, a->context, error);
         return;
     }
@@ -53,8 +53,8 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
         return;
     }
     struct target target = target_of_name(directory, path);
-    if (half_done(fs) != 0)
-        small_file_ops_remove(req, &target, parent, (int)half_done(fs) - 1);
+    if (request_progress(fs) != 0)
+        small_file_ops_remove(req, &target, parent, (int)request_progress(fs) - 1);
     else
         lease_change_start(req, &target, NULL, &command, parent, on_unlinked);
     free(path);

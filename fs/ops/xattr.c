@@ -121,7 +121,7 @@ static const Hf__Hold *find_hold(struct getxattr *g, const Hf__Node *node)
         return first;
     struct lineage caller;
     fuse_request_lineage(&g->request, &caller);
-    const struct locker *l =
+    const struct lock_owner *l =
         lock_owner_find_authorized(fs, &target, g->request.caller.uid, &caller);
     const Hf__Hold *own = l != NULL ? find_owner(node, l->text) : NULL;
     return own != NULL ? own : first;
@@ -147,7 +147,7 @@ static void on_getxattr(void *arg, const struct client_reply *reply)
     } else if (request != NULL) {
         struct buf value = BUF_INIT;
         if (g->what == XATTR_REPORT)
-            lock_text_add(node, &value);
+            lock_report_add(node, &value);
         else
             format_value(hold, g->what, &value);
         reply_value(request, value.data, value.size, g->size);

@@ -54,7 +54,7 @@ void proxy_connection_close(struct proxy_connection *l)
     stream_close(l->far);
     LIST_REMOVE(l, entry);
     if (l->admitted)
-        relay_quota_release(&l->relay->quota, l->user.uid);
+        proxy_quota_release(&l->proxy->quota, l->user.uid);
     proxy_connection_unref(l);
 }
 
@@ -71,7 +71,7 @@ void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms)
     if (ttl_ms == 0 || ttl_ms > WIRE_TTL_MS_MAX)
         return;
     l->session_ttl_ms = ttl_ms > TTL_MIN_MS ? ttl_ms : TTL_MIN_MS;
-    l->relay->on_session(l->relay->arg);
+    l->proxy->on_session(l->proxy->arg);
 }
 
 /* ---- Flow control ---- */
@@ -87,7 +87,7 @@ void proxy_connection_pace(struct proxy_connection *l)
         stream_resume(l->near);
 }
 
-static size_t backlog_of_all(const struct relay *r)
+static size_t backlog_of_all(const struct proxy *r)
 {
     const struct proxy_connection *l;
     size_t bytes = 0;
@@ -99,14 +99,14 @@ static size_t backlog_of_all(const struct relay *r)
 /* Apply backpressure for a client that reads too slowly. */
 static void on_backlog(struct proxy_connection *l)
 {
-    if (backlog_of_all(l->relay) > BACKLOG_ALL) {
+    if (backlog_of_all(l->proxy) > BACKLOG_ALL) {
         proxy_connection_close(l);
         return;
     }
     stream_pause(l->far);
     l->far_paused = true;
     if (l->stuck_ms == 0)
-        l->stuck_ms = uv_now(l->relay->hub.loop);
+        l->stuck_ms = uv_now(l->proxy->hub.loop);
 }
 
 static void on_near_drained(void *arg)
@@ -130,7 +130,7 @@ static void dial_next(struct proxy_connection *l, const char *why);
 
 /* Remember the member addresses from a node's hello, because clients request nodes by these
  * addresses. */
-static void learn_members(struct relay *r, const Hf__NodeHello *hello)
+static void learn_members(struct proxy *r, const Hf__NodeHello *hello)
 {
     unsigned n = 0;
     for (size_t i = 0; i < hello->n_members && n < PROXY_NODES_MAX; i++) {
@@ -168,7 +168,7 @@ static void on_node_hello(struct proxy_connection *l, struct bytes body)
     if (why == NULL)
         frame_add(stream_out(l->near), body);
     if (why == NULL && !failed)
-        learn_members(l->relay, frame->hello);
+        learn_members(l->proxy, frame->hello);
     arena_deinit(&arena);
     if (why != NULL) {
         refuse(l, HF__FAILURE__CODE__UNKNOWN, why);
@@ -236,7 +236,7 @@ static void dial_next(struct proxy_connection *l, const char *why)
     struct address a;
     if (l->n_tried < l->n_nodes && address_parse(l->nodes[l->n_tried].address, &a) == 0) {
         l->n_tried++;
-        l->dial = dial_start(&l->relay->hub, &a, DIAL_MS, on_dialed, l);
+        l->dial = dial_start(&l->proxy->hub, &a, DIAL_MS, on_dialed, l);
         return;
     }
     char text[400];
@@ -265,7 +265,7 @@ static void choose_any(struct proxy_connection *l, const struct client_node *kno
 static void
 choose(struct proxy_connection *l, const char *member, const struct client_node *known, unsigned n)
 {
-    const struct relay *r = l->relay;
+    const struct proxy *r = l->proxy;
     const char *address = NULL;
     uint64_t id = 0;
     for (unsigned i = 0; i < n; i++)
@@ -285,7 +285,7 @@ choose(struct proxy_connection *l, const char *member, const struct client_node 
 static void find_node(struct proxy_connection *l, const char *member)
 {
     struct client_node known[PROXY_NODES_MAX];
-    unsigned n = client_nodes(l->relay->fs->client, known, PROXY_NODES_MAX);
+    unsigned n = client_nodes(l->proxy->fs->client, known, PROXY_NODES_MAX);
     l->nodes = xcalloc(PROXY_NODES_MAX, sizeof *l->nodes);
     if (member[0] == '\0')
         choose_any(l, known, n);
@@ -311,7 +311,7 @@ static bool is_key(const char *given, const char *key)
 
 static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
 {
-    const struct relay *r = l->relay;
+    const struct proxy *r = l->proxy;
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     Hf__ClientHello hello = HF__CLIENT_HELLO__INIT;
     bool has_key = is_key(h->relay_key, r->fs->socket_key);
@@ -385,7 +385,7 @@ static int read_user(struct proxy_connection *l)
     l->user.uid = cred.uid;
     l->user.gid = cred.gid;
     l->user.pid = cred.pid > 0 ? (uint32_t)cred.pid : 0;
-    l->user.is_owner = cred.uid == 0 || cred.uid == geteuid() || l->relay->is_open;
+    l->user.is_owner = cred.uid == 0 || cred.uid == geteuid() || l->proxy->is_open;
     size = 0;
     if (getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, NULL, &size) == 0)
         return 0; /* No supplementary groups. */
@@ -400,17 +400,17 @@ static int read_user(struct proxy_connection *l)
 
 static void admit(struct proxy_connection *l)
 {
-    char *refusal = relay_quota_acquire(&l->relay->quota, l->user.uid);
+    char *refusal = proxy_quota_acquire(&l->proxy->quota, l->user.uid);
     l->admitted = refusal == NULL;
     if (!l->admitted)
         refuse(l, HF__FAILURE__CODE__BUSY, refusal);
     free(refusal);
 }
 
-void proxy_connection_accept(struct relay *r, uv_stream_t *server)
+void proxy_connection_accept(struct proxy *r, uv_stream_t *server)
 {
     struct proxy_connection *l = xcalloc(1, sizeof *l);
-    l->relay = r;
+    l->proxy = r;
     l->n_refs = 1;
     l->began_ms = uv_now(r->hub.loop);
     TAILQ_INIT(&l->requests);

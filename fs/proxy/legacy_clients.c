@@ -21,10 +21,10 @@ bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__ClientHello
 {
     static const char agent[] = "holdfast/0.2.";
     if (hello->relay_key[0] != '\0' || strncmp(hello->agent, agent, strlen(agent)) != 0 ||
-        l->relay->fs->life.n_restarts == 0)
+        l->proxy->fs->life.n_restarts == 0)
         return false;
     /* Root can read the key wherever it sees the mount.  Another user had the key if it opened a
      * session through an earlier daemon. */
     return l->user.uid == 0 ? shares_mount_namespace(l->user.pid)
-                            : proxy_has_restored_session(l->relay, l->user.uid);
+                            : proxy_has_restored_session(l->proxy, l->user.uid);
 }

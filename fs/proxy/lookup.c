@@ -12,14 +12,14 @@
 struct proxy_check {
     struct proxy_connection *link;
     unsigned n_in_flight; /* Queries in flight. */
-    struct relay_facts facts;
+    struct proxy_facts facts;
     struct proxy_pending_lookup *pending; /* One for each entry of `facts`. */
 };
 
 struct proxy_pending_lookup {
     struct proxy_check *check;
-    struct relay_fact *fact;
-    char *owner; /* RELAY_OWNER: the owner text. Owned. */
+    struct proxy_fact *fact;
+    char *owner; /* PROXY_LOOKUP_OWNER: the owner text. Owned. */
 };
 
 static void check_free(struct proxy_check *k)
@@ -46,7 +46,7 @@ static void lookup_done(struct proxy_check *k)
     proxy_connection_unref(l);
 }
 
-static void learn_place(struct relay_fact *f, const Hf__Node *node)
+static void learn_place(struct proxy_fact *f, const Hf__Node *node)
 {
     f->type = node->type;
     f->uid = node->uid;
@@ -69,7 +69,7 @@ static void learn_place(struct relay_fact *f, const Hf__Node *node)
         f->type = WIRE_NODE_DIRECTORY; /* A lock directory counts as an empty directory. */
 }
 
-static void learn_uid(struct relay_fact *f, const struct relay_user *u, uint32_t uid)
+static void learn_uid(struct proxy_fact *f, const struct access_user *u, uint32_t uid)
 {
     f->is_own = (f->is_own || !f->is_there) && uid == u->uid;
     f->is_there = true;
@@ -78,7 +78,7 @@ static void learn_uid(struct relay_fact *f, const struct relay_user *u, uint32_t
 /* Record which users have holds or waiters with the queried owner text. */
 static void learn_owners(struct proxy_pending_lookup *a, const Hf__Node *node)
 {
-    const struct relay_user *u = &a->check->link->user;
+    const struct access_user *u = &a->check->link->user;
     for (size_t i = 0; i < node->n_holds; i++)
         learn_uid(a->fact, u, node->holds[i]->uid);
     for (size_t i = 0; i < node->n_waiters; i++)
@@ -92,9 +92,9 @@ static void on_response(void *arg, const struct client_reply *reply)
 {
     struct proxy_pending_lookup *a = arg;
     const Hf__QueryReply *q = reply->query;
-    struct relay_fact *f = a->fact;
+    struct proxy_fact *f = a->fact;
     f->status = reply->status;
-    if (reply->status == 0 && f->question == RELAY_HOLD) {
+    if (reply->status == 0 && f->question == PROXY_LOOKUP_HOLD) {
         /* The token may identify a small file, which has no hold. */
         if (q->n_nodes > 0 && q->nodes[0]->n_holds > 0)
             learn_uid(f, &a->check->link->user, q->nodes[0]->holds[0]->uid);
@@ -111,22 +111,23 @@ static void on_response(void *arg, const struct client_reply *reply)
 static int send_query(struct proxy_pending_lookup *a, const struct proxy_lookup *question)
 {
     Hf__Query query = HF__QUERY__INIT;
-    query.what = question->question == RELAY_HOLD ? HF__QUERY__WHAT__TOKEN : HF__QUERY__WHAT__SHOW;
+    query.what =
+        question->question == PROXY_LOOKUP_HOLD ? HF__QUERY__WHAT__TOKEN : HF__QUERY__WHAT__SHOW;
     query.path = pack_binary(question->path);
     query.token = question->token;
     query.brief = question->question == PROXY_LOOKUP_PATH;
-    if (question->question == RELAY_OWNER) {
+    if (question->question == PROXY_LOOKUP_OWNER) {
         query.own = true;
         query.owner = pack_binary(question->owner);
         a->owner = xmalloc(question->owner.size + 1);
         memcpy(a->owner, question->owner.data, question->owner.size);
         a->owner[question->owner.size] = '\0';
     }
-    return client_query(a->check->link->relay->fs->client, &query, QUERY_TIMEOUT_MS, false,
+    return client_query(a->check->link->proxy->fs->client, &query, QUERY_TIMEOUT_MS, false,
                         on_response, a);
 }
 
-void proxy_check_begin(struct proxy_connection *l, const struct relay_questions *lookups)
+void proxy_check_begin(struct proxy_connection *l, const struct proxy_lookups *lookups)
 {
     struct proxy_check *k = xcalloc(1, sizeof *k);
     l->n_refs++;
@@ -137,7 +138,7 @@ void proxy_check_begin(struct proxy_connection *l, const struct relay_questions 
     k->pending = xcalloc(lookups->n, sizeof *k->pending);
     for (size_t i = 0; i < lookups->n; i++) {
         const struct proxy_lookup *q = &lookups->list[i];
-        struct relay_fact *f = &k->facts.list[i];
+        struct proxy_fact *f = &k->facts.list[i];
         k->pending[i] = (struct proxy_pending_lookup){.check = k, .fact = f};
         f->question = q->question;
         f->path = xmalloc(q->path.size + 1);

@@ -14,16 +14,16 @@ static const char no_search_permission[] = "no search permission on a parent dir
 
 /* ---- Modes -------------------------------------------------------------------------------- */
 
-bool proxy_user_may_read(const struct relay_user *u, const Hf__Node *node)
+bool proxy_user_may_read(const struct access_user *u, const Hf__Node *node)
 {
     if (node->type == WIRE_NODE_DIRECTORY)
-        return relay_user_may(u, node->uid, node->gid, node->perm, RELAY_READ);
-    if (node->file != NULL &&
-        !relay_user_may(u, node->file->uid, node->file->gid, node->file->perm, RELAY_READ))
+        return user_access_allowed(u, node->uid, node->gid, node->perm, USER_ACCESS_READ);
+    if (node->file != NULL && !user_access_allowed(u, node->file->uid, node->file->gid,
+                                                   node->file->perm, USER_ACCESS_READ))
         return false;
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
-        if (!relay_user_may(u, h->uid, h->gid, h->perm, RELAY_READ))
+        if (!user_access_allowed(u, h->uid, h->gid, h->perm, USER_ACCESS_READ))
             return false;
     }
     return true;
@@ -32,7 +32,7 @@ bool proxy_user_may_read(const struct relay_user *u, const Hf__Node *node)
 /* ---- Required lookups ---- */
 
 /* Return true if the owner text ends with this user's uid in the format that the CLI generates. */
-static bool is_own_text(const struct relay_user *u, struct bytes owner)
+static bool is_own_text(const struct access_user *u, struct bytes owner)
 {
     char end[16];
     int n = snprintf(end, sizeof end, ":%u:", (unsigned)u->uid);
@@ -46,7 +46,7 @@ static bool is_own_text(const struct relay_user *u, struct bytes owner)
     return true;
 }
 
-static void add_lookup(struct relay_questions *q, struct proxy_lookup a)
+static void add_lookup(struct proxy_lookups *q, struct proxy_lookup a)
 {
     for (size_t i = 0; i < q->n; i++)
         if (q->list[i].question == a.question && bytes_equal(q->list[i].path, a.path))
@@ -75,13 +75,13 @@ static bool next_directory(struct bytes path, size_t *size)
     return true;
 }
 
-static void add_ancestor_lookups(struct relay_questions *q, struct bytes path)
+static void add_ancestor_lookups(struct proxy_lookups *q, struct bytes path)
 {
     for (size_t size = SIZE_MAX; next_directory(path, &size);)
         add_lookup(q, (struct proxy_lookup){.path = bytes_of(path.data, size)});
 }
 
-void relay_ask_query(const Hf__Query *query, struct relay_questions *ret)
+void proxy_lookups_for_query(const Hf__Query *query, struct proxy_lookups *ret)
 {
     struct bytes path = pack_bytes(query->path);
     ret->n = 0;
@@ -90,9 +90,9 @@ void relay_ask_query(const Hf__Query *query, struct relay_questions *ret)
         add_lookup(ret, (struct proxy_lookup){.path = path});
 }
 
-void relay_ask_command(const struct relay_user *u,
-                       const Hf__Command *c,
-                       struct relay_questions *ret)
+void proxy_lookups_for_command(const struct access_user *u,
+                               const Hf__Command *c,
+                               struct proxy_lookups *ret)
 {
     bool own = is_own_text(u, pack_bytes(c->owner));
     ret->n = 0;
@@ -105,16 +105,17 @@ void relay_ask_command(const struct relay_user *u,
         if (c->op == WIRE_OP_CANCEL)
             continue;
         if (c->token != 0 && c->op != WIRE_OP_ACQUIRE)
-            add_lookup(ret, (struct proxy_lookup){RELAY_HOLD, path, {0}, c->token});
+            add_lookup(ret, (struct proxy_lookup){PROXY_LOOKUP_HOLD, path, {0}, c->token});
         else if (!own)
-            add_lookup(ret, (struct proxy_lookup){RELAY_OWNER, path, pack_bytes(c->owner), 0});
+            add_lookup(ret,
+                       (struct proxy_lookup){PROXY_LOOKUP_OWNER, path, pack_bytes(c->owner), 0});
     }
 }
 
 /* ---- Authorization ---- */
 
-static const struct relay_fact *
-fact_of(const struct relay_facts *facts, enum proxy_lookup_type question, struct bytes path)
+static const struct proxy_fact *
+fact_of(const struct proxy_facts *facts, enum proxy_lookup_type question, struct bytes path)
 {
     for (size_t i = 0; i < facts->n; i++)
         if (facts->list[i].question == question &&
@@ -125,16 +126,16 @@ fact_of(const struct relay_facts *facts, enum proxy_lookup_type question, struct
 
 /* Check that all lookups succeeded. If the cluster denied one to the mount, the request is denied
  * too. */
-static enum relay_verdict check_facts(const struct relay_facts *facts, const char **ret_why)
+static enum proxy_verdict check_facts(const struct proxy_facts *facts, const char **ret_why)
 {
-    enum relay_verdict verdict = RELAY_YES;
+    enum proxy_verdict verdict = PROXY_ALLOW;
     for (size_t i = 0; i < facts->n; i++) {
         if (facts->list[i].status == -EACCES) {
             *ret_why = "the cluster's access policy denies this mount access to the path";
-            return RELAY_NO;
+            return PROXY_DENY;
         }
         if (facts->list[i].status != 0)
-            verdict = RELAY_UNKNOWN;
+            verdict = PROXY_UNKNOWN;
     }
     return verdict;
 }
@@ -144,19 +145,19 @@ static enum relay_verdict check_facts(const struct relay_facts *facts, const cha
  * @ret_last: the deepest existing ancestor; NULL if none is known.
  * @ret_whole: true if that ancestor is the parent of `path`.
  * Return: false if the user may not search an ancestor. */
-static bool walk(const struct relay_user *u,
-                 const struct relay_facts *facts,
+static bool walk(const struct access_user *u,
+                 const struct proxy_facts *facts,
                  struct bytes path,
-                 const struct relay_fact **ret_last,
+                 const struct proxy_fact **ret_last,
                  bool *ret_whole)
 {
     *ret_last = NULL;
     *ret_whole = false;
     for (size_t size = SIZE_MAX; next_directory(path, &size);) {
-        const struct relay_fact *f = fact_of(facts, PROXY_LOOKUP_PATH, bytes_of(path.data, size));
+        const struct proxy_fact *f = fact_of(facts, PROXY_LOOKUP_PATH, bytes_of(path.data, size));
         if (f == NULL || f->type != WIRE_NODE_DIRECTORY)
             return *ret_last != NULL;
-        if (!relay_user_may(u, f->uid, f->gid, f->perm, RELAY_EXECUTE))
+        if (!user_access_allowed(u, f->uid, f->gid, f->perm, USER_ACCESS_EXECUTE))
             return false;
         *ret_last = f;
     }
@@ -164,13 +165,13 @@ static bool walk(const struct relay_user *u,
     return *ret_last != NULL;
 }
 
-static bool authorize_path(const struct relay_user *u,
-                           const struct relay_facts *facts,
+static bool authorize_path(const struct access_user *u,
+                           const struct proxy_facts *facts,
                            const Hf__Command *c,
                            struct bytes path,
                            const char **ret_why)
 {
-    const struct relay_fact *directory, *file = fact_of(facts, PROXY_LOOKUP_PATH, path);
+    const struct proxy_fact *directory, *file = fact_of(facts, PROXY_LOOKUP_PATH, path);
     bool whole;
     if (!walk(u, facts, path, &directory, &whole)) {
         *ret_why = no_search_permission;
@@ -181,26 +182,26 @@ static bool authorize_path(const struct relay_user *u,
         *ret_why = "the directory has the sticky bit, so only its owner can lock the tree";
         return false;
     }
-    if (relay_user_may(u, directory->uid, directory->gid, directory->perm, RELAY_WRITE))
+    if (user_access_allowed(u, directory->uid, directory->gid, directory->perm, USER_ACCESS_WRITE))
         return true;
     bool opens = whole && !tree && c->ttl_ms == 0 && file != NULL && file->stands &&
-                 (relay_user_may(u, file->uid, file->gid, file->perm, RELAY_READ) ||
-                  relay_user_may(u, file->uid, file->gid, file->perm, RELAY_WRITE));
+                 (user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_READ) ||
+                  user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_WRITE));
     if (!opens)
         *ret_why = "the parent directory is not writable";
     return opens;
 }
 
-static bool authorize_acquire(const struct relay_user *u,
-                              const struct relay_facts *facts,
+static bool authorize_acquire(const struct access_user *u,
+                              const struct proxy_facts *facts,
                               Hf__Command *c,
                               const char **ret_why)
 {
-    const struct relay_fact *directory;
+    const struct proxy_fact *directory;
     bool whole;
     for (size_t i = 0; i < c->n_paths; i++) {
         struct bytes path = pack_bytes(c->paths[i]);
-        const struct relay_fact *owner = fact_of(facts, RELAY_OWNER, path);
+        const struct proxy_fact *owner = fact_of(facts, PROXY_LOOKUP_OWNER, path);
         if (!authorize_path(u, facts, c, path, ret_why))
             return false;
         if (owner != NULL && owner->is_there && !owner->is_own) {
@@ -216,12 +217,12 @@ static bool authorize_acquire(const struct relay_user *u,
 }
 
 /* Authorize a command on an existing hold. */
-static bool authorize_hold(const struct relay_facts *facts, Hf__Command *c, const char **ret_why)
+static bool authorize_hold(const struct proxy_facts *facts, Hf__Command *c, const char **ret_why)
 {
     static uint8_t no_owner[] = NO_OWNER;
     bool none = facts->n > 0;
     for (size_t i = 0; i < facts->n; i++) {
-        const struct relay_fact *f = &facts->list[i];
+        const struct proxy_fact *f = &facts->list[i];
         none = none && !f->is_there;
         if (f->is_there && !f->is_own) {
             *ret_why = "another user holds the lock";
@@ -252,13 +253,13 @@ static bool names_only_paths(const Hf__Command *c)
     return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token) == 0;
 }
 
-bool relay_offers_query(const Hf__Query *q)
+bool proxy_allows_query(const Hf__Query *q)
 {
     return q->base.n_unknown_fields == 0 && q->parent_id == 0 && q->file_id == 0 && !q->or_name &&
            !is_outside_tree(q->path);
 }
 
-bool relay_offers(const Hf__Command *c, const char **ret_why)
+bool proxy_allows_command(const Hf__Command *c, const char **ret_why)
 {
     const uint32_t flags = WIRE_F_PARENTS | WIRE_F_ANYWHERE | WIRE_F_UNTOUCHED | WIRE_F_OWNER |
                            WIRE_F_NO_LESS | WIRE_F_ANY;
@@ -284,39 +285,40 @@ bool relay_offers(const Hf__Command *c, const char **ret_why)
     }
 }
 
-enum relay_verdict relay_judge_command(const struct relay_user *u,
-                                       const struct relay_facts *facts,
-                                       Hf__Command *c,
-                                       const char **ret_why)
+enum proxy_verdict proxy_authorize_command(const struct access_user *u,
+                                           const struct proxy_facts *facts,
+                                           Hf__Command *c,
+                                           const char **ret_why)
 {
-    enum relay_verdict verdict = check_facts(facts, ret_why);
-    if (verdict != RELAY_YES || c->op == WIRE_OP_CANCEL)
+    enum proxy_verdict verdict = check_facts(facts, ret_why);
+    if (verdict != PROXY_ALLOW || c->op == WIRE_OP_CANCEL)
         return verdict;
     bool yes = c->op == WIRE_OP_ACQUIRE ? authorize_acquire(u, facts, c, ret_why)
                                         : authorize_hold(facts, c, ret_why);
-    return yes ? RELAY_YES : RELAY_NO;
+    return yes ? PROXY_ALLOW : PROXY_DENY;
 }
 
-enum relay_verdict proxy_authorize_query(const struct relay_user *u,
-                                         const struct relay_facts *facts,
+enum proxy_verdict proxy_authorize_query(const struct access_user *u,
+                                         const struct proxy_facts *facts,
                                          const Hf__Query *q,
                                          const char **ret_why)
 {
-    const struct relay_fact *last, *itself;
+    const struct proxy_fact *last, *itself;
     struct bytes path = pack_bytes(q->path);
     bool whole;
-    enum relay_verdict verdict = check_facts(facts, ret_why);
-    if (verdict != RELAY_YES)
+    enum proxy_verdict verdict = check_facts(facts, ret_why);
+    if (verdict != PROXY_ALLOW)
         return verdict;
     if (path.size > 0 && !walk(u, facts, path, &last, &whole)) {
         *ret_why = no_search_permission;
-        return RELAY_NO;
+        return PROXY_DENY;
     }
     itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, PROXY_LOOKUP_PATH, path) : NULL;
     if (itself != NULL && itself->type == WIRE_NODE_DIRECTORY &&
-        !relay_user_may(u, itself->uid, itself->gid, itself->perm, RELAY_READ | RELAY_EXECUTE)) {
+        !user_access_allowed(u, itself->uid, itself->gid, itself->perm,
+                             USER_ACCESS_READ | USER_ACCESS_EXECUTE)) {
         *ret_why = "the directory is not readable";
-        return RELAY_NO;
+        return PROXY_DENY;
     }
-    return RELAY_YES;
+    return PROXY_ALLOW;
 }

@@ -32,14 +32,14 @@
 #include <sys/types.h>
 
 /* Return true if the user may read the node's directory, or its file and all its holds. */
-bool proxy_user_may_read(const struct relay_user *u, const Hf__Node *node);
+bool proxy_user_may_read(const struct access_user *u, const Hf__Node *node);
 
 /* ---- Required lookups ---- */
 
 enum proxy_lookup_type {
-    PROXY_LOOKUP_PATH, /* Look up the type, owner and mode at the path. */
-    RELAY_OWNER,       /* Look up which users have this owner text at the path. */
-    RELAY_HOLD,        /* Look up which user has the hold with this token. */
+    PROXY_LOOKUP_PATH,  /* Look up the type, owner and mode at the path. */
+    PROXY_LOOKUP_OWNER, /* Look up which users have this owner text at the path. */
+    PROXY_LOOKUP_HOLD,  /* Look up which user has the hold with this token. */
 };
 
 /* For each path of a command: its ancestors, the path itself, and its owner. */
@@ -48,62 +48,62 @@ enum proxy_lookup_type {
 struct proxy_lookup {
     enum proxy_lookup_type question;
     struct bytes path;  /* Borrowed from the request. */
-    struct bytes owner; /* RELAY_OWNER only. */
-    uint64_t token;     /* RELAY_HOLD only. */
+    struct bytes owner; /* PROXY_LOOKUP_OWNER only. */
+    uint64_t token;     /* PROXY_LOOKUP_HOLD only. */
 };
 
-struct relay_questions {
+struct proxy_lookups {
     struct proxy_lookup list[PROXY_FACTS_MAX];
     size_t n;
 };
 
 /* List the lookups that are needed to authorize a command or a path query. The list may be empty.
  */
-void relay_ask_command(const struct relay_user *u,
-                       const Hf__Command *c,
-                       struct relay_questions *ret_lookups);
-void relay_ask_query(const Hf__Query *q, struct relay_questions *ret_lookups);
+void proxy_lookups_for_command(const struct access_user *u,
+                               const Hf__Command *c,
+                               struct proxy_lookups *ret_lookups);
+void proxy_lookups_for_query(const Hf__Query *q, struct proxy_lookups *ret_lookups);
 
-struct relay_fact {
+struct proxy_fact {
     char *path; /* Owned. */
     enum proxy_lookup_type question;
     int status;    /* The lookup's client_reply.status. */
     uint32_t type; /* PROXY_LOOKUP_PATH: enum wire_node_type. */
     bool stands;   /* PROXY_LOOKUP_PATH: a small file or a hold exists. */
     uint32_t uid, gid, perm;
-    bool is_there; /* RELAY_OWNER, RELAY_HOLD: a matching hold or waiter exists. */
+    bool is_there; /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */
     bool is_own;   /* All matching holds and waiters belong to the requesting user. */
 };
 
-struct relay_facts {
-    struct relay_fact *list;
+struct proxy_facts {
+    struct proxy_fact *list;
     size_t n;
 };
 
 /* ---- Authorization ---- */
 
-enum relay_verdict {
-    RELAY_YES,
-    RELAY_NO,      /* *ret_why has the error message. */
-    RELAY_UNKNOWN, /* A lookup failed; the client may retry. */
+enum proxy_verdict {
+    PROXY_ALLOW,
+    PROXY_DENY,    /* *ret_why has the error message. */
+    PROXY_UNKNOWN, /* A lookup failed; the client may retry. */
 };
 
 /* Return true if an unprivileged user may send this kind of command at all. */
-bool relay_offers(const Hf__Command *c, const char **ret_why);
+bool proxy_allows_command(const Hf__Command *c, const char **ret_why);
 
 /* May an ordinary user send a SHOW or LIST query of this form?  It must name its target by path. */
-bool relay_offers_query(const Hf__Query *q);
+bool proxy_allows_query(const Hf__Query *q);
 
-/* Authorize a command, given the results of the lookups from relay_ask_command().
+/* Authorize a command, given the results of the lookups from proxy_lookups_for_command().
  *
  * @c: modified. An acquire gets the gid that a new file would get. A command for a hold that was
  * not found is changed so that it cannot match another user's later hold. */
-enum relay_verdict relay_judge_command(const struct relay_user *u,
-                                       const struct relay_facts *facts,
-                                       Hf__Command *c,
-                                       const char **ret_why);
-enum relay_verdict proxy_authorize_query(const struct relay_user *u,
-                                         const struct relay_facts *facts,
+enum proxy_verdict proxy_authorize_command(const struct access_user *u,
+                                           const struct proxy_facts *facts,
+                                           Hf__Command *c,
+                                           const char **ret_why);
+enum proxy_verdict proxy_authorize_query(const struct access_user *u,
+                                         const struct proxy_facts *facts,
                                          const Hf__Query *q,
                                          const char **ret_why);
 

@@ -17,12 +17,12 @@
 
 static void on_prepare(uv_prepare_t *prepare)
 {
-    stream_hub_flush(&((struct relay *)prepare->data)->hub);
+    stream_hub_flush(&((struct proxy *)prepare->data)->hub);
 }
 
 static void on_sweep(uv_timer_t *timer)
 {
-    struct relay *r = timer->data;
+    struct proxy *r = timer->data;
     struct proxy_connection *l = LIST_FIRST(&r->links), *next;
     uint64_t now = uv_now(r->hub.loop);
     for (; l != NULL; l = next) {
@@ -62,7 +62,7 @@ static bool has_word(const struct buf *list, const char *word)
 }
 
 /* Listen on `fd`, taking ownership of it. Return: 0 or a negative errno. */
-static int listen_on(struct relay *r, int fd)
+static int listen_on(struct proxy *r, int fd)
 {
     int status = uv_pipe_open(&r->server, fd);
     if (status < 0) {
@@ -72,15 +72,15 @@ static int listen_on(struct relay *r, int fd)
     return uv_listen((uv_stream_t *)&r->server, PROXY_BACKLOG, on_connection);
 }
 
-struct relay *relay_open(struct fs *fs, const struct relay_config *config)
+struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config)
 {
     struct tls_context *tls = config->tls;
-    struct relay *r = xcalloc(1, sizeof *r);
+    struct proxy *r = xcalloc(1, sizeof *r);
     r->fs = fs;
     r->host = config->host;
     r->on_session = config->on_session;
     r->arg = config->arg;
-    relay_quota_init(&r->quota, descriptors_max());
+    proxy_quota_init(&r->quota, descriptors_max());
     r->is_open =
         tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
     r->read_only = has_word(&fs->options->fuse, "ro");
@@ -95,7 +95,7 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
     if (status < 0) {
         LOG_ERROR("cannot accept connections on the mount's socket", "path=%s error=%d",
                   log_quote(bytes_str(config->path)), -status);
-        relay_close(r);
+        proxy_close(r);
         return r; /* The caller frees it after the event loop ends. */
     }
     (void)uv_prepare_start(&r->prepare, on_prepare);
@@ -111,7 +111,7 @@ struct relay *relay_open(struct fs *fs, const struct relay_config *config)
     return r;
 }
 
-uint64_t relay_shortest_ttl_ms(const struct relay *r)
+uint64_t proxy_shortest_ttl_ms(const struct proxy *r)
 {
     uint64_t shortest = 0;
     for (const struct proxy_connection *l = LIST_FIRST(&r->links); l != NULL;
@@ -121,13 +121,13 @@ uint64_t relay_shortest_ttl_ms(const struct relay *r)
     return shortest;
 }
 
-void relay_set_tls(struct relay *r, struct tls_context *tls)
+void proxy_set_tls(struct proxy *r, struct tls_context *tls)
 {
     if (r != NULL)
         stream_hub_set_tls(&r->hub, tls);
 }
 
-void relay_close(struct relay *r)
+void proxy_close(struct proxy *r)
 {
     struct proxy_connection *l;
     if (r == NULL || r->closed)
@@ -141,7 +141,7 @@ void relay_close(struct relay *r)
     uv_close((uv_handle_t *)&r->sweep, NULL);
 }
 
-void relay_free(struct relay *r)
+void proxy_free(struct proxy *r)
 {
     if (r == NULL)
         return;

@@ -21,34 +21,34 @@
 
 #include "fs/core/fs.h"
 
-struct relay;
+struct proxy;
 
-struct relay_config {
+struct proxy_config {
     int listen_fd;           /* The supervisor's socket (socket_dir.h); the proxy closes it. */
     const char *path;        /* The socket's path; must outlive the proxy. */
     const char *host;        /* The host that the mount represents; must outlive the proxy. */
     struct tls_context *tls; /* For connections to nodes; NULL: plaintext. */
-    void (*on_session)(void *arg); /* relay_shortest_ttl_ms() may have decreased. */
+    void (*on_session)(void *arg); /* proxy_shortest_ttl_ms() may have decreased. */
     void *arg;
 };
 
 /* Accept connections, and set fs->socket and fs->socket_key. A failure is logged, and the mount
  * continues without the socket.
  *
- * Return: the proxy, for relay_close() and relay_free(). */
-struct relay *relay_open(struct fs *fs, const struct relay_config *config);
+ * Return: the proxy, for proxy_close() and proxy_free(). */
+struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config);
 
 /* Return: the shortest session TTL among the connected clients; 0 if none has a session. */
-uint64_t relay_shortest_ttl_ms(const struct relay *r);
+uint64_t proxy_shortest_ttl_ms(const struct proxy *r);
 
 /* New connections to nodes use these certificates from now on.  NULL is accepted for `r`. */
-void relay_set_tls(struct relay *r, struct tls_context *tls);
+void proxy_set_tls(struct proxy *r, struct tls_context *tls);
 
 /* Close all connections. Call this before closing the mount's client. NULL is ignored. */
-void relay_close(struct relay *r);
+void proxy_close(struct proxy *r);
 
 /* Free the proxy after the event loop has ended and the mount's client is closed. NULL is ignored.
  */
-void relay_free(struct relay *r);
+void proxy_free(struct proxy *r);
 
 #endif

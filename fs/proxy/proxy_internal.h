@@ -38,7 +38,7 @@ struct proxy_node {
     char address[300];
 };
 
-struct relay {
+struct proxy {
     struct fs *fs;
     const char *host;
     void (*on_session)(void *arg);
@@ -48,7 +48,7 @@ struct relay {
     uv_prepare_t prepare; /* Flushes output before the event loop blocks. */
     uv_timer_t sweep;
     LIST_HEAD(, proxy_connection) links;
-    struct relay_quota quota;
+    struct proxy_quota quota;
     bool is_open; /* Any user could connect to the nodes directly, over plaintext TCP. */
     struct proxy_session *sessions;             /* Hash table by ID. */
     struct proxy_node members[PROXY_NODES_MAX]; /* From the most recent node hello. */
@@ -75,8 +75,8 @@ struct proxy_awaited {
 
 struct proxy_connection {
     LIST_ENTRY(proxy_connection) entry;
-    struct relay *relay;
-    struct relay_user user;
+    struct proxy *proxy;
+    struct access_user user;
     unsigned n_refs;     /* One until the connection closes, and one for a running `check`. */
     struct stream *near; /* The connection to the client. */
     struct stream *far;  /* The connection to the node; NULL until established. */
@@ -102,7 +102,7 @@ struct proxy_connection {
 /* ---- connection.c ------------------------------------------------------------------------- */
 
 /* Accept a client connection. */
-void proxy_connection_accept(struct relay *r, uv_stream_t *server);
+void proxy_connection_accept(struct proxy *r, uv_stream_t *server);
 void proxy_connection_close(struct proxy_connection *l);
 void proxy_connection_unref(struct proxy_connection *l);
 
@@ -132,8 +132,8 @@ void proxy_requests_clear(struct proxy_connection *l);
 /* ---- lookup.c ------------------------------------------------------------------------ */
 
 /* Start the lookups for the first queued request. proxy_checked() is called with the results. */
-void proxy_check_begin(struct proxy_connection *l, const struct relay_questions *lookups);
-void proxy_checked(struct proxy_connection *l, const struct relay_facts *facts);
+void proxy_check_begin(struct proxy_connection *l, const struct proxy_lookups *lookups);
+void proxy_checked(struct proxy_connection *l, const struct proxy_facts *facts);
 
 /* ---- response.c ----------------------------------------------------------------------- */
 
@@ -151,12 +151,12 @@ proxy_await(struct proxy_connection *l, uint64_t id, enum proxy_awaited_what wha
 bool proxy_intercept_response(struct proxy_connection *l, struct bytes body);
 
 /* Return true if the session belongs to this user, and if so mark it as used. */
-bool proxy_session_is_own(struct relay *r, uint64_t id, uid_t uid);
-void proxy_sessions_sweep(struct relay *r);
+bool proxy_session_is_own(struct proxy *r, uint64_t id, uid_t uid);
+void proxy_sessions_sweep(struct proxy *r);
 
 /* Restore the sessions that users opened through the previous daemon. */
-void proxy_sessions_restore(struct relay *r);
-bool proxy_has_restored_session(const struct relay *r, uid_t uid);
-void proxy_sessions_free(struct relay *r);
+void proxy_sessions_restore(struct proxy *r);
+bool proxy_has_restored_session(const struct proxy *r, uid_t uid);
+void proxy_sessions_free(struct proxy *r);
 
 #endif

@@ -12,11 +12,11 @@ struct proxy_quota_user {
     UT_hash_handle hh;
 };
 
-void relay_quota_init(struct relay_quota *q, uint64_t descriptors_max)
+void proxy_quota_init(struct proxy_quota *q, uint64_t descriptors_max)
 {
-    unsigned total = descriptors_max / 4 < RELAY_QUOTA_TOTAL_MAX ? (unsigned)(descriptors_max / 4)
-                                                                 : RELAY_QUOTA_TOTAL_MAX;
-    *q = (struct relay_quota){
+    unsigned total = descriptors_max / 4 < PROXY_QUOTA_TOTAL_MAX ? (unsigned)(descriptors_max / 4)
+                                                                 : PROXY_QUOTA_TOTAL_MAX;
+    *q = (struct proxy_quota){
         .total_max = total,
         .shared_max = total - total / 4,
         .user_max = total / 2 < PROXY_QUOTA_USER_MAX ? total / 2 : PROXY_QUOTA_USER_MAX,
@@ -29,7 +29,7 @@ static char *refusal(const char *quota, unsigned limit, const char *remedy)
                      remedy);
 }
 
-char *relay_quota_acquire(struct relay_quota *q, uid_t uid)
+char *proxy_quota_acquire(struct proxy_quota *q, uid_t uid)
 {
     struct proxy_quota_user *u;
     HASH_FIND(hh, q->users, &uid, sizeof uid, u);
@@ -51,7 +51,7 @@ char *relay_quota_acquire(struct relay_quota *q, uid_t uid)
     return NULL;
 }
 
-void relay_quota_release(struct relay_quota *q, uid_t uid)
+void proxy_quota_release(struct proxy_quota *q, uid_t uid)
 {
     struct proxy_quota_user *u;
     HASH_FIND(hh, q->users, &uid, sizeof uid, u);

@@ -13,11 +13,11 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define RELAY_QUOTA_TOTAL_MAX 8192u
+#define PROXY_QUOTA_TOTAL_MAX 8192u
 #define PROXY_QUOTA_USER_MAX  1024u
 #define PROXY_QUOTA_RESERVED  8u
 
-struct relay_quota {
+struct proxy_quota {
     struct proxy_quota_user *users; /* uthash: the users that have a connection. */
     unsigned n_total;
     unsigned n_shared; /* Connections beyond the reserved ones of each user. */
@@ -26,14 +26,14 @@ struct relay_quota {
     unsigned user_max;
 };
 
-void relay_quota_init(struct relay_quota *q, uint64_t descriptors_max);
+void proxy_quota_init(struct proxy_quota *q, uint64_t descriptors_max);
 
 /* Count a new connection.
  *
  * Return: NULL, or a message that names the exceeded quota.  The caller frees the message. */
-char *relay_quota_acquire(struct relay_quota *q, uid_t uid);
+char *proxy_quota_acquire(struct proxy_quota *q, uid_t uid);
 
-/* Stop counting a connection that relay_quota_acquire() admitted. */
-void relay_quota_release(struct relay_quota *q, uid_t uid);
+/* Stop counting a connection that proxy_quota_acquire() admitted. */
+void proxy_quota_release(struct proxy_quota *q, uid_t uid);
 
 #endif

@@ -50,7 +50,7 @@ forward_awaited(struct proxy_connection *l, Hf__ClientFrame *frame, enum proxy_a
 /* Overwrite the command's identity fields with the credentials that the kernel reported. */
 static void set_user(const struct proxy_connection *l, Hf__Command *c)
 {
-    const struct relay *r = l->relay;
+    const struct proxy *r = l->proxy;
     if (c->op == WIRE_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
         /* The mount's certificate is valid only for this host. */
         c->host = pack_binary(bytes_str(r->host));
@@ -92,15 +92,15 @@ void proxy_requests_clear(struct proxy_connection *l)
 static void settle(struct proxy_connection *l,
                    Hf__ClientFrame *frame,
                    const Hf__Command *c,
-                   enum relay_verdict verdict,
+                   enum proxy_verdict verdict,
                    const char *why)
 {
-    if (verdict == RELAY_NO)
+    if (verdict == PROXY_DENY)
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
-    else if (verdict == RELAY_UNKNOWN && c == NULL)
+    else if (verdict == PROXY_UNKNOWN && c == NULL)
         proxy_fail(l, frame->id, HF__FAILURE__CODE__NO_QUORUM,
                    "the mount cannot check permissions: no response from the cluster; retry later");
-    else if (verdict == RELAY_UNKNOWN)
+    else if (verdict == PROXY_UNKNOWN)
         proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
                    "the mount cannot check permissions: no response from the cluster; retry later");
     else if (c != NULL)
@@ -128,11 +128,11 @@ static const Hf__Query *query_of(const Hf__ClientFrame *frame, Hf__Query *room)
  *
  * @facts: the lookup results; NULL if no lookup has run yet.
  * Return: false if lookups were needed and have been started. */
-static bool authorize_first(struct proxy_connection *l, const struct relay_facts *facts)
+static bool authorize_first(struct proxy_connection *l, const struct proxy_facts *facts)
 {
-    static const struct relay_facts none;
+    static const struct proxy_facts none;
     const struct proxy_request *q = TAILQ_FIRST(&l->requests);
-    struct relay_questions *lookups = xcalloc(1, sizeof *lookups);
+    struct proxy_lookups *lookups = xcalloc(1, sizeof *lookups);
     struct arena arena;
     Hf__Query room;
     const char *why = "";
@@ -145,19 +145,19 @@ static bool authorize_first(struct proxy_connection *l, const struct relay_facts
                          : (Hf__Command *)pack_parse(&arena, &hf__command__descriptor,
                                                      pack_bytes(frame->command));
     if (c != NULL)
-        relay_ask_command(&l->user, c, lookups);
+        proxy_lookups_for_command(&l->user, c, lookups);
     else
-        relay_ask_query(query_of(frame, &room), lookups);
+        proxy_lookups_for_query(query_of(frame, &room), lookups);
     bool known = facts != NULL || lookups->n == 0;
     if (!known) {
         proxy_check_begin(l, lookups);
     } else if (c != NULL) {
         set_user(l, c);
-        enum relay_verdict verdict =
-            relay_judge_command(&l->user, facts != NULL ? facts : &none, c, &why);
+        enum proxy_verdict verdict =
+            proxy_authorize_command(&l->user, facts != NULL ? facts : &none, c, &why);
         settle(l, frame, c, verdict, why);
     } else {
-        enum relay_verdict verdict = proxy_authorize_query(&l->user, facts != NULL ? facts : &none,
+        enum proxy_verdict verdict = proxy_authorize_query(&l->user, facts != NULL ? facts : &none,
                                                            query_of(frame, &room), &why);
         settle(l, frame, NULL, verdict, why);
     }
@@ -175,7 +175,7 @@ void proxy_requests_run(struct proxy_connection *l)
             break;
 }
 
-void proxy_checked(struct proxy_connection *l, const struct relay_facts *facts)
+void proxy_checked(struct proxy_connection *l, const struct proxy_facts *facts)
 {
     (void)authorize_first(l, facts);
     proxy_requests_run(l);
@@ -220,7 +220,7 @@ static void keep_session(struct proxy_connection *l, Hf__ClientFrame *frame, con
 static void
 on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, struct bytes body)
 {
-    struct fs *fs = l->relay->fs;
+    struct fs *fs = l->proxy->fs;
     const char *why;
     if (c == NULL) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, "malformed request");
@@ -231,7 +231,7 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
                    "lock requests exceed the mount's rate= limit; retry later");
         return;
     }
-    if (c->op == WIRE_OP_ACQUIRE && l->relay->read_only) {
+    if (c->op == WIRE_OP_ACQUIRE && l->proxy->read_only) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the mount is read-only");
         return;
     }
@@ -242,11 +242,11 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
     } else if (l->user.is_owner) {
         set_user(l, c);
         forward_command(l, frame, c);
-    } else if (!relay_offers(c, &why)) {
+    } else if (!proxy_allows_command(c, &why)) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
     } else if (c->op == WIRE_OP_SESSION_OPEN) {
         open_session(l, frame, c);
-    } else if (!proxy_session_is_own(l->relay, c->session_id, l->user.uid)) {
+    } else if (!proxy_session_is_own(l->proxy, c->session_id, l->user.uid)) {
         no_session(l, frame->id);
     } else if (c->op == WIRE_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
@@ -271,7 +271,7 @@ static void on_query(struct proxy_connection *l, Hf__ClientFrame *frame, struct 
         break;
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
-        if (relay_offers_query(frame->query))
+        if (proxy_allows_query(frame->query))
             enqueue(l, body);
         else
             proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, refused);
@@ -286,7 +286,7 @@ static void
 on_subscribe(struct proxy_connection *l, const Hf__ClientFrame *frame, struct bytes body)
 {
     const Hf__Subscribe *s = frame->subscribe;
-    if (s->session_id != 0 && !proxy_session_is_own(l->relay, s->session_id, l->user.uid))
+    if (s->session_id != 0 && !proxy_session_is_own(l->proxy, s->session_id, l->user.uid))
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, "the session belongs to another user");
     else if (s->n_prefixes > 0)
         enqueue(l, body);

@@ -63,7 +63,7 @@ static void pack_session(const struct saved *saved, struct buf *out)
 
 /* Track a session.
  * @place: the location of its saved record; 0 for a new session. */
-static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms, uint64_t place)
+static void add_session(struct proxy *r, uint64_t id, uid_t uid, uint64_t ttl_ms, uint64_t place)
 {
     static const struct saved_type type = {.kind = SAVED_SESSION, .pack = pack_session};
     struct proxy_session *s = xcalloc(1, sizeof *s);
@@ -79,8 +79,8 @@ static void add_session(struct relay *r, uint64_t id, uid_t uid, uint64_t ttl_ms
 static void on_opened(struct proxy_connection *l, const Hf__Result *result, uint64_t ttl_ms)
 {
     if (result->code == WIRE_CODE_OK && result->session_id != 0 &&
-        HASH_COUNT(l->relay->sessions) < SESSIONS_MAX)
-        add_session(l->relay, result->session_id, l->user.uid, ttl_ms, 0);
+        HASH_COUNT(l->proxy->sessions) < SESSIONS_MAX)
+        add_session(l->proxy, result->session_id, l->user.uid, ttl_ms, 0);
     /* An untracked session's commands fail with WIRE_CODE_NO_SESSION. */
 }
 
@@ -91,13 +91,13 @@ static bool take_session(void *arg, const ProtobufCMessage *message, uint64_t pl
     return true;
 }
 
-void proxy_sessions_restore(struct relay *r)
+void proxy_sessions_restore(struct proxy *r)
 {
     if (r->fs->saved.records != NULL)
         saved_restore(&r->fs->saved, SAVED_SESSION, &saved__session__descriptor, take_session, r);
 }
 
-bool proxy_has_restored_session(const struct relay *r, uid_t uid)
+bool proxy_has_restored_session(const struct proxy *r, uid_t uid)
 {
     for (const struct proxy_session *s = r->sessions; s != NULL; s = s->hh.next)
         if (s->restored && s->uid == uid)
@@ -105,7 +105,7 @@ bool proxy_has_restored_session(const struct relay *r, uid_t uid)
     return false;
 }
 
-bool proxy_session_is_own(struct relay *r, uint64_t id, uid_t uid)
+bool proxy_session_is_own(struct proxy *r, uint64_t id, uid_t uid)
 {
     struct proxy_session *s;
     HASH_FIND(hh, r->sessions, &id, sizeof id, s);
@@ -115,14 +115,14 @@ bool proxy_session_is_own(struct relay *r, uint64_t id, uid_t uid)
     return true;
 }
 
-static void drop_session(struct relay *r, struct proxy_session *s)
+static void drop_session(struct proxy *r, struct proxy_session *s)
 {
     HASH_DEL(r->sessions, s);
     saved_end(&r->fs->saved, &s->saved);
     free(s);
 }
 
-void proxy_sessions_sweep(struct relay *r)
+void proxy_sessions_sweep(struct proxy *r)
 {
     struct proxy_session *s, *next;
     uint64_t now = uv_now(r->hub.loop);
@@ -133,7 +133,7 @@ void proxy_sessions_sweep(struct relay *r)
     }
 }
 
-void proxy_sessions_free(struct relay *r)
+void proxy_sessions_free(struct proxy *r)
 {
     struct proxy_session *s, *next;
     HASH_ITER(hh, r->sessions, s, next)
@@ -155,7 +155,7 @@ static void blank(Hf__Node *node)
 /* Remove what the user may not read from a response. Return: NULL, or an error message if the whole
  * response is denied. */
 static const char *
-filter(const struct relay_user *u, enum proxy_awaited_what what, Hf__QueryReply *q)
+filter(const struct access_user *u, enum proxy_awaited_what what, Hf__QueryReply *q)
 {
     for (size_t i = 0; i < q->n_nodes; i++) {
         Hf__Node *node = q->nodes[i];

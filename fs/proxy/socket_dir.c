@@ -76,7 +76,7 @@ static char *name_of(const char *mount)
 
 /* Create and lock a socket directory. Return: 0; -EAGAIN if another mount uses it; another negative
  * errno. */
-static int lock_directory(struct relay_place *p, const char *directory, mode_t mode)
+static int lock_directory(struct socket_dir *p, const char *directory, mode_t mode)
 {
     struct stat st, now;
     if (strlen(directory) + sizeof "/socket" > sizeof((struct sockaddr_un *)0)->sun_path)
@@ -102,7 +102,7 @@ static int lock_directory(struct relay_place *p, const char *directory, mode_t m
     return 0;
 }
 
-static int lock_unused_directory(struct relay_place *p, const char *first, mode_t mode)
+static int lock_unused_directory(struct socket_dir *p, const char *first, mode_t mode)
 {
     int r = lock_directory(p, first, mode);
     for (int i = 1; i < TRIES_MAX && r == -EAGAIN; i++) {
@@ -129,7 +129,7 @@ static bool is_listening(const char *path)
 /* Lock the directory of p->listen_fd, if its path begins with `prefix`.
  *
  * Return: whether clients can still reach the socket there. */
-static bool adopt(struct relay_place *p, const char *prefix, mode_t mode)
+static bool adopt(struct socket_dir *p, const char *prefix, mode_t mode)
 {
     struct sockaddr_un address = {0};
     socklen_t size = sizeof address - 1;
@@ -141,7 +141,7 @@ static bool adopt(struct relay_place *p, const char *prefix, mode_t mode)
 }
 
 /* The socket gets its name last, so a client never finds it with the wrong mode or not listening. */
-static int create_socket(struct relay_place *p, mode_t mode)
+static int create_socket(struct socket_dir *p, mode_t mode)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     (void)snprintf(address.sun_path, sizeof address.sun_path, "%s/new", p->directory);
@@ -156,14 +156,14 @@ static int create_socket(struct relay_place *p, mode_t mode)
     return error;
 }
 
-static void close_socket(struct relay_place *p)
+static void close_socket(struct socket_dir *p)
 {
     if (p->listen_fd >= 0)
         (void)close(p->listen_fd);
     p->listen_fd = -1;
 }
 
-static int take(struct relay_place *p, const char *first, bool allow_other)
+static int take(struct socket_dir *p, const char *first, bool allow_other)
 {
     mode_t directory_mode = allow_other ? 0711 : 0700, socket_mode = allow_other ? 0666 : 0600;
     if (p->listen_fd >= 0 && adopt(p, first, directory_mode))
@@ -173,10 +173,13 @@ static int take(struct relay_place *p, const char *first, bool allow_other)
     return r < 0 ? r : create_socket(p, socket_mode);
 }
 
-int relay_place_take(struct relay_place *p, const char *mount, bool allow_other, char **ret_message)
+int socket_dir_acquire(struct socket_dir *p,
+                       const char *mount,
+                       bool allow_other,
+                       char **ret_message)
 {
     char *parent = NULL;
-    relay_place_unlock(p);
+    socket_dir_unlock(p);
     int r = make_parent(&parent);
     if (r == 0) {
         char *name = name_of(mount), *first = xasprintf("%s/%s", parent, name);
@@ -189,26 +192,26 @@ int relay_place_take(struct relay_place *p, const char *mount, bool allow_other,
         *ret_message = xasprintf("cannot create the directory for sockets: %s", strerror(-r));
     }
     if (r < 0)
-        relay_place_leave(p);
+        socket_dir_release(p);
     free(parent);
     return r;
 }
 
-void relay_place_unlock(struct relay_place *p)
+void socket_dir_unlock(struct socket_dir *p)
 {
     if (p->lock_fd >= 0)
         (void)close(p->lock_fd);
     free(p->directory);
     free(p->socket);
-    *p = (struct relay_place){.lock_fd = -1, .listen_fd = p->listen_fd};
+    *p = (struct socket_dir){.lock_fd = -1, .listen_fd = p->listen_fd};
 }
 
-void relay_place_leave(struct relay_place *p)
+void socket_dir_release(struct socket_dir *p)
 {
     if (p->lock_fd >= 0) {
         (void)unlink(p->socket);
         (void)rmdir(p->directory); /* The lock ensures that no other mount uses it. */
     }
-    relay_place_unlock(p);
+    socket_dir_unlock(p);
     close_socket(p);
 }

@@ -10,7 +10,7 @@
 
 #define PROXY_BACKLOG 4096 /* All clients reconnect concurrently after a daemon restart. */
 
-struct relay_place {
+struct socket_dir {
     char *directory; /* Owned; NULL: none. */
     char *socket;    /* Owned: the socket's path. */
     int lock_fd;     /* The locked directory; -1: none. */
@@ -27,15 +27,15 @@ struct relay_place {
  * @allow_other: all users may connect, and not only the current one.
  * @ret_message: set on failure; the caller frees it.
  * Return: 0 or a negative errno. */
-int relay_place_take(struct relay_place *p,
-                     const char *mount,
-                     bool allow_other,
-                     char **ret_message);
+int socket_dir_acquire(struct socket_dir *p,
+                       const char *mount,
+                       bool allow_other,
+                       char **ret_message);
 
 /* Unlock the directory for a successor.  The socket stays open. */
-void relay_place_unlock(struct relay_place *p);
+void socket_dir_unlock(struct socket_dir *p);
 
 /* Close the socket.  If the directory is still locked, remove it. */
-void relay_place_leave(struct relay_place *p);
+void socket_dir_release(struct socket_dir *p);
 
 #endif

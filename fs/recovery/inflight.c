@@ -18,9 +18,9 @@
 
 #define PAGE_BYTES 4096u
 #define MESSAGE_BYTES                                                                              \
-    (RECORDS_LANDING_BYTES - ASIDE_BYTES) /* Exceeds libfuse's maximum request size. */
-#define SUSPECT_AGE_MAX_NS (5 * NS_PER_S) /* A request this old did not cause a crash. */
-#define INTERRUPT_BIT      UINT64_C(1)    /* FUSE_INT_REQ_BIT, which the kernel does not export. */
+    (RECORDS_LANDING_BYTES - INFLIGHT_SLOTS_BYTES) /* Exceeds libfuse's maximum request size. */
+#define SUSPECT_AGE_MAX_NS (5 * NS_PER_S)          /* A request this old did not cause a crash. */
+#define INTERRUPT_BIT      UINT64_C(1) /* FUSE_INT_REQ_BIT, which the kernel does not export. */
 
 /* Precedes the message in a SAVED_REQUEST record.  The layout must never change. */
 struct request_head {
@@ -45,7 +45,7 @@ struct reply {
     size_t offset; /* In inflight.out. */
     size_t size;
     uint64_t place; /* Position of its record; 0: none yet. */
-    struct answer_gives gives;
+    struct reply_grant gives;
 };
 
 struct inflight {
@@ -95,7 +95,7 @@ struct inflight *inflight_new(struct fs *fs, int fd)
     if (in->records != NULL) {
         in->read_buffer = records_landing(in->records);
         touch(in->read_buffer);
-        aside_init(&in->slots, in->read_buffer + MESSAGE_BYTES);
+        inflight_slots_init(&in->slots, in->read_buffer + MESSAGE_BYTES);
     } else {
         in->read_buffer = in->own = xmalloc(MESSAGE_BYTES);
     }
@@ -189,7 +189,7 @@ void inflight_done(struct inflight *in)
         records_put(in->records, &in->forgotten, SAVED_FORGOTTEN,
                     bytes_of(&head->unique, sizeof head->unique));
     else if (needs_reply(head) && !in->replied && find(in, head->unique) == NULL &&
-             !aside_put(&in->slots, head, clock_boot_ns(clock_system())))
+             !inflight_slots_put(&in->slots, head, clock_boot_ns(clock_system())))
         put_request(in, add(in, head->unique), bytes_of(head, head->len));
     inflight_settle(in);
     head->len = 0;
@@ -202,7 +202,7 @@ bool inflight_waits(const struct inflight *in)
 
 /* ---- Replies ---- */
 
-ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
+ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n)
 {
     const struct fuse_out_header *head = parts[0].iov_base;
     in->replied |= head->unique == current_request(in)->unique;
@@ -215,11 +215,11 @@ ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n)
     struct reply *a = &in->replies[in->n_replies++];
     *a = (struct reply){.unique = head->unique,
                         .offset = in->out.size,
-                        .gives = {in->fs->told_lease, in->fs->told_locker}};
+                        .gives = {in->fs->reply_lease_token, in->fs->reply_lock_owner}};
     for (int i = 0; i < n; i++)
         buf_add(&in->out, parts[i].iov_base, parts[i].iov_len);
     a->size = in->out.size - a->offset;
-    half_done_end(in->fs, a->unique);
+    request_progress_end(in->fs, a->unique);
     return (ssize_t)a->size;
 }
 
@@ -234,13 +234,13 @@ static void put_reply(struct inflight *in, struct reply *a)
     in->packed.size = 0;
     buf_add(&in->packed, &a->gives, sizeof a->gives);
     buf_add(&in->packed, in->out.data + a->offset, a->size);
-    records_put(in->records, &a->place, SAVED_ANSWER, bytes_of(in->packed.data, in->packed.size));
+    records_put(in->records, &a->place, SAVED_REPLY, bytes_of(in->packed.data, in->packed.size));
 }
 
 static void end_request(struct inflight *in, uint64_t unique)
 {
     struct waiting *w = find(in, unique);
-    aside_remove(&in->slots, unique);
+    inflight_slots_remove(&in->slots, unique);
     if (w == NULL)
         return;
     records_remove(in->records, &w->place);
@@ -304,17 +304,17 @@ static bool is_message(const struct fuse_in_header *head, size_t size)
  * together, because a later daemon cannot learn from the kernel which reply was sent. */
 static void refuse(struct inflight *in,
                    uint64_t *place,
-                   const struct answer_gives *gives,
+                   const struct reply_grant *gives,
                    uint64_t unique,
                    int error)
 {
-    const struct answer_gives nothing = {0};
+    const struct reply_grant nothing = {0};
     struct fuse_out_header head = {.len = sizeof head, .error = -error, .unique = unique};
-    late_answer_undo(in->fs, gives, unique);
+    reply_replay_undo(in->fs, gives, unique);
     in->packed.size = 0;
     buf_add(&in->packed, &nothing, sizeof nothing);
     buf_add(&in->packed, &head, sizeof head);
-    records_put(in->records, place, SAVED_ANSWER, bytes_of(in->packed.data, in->packed.size));
+    records_put(in->records, place, SAVED_REPLY, bytes_of(in->packed.data, in->packed.size));
     fs_save(in->fs);
     ssize_t n = write(in->fd, &head, sizeof head);
     (void)n; /* Fails only if the caller no longer waits. */
@@ -322,14 +322,14 @@ static void refuse(struct inflight *in,
 
 static int write_again(struct inflight *in, struct record r)
 {
-    struct answer_gives gives;
+    struct reply_grant gives;
     struct fuse_out_header head;
     const uint8_t *p = r.content.data;
     if (r.content.size < sizeof gives + sizeof head)
         return -EBADMSG;
     memcpy(&gives, p, sizeof gives);
     memcpy(&head, p + sizeof gives, sizeof head);
-    int error = late_answer_error(in->fs, &gives);
+    int error = reply_replay_error(in->fs, &gives);
     if (error != 0) {
         if (is_awaited(in, head.unique, 0)) /* Otherwise the kernel already has the reply. */
             refuse(in, &r.place, &gives, head.unique, error);
@@ -362,8 +362,8 @@ static int find_in_slots(struct inflight *in)
 {
     const struct fuse_in_header *message;
     uint64_t since_boot_ns;
-    for (unsigned i = 0; i < ASIDE_PLACES; i++) {
-        int r = aside_at(&in->slots, i, &message, &since_boot_ns);
+    for (unsigned i = 0; i < INFLIGHT_SLOTS_COUNT; i++) {
+        int r = inflight_slots_at(&in->slots, i, &message, &since_boot_ns);
         if (r < 0)
             return r;
         if (message == NULL || find(in, message->unique) != NULL)
@@ -390,7 +390,7 @@ static int find_all(struct inflight *in, uint64_t *ret_forgotten)
     struct record r = {0};
     int error = 0;
     while (error == 0 && records_next(in->records, r.place, &r)) {
-        if (r.kind == SAVED_ANSWER) {
+        if (r.kind == SAVED_REPLY) {
             error = write_again(in, r);
         } else if (r.kind == SAVED_REQUEST) {
             error = find_request(in, r);
@@ -475,7 +475,7 @@ int inflight_restore(struct inflight *in, bool killed)
     find_current(in, forgotten, killed);
     reset_kill_counts(in);
     fs_save(in->fs);
-    aside_clear(&in->slots); /* The requests in the slots now have records. */
+    inflight_slots_clear(&in->slots); /* The requests in the slots now have records. */
     if (!in->forget_first)
         current_request(in)->len = 0;
     in->old = xcalloc(HASH_COUNT(in->waiting) + 1, sizeof(struct waiting *));

@@ -54,7 +54,7 @@ void inflight_done(struct inflight *in);
 bool inflight_waits(const struct inflight *in);
 
 /* Queue a reply from libfuse for inflight_settle().  Return: as writev(2). */
-ssize_t inflight_answer(struct inflight *in, struct iovec *parts, int n);
+ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n);
 
 /* Commit the changed state, then write the queued replies.  Cheap if there is nothing to do. */
 void inflight_settle(struct inflight *in);

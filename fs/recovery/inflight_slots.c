@@ -4,34 +4,35 @@
 #include <stdatomic.h>
 #include <string.h>
 
-struct aside_place {
+struct inflight_slot {
     _Atomic uint64_t
         /* Request ID; 0 if the slot is free.  Written last, because the daemon may be killed at any
          * instruction. */
         unique;
     uint64_t since_boot_ns;
-    uint8_t message[ASIDE_BYTES / ASIDE_PLACES - 2 * sizeof(uint64_t)];
+    uint8_t message[INFLIGHT_SLOTS_BYTES / INFLIGHT_SLOTS_COUNT - 2 * sizeof(uint64_t)];
 };
-_Static_assert(sizeof(struct aside_place) * ASIDE_PLACES == ASIDE_BYTES, "they fill the memory");
+_Static_assert(sizeof(struct inflight_slot) * INFLIGHT_SLOTS_COUNT == INFLIGHT_SLOTS_BYTES,
+               "they fill the memory");
 
-void aside_init(struct inflight_slots *a, void *memory)
+void inflight_slots_init(struct inflight_slots *a, void *memory)
 {
     *a = (struct inflight_slots){.places = memory};
 }
 
-static struct aside_place *find(const struct inflight_slots *a, uint64_t unique)
+static struct inflight_slot *find(const struct inflight_slots *a, uint64_t unique)
 {
-    for (unsigned i = 0; i < ASIDE_PLACES; i++)
+    for (unsigned i = 0; i < INFLIGHT_SLOTS_COUNT; i++)
         if (a->places[i].unique == unique)
             return &a->places[i];
     return NULL;
 }
 
-bool aside_put(struct inflight_slots *a,
-               const struct fuse_in_header *message,
-               uint64_t since_boot_ns)
+bool inflight_slots_put(struct inflight_slots *a,
+                        const struct fuse_in_header *message,
+                        uint64_t since_boot_ns)
 {
-    struct aside_place *p = a->n < ASIDE_PLACES ? find(a, 0) : NULL;
+    struct inflight_slot *p = a->n < INFLIGHT_SLOTS_COUNT ? find(a, 0) : NULL;
     if (p == NULL || message->len > sizeof p->message)
         return false;
     p->since_boot_ns = since_boot_ns;
@@ -41,21 +42,21 @@ bool aside_put(struct inflight_slots *a,
     return true;
 }
 
-void aside_remove(struct inflight_slots *a, uint64_t unique)
+void inflight_slots_remove(struct inflight_slots *a, uint64_t unique)
 {
-    struct aside_place *p = a->n > 0 && unique != 0 ? find(a, unique) : NULL;
+    struct inflight_slot *p = a->n > 0 && unique != 0 ? find(a, unique) : NULL;
     if (p == NULL)
         return;
     atomic_store_explicit(&p->unique, 0, memory_order_release);
     a->n--;
 }
 
-int aside_at(const struct inflight_slots *a,
-             unsigned i,
-             const struct fuse_in_header **ret_message,
-             uint64_t *ret_since_boot_ns)
+int inflight_slots_at(const struct inflight_slots *a,
+                      unsigned i,
+                      const struct fuse_in_header **ret_message,
+                      uint64_t *ret_since_boot_ns)
 {
-    const struct aside_place *p = &a->places[i];
+    const struct inflight_slot *p = &a->places[i];
     const struct fuse_in_header *message = (const struct fuse_in_header *)p->message;
     *ret_message = NULL;
     if (p->unique == 0)
@@ -68,9 +69,9 @@ int aside_at(const struct inflight_slots *a,
     return 0;
 }
 
-void aside_clear(struct inflight_slots *a)
+void inflight_slots_clear(struct inflight_slots *a)
 {
-    for (unsigned i = 0; i < ASIDE_PLACES; i++)
+    for (unsigned i = 0; i < INFLIGHT_SLOTS_COUNT; i++)
         atomic_store_explicit(&a->places[i].unique, 0, memory_order_release);
     a->n = 0;
 }

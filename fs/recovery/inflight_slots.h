@@ -12,38 +12,38 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ASIDE_BYTES  16384u /* Total size of the slots. */
-#define ASIDE_PLACES 16u    /* Number of slots. */
+#define INFLIGHT_SLOTS_BYTES 16384u /* Total size of the slots. */
+#define INFLIGHT_SLOTS_COUNT 16u    /* Number of slots. */
 
-struct aside_place;
+struct inflight_slot;
 
 struct inflight_slots {
-    struct aside_place *places;
+    struct inflight_slot *places;
     unsigned n; /* Number of slots in use; valid after inflight_slots_clear(). */
 };
 
 /* Use `memory` for the slots.  It must have INFLIGHT_SLOTS_BYTES, be 8-byte aligned, and be zeroed
  * for a new mount. */
-void aside_init(struct inflight_slots *a, void *memory);
+void inflight_slots_init(struct inflight_slots *a, void *memory);
 
 /* Copy a request into a free slot.  Return: false if it is too long or all slots are in use. */
-bool aside_put(struct inflight_slots *a,
-               const struct fuse_in_header *message,
-               uint64_t since_boot_ns);
+bool inflight_slots_put(struct inflight_slots *a,
+                        const struct fuse_in_header *message,
+                        uint64_t since_boot_ns);
 
 /* Free the slot of a request.  Does nothing if the request has none. */
-void aside_remove(struct inflight_slots *a, uint64_t unique);
+void inflight_slots_remove(struct inflight_slots *a, uint64_t unique);
 
 /* In a restarted daemon, get the request in slot `i`, which must be below INFLIGHT_SLOTS_COUNT.
  *
  * @ret_message: NULL if the slot is free; otherwise valid until inflight_slots_clear().
  * Return: 0, or -EBADMSG if the slot is corrupt. */
-int aside_at(const struct inflight_slots *a,
-             unsigned i,
-             const struct fuse_in_header **ret_message,
-             uint64_t *ret_since_boot_ns);
+int inflight_slots_at(const struct inflight_slots *a,
+                      unsigned i,
+                      const struct fuse_in_header **ret_message,
+                      uint64_t *ret_since_boot_ns);
 
 /* Free all slots. */
-void aside_clear(struct inflight_slots *a);
+void inflight_slots_clear(struct inflight_slots *a);
 
 #endif

@@ -5,11 +5,11 @@
 
 #include <errno.h>
 
-static struct locker *find_locker(const struct fs *fs, uint64_t number)
+static struct lock_owner *find_locker(const struct fs *fs, uint64_t number)
 {
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        struct locker *l;
-        LIST_FOREACH(l, &f->lockers, in_file)
+        struct lock_owner *l;
+        LIST_FOREACH(l, &f->lock_owners, in_file)
         {
             if (l->number == number)
                 return l;
@@ -18,12 +18,12 @@ static struct locker *find_locker(const struct fs *fs, uint64_t number)
     return NULL;
 }
 
-int late_answer_error(struct fs *fs, const struct answer_gives *gives)
+int reply_replay_error(struct fs *fs, const struct reply_grant *gives)
 {
-    const struct locker *l = gives->locker != 0 ? find_locker(fs, gives->locker) : NULL;
+    const struct lock_owner *l = gives->lock_owner != 0 ? find_locker(fs, gives->lock_owner) : NULL;
     if (l != NULL && l->adopted != NULL)
         return lease_is_live(l->adopted) ? 0 : ESTALE;
-    if (gives->locker != 0)
+    if (gives->lock_owner != 0)
         return l != NULL && !l->lost && client_session_live(fs->client) ? 0 : ESTALE;
     struct lease *h = gives->lease != 0 ? leases_find(&fs->leases, gives->lease) : NULL;
     if (gives->lease == 0 || (h != NULL && (h->left || lease_is_live(h))))
@@ -31,11 +31,11 @@ int late_answer_error(struct fs *fs, const struct answer_gives *gives)
     return ETIMEDOUT; /* As if the cluster had responded too late. */
 }
 
-void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t unique)
+void reply_replay_undo(struct fs *fs, const struct reply_grant *gives, uint64_t unique)
 {
-    struct locker *l = gives->locker != 0 ? find_locker(fs, gives->locker) : NULL;
+    struct lock_owner *l = gives->lock_owner != 0 ? find_locker(fs, gives->lock_owner) : NULL;
     if (l != NULL)
-        (void)locker_check(
+        (void)lock_owner_check(
             /* Mark the loss as reported, so that the cluster does not keep a lock that no process
              * holds. */
             l);
@@ -43,7 +43,7 @@ void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t 
         return;
     struct handle *h = handle_find(fs, unique);
     if (h != NULL) {
-        locking_release_handle(h);
+        flock_release_handle(h);
         handle_closed(h);
         handle_unref(fs, h);
     }

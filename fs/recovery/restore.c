@@ -19,7 +19,7 @@ void fs_save(struct fs *fs)
 {
     if (fs->saved.records == NULL)
         return;
-    mount_life_check(fs);
+    mount_record_check(fs);
     saved_write(&fs->saved);
     if (!records_ok(fs->saved.records) && !fs->life.forgotten) {
         fs->life.forgotten = true;
@@ -32,9 +32,9 @@ int fs_restore(struct fs *fs)
     /* Order matters: each part may reference objects of earlier parts, and losses are reported in
      * `.holdfast/events`. */
     static int (*const parts[])(struct fs * fs) = {
-        mount_life_restore, half_done_restore, grace_restore,   control_restore,
-        inodes_restore,     leases_restore,    handles_restore, dir_handles_restore,
-        lockers_restore,    watchers_restore,
+        mount_record_restore, request_progress_restore, grace_restore,   control_restore,
+        inodes_restore,       leases_restore,           handles_restore, dir_handles_restore,
+        lockers_restore,      inotify_restore,
     };
     int r = 0;
     for (size_t i = 0; r == 0 && i < sizeof parts / sizeof parts[0]; i++)
@@ -48,9 +48,9 @@ void fs_restored(struct fs *fs)
 {
     poll_restored(fs);
     control_restored(fs);
-    watchers_restored(fs);
-    path_events_restored(&fs->path_events);
-    inherited_settle(fs);
+    inotify_restored(fs);
+    subscriptions_restored(&fs->subscriptions);
+    unclaimed_commands_settle(fs);
     fs_on_gap(fs); /* Revalidate all locks, and notify the holders of lost ones. */
-    session_recheck(fs);
+    revalidate_session(fs);
 }

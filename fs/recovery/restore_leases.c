@@ -45,16 +45,17 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->saved.place = f->place;
     h->left = m->left;
     h->lost = m->lost;
-    h->is_draft = m->is_draft;
+    h->is_provisional_dir = m->is_draft;
     h->file_id = m->file_id != 0 ? m->file_id : m->token;
     h->is_published = m->is_published;
     h->is_private = m->is_private;
     h->grace_ms = m->grace_ms;
     h->uid = m->uid;
     h->moved_index = m->moved_index;
-    h->heirs = saved_heirs_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_heirs);
+    h->successors =
+        saved_successors_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &h->n_successors);
     if (h->state != LEASE_ENDED)
-        lease_keeper_restore(h, m);
+        auto_renew_restore(h, m);
 }
 
 int leases_restore(struct fs *fs)
@@ -63,7 +64,7 @@ int leases_restore(struct fs *fs)
     struct record r = {0};
     struct found_lease *found = NULL;
     size_t n = 0, n_alloc = 0;
-    inherited_begin(fs);
+    pending_commands_begin(fs);
     arena_init(&arena);
     while (records_next(fs->saved.records, r.place, &r)) {
         if (r.kind != SAVED_LEASE)
@@ -99,7 +100,7 @@ void leases_restored(struct fs *fs)
         if (h->state == LEASE_RELEASING && !h->left)
             cluster_release(fs, h->at->path, h->token);
         else if (lease_is_live(h))
-            lease_keeper_restored(h);
+            auto_renew_restored(h);
         lease_unref(h); /* Drop the reference from leases_add_again(). */
     }
 }

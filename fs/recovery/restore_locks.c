@@ -13,10 +13,10 @@
 
 /* A lock owner that is being restored from its record. */
 struct found_locker {
-    struct locker *locker;
+    struct lock_owner *lock_owner;
     uint64_t number;
-    uint64_t leans;  /* Number of the lock owner whose hold covers this one, or 0. */
-    bool is_unclear; /* The record references an object that is missing. */
+    uint64_t covered_by; /* Number of the lock owner whose hold covers this one, or 0. */
+    bool is_unclear;     /* The record references an object that is missing. */
 };
 
 struct found_lockers {
@@ -35,7 +35,7 @@ static int by_number(const void *a, const void *b)
 
 static bool is_valid(const Saved__Locker *m)
 {
-    return m->number != 0 && m->kind <= LOCKER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
+    return m->number != 0 && m->kind <= LOCK_OWNER_FCNTL && m->path.len > 0 && m->text.len > 0 &&
            memchr(m->path.data, '\0', m->path.len) == NULL &&
            memchr(m->text.data, '\0', m->text.len) == NULL && m->n_heir_pids == m->n_heir_starts;
 }
@@ -50,14 +50,14 @@ static char *text_of(ProtobufCBinaryData d)
 /* Resolve a lock owner's references to handles and to its adopted lease. */
 static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 {
-    struct locker *l = f->locker;
+    struct lock_owner *l = f->lock_owner;
     struct handle *latest = m->latest != 0 ? handle_find(fs, m->latest) : NULL;
     l->handle = m->handle != 0 ? handle_find(fs, m->handle) : NULL;
     if (latest != NULL) /* NULL if that file has been closed. */
-        locker_through(l, latest);
+        lock_owner_use_handle(l, latest);
     struct lease *adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
     if (adopted != NULL)
-        locker_adopt(l, adopted);
+        lock_owner_adopt(l, adopted);
     f->is_unclear =
         (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
 }
@@ -71,12 +71,13 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     const struct handle *h = m->parent_id == 0 ? handle_find(fs, m->handle) : NULL;
     if (h != NULL && strcmp(h->inode->path, path) == 0) /* Version 0.2.0 saved only the path. */
         target = target_of_inode(h->inode);
-    struct locker *l = locker_add_again(fs, &target, (enum locker_kind)m->kind, m->kernel_owner);
-    struct found_locker f = {.locker = l, .number = m->number, .leans = m->leans};
+    struct lock_owner *l =
+        lock_owner_alloc(fs, &target, (enum lock_owner_kind)m->kind, m->kernel_owner);
+    struct found_locker f = {.lock_owner = l, .number = m->number, .covered_by = m->leans};
     free(path);
     l->saved.place = place;
     l->number = m->number;
-    locker_set_text(l, text_of(m->text));
+    lock_owner_set_text(l, text_of(m->text));
     l->token = m->token;
     l->granted_file_id = m->granted_file_id;
     l->is_of_file = m->of_file;
@@ -84,20 +85,21 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->told = m->told;
     l->uid = m->uid;
     l->process = saved_process_id(m->process);
-    l->heirs = saved_heirs_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &l->n_heirs);
+    l->successors =
+        saved_successors_take(m->heir_pids, m->n_heir_pids, m->heir_starts, &l->n_successors);
     refer(fs, &f, m);
     if (l->adopted == NULL)
         l->ranges.counter = &fs->n_held[l->kind];
-    if (locker_ranges_restore(l, m, &all->ranges) < 0) {
-        locker_unref(l);
+    if (lock_owner_ranges_restore(l, m, &all->ranges) < 0) {
+        lock_owner_unref(l);
         return false;
     }
     if (l->handle != NULL) {
-        locker_attach(l);
-        locker_ref(l); /* Released in finish(). */
+        lock_owner_attach(l);
+        lock_owner_ref(l); /* Released in finish(). */
     }
     for (size_t i = 0; l->handle != NULL && i < m->n_orphans; i++)
-        locking_orphan_restore(l, m->orphans[i]);
+        flock_orphan_restore(l, m->orphans[i]);
     if (all->n == all->n_alloc) {
         all->n_alloc = all->n_alloc > 0 ? 2 * all->n_alloc : 64;
         all->list = xrealloc(all->list, all->n_alloc * sizeof all->list[0]);
@@ -110,14 +112,14 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
 static void restore_covers(struct found_lockers *all)
 {
     for (size_t i = 0; i < all->n; i++) {
-        struct found_locker *f = &all->list[i], key = {.number = f->leans};
-        if (f->leans == 0)
+        struct found_locker *f = &all->list[i], key = {.number = f->covered_by};
+        if (f->covered_by == 0)
             continue;
         const struct found_locker *on = bsearch(&key, all->list, all->n, sizeof key, by_number);
-        if (on == NULL || on == f || on->locker->leaner != NULL || on->leans != 0)
+        if (on == NULL || on == f || on->lock_owner->covers != NULL || on->covered_by != 0)
             f->is_unclear = true;
         else
-            locker_lean(f->locker, on->locker);
+            lock_owner_cover(f->lock_owner, on->lock_owner);
     }
 }
 
@@ -126,10 +128,10 @@ static void finish(struct fs *fs, struct found_lockers *all)
 {
     for (size_t i = 0; i < all->n; i++) {
         if (all->list[i].is_unclear)
-            lock_lost(fs, all->list[i].locker);
+            lock_lost(fs, all->list[i].lock_owner);
     }
     for (size_t i = 0; i < all->n; i++)
-        locker_unref(all->list[i].locker);
+        lock_owner_unref(all->list[i].lock_owner);
     free(all->list);
 }
 

@@ -14,13 +14,13 @@
  * state of its lock owner is unknown, so any lock that the owner holds counts as lost. */
 static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
 {
-    struct locker *l = locker_with_text(fs, pack_bytes(command->owner));
+    struct lock_owner *l = lock_owner_with_text(fs, pack_bytes(command->owner));
     if (l != NULL && !l->lost && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests)))
         lock_lost(fs, l);
     else if (l != NULL && !l->lost)
-        locker_rename(l);
+        lock_owner_reset_text(l);
     if (command->op == WIRE_OP_RELEASE)
-        locking_release_again(fs, path, command);
+        flock_restore_release(fs, path, command);
 }
 
 static void settle_lease(struct fs *fs, const char *path, const Hf__Command *command)
@@ -41,20 +41,20 @@ static void settle(struct fs *fs, const Hf__Command *command)
     if (command->op == WIRE_OP_RENEW)
         return; /* A renewal does not change what a lock owner holds. */
     char *path = pack_text(command->paths[0]);
-    if (inherited_is_lock(command) && command->owner.len > 0)
+    if (pending_commands_is_lock(command) && command->owner.len > 0)
         settle_lock(fs, path, command);
     else if (command->token != 0)
         settle_lease(fs, path, command);
     free(path);
 }
 
-void inherited_settle(struct fs *fs)
+void unclaimed_commands_settle(struct fs *fs)
 {
-    if (fs->inherited == NULL)
+    if (fs->pending_commands == NULL)
         return;
-    inherited_end(fs); /* Rebuild the index from the commands that the client still has. */
-    inherited_begin(fs);
-    inherited_each_unclaimed(fs, settle);
-    inherited_end(fs);
+    pending_commands_end(fs); /* Rebuild the index from the commands that the client still has. */
+    pending_commands_begin(fs);
+    pending_commands_each_unclaimed(fs, settle);
+    pending_commands_end(fs);
     client_settle(fs->client);
 }

@@ -6,6 +6,6 @@
 
 /* Give up the locks and leases that unclaimed commands may still change.  Call after all FUSE
  * requests have been replayed. */
-void inherited_settle(struct fs *fs);
+void unclaimed_commands_settle(struct fs *fs);
 
 #endif

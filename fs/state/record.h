@@ -45,7 +45,7 @@ struct saved_state {
 enum saved_kind {
     SAVED_MOUNT = 16, /* Singleton: mount state shared by successive daemons. */
     SAVED_REQUEST,    /* A FUSE request that has no reply yet. */
-    SAVED_ANSWER,     /* A FUSE reply that may not have been written yet. */
+    SAVED_REPLY,      /* A FUSE reply that may not have been written yet. */
     SAVED_INODE,
     SAVED_HANDLE,
     SAVED_DIRECTORY, /* An open directory. */
@@ -58,12 +58,12 @@ enum saved_kind {
     SAVED_CONTROL_VIEW, /* An inode below `.holdfast/locks` that the kernel references. */
     SAVED_CONTROL_FILE, /* An open file in `.holdfast`. */
     SAVED_CONTROL_EVENTS,
-    SAVED_WATCHERS,     /* Singleton: the removals already reported through inotify. */
-    SAVED_TOLD_PATH,    /* A path already reported to inotify watchers of its directory. */
-    SAVED_HALF_DONE,    /* A two-step request whose first step is complete. */
-    SAVED_PENDING_KILL, /* A process to kill when its grace period ends. */
-    SAVED_RANGE,        /* One byte range of a lock owner that holds many. */
-    SAVED_KINDS_END,    /* Not a kind: one more than the last value. */
+    SAVED_WATCHERS,         /* Singleton: the removals already reported through inotify. */
+    SAVED_TOLD_PATH,        /* A path already reported to inotify watchers of its directory. */
+    SAVED_REQUEST_PROGRESS, /* A two-step request whose first step is complete. */
+    SAVED_PENDING_KILL,     /* A process to kill when its grace period ends. */
+    SAVED_RANGE,            /* One byte range of a lock owner that holds many. */
+    SAVED_KINDS_END,        /* Not a kind: one more than the last value. */
 };
 
 /* Initialize an empty state.  `records` may be NULL, and must otherwise outlive `all`. */

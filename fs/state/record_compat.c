@@ -13,7 +13,7 @@
 static const ProtobufCMessageDescriptor *const descriptors[] = {
     [SAVED_MOUNT] = &saved__mount__descriptor,
     [SAVED_REQUEST] = NULL,
-    [SAVED_ANSWER] = NULL,
+    [SAVED_REPLY] = NULL,
     [SAVED_INODE] = &saved__inode__descriptor,
     [SAVED_HANDLE] = &saved__handle__descriptor,
     [SAVED_DIRECTORY] = &saved__directory__descriptor,
@@ -28,12 +28,12 @@ static const ProtobufCMessageDescriptor *const descriptors[] = {
     [SAVED_CONTROL_EVENTS] = &saved__control_events__descriptor,
     [SAVED_WATCHERS] = &saved__watchers__descriptor,
     [SAVED_TOLD_PATH] = &saved__told_path__descriptor,
-    [SAVED_HALF_DONE] = &saved__half_done__descriptor,
+    [SAVED_REQUEST_PROGRESS] = &saved__half_done__descriptor,
     [SAVED_PENDING_KILL] = &saved__pending_kill__descriptor,
     [SAVED_RANGE] = &saved__locker_range__descriptor,
 };
 
-int saved_judge(const struct records *r)
+int saved_check_compat(const struct records *r)
 {
     struct arena arena;
     struct record at = {0};

@@ -9,6 +9,6 @@
  * skipped.
  *
  * Return: 0, or -EBADMSG if a record is corrupt or from a newer version.  The record is logged. */
-int saved_judge(const struct records *r);
+int saved_check_compat(const struct records *r);
 
 #endif

@@ -8,32 +8,32 @@
 #include "saved_locks.pb-c.h"
 
 /* Storage for the `heir_pids` and `heir_starts` fields of a record. */
-struct saved_heirs {
+struct saved_successors {
     uint32_t pids[LINEAGE_MAX];
     uint64_t starts[LINEAGE_MAX];
 };
 
 static inline void
-saved_heirs_fill(struct saved_heirs *out, const struct process_id *heirs, unsigned n)
+saved_successors_fill(struct saved_successors *out, const struct process_id *successors, unsigned n)
 {
     for (unsigned i = 0; i < n && i < LINEAGE_MAX; i++) {
-        out->pids[i] = heirs[i].pid;
-        out->starts[i] = heirs[i].start;
+        out->pids[i] = successors[i].pid;
+        out->starts[i] = successors[i].start;
     }
 }
 
 /* Convert saved pids and start times to an array of *ret_n process IDs.
  * Return: the array, which the caller frees; NULL if it is empty. */
 static inline struct process_id *
-saved_heirs_take(const uint32_t *pids, size_t n_pids, const uint64_t *starts, unsigned *ret_n)
+saved_successors_take(const uint32_t *pids, size_t n_pids, const uint64_t *starts, unsigned *ret_n)
 {
     *ret_n = n_pids < LINEAGE_MAX ? (unsigned)n_pids : LINEAGE_MAX;
     if (*ret_n == 0)
         return NULL;
-    struct process_id *heirs = xcalloc(*ret_n, sizeof heirs[0]);
+    struct process_id *successors = xcalloc(*ret_n, sizeof successors[0]);
     for (unsigned i = 0; i < *ret_n; i++)
-        heirs[i] = (struct process_id){pids[i], starts[i]};
-    return heirs;
+        successors[i] = (struct process_id){pids[i], starts[i]};
+    return successors;
 }
 
 static inline Saved__Process saved_process(struct process_id id)

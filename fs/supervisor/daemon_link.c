@@ -15,20 +15,20 @@
 #define CHECK_INTERVAL_MS 50u
 #define REST_MS           10
 
-void keeper_link_open(struct keeper_link *l, int fd, int stat_fd)
+void daemon_link_open(struct daemon_link *l, int fd, int stat_fd)
 {
-    *l = (struct keeper_link){.fd = fd, .stat_fd = stat_fd};
+    *l = (struct daemon_link){.fd = fd, .stat_fd = stat_fd};
 }
 
-int keeper_link_stat(void)
+int daemon_link_stat(void)
 {
     return open("/proc/self/stat", O_RDONLY | O_CLOEXEC);
 }
 
-static void send_message(struct keeper_link *l, struct keeper_message *m, int fd)
+static void send_message(struct daemon_link *l, struct daemon_link_message *m, int fd)
 {
     char space[CMSG_SPACE(sizeof fd)] = {0};
-    struct iovec part = {m, offsetof(struct keeper_message, text) + strlen(m->text) + 1};
+    struct iovec part = {m, offsetof(struct daemon_link_message, text) + strlen(m->text) + 1};
     struct msghdr head = {.msg_iov = &part, .msg_iovlen = 1};
     if (fd >= 0) {
         head.msg_control = space;
@@ -46,35 +46,35 @@ static void send_message(struct keeper_link *l, struct keeper_message *m, int fd
         }
 }
 
-void keeper_link_mounted(struct keeper_link *l, int fuse_fd)
+void daemon_link_mounted(struct daemon_link *l, int fuse_fd)
 {
-    struct keeper_message m = {.type = KEEPER_MOUNTED};
+    struct daemon_link_message m = {.type = DAEMON_LINK_MOUNTED};
     send_message(l, &m, fuse_fd);
 }
 
-void keeper_link_ready(struct keeper_link *l, bool mounted, const char *message)
+void daemon_link_ready(struct daemon_link *l, bool mounted, const char *message)
 {
-    struct keeper_message m = {
-        .type = KEEPER_READY, .number = mounted, .has_text = message != NULL};
+    struct daemon_link_message m = {
+        .type = DAEMON_LINK_READY, .number = mounted, .has_text = message != NULL};
     (void)snprintf(m.text, sizeof m.text, "%s",
                    message != NULL ? message : ""); /* Truncation is intended. */
     send_message(l, &m, -1);
 }
 
-void keeper_link_over(struct keeper_link *l)
+void daemon_link_stopping(struct daemon_link *l)
 {
-    struct keeper_message m = {.type = KEEPER_OVER};
+    struct daemon_link_message m = {.type = DAEMON_LINK_STOPPING};
     send_message(l, &m, -1);
 }
 
-void keeper_link_heartbeat(struct keeper_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns)
+void daemon_link_heartbeat(struct daemon_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns)
 {
-    struct keeper_message m = {
-        .type = KEEPER_HEARTBEAT, .number = timeout_ms, .deadline_boot_ns = deadline_boot_ns};
-    (void)send(l->fd, &m, offsetof(struct keeper_message, text), MSG_NOSIGNAL | MSG_DONTWAIT);
+    struct daemon_link_message m = {
+        .type = DAEMON_LINK_HEARTBEAT, .number = timeout_ms, .deadline_boot_ns = deadline_boot_ns};
+    (void)send(l->fd, &m, offsetof(struct daemon_link_message, text), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-static bool is_stopped(const struct keeper_link *l)
+static bool is_stopped(const struct daemon_link *l)
 {
     char text[128]; /* "PID (NAME) STATE ..." */
     ssize_t n = pread(l->stat_fd, text, sizeof text - 1, 0);
@@ -85,7 +85,7 @@ static bool is_stopped(const struct keeper_link *l)
     return end != NULL && strncmp(end, ") T", 3) == 0;
 }
 
-bool keeper_link_follow(struct keeper_link *l, uint64_t now_ms)
+bool daemon_link_follow(struct daemon_link *l, uint64_t now_ms)
 {
     const struct timespec rest = {.tv_nsec = REST_MS * 1000000};
     bool busy = now_ms - l->event_ms < IDLE_MS && now_ms - l->checked_ms < CHECK_INTERVAL_MS,
@@ -101,7 +101,7 @@ bool keeper_link_follow(struct keeper_link *l, uint64_t now_ms)
     return stopped;
 }
 
-int keeper_link_receive(int fd, struct keeper_message *ret, int *ret_fd)
+int daemon_link_receive(int fd, struct daemon_link_message *ret, int *ret_fd)
 {
     char space[CMSG_SPACE(sizeof *ret_fd)] = {0};
     struct iovec part = {ret, sizeof *ret - 1};

@@ -5,27 +5,27 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define KEEPER_TEXT_BYTES 2048u
+#define DAEMON_LINK_TEXT_BYTES 2048u
 
-enum keeper_message_type {
-    KEEPER_MOUNTED = 1, /* Carries the /dev/fuse descriptor. */
+enum daemon_link_message_type {
+    DAEMON_LINK_MOUNTED = 1, /* Carries the /dev/fuse descriptor. */
     /* `number` is 1 if the mount is usable, with an optional warning in `text`; or 0 if mounting
      * failed, with the error in `text`. */
-    KEEPER_READY,
-    KEEPER_OVER,      /* The mount is shutting down: do not restart the daemon. */
-    KEEPER_HEARTBEAT, /* `number`: the timeout in milliseconds (watchdog.h). */
+    DAEMON_LINK_READY,
+    DAEMON_LINK_STOPPING,  /* The mount is shutting down: do not restart the daemon. */
+    DAEMON_LINK_HEARTBEAT, /* `number`: the timeout in milliseconds (watchdog.h). */
 };
 
-struct keeper_message {
+struct daemon_link_message {
     uint32_t type;
     uint32_t has_text;
     uint64_t number;
-    uint64_t deadline_boot_ns;    /* Heartbeats only: the daemon's earliest deadline. */
-    char text[KEEPER_TEXT_BYTES]; /* NUL-terminated; only the used part is sent. */
+    uint64_t deadline_boot_ns;         /* Heartbeats only: the daemon's earliest deadline. */
+    char text[DAEMON_LINK_TEXT_BYTES]; /* NUL-terminated; only the used part is sent. */
 };
 
 /* The daemon's end of the link. */
-struct keeper_link {
+struct daemon_link {
     int fd;              /* The socket.  The supervisor detects the daemon's death by its EOF. */
     int stat_fd;         /* From daemon_link_stat(). */
     uint64_t event_ms;   /* Time of the last call to daemon_link_follow(). */
@@ -34,15 +34,15 @@ struct keeper_link {
 
 /* Initialize the daemon's end.  Both descriptors stay open until the process exits.
  * @stat_fd: the result of daemon_link_stat() in the supervisor. */
-void keeper_link_open(struct keeper_link *l, int fd, int stat_fd);
+void daemon_link_open(struct daemon_link *l, int fd, int stat_fd);
 
-void keeper_link_mounted(struct keeper_link *l, int fuse_fd);
-void keeper_link_ready(struct keeper_link *l, bool mounted, const char *message);
-void keeper_link_over(struct keeper_link *l);
+void daemon_link_mounted(struct daemon_link *l, int fuse_fd);
+void daemon_link_ready(struct daemon_link *l, bool mounted, const char *message);
+void daemon_link_stopping(struct daemon_link *l);
 
 /* Send a heartbeat without blocking.  It is dropped if a stopped supervisor has let the socket
  * fill. */
-void keeper_link_heartbeat(struct keeper_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns);
+void daemon_link_heartbeat(struct daemon_link *l, uint64_t timeout_ms, uint64_t deadline_boot_ns);
 
 /* Block while the supervisor is stopped, so that SIGSTOP to the mount's pid also pauses the daemon.
  * Call before handling an event.  The supervisor's state is read after an idle period, and
@@ -50,19 +50,19 @@ void keeper_link_heartbeat(struct keeper_link *l, uint64_t timeout_ms, uint64_t 
  *
  * @now_ms: the loop time.
  * Return: true if the call blocked, in which case the loop time is stale. */
-bool keeper_link_follow(struct keeper_link *l, uint64_t now_ms);
+bool daemon_link_follow(struct daemon_link *l, uint64_t now_ms);
 
 /* ---- The supervisor's end ---- */
 
 /* Open the supervisor's /proc/self/stat for its daemons to read.  They cannot open it by pid,
  * because a container's /proc may belong to another PID namespace.
  * Return: a descriptor, or -1. */
-int keeper_link_stat(void);
+int daemon_link_stat(void);
 
 /* Receive one message from the daemon without blocking.
  *
  * @ret_fd: the descriptor of DAEMON_LINK_MOUNTED, which the caller must close; otherwise -1.
  * Return: 1; 0 at end of file; -EAGAIN; another negative errno. */
-int keeper_link_receive(int fd, struct keeper_message *ret, int *ret_fd);
+int daemon_link_receive(int fd, struct daemon_link_message *ret, int *ret_fd);
 
 #endif

@@ -34,7 +34,7 @@ static bool is_own_pid(const char *text)
     return text != NULL && strtol(text, NULL, 10) == (long)getpid();
 }
 
-static void take_from_systemd(struct handover *ret)
+static void take_from_systemd(struct live_upgrade *ret)
 {
     const char *n = getenv("LISTEN_FDS"), *names = getenv("LISTEN_FDNAMES");
     if (!is_own_pid(getenv("LISTEN_PID")) || n == NULL || names == NULL)
@@ -42,15 +42,15 @@ static void take_from_systemd(struct handover *ret)
     int end = FIRST_FD + (int)strtol(n, NULL, 10);
     char *copy = xstrdup(names), *rest = copy, *name;
     for (int fd = FIRST_FD; fd < end && (name = strsep(&rest, ":")) != NULL; fd++) {
-        if (strcmp(name, HANDOVER_MOUNT) == 0)
+        if (strcmp(name, LIVE_UPGRADE_MOUNT) == 0)
             ret->fuse_fd = fd;
-        else if (strcmp(name, HANDOVER_STATE) == 0)
+        else if (strcmp(name, LIVE_UPGRADE_STATE) == 0)
             ret->records_fd = fd;
     }
     free(copy);
 }
 
-static void take_from_program(struct handover *ret)
+static void take_from_program(struct live_upgrade *ret)
 {
     const char *text = getenv(variable);
     char how[16];
@@ -75,11 +75,11 @@ static bool is_gone(int fuse_fd)
     return poll(&p, 1, 0) != 0 && (p.revents & (POLLERR | POLLNVAL)) != 0;
 }
 
-void handover_take(struct handover *ret)
+void live_upgrade_take(struct live_upgrade *ret)
 {
     static const char *const names[] = {"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", variable};
-    *ret =
-        (struct handover){.fuse_fd = -1, .records_fd = -1, .socket_fd = -1, .predecessor_fd = -1};
+    *ret = (struct live_upgrade){
+        .fuse_fd = -1, .records_fd = -1, .socket_fd = -1, .predecessor_fd = -1};
     take_from_systemd(ret);
     take_from_program(ret);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
@@ -102,11 +102,11 @@ void handover_take(struct handover *ret)
 
 /* ---- In the old program ---- */
 
-void handover_call_init(struct handover_call *c, char *const *argv, bool by_mount)
+void live_upgrade_call_init(struct live_upgrade_call *c, char *const *argv, bool by_mount)
 {
     char path[4096];
     ssize_t n = readlink("/proc/self/exe", path, sizeof path - 1);
-    *c = (struct handover_call){
+    *c = (struct live_upgrade_call){
         .directory = getcwd(NULL, 0), .directory_fd = -1, .argv = argv, .by_mount = by_mount};
     if (n <= 0)
         return;
@@ -114,7 +114,7 @@ void handover_call_init(struct handover_call *c, char *const *argv, bool by_moun
     c->program = xstrdup(path);
 }
 
-void handover_call_deinit(struct handover_call *c)
+void live_upgrade_call_deinit(struct live_upgrade_call *c)
 {
     free(c->program);
     free(c->directory);
@@ -122,7 +122,7 @@ void handover_call_deinit(struct handover_call *c)
         (void)close(c->directory_fd);
 }
 
-void handover_call_set_mount(struct handover_call *c, const char *mount)
+void live_upgrade_call_set_mount(struct live_upgrade_call *c, const char *mount)
 {
     size_t n = strlen(mount);
     if (c->directory != NULL && strncmp(c->directory, mount, n) == 0 &&
@@ -130,7 +130,7 @@ void handover_call_set_mount(struct handover_call *c, const char *mount)
         c->directory_fd = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
 }
 
-static int go_back(const struct handover_call *c)
+static int go_back(const struct live_upgrade_call *c)
 {
     int r = c->directory_fd >= 0 ? fchdir(c->directory_fd) : chdir(c->directory);
     return r < 0 ? -errno : 0;
@@ -138,8 +138,8 @@ static int go_back(const struct handover_call *c)
 
 /* Execute the installed program and pass it the descriptors.  `fuse_fd` and `socket_fd` may be -1.
  * Return: a negative errno; does not return on success. */
-static int
-execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd, const char *how)
+static int execute(
+    const struct live_upgrade_call *c, int fuse_fd, int records_fd, int socket_fd, const char *how)
 {
     char text[80];
     if (c->program == NULL || c->directory == NULL)
@@ -172,16 +172,17 @@ static int wait_for_check(pid_t pid, uint64_t limit_ms)
     return status;
 }
 
-bool handover_check(const struct handover_call *c, int records_fd, uint64_t limit_ms)
+bool live_upgrade_check(const struct live_upgrade_call *c, int records_fd, uint64_t limit_ms)
 {
     pid_t pid = fork();
     if (pid == 0) {
         (void)execute(c, -1, records_fd, -1, how_check);
         _exit(127);
     }
-    int status =
-        pid > 0 ? wait_for_check(pid, limit_ms < HANDOVER_CHECK_MS ? limit_ms : HANDOVER_CHECK_MS)
-                : -1;
+    int status = pid > 0
+                     ? wait_for_check(pid, limit_ms < LIVE_UPGRADE_CHECK_MS ? limit_ms
+                                                                            : LIVE_UPGRADE_CHECK_MS)
+                     : -1;
     if (status != 0)
         LOG_ERROR("the program that is installed can't go on with this mount",
                   "program=%s status=%d",
@@ -205,7 +206,7 @@ static int copy_memory(int fd)
     return copy;
 }
 
-int handover_judge(int records_fd)
+int live_upgrade_check_records(int records_fd)
 {
     struct records *records = NULL;
     int r = copy_memory(records_fd); /* records_open() modifies the records. */
@@ -214,14 +215,17 @@ int handover_judge(int records_fd)
     if (r == 0)
         r = client_check_records(records);
     if (r == 0)
-        r = saved_judge(records);
+        r = saved_check_compat(records);
     if (r < 0)
         LOG_ERROR("the mount's state is not understood", "error=\"%s\"", strerror(-r));
     records_close(records);
     return r;
 }
 
-int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd)
+int live_upgrade_execute(const struct live_upgrade_call *c,
+                         int fuse_fd,
+                         int records_fd,
+                         int socket_fd)
 {
     int error = execute(c, fuse_fd, records_fd, socket_fd, c->by_mount ? how_mount : how_plain);
     (void)unsetenv(variable);
@@ -233,14 +237,14 @@ int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd,
     return error;
 }
 
-void handover_store(int fuse_fd, int records_fd)
+void live_upgrade_store(int fuse_fd, int records_fd)
 {
-    notify_systemd_fd("FDSTORE=1\nFDNAME=" HANDOVER_MOUNT, fuse_fd);
-    notify_systemd_fd("FDSTORE=1\nFDNAME=" HANDOVER_STATE, records_fd);
+    notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_MOUNT, fuse_fd);
+    notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_STATE, records_fd);
 }
 
-void handover_unstore(void)
+void live_upgrade_unstore(void)
 {
-    notify_systemd("FDSTOREREMOVE=1\nFDNAME=" HANDOVER_MOUNT);
-    notify_systemd("FDSTOREREMOVE=1\nFDNAME=" HANDOVER_STATE);
+    notify_systemd("FDSTOREREMOVE=1\nFDNAME=" LIVE_UPGRADE_MOUNT);
+    notify_systemd("FDSTOREREMOVE=1\nFDNAME=" LIVE_UPGRADE_STATE);
 }

@@ -8,11 +8,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define HANDOVER_MOUNT "holdfast-mount" /* systemd's name for the /dev/fuse descriptor. */
-#define HANDOVER_STATE "holdfast-state" /* systemd's name for the saved state's memfd. */
+#define LIVE_UPGRADE_MOUNT "holdfast-mount" /* systemd's name for the /dev/fuse descriptor. */
+#define LIVE_UPGRADE_STATE "holdfast-state" /* systemd's name for the saved state's memfd. */
 
 /* How this program was invoked, so that the new version can be invoked in the same way. */
-struct handover_call {
+struct live_upgrade_call {
     char *program;     /* Absolute path of the executable; NULL if unknown. */
     char *directory;   /* The initial working directory; NULL if unknown. */
     int directory_fd;  /* That directory, if the mount hides it; otherwise -1. */
@@ -21,7 +21,7 @@ struct handover_call {
 };
 
 /* The descriptors and flags inherited from the previous program. */
-struct handover {
+struct live_upgrade {
     int fuse_fd;        /* /dev/fuse; -1 if no mount was inherited. */
     int records_fd;     /* The saved state; -1: none. */
     int socket_fd;      /* The mount's listening socket; -1: none. */
@@ -33,35 +33,38 @@ struct handover {
 
 /* Read the inherited descriptors from the environment and unset its variables.  Call at the start
  * of main(). */
-void handover_take(struct handover *ret);
+void live_upgrade_take(struct live_upgrade *ret);
 
-void handover_call_init(struct handover_call *c, char *const *argv, bool by_mount);
-void handover_call_deinit(struct handover_call *c);
+void live_upgrade_call_init(struct live_upgrade_call *c, char *const *argv, bool by_mount);
+void live_upgrade_call_deinit(struct live_upgrade_call *c);
 
 /* Keep the working directory open if it is at or below the absolute mount point `mount`.  Call
  * before changing directory. */
-void handover_call_set_mount(struct handover_call *c, const char *mount);
+void live_upgrade_call_set_mount(struct live_upgrade_call *c, const char *mount);
 
 /* Run the installed program in check mode, and return whether it accepts the arguments and the
  * saved state.  That program logs any error.  The records must not change during the call.
  *
  * @limit_ms: timeout of the check, capped at LIVE_UPGRADE_CHECK_MS. */
-bool handover_check(const struct handover_call *c, int records_fd, uint64_t limit_ms);
-#define HANDOVER_CHECK_MS 3000u
+bool live_upgrade_check(const struct live_upgrade_call *c, int records_fd, uint64_t limit_ms);
+#define LIVE_UPGRADE_CHECK_MS 3000u
 
 /* In the new program: check that this version can read the saved state, without modifying it.
  *
  * Return: 0, or a negative errno after logging the error. */
-int handover_judge(int records_fd);
+int live_upgrade_check_records(int records_fd);
 
 /* Replace this process with the installed program.  `socket_fd` may be -1.
  * Return: a negative errno; does not return on success. */
-int handover_execute(const struct handover_call *c, int fuse_fd, int records_fd, int socket_fd);
+int live_upgrade_execute(const struct live_upgrade_call *c,
+                         int fuse_fd,
+                         int records_fd,
+                         int socket_fd);
 
 /* Add the mount's descriptors to systemd's descriptor store, or remove them.  They must be stored
  * only during a restart: otherwise processes would block on a dead mount while systemd waits for
  * them to exit.  A program that does not resume the mount must therefore remove them. */
-void handover_store(int fuse_fd, int records_fd);
-void handover_unstore(void);
+void live_upgrade_store(int fuse_fd, int records_fd);
+void live_upgrade_unstore(void);
 
 #endif

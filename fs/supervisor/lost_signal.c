@@ -21,8 +21,8 @@ struct holder {
     uint64_t deadline_boot_ns;
     uint64_t grace_ms;
     enum holder_kind kind;
-    unsigned n_heirs;
-    struct process_id *heirs; /* Owned: the process that acquired, then its ancestors. */
+    unsigned n_successors;
+    struct process_id *successors; /* Owned: the process that acquired, then its ancestors. */
 };
 
 struct scheduled_kill {
@@ -30,7 +30,7 @@ struct scheduled_kill {
     struct process_id process;
 };
 
-bool holders_expect_signal(const struct options *o)
+bool lost_signal_is_enabled(const struct options *o)
 {
     return o->lost_signal != 0 || o->lost_freeze;
 }
@@ -52,7 +52,7 @@ static void add(struct holders *h,
     struct holder *added = &h->list[h->n++];
     *added =
         (struct holder){.deadline_boot_ns = deadline_boot_ns, .grace_ms = grace_ms, .kind = kind};
-    added->heirs = saved_heirs_take(pids, n, starts, &added->n_heirs);
+    added->successors = saved_successors_take(pids, n, starts, &added->n_successors);
 }
 
 static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadline_boot_ns)
@@ -98,16 +98,17 @@ static int compare(const void *a, const void *b)
     const struct holder *x = a, *y = b;
     if (x->deadline_boot_ns != y->deadline_boot_ns)
         return x->deadline_boot_ns < y->deadline_boot_ns ? -1 : 1;
-    return (x->heirs[0].pid > y->heirs[0].pid) - (x->heirs[0].pid < y->heirs[0].pid);
+    return (x->successors[0].pid > y->successors[0].pid) -
+           (x->successors[0].pid < y->successors[0].pid);
 }
 
-void holders_load(struct holders *h, const struct options *o, const struct records *records)
+void lost_signal_load(struct holders *h, const struct options *o, const struct records *records)
 {
     struct arena arena;
     struct record r = {0};
-    holders_clear(h);
+    lost_signal_clear(h);
     h->options = o;
-    if (!holders_expect_signal(o))
+    if (!lost_signal_is_enabled(o))
         return;
     uint64_t session_boot_ns = client_records_deadline_boot_ns(records);
     arena_init(&arena);
@@ -128,10 +129,10 @@ void holders_load(struct holders *h, const struct options *o, const struct recor
         qsort(h->list, h->n, sizeof h->list[0], compare);
 }
 
-void holders_clear(struct holders *h)
+void lost_signal_clear(struct holders *h)
 {
     for (size_t i = 0; i < h->n; i++)
-        free(h->list[i].heirs);
+        free(h->list[i].successors);
     free(h->list);
     free(h->kills);
     *h = (struct holders){0};
@@ -145,17 +146,17 @@ static void signal_holder(struct holders *h, size_t index, bool mount_ends, uint
     if (h->options->lost_freeze) /* Only a session can be resumed. */
         number = holder->kind == HOLDER_SESSION && !mount_ends ? SIGSTOP : SIGKILL;
     if (index > 0 && holder->kind == HOLDER_SESSION && holder[-1].kind == HOLDER_SESSION &&
-        process_equal(holder->heirs[0], holder[-1].heirs[0]))
+        process_equal(holder->successors[0], holder[-1].successors[0]))
         return;
-    for (unsigned i = 0; i < holder->n_heirs; i++) {
-        int r = process_signal(holder->heirs[i], number);
+    for (unsigned i = 0; i < holder->n_successors; i++) {
+        int r = process_signal(holder->successors[i], number);
         if (r == -ESRCH)
             continue;
         LOG_WARN("signal for a lock that was lost without a daemon", "pid=%u signal=%d result=%d",
-                 holder->heirs[i].pid, number, r);
+                 holder->successors[i].pid, number, r);
         if (h->options->grace_ms != 0 && number != SIGKILL)
             schedule_kill(
-                h, holder->heirs[i],
+                h, holder->successors[i],
                 deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms));
         return;
     }
@@ -182,20 +183,20 @@ static void send_due_kills(struct holders *h, uint64_t now_boot_ns)
     }
 }
 
-uint64_t holders_due_boot_ns(const struct holders *h)
+uint64_t lost_signal_due_boot_ns(const struct holders *h)
 {
     uint64_t signal_boot_ns = signal_due_boot_ns(h), kill_boot_ns = kill_due_boot_ns(h);
     return signal_boot_ns < kill_boot_ns ? signal_boot_ns : kill_boot_ns;
 }
 
-void holders_signal_expired(struct holders *h, uint64_t now_boot_ns)
+void lost_signal_send_expired(struct holders *h, uint64_t now_boot_ns)
 {
     while (signal_due_boot_ns(h) <= now_boot_ns)
         signal_holder(h, h->n_signaled++, false, now_boot_ns);
     send_due_kills(h, now_boot_ns);
 }
 
-void holders_signal_end(struct holders *h)
+void lost_signal_send_final(struct holders *h)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     for (size_t i = 0; i < h->n; i++) {
@@ -205,7 +206,7 @@ void holders_signal_end(struct holders *h)
     }
 }
 
-void holders_finish(struct holders *h)
+void lost_signal_finish(struct holders *h)
 {
     while (h->n_killed < h->n_kills) {
         if (process_signal(h->kills[h->n_killed].process, 0) == -ESRCH) {
@@ -217,5 +218,5 @@ void holders_finish(struct holders *h)
         (void)poll(NULL, 0, left_ms < FINISH_POLL_MS ? (int)left_ms : FINISH_POLL_MS);
         send_due_kills(h, clock_boot_ns(clock_system()));
     }
-    holders_clear(h);
+    lost_signal_clear(h);
 }

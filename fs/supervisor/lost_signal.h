@@ -22,20 +22,20 @@ struct holders {
 };
 
 /* Whether the mount has the option `lost=`.  Without it, the list stays empty. */
-bool holders_expect_signal(const struct options *o);
+bool lost_signal_is_enabled(const struct options *o);
 
 /* Replace the list with the holders in records that no daemon is writing. */
-void holders_load(struct holders *h, const struct options *o, const struct records *records);
-void holders_clear(struct holders *h);
+void lost_signal_load(struct holders *h, const struct options *o, const struct records *records);
+void lost_signal_clear(struct holders *h);
 
 /* Return when lost_signal_send_expired() must next be called, or UINT64_MAX for never. */
-uint64_t holders_due_boot_ns(const struct holders *h);
-void holders_signal_expired(struct holders *h, uint64_t now_boot_ns);
+uint64_t lost_signal_due_boot_ns(const struct holders *h);
+void lost_signal_send_expired(struct holders *h, uint64_t now_boot_ns);
 
 /* At the end of the mount, signal the holders of all locks that it renewed. */
-void holders_signal_end(struct holders *h);
+void lost_signal_send_final(struct holders *h);
 
 /* Block until every signaled holder has exited or has been killed, then clear the list. */
-void holders_finish(struct holders *h);
+void lost_signal_finish(struct holders *h);
 
 #endif

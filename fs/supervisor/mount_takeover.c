@@ -66,13 +66,13 @@ static bool receive_packet(int socket, const char *word, int *ret_fds, size_t n)
 
 /* ---- The old program ---- */
 
-int succession_offer(void)
+int mount_takeover_offer(void)
 {
     int fds[2], there = -1;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) == 0) {
-        there = dup3(fds[1], SUCCESSION_FD, O_CLOEXEC);
+        there = dup3(fds[1], MOUNT_TAKEOVER_FD, O_CLOEXEC);
         (void)close(fds[1]);
-        if (there == SUCCESSION_FD)
+        if (there == MOUNT_TAKEOVER_FD)
             return fds[0];
         (void)close(fds[0]);
     }
@@ -80,35 +80,35 @@ int succession_offer(void)
     return -1;
 }
 
-void succession_offer_socket(int offer_fd, int socket_fd)
+void mount_takeover_offer_socket(int offer_fd, int socket_fd)
 {
     /* Without the offer, the successor creates a socket at the same path. */
-    if (offer_fd >= 0 && dup3(socket_fd, SUCCESSION_SOCKET_FD, O_CLOEXEC) < 0)
-        (void)close(SUCCESSION_SOCKET_FD);
+    if (offer_fd >= 0 && dup3(socket_fd, MOUNT_TAKEOVER_SOCKET_FD, O_CLOEXEC) < 0)
+        (void)close(MOUNT_TAKEOVER_SOCKET_FD);
 }
 
-void succession_forget(int offer_fd)
+void mount_takeover_forget(int offer_fd)
 {
     if (offer_fd < 0)
         return;
     (void)close(offer_fd);
-    (void)close(SUCCESSION_FD);
-    (void)close(SUCCESSION_SOCKET_FD);
+    (void)close(MOUNT_TAKEOVER_FD);
+    (void)close(MOUNT_TAKEOVER_SOCKET_FD);
 }
 
-int succession_asked(int offer_fd)
+int mount_takeover_accept(int offer_fd)
 {
     int fd;
     return receive_packet(offer_fd, ask, &fd, 1) ? fd : -1;
 }
 
-int succession_give(int requester_fd, int fuse_fd, int records_fd)
+int mount_takeover_give(int requester_fd, int fuse_fd, int records_fd)
 {
     const int fds[] = {fuse_fd, records_fd};
     return send_packet(requester_fd, give, fds, 2);
 }
 
-bool succession_is_done(int requester_fd)
+bool mount_takeover_is_done(int requester_fd)
 {
     return receive_packet(requester_fd, ready, NULL, 0);
 }
@@ -150,7 +150,7 @@ static int find_supervisor(const char *dir)
  * errno. */
 static int request_takeover(int pid_fd)
 {
-    int fds[2], there = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_FD, 0);
+    int fds[2], there = (int)syscall(SYS_pidfd_getfd, pid_fd, MOUNT_TAKEOVER_FD, 0);
     if (there < 0)
         return -errno;
     int r = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0 ? -errno : 0;
@@ -166,7 +166,7 @@ static int request_takeover(int pid_fd)
 
 /* Obtain and validate the mount's descriptors from a supervisor.
  * Return: 0; -EAGAIN if the supervisor is busy; another negative errno. */
-static int take_from(int pid_fd, struct handover *ret)
+static int take_from(int pid_fd, struct live_upgrade *ret)
 {
     int fd = request_takeover(pid_fd), given[2];
     if (fd < 0)
@@ -174,7 +174,7 @@ static int take_from(int pid_fd, struct handover *ret)
     struct pollfd p = {.fd = fd, .events = POLLIN};
     int r =
         poll(&p, 1, RESPONSE_TIMEOUT_MS) == 1 && receive_packet(fd, give, given, 2) ? 0 : -EAGAIN;
-    if (r == 0 && (r = handover_judge(given[1])) < 0) {
+    if (r == 0 && (r = live_upgrade_check_records(given[1])) < 0) {
         (void)close(given[0]);
         (void)close(given[1]);
     }
@@ -184,12 +184,12 @@ static int take_from(int pid_fd, struct handover *ret)
     }
     ret->fuse_fd = given[0];
     ret->records_fd = given[1];
-    ret->socket_fd = (int)syscall(SYS_pidfd_getfd, pid_fd, SUCCESSION_SOCKET_FD, 0);
+    ret->socket_fd = (int)syscall(SYS_pidfd_getfd, pid_fd, MOUNT_TAKEOVER_SOCKET_FD, 0);
     ret->predecessor_fd = fd;
     return 0;
 }
 
-static int take(const char *dir, struct handover *ret)
+static int take(const char *dir, struct live_upgrade *ret)
 {
     int pid_fd = find_supervisor(dir);
     if (pid_fd < 0)
@@ -199,7 +199,7 @@ static int take(const char *dir, struct handover *ret)
     return r;
 }
 
-void succession_take(const char *dir, struct handover *ret)
+void mount_takeover_take(const char *dir, struct live_upgrade *ret)
 {
     int r = -EAGAIN;
     for (int i = 0; i < TRIES && r == -EAGAIN && host_is_holdfast(dir); i++) {
@@ -215,7 +215,7 @@ void succession_take(const char *dir, struct handover *ret)
                  log_quote(bytes_str(dir)), strerror(-r));
 }
 
-void succession_ready(struct handover *h)
+void mount_takeover_ready(struct live_upgrade *h)
 {
     if (h->predecessor_fd >= 0)
         (void)send_packet(h->predecessor_fd, ready, NULL, 0); /* The old program may have exited. */

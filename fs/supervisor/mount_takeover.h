@@ -18,32 +18,32 @@
 
 #include "fs/supervisor/live_upgrade.h"
 
-#define SUCCESSION_FD 200 /* Higher than any descriptor that a supervisor opens. */
+#define MOUNT_TAKEOVER_FD 200 /* Higher than any descriptor that a supervisor opens. */
 /* A copy of the listening socket.  It is not part of the protocol, which version 0.2.0 shares. */
-#define SUCCESSION_SOCKET_FD 201
+#define MOUNT_TAKEOVER_SOCKET_FD 201
 
 /* ---- The old program ---- */
 
 /* Accept takeover requests.
  * Return: a descriptor that becomes readable when a request arrives; -1 on failure. */
-int succession_offer(void);
+int mount_takeover_offer(void);
 
 /* Offer this listening socket instead of the previous one.  @socket_fd: -1: none. */
-void succession_offer_socket(int offer_fd, int socket_fd);
+void mount_takeover_offer_socket(int offer_fd, int socket_fd);
 
 /* Close the takeover descriptors in a forked daemon, which does not use them. */
-void succession_forget(int offer_fd);
+void mount_takeover_forget(int offer_fd);
 
 /* Receive a takeover request.
  * Return: the requester's socket, which the caller must close; -1 if there is no valid request. */
-int succession_asked(int offer_fd);
+int mount_takeover_accept(int offer_fd);
 
 /* Send the mount's descriptors to the new program.  Return: 0, or a negative errno. */
-int succession_give(int requester_fd, int fuse_fd, int records_fd);
+int mount_takeover_give(int requester_fd, int fuse_fd, int records_fd);
 
 /* Read the outcome of a takeover once the requester's socket is readable.
  * Return: true if the new program is ready; false if it has exited. */
-bool succession_is_done(int requester_fd);
+bool mount_takeover_is_done(int requester_fd);
 
 /* ---- The new program ---- */
 
@@ -51,9 +51,9 @@ bool succession_is_done(int requester_fd);
  *
  * @ret: receives the descriptors.  Unchanged if there is no running mount or the takeover fails; a
  * failure is logged. */
-void succession_take(const char *dir, struct handover *ret);
+void mount_takeover_take(const char *dir, struct live_upgrade *ret);
 
 /* Notify the old program that the new daemon is serving. */
-void succession_ready(struct handover *h);
+void mount_takeover_ready(struct live_upgrade *h);
 
 #endif

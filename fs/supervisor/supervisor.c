@@ -34,7 +34,7 @@
 #define FORK_PAUSE_MS        50 /* Delay before retrying a failed fork(). */
 
 struct supervisor {
-    const struct keeper_config *config;
+    const struct supervisor_config *config;
     int signal_fd;
     int stat_fd;      /* From daemon_link_stat(). */
     int records_fd;   /* The saved state; -1: none. */
@@ -43,7 +43,7 @@ struct supervisor {
     int pid_fd;       /* The daemon's pidfd; -1 if unavailable. */
     int offer_fd;     /* From mount_takeover_offer(); -1: none. */
     int requester_fd; /* Socket to the program that requested a takeover, or -1. */
-    struct relay_place place;
+    struct socket_dir place;
     struct watchdog watchdog;
     enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
     struct holders holders;      /* Empty while a daemon is ready. */
@@ -118,23 +118,24 @@ static void ensure_socket(struct supervisor *k)
     char *message = NULL;
     if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
         return;
-    if (relay_place_take(&k->place, k->config->dir, k->config->options->allow_other, &message) < 0)
+    if (socket_dir_acquire(&k->place, k->config->dir, k->config->options->allow_other, &message) <
+        0)
         LOG_WARN("no socket for holdfast(1): it has to reach the nodes itself", "why=%s",
                  log_quote(bytes_str(message)));
     free(message);
-    succession_offer_socket(k->offer_fd, k->place.listen_fd);
+    mount_takeover_offer_socket(k->offer_fd, k->place.listen_fd);
 }
 
 static void close_socket(struct supervisor *k)
 {
-    relay_place_leave(&k->place);
-    succession_offer_socket(k->offer_fd, -1);
+    socket_dir_release(&k->place);
+    mount_takeover_offer_socket(k->offer_fd, -1);
 }
 
 /* Run the daemon in the forked child.  Return: its exit status. */
 static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
 {
-    struct keeper_link link;
+    struct daemon_link link;
     struct inheritance i = {.link = &link,
                             .fuse_fd = k->fuse_fd,
                             .socket_fd = k->place.listen_fd,
@@ -149,18 +150,18 @@ static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
     close_fd(&k->link_fd);
     close_fd(&k->pid_fd);
     close_fd(&k->place.lock_fd); /* A dead daemon must not keep the directory locked. */
-    succession_forget(k->offer_fd);
-    holders_clear(&k->holders);
+    mount_takeover_forget(k->offer_fd);
+    lost_signal_clear(&k->holders);
     int r = k->records_fd >= 0 ? records_open(k->records_fd, &i.records) : 0;
     if (r < 0 && k->fuse_fd >= 0) {
         LOG_ERROR("the mount's state can't be read", "error=%d", -r);
         return EXIT_FAILED;
     }
-    keeper_link_open(&link, link_fd, k->stat_fd);
+    daemon_link_open(&link, link_fd, k->stat_fd);
     int status =
         k->config->run(k->config->arg, &i); /* The link stays open until the process exits. */
     records_close(i.records);
-    relay_place_unlock(&k->place);
+    socket_dir_unlock(&k->place);
     return status;
 }
 
@@ -191,7 +192,7 @@ static int start(struct supervisor *k, int *ret_status)
     k->pid_fd = (int)syscall(SYS_pidfd_open, k->pid, 0);
     k->ready = false;
     k->stall = WATCHDOG_OK;
-    watchdog_start(&k->watchdog, k->pid, holders_expect_signal(k->config->options),
+    watchdog_start(&k->watchdog, k->pid, lost_signal_is_enabled(k->config->options),
                    k->until_boot_ns, now());
     if (k->end_signal != 0)
         (void)kill(k->pid, k->end_signal);
@@ -200,16 +201,16 @@ static int start(struct supervisor *k, int *ret_status)
 
 /* ---- Monitoring the daemon ---- */
 
-static void on_ready(struct supervisor *k, const struct keeper_message *m)
+static void on_ready(struct supervisor *k, const struct daemon_link_message *m)
 {
     k->ready = m->number != 0;
     k->ready_boot_ns = now();
     if (!k->reported)
         k->config->on_ready(k->config->arg, k->ready, m->has_text ? m->text : NULL);
     if (k->ready && k->foreign)
-        handover_unstore();
+        live_upgrade_unstore();
     if (k->ready)
-        holders_clear(&k->holders);
+        lost_signal_clear(&k->holders);
     k->foreign &= !k->ready;
     k->reported = true;
     k->mounted |= k->ready;
@@ -219,30 +220,30 @@ static void on_ready(struct supervisor *k, const struct keeper_message *m)
  * requests, including those of dead daemons' threads. */
 static void close_mount(struct supervisor *k)
 {
-    holders_signal_end(&k->holders);
+    lost_signal_send_final(&k->holders);
     if (k->restart || k->foreign)
-        handover_unstore();
+        live_upgrade_unstore();
     close_fd(&k->fuse_fd);
     close_socket(k);
-    holders_finish(&k->holders);
+    lost_signal_finish(&k->holders);
 }
 
 /* Handle the daemon's pending messages.  Return: false if the daemon has died. */
 static bool receive(struct supervisor *k)
 {
-    struct keeper_message m;
+    struct daemon_link_message m;
     int fd, r;
-    while ((r = keeper_link_receive(k->link_fd, &m, &fd)) > 0) {
-        if (m.type == KEEPER_MOUNTED && fd >= 0) {
+    while ((r = daemon_link_receive(k->link_fd, &m, &fd)) > 0) {
+        if (m.type == DAEMON_LINK_MOUNTED && fd >= 0) {
             close_fd(&k->fuse_fd);
             k->fuse_fd = fd;
-        } else if (m.type == KEEPER_READY) {
+        } else if (m.type == DAEMON_LINK_READY) {
             on_ready(k, &m);
-        } else if (m.type == KEEPER_OVER) {
+        } else if (m.type == DAEMON_LINK_STOPPING) {
             k->over = true;
             watchdog_stop(&k->watchdog);
             close_mount(k);
-        } else if (m.type == KEEPER_HEARTBEAT && k->stall == WATCHDOG_OK) {
+        } else if (m.type == DAEMON_LINK_HEARTBEAT && k->stall == WATCHDOG_OK) {
             watchdog_heartbeat(&k->watchdog, m.number, m.deadline_boot_ns, now());
         }
     }
@@ -270,7 +271,7 @@ static void on_signal(struct supervisor *k, int number)
     } else if (number == SIGUSR1) {
         k->restart = k->ready && k->records_fd >= 0 && notify_is_wanted();
         if (k->restart)
-            handover_store(k->fuse_fd, k->records_fd);
+            live_upgrade_store(k->fuse_fd, k->records_fd);
     } else if (number == SIGUSR2) {
         k->upgrade = k->records_fd >= 0;
     } else if (number == SIGTERM && k->restart) {
@@ -308,7 +309,7 @@ static bool is_to_upgrade(const struct supervisor *k)
  * requester retries. */
 static void on_takeover_request(struct supervisor *k)
 {
-    int fd = succession_asked(k->offer_fd);
+    int fd = mount_takeover_accept(k->offer_fd);
     if (k->ready && !k->over && !k->restart && !k->upgrade && k->end_signal == 0 &&
         k->records_fd >= 0 && k->requester_fd < 0 && fd >= 0) {
         k->requester_fd = fd;
@@ -333,11 +334,11 @@ static int set_limit(struct supervisor *k)
         return error;
     }
     uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r);
-    uint64_t patience_boot_ns = t + KEEPER_PATIENCE_MS * NS_PER_MS;
+    uint64_t patience_boot_ns = t + SUPERVISOR_PATIENCE_MS * NS_PER_MS;
     k->until_boot_ns = deadline_boot_ns;
     if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < patience_boot_ns))
         k->until_boot_ns = patience_boot_ns;
-    holders_load(&k->holders, k->config->options, r);
+    lost_signal_load(&k->holders, k->config->options, r);
     records_close(r);
     return 0;
 }
@@ -370,8 +371,8 @@ static void check_progress(struct supervisor *k)
 static int poll_timeout_ms(const struct supervisor *k, bool limited)
 {
     uint64_t t = now(), due = watchdog_due_boot_ns(&k->watchdog);
-    if (holders_due_boot_ns(&k->holders) < due)
-        due = holders_due_boot_ns(&k->holders);
+    if (lost_signal_due_boot_ns(&k->holders) < due)
+        due = lost_signal_due_boot_ns(&k->holders);
     if (limited && k->until_boot_ns < due)
         due = k->until_boot_ns;
     uint64_t ms = due > t ? (due - t) / NS_PER_MS + 1 : 0;
@@ -386,7 +387,7 @@ static bool watch(struct supervisor *k)
                            {.fd = k->offer_fd, .events = POLLIN}};
     for (;;) {
         bool limited = k->until_boot_ns != 0 && !k->ready;
-        holders_signal_expired(&k->holders, now());
+        lost_signal_send_expired(&k->holders, now());
         if (limited && time_left_ms(k) == 0)
             return false;
         if (poll(fds, 3, poll_timeout_ms(k, limited)) < 0 && errno != EINTR)
@@ -444,11 +445,11 @@ static int read_status(pid_t pid)
 static bool must_give_up(struct supervisor *k)
 {
     uint64_t t = now();
-    bool young = !k->ready || t - k->ready_boot_ns < KEEPER_YOUNG_MS * NS_PER_MS;
+    bool young = !k->ready || t - k->ready_boot_ns < SUPERVISOR_YOUNG_MS * NS_PER_MS;
     k->n_deaths = young ? k->n_deaths + 1 : 1;
     if ((k->ready || k->until_boot_ns == 0) && set_limit(k) < 0)
         return true;
-    return k->n_deaths > KEEPER_DEATHS_MAX || t >= k->until_boot_ns;
+    return k->n_deaths > SUPERVISOR_DEATHS_MAX || t >= k->until_boot_ns;
 }
 
 /* Back off exponentially, so that a crash loop does not occupy a CPU. */
@@ -484,7 +485,7 @@ static int end(struct supervisor *k, bool reaped, int status)
 static void count_crash(struct supervisor *k, int status)
 {
     k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;
-    if (k->ready && now() - k->ready_boot_ns >= KEEPER_SOUND_MS * NS_PER_MS)
+    if (k->ready && now() - k->ready_boot_ns >= SUPERVISOR_SOUND_MS * NS_PER_MS)
         k->n_crashes = 0;
     k->n_crashes += !k->killed;
 }
@@ -509,9 +510,10 @@ static void upgrade(struct supervisor *k)
 {
     k->upgrade = false;
     /* Leave most of the remaining time for starting the next daemon. */
-    if (!handover_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
+    if (!live_upgrade_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
         return;
-    int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
+    int error =
+        live_upgrade_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
     LOG_ERROR("the program that is installed can't be executed", "error=%d", -error);
 }
 
@@ -523,7 +525,7 @@ static int start_in_time(struct supervisor *k, int *ret_status)
         LOG_WARN("no daemon can be started yet", "error=%d", -r);
     while (r < 0 && k->mounted && now() < k->until_boot_ns) {
         (void)poll(NULL, 0, FORK_PAUSE_MS);
-        holders_signal_expired(&k->holders, now());
+        lost_signal_send_expired(&k->holders, now());
         r = start(k, ret_status);
     }
     return r;
@@ -536,13 +538,13 @@ static int start_in_time(struct supervisor *k, int *ret_status)
 static bool transfer_mount(struct supervisor *k)
 {
     struct pollfd p = {.fd = k->requester_fd, .events = POLLIN};
-    relay_place_unlock(&k->place);
-    int r = succession_give(k->requester_fd, k->fuse_fd, k->records_fd);
+    socket_dir_unlock(&k->place);
+    int r = mount_takeover_give(k->requester_fd, k->fuse_fd, k->records_fd);
     if (r < 0)
         LOG_ERROR("the mount can't be passed on", "error=%d", -r);
     while (r == 0 && poll(&p, 1, -1) < 0 && errno == EINTR) {
     }
-    if (r == 0 && succession_is_done(k->requester_fd))
+    if (r == 0 && mount_takeover_is_done(k->requester_fd))
         return true;
     close_fd(&k->requester_fd);
     return false;
@@ -581,7 +583,7 @@ static int supervise(struct supervisor *k)
         close_fd(&k->link_fd);
         if (k->left) {
             LOG_INFO("the mount stays for the next start", "%s", "");
-            relay_place_unlock(&k->place);
+            socket_dir_unlock(&k->place);
             return 0;
         }
         if (died && k->requester_fd >= 0 && !k->over && transfer_mount(k))
@@ -617,11 +619,11 @@ static int begin_mounted(struct supervisor *k)
     return r;
 }
 
-int keeper_run(const struct keeper_config *config)
+int supervisor_run(const struct supervisor_config *config)
 {
     struct supervisor k = {.config = config,
                            .signal_fd = -1,
-                           .stat_fd = keeper_link_stat(),
+                           .stat_fd = daemon_link_stat(),
                            .records_fd = config->records_fd,
                            .fuse_fd = config->fuse_fd,
                            .link_fd = -1,
@@ -639,8 +641,8 @@ int keeper_run(const struct keeper_config *config)
     else if (begin_mounted(&k) < 0)
         return EXIT_FAILED;
     if (config->options->take_over)
-        k.offer_fd = succession_offer();
+        k.offer_fd = mount_takeover_offer();
     int status = supervise(&k);
-    holders_clear(&k.holders);
+    lost_signal_clear(&k.holders);
     return status;
 }

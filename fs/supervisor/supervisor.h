@@ -30,16 +30,17 @@
 
 #include <stdbool.h>
 
-#define KEEPER_DEATHS_MAX  20u
-#define KEEPER_YOUNG_MS    100u   /* A daemon that serves for less than this died early. */
-#define KEEPER_SOUND_MS    10000u /* Serving for this long resets the crash count. */
-#define KEEPER_PATIENCE_MS 10000u /* Restart time limit without a live session, or after a stall. */
+#define SUPERVISOR_DEATHS_MAX 20u
+#define SUPERVISOR_YOUNG_MS   100u   /* A daemon that serves for less than this died early. */
+#define SUPERVISOR_SOUND_MS   10000u /* Serving for this long resets the crash count. */
+#define SUPERVISOR_PATIENCE_MS                                                                     \
+    10000u /* Restart time limit without a live session, or after a stall. */
 
-struct keeper_link;
+struct daemon_link;
 
 /* The state that the supervisor passes to a new daemon. */
 struct inheritance {
-    struct keeper_link *link;
+    struct daemon_link *link;
     struct records *records; /* NULL: the mount ends with this daemon. */
     int fuse_fd;             /* /dev/fuse; -1 if the daemon must mount first. */
     int socket_fd;           /* The mount's listening socket; -1: none. */
@@ -49,13 +50,13 @@ struct inheritance {
     unsigned n_crashes; /* Consecutive crashes of previous daemons. */
 };
 
-struct keeper_config {
+struct supervisor_config {
     /* Runs the daemon in a child process.  Return: its exit status. */
     int (*run)(void *arg, const struct inheritance *inherited);
     /* Called at most once, in the supervisor, when the mount is usable or mounting has failed. */
     void (*on_ready)(void *arg, bool mounted, const char *message);
     void *arg;
-    const struct handover_call *call; /* How this program was called. */
+    const struct live_upgrade_call *call; /* How this program was called. */
     int fuse_fd;     /* /dev/fuse of an inherited mount, or -1.  Ownership is transferred. */
     int records_fd;  /* Saved state of the inherited mount, or -1. */
     int socket_fd;   /* Listening socket of the inherited mount, or -1. */
@@ -67,6 +68,6 @@ struct keeper_config {
  *
  * Return: the exit status, both in the supervisor and in each forked daemon.  If a signal kills the
  * last daemon, the supervisor dies of the same signal. */
-int keeper_run(const struct keeper_config *config);
+int supervisor_run(const struct supervisor_config *config);
 
 #endif

@@ -56,12 +56,12 @@ static void schedule_check(struct watchdog *w, uint64_t now_boot_ns)
 
 void watchdog_start(struct watchdog *w,
                     pid_t pid,
-                    bool holders_expect_signal,
+                    bool lost_signal_is_enabled,
                     uint64_t ready_boot_ns,
                     uint64_t now_boot_ns)
 {
     *w = (struct watchdog){
-        .pid = pid, .holders_expect_signal = holders_expect_signal, .restoring = true};
+        .pid = pid, .lost_signal_is_enabled = lost_signal_is_enabled, .restoring = true};
     if (ready_boot_ns != 0)
         w->timeout_ms = watchdog_timeout_ms(ready_boot_ns, now_boot_ns);
     schedule_check(w, now_boot_ns);
@@ -98,7 +98,7 @@ static enum watchdog_verdict check_runnable(const struct watchdog *w, uint64_t c
         return WATCHDOG_STUCK;
     /* A successor gets two intervals to start and to renew the locks. */
     bool is_last_chance = w->check_boot_ns + interval_ns(w) >= w->deadline_boot_ns;
-    return w->holders_expect_signal && is_last_chance ? WATCHDOG_STARVED : WATCHDOG_OK;
+    return w->lost_signal_is_enabled && is_last_chance ? WATCHDOG_STARVED : WATCHDOG_OK;
 }
 
 enum watchdog_verdict watchdog_check(struct watchdog *w, uint64_t now_boot_ns)

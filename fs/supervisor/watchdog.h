@@ -33,7 +33,7 @@ enum watchdog_verdict { WATCHDOG_OK, WATCHDOG_STOPPED, WATCHDOG_STUCK, WATCHDOG_
 
 struct watchdog {
     pid_t pid;
-    bool holders_expect_signal;
+    bool lost_signal_is_enabled;
     bool restoring;            /* No heartbeat has arrived yet. */
     uint64_t timeout_ms;       /* 0: disarmed. */
     uint64_t deadline_boot_ns; /* From the last heartbeat. */
@@ -51,7 +51,7 @@ uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns);
  * @ready_boot_ns: when it must be ready; 0: unlimited. */
 void watchdog_start(struct watchdog *w,
                     pid_t pid,
-                    bool holders_expect_signal,
+                    bool lost_signal_is_enabled,
                     uint64_t ready_boot_ns,
                     uint64_t now_boot_ns);
 void watchdog_stop(struct watchdog *w);

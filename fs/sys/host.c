@@ -161,9 +161,9 @@ void host_check_request_timeout(void)
     }
 }
 
-void host_check_pid_name_space(bool unseen_by_uid)
+void host_check_pid_namespace(bool unseen_by_uid)
 {
-    if (process_name_space() != 0)
+    if (process_pid_namespace() != 0)
         LOG_WARN(
             "processes outside this container can't be seen: their leases are not kept, and the "
             "option unseen= says who may renew and release them; if such processes use this "

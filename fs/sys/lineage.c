@@ -10,26 +10,27 @@ bool lineage_contains(const struct lineage *l, struct process_id id)
     return false;
 }
 
-bool heirs_authorise(struct process_table *t,
-                     const struct process_id *heirs,
-                     unsigned n_heirs,
-                     const struct lineage *caller)
+bool successors_authorize(struct process_table *t,
+                          const struct process_id *successors,
+                          unsigned n_successors,
+                          const struct lineage *caller)
 {
-    for (unsigned i = 0; i < n_heirs; i++) {
+    for (unsigned i = 0; i < n_successors; i++) {
         /* An ancestor of the caller is alive, or the caller would have been reparented. */
-        if (lineage_contains(caller, heirs[i]))
+        if (lineage_contains(caller, successors[i]))
             return true;
-        if (process_alive(t, heirs[i]))
+        if (process_alive(t, successors[i]))
             return false;
     }
     return false;
 }
 
-struct process_id heirs_living(struct process_table *t, const struct process_id *heirs, unsigned n)
+struct process_id
+successors_first_alive(struct process_table *t, const struct process_id *successors, unsigned n)
 {
     for (unsigned i = 0; i < n; i++)
-        if (process_alive(t, heirs[i]))
-            return heirs[i];
+        if (process_alive(t, successors[i]))
+            return successors[i];
     return (struct process_id){0, 0};
 }
 

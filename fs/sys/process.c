@@ -83,7 +83,7 @@ unsigned process_descriptor_limit(void)
 
 #define INITIAL_PID_NAMESPACE 0xeffffffcu /* Inode number of the initial PID namespace. */
 
-uint64_t process_name_space(void)
+uint64_t process_pid_namespace(void)
 {
     struct stat st;
     if (stat("/proc/self/ns/pid", &st) < 0 || st.st_ino == INITIAL_PID_NAMESPACE)
@@ -487,7 +487,7 @@ static bool cached_lineage(const struct process_table *t, struct process_id id, 
 {
     struct pollfd all[LINEAGE_MAX];
     bool successors_end = false, whole = false;
-    l->n = l->n_heirs = 0;
+    l->n = l->n_successors = 0;
     for (struct process_entry *p = process_cached(t, id), *parent; p != NULL && !whole;
          p = parent) {
         if (p->pidfd < 0)
@@ -495,7 +495,7 @@ static bool cached_lineage(const struct process_table *t, struct process_id id, 
         all[l->n] = (struct pollfd){.fd = p->pidfd, .events = POLLIN};
         l->ids[l->n++] = p->id;
         if (!successors_end)
-            l->n_heirs = l->n;
+            l->n_successors = l->n;
         parent = process_cached(t, p->parent);
         successors_end = successors_end || (parent != NULL && is_adopted(p, parent));
         whole = p->parent.pid == 0 || l->n == LINEAGE_MAX;
@@ -513,19 +513,19 @@ static int read_lineage(struct process_table *t, struct process_id id, struct li
     bool successors_end = false;
     if (cached_lineage(t, id, l))
         return 0;
-    l->n = l->n_heirs = 0;
+    l->n = l->n_successors = 0;
     int r = process_find(t, id, &p);
     if (r < 0)
         return r;
     while (l->n < LINEAGE_MAX) {
         l->ids[l->n++] = p->id;
         if (!successors_end)
-            l->n_heirs = l->n;
+            l->n_successors = l->n;
         r = process_parent(t, &p, &parent);
         if (r == -ESRCH || r == -EACCES)
             break;
         if (r < 0) {
-            l->n = l->n_heirs = 0;
+            l->n = l->n_successors = 0;
             return r;
         }
         successors_end = successors_end || is_adopted(p, parent);
@@ -542,7 +542,7 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
 int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage)
 {
     struct process_entry *p;
-    ret_lineage->n = ret_lineage->n_heirs = 0;
+    ret_lineage->n = ret_lineage->n_successors = 0;
     int r = find_thread(t, tid, &p);
     if (r == 0)
         r = read_lineage(t, p->id, ret_lineage);

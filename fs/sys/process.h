@@ -35,7 +35,7 @@ struct lineage {
     unsigned n; /* Number of valid `ids`; 0 if the process is unknown. */
     /* Number of leading `ids` that may inherit the process's locks.  The first adoptive parent and
      * its ancestors may not. */
-    unsigned n_heirs;
+    unsigned n_successors;
     struct process_id ids[LINEAGE_MAX]; /* ids[0] is the process itself. */
 };
 
@@ -61,7 +61,7 @@ void process_table_free(struct process_table *t);
 
 /* Return the inode number of the daemon's PID namespace; 0 for the initial namespace or if /proc is
  * unreadable.  Callers outside that namespace cannot be identified. */
-uint64_t process_name_space(void);
+uint64_t process_pid_namespace(void);
 
 /* Return the current limit on open descriptors (RLIMIT_NOFILE). */
 unsigned process_descriptor_limit(void);
@@ -93,13 +93,14 @@ bool lineage_contains(const struct lineage *l, struct process_id id);
  *
  * @successors: the acquiring process, then its ancestors, nearest first.  The first of them that
  * still runs is authorized, together with its descendants. */
-bool heirs_authorise(struct process_table *t,
-                     const struct process_id *heirs,
-                     unsigned n_heirs,
-                     const struct lineage *caller);
+bool successors_authorize(struct process_table *t,
+                          const struct process_id *successors,
+                          unsigned n_successors,
+                          const struct lineage *caller);
 
 /* Return the first process in the array that still runs, or {0, 0} if all have exited. */
-struct process_id heirs_living(struct process_table *t, const struct process_id *heirs, unsigned n);
+struct process_id
+successors_first_alive(struct process_table *t, const struct process_id *successors, unsigned n);
 
 /* Return whether an ancestor inherits the leases of a process that has exited.  Nothing is
  * inherited from a process killed by a signal.  Otherwise a script inherits from a helper in its

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
-void overheard_begin(struct overheard *o)
+void stderr_capture_begin(struct stderr_capture *o)
 {
     int fds[2];
-    *o = (struct overheard){.stderr_fd = -1, .pipe_fd = -1};
+    *o = (struct stderr_capture){.stderr_fd = -1, .pipe_fd = -1};
     if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0) /* Output beyond the pipe's capacity is lost. */
         return;
     o->stderr_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
@@ -25,7 +25,7 @@ void overheard_begin(struct overheard *o)
     (void)close(fds[1]);
 }
 
-void overheard_end(struct overheard *o, char *ret_last, size_t size)
+void stderr_capture_end(struct stderr_capture *o, char *ret_last, size_t size)
 {
     char text[8192];
     if (o->stderr_fd < 0)

@@ -236,7 +236,7 @@ int attr_entry(struct fs *fs,
         attr_update_hold(inode, hold);
     attr_update_file(fs, inode, node);
     if (hold != NULL && hold->kind == WIRE_KIND_DIRECTORY && inode->kind == INODE_HOLD)
-        inode_set_draft(&fs->inodes, inode);
+        inode_set_provisional_dir(&fs->inodes, inode);
     inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
     inode->state = attr_lock_state(NULL, node);
     inode_changed(inode);

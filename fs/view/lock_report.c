@@ -61,7 +61,7 @@ static void lock_report_hold(const Hf__Hold *h, const Hf__Node *node, struct buf
     add_value(out, "note", h->note);
 }
 
-void lock_text_add(const Hf__Node *node, struct buf *out)
+void lock_report_add(const Hf__Node *node, struct buf *out)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
         if (i > 0)

@@ -11,7 +11,7 @@
 
 /* Append the report for a lock; a free lock adds nothing. Blocks are separated by an empty line.
  * "holders=" is the number of holders, and "limit=" is a semaphore's capacity. */
-void lock_text_add(const Hf__Node *node, struct buf *out);
+void lock_report_add(const Hf__Node *node, struct buf *out);
 
 /* Append a wall-clock time in the format "2026-11-24T06:20:01.123Z". */
 void lock_report_time(uint64_t wall_ms, struct buf *out);

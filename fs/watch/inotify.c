@@ -30,7 +30,7 @@ struct watched {
     uint64_t number; /* Inode number; the hash key. */
     struct fs *fs;
     uint64_t probed_ms; /* Loop time. */
-    struct follower follower;
+    struct subscriber subscriber;
     UT_hash_handle hh;
 };
 
@@ -38,7 +38,8 @@ static void on_timer(uv_timer_t *timer);
 
 static void pack(const struct saved *s, struct buf *out)
 {
-    const struct watchers *w = (const struct watchers *)s; /* `saved` is the first member. */
+    const struct inotify_state *w =
+        (const struct inotify_state *)s; /* `saved` is the first member. */
     uint64_t gone[GONE_SAVED];
     Saved__Watchers m = SAVED__WATCHERS__INIT;
     m.n_gone = w->n_gone < GONE_SAVED ? w->n_gone : GONE_SAVED;
@@ -50,9 +51,9 @@ static void pack(const struct saved *s, struct buf *out)
 
 static const struct saved_type type = {.kind = SAVED_WATCHERS, .pack = pack};
 
-struct watchers *watchers_new(struct fs *fs)
+struct inotify_state *inotify_new(struct fs *fs)
 {
-    struct watchers *w = xcalloc(1, sizeof *w);
+    struct inotify_state *w = xcalloc(1, sizeof *w);
     w->fs = fs;
     STAILQ_INIT(&w->candidates);
     (void)uv_timer_init(fs->loop, &w->timer); /* Never fails. */
@@ -66,10 +67,10 @@ struct watchers *watchers_new(struct fs *fs)
 void inotify_start(struct fs *fs)
 {
     if (fs->options->dirwatch)
-        path_events_start(&fs->path_events, &fs->watchers->all, "");
+        subscriptions_start(&fs->subscriptions, &fs->inotify_state->all, "");
 }
 
-void watchers_close(struct watchers *w)
+void inotify_close(struct inotify_state *w)
 {
     w->closed = true;
     uv_close((uv_handle_t *)&w->timer, NULL);
@@ -81,14 +82,14 @@ static void candidate_free(struct candidate *c)
     free(c);
 }
 
-static void unwatch(struct watchers *w, struct watched *one)
+static void unwatch(struct inotify_state *w, struct watched *one)
 {
     HASH_DEL(w->watched, one);
-    path_events_stop(&w->fs->path_events, &one->follower);
+    subscriptions_stop(&w->fs->subscriptions, &one->subscriber);
     free(one);
 }
 
-void watchers_free(struct watchers *w)
+void inotify_free(struct inotify_state *w)
 {
     struct candidate *c;
     struct watched *one, *next;
@@ -101,7 +102,7 @@ void watchers_free(struct watchers *w)
         unwatch(w, one);
     }
     inotify_free_tracked_paths(w);
-    path_events_stop(&w->fs->path_events, &w->all);
+    subscriptions_stop(&w->fs->subscriptions, &w->all);
     HASH_CLEAR(hh, w->gone);
     saved_end(&w->fs->saved, &w->saved);
     free(w);
@@ -109,14 +110,14 @@ void watchers_free(struct watchers *w)
 
 /* ---- Kernel state ---- */
 
-static bool is_remembered(const struct watchers *w, uint64_t number)
+static bool is_remembered(const struct inotify_state *w, uint64_t number)
 {
     struct gone *g;
     HASH_FIND(hh, w->gone, &number, sizeof number, g);
     return g != NULL;
 }
 
-static bool is_gone(const struct watchers *w, uint64_t number)
+static bool is_gone(const struct inotify_state *w, uint64_t number)
 {
     const struct inode *i = inode_get(&w->fs->inodes, number);
     return (i != NULL && i->unlinked) || is_remembered(w, number);
@@ -130,11 +131,11 @@ void inotify_unlinked(struct fs *fs, uint64_t number)
         inode_changed(i);
     }
     /* After FORGET, only dirwatch or a followed file could report the deletion again. */
-    if (fs->options->dirwatch || fs->watchers->watched != NULL)
+    if (fs->options->dirwatch || fs->inotify_state->watched != NULL)
         inotify_replayed(fs, number);
 }
 
-static void remember(struct watchers *w, uint64_t number)
+static void remember(struct inotify_state *w, uint64_t number)
 {
     struct gone *g = &w->ring[w->n_gone % GONE_MAX];
     if (w->n_gone++ >= GONE_MAX)
@@ -146,7 +147,7 @@ static void remember(struct watchers *w, uint64_t number)
 
 void inotify_replayed(struct fs *fs, uint64_t number)
 {
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     struct watched *one;
     HASH_FIND(hh, w->watched, &number, sizeof number, one);
     if (one != NULL)
@@ -158,7 +159,7 @@ void inotify_replayed(struct fs *fs, uint64_t number)
 
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
-    struct watchers *w = arg;
+    struct inotify_state *w = arg;
     const Saved__Watchers *m = (const Saved__Watchers *)message;
     if (w->saved.place != 0)
         return false;
@@ -170,16 +171,17 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     return true;
 }
 
-int watchers_restore(struct fs *fs)
+int inotify_restore(struct fs *fs)
 {
-    saved_restore(&fs->saved, SAVED_WATCHERS, &saved__watchers__descriptor, take, fs->watchers);
-    inotify_restore_tracked_paths(fs->watchers);
+    saved_restore(&fs->saved, SAVED_WATCHERS, &saved__watchers__descriptor, take,
+                  fs->inotify_state);
+    inotify_restore_tracked_paths(fs->inotify_state);
     return 0;
 }
 
 bool inotify_is_obsolete(struct fs *fs, const struct notice *n)
 {
-    return is_gone(fs->watchers, n->number);
+    return is_gone(fs->inotify_state, n->number);
 }
 
 bool inotify_directory_is_known(struct fs *fs, const char *path)
@@ -203,10 +205,11 @@ struct inode *inotify_inode(struct fs *fs, uint64_t number)
 void inotify_report_deleted(struct fs *fs, uint64_t number, const char *path, mode_t mode)
 {
     const struct inode *i = inotify_inode(fs, number);
-    if (is_gone(fs->watchers, number) ||
+    if (is_gone(fs->inotify_state, number) ||
         (i == NULL && (!fs->options->dirwatch || !inotify_directory_is_known(fs, path))))
         return;
-    notifier_deleted(fs->notifier, i != NULL ? i->path : path, number, i != NULL ? i->type : mode);
+    inotify_thread_deleted(fs->inotify_thread, i != NULL ? i->path : path, number,
+                           i != NULL ? i->type : mode);
 }
 
 /* ---- Files ---- */
@@ -221,7 +224,7 @@ static bool still_exists(const struct inode *i, const Hf__Node *node)
 {
     if (node->n_holds < node->holds_total)
         return true; /* The list of holds is truncated. */
-    if (node->type == WIRE_NODE_DIRECTORY && (i->is_draft || i->kind == INODE_DIRECTORY))
+    if (node->type == WIRE_NODE_DIRECTORY && (i->is_provisional_dir || i->kind == INODE_DIRECTORY))
         return true; /* The lock directory became a real directory. */
     if (node->file != NULL && (i->kind == INODE_FREE || node->file->id == i->id))
         return true; /* The file remains when the lock is free. */
@@ -237,14 +240,14 @@ static void on_file_response(void *arg, const struct client_reply *reply)
 {
     struct file_query *l = arg;
     struct fs *fs = l->fs;
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     const struct inode *i = inotify_inode(fs, l->number);
     struct watched *one;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     HASH_FIND(hh, w->watched, &l->number, sizeof l->number, one);
     if (one != NULL && node == NULL) {
-        path_events_again(&fs->path_events, &one->follower);
+        subscriptions_again(&fs->subscriptions, &one->subscriber);
     } else if (one != NULL && i != NULL && !w->closed && !still_exists(i, node)) {
         inotify_report_deleted(fs, l->number, i->path, i->type);
         unwatch(w, one);
@@ -267,47 +270,47 @@ static void file_query(struct watched *one)
     query.brief = true;
     if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_response, l) < 0) {
         free(l);
-        path_events_again(&fs->path_events, &one->follower);
+        subscriptions_again(&fs->subscriptions, &one->subscriber);
     }
 }
 
-static struct watched *watched_of(struct follower *f)
+static struct watched *watched_of(struct subscriber *f)
 {
-    return (struct watched *)((char *)f - offsetof(struct watched, follower));
+    return (struct watched *)((char *)f - offsetof(struct watched, subscriber));
 }
 
-static void on_file_news(struct follower *f, enum path_events_news news, uint64_t index)
+static void on_file_news(struct subscriber *f, enum subscriptions_status news, uint64_t index)
 {
     (void)news; /* In every case, the end of the hold may have been missed. */
     (void)index;
     file_query(watched_of(f));
 }
 
-static void on_file_event(struct follower *f, const Hf__Event *e)
+static void on_file_event(struct subscriber *f, const Hf__Event *e)
 {
     struct watched *one = watched_of(f);
     struct fs *fs = one->fs;
     struct inode *i = inotify_inode(fs, one->number);
     if (i == NULL || i->kind == INODE_DIRECTORY) {
-        unwatch(fs->watchers, one);
-    } else if (i->kind == INODE_FREE || (i->is_draft && e->type == WIRE_EFFECT_ENDED)) {
+        unwatch(fs->inotify_state, one);
+    } else if (i->kind == INODE_FREE || (i->is_provisional_dir && e->type == WIRE_EFFECT_ENDED)) {
         if (e->type == WIRE_EFFECT_ENDED || e->type == WIRE_EFFECT_REMOVED)
             file_query(one); /* Other holders may remain. */
     } else if (e->token == i->id && e->type == WIRE_EFFECT_ENDED) {
         inotify_report_deleted(fs, one->number, i->path, i->type);
-        unwatch(fs->watchers, one);
+        unwatch(fs->inotify_state, one);
     } else if (e->token == i->id && e->type == WIRE_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
         inode_moved(&fs->inodes, i, to);
-        path_events_stop(&fs->path_events, f);
-        path_events_start(&fs->path_events, f, to);
+        subscriptions_stop(&fs->subscriptions, f);
+        subscriptions_start(&fs->subscriptions, f, to);
         free(to);
     }
 }
 
 static void watch(struct fs *fs, const struct inode *i)
 {
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     struct watched *one;
     uint64_t number = i->number;
     HASH_FIND(hh, w->watched, &number, sizeof number, one);
@@ -317,10 +320,10 @@ static void watch(struct fs *fs, const struct inode *i)
     one->number = number;
     one->fs = fs;
     one->probed_ms = uv_now(fs->loop);
-    one->follower.on_event = on_file_event;
-    one->follower.on_news = on_file_news;
+    one->subscriber.on_event = on_file_event;
+    one->subscriber.on_news = on_file_news;
     HASH_ADD(hh, w->watched, number, sizeof one->number, one);
-    path_events_start(&fs->path_events, &one->follower, i->path);
+    subscriptions_start(&fs->subscriptions, &one->subscriber, i->path);
 }
 
 /* Return true if a watch on this inode depends on events from other clients. */
@@ -337,12 +340,13 @@ static bool needs_events(struct fs *fs, const struct inode *i)
  * Return: false if the probe queue is full. */
 static bool consider(struct fs *fs, struct inode *i, bool probed)
 {
-    if (i->kind != INODE_DIRECTORY && i->n_open == 0 && !is_gone(fs->watchers, i->number)) {
+    if (i->kind != INODE_DIRECTORY && i->n_open == 0 && !is_gone(fs->inotify_state, i->number)) {
         if (i->ended)
             inotify_report_deleted(fs, i->number, i->path, i->type);
         else if (needs_events(fs, i) && probed)
             watch(fs, i);
-        else if (needs_events(fs, i) && !notifier_probe(fs->notifier, i->path, i->number))
+        else if (needs_events(fs, i) &&
+                 !inotify_thread_probe(fs->inotify_thread, i->path, i->number))
             return false;
     }
     i->known_ms = 0;
@@ -350,7 +354,7 @@ static bool consider(struct fs *fs, struct inode *i, bool probed)
 }
 
 static struct candidate *
-add_candidate(struct watchers *w, uint64_t number, const char *path, mode_t mode)
+add_candidate(struct inotify_state *w, uint64_t number, const char *path, mode_t mode)
 {
     struct candidate *c = xcalloc(1, sizeof *c);
     c->number = number;
@@ -363,9 +367,9 @@ add_candidate(struct watchers *w, uint64_t number, const char *path, mode_t mode
     return c;
 }
 
-void watchers_known(struct fs *fs, struct inode *inode)
+void inotify_add_candidate(struct fs *fs, struct inode *inode)
 {
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     if (w->closed || inode->known_ms != 0 || inode->kind == INODE_DIRECTORY || inode->n_open > 0)
         return;
     if (inode->kind == INODE_HOLD && !inode->ended && !needs_events(fs, inode))
@@ -375,19 +379,19 @@ void watchers_known(struct fs *fs, struct inode *inode)
 }
 
 /* Watched files are rediscovered by probing, as for a new lookup. */
-void watchers_restored(struct fs *fs)
+void inotify_restored(struct fs *fs)
 {
     struct inode *i, *next;
     HASH_ITER(hh, fs->inodes.by_number, i, next)
     {
         if (i->n_lookups > 0)
-            watchers_known(fs, i);
+            inotify_add_candidate(fs, i);
     }
 }
 
-void watchers_on_done(void *fs, const struct notice *n)
+void inotify_on_done(void *fs, const struct notice *n)
 {
-    struct watchers *w = ((struct fs *)fs)->watchers;
+    struct inotify_state *w = ((struct fs *)fs)->inotify_state;
     struct inode *i = inotify_inode(fs, n->number);
     if (n->type != NOTICE_PROBE || n->error != ENOENT || w->closed || i == NULL)
         return;
@@ -396,7 +400,7 @@ void watchers_on_done(void *fs, const struct notice *n)
 }
 
 /* Process one candidate. Return: false if it must be retried later. */
-static bool process_candidate(struct watchers *w, const struct candidate *c)
+static bool process_candidate(struct inotify_state *w, const struct candidate *c)
 {
     struct inode *i = inotify_inode(w->fs, c->number);
     if (c->path != NULL)
@@ -407,7 +411,7 @@ static bool process_candidate(struct watchers *w, const struct candidate *c)
 }
 
 /* Stop following files that the kernel has forgotten, and probe the others periodically. */
-static void sweep(struct watchers *w)
+static void sweep(struct inotify_state *w)
 {
     struct watched *one, *next;
     uint64_t now = uv_now(w->timer.loop);
@@ -418,14 +422,15 @@ static void sweep(struct watchers *w)
             unwatch(w, one);
         } else if (now - one->probed_ms >= INOTIFY_PROBE_MS) {
             one->probed_ms = now;
-            (void)notifier_probe(w->fs->notifier, i->path, i->number); /* Best effort. */
+            (void)inotify_thread_probe(w->fs->inotify_thread, i->path,
+                                       i->number); /* Best effort. */
         }
     }
 }
 
 static void on_timer(uv_timer_t *timer)
 {
-    struct watchers *w = timer->data;
+    struct inotify_state *w = timer->data;
     struct candidate *c;
     uint64_t now = uv_now(timer->loop);
     while ((c = STAILQ_FIRST(&w->candidates)) != NULL && now - c->since_ms >= INOTIFY_AGE_MS) {
@@ -453,16 +458,16 @@ bool inotify_is_own_event(const struct fs *fs, const Hf__Event *e)
            owner_is_of(&fs->namer, pack_bytes(e->owner));
 }
 
-void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
+void inotify_on_own_event(struct fs *fs, const Hf__Event *e)
 {
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     if (w->closed || e->type != WIRE_EFFECT_ENDED || e->deadline_ns == 0 ||
         !inotify_is_own_event(fs, e))
         return; /* A session-bound lock has no file of its own. */
     const struct lease *lease = leases_find(&w->fs->leases, e->token);
     if (lease != NULL && lease->left)
         return; /* The lease's file still exists. */
-    if (lease != NULL && lease->is_draft && lease->state == LEASE_LIVE &&
+    if (lease != NULL && lease->is_provisional_dir && lease->state == LEASE_LIVE &&
         e->code == WIRE_CODE_RELEASED)
         return; /* The directory still exists, because an entry was created in it. */
     uint64_t number = inode_hold_number(e->token);
@@ -478,7 +483,7 @@ void watchers_on_own_event(struct fs *fs, const Hf__Event *e)
     if (e->code == WIRE_CODE_RELEASED && fs->options->dirwatch)
         add_candidate(w, number, path, mode); /* Wait: an unlink(2) reports itself. */
     else if (e->code == WIRE_CODE_RELEASED)
-        watchers_known(fs, i);
+        inotify_add_candidate(fs, i);
     else if (fs->options->dirwatch || i->n_open == 0)
         inotify_report_deleted(fs, number, path, mode);
     free(path);

@@ -3,7 +3,7 @@
  * Lock files get IN_DELETE_SELF when their hold ends, on any host and for any reason. The kernel
  * does not report which files are watched. A file counts as watched if it is not open, the kernel
  * still caches it INOTIFY_AGE_MS after its last lookup or close, and it survives a probe
- * (notifier_probe()). While that is so, the mount subscribes to the path's events, unless the hold
+ * (inotify_thread_probe()). While that is so, the mount subscribes to the path's events, unless the hold
  * is its own. Files that were only looked up cost the cluster nothing. As on a local disk, an open
  * file gets the event after its last close.
  *
@@ -26,23 +26,23 @@
 #define INOTIFY_AGE_MS   50u
 #define INOTIFY_PROBE_MS 10000u /* Interval between probes of a followed file. */
 
-struct watchers;
+struct inotify_state;
 
-struct watchers *watchers_new(struct fs *fs);
+struct inotify_state *inotify_new(struct fs *fs);
 void inotify_start(struct fs *fs); /* Call once the file system is mounted. */
-void watchers_close(struct watchers *w);
-void watchers_free(struct watchers *w);
+void inotify_close(struct inotify_state *w);
+void inotify_free(struct inotify_state *w);
 
-/* After a daemon restart, watchers_restore() loads the record of delivered events and returns 0.
- * Once the mount is serving, watchers_restored() looks for watched files. */
-int watchers_restore(struct fs *fs);
-void watchers_restored(struct fs *fs);
+/* After a daemon restart, inotify_restore() loads the record of delivered events and returns 0.
+ * Once the mount is serving, inotify_restored() looks for watched files. */
+int inotify_restore(struct fs *fs);
+void inotify_restored(struct fs *fs);
 
 /* Note that the kernel has looked up or closed this file, so a process may now be watching it. */
-void watchers_known(struct fs *fs, struct inode *inode);
+void inotify_add_candidate(struct fs *fs, struct inode *inode);
 
 /* Handle an event of the mount's own session. */
-void watchers_on_own_event(struct fs *fs, const Hf__Event *event);
+void inotify_on_own_event(struct fs *fs, const Hf__Event *event);
 
 /* Record that the kernel has removed the name of inode `number`, because a program unlinked it or
  * because the inotify thread replayed the removal. */
@@ -50,7 +50,7 @@ void inotify_unlinked(struct fs *fs, uint64_t number);
 void inotify_replayed(struct fs *fs, uint64_t number);
 
 /* Callback for a notice that the inotify thread has processed. */
-void watchers_on_done(void *fs, const struct notice *n);
+void inotify_on_done(void *fs, const struct notice *n);
 
 /* Return true if the kernel has already seen the removal of this notice's file. */
 bool inotify_is_obsolete(struct fs *fs, const struct notice *n);

@@ -45,7 +45,7 @@ static void pack(const struct saved *s, struct buf *out)
 
 static const struct saved_type type = {.kind = SAVED_TOLD_PATH, .pack = pack};
 
-static void tracked_free(struct watchers *w, struct tracked_path *c)
+static void tracked_free(struct inotify_state *w, struct tracked_path *c)
 {
     HASH_DEL(w->tracked_paths, c);
     saved_end(&w->fs->saved, &c->saved);
@@ -53,14 +53,14 @@ static void tracked_free(struct watchers *w, struct tracked_path *c)
     free(c);
 }
 
-static struct tracked_path *tracked_find(struct watchers *w, const char *path)
+static struct tracked_path *tracked_find(struct inotify_state *w, const char *path)
 {
     struct tracked_path *c;
     HASH_FIND_STR(w->tracked_paths, path, c);
     return c;
 }
 
-static struct tracked_path *tracked_add(struct watchers *w, const char *path)
+static struct tracked_path *tracked_add(struct inotify_state *w, const char *path)
 {
     struct tracked_path *c = xcalloc(1, sizeof *c);
     c->path = xstrdup(path);
@@ -89,7 +89,7 @@ static void tracked_query(struct fs *fs, struct tracked_path *c)
         return;
     }
     c->failed = true;
-    path_events_again(&fs->path_events, &fs->watchers->all);
+    subscriptions_again(&fs->subscriptions, &fs->inotify_state->all);
     free(l->path);
     free(l);
 }
@@ -114,9 +114,9 @@ static bool tracked_report(struct fs *fs, struct tracked_path *c, const Hf__Node
         c->is_new = false;
         saved_changed(&fs->saved, &c->saved);
         if (reports && !is_known(fs, c->path, node->file))
-            notifier_created(fs->notifier, c->path, INODE_FREE_BIT, S_IFREG, c->uid);
+            inotify_thread_created(fs->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG, c->uid);
     } else if (none && reports) {
-        notifier_deleted(fs->notifier, c->path, INODE_FREE_BIT, S_IFREG);
+        inotify_thread_deleted(fs->inotify_thread, c->path, INODE_FREE_BIT, S_IFREG);
     }
     return !none;
 }
@@ -125,7 +125,7 @@ static void on_tracked_response(void *arg, const struct client_reply *reply)
 {
     struct tracked_query *l = arg;
     struct fs *fs = l->fs;
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     struct tracked_path *c = tracked_find(w, l->path);
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
@@ -135,7 +135,7 @@ static void on_tracked_response(void *arg, const struct client_reply *reply)
         if (c->query_again) {
             tracked_query(fs, c);
         } else if (c->failed) {
-            path_events_again(&fs->path_events, &w->all);
+            subscriptions_again(&fs->subscriptions, &w->all);
         } else if (!tracked_report(fs, c, node)) {
             tracked_free(w, c);
         }
@@ -149,14 +149,14 @@ static bool exists_locally(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
     const struct lock_file *f = lock_file_at(fs, path);
-    const struct locker *l;
+    const struct lock_owner *l;
     if (i != NULL && i->n_lookups > 0 && i->file_id != 0)
         return true;
     if (f == NULL)
         return false;
-    LIST_FOREACH(l, &f->lockers, in_file)
+    LIST_FOREACH(l, &f->lock_owners, in_file)
     {
-        if (locker_holds(l))
+        if (lock_owner_holds(l))
             return true;
     }
     return false;
@@ -164,13 +164,13 @@ static bool exists_locally(struct fs *fs, const char *path)
 
 static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
-    struct watchers *w = fs->watchers;
+    struct inotify_state *w = fs->inotify_state;
     struct tracked_path *c = tracked_find(w, path);
     if (c == NULL) {
         c = tracked_add(w, path);
         if (e->type == WIRE_EFFECT_GRANTED && !exists_locally(fs, path) &&
             inotify_directory_is_known(fs, path))
-            notifier_created(fs->notifier, path, INODE_FREE_BIT, S_IFREG, e->uid);
+            inotify_thread_created(fs->inotify_thread, path, INODE_FREE_BIT, S_IFREG, e->uid);
     }
     if (e->type == WIRE_EFFECT_ENDED)
         tracked_query(fs, c);
@@ -180,7 +180,7 @@ static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path
  */
 static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
-    struct tracked_path *c = tracked_find(fs->watchers, path);
+    struct tracked_path *c = tracked_find(fs->inotify_state, path);
     if (e->type == WIRE_EFFECT_REMOVED) {
         const struct inode *i = inode_free_lock_at(&fs->inodes, path);
         /* Use the lease's inode number, so that a lease that ended with the file is reported once.
@@ -188,7 +188,7 @@ static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
         uint64_t number = i != NULL ? i->number : inode_hold_number(e->token);
         inotify_report_deleted(fs, number, path, S_IFREG);
     } else if (c == NULL) {
-        c = tracked_add(fs->watchers, path);
+        c = tracked_add(fs->inotify_state, path);
         c->is_new = true;
         c->uid = e->uid;
     } else if (!c->is_new) {
@@ -215,27 +215,28 @@ static void lease_event(struct fs *fs, const Hf__Event *e, const char *path)
         inotify_report_deleted(fs, number, path, mode);
     } else if (e->type == WIRE_EFFECT_GRANTED) {
         if (inotify_directory_is_known(fs, path))
-            notifier_created(fs->notifier, path, number, mode, e->uid);
+            inotify_thread_created(fs->inotify_thread, path, number, mode, e->uid);
     } else if (e->type == WIRE_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
         struct inode *i = inotify_inode(fs, number);
         if (i != NULL)
             inode_moved(&fs->inodes, i, to);
         if (inotify_directory_is_known(fs, path) && inotify_directory_is_known(fs, to))
-            notifier_renamed(fs->notifier, path, to, number, mode);
+            inotify_thread_renamed(fs->inotify_thread, path, to, number, mode);
         free(to);
     }
 }
 
-void inotify_dir_on_event(struct follower *f, const Hf__Event *e)
+void inotify_dir_on_event(struct subscriber *f, const Hf__Event *e)
 {
-    struct watchers *w = (struct watchers *)((char *)f - offsetof(struct watchers, all));
+    struct inotify_state *w =
+        (struct inotify_state *)((char *)f - offsetof(struct inotify_state, all));
     struct fs *fs = w->fs;
     bool is_file = cluster_event_is_of_file(e);
     bool changes = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_ENDED ||
                    e->type == WIRE_EFFECT_RENAMED || is_file;
     if (!changes || (is_file ? cluster_did_to_file(fs, e) : inotify_is_own_event(fs, e)))
-        return; /* The kernel saw the change, or watchers_on_own_event() reports it. */
+        return; /* The kernel saw the change, or inotify_on_own_event() reports it. */
     char *path = pack_text(e->path);
     if (is_file)
         file_event(fs, e, path);
@@ -246,24 +247,27 @@ void inotify_dir_on_event(struct follower *f, const Hf__Event *e)
     free(path);
 }
 
-void inotify_dir_on_subscription(struct follower *f, enum path_events_news news, uint64_t index)
+void inotify_dir_on_subscription(struct subscriber *f,
+                                 enum subscriptions_status news,
+                                 uint64_t index)
 {
-    struct watchers *w = (struct watchers *)((char *)f - offsetof(struct watchers, all));
+    struct inotify_state *w =
+        (struct inotify_state *)((char *)f - offsetof(struct inotify_state, all));
     struct tracked_path *c, *next;
     (void)index;
-    if (news == PATH_EVENTS_GAP)
+    if (news == SUBSCRIPTIONS_GAP)
         LOG_WARN("cluster events were missed, so inotify directory events may be incomplete",
                  "paths=%u", (unsigned)HASH_COUNT(w->tracked_paths));
     HASH_ITER(hh, w->tracked_paths, c, next)
     {
-        if (news == PATH_EVENTS_GAP || c->failed)
+        if (news == SUBSCRIPTIONS_GAP || c->failed)
             tracked_query(w->fs, c);
     }
 }
 
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
-    struct watchers *w = arg;
+    struct inotify_state *w = arg;
     const Saved__ToldPath *m = (const Saved__ToldPath *)message;
     char *path = pack_text(m->path);
     bool good = tracked_find(w, path) == NULL;
@@ -278,12 +282,12 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     return good;
 }
 
-void inotify_restore_tracked_paths(struct watchers *w)
+void inotify_restore_tracked_paths(struct inotify_state *w)
 {
     saved_restore(&w->fs->saved, SAVED_TOLD_PATH, &saved__told_path__descriptor, take, w);
 }
 
-void inotify_free_tracked_paths(struct watchers *w)
+void inotify_free_tracked_paths(struct inotify_state *w)
 {
     struct tracked_path *c, *next;
     HASH_ITER(hh, w->tracked_paths, c, next)

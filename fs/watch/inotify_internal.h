@@ -20,7 +20,7 @@ struct gone {
     UT_hash_handle hh;
 };
 
-struct watchers {
+struct inotify_state {
     struct saved saved; /* Must be first. */
     struct fs *fs;
     bool closed;
@@ -28,7 +28,7 @@ struct watchers {
     uint64_t swept_ms;                  /* Loop time. */
     struct candidate_list candidates;   /* Oldest first. */
     struct watched *watched;            /* Hash table by inode number. */
-    struct follower all;                /* With dirwatch: the subscription to all paths. */
+    struct subscriber all;              /* With dirwatch: the subscription to all paths. */
     struct tracked_path *tracked_paths; /* Hash table by path. */
     struct gone *gone;                  /* Hash table of removed files. */
     struct gone ring[GONE_MAX];         /* Ring buffer that stores the entries of `gone`. */
@@ -51,9 +51,11 @@ void inotify_report_deleted(struct fs *fs, uint64_t number, const char *path, mo
 bool inotify_is_own_event(const struct fs *fs, const Hf__Event *e);
 
 /* Callbacks of the dirwatch subscription to all paths. */
-void inotify_dir_on_event(struct follower *f, const Hf__Event *e);
-void inotify_dir_on_subscription(struct follower *f, enum path_events_news news, uint64_t index);
-void inotify_free_tracked_paths(struct watchers *w);
-void inotify_restore_tracked_paths(struct watchers *w);
+void inotify_dir_on_event(struct subscriber *f, const Hf__Event *e);
+void inotify_dir_on_subscription(struct subscriber *f,
+                                 enum subscriptions_status news,
+                                 uint64_t index);
+void inotify_free_tracked_paths(struct inotify_state *w);
+void inotify_restore_tracked_paths(struct inotify_state *w);
 
 #endif

@@ -14,9 +14,9 @@ bool inotify_is_replay_request(fuse_req_t req)
 {
     struct fs *fs = fuse_request_fs(req);
     pid_t caller = fuse_req_ctx(req)->pid;
-    if (!notifier_is_caller(fs->notifier, caller))
-        return mount_life_had_notifier(fs, caller);
-    mount_life_set_notifier(fs, caller);
+    if (!inotify_thread_is_caller(fs->inotify_thread, caller))
+        return mount_record_had_notifier(fs, caller);
+    mount_record_set_notifier(fs, caller);
     return true;
 }
 
@@ -79,8 +79,8 @@ static struct inode *directory_of(struct fs *fs, fuse_ino_t parent, const char *
 void inotify_reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = notifier_current(fs->notifier);
-    if (parent == INODE_ROOT && strcmp(name, notifier_secret(fs->notifier)) == 0) {
+    const struct notice *n = inotify_thread_current(fs->inotify_thread);
+    if (parent == INODE_ROOT && strcmp(name, inotify_thread_secret(fs->inotify_thread)) == 0) {
         (void)fuse_reply_err(req, INOTIFY_THREAD_SECRET_ERRNO);
     } else if (n != NULL && names(fs, parent, name, n->path)) {
         bool gone =
@@ -118,7 +118,7 @@ void inotify_reply_getattr(fuse_req_t req, fuse_ino_t ino)
 void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = notifier_current(fs->notifier);
+    const struct notice *n = inotify_thread_current(fs->inotify_thread);
     if (n == NULL || n->type != NOTICE_CREATED || n->mode != type ||
         !names(fs, parent, name, n->path)) {
         (void)fuse_reply_err(req, EIO);
@@ -135,7 +135,7 @@ void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
 void inotify_reply_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = notifier_current(fs->notifier);
+    const struct notice *n = inotify_thread_current(fs->inotify_thread);
     bool is = n != NULL && n->type == NOTICE_DELETED && names(fs, parent, name, n->path);
     if (is) {
         inotify_replayed(fs, n->number);
@@ -151,7 +151,7 @@ void inotify_reply_rename(fuse_req_t req,
                           const char *new_name)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct notice *n = notifier_current(fs->notifier);
+    const struct notice *n = inotify_thread_current(fs->inotify_thread);
     bool is = n != NULL && n->type == NOTICE_RENAMED && names(fs, parent, name, n->path) &&
               names(fs, new_parent, new_name, n->to);
     if (is) {

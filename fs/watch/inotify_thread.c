@@ -23,7 +23,7 @@
 
 #define THREAD_WAKE_FD 3 /* The eventfd's number in the thread's own descriptor table. */
 
-struct notifier {
+struct inotify_thread {
     uv_loop_t *loop;
     const char *dir;
     char secret[INOTIFY_THREAD_SECRET_BYTES + 1];
@@ -46,7 +46,7 @@ struct notifier {
     struct notice *last_of_path; /* Hash table: the last notice in `queue` for each path. */
     struct notice *current;
     struct notice_list finished;
-    struct notifier_stats stats;
+    struct inotify_thread_stats stats;
 };
 
 static void notice_free(struct notice *notice)
@@ -126,7 +126,7 @@ static void mount_root_close(struct mount_root *root)
 
 /* Replay one notice as a system call.
  * Return: 0 or a positive errno; ENOTCONN if the mount point no longer has this mount. */
-static int replay(const struct notifier *t, int root, const struct notice *n)
+static int replay(const struct inotify_thread *t, int root, const struct notice *n)
 {
     struct stat st;
     int error = 0, directory = -1, to = -1;
@@ -146,7 +146,7 @@ static int replay(const struct notifier *t, int root, const struct notice *n)
     return error;
 }
 
-static void forget_last(struct notifier *t, struct notice *n)
+static void forget_last(struct inotify_thread *t, struct notice *n)
 {
     struct notice *last;
     HASH_FIND_STR(t->last_of_path, n->path, last);
@@ -155,7 +155,7 @@ static void forget_last(struct notifier *t, struct notice *n)
 }
 
 /* Return: the next notice; NULL if the thread must stop, or if none is queued and !wait. */
-static struct notice *take(struct notifier *t, bool wait)
+static struct notice *take(struct inotify_thread *t, bool wait)
 {
     (void)pthread_mutex_lock(&t->mutex);
     while (wait && !t->stop && TAILQ_EMPTY(&t->queue) && TAILQ_EMPTY(&t->probes))
@@ -175,7 +175,7 @@ static struct notice *take(struct notifier *t, bool wait)
     return n;
 }
 
-static void finish(struct notifier *t, struct notice *n, int wake_fd)
+static void finish(struct inotify_thread *t, struct notice *n, int wake_fd)
 {
     (void)pthread_mutex_lock(&t->mutex);
     t->current = NULL;
@@ -193,7 +193,7 @@ static void finish(struct notifier *t, struct notice *n, int wake_fd)
  * (*ret_wake_fd, always set). The thread must not block before this call.
  *
  * Return: 0, or a positive errno, in which case no notice may be replayed. */
-static int unshare_descriptors(const struct notifier *t, int *ret_wake_fd)
+static int unshare_descriptors(const struct inotify_thread *t, int *ret_wake_fd)
 {
     *ret_wake_fd = t->wake_fd;
     if (unshare(CLONE_FILES) < 0)
@@ -234,7 +234,7 @@ static void sleep_us(uint64_t us)
 
 /* An open bind mount keeps the file system, and so the daemon, alive after an unmount.  Close it
  * before waiting. */
-static struct notice *next_notice(struct notifier *t, struct mount_root *root)
+static struct notice *next_notice(struct inotify_thread *t, struct mount_root *root)
 {
     struct notice *n = take(t, false);
     if (n != NULL)
@@ -245,7 +245,7 @@ static struct notice *next_notice(struct notifier *t, struct mount_root *root)
 
 static void *run(void *arg)
 {
-    struct notifier *t = arg;
+    struct inotify_thread *t = arg;
     struct mount_root root = {.fd = -1};
     struct notice *n;
     int wake_fd, setup_error = unshare_descriptors(t, &wake_fd);
@@ -282,7 +282,7 @@ static void free_list(struct notice_list *list)
     }
 }
 
-void notifier_free(struct notifier *n)
+void inotify_thread_free(struct inotify_thread *n)
 {
     if (n == NULL)
         return;
@@ -299,7 +299,7 @@ void notifier_free(struct notifier *n)
 
 static void on_wake(uv_poll_t *poll, int status, int events)
 {
-    struct notifier *t = poll->data;
+    struct inotify_thread *t = poll->data;
     struct notice_list list;
     struct notice *n;
     uint64_t n_wakes;
@@ -326,12 +326,12 @@ static void on_wake(uv_poll_t *poll, int status, int events)
     uv_close((uv_handle_t *)&t->wake, NULL);
 }
 
-struct notifier *notifier_new(uv_loop_t *loop,
-                              const char *dir,
-                              void (*on_notice_done)(void *arg, const struct notice *n),
-                              void *arg)
+struct inotify_thread *inotify_thread_new(uv_loop_t *loop,
+                                          const char *dir,
+                                          void (*on_notice_done)(void *arg, const struct notice *n),
+                                          void *arg)
 {
-    struct notifier *t = xcalloc(1, sizeof *t);
+    struct inotify_thread *t = xcalloc(1, sizeof *t);
     t->loop = loop;
     t->dir = dir;
     t->on_done = on_notice_done;
@@ -347,7 +347,7 @@ struct notifier *notifier_new(uv_loop_t *loop,
     return t;
 }
 
-static bool start(struct notifier *t)
+static bool start(struct inotify_thread *t)
 {
     sigset_t all, before;
     if (t->started)
@@ -379,7 +379,7 @@ static bool start(struct notifier *t)
 
 /* Under load, cancel a deletion against the queued creation of the same file. Return: true if the
  * creation was removed. */
-static bool coalesce(struct notifier *t, struct notice *n)
+static bool coalesce(struct inotify_thread *t, struct notice *n)
 {
     struct notice *last;
     if (t->n_queued < INOTIFY_THREAD_COALESCE || n->type != NOTICE_DELETED)
@@ -395,7 +395,7 @@ static bool coalesce(struct notifier *t, struct notice *n)
 }
 
 /* Queue a notice. Takes ownership of `n`. */
-static void add(struct notifier *t, struct notice *n)
+static void add(struct inotify_thread *t, struct notice *n)
 {
     struct notice *last;
     if (t->closed || !start(t)) {
@@ -435,26 +435,29 @@ notice_new(enum notice_type type, const char *path, const char *to, uint64_t num
     return n;
 }
 
-void notifier_created(
-    struct notifier *n, const char *path, uint64_t number, mode_t mode, uint32_t uid)
+void inotify_thread_created(
+    struct inotify_thread *n, const char *path, uint64_t number, mode_t mode, uint32_t uid)
 {
     struct notice *notice = notice_new(NOTICE_CREATED, path, NULL, number, mode);
     notice->uid = uid;
     add(n, notice);
 }
 
-void notifier_deleted(struct notifier *n, const char *path, uint64_t number, mode_t mode)
+void inotify_thread_deleted(struct inotify_thread *n,
+                            const char *path,
+                            uint64_t number,
+                            mode_t mode)
 {
     add(n, notice_new(NOTICE_DELETED, path, NULL, number, mode));
 }
 
-void notifier_renamed(
-    struct notifier *n, const char *path, const char *to, uint64_t number, mode_t mode)
+void inotify_thread_renamed(
+    struct inotify_thread *n, const char *path, const char *to, uint64_t number, mode_t mode)
 {
     add(n, notice_new(NOTICE_RENAMED, path, to, number, mode));
 }
 
-bool notifier_probe(struct notifier *n, const char *path, uint64_t number)
+bool inotify_thread_probe(struct inotify_thread *n, const char *path, uint64_t number)
 {
     if (n->closed || !start(n))
         return true; /* Probing is impossible, so a retry would not help. */
@@ -472,12 +475,12 @@ bool notifier_probe(struct notifier *n, const char *path, uint64_t number)
     return room;
 }
 
-bool notifier_is_caller(const struct notifier *n, pid_t thread_id)
+bool inotify_thread_is_caller(const struct inotify_thread *n, pid_t thread_id)
 {
     return n != NULL && thread_id != 0 && n->thread_id == thread_id;
 }
 
-const struct notice *notifier_current(struct notifier *n)
+const struct notice *inotify_thread_current(struct inotify_thread *n)
 {
     (void)pthread_mutex_lock(&n->mutex);
     const struct notice *current = n->current;
@@ -485,17 +488,17 @@ const struct notice *notifier_current(struct notifier *n)
     return current;
 }
 
-const char *notifier_secret(const struct notifier *n)
+const char *inotify_thread_secret(const struct inotify_thread *n)
 {
     return n->secret;
 }
 
-struct notifier_stats notifier_stats(struct notifier *n)
+struct inotify_thread_stats inotify_thread_stats(struct inotify_thread *n)
 {
     return n->stats;
 }
 
-void notifier_close(struct notifier *n)
+void inotify_thread_close(struct inotify_thread *n)
 {
     n->closed = true;
     if (!n->started)

@@ -46,7 +46,7 @@ enum notice_type {
     NOTICE_CREATED,
     NOTICE_DELETED,
     NOTICE_RENAMED,
-    NOTICE_PROBE, /* Reports no change; see notifier_probe(). */
+    NOTICE_PROBE, /* Reports no change; see inotify_thread_probe(). */
 };
 
 struct notice {
@@ -62,55 +62,58 @@ struct notice {
 };
 TAILQ_HEAD(notice_list, notice);
 
-struct notifier;
+struct inotify_thread;
 
 /* Create the notice queue. The thread starts with the first notice.
  *
  * @dir: absolute path of the mount point; must outlive the result.
  * @on_done: called on the event loop after each attempted notice; may be NULL. */
-struct notifier *notifier_new(uv_loop_t *loop,
-                              const char *dir,
-                              void (*on_done)(void *arg, const struct notice *n),
-                              void *arg);
+struct inotify_thread *inotify_thread_new(uv_loop_t *loop,
+                                          const char *dir,
+                                          void (*on_done)(void *arg, const struct notice *n),
+                                          void *arg);
 
 /* Queue a change for replay. Changes are replayed in call order. */
-void notifier_created(
-    struct notifier *n, const char *path, uint64_t number, mode_t mode, uint32_t uid);
-void notifier_deleted(struct notifier *n, const char *path, uint64_t number, mode_t mode);
-void notifier_renamed(
-    struct notifier *n, const char *path, const char *to, uint64_t number, mode_t mode);
+void inotify_thread_created(
+    struct inotify_thread *n, const char *path, uint64_t number, mode_t mode, uint32_t uid);
+void inotify_thread_deleted(struct inotify_thread *n,
+                            const char *path,
+                            uint64_t number,
+                            mode_t mode);
+void inotify_thread_renamed(
+    struct inotify_thread *n, const char *path, const char *to, uint64_t number, mode_t mode);
 
 /* Try to evict a file from the kernel's cache. The thread looks up the name and gets ENOENT, so the
  * kernel drops the name, and also the inode unless it is open or watched. Probes have the lowest
  * priority.
  *
  * Return: false if the probe queue is full. */
-bool notifier_probe(struct notifier *n, const char *path, uint64_t number);
+bool inotify_thread_probe(struct inotify_thread *n, const char *path, uint64_t number);
 
 /* Return true if `thread_id` is the inotify thread. */
-bool notifier_is_caller(const struct notifier *n, pid_t thread_id);
+bool inotify_thread_is_caller(const struct inotify_thread *n, pid_t thread_id);
 
 /* Return the notice being replayed, or NULL. Valid only while a request of the thread awaits its
  * reply. */
-const struct notice *notifier_current(struct notifier *n);
+const struct notice *inotify_thread_current(struct inotify_thread *n);
 
 /* Return the secret name by which the thread recognizes this mount. Its lookup fails with
  * INOTIFY_THREAD_SECRET_ERRNO. */
-const char *notifier_secret(const struct notifier *n);
+const char *inotify_thread_secret(const struct inotify_thread *n);
 #define INOTIFY_THREAD_SECRET_ERRNO EXFULL
 
-struct notifier_stats {
+struct inotify_thread_stats {
     uint64_t done;      /* Notices processed, including probes. */
     uint64_t coalesced; /* Notices skipped because a create and a delete canceled out. */
     uint64_t dropped;   /* Notices dropped because the queue was full. */
 };
-struct notifier_stats notifier_stats(struct notifier *n);
+struct inotify_thread_stats inotify_thread_stats(struct inotify_thread *n);
 
 /* Reject further notices and ask the thread to exit. Unmount first, so that no system call can
  * hang. The event loop stays active until the thread has exited. */
-void notifier_close(struct notifier *n);
+void inotify_thread_close(struct inotify_thread *n);
 
 /* Free the queue after the event loop has finished. */
-void notifier_free(struct notifier *n);
+void inotify_thread_free(struct inotify_thread *n);
 
 #endif

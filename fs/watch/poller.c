@@ -19,7 +19,7 @@
 struct poller {
     struct handle *handle;
     LIST_ENTRY(poller) link; /* In fs.pollers. */
-    struct follower follower;
+    struct subscriber subscriber;
     struct fuse_pollhandle *wake; /* NULL until a caller blocks in poll. */
     uv_timer_t *timer;            /* Detects the lease's jeopardy; NULL without a lease. */
     bool in_jeopardy;             /* The lease was in jeopardy at the last check. */
@@ -118,7 +118,7 @@ static void on_response(void *arg, const struct client_reply *reply)
     if (p->query_again)
         query_lock(p);
     else if (!answered)
-        path_events_again(&fs->path_events, &p->follower);
+        subscriptions_again(&fs->subscriptions, &p->subscriber);
     handle_unref(fs, h);
 }
 
@@ -136,7 +136,7 @@ static void query_lock(struct poller *p)
     query.or_name = !h->is_of_file;
     query.brief = h->lease == NULL && !holds_by_session(h);
     if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_response, h) < 0) {
-        path_events_again(&fs->path_events, &p->follower);
+        subscriptions_again(&fs->subscriptions, &p->subscriber);
         return;
     }
     p->in_flight = true;
@@ -144,11 +144,11 @@ static void query_lock(struct poller *p)
     handle_ref(h);
 }
 
-static void on_news(struct follower *f, enum path_events_news news, uint64_t index)
+static void on_news(struct subscriber *f, enum subscriptions_status news, uint64_t index)
 {
     (void)news; /* In every case, a change may have been missed. */
     (void)index;
-    query_lock((struct poller *)((char *)f - offsetof(struct poller, follower)));
+    query_lock((struct poller *)((char *)f - offsetof(struct poller, subscriber)));
 }
 
 static bool is_change(uint32_t type)
@@ -158,9 +158,9 @@ static bool is_change(uint32_t type)
            type == WIRE_EFFECT_RENAMED || type == WIRE_EFFECT_FILE || type == WIRE_EFFECT_REMOVED;
 }
 
-static void on_event(struct follower *f, const Hf__Event *e)
+static void on_event(struct subscriber *f, const Hf__Event *e)
 {
-    struct poller *p = (struct poller *)((char *)f - offsetof(struct poller, follower));
+    struct poller *p = (struct poller *)((char *)f - offsetof(struct poller, subscriber));
     struct handle *h = p->handle;
     bool own = handle_owns(h, e->token, pack_bytes(e->owner)) || cluster_did_to_file(h->fs, e);
     if (own && e->type == WIRE_EFFECT_WANTED) {
@@ -304,7 +304,7 @@ static void poll_free(struct handle *h)
     struct poller *p = h->poller;
     h->poller = NULL;
     LIST_REMOVE(p, link);
-    path_events_stop(&h->fs->path_events, &p->follower);
+    subscriptions_stop(&h->fs->subscriptions, &p->subscriber);
     if (p->wake != NULL)
         fuse_pollhandle_destroy(p->wake);
     stop_timer(p);
@@ -315,8 +315,8 @@ static struct poller *poller_new(struct handle *h)
 {
     struct poller *p = xcalloc(1, sizeof *p);
     p->handle = h;
-    p->follower.on_event = on_event;
-    p->follower.on_news = on_news;
+    p->subscriber.on_event = on_event;
+    p->subscriber.on_news = on_news;
     LIST_INSERT_HEAD(&h->fs->pollers, p, link);
     h->free_poller = poll_free;
     h->poller = p;
@@ -336,12 +336,12 @@ void poll_close(struct fs *fs)
 /* Create the handle's poller if needed, and subscribe to the file's current path. */
 static struct poller *begin(struct handle *h)
 {
-    struct path_events *events = &h->fs->path_events;
+    struct subscriptions *events = &h->fs->subscriptions;
     struct poller *p = h->poller != NULL ? h->poller : poller_new(h);
-    const char *followed = follower_path(&p->follower);
+    const char *followed = subscriber_path(&p->subscriber);
     if (followed == NULL || strcmp(followed, h->inode->path) != 0) {
-        path_events_stop(events, &p->follower);
-        path_events_start(events, &p->follower, h->inode->path);
+        subscriptions_stop(events, &p->subscriber);
+        subscriptions_start(events, &p->subscriber, h->inode->path);
     }
     return p;
 }

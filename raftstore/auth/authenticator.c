@@ -25,7 +25,7 @@ static const struct rate_limit once_a_week = {
     .number = 1, .period_ns = 7 * 86400 * NS_PER_S, .burst = 1};
 
 /* The subject comes from the token or the password file; otherwise it is empty. */
-struct guard_caller {
+struct authenticator_caller {
     unsigned n_refs;
     struct token *token; /* Holds a reference; NULL = no token. */
     char *name;          /* User name of a password login; owned; or NULL. */
@@ -34,7 +34,7 @@ struct guard_caller {
 
 struct authenticator {
     uv_loop_t *loop;
-    struct guard_config config;
+    struct authenticator_config config;
     bool enabled;             /* Tokens or passwords are configured. */
     struct jwks_source *keys; /* NULL without tokens. */
     struct token_cache *tokens;
@@ -44,7 +44,7 @@ struct authenticator {
     struct rate_table *owners;   /* NULL = no limit. */
     struct rate_table *failed;   /* NULL = no limit. */
     struct rate_table *logins;   /* Recent logins by address and name; see accept_password(). */
-    struct guard_counts counts;
+    struct authenticator_counts counts;
     struct buf key; /* Scratch buffer for rate limit keys. */
     uv_work_t work; /* Reloads the policy and the passwords. */
     bool reloading;
@@ -78,7 +78,7 @@ static int open_policy(struct authenticator *a, char **ret_message)
 {
     char *why = NULL;
     if (policy_load(a->config.policy, &a->policy, &why) == 0) {
-        policy_log_doubts(a->policy, a->config.policy);
+        policy_log_warnings(a->policy, a->config.policy);
         return 0;
     }
     struct buf message = BUF_INIT;
@@ -118,10 +118,10 @@ static int open_passwords(struct authenticator *a, char **ret_message)
     return -EINVAL;
 }
 
-int guard_open(uv_loop_t *loop,
-               const struct guard_config *config,
-               struct authenticator **ret_auth,
-               char **ret_message)
+int authenticator_open(uv_loop_t *loop,
+                       const struct authenticator_config *config,
+                       struct authenticator **ret_auth,
+                       char **ret_message)
 {
     struct authenticator *a = xcalloc(1, sizeof *a);
     a->loop = loop;
@@ -167,7 +167,7 @@ static void on_keys_closed(void *arg)
     finish_close(a);
 }
 
-void guard_close(struct authenticator *auth, void (*closed)(void *arg), void *arg)
+void authenticator_close(struct authenticator *auth, void (*closed)(void *arg), void *arg)
 {
     auth->closing = true;
     auth->closed = closed;
@@ -217,7 +217,7 @@ static void on_work_done(uv_work_t *work, int status)
         a->policy = a->read;
         a->read = NULL;
         LOG_INFO("the policy was read again", "file=%s", file);
-        policy_log_doubts(a->policy, a->config.policy);
+        policy_log_warnings(a->policy, a->config.policy);
     } else {
         LOG_ERROR("the policy stays as it was", "file=%s why=%s", file,
                   log_quote(bytes_str(a->message)));
@@ -243,7 +243,7 @@ static void begin_reload(struct authenticator *a)
     assert(result == 0); /* Fails only for a NULL callback. */
 }
 
-void guard_reload(struct authenticator *auth)
+void authenticator_reload(struct authenticator *auth)
 {
     if (!auth->enabled || auth->closing)
         return;
@@ -252,31 +252,31 @@ void guard_reload(struct authenticator *auth)
     begin_reload(auth);
 }
 
-bool guard_is_ready(const struct authenticator *auth)
+bool authenticator_is_ready(const struct authenticator *auth)
 {
     return auth->config.jwks == NULL ||
            (auth->keys != NULL && jwks_source_keys(auth->keys) != NULL);
 }
 
-void guard_explain(const struct authenticator *auth, struct buf *out)
+void authenticator_explain(const struct authenticator *auth, struct buf *out)
 {
     if (auth->keys != NULL)
         jwks_source_explain(auth->keys, out);
 }
 
 /* The delay is capped because another gateway behind the same address may have keys. */
-uint64_t guard_retry_after_s(const struct authenticator *auth)
+uint64_t authenticator_retry_after_s(const struct authenticator *auth)
 {
     uint64_t s = auth->keys != NULL ? jwks_source_next_s(auth->keys) : 1;
     return s < RETRY_MAX_S ? s : RETRY_MAX_S;
 }
 
-struct guard_keys guard_keys(const struct authenticator *auth)
+struct authenticator_keys authenticator_keys(const struct authenticator *auth)
 {
     if (auth->keys == NULL)
-        return (struct guard_keys){0};
+        return (struct authenticator_keys){0};
     const struct jwks *keys = jwks_source_keys(auth->keys);
-    return (struct guard_keys){
+    return (struct authenticator_keys){
         .n_usable = keys != NULL ? jwks_n_usable(keys) : 0,
         .age_ns = jwks_source_age_ns(auth->keys),
     };
@@ -285,9 +285,9 @@ struct guard_keys guard_keys(const struct authenticator *auth)
 /* ---- Callers --------------------------------------------------------------------------- */
 
 /* Create an anonymous caller that never expires. */
-static struct guard_caller *caller_new(void)
+static struct authenticator_caller *caller_new(void)
 {
-    struct guard_caller *caller = xcalloc(1, sizeof *caller);
+    struct authenticator_caller *caller = xcalloc(1, sizeof *caller);
     caller->n_refs = 1;
     caller->end_s = INT64_MAX;
     return caller;
@@ -298,41 +298,43 @@ static int64_t now_s(const struct authenticator *a)
     return (int64_t)(clock_wall_ns(a->config.clock) / NS_PER_S);
 }
 
-static struct guard_caller *caller_with_token(const struct authenticator *a, struct token *token)
+static struct authenticator_caller *caller_with_token(const struct authenticator *a,
+                                                      struct token *token)
 {
-    struct guard_caller *caller = caller_new();
+    struct authenticator_caller *caller = caller_new();
     caller->token = token;
     caller->end_s = token->claims.expires_s + a->config.leeway_s;
     return caller;
 }
 
-static struct guard_caller *caller_with_password(const struct authenticator *a, struct bytes name)
+static struct authenticator_caller *caller_with_password(const struct authenticator *a,
+                                                         struct bytes name)
 {
-    struct guard_caller *caller = caller_new();
+    struct authenticator_caller *caller = caller_new();
     caller->name = xasprintf("%.*s", (int)name.size, (const char *)name.data);
     caller->end_s = now_s(a) + PASSWORD_S;
     return caller;
 }
 
-const char *guard_caller_subject(const struct guard_caller *caller)
+const char *authenticator_caller_subject(const struct authenticator_caller *caller)
 {
     return caller->token != NULL  ? caller->token->claims.subject
            : caller->name != NULL ? caller->name
                                   : "";
 }
 
-int64_t guard_caller_end_s(const struct guard_caller *caller)
+int64_t authenticator_caller_end_s(const struct authenticator_caller *caller)
 {
     return caller->end_s;
 }
 
-struct guard_caller *guard_caller_ref(struct guard_caller *caller)
+struct authenticator_caller *authenticator_caller_ref(struct authenticator_caller *caller)
 {
     caller->n_refs++;
     return caller;
 }
 
-void guard_caller_unref(struct guard_caller *caller)
+void authenticator_caller_unref(struct authenticator_caller *caller)
 {
     if (caller == NULL || --caller->n_refs > 0)
         return;
@@ -346,9 +348,9 @@ void guard_caller_unref(struct guard_caller *caller)
 /* Fill in a refusal with a Bearer challenge (RFC 6750, section 3). `error` is NULL if no token was
  * sent. */
 static int
-challenge(struct guard_refusal *r, unsigned status, const char *error, const char *detail)
+challenge(struct authenticator_refusal *r, unsigned status, const char *error, const char *detail)
 {
-    *r = (struct guard_refusal){.status = status, .detail = detail};
+    *r = (struct authenticator_refusal){.status = status, .detail = detail};
     (void)snprintf(r->challenge, sizeof r->challenge,
                    error != NULL
                        ? "Bearer realm=\"holdfast\", error=\"%s\", error_description=\"%s\""
@@ -372,8 +374,10 @@ static bool find_token(const char *authorization, struct bytes *ret)
     return true;
 }
 
-static int
-refuse_token(struct authenticator *a, int result, const char *reason, struct guard_refusal *r)
+static int refuse_token(struct authenticator *a,
+                        int result,
+                        const char *reason,
+                        struct authenticator_refusal *r)
 {
     if (result == JWT_SCOPE) {
         a->counts.denied++;
@@ -386,26 +390,28 @@ refuse_token(struct authenticator *a, int result, const char *reason, struct gua
     return 1;
 }
 
-static int refuse_without_keys(struct authenticator *a, const char *detail, struct guard_refusal *r)
+static int
+refuse_without_keys(struct authenticator *a, const char *detail, struct authenticator_refusal *r)
 {
     a->counts.no_keys++;
-    *r = (struct guard_refusal){
+    *r = (struct authenticator_refusal){
         .status = 503,
         .detail = detail,
-        .retry_after_s = guard_retry_after_s(a),
+        .retry_after_s = authenticator_retry_after_s(a),
     };
     return 1;
 }
 
 /* Return true, and fill in a 429 refusal, if the peer has had too many authentication failures. */
-static bool is_throttled(struct authenticator *a, struct bytes peer, struct guard_refusal *r)
+static bool
+is_throttled(struct authenticator *a, struct bytes peer, struct authenticator_refusal *r)
 {
     struct rate_state now;
     if (a->failed == NULL || peer.size == 0 ||
         rate_would_take(a->failed, peer, clock_mono_ns(a->config.clock), &now))
         return false;
     a->counts.throttled++;
-    *r = (struct guard_refusal){
+    *r = (struct authenticator_refusal){
         .status = 429,
         .detail = "too many invalid tokens or passwords from this address",
         .retry_after_s = now.retry_after_s,
@@ -421,7 +427,7 @@ static int check_token(struct authenticator *a,
                        struct bytes peer,
                        bool final,
                        struct token **ret_token,
-                       struct guard_refusal *r)
+                       struct authenticator_refusal *r)
 {
     const struct jwks *keys = a->closing ? NULL : jwks_source_keys(a->keys);
     if (keys == NULL)
@@ -460,7 +466,8 @@ static int check_token(struct authenticator *a,
 }
 
 /* Reject a wrong name or password, and count the failure against the peer. */
-static int refuse_password(struct authenticator *a, struct bytes peer, struct guard_refusal *r)
+static int
+refuse_password(struct authenticator *a, struct bytes peer, struct authenticator_refusal *r)
 {
     struct rate_state failed = {0};
     if (is_throttled(a, peer, r))
@@ -478,8 +485,8 @@ static int refuse_password(struct authenticator *a, struct bytes peer, struct gu
 static int accept_password(struct authenticator *a,
                            struct bytes name,
                            struct bytes peer,
-                           struct guard_caller **ret_caller,
-                           struct guard_refusal *r)
+                           struct authenticator_caller **ret_caller,
+                           struct authenticator_refusal *r)
 {
     uint64_t now_ns = clock_mono_ns(a->config.clock);
     a->key.size = 0;
@@ -505,8 +512,8 @@ static int authenticate(struct authenticator *a,
                         const char *authorization,
                         struct bytes peer,
                         bool final,
-                        struct guard_caller **ret_caller,
-                        struct guard_refusal *r)
+                        struct authenticator_caller **ret_caller,
+                        struct authenticator_refusal *r)
 {
     struct bytes name, text;
     struct buf sent = BUF_INIT;
@@ -516,7 +523,7 @@ static int authenticate(struct authenticator *a,
         *ret_caller = caller_new();
         return 0;
     }
-    bool has_password = passwords_sent(authorization, &sent, &name, &text);
+    bool has_password = passwords_parse_basic(authorization, &sent, &name, &text);
     if (has_password && a->passwords != NULL && passwords_match(a->passwords, name, text)) {
         rv = accept_password(a, name, peer, ret_caller, r);
     } else if (has_password ? may_be_token(a, text)
@@ -537,21 +544,21 @@ static int authenticate(struct authenticator *a,
     return rv;
 }
 
-int guard_look(struct authenticator *auth,
-               const char *authorization,
-               struct bytes peer,
-               struct guard_caller **ret_caller,
-               struct guard_refusal *ret_refusal)
+int authenticator_check_headers(struct authenticator *auth,
+                                const char *authorization,
+                                struct bytes peer,
+                                struct authenticator_caller **ret_caller,
+                                struct authenticator_refusal *ret_refusal)
 {
     return authenticate(auth, authorization, peer, false, ret_caller, ret_refusal);
 }
 
-int guard_authenticate(struct authenticator *auth,
-                       const char *authorization,
-                       struct bytes peer,
-                       struct jwks_waiter *waiter,
-                       struct guard_caller **ret_caller,
-                       struct guard_refusal *ret_refusal)
+int authenticator_authenticate(struct authenticator *auth,
+                               const char *authorization,
+                               struct bytes peer,
+                               struct jwks_waiter *waiter,
+                               struct authenticator_caller **ret_caller,
+                               struct authenticator_refusal *ret_refusal)
 {
     int rv = authenticate(auth, authorization, peer, waiter == NULL, ret_caller, ret_refusal);
     if (rv == -EAGAIN) {
@@ -562,7 +569,7 @@ int guard_authenticate(struct authenticator *auth,
 }
 
 static bool decide(const struct authenticator *a,
-                   const struct guard_caller *caller,
+                   const struct authenticator_caller *caller,
                    enum policy_verb verb,
                    struct bytes path,
                    struct buf *explanation)
@@ -571,7 +578,7 @@ static bool decide(const struct authenticator *a,
         return true;
     struct policy_subject subject = {
         .kind = POLICY_TOKEN,
-        .name = guard_caller_subject(caller),
+        .name = authenticator_caller_subject(caller),
     };
     if (caller->token != NULL) {
         subject.roles = (const char *const *)caller->token->claims.roles.names;
@@ -580,18 +587,18 @@ static bool decide(const struct authenticator *a,
     return policy_allows(a->policy, &subject, verb, path, explanation);
 }
 
-bool guard_allows(struct authenticator *auth,
-                  const struct guard_caller *caller,
-                  enum policy_verb verb,
-                  struct bytes path,
-                  struct guard_refusal *ret_refusal)
+bool authenticator_allows(struct authenticator *auth,
+                          const struct authenticator_caller *caller,
+                          enum policy_verb verb,
+                          struct bytes path,
+                          struct authenticator_refusal *ret_refusal)
 {
     if (decide(auth, caller, verb, path, NULL))
         return true;
     struct buf why = BUF_INIT;
     (void)decide(auth, caller, verb, path, &why); /* Repeat to get the explanation. */
     LOG_INFO("denied", "subject=%s verb=%s path=%s why=%s",
-             log_quote(bytes_str(guard_caller_subject(caller))), policy_verb_name(verb),
+             log_quote(bytes_str(authenticator_caller_subject(caller))), policy_verb_name(verb),
              log_quote(path), log_quote(bytes_of(why.data, why.size)));
     auth->counts.denied++;
     (void)challenge(ret_refusal, 403, "insufficient_scope", "the policy does not allow this");
@@ -601,26 +608,26 @@ bool guard_allows(struct authenticator *auth,
     return false;
 }
 
-bool guard_permits(const struct authenticator *auth,
-                   const struct guard_caller *caller,
-                   enum policy_verb verb,
-                   struct bytes path)
+bool authenticator_permits(const struct authenticator *auth,
+                           const struct authenticator_caller *caller,
+                           enum policy_verb verb,
+                           struct bytes path)
 {
     return decide(auth, caller, verb, path, NULL);
 }
 
-bool guard_sees(const struct authenticator *auth,
-                const struct guard_caller *caller,
-                struct bytes path)
+bool authenticator_may_read(const struct authenticator *auth,
+                            const struct authenticator_caller *caller,
+                            struct bytes path)
 {
-    return guard_permits(auth, caller, POLICY_READ, path);
+    return authenticator_permits(auth, caller, POLICY_READ, path);
 }
 
 static bool take(struct authenticator *a,
                  struct rate_table *table,
                  struct bytes key,
                  struct rate_state *state,
-                 struct guard_refusal *ret_refusal)
+                 struct authenticator_refusal *ret_refusal)
 {
     struct rate_state now;
     bool granted = rate_take(table, key, clock_mono_ns(a->config.clock), &now);
@@ -628,7 +635,7 @@ static bool take(struct authenticator *a,
     if (granted)
         return true;
     a->counts.rate_limited++;
-    *ret_refusal = (struct guard_refusal){
+    *ret_refusal = (struct authenticator_refusal){
         .status = 429,
         .detail = table == a->owners ? "too many requests of this owner_id"
                                      : "too many requests of this subject",
@@ -637,52 +644,54 @@ static bool take(struct authenticator *a,
     return false;
 }
 
-bool guard_take_subject(struct authenticator *auth,
-                        const struct guard_caller *caller,
-                        struct rate_state *state,
-                        struct guard_refusal *ret_refusal)
+bool authenticator_take_subject(struct authenticator *auth,
+                                const struct authenticator_caller *caller,
+                                struct rate_state *state,
+                                struct authenticator_refusal *ret_refusal)
 {
     return auth->subjects == NULL ||
-           take(auth, auth->subjects, bytes_str(guard_caller_subject(caller)), state, ret_refusal);
+           take(auth, auth->subjects, bytes_str(authenticator_caller_subject(caller)), state,
+                ret_refusal);
 }
 
 /* Build the key "subject NUL owner_id" in the scratch buffer. Valid until the buffer's next use. */
-static struct bytes
-owner_key(struct authenticator *auth, const struct guard_caller *caller, struct bytes owner_id)
+static struct bytes owner_key(struct authenticator *auth,
+                              const struct authenticator_caller *caller,
+                              struct bytes owner_id)
 {
-    const char *subject = guard_caller_subject(caller);
+    const char *subject = authenticator_caller_subject(caller);
     auth->key.size = 0;
     buf_add(&auth->key, subject, strlen(subject) + 1);
     buf_add(&auth->key, owner_id.data, owner_id.size);
     return bytes_of(auth->key.data, auth->key.size);
 }
 
-bool guard_take_owner(struct authenticator *auth,
-                      const struct guard_caller *caller,
-                      struct bytes owner_id,
-                      struct rate_state *state,
-                      struct guard_refusal *ret_refusal)
+bool authenticator_take_owner(struct authenticator *auth,
+                              const struct authenticator_caller *caller,
+                              struct bytes owner_id,
+                              struct rate_state *state,
+                              struct authenticator_refusal *ret_refusal)
 {
     return auth->owners == NULL ||
            take(auth, auth->owners, owner_key(auth, caller, owner_id), state, ret_refusal);
 }
 
-void guard_charge(struct authenticator *auth,
-                  const struct guard_caller *caller,
-                  struct bytes owner_id,
-                  unsigned times,
-                  struct rate_state *subject,
-                  struct rate_state *owner)
+void authenticator_charge(struct authenticator *auth,
+                          const struct authenticator_caller *caller,
+                          struct bytes owner_id,
+                          unsigned times,
+                          struct rate_state *subject,
+                          struct rate_state *owner)
 {
     uint64_t now_ns = clock_mono_ns(auth->config.clock);
     if (auth->subjects != NULL)
-        rate_charge(auth->subjects, bytes_str(guard_caller_subject(caller)), times, now_ns,
+        rate_charge(auth->subjects, bytes_str(authenticator_caller_subject(caller)), times, now_ns,
                     subject);
     if (auth->owners != NULL)
         rate_charge(auth->owners, owner_key(auth, caller, owner_id), times, now_ns, owner);
 }
 
-struct guard_counts guard_counts(const struct authenticator *auth)
+struct authenticator_counts authenticator_counts(const struct authenticator *auth)
 {
     return auth->counts;
 }

@@ -2,16 +2,16 @@
  *
  * Combines key refresh (jwks_source.h), token verification and caching (jwt.h, token_cache.h), the
  * policy (policy.h) and rate limits (rate.h). Call all functions on the loop thread. Only
- * guard_open() blocks.
+ * authenticator_open() blocks.
  *
  * For each request, call:
- *     guard_look()           on the headers, before reading the body
- *     guard_authenticate()   on the complete request, after -EAGAIN
- *     guard_take_subject()   per-subject rate limit (429)
- *     guard_take_owner()     per-owner rate limit, for writes (429)
- *     guard_allows()         for each required verb and path (403)
- *     guard_sees()           to filter list entries and events
- *     guard_caller_unref()
+ *     authenticator_check_headers()           on the headers, before reading the body
+ *     authenticator_authenticate()   on the complete request, after -EAGAIN
+ *     authenticator_take_subject()   per-subject rate limit (429)
+ *     authenticator_take_owner()     per-owner rate limit, for writes (429)
+ *     authenticator_allows()         for each required verb and path (403)
+ *     authenticator_may_read()           to filter list entries and events
+ *     authenticator_caller_unref()
  *
  * Clients that cannot use bearer tokens use HTTP Basic authentication, with either a name and
  * password from a file (passwords.h), or any name and a token as the password. The server never
@@ -30,7 +30,7 @@
 
 struct authenticator;
 
-struct guard_config {
+struct authenticator_config {
     const char *jwks;            /* File or URL; NULL: no tokens. */
     const char *passwords;       /* File; NULL: none. */
     const char *jwks_ca;         /* PEM CA certificates for the URL; NULL = system CAs. */
@@ -55,20 +55,20 @@ struct guard_config {
 }; /* The strings must outlive the authenticator. */
 
 /* An authenticated caller. Reference-counted, so that it can outlive its request. */
-struct guard_caller;
+struct authenticator_caller;
 
 /* "" if authentication is disabled. */
-const char *guard_caller_subject(const struct guard_caller *caller);
+const char *authenticator_caller_subject(const struct authenticator_caller *caller);
 
 /* Return the Unix time at which the caller's streams must be closed: the token's expiry plus
  * leeway, one hour after a password check, or INT64_MAX if authentication is disabled. */
-int64_t guard_caller_end_s(const struct guard_caller *caller);
+int64_t authenticator_caller_end_s(const struct authenticator_caller *caller);
 
-struct guard_caller *guard_caller_ref(struct guard_caller *caller);
-void guard_caller_unref(struct guard_caller *caller); /* Accepts NULL. */
+struct authenticator_caller *authenticator_caller_ref(struct authenticator_caller *caller);
+void authenticator_caller_unref(struct authenticator_caller *caller); /* Accepts NULL. */
 
 /* The data for the HTTP error response to a rejected request. */
-struct guard_refusal {
+struct authenticator_refusal {
     unsigned status;          /* 401, 403, 429 or 503. */
     const char *detail;       /* Static error message without a final period. */
     char challenge[256];      /* WWW-Authenticate (401 and 403; else ""). */
@@ -79,26 +79,26 @@ struct guard_refusal {
 
 /* Create an authenticator. Blocks while it first loads the keys and the policy.
  * Return: 0; -EINVAL with an error message in *ret_message. The caller owns either result. */
-int guard_open(uv_loop_t *loop,
-               const struct guard_config *config,
-               struct authenticator **ret_auth,
-               char **ret_message);
+int authenticator_open(uv_loop_t *loop,
+                       const struct authenticator_config *config,
+                       struct authenticator **ret_auth,
+                       char **ret_message);
 
 /* Close and free the authenticator. Wakes requests that wait for keys and calls `closed` once.
  * Caller objects may be released later. */
-void guard_close(struct authenticator *auth, void (*closed)(void *arg), void *arg);
+void authenticator_close(struct authenticator *auth, void (*closed)(void *arg), void *arg);
 
 /* Reload the keys, passwords and policy in a worker thread (SIGHUP). An invalid file is logged and
  * ignored. */
-void guard_reload(struct authenticator *auth);
+void authenticator_reload(struct authenticator *auth);
 
 /* Return true if keys for verifying tokens are available or not needed. */
-bool guard_is_ready(const struct authenticator *auth);
+bool authenticator_is_ready(const struct authenticator *auth);
 
 /* When no keys are available: append the reason, and return the seconds (at least 1) until a retry.
  */
-void guard_explain(const struct authenticator *auth, struct buf *out);
-uint64_t guard_retry_after_s(const struct authenticator *auth);
+void authenticator_explain(const struct authenticator *auth, struct buf *out);
+uint64_t authenticator_retry_after_s(const struct authenticator *auth);
 
 /* Authenticate a request.
  *
@@ -111,80 +111,80 @@ uint64_t guard_retry_after_s(const struct authenticator *auth);
  * @waiter: used to wait for new keys if the token's key is unknown; may be NULL.
  * Return: 0, with a new reference in *ret_caller; -EAGAIN: call again with a NULL waiter after
  * waiter->fn runs; positive: rejected, see *ret_refusal. */
-int guard_authenticate(struct authenticator *auth,
-                       const char *authorization,
-                       struct bytes peer,
-                       struct jwks_waiter *waiter,
-                       struct guard_caller **ret_caller,
-                       struct guard_refusal *ret_refusal);
+int authenticator_authenticate(struct authenticator *auth,
+                               const char *authorization,
+                               struct bytes peer,
+                               struct jwks_waiter *waiter,
+                               struct authenticator_caller **ret_caller,
+                               struct authenticator_refusal *ret_refusal);
 
 /* Authenticate from the headers alone, so that the body of a rejected request is never buffered.
- * Return: as guard_authenticate(). After -EAGAIN, call that function once the request is complete.
+ * Return: as authenticator_authenticate(). After -EAGAIN, call that function once the request is complete.
  */
-int guard_look(struct authenticator *auth,
-               const char *authorization,
-               struct bytes peer,
-               struct guard_caller **ret_caller,
-               struct guard_refusal *ret_refusal);
+int authenticator_check_headers(struct authenticator *auth,
+                                const char *authorization,
+                                struct bytes peer,
+                                struct authenticator_caller **ret_caller,
+                                struct authenticator_refusal *ret_refusal);
 
 /* Return true if the policy allows the caller `verb` on `path`. Otherwise log the denial and fill
  * *ret_refusal. */
-bool guard_allows(struct authenticator *auth,
-                  const struct guard_caller *caller,
-                  enum policy_verb verb,
-                  struct bytes path,
-                  struct guard_refusal *ret_refusal);
+bool authenticator_allows(struct authenticator *auth,
+                          const struct authenticator_caller *caller,
+                          enum policy_verb verb,
+                          struct bytes path,
+                          struct authenticator_refusal *ret_refusal);
 
 /* Return true if the policy allows the caller `verb` on `path`. Logs and counts nothing. */
-bool guard_permits(const struct authenticator *auth,
-                   const struct guard_caller *caller,
-                   enum policy_verb verb,
-                   struct bytes path);
+bool authenticator_permits(const struct authenticator *auth,
+                           const struct authenticator_caller *caller,
+                           enum policy_verb verb,
+                           struct bytes path);
 
 /* Return true if the caller may read `path`. Logs and counts nothing. */
-bool guard_sees(const struct authenticator *auth,
-                const struct guard_caller *caller,
-                struct bytes path);
+bool authenticator_may_read(const struct authenticator *auth,
+                            const struct authenticator_caller *caller,
+                            struct bytes path);
 
 /* Apply the rate limit of the subject, or of the subject's owner_id.
  * @state: for the RateLimit-* headers. Start with {0}; each call keeps the tighter state. If limit
  * stays 0, no limit applies.
  * Return: true if allowed; false with a 429 in *ret_refusal. */
-bool guard_take_subject(struct authenticator *auth,
-                        const struct guard_caller *caller,
-                        struct rate_state *state,
-                        struct guard_refusal *ret_refusal);
-bool guard_take_owner(struct authenticator *auth,
-                      const struct guard_caller *caller,
-                      struct bytes owner_id,
-                      struct rate_state *state,
-                      struct guard_refusal *ret_refusal);
+bool authenticator_take_subject(struct authenticator *auth,
+                                const struct authenticator_caller *caller,
+                                struct rate_state *state,
+                                struct authenticator_refusal *ret_refusal);
+bool authenticator_take_owner(struct authenticator *auth,
+                              const struct authenticator_caller *caller,
+                              struct bytes owner_id,
+                              struct rate_state *state,
+                              struct authenticator_refusal *ret_refusal);
 
 /* Charge an admitted but expensive request `times` more against the subject and owner limits. Never
  * rejects: later requests wait for the deficit. @subject, owner: overwritten with the new rate
  * limit states. */
-void guard_charge(struct authenticator *auth,
-                  const struct guard_caller *caller,
-                  struct bytes owner_id,
-                  unsigned times,
-                  struct rate_state *subject,
-                  struct rate_state *owner);
+void authenticator_charge(struct authenticator *auth,
+                          const struct authenticator_caller *caller,
+                          struct bytes owner_id,
+                          unsigned times,
+                          struct rate_state *subject,
+                          struct rate_state *owner);
 
 /* Counters of rejected requests, for metrics. */
-struct guard_counts {
+struct authenticator_counts {
     uint64_t unauthenticated; /* 401. */
     uint64_t denied;          /* 403 by policy or scope. */
     uint64_t rate_limited;    /* 429. */
     uint64_t no_keys;         /* 503. */
     uint64_t throttled;       /* 429 for too many failed logins from an address. */
 };
-struct guard_counts guard_counts(const struct authenticator *auth);
+struct authenticator_counts authenticator_counts(const struct authenticator *auth);
 
 /* State of the verification keys, for metrics. All 0 without tokens. */
-struct guard_keys {
+struct authenticator_keys {
     size_t n_usable;
     uint64_t age_ns; /* As jwks_source_age_ns(). */
 };
-struct guard_keys guard_keys(const struct authenticator *auth);
+struct authenticator_keys authenticator_keys(const struct authenticator *auth);
 
 #endif

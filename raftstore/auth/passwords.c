@@ -143,10 +143,10 @@ bool passwords_match(const struct passwords *passwords, struct bytes name, struc
     return found;
 }
 
-bool passwords_sent(const char *authorization,
-                    struct buf *ret_text,
-                    struct bytes *ret_name,
-                    struct bytes *ret_password)
+bool passwords_parse_basic(const char *authorization,
+                           struct buf *ret_text,
+                           struct bytes *ret_name,
+                           struct bytes *ret_password)
 {
     static const char scheme[] = "Basic ";
     gnutls_datum_t decoded = {0};

@@ -37,10 +37,10 @@ bool passwords_match(const struct passwords *passwords, struct bytes name, struc
 /* Decode the name and password of an "Authorization: Basic" header (RFC 7617).
  * @ret_text: holds both strings. Always pass it to passwords_forget().
  * Return: false if the header is not valid Basic authentication. */
-bool passwords_sent(const char *authorization,
-                    struct buf *ret_text,
-                    struct bytes *ret_name,
-                    struct bytes *ret_password);
+bool passwords_parse_basic(const char *authorization,
+                           struct buf *ret_text,
+                           struct bytes *ret_name,
+                           struct bytes *ret_password);
 void passwords_forget(struct buf *text);
 
 #endif

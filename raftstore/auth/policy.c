@@ -290,12 +290,12 @@ bool policy_allows(const struct policy *policy,
     return allowed;
 }
 
-size_t policy_n_doubts(const struct policy *policy)
+size_t policy_n_warnings(const struct policy *policy)
 {
     return policy->n_warnings;
 }
 
-const char *policy_doubt(const struct policy *policy, size_t i)
+const char *policy_warning(const struct policy *policy, size_t i)
 {
     return policy->warnings[i];
 }

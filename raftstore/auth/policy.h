@@ -71,11 +71,11 @@ void policy_free(struct policy *policy); /* Accepts NULL. */
 
 /* Access the lint warnings about likely mistakes, such as a path with an invisible character. Each
  * starts with its line number. The policy still applies as written. */
-size_t policy_n_doubts(const struct policy *policy);
-const char *policy_doubt(const struct policy *policy, size_t i); /* Points into the policy. */
+size_t policy_n_warnings(const struct policy *policy);
+const char *policy_warning(const struct policy *policy, size_t i); /* Points into the policy. */
 
 /* Log the policy's lint warnings. */
-void policy_log_doubts(const struct policy *policy, const char *path);
+void policy_log_warnings(const struct policy *policy, const char *path);
 
 /* Return true if `path` equals `prefix` or is below it. Compares bytes. */
 bool policy_path_covers(struct bytes prefix, struct bytes path);

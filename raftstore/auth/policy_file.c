@@ -24,11 +24,11 @@ int policy_load(const char *path, struct policy **ret_policy, char **ret_message
     return result;
 }
 
-void policy_log_doubts(const struct policy *policy, const char *path)
+void policy_log_warnings(const struct policy *policy, const char *path)
 {
-    for (size_t i = 0; i < policy_n_doubts(policy); i++)
+    for (size_t i = 0; i < policy_n_warnings(policy); i++)
         LOG_WARN("the policy may not mean what it says", "file=%s where=%s",
-                 log_quote(bytes_str(path)), log_quote(bytes_str(policy_doubt(policy, i))));
+                 log_quote(bytes_str(path)), log_quote(bytes_str(policy_warning(policy, i))));
 }
 
 void policy_check(const char *name, const char *path)
@@ -39,7 +39,7 @@ void policy_check(const char *name, const char *path)
     char *whole = rv < 0 ? xasprintf("%s: %s", path, message) : NULL;
     option_check_result(name, rv, &whole);
     free(message);
-    for (size_t i = 0; rv == 0 && i < policy_n_doubts(policy); i++)
-        option_doubt("%s: %s: %s", name, path, policy_doubt(policy, i));
+    for (size_t i = 0; rv == 0 && i < policy_n_warnings(policy); i++)
+        option_warn("%s: %s: %s", name, path, policy_warning(policy, i));
     policy_free(policy);
 }

@@ -78,7 +78,7 @@ static void lint_name(struct parser *p, enum policy_name kind, const char *name)
 static bool unknown_word_error(
     struct parser *p, const char *where, const char *what, const char *word, const char *known)
 {
-    char *meant = similar_of(word, known);
+    char *meant = suggest_closest(word, known);
     parse_error(p, "%s has the %s %s, which is not known%s%s%s (known are: %s)", where, what,
                 log_quote(bytes_str(word)), meant != NULL ? "; did you mean \"" : "",
                 meant != NULL ? meant : "", meant != NULL ? "\"?" : "", known);

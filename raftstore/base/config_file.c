@@ -124,7 +124,7 @@ unsigned config_file_repeats(const struct config_file *file, unsigned index)
 char *config_unknown_name(const char *name, const char *known)
 {
     /* The user may have copied the option with its dashes. */
-    char *meant = similar_of(name + strspn(name, "-"), known);
+    char *meant = suggest_closest(name + strspn(name, "-"), known);
     char *message = meant != NULL
                         ? xasprintf("there is no option '%s': did you mean '%s'?", name, meant)
                         : xstrdup("the line does not begin with the name of an option");

@@ -70,7 +70,7 @@ static struct addrinfo *resolve(const char *name, const struct address *address)
     int rv = getaddrinfo(address->host, NULL, &hints, &list);
     if (rv == 0)
         return list;
-    option_doubt("%s: cannot resolve the name %s: %s", name, address->host, gai_strerror(rv));
+    option_warn("%s: cannot resolve the name %s: %s", name, address->host, gai_strerror(rv));
     return NULL;
 }
 
@@ -113,7 +113,7 @@ void option_check_listen(const char *name, const struct address *address, const 
                             "give %s",
                             name, address->host, remedy);
     if (!any_ours)
-        option_doubt("%s: %s is not currently an address of this machine", name, address->host);
+        option_warn("%s: %s is not currently an address of this machine", name, address->host);
 }
 
 /* ---- Files -------------------------------------------------------------------------------------------- */
@@ -127,7 +127,7 @@ void option_check_append(const char *name, const char *path)
     if (is_there && S_ISDIR(st.st_mode))
         (void)option_refuse("%s: %s is a directory", name, path);
     else if (!is_there && access(directory, F_OK) < 0 && errno == ENOENT)
-        option_doubt("%s: directory %s does not exist; a service may create it", name, directory);
+        option_warn("%s: directory %s does not exist; a service may create it", name, directory);
     else if (is_there ? access(path, W_OK) < 0 : access(directory, W_OK | X_OK) < 0)
         (void)option_refuse("%s: %s: %s", name, is_there ? path : directory, strerror(errno));
     free(directory);

@@ -59,7 +59,7 @@ static char *unknown_name(const char *name)
 {
     struct buf known = BUF_INIT;
     for (const struct option_row *row = reader.rows; row->id != 0; row++)
-        if (row->use != OPTION_TYPED)
+        if (row->use != OPTION_COMMAND_LINE_ONLY)
             buf_printf(&known, "%s%s", known.size > 0 ? " " : "", row->name);
     buf_add(&known, "", 1);
     char *message = config_unknown_name(name, (const char *)known.data);
@@ -76,7 +76,7 @@ static char *check_line(const struct option_row *row, unsigned index)
         return xstrdup(line->wrong);
     if (row->id == 0)
         return unknown_name(line->name);
-    if (row->use == OPTION_TYPED)
+    if (row->use == OPTION_COMMAND_LINE_ONLY)
         return xasprintf("'%s' is for the command line only", row->name);
     if (row->argument == NULL && line->value != NULL)
         return xasprintf("'%s' takes no value: the name alone enables it", row->name);
@@ -95,7 +95,7 @@ static void read_file(const char *path)
     for (unsigned i = 0; i < reader.file.n_lines; i++) {
         const struct config_line *line = &reader.file.lines[i];
         const struct option_row *row = row_named(line->name);
-        add((struct option_item){.id = row->use != OPTION_TYPED ? row->id : 0,
+        add((struct option_item){.id = row->use != OPTION_COMMAND_LINE_ONLY ? row->id : 0,
                                  .value = line->value,
                                  .line = line->number,
                                  .wrong = check_line(row, i)});
@@ -151,7 +151,7 @@ static char *rejected_word(int id, char **argv)
     const char *meant = only_prefix_of(typed);
     unsigned distance, best = meant != NULL ? 0 : UINT_MAX;
     for (const struct option_row *row = reader.rows; row->id != 0; row++) {
-        if (similar_words(typed, row->name, &distance) && distance < best) {
+        if (suggest_is_close(typed, row->name, &distance) && distance < best) {
             meant = row->name;
             best = distance;
         }
@@ -224,7 +224,7 @@ static bool is_overridden(const struct option_item *item)
     }
     const char *name = row_of(item->id)->name;
     if (is_typed && !is_same && option_is_checking())
-        option_doubt("--%s is ignored: the command line overrides it", name);
+        option_warn("--%s is ignored: the command line overrides it", name);
     else if (is_typed && !is_same)
         LOG_WARN("the command line overrides an option of the file", "option=--%s file=%s line=%u",
                  name, log_quote(bytes_str(reader.file.path)), item->line);
@@ -241,7 +241,7 @@ static void warn_repeated(const struct option_item *item)
     if (!is_repeated || item->value == NULL || row->use == OPTION_LIST)
         return;
     if (option_is_checking())
-        option_doubt("--%s is given again: only its last value counts", row->name);
+        option_warn("--%s is given again: only its last value counts", row->name);
     else
         LOG_WARN("an option is given again: only its last value counts", "option=--%s", row->name);
 }
@@ -291,7 +291,7 @@ bool option_reader_refused(const char *name)
     return found;
 }
 
-void option_reader_go_to(const char *name, unsigned index)
+void option_reader_locate(const char *name, unsigned index)
 {
     if (name == NULL) {
         option_set_place(reader.file.path, 0);

@@ -33,6 +33,6 @@ bool option_reader_refused(const char *name);
 /* Make option_refuse() report the location of an option.
  * @name: NULL = the configuration as a whole.
  * @index: which accepted occurrence of a repeatable option. */
-void option_reader_go_to(const char *name, unsigned index);
+void option_reader_locate(const char *name, unsigned index);
 
 #endif

@@ -105,7 +105,7 @@ int option_refuse(const char *format, ...)
     return report_state.is_checking ? -1 : OPTION_EXIT_USAGE;
 }
 
-void option_doubt(const char *format, ...)
+void option_warn(const char *format, ...)
 {
     va_list args;
     va_start(args, format);

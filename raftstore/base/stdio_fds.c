@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-void standard_files_fill(void)
+void stdio_fds_reserve(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0 && errno == EBADF &&

@@ -8,6 +8,6 @@
 /* Open placeholders for closed standard descriptors. Call once at the start of main().
  *
  * Reads and writes on a placeholder fail, and exec closes it. */
-void standard_files_fill(void);
+void stdio_fds_reserve(void);
 
 #endif

@@ -44,18 +44,18 @@ static unsigned distance_max(const char *typed)
     return n < 2 || n > WORD_BYTES_MAX ? 0 : n < 4 ? 1 : n < 8 ? 2 : 3;
 }
 
-bool similar_words(const char *typed, const char *known, unsigned *ret_distance)
+bool suggest_is_close(const char *typed, const char *known, unsigned *ret_distance)
 {
     *ret_distance = distance(typed, known);
     return *ret_distance <= distance_max(typed) && *ret_distance < strlen(known);
 }
 
-char *similar_of(const char *typed, const char *known_words)
+char *suggest_closest(const char *typed, const char *known_words)
 {
     char *words = xstrdup(known_words), *rest = words, *word, *best = NULL;
     unsigned how_far, best_far = 0;
     while ((word = strsep(&rest, " ")) != NULL) {
-        if (!similar_words(typed, word, &how_far) || (best != NULL && how_far >= best_far))
+        if (!suggest_is_close(typed, word, &how_far) || (best != NULL && how_far >= best_far))
             continue;
         best = word;
         best_far = how_far;

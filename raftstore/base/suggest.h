@@ -6,9 +6,9 @@
 
 /* Return true if `typed` is a likely typo of `known`. *ret_distance is the case-insensitive edit
  * distance, counting transpositions. */
-bool similar_words(const char *typed, const char *known, unsigned *ret_distance);
+bool suggest_is_close(const char *typed, const char *known, unsigned *ret_distance);
 
 /* Return an allocated copy of the closest word in a space-separated list; NULL if none is close. */
-char *similar_of(const char *typed, const char *known_words);
+char *suggest_closest(const char *typed, const char *known_words);
 
 #endif

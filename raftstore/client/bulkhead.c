@@ -31,12 +31,12 @@ void bulkhead_init(struct bulkhead *b, unsigned flight_max)
 unsigned bulkhead_n(const struct bulkhead *b, enum client_class class)
 {
     const unsigned *n = b->n[class];
-    return n[BULKHEAD_LINE] + n[BULKHEAD_FLIGHT] + n[BULKHEAD_SETTLED];
+    return n[BULKHEAD_UNSENT] + n[BULKHEAD_FLIGHT] + n[BULKHEAD_SETTLED];
 }
 
 void bulkhead_force(struct bulkhead *b, enum client_class class)
 {
-    b->n[class][BULKHEAD_LINE]++;
+    b->n[class][BULKHEAD_UNSENT]++;
 }
 
 bool bulkhead_enter(struct bulkhead *b, enum client_class class)

@@ -17,7 +17,7 @@
 
 extern const char *const bulkhead_class_names[CLIENT_CLASSES]; /* "read", ... */
 
-enum bulkhead_place { BULKHEAD_LINE, BULKHEAD_FLIGHT, BULKHEAD_SETTLED, BULKHEAD_PLACES };
+enum bulkhead_place { BULKHEAD_UNSENT, BULKHEAD_FLIGHT, BULKHEAD_SETTLED, BULKHEAD_PLACES };
 
 struct bulkhead_limit {
     unsigned flight_max;

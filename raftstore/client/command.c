@@ -56,7 +56,7 @@ static bool counts_on_wire(const struct command *k)
 static enum bulkhead_place place_of(const struct command *k)
 {
     if (k->state == COMMAND_UNSENT)
-        return BULKHEAD_LINE;
+        return BULKHEAD_UNSENT;
     return counts_on_wire(k) ? BULKHEAD_FLIGHT : BULKHEAD_SETTLED;
 }
 

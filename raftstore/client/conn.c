@@ -31,7 +31,7 @@ struct client_conn {
     uv_prepare_t prepare;    /* Runs only while there is something to write. */
     uv_connect_t connect;    /* While connecting to a Unix socket. */
     uv_write_t write;        /* While writing. */
-    struct reach *reach;     /* Iterates over the host's TCP addresses until the hello arrives. */
+    struct connector *reach; /* Iterates over the host's TCP addresses until the hello arrives. */
     struct tls_session *tls; /* NULL = plaintext. */
     struct buf raw;          /* Received TLS ciphertext. */
     struct buf in;           /* Received, not yet a whole frame. */
@@ -75,7 +75,7 @@ static void close_all(struct client_conn *k)
     }
     uv_close((uv_handle_t *)&k->timer, on_handle_closed);
     uv_close((uv_handle_t *)&k->prepare, on_handle_closed);
-    reach_close(k->reach);
+    connector_close(k->reach);
     k->reach = NULL;
 }
 
@@ -127,7 +127,7 @@ static void on_stream_closed(uv_handle_t *handle)
             tls_session_free(k->tls);
             k->tls = tls_session_new(k->config.tls, TLS_CLIENT);
         }
-        reach_next(k->reach, k->error);
+        connector_next(k->reach, k->error);
     }
     conn_unref(k);
 }
@@ -136,7 +136,7 @@ static void on_stream_closed(uv_handle_t *handle)
  * is tried. */
 static bool may_leave_address(const struct client_conn *k)
 {
-    return k->stream_open && !k->heard && k->reach != NULL && reach_has_next(k->reach);
+    return k->stream_open && !k->heard && k->reach != NULL && connector_has_next(k->reach);
 }
 
 static void lose(struct client_conn *k, int error, const char *text)
@@ -151,7 +151,8 @@ static void lose(struct client_conn *k, int error, const char *text)
         return;
     }
     close_all(k);
-    k->config.handler->on_lost(k->config.arg, error, text != NULL ? text : names_error_text(error));
+    k->config.handler->on_lost(k->config.arg, error,
+                               text != NULL ? text : resolver_error_text(error));
 }
 
 /* ---- Output ---- */
@@ -269,7 +270,7 @@ static void on_first_frame(struct client_conn *k, const Hf__NodeFrame *frame)
     }
     k->ready = true;
     (void)uv_timer_stop(&k->timer);
-    reach_close(k->reach);
+    connector_close(k->reach);
     k->reach = NULL;
     k->config.handler->on_hello(k->config.arg, frame->hello);
 }
@@ -479,8 +480,8 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     if (!k->address.is_unix) {
         if (config->tls != NULL)
             k->tls = tls_session_new(config->tls, TLS_CLIENT);
-        k->reach = reach_start(config->loop, &k->address, (unsigned)config->connect_timeout_ms,
-                               on_reached, k);
+        k->reach = connector_start(config->loop, &k->address, (unsigned)config->connect_timeout_ms,
+                                   on_reached, k);
         return k;
     }
     k->error = connect_unix(k);
@@ -491,10 +492,10 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     return k;
 }
 
-void client_conn_foresee(const struct address *address)
+void client_conn_prefetch(const struct address *address)
 {
     if (!address->is_unix)
-        names_foresee(address->host);
+        resolver_prefetch(address->host);
 }
 
 bool client_conn_ready(const struct client_conn *k)
@@ -504,7 +505,7 @@ bool client_conn_ready(const struct client_conn *k)
 
 bool client_conn_resolving(const struct client_conn *k)
 {
-    return k->reach != NULL && reach_is_resolving(k->reach);
+    return k->reach != NULL && connector_is_resolving(k->reach);
 }
 
 size_t client_conn_backlog_bytes(const struct client_conn *k)

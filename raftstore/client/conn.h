@@ -54,7 +54,7 @@ struct client_conn_config {
 struct client_conn *client_conn_new(const struct client_conn_config *config);
 
 /* Resolve and cache the address in advance, in case DNS is down when a connection is needed. */
-void client_conn_foresee(const struct address *address);
+void client_conn_prefetch(const struct address *address);
 
 /* Close the connection. Only on_freed is called afterwards. */
 void client_conn_close(struct client_conn *k);

@@ -62,8 +62,8 @@ static void set_peer(struct client_request *q, struct client_peer *p)
 {
     struct bulkhead *b = &q->client->bulkhead;
     if (!q->admin)
-        bulkhead_move(b, CLIENT_READ, q->peer != NULL ? BULKHEAD_FLIGHT : BULKHEAD_LINE,
-                      p != NULL ? BULKHEAD_FLIGHT : BULKHEAD_LINE);
+        bulkhead_move(b, CLIENT_READ, q->peer != NULL ? BULKHEAD_FLIGHT : BULKHEAD_UNSENT,
+                      p != NULL ? BULKHEAD_FLIGHT : BULKHEAD_UNSENT);
     q->peer = p;
 }
 
@@ -138,7 +138,7 @@ static void finish(struct client_request *q, struct client_reply *reply)
     boot_timer_stop(&c->timers, &q->timer);
     if (!q->admin) {
         bulkhead_leave(&c->bulkhead, CLIENT_READ,
-                       q->peer != NULL ? BULKHEAD_FLIGHT : BULKHEAD_LINE);
+                       q->peer != NULL ? BULKHEAD_FLIGHT : BULKHEAD_UNSENT);
         if (reply->status == 0)
             stats_answered(c, &c->stats.queries, q->began_boot_ns);
         else

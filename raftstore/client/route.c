@@ -227,7 +227,7 @@ static void prefetch_names(struct client *c, uint64_t now)
         return;
     r->prefetched_mono_ns = now;
     for (unsigned i = 0; i < r->n_peers; i++)
-        client_conn_foresee(&r->peers[i]->address);
+        client_conn_prefetch(&r->peers[i]->address);
 }
 
 static void promote(struct client *c, struct client_peer *p)

@@ -66,7 +66,7 @@ struct client_stats client_stats(const struct client *c)
     for (unsigned i = 0; i < CLIENT_CLASSES; i++) {
         const unsigned *n = c->bulkhead.n[i];
         s.classes[i] = (struct client_class_stats){
-            .line = n[BULKHEAD_LINE],
+            .line = n[BULKHEAD_UNSENT],
             .flight = n[BULKHEAD_FLIGHT],
             .settled = n[BULKHEAD_SETTLED],
             .refused = c->bulkhead.n_refused[i],

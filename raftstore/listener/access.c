@@ -24,13 +24,13 @@ static bool allows(const struct access *a, enum policy_verb verb, struct bytes p
     return policy_rights_allow(a->rights->rules, verb, path);
 }
 
-static enum access_answer no(struct access_denial *ret, enum policy_verb verb, struct bytes path)
+static enum access_decision no(struct access_denial *ret, enum policy_verb verb, struct bytes path)
 {
     *ret = (struct access_denial){.verb = verb, .path = path};
     return ACCESS_NO;
 }
 
-static enum access_answer never(struct access_denial *ret, const char *why)
+static enum access_decision never(struct access_denial *ret, const char *why)
 {
     *ret = (struct access_denial){.why = why};
     return ACCESS_NO;
@@ -49,9 +49,9 @@ static bool speaks_for_another(const struct identity *identity, const struct loc
     return identity->kind == IDENTITY_MOUNT && !identity_speaks_for(identity, c->host);
 }
 
-static enum access_answer by_kind(const struct identity *identity,
-                                  const struct lock_command *c,
-                                  struct access_denial *ret_denial)
+static enum access_decision by_kind(const struct identity *identity,
+                                    const struct lock_command *c,
+                                    struct access_denial *ret_denial)
 {
     if (!is_restricted(identity))
         return ACCESS_YES;
@@ -90,9 +90,9 @@ bool access_sees_session(const struct access *a, const struct lock_session_view 
     return access_is_own(a, session) || allows(a, POLICY_READ, bytes_of(NULL, 0));
 }
 
-static enum access_answer authorize_open(const struct access *a,
-                                         const struct lock_command *c,
-                                         struct access_denial *ret_denial)
+static enum access_decision authorize_open(const struct access *a,
+                                           const struct lock_command *c,
+                                           struct access_denial *ret_denial)
 {
     if (!policy_rights_any(a->rights->rules))
         return never(ret_denial, "the policy grants this certificate no rights");
@@ -105,10 +105,10 @@ static enum access_answer authorize_open(const struct access *a,
 
 /* Check that the command's session belongs to the client. A ready leader has applied every session
  * that a client can know of; a leader that is not ready defers the decision. */
-static enum access_answer authorize_session(struct access *a,
-                                            const struct access_state *state,
-                                            const struct lock_command *c,
-                                            struct access_denial *ret_denial)
+static enum access_decision authorize_session(struct access *a,
+                                              const struct access_state *state,
+                                              const struct lock_command *c,
+                                              struct access_denial *ret_denial)
 {
     struct lock_session_view view;
     if (access_owns_session(a, state->table, c->session_id))
@@ -122,11 +122,11 @@ static enum access_answer authorize_session(struct access *a,
 
 /* Paths. ----------------------------------------------------------------------------------- */
 
-static enum access_answer authorize_paths(const struct access *a,
-                                          const struct lock_command *c,
-                                          unsigned from,
-                                          enum policy_verb verb,
-                                          struct access_denial *ret_denial)
+static enum access_decision authorize_paths(const struct access *a,
+                                            const struct lock_command *c,
+                                            unsigned from,
+                                            enum policy_verb verb,
+                                            struct access_denial *ret_denial)
 {
     for (unsigned i = from; i < c->n_paths; i++)
         if (!allows(a, verb, c->paths[i]))
@@ -173,14 +173,14 @@ static bool names_own_hold(struct access *a,
 }
 
 /* Authorize a command that targets an existing hold. */
-static enum access_answer authorize_hold(struct access *a,
-                                         const struct access_state *state,
-                                         const struct lock_command *c,
-                                         struct bytes hint,
-                                         struct access_denial *ret_denial)
+static enum access_decision authorize_hold(struct access *a,
+                                           const struct access_state *state,
+                                           const struct lock_command *c,
+                                           struct bytes hint,
+                                           struct access_denial *ret_denial)
 {
     enum policy_verb verb = c->op == LOCK_OP_BREAK ? POLICY_BREAK : POLICY_ACQUIRE;
-    enum access_answer yes = ACCESS_YES;
+    enum access_decision yes = ACCESS_YES;
     struct lock_hold_view hold;
     struct bytes path = c->n_paths > 0 ? c->paths[0] : bytes_of(NULL, 0);
     bool anywhere = c->token != 0 && (c->flags & LOCK_F_ANYWHERE) != 0;
@@ -202,17 +202,17 @@ static enum access_answer authorize_hold(struct access *a,
         ret_denial->is_secret = found;
         return ACCESS_NO;
     }
-    enum access_answer rest = authorize_paths(a, c, 1, verb, ret_denial);
+    enum access_decision rest = authorize_paths(a, c, 1, verb, ret_denial);
     return rest == ACCESS_YES ? yes : rest;
 }
 
 /* Authorize a command on a small file. A file named by id is checked at its current path. If the id
  * is also a lease's token, the hold takes precedence, as it does in the lock table. */
-static enum access_answer authorize_file(struct access *a,
-                                         const struct access_state *state,
-                                         const struct lock_command *c,
-                                         struct bytes hint,
-                                         struct access_denial *ret_denial)
+static enum access_decision authorize_file(struct access *a,
+                                           const struct access_state *state,
+                                           const struct lock_command *c,
+                                           struct bytes hint,
+                                           struct access_denial *ret_denial)
 {
     struct lock_hold_view hold;
     struct bytes path;
@@ -228,11 +228,11 @@ static enum access_answer authorize_file(struct access *a,
     return authorize_paths(a, c, 1, POLICY_ACQUIRE, ret_denial);
 }
 
-static enum access_answer authorize_acquire(struct access *a,
-                                            const struct access_state *state,
-                                            const struct lock_command *c,
-                                            struct bytes hint,
-                                            struct access_denial *ret_denial)
+static enum access_decision authorize_acquire(struct access *a,
+                                              const struct access_state *state,
+                                              const struct lock_command *c,
+                                              struct bytes hint,
+                                              struct access_denial *ret_denial)
 {
     if (c->n_paths != 1 || !lock_path_is_removed(c->paths[0]))
         return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
@@ -245,11 +245,11 @@ static enum access_answer authorize_acquire(struct access *a,
  *
  * @c: a resolved command.
  * @hint: the command's first path as the client sent it. */
-static enum access_answer authorize_resolved(struct access *a,
-                                             const struct access_state *state,
-                                             const struct lock_command *c,
-                                             struct bytes hint,
-                                             struct access_denial *ret_denial)
+static enum access_decision authorize_resolved(struct access *a,
+                                               const struct access_state *state,
+                                               const struct lock_command *c,
+                                               struct bytes hint,
+                                               struct access_denial *ret_denial)
 {
     switch (c->op) {
     case LOCK_OP_ACQUIRE:
@@ -280,11 +280,11 @@ static enum access_answer authorize_resolved(struct access *a,
  * name can change before the command is applied, so the requested name must be allowed too.
  *
  * @buffer: LOCK_PATH_BYTES_MAX bytes, into which the denial may point. */
-static enum access_answer authorize_requested_names(const struct access *a,
-                                                    const struct lock_table *table,
-                                                    const struct lock_command *c,
-                                                    char *buffer,
-                                                    struct access_denial *ret_denial)
+static enum access_decision authorize_requested_names(const struct access *a,
+                                                      const struct lock_table *table,
+                                                      const struct lock_command *c,
+                                                      char *buffer,
+                                                      struct access_denial *ret_denial)
 {
     if (c->parent_id == 0)
         return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
@@ -299,16 +299,16 @@ static enum access_answer authorize_requested_names(const struct access *a,
 
 /* A command whose identities do not resolve must not enter the log.  Ids can be guessed, and an
  * entry ahead of the command could create the target in a place that was never checked. */
-static enum access_answer unresolved(enum lock_code code, struct access_denial *ret_denial)
+static enum access_decision unresolved(enum lock_code code, struct access_denial *ret_denial)
 {
     *ret_denial = (struct access_denial){.code = code};
     return ACCESS_UNRESOLVED;
 }
 
-static enum access_answer resolve_and_authorize(struct access *a,
-                                                const struct access_state *state,
-                                                const struct lock_command *c,
-                                                struct access_denial *ret_denial)
+static enum access_decision resolve_and_authorize(struct access *a,
+                                                  const struct access_state *state,
+                                                  const struct lock_command *c,
+                                                  struct access_denial *ret_denial)
 {
     struct lock_resolved storage;
     const struct lock_command *resolved;
@@ -318,7 +318,7 @@ static enum access_answer resolve_and_authorize(struct access *a,
     if (code != LOCK_OK && c->parent_id != 0)
         return unresolved(code, ret_denial);
     struct bytes hint = c->n_paths > 0 ? c->paths[0] : bytes_of(NULL, 0);
-    enum access_answer decision = authorize_resolved(a, state, resolved, hint, ret_denial);
+    enum access_decision decision = authorize_resolved(a, state, resolved, hint, ret_denial);
     if (decision == ACCESS_YES && c->op == LOCK_OP_ACQUIRE && resolved != c)
         decision = authorize_requested_names(a, state->table, c, storage.paths[0], ret_denial);
     if (decision == ACCESS_NO && ret_denial->why == NULL && !ret_denial->is_secret)
@@ -331,14 +331,14 @@ static enum access_answer resolve_and_authorize(struct access *a,
     return code == LOCK_OK ? decision : unresolved(code, ret_denial);
 }
 
-static enum access_answer by_policy(struct access *a,
-                                    const struct access_state *state,
-                                    const struct lock_command *c,
-                                    struct access_denial *ret_denial)
+static enum access_decision by_policy(struct access *a,
+                                      const struct access_state *state,
+                                      const struct lock_command *c,
+                                      struct access_denial *ret_denial)
 {
     if (c->op == LOCK_OP_SESSION_OPEN)
         return authorize_open(a, c, ret_denial);
-    enum access_answer decision = authorize_session(a, state, c, ret_denial);
+    enum access_decision decision = authorize_session(a, state, c, ret_denial);
     if (decision != ACCESS_YES)
         return decision;
     /* The first attempt was authorized. Denying the retry would hide its result: a waiter could be
@@ -351,17 +351,17 @@ static enum access_answer by_policy(struct access *a,
     return resolve_and_authorize(a, state, c, ret_denial);
 }
 
-enum access_answer access_command(struct access *a,
-                                  const struct access_state *state,
-                                  const struct lock_command *command,
-                                  struct access_denial *ret_denial)
+enum access_decision access_command(struct access *a,
+                                    const struct access_state *state,
+                                    const struct lock_command *command,
+                                    struct access_denial *ret_denial)
 {
     if (a->rights == NULL)
         return by_kind(a->identity, command, ret_denial);
     return state->leads ? by_policy(a, state, command, ret_denial) : ACCESS_YES;
 }
 
-enum access_answer access_admin(const struct access *a, struct access_denial *ret_denial)
+enum access_decision access_admin(const struct access *a, struct access_denial *ret_denial)
 {
     if (a->rights == NULL)
         return is_restricted(a->identity)

@@ -96,7 +96,7 @@ struct access_denial {
     char path_storage[LOCK_PATH_BYTES_MAX]; /* Holds `path` if is_resolved. */
 };
 
-enum access_answer {
+enum access_decision {
     ACCESS_YES,
     ACCESS_NO,        /* Denied; see *ret_denial. */
     ACCESS_YES_BOUND, /* Allowed after clearing LOCK_F_ANYWHERE. */
@@ -119,21 +119,21 @@ void access_denial_resolved(struct access_denial *denial, const struct bytes *gi
 
 /* Authorize a command. With a policy, a node that is not the leader allows every command, because
  * the replica rejects it anyway. */
-enum access_answer access_command(struct access *a,
-                                  const struct access_state *state,
-                                  const struct lock_command *command,
-                                  struct access_denial *ret_denial);
+enum access_decision access_command(struct access *a,
+                                    const struct access_state *state,
+                                    const struct lock_command *command,
+                                    struct access_denial *ret_denial);
 
 /* Authorize an administrative request. */
-enum access_answer access_admin(const struct access *a, struct access_denial *ret_denial);
+enum access_decision access_admin(const struct access *a, struct access_denial *ret_denial);
 
 /* Authorize a query. Return ACCESS_YES or ACCESS_NO.
  *
  * @table: the state from which the response is built; NULL for an early check before the read. */
-enum access_answer access_query(struct access *a,
-                                const struct lock_table *table,
-                                const Hf__Query *query,
-                                struct access_denial *ret_denial);
+enum access_decision access_query(struct access *a,
+                                  const struct lock_table *table,
+                                  const Hf__Query *query,
+                                  struct access_denial *ret_denial);
 
 /* Return true if the client may see the entry: it is readable, or is a directory above a readable
  * path. */

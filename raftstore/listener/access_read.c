@@ -15,7 +15,7 @@ bool access_sees(const struct access *a, struct bytes path, bool is_directory)
            (is_directory && policy_rights_below(a->rights->rules, POLICY_READ, path));
 }
 
-static enum access_answer no(struct access_denial *ret, struct bytes path)
+static enum access_decision no(struct access_denial *ret, struct bytes path)
 {
     *ret = (struct access_denial){.verb = POLICY_READ, .path = path};
     return ACCESS_NO;
@@ -45,10 +45,10 @@ static bool reads_under(const struct access *a, struct bytes prefix)
 }
 
 /* Authorize a TOKEN query. A client that may renew or release a hold may also see it. */
-static enum access_answer authorize_token(const struct access *a,
-                                          const struct lock_table *table,
-                                          uint64_t token,
-                                          struct access_denial *ret_denial)
+static enum access_decision authorize_token(const struct access *a,
+                                            const struct lock_table *table,
+                                            uint64_t token,
+                                            struct access_denial *ret_denial)
 {
     struct lock_hold_view hold;
     struct lock_session_view session;
@@ -67,10 +67,10 @@ static enum access_answer authorize_token(const struct access *a,
     return ACCESS_NO;
 }
 
-static enum access_answer authorize_session(const struct access *a,
-                                            const struct lock_table *table,
-                                            uint64_t session_id,
-                                            struct access_denial *ret_denial)
+static enum access_decision authorize_session(const struct access *a,
+                                              const struct lock_table *table,
+                                              uint64_t session_id,
+                                              struct access_denial *ret_denial)
 {
     struct lock_session_view view;
     if (table == NULL || !lock_find_session(table, session_id, &view) ||
@@ -81,10 +81,10 @@ static enum access_answer authorize_session(const struct access *a,
 }
 
 /* Authorize a SHOW or LIST query. */
-static enum access_answer authorize_target(const struct access *a,
-                                           const struct lock_table *table,
-                                           const Hf__Query *q,
-                                           struct access_denial *ret_denial)
+static enum access_decision authorize_target(const struct access *a,
+                                             const struct lock_table *table,
+                                             const Hf__Query *q,
+                                             struct access_denial *ret_denial)
 {
     struct bytes hint = pack_bytes(q->path), path = hint;
     struct lock_target target = {hint, q->parent_id, q->file_id, pack_bytes(q->owner), q->or_name};
@@ -102,10 +102,10 @@ static enum access_answer authorize_target(const struct access *a,
     return ACCESS_NO;
 }
 
-enum access_answer access_query(struct access *a,
-                                const struct lock_table *table,
-                                const Hf__Query *q,
-                                struct access_denial *ret_denial)
+enum access_decision access_query(struct access *a,
+                                  const struct lock_table *table,
+                                  const Hf__Query *q,
+                                  struct access_denial *ret_denial)
 {
     struct bytes path = pack_bytes(q->path);
     if (a->rights == NULL)

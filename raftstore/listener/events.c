@@ -386,7 +386,7 @@ void events_send(struct events *e,
     sub->deliver(sub->arg, encode(e, index, 0, effect, 0));
 }
 
-bool events_reach(const struct events *e, uint64_t from_index)
+bool events_can_replay(const struct events *e, uint64_t from_index)
 {
     return from_index >= e->lost_to;
 }

@@ -86,7 +86,7 @@ void events_send(struct events *e,
                  const struct lock_effect *effect);
 
 /* Return true if all events after `from_index` are still stored. */
-bool events_reach(const struct events *e, uint64_t from_index);
+bool events_can_replay(const struct events *e, uint64_t from_index);
 
 /* Deliver the stored events after `sub->after_index` that match the subscription. */
 void events_replay(struct events *e, struct events_sub *sub, int64_t wall_offset_ns);

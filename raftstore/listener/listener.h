@@ -154,7 +154,7 @@ void listener_set_policy(struct listener *l, struct access_policy *policy);
 void listener_drop_subscribers(struct listener *l);
 
 /* Notify the clients that support feature levels that the cluster's level has risen. */
-void listener_tell_level(struct listener *l);
+void listener_notify_level(struct listener *l);
 
 /* Reject new requests with SHUTTING_DOWN, and accept no more connections. */
 void listener_drain(struct listener *l);

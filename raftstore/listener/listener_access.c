@@ -61,11 +61,11 @@ static struct bytes with_host(struct listener *l, struct bytes command, const ch
     return append(l, command, bytes_of(field, 3 + size));
 }
 
-enum access_answer conn_may_command(struct conn *c,
-                                    const struct lock_command *command,
-                                    struct bytes *bytes,
-                                    enum lock_code *ret_code,
-                                    struct buf *ret_message)
+enum access_decision conn_may_command(struct conn *c,
+                                      const struct lock_command *command,
+                                      struct bytes *bytes,
+                                      enum lock_code *ret_code,
+                                      struct buf *ret_message)
 {
     struct listener *l = c->listener;
     struct access *a = conn_access(c);
@@ -73,7 +73,7 @@ enum access_answer conn_may_command(struct conn *c,
     struct access_denial denial;
     if (a->rights != NULL)
         state = l->config.state(l->config.arg);
-    enum access_answer decision = access_command(a, &state, command, &denial);
+    enum access_decision decision = access_command(a, &state, command, &denial);
     switch (decision) {
     case ACCESS_YES_BOUND:
         *bytes = with_flags(l, *bytes, command->flags & ~LOCK_F_ANYWHERE);

@@ -104,11 +104,11 @@ struct access *conn_access(struct conn *c);
  * @responding: true just before the response is built; false for the check before the read.
  * @ret_code: the result to send for ACCESS_UNRESOLVED.
  * Return: for a command, ACCESS_YES, _NO, _NO_SESSION, _LATER or _UNRESOLVED. */
-enum access_answer conn_may_command(struct conn *c,
-                                    const struct lock_command *command,
-                                    struct bytes *bytes,
-                                    enum lock_code *ret_code,
-                                    struct buf *ret_message);
+enum access_decision conn_may_command(struct conn *c,
+                                      const struct lock_command *command,
+                                      struct bytes *bytes,
+                                      enum lock_code *ret_code,
+                                      struct buf *ret_message);
 bool conn_may_query(struct conn *c, const Hf__Query *q, bool responding, struct buf *ret_message);
 bool conn_may_admin(struct conn *c, struct buf *ret_message);
 

@@ -228,7 +228,7 @@ may_command(struct conn *c, uint64_t frame_id, const struct lock_command *k, str
 {
     struct buf message = BUF_INIT;
     enum lock_code code = LOCK_INVALID;
-    enum access_answer decision = conn_may_command(c, k, bytes, &code, &message);
+    enum access_decision decision = conn_may_command(c, k, bytes, &code, &message);
     if (decision == ACCESS_NO)
         deny(c, frame_id, &message);
     else if (decision ==
@@ -492,8 +492,8 @@ static void on_subscribe(struct conn *c, uint64_t frame_id, const Hf__Subscribe 
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__SubscribeReply reply = HF__SUBSCRIBE_REPLY__INIT;
     uint64_t applied = l->config.applied_index(l->config.arg);
-    reply.gap = s->from_index != 0 &&
-                (!events_reach(l->config.events, s->from_index) || s->from_index < l->policy_index);
+    reply.gap = s->from_index != 0 && (!events_can_replay(l->config.events, s->from_index) ||
+                                       s->from_index < l->policy_index);
     /* This node may lag behind the client's previous node, so `from_index` may exceed `applied`. */
     reply.index = c->sub->after_index = s->from_index == 0 || reply.gap ? applied : s->from_index;
     frame.id = frame_id;
@@ -518,7 +518,7 @@ static void on_ping(struct conn *c, uint64_t frame_id)
     put(c, &frame);
 }
 
-void listener_tell_level(struct listener *l)
+void listener_notify_level(struct listener *l)
 {
     struct conn *c;
     TAILQ_FOREACH(c, &l->conns, link)

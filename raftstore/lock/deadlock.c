@@ -325,7 +325,7 @@ bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct 
 
 /* Detect an upgrade deadlock: this waiter and an earlier one both wait to upgrade, and each one's
  * hold blocks the other. */
-bool deadlock_raises(const struct waiter *w)
+bool deadlock_on_upgrade(const struct waiter *w)
 {
     if ((w->flags & WAITER_F_FRONT) == 0)
         return false;

@@ -865,7 +865,7 @@ void waiters_follow_convert(struct lock_table *t, const struct hold *h, uint64_t
 struct agent *agent_need(struct lock_table *t, uint64_t session_id, uint64_t number);
 void agent_drop(struct lock_table *t, struct agent *a);
 bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct place *places);
-bool deadlock_raises(const struct waiter *w);
+bool deadlock_on_upgrade(const struct waiter *w);
 
 /* grant.c */
 void grant(struct lock_table *t,

@@ -15,17 +15,17 @@ enum candidate_state { CANDIDATE_UNTRIED, CANDIDATE_TRYING, CANDIDATE_TAKEN, CAN
 
 struct connect_attempt {
     uv_poll_t poll;
-    struct reach *reach;
+    struct connector *reach;
     unsigned at; /* Index in the address list. */
     int fd;
     uint64_t until_ms; /* Deadline, in event loop time. */
 };
 
-struct reach {
+struct connector {
     uv_loop_t *loop;
-    uv_timer_t timer;             /* For the next attempt, a timeout, or a deferred error. */
-    struct resolver_query *query; /* NULL once the host name is resolved. */
-    struct names_answer result;   /* The addresses, with the port filled in. */
+    uv_timer_t timer;              /* For the next attempt, a timeout, or a deferred error. */
+    struct resolver_query *query;  /* NULL once the host name is resolved. */
+    struct resolver_result result; /* The addresses, with the port filled in. */
     enum candidate_state states[RESOLVER_ADDRESSES_MAX];
     struct connect_attempt *tries[RESOLVER_ADDRESSES_MAX]; /* Non-NULL in state CANDIDATE_TRYING. */
     uint16_t port;
@@ -40,7 +40,7 @@ static void on_timer(uv_timer_t *timer);
 
 /* Return the index of the first address in this state, or the number of addresses if there is none.
  */
-static unsigned candidate(const struct reach *r, enum candidate_state state)
+static unsigned candidate(const struct connector *r, enum candidate_state state)
 {
     unsigned i = 0;
     while (i < r->result.n && r->states[i] != state)
@@ -48,12 +48,12 @@ static unsigned candidate(const struct reach *r, enum candidate_state state)
     return i;
 }
 
-bool reach_has_next(const struct reach *r)
+bool connector_has_next(const struct connector *r)
 {
     return candidate(r, CANDIDATE_UNTRIED) < r->result.n;
 }
 
-bool reach_is_resolving(const struct reach *r)
+bool connector_is_resolving(const struct connector *r)
 {
     return r->query != NULL;
 }
@@ -72,8 +72,8 @@ static int try_end(struct connect_attempt *t, enum candidate_state state)
     return t->fd;
 }
 
-/* Abort all attempts in flight.  Their addresses are tried again after reach_next(). */
-static void end_others(struct reach *r)
+/* Abort all attempts in flight.  Their addresses are tried again after connector_next(). */
+static void end_others(struct connector *r)
 {
     for (unsigned i = 0; i < r->result.n; i++)
         if (r->tries[i] != NULL)
@@ -89,7 +89,7 @@ static void try_fail(struct connect_attempt *t, int status)
 static void on_writable(uv_poll_t *poll, int status, int events)
 {
     struct connect_attempt *t = poll->data;
-    struct reach *r = t->reach;
+    struct connector *r = t->reach;
     int error = 0;
     socklen_t size = sizeof error;
     (void)events;
@@ -107,7 +107,7 @@ static void on_writable(uv_poll_t *poll, int status, int events)
 }
 
 /* Start connecting to one address.  Return: 0, or a libuv error. */
-static int try_start(struct reach *r, unsigned at)
+static int try_start(struct connector *r, unsigned at)
 {
     const union resolver_address *to = &r->result.list[at];
     socklen_t size = to->any.sa_family == AF_INET ? sizeof to->v4 : sizeof to->v6;
@@ -137,7 +137,7 @@ static int try_start(struct reach *r, unsigned at)
     return 0;
 }
 
-static void start_next(struct reach *r)
+static void start_next(struct connector *r)
 {
     uint64_t now = uv_now(r->loop);
     unsigned at;
@@ -154,9 +154,9 @@ static void start_next(struct reach *r)
 }
 
 /* Arm the timer for the next attempt or the earliest timeout. */
-static void set_timer(struct reach *r)
+static void set_timer(struct connector *r)
 {
-    uint64_t now = uv_now(r->loop), due = reach_has_next(r) ? r->next_attempt_ms : UINT64_MAX;
+    uint64_t now = uv_now(r->loop), due = connector_has_next(r) ? r->next_attempt_ms : UINT64_MAX;
     bool trying = false;
     for (unsigned i = 0; i < r->result.n; i++) {
         if (r->tries[i] == NULL)
@@ -169,7 +169,7 @@ static void set_timer(struct reach *r)
 
 static void on_timer(uv_timer_t *timer)
 {
-    struct reach *r = timer->data;
+    struct connector *r = timer->data;
     uint64_t now = uv_now(r->loop);
     for (unsigned i = 0; i < r->result.n; i++)
         if (r->tries[i] != NULL && r->tries[i]->until_ms <= now)
@@ -183,7 +183,7 @@ static void on_timer(uv_timer_t *timer)
     r->cb(r->arg, r->status, -1);
 }
 
-static void take_result(struct reach *r, const struct names_answer *result)
+static void take_result(struct connector *r, const struct resolver_result *result)
 {
     r->result = *result;
     for (unsigned i = 0; i < r->result.n; i++) {
@@ -194,9 +194,9 @@ static void take_result(struct reach *r, const struct names_answer *result)
     }
 }
 
-static void on_resolved(void *arg, int status, const struct names_answer *result)
+static void on_resolved(void *arg, int status, const struct resolver_result *result)
 {
-    struct reach *r = arg;
+    struct connector *r = arg;
     r->query = NULL;
     r->status = status;
     if (status == 0)
@@ -204,14 +204,14 @@ static void on_resolved(void *arg, int status, const struct names_answer *result
     on_timer(&r->timer);
 }
 
-struct reach *reach_start(uv_loop_t *loop,
-                          const struct address *address,
-                          unsigned timeout_ms,
-                          void (*cb)(void *arg, int status, int fd),
-                          void *arg)
+struct connector *connector_start(uv_loop_t *loop,
+                                  const struct address *address,
+                                  unsigned timeout_ms,
+                                  void (*cb)(void *arg, int status, int fd),
+                                  void *arg)
 {
-    struct reach *r = xcalloc(1, sizeof *r);
-    struct names_answer literal;
+    struct connector *r = xcalloc(1, sizeof *r);
+    struct resolver_result literal;
     r->loop = loop;
     r->port = address->port;
     r->timeout_ms = timeout_ms;
@@ -230,7 +230,7 @@ struct reach *reach_start(uv_loop_t *loop,
     return r;
 }
 
-void reach_next(struct reach *r, int status)
+void connector_next(struct connector *r, int status)
 {
     unsigned taken = candidate(r, CANDIDATE_TAKEN);
     if (taken < r->result.n)
@@ -245,7 +245,7 @@ static void on_closed(uv_handle_t *handle)
     free(handle->data);
 }
 
-void reach_close(struct reach *r)
+void connector_close(struct connector *r)
 {
     if (r == NULL)
         return;

@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <uv.h>
 
-struct reach;
+struct connector;
 
 /* Start connecting.
  * @address: host and port, not a Unix socket.  It is copied.
@@ -23,25 +23,25 @@ struct reach;
  * @cb: called from the event loop, never from within these functions.  It gets status 0 and a
  * connected socket that it owns, for uv_tcp_open(); or, when no address is left, the last libuv
  * error and -1.
- * Return: never NULL; valid until reach_close(). */
-struct reach *reach_start(uv_loop_t *loop,
-                          const struct address *address,
-                          unsigned timeout_ms,
-                          void (*cb)(void *arg, int status, int fd),
-                          void *arg);
+ * Return: never NULL; valid until connector_close(). */
+struct connector *connector_start(uv_loop_t *loop,
+                                  const struct address *address,
+                                  unsigned timeout_ms,
+                                  void (*cb)(void *arg, int status, int fd),
+                                  void *arg);
 
 /* Is the host name still being resolved? */
-bool reach_is_resolving(const struct reach *r);
+bool connector_is_resolving(const struct connector *r);
 
 /* Is there an address left to try? */
-bool reach_has_next(const struct reach *r);
+bool connector_has_next(const struct connector *r);
 
 /* Reject the connection that the callback received, and try the remaining addresses.
  * @status: the reason, as a libuv error. */
-void reach_next(struct reach *r, int status);
+void connector_next(struct connector *r, int status);
 
 /* Cancel all attempts and free the connector.  The callback is not called again.  NULL is accepted.
  */
-void reach_close(struct reach *r);
+void connector_close(struct connector *r);
 
 #endif

@@ -21,7 +21,7 @@ struct name {
     TAILQ_ENTRY(name) link;                /* In LRU order, most recent last. */
     TAILQ_HEAD(, resolver_query) queries;  /* Queries that wait for the lookup. */
     char host[ADDRESS_HOST_BYTES_MAX + 1]; /* Immutable. */
-    struct names_answer good;              /* Last successful result; n = 0 if none. */
+    struct resolver_result good;           /* Last successful result; n = 0 if none. */
     uint64_t started_mono_ns;              /* Start of the lookup in flight; 0 = none. */
     uint64_t finished_mono_ns;             /* When the last lookup finished. */
 };
@@ -31,11 +31,11 @@ struct resolver_query {
     TAILQ_ENTRY(resolver_query) link; /* In name.queries. */
     struct name *name;                /* NULL once the result is available. */
     int status;
-    struct names_answer result;
+    struct resolver_result result;
     uv_async_t done;
     uv_timer_t fallback_timer;
     unsigned n_open; /* Handles not yet closed. */
-    void (*cb)(void *arg, int status, const struct names_answer *result);
+    void (*cb)(void *arg, int status, const struct resolver_result *result);
     void *arg;
 };
 
@@ -68,7 +68,7 @@ static int error_of(int gai)
     }
 }
 
-const char *names_error_text(int status)
+const char *resolver_error_text(int status)
 {
     switch (status) {
     case UV_EAI_AGAIN:
@@ -87,7 +87,7 @@ const char *names_error_text(int status)
     }
 }
 
-static int system_lookup(const char *host, struct names_answer *ret)
+static int system_lookup(const char *host, struct resolver_result *ret)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG};
     struct addrinfo *list = NULL;
@@ -107,7 +107,7 @@ static int system_lookup(const char *host, struct names_answer *ret)
     return ret->n > 0 ? 0 : UV_EAI_NONAME;
 }
 
-void names_set_resolver(resolver_backend resolver)
+void resolver_set_backend(resolver_backend resolver)
 {
     (void)pthread_mutex_lock(&names.mutex);
     names.resolver = resolver;
@@ -153,7 +153,7 @@ static struct name *name_of(const char *host)
 
 /* Record the outcome of a lookup and wake its queries.  On failure they get the cached addresses,
  * if any. */
-static void name_finish_lookup(struct name *n, int status, const struct names_answer *result)
+static void name_finish_lookup(struct name *n, int status, const struct resolver_result *result)
 {
     struct resolver_query *q;
     n->started_mono_ns = 0;
@@ -172,7 +172,7 @@ static void name_finish_lookup(struct name *n, int status, const struct names_an
 static void *run(void *arg)
 {
     struct name *n = arg;
-    struct names_answer result = {.n = 0};
+    struct resolver_result result = {.n = 0};
     (void)pthread_mutex_lock(&names.mutex);
     resolver_backend resolver = names.resolver != NULL ? names.resolver : system_lookup;
     (void)pthread_mutex_unlock(&names.mutex);
@@ -202,9 +202,9 @@ static void name_start_lookup(struct name *n)
         name_finish_lookup(n, rv, NULL);
 }
 
-void names_foresee(const char *host)
+void resolver_prefetch(const char *host)
 {
-    struct names_answer literal;
+    struct resolver_result literal;
     if (resolver_parse_literal(host, &literal))
         return;
     (void)pthread_mutex_lock(&names.mutex);
@@ -217,9 +217,9 @@ void names_foresee(const char *host)
 
 /* ---- Queries ---- */
 
-bool resolver_parse_literal(const char *host, struct names_answer *ret)
+bool resolver_parse_literal(const char *host, struct resolver_result *ret)
 {
-    struct names_answer found = {.n = 1};
+    struct resolver_result found = {.n = 1};
     if (uv_ip4_addr(host, 0, &found.list[0].v4) != 0 &&
         uv_ip6_addr(host, 0, &found.list[0].v6) != 0)
         return false;
@@ -279,7 +279,7 @@ static void on_fallback_timeout(uv_timer_t *timer)
 struct resolver_query *
 resolver_lookup(uv_loop_t *loop,
                 const char *host,
-                void (*cb)(void *arg, int status, const struct names_answer *result),
+                void (*cb)(void *arg, int status, const struct resolver_result *result),
                 void *arg)
 {
     struct resolver_query *q = xcalloc(1, sizeof *q);

@@ -24,7 +24,7 @@ union resolver_address {
     struct sockaddr_in6 v6;
 };
 
-struct names_answer {
+struct resolver_result {
     union resolver_address
         list[RESOLVER_ADDRESSES_MAX]; /* In the resolver's order; without a port. */
     unsigned n;
@@ -33,7 +33,7 @@ struct names_answer {
 struct resolver_query;
 
 /* Parse `host` as an IPv4 or IPv6 literal into *ret.  Return: false if it is not one. */
-bool resolver_parse_literal(const char *host, struct names_answer *ret);
+bool resolver_parse_literal(const char *host, struct resolver_result *ret);
 
 /* Start resolving a host name.
  * @cb: called once from the event loop, with 0 and at least one address, or with a libuv error and
@@ -42,22 +42,22 @@ bool resolver_parse_literal(const char *host, struct names_answer *ret);
 struct resolver_query *
 resolver_lookup(uv_loop_t *loop,
                 const char *host,
-                void (*cb)(void *arg, int status, const struct names_answer *result),
+                void (*cb)(void *arg, int status, const struct resolver_result *result),
                 void *arg);
 
 /* Cancel a query.  Its callback is not called.  NULL is accepted. */
 void resolver_cancel(struct resolver_query *q);
 
 /* Resolve a name in the background to fill the cache, unless a lookup finished recently. */
-void names_foresee(const char *host);
+void resolver_prefetch(const char *host);
 
 /* Describe a DNS or connection error for users.  uv_strerror() says only "temporary failure" when
  * DNS is down. */
-const char *names_error_text(int status);
+const char *resolver_error_text(int status);
 
 /* Test hook that replaces getaddrinfo().  It runs on a lookup thread and returns 0 or a libuv
  * error.  NULL restores getaddrinfo(). */
-typedef int (*resolver_backend)(const char *host, struct names_answer *ret);
-void names_set_resolver(resolver_backend resolver);
+typedef int (*resolver_backend)(const char *host, struct resolver_result *ret);
+void resolver_set_backend(resolver_backend resolver);
 
 #endif

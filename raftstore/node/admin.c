@@ -169,12 +169,12 @@ static void export_write(struct node *n)
         export_fail(n, "cannot encode the Raft configuration");
         return;
     }
-    struct replica_image image = {.index = v.applied_index,
-                                  .term = v.term,
-                                  .conf_index = v.applied_index,
-                                  .conf = bytes_of(conf.base, conf.len)};
+    struct replica_snapshot_info image = {.index = v.applied_index,
+                                          .term = v.term,
+                                          .conf_index = v.applied_index,
+                                          .conf = bytes_of(conf.base, conf.len)};
     /* Use an index that no real snapshot has, so that startup removes the file after a crash. */
-    store_image_path(n->store, UINT64_MAX - e->number, true, e->path, sizeof e->path);
+    store_snapshot_temp_path(n->store, UINT64_MAX - e->number, true, e->path, sizeof e->path);
     e->index = v.applied_index;
     e->writing = true;
     shadow_snapshot(n->shadow, &image, e->path, lock_digest(replica_table(n->replica)),

@@ -15,7 +15,7 @@ static void check_tls(const struct node_config *c)
     char *message = NULL;
     if (c->tls == NULL)
         return;
-    option_reader_go_to("tls", 0);
+    option_reader_locate("tls", 0);
     struct tls_context *tls = tls_check_directory("--tls", c->tls);
     if (tls != NULL && c->id != 0)
         option_check_result("--tls", node_check_owner(c, tls, &message), &message);
@@ -26,7 +26,7 @@ static void check_policy(const struct node_config *c)
 {
     if (c->policy == NULL)
         return;
-    option_reader_go_to("policy", 0);
+    option_reader_locate("policy", 0);
     policy_check("--policy", c->policy);
 }
 
@@ -36,7 +36,7 @@ static void check_members(const struct node_config *c)
     const char *remedy = c->tls != NULL || c->insecure ? NULL : "--tls, or --insecure";
     for (unsigned i = 0; i < c->n_members; i++) {
         const struct node_member *m = &c->members[i];
-        option_reader_go_to("member", i);
+        option_reader_locate("member", i);
         if (m->id != c->id) {
             option_check_reach("--member", &m->raft);
             option_check_reach("--member", &m->client);
@@ -47,7 +47,7 @@ static void check_members(const struct node_config *c)
     }
     if (c->listen_raft.host[0] == '\0')
         return;
-    option_reader_go_to("listen", 0);
+    option_reader_locate("listen", 0);
     option_check_listen("--listen", &c->listen_raft, remedy);
     option_check_listen("--listen", &c->listen_client, remedy);
 }
@@ -59,23 +59,23 @@ static void check_data(const struct node_config *c)
     char *message = NULL, *meta;
     if (c->data == NULL)
         return;
-    option_reader_go_to("data", 0);
+    option_reader_locate("data", 0);
     if (stat(c->data, &st) == 0 && !S_ISDIR(st.st_mode))
         (void)option_refuse("--data: %s is not a directory", c->data);
     meta = xasprintf("%s/meta.db", c->data);
     bool is_there = stat(meta, &st) == 0, is_fresh = !is_there && errno == ENOENT;
     free(meta);
-    option_reader_go_to("member", 0);
+    option_reader_locate("member", 0);
     if (is_fresh && !c->join && c->n_members > 0 && !option_reader_refused("member")) {
         struct bytes first = {0};
         int rv = node_first_members(c, &first, &message);
         option_check_result("--member", rv, &message);
         free((void *)(uintptr_t)first.data);
     }
-    option_reader_go_to("found", 0);
+    option_reader_locate("found", 0);
     if (is_there && c->found)
-        option_doubt("--found is no longer needed: remove it, or this node will bootstrap "
-                     "a second cluster if its disk is lost");
+        option_warn("--found is no longer needed: remove it, or this node will bootstrap "
+                    "a second cluster if its disk is lost");
 }
 
 static void check_telemetry(const struct node_config *c, const struct options_telemetry *t)
@@ -89,17 +89,17 @@ static void check_telemetry(const struct node_config *c, const struct options_te
         .service = "holdfastd",
     };
     if (c->http.host[0] != '\0') {
-        option_reader_go_to("http", 0);
+        option_reader_locate("http", 0);
         option_check_listen("--http", &c->http,
                             c->insecure || c->http_insecure ? NULL : "--http-insecure");
     }
     if (t->audit != NULL && strcmp(t->audit, "-") != 0) {
-        option_reader_go_to("audit", 0);
+        option_reader_locate("audit", 0);
         option_check_append("--audit", t->audit);
     }
-    option_reader_go_to("otlp-ca", 0);
-    tls_check_authorities("--otlp-ca", t->otlp_ca);
-    option_reader_go_to("otlp-headers", 0);
+    option_reader_locate("otlp-ca", 0);
+    tls_check_ca_bundle("--otlp-ca", t->otlp_ca);
+    option_reader_locate("otlp-headers", 0);
     otlp_check_headers("--otlp-headers", t->otlp_headers);
     option_set_place(NULL, 0);
     otlp_check(NULL, &otlp);

@@ -167,7 +167,7 @@ int main(int argc, char **argv)
     struct options_telemetry telemetry;
     struct options_restore restore;
     char *message = NULL;
-    standard_files_fill();
+    stdio_fds_reserve();
     memory_init();
     int code = options_parse(argc, argv, &config, &telemetry, &restore);
     if (code >= 0)
@@ -193,7 +193,7 @@ int main(int argc, char **argv)
     config.arg = &d;
     config.exits_after_stop = !SANITIZED_ADDRESS; /* LeakSanitizer would report the tables. */
     signals_start(&d);
-    pem_warn_of_authorities(telemetry.otlp_ca);
+    pem_warn_if_bad_ca_bundle(telemetry.otlp_ca);
     rv = telemetry_open(&d, &telemetry, &config, &message);
     if (rv == 0)
         rv = node_start(&config, &d.node, &message);

@@ -184,8 +184,8 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .image = loaded->image,
                                     .entries = loaded->entries,
                                     .n_entries = loaded->n_entries};
-    struct replica_image image = {0};
-    int rv = shadow_start(&shadow_config, loaded->image_path, &n->shadow, &stored.table, &image,
+    struct replica_snapshot_info image = {0};
+    int rv = shadow_start(&shadow_config, loaded->snapshot_path, &n->shadow, &stored.table, &image,
                           ret_message);
     if (rv < 0)
         return rv;
@@ -193,7 +193,7 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
         (image.index != loaded->image.index || image.term != loaded->image.term)) {
         *ret_message =
             xasprintf("%s is not the snapshot that this node's meta.db names: %s",
-                      loaded->image_path, "remove this member and add it again under a new id");
+                      loaded->snapshot_path, "remove this member and add it again under a new id");
         rv = -EBADMSG;
     }
     free((void *)(uintptr_t)image.conf.data);
@@ -216,7 +216,7 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .epoch = clock_wall_ns(clock_system()) / 1000,
                                     .level_newest = LEVEL_NEWEST,
                                     .level_wait_ms = n->config.level_wait_ms,
-                                    .found_by_all = !n->config.found,
+                                    .bootstrap_needs_all = !n->config.found,
                                     .io = &node_replica_io,
                                     .io_arg = n};
     events_lost(n->events, loaded->image.index);

@@ -101,7 +101,7 @@ struct listener_config node_listener_config(struct node *n)
         .submit = clients_submit,
         .read = clients_read,
         .state = clients_state,
-        .answer = query_answer,
+        .answer = query_respond,
         .admin = admin_begin,
         .chunk_taken = admin_chunk_taken,
         .level = clients_level,

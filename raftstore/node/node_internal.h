@@ -43,7 +43,7 @@ struct node_stall {
 /* State and statistics of the local snapshots of the lock table. */
 struct node_snapshot {
     bool active;
-    struct replica_image image; /* Owns image.conf. */
+    struct replica_snapshot_info image; /* Owns image.conf. */
     char path[PATH_MAX];
     uint64_t begin_ns;
     uint64_t failed_ms; /* uv_now() of a failure not yet reported to the replica; 0 = none. */
@@ -55,9 +55,9 @@ struct node_snapshot {
 
 /* A snapshot that was received from the leader and is being installed. */
 struct node_install {
-    bool received;              /* The snapshot file exists at `path`. */
-    bool installing;            /* The replica has accepted the snapshot. */
-    struct replica_image image; /* Owns image.conf. */
+    bool received;                      /* The snapshot file exists at `path`. */
+    bool installing;                    /* The replica has accepted the snapshot. */
+    struct replica_snapshot_info image; /* Owns image.conf. */
     char path[PATH_MAX];
 };
 
@@ -265,12 +265,12 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
 struct listener_config node_listener_config(struct node *n);
 
 /* query.c */
-void query_answer(void *arg,
-                  const struct access *access,
-                  uint64_t frame_id,
-                  const Hf__Query *query,
-                  struct arena *arena,
-                  struct buf *out);
+void query_respond(void *arg,
+                   const struct access *access,
+                   uint64_t frame_id,
+                   const Hf__Query *query,
+                   struct arena *arena,
+                   struct buf *out);
 
 void query_members(struct node *n, struct arena *arena, Hf__QueryReply *reply);
 

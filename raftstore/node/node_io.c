@@ -20,17 +20,17 @@ static uint64_t now(void)
     return clock_mono_ns(clock_system());
 }
 
-static void image_set(struct replica_image *to, const struct replica_image *from)
+static void image_set(struct replica_snapshot_info *to, const struct replica_snapshot_info *from)
 {
     free((void *)(uintptr_t)to->conf.data);
     *to = *from;
     to->conf = bytes_of(xmemdup(from->conf.data, from->conf.size), from->conf.size);
 }
 
-static void image_clear(struct replica_image *i)
+static void image_clear(struct replica_snapshot_info *i)
 {
     free((void *)(uintptr_t)i->conf.data);
-    *i = (struct replica_image){0};
+    *i = (struct replica_snapshot_info){0};
 }
 
 void node_io_deinit(struct node *n)
@@ -58,12 +58,12 @@ void node_deliver_deferred(struct node *n)
     for (unsigned i = 0; i < n->n_deferred && node_is_alive(n); i++) {
         struct node_deferred d = n->deferred[i];
         if (d.ended) {
-            replica_peer_ended(n->replica, now(), d.peer);
+            replica_peer_exited(n->replica, now(), d.peer);
         } else if (d.index == 0) {
             node_level_report(n); /* Let a new cluster adopt its feature level before the sweep. */
             replica_peer_connected(n->replica, now(), d.peer, d.good);
         } else {
-            replica_image_sent(n->replica, now(), d.peer, d.index, d.good);
+            replica_snapshot_sent(n->replica, now(), d.peer, d.index, d.good);
         }
     }
     n->n_deferred = 0;
@@ -97,11 +97,11 @@ static void io_send(void *arg, uint64_t to, const Hf__PeerFrame *frame)
 static void io_send_image(void *arg, uint64_t to, uint64_t term)
 {
     struct node *n = arg;
-    struct replica_image image = {0};
+    struct replica_snapshot_info image = {0};
     const char *path;
     int rv = -ENOENT;
     if (n->peers != NULL && store_snapshot(n->store, &image, &path))
-        rv = peers_send_image(n->peers, to, term, &image, path);
+        rv = peers_send_snapshot(n->peers, to, term, &image, path);
     if (rv < 0) {
         LOG_WARN("cannot send snapshot", "peer=%llu why=%s", (unsigned long long)to,
                  log_quote(bytes_str(uv_strerror(rv))));
@@ -207,7 +207,7 @@ static void peer_wiped(void *arg, uint64_t by)
 
 /* Local snapshots. ------------------------------------------------------------------------- */
 
-static void io_take_snapshot(void *arg, const struct replica_image *image)
+static void io_take_snapshot(void *arg, const struct replica_snapshot_info *image)
 {
     struct node *n = arg;
     struct node_snapshot *s = &n->snapshot;
@@ -216,7 +216,7 @@ static void io_take_snapshot(void *arg, const struct replica_image *image)
     s->failed_ms = 0;
     s->begin_ns = now();
     image_set(&s->image, image);
-    store_image_path(n->store, image->index, false, s->path, sizeof s->path);
+    store_snapshot_temp_path(n->store, image->index, false, s->path, sizeof s->path);
     shadow_snapshot(n->shadow, &s->image, s->path, lock_digest(replica_table(n->replica)),
                     n->wall_offset_ns);
 }
@@ -270,7 +270,7 @@ static void snapshot_committed(void *arg, int status)
 void node_on_snapshot(void *arg, uint64_t index, const char *path, int status, const char *message)
 {
     struct node *n = arg;
-    struct replica_image stored;
+    struct replica_snapshot_info stored;
     const char *stored_path;
     (void)index; /* The path identifies the snapshot. */
     if (n->closing || admin_snapshot_written(n, path, status, message))
@@ -297,7 +297,7 @@ peer_snapshot_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path, s
     (void)from;
     if (!node_is_alive(n) || n->install.received || index <= replica_view(n->replica).applied_index)
         return false;
-    store_image_path(n->store, index, true, ret_path, size);
+    store_snapshot_temp_path(n->store, index, true, ret_path, size);
     return true;
 }
 
@@ -307,8 +307,11 @@ static void install_clear(struct node *n)
     n->install.received = n->install.installing = false;
 }
 
-static void peer_snapshot_received(
-    void *arg, uint64_t from, uint64_t term, const struct replica_image *image, const char *path)
+static void peer_snapshot_received(void *arg,
+                                   uint64_t from,
+                                   uint64_t term,
+                                   const struct replica_snapshot_info *image,
+                                   const char *path)
 {
     struct node *n = arg;
     struct node_install *i = &n->install;
@@ -319,7 +322,7 @@ static void peer_snapshot_received(
     i->received = true;
     image_set(&i->image, image);
     (void)snprintf(i->path, sizeof i->path, "%s", path);
-    if (!replica_receive_image(n->replica, now(), from, term, &i->image) && !i->installing) {
+    if (!replica_receive_snapshot(n->replica, now(), from, term, &i->image) && !i->installing) {
         LOG_INFO("received snapshot not needed", "index=%llu", (unsigned long long)image->index);
         (void)unlink(path); /* If this fails, the next startup removes the file. */
         install_clear(n);
@@ -329,7 +332,7 @@ static void peer_snapshot_received(
 static void install_committed(void *arg, int status)
 {
     struct node *n = arg;
-    struct replica_image image;
+    struct replica_snapshot_info image;
     const char *path;
     if (!node_is_alive(n))
         return;
@@ -339,7 +342,7 @@ static void install_committed(void *arg, int status)
         shadow_load(n->shadow, path);
 }
 
-static void io_install_image(void *arg, const struct replica_image *image)
+static void io_install_image(void *arg, const struct replica_snapshot_info *image)
 {
     struct node *n = arg;
     assert(n->install.received && n->install.image.index == image->index);
@@ -366,10 +369,10 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
     install_clear(n);
     /* The replica forgets a local snapshot with an unreported failure. */
     n->snapshot.active = false;
-    replica_image_installed(n->replica, now(), table);
+    replica_snapshot_installed(n->replica, now(), table);
     /* Subscribers learn of the missed events on resuming. */
     listener_drop_subscribers(n->listener);
-    listener_tell_level(n->listener); /* The snapshot may have raised the feature level. */
+    listener_notify_level(n->listener); /* The snapshot may have raised the feature level. */
 }
 
 struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint64_t cluster_id)
@@ -392,10 +395,10 @@ struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint
         .ended = peer_ended,
         .wiped = peer_wiped,
         .taken_over = node_taken_over,
-        .image_wanted = peer_snapshot_wanted,
-        .image_check = image_check, /* Verify before the log is discarded. */
-        .image_received = peer_snapshot_received,
-        .image_sent = peer_snapshot_sent,
+        .snapshot_wanted = peer_snapshot_wanted,
+        .snapshot_file_check = snapshot_file_check, /* Verify before the log is discarded. */
+        .snapshot_received = peer_snapshot_received,
+        .snapshot_sent = peer_snapshot_sent,
     };
 }
 
@@ -448,7 +451,7 @@ static void io_effects(void *arg,
     events_add(n->events, index, command->stamp_ns, command->session_id, effects,
                n->wall_offset_ns);
     if (command->op == LOCK_OP_LEVEL && n->listener != NULL)
-        listener_tell_level(n->listener);
+        listener_notify_level(n->listener);
 }
 
 static bool io_is_watched(void *arg)
@@ -504,9 +507,9 @@ static void io_log(void *arg, int level, const char *msg, const char *fields)
 const struct replica_io node_replica_io = {
     .persist = io_persist,
     .send = io_send,
-    .send_image = io_send_image,
+    .send_snapshot = io_send_image,
     .take_snapshot = io_take_snapshot,
-    .install_image = io_install_image,
+    .install_received_snapshot = io_install_image,
     .command_done = io_command_done,
     .read_done = io_read_done,
     .admin_done = io_admin_done,

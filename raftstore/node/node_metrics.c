@@ -55,13 +55,13 @@ static void add_role(const struct node *n, const struct replica_view *v, struct 
     counter(out, "holdfast_node_elections_started_total", "Elections started by this node.",
             v->elections);
     counter(out, "holdfast_node_elections_won_total", "How often this node became the leader.",
-            replica_figures(n->replica)->elections_won);
+            replica_metrics(n->replica)->elections_won);
 }
 
 static void add_log(const struct node *n, const struct replica_view *v, struct buf *out)
 {
     struct replica_queues q = replica_queues(n->replica);
-    const struct replica_figures *f = replica_figures(n->replica);
+    const struct replica_metrics *f = replica_metrics(n->replica);
     gauge(out, "holdfast_node_log_entries", "Log entries kept in memory.",
           v->last_index + 1 - v->first_index);
     gauge(out, "holdfast_node_log_bytes", "Data of the log entries kept in memory.", q.log_bytes);
@@ -105,7 +105,7 @@ static void add_level(const struct node *n, struct buf *out)
           "1 if an operator has put the feature level on hold at this node.", n->level_held);
     counter(out, "holdfast_node_tables_differ_total",
             "Lock table digest mismatches with another node at the same log index; must be 0.",
-            replica_figures(n->replica)->tables_differ);
+            replica_metrics(n->replica)->tables_differ);
 }
 
 /* ---- Peers ----------------------------------------------------------------------------- */
@@ -202,8 +202,8 @@ static void add_peers(const struct node *n, const struct replica_view *v, struct
 
 static void add_store(const struct node *n, struct buf *out)
 {
-    struct store_figures f;
-    store_figures(n->store, &f);
+    struct store_metrics f;
+    store_metrics(n->store, &f);
     histogram(out, "holdfast_node_store_write_duration_seconds",
               "One transaction of the log, its fdatasync included.", &f.commit);
     counter(out, "holdfast_node_store_loop_commits_total",

@@ -21,7 +21,7 @@ int node_load_policy(struct node *n, char **ret_message)
         *ret_message = (char *)text.data;
         return rv;
     }
-    policy_log_doubts(policy, n->config.policy);
+    policy_log_warnings(policy, n->config.policy);
     n->policy = access_policy_new(policy);
     listener_set_policy(n->listener, n->policy);
     return 0;
@@ -43,7 +43,7 @@ static void take_over(struct node *n)
         node_audit_policy(&n->audit, "refused", n->config.policy, n->policy_message);
         return;
     }
-    policy_log_doubts(n->policy_read, n->config.policy);
+    policy_log_warnings(n->policy_read, n->config.policy);
     access_policy_unref(n->policy);
     n->policy = access_policy_new(n->policy_read);
     n->policy_read = NULL;

@@ -71,7 +71,7 @@ static bool add_rejection_remedy(struct node_readiness *r)
 static bool is_bootstrapping(const struct node *n, struct node_readiness *r)
 {
     uint64_t ids[NODE_MEMBERS_MAX];
-    unsigned n_missing = replica_founders_missing(n->replica, ids, NODE_MEMBERS_MAX);
+    unsigned n_missing = replica_bootstrap_missing(n->replica, ids, NODE_MEMBERS_MAX);
     if (n_missing == 0)
         return false;
     r->kind = NODE_READINESS_BOOTSTRAPPING;

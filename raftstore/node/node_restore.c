@@ -54,8 +54,8 @@ static int open_store(uv_loop_t *loop,
 
 static int read_image(const char *path, struct recovered *r, char **ret_message)
 {
-    struct replica_image image;
-    int rv = image_read(path, &r->table, &image, ret_message);
+    struct replica_snapshot_info image;
+    int rv = snapshot_file_read(path, &r->table, &image, ret_message);
     if (rv < 0)
         return rv;
     r->index = image.index;
@@ -70,8 +70,8 @@ static int
 replay(const char *directory, const struct store_loaded *l, struct recovered *r, char **ret_message)
 {
     int rv = 0;
-    if (l->image_path != NULL)
-        rv = read_image(l->image_path, r, ret_message);
+    if (l->snapshot_path != NULL)
+        rv = read_image(l->snapshot_path, r, ret_message);
     else
         r->table = lock_table_new();
     struct arena arena;
@@ -194,16 +194,16 @@ static int bootstrap(const struct node_config *config,
     struct lock_effects effects;
     struct lock_command command = {.op = LOCK_OP_EPOCH};
     uint64_t index = r->index + r->gap;
-    struct replica_image image = {
+    struct replica_snapshot_info image = {
         .index = index, .term = r->term, .conf_index = index, .conf = conf};
     lock_step(r->table, index, &command, &effects);
-    store_image_path(s, index, false, path, sizeof path);
+    store_snapshot_temp_path(s, index, false, path, sizeof path);
     int64_t wall_offset_ns =
         (int64_t)clock_wall_ns(clock_system()) - (int64_t)effects.result.stamp_ns;
     uint64_t id = cluster_id(r->table, conf);
-    int rv = image_write(path, r->table, &image, wall_offset_ns, ret_message);
+    int rv = snapshot_file_write(path, r->table, &image, wall_offset_ns, ret_message);
     if (rv == 0)
-        rv = store_found(s, config->id, id, &image, path, ret_message);
+        rv = store_bootstrap_from_snapshot(s, config->id, id, &image, path, ret_message);
     if (rv == 0)
         LOG_INFO("restored: the node can be started",
                  "cluster=%016" PRIx64 " members=%u index=%" PRIu64, id, config->n_members, index);

@@ -80,8 +80,8 @@ void node_tls_sweep(struct node *n)
     if (n->hub.tls == NULL)
         return;
     if (uv_now(n->config.loop) >= n->renewal_ms) {
-        n->renewal_ms = uv_now(n->config.loop) + RENEWAL_LOOK_MS;
-        renewal_look(&n->renewal, n->config.loop);
+        n->renewal_ms = uv_now(n->config.loop) + RENEWAL_POLL_MS;
+        renewal_poll(&n->renewal, n->config.loop);
     }
     int64_t now_s = wall_s(), left_s = tls_context_expires_s(n->hub.tls) - now_s;
     if (left_s > EXPIRY_WARN_S || (n->tls_warned_s != 0 && now_s >= n->tls_warned_s &&

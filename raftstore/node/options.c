@@ -75,8 +75,9 @@ enum {
 };
 
 static const struct option_row rows[] = {
-    {OPT_CONFIG, "config", "FILE", "read options from FILE; the command line wins", OPTION_TYPED},
-    {OPT_CHECK, "check", NULL, "validate the configuration and exit", OPTION_TYPED},
+    {OPT_CONFIG, "config", "FILE", "read options from FILE; the command line wins",
+     OPTION_COMMAND_LINE_ONLY},
+    {OPT_CHECK, "check", NULL, "validate the configuration and exit", OPTION_COMMAND_LINE_ONLY},
     {OPT_ID, "id", "N", "set this node's id, 1 or higher"},
     {OPT_DATA, "data", "DIR", "store data in DIR, created if missing"},
     {OPT_MEMBER, "member", "ID=RAFT,CLIENT", "define a member; repeat for all, this node too",
@@ -85,11 +86,12 @@ static const struct option_row rows[] = {
     {OPT_JOIN, "join", NULL, "wait to be added by 'holdfast member add'"},
     {OPT_FOUND, "found", NULL, "bootstrap without waiting for all members"},
     {OPT_STANDBY, "standby", NULL, "stay a non-voter in 'holdfast cluster join'"},
-    {OPT_RESTORE, "restore", "SOURCE", "restore a backup as a new cluster and exit", OPTION_TYPED},
+    {OPT_RESTORE, "restore", "SOURCE", "restore a backup as a new cluster and exit",
+     OPTION_COMMAND_LINE_ONLY},
     {OPT_RESTORE_WAIT, "restore-wait", "DURATION", "wait this long for the old locks to expire",
-     OPTION_TYPED},
+     OPTION_COMMAND_LINE_ONLY},
     {OPT_TAKE_OVER, "take-over", NULL, "with --restore: supersede an unreachable cluster",
-     OPTION_TYPED},
+     OPTION_COMMAND_LINE_ONLY},
     {OPT_TLS, "tls", "DIR", "use TLS 1.3 with the certificates in DIR"},
     {OPT_POLICY, "policy", "FILE", "authorize clients, see holdfast-policy(5)"},
     {OPT_INSECURE, "insecure", NULL, "allow plaintext TCP beyond loopback"},
@@ -108,8 +110,8 @@ static const struct option_row rows[] = {
      "take a snapshot after N log entries (100000)"},
     {OPT_LEVEL_WAIT, "level-wait", "DURATION", "allow rollback this long after an upgrade (10m)"},
     {OPT_QUOTA, "quota", "NAME=N", "set a quota of each user; may be repeated", OPTION_LIST},
-    {OPT_VERSION, "version", NULL, "print the version", OPTION_TYPED},
-    {OPT_HELP, "help", NULL, "print this text", OPTION_TYPED},
+    {OPT_VERSION, "version", NULL, "print the version", OPTION_COMMAND_LINE_ONLY},
+    {OPT_HELP, "help", NULL, "print this text", OPTION_COMMAND_LINE_ONLY},
     {0},
 };
 
@@ -321,7 +323,7 @@ static int rule_telemetry(const struct parsed *p)
 {
     const struct options_telemetry *t = p->telemetry;
     const char *wrong = NULL;
-    option_reader_go_to("otlp", 0);
+    option_reader_locate("otlp", 0);
     if (t->otlp != NULL && otlp_check_url(t->otlp, p->config->insecure, &wrong) < 0)
         return option_refuse_url("otlp", t->otlp, wrong);
     if (t->otlp == NULL && !otel_wants_spans() &&
@@ -368,7 +370,7 @@ static int rule_member_addresses(const struct parsed *p)
         const struct node_member *m = &c->members[i];
         if (!is_wildcard(&m->raft) && !is_wildcard(&m->client))
             continue;
-        option_reader_go_to("member", i);
+        option_reader_locate("member", i);
         code = option_refuse(
             "--member %llu: other nodes and clients can't connect to 0.0.0.0 or [::]; "
             "give the address that they use, and --listen for where to listen",
@@ -423,7 +425,7 @@ static int check_rules(const struct parsed *p)
 {
     int code = -1;
     for (unsigned i = 0; i < sizeof rules / sizeof rules[0] && code < 0; i++) {
-        option_reader_go_to(NULL, 0);
+        option_reader_locate(NULL, 0);
         code = rules[i](p);
     }
     return code;

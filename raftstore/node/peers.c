@@ -216,7 +216,7 @@ static void link_dialled(void *arg, int status, struct stream *s)
     struct outlink *l = arg;
     l->dial = NULL;
     if (status < 0) {
-        link_failed(l, "peer unreachable", names_error_text(status), false);
+        link_failed(l, "peer unreachable", resolver_error_text(status), false);
         if (status == UV_ECONNREFUSED && l->member && inlink_of(l->peers, l->id) == NULL)
             l->peers->config.ended(l->peers->config.arg, l->id);
         return;

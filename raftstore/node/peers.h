@@ -73,18 +73,20 @@ struct peers_config {
     void (*taken_over)(void *arg, uint64_t by);
 
     /* Return true to accept a snapshot, and set `ret_path` to the file that receives it. */
-    bool (*image_wanted)(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size);
+    bool (*snapshot_wanted)(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size);
     /* Verify a received snapshot on the worker pool. Return 0, or a negative errno with a
      * malloc()ed message. If NULL, only the checksum is verified. */
-    int (*image_check)(const char *path, const struct replica_image *image, char **ret_message);
+    int (*snapshot_file_check)(const char *path,
+                               const struct replica_snapshot_info *image,
+                               char **ret_message);
     /* A complete snapshot is on disk and verified. The callee takes ownership of the file. */
-    void (*image_received)(void *arg,
-                           uint64_t from,
-                           uint64_t term,
-                           const struct replica_image *image,
-                           const char *path);
+    void (*snapshot_received)(void *arg,
+                              uint64_t from,
+                              uint64_t term,
+                              const struct replica_snapshot_info *image,
+                              const char *path);
     /* Report the result of peers_send_snapshot(). */
-    void (*image_sent)(void *arg, uint64_t to, uint64_t index, bool delivered);
+    void (*snapshot_sent)(void *arg, uint64_t to, uint64_t index, bool delivered);
 };
 
 struct peers *peers_new(const struct peers_config *config);
@@ -110,11 +112,11 @@ void peers_send(struct peers *p, uint64_t to, const Hf__PeerFrame *frame);
  * @path: opened before the call returns.
  * Return: 0; -EBUSY a transfer to that peer is in progress; -ENOENT unknown peer; another negative
  * errno. */
-int peers_send_image(struct peers *p,
-                     uint64_t to,
-                     uint64_t term,
-                     const struct replica_image *image,
-                     const char *path);
+int peers_send_snapshot(struct peers *p,
+                        uint64_t to,
+                        uint64_t term,
+                        const struct replica_snapshot_info *image,
+                        const char *path);
 
 /* The version and feature level that a peer advertises. */
 struct peers_level {

@@ -23,7 +23,7 @@ struct snapshot_in {
     struct inlink *inlink; /* NULL after the connection has closed. */
     uint64_t from;
     uint64_t term;
-    struct replica_image image; /* Owns image.conf. */
+    struct replica_snapshot_info image; /* Owns image.conf. */
     char path[PATH_MAX];
     int fd; /* -1 until the first chunk is written. */
     uint64_t size;
@@ -34,7 +34,7 @@ struct snapshot_in {
     size_t chunk_size;
     bool last;
     int status;
-    char *message; /* Error message from image_check. */
+    char *message; /* Error message from snapshot_file_check. */
     uv_work_t job;
     bool job_busy;
 };
@@ -81,9 +81,9 @@ static int file_finish(struct snapshot_in *i)
     i->fd = -1;
     if (rv < 0)
         return -errno;
-    if (i->peers->config.image_check == NULL)
+    if (i->peers->config.snapshot_file_check == NULL)
         return 0;
-    return i->peers->config.image_check(i->path, &i->image, &i->message);
+    return i->peers->config.snapshot_file_check(i->path, &i->image, &i->message);
 }
 
 static void job_write(uv_work_t *job)
@@ -156,7 +156,7 @@ static void job_write_done(uv_work_t *job, int status)
     }
     LOG_INFO("snapshot received", "peer=%llu index=%llu bytes=%llu", (unsigned long long)i->from,
              (unsigned long long)i->image.index, (unsigned long long)i->size);
-    p->config.image_received(p->config.arg, i->from, i->term, &i->image, i->path);
+    p->config.snapshot_received(p->config.arg, i->from, i->term, &i->image, i->path);
     in_free(i, true);
 }
 
@@ -170,7 +170,7 @@ static int in_begin(struct inlink *in, const Hf__ImageChunk *c)
     if (p->snapshot_in != NULL)
         return -EBUSY;
     struct snapshot_in *i = xcalloc(1, sizeof *i);
-    if (!p->config.image_wanted(p->config.arg, in->id, c->last_index, i->path, sizeof i->path)) {
+    if (!p->config.snapshot_wanted(p->config.arg, in->id, c->last_index, i->path, sizeof i->path)) {
         free(i);
         return -EALREADY;
     }

@@ -26,7 +26,7 @@ struct snapshot_out {
     struct peers *peers;
     uint64_t to;
     uint64_t term;
-    struct replica_image image; /* Owns image.conf. */
+    struct replica_snapshot_info image; /* Owns image.conf. */
     int fd;
     uint64_t size;
     uint64_t offset; /* Bytes read so far. */
@@ -84,7 +84,7 @@ static void out_end(struct snapshot_out *o, const char *why)
     o->stream = NULL;
     uv_close((uv_handle_t *)&o->timer, out_timer_closed);
     if (!p->closing)
-        p->config.image_sent(p->config.arg, o->to, o->image.index, why == NULL);
+        p->config.snapshot_sent(p->config.arg, o->to, o->image.index, why == NULL);
 }
 
 static void out_timeout(uv_timer_t *timer)
@@ -235,11 +235,11 @@ static int file_open(const char *path, int *ret_fd, uint64_t *ret_size)
     return 0;
 }
 
-int peers_send_image(struct peers *p,
-                     uint64_t to,
-                     uint64_t term,
-                     const struct replica_image *image,
-                     const char *path)
+int peers_send_snapshot(struct peers *p,
+                        uint64_t to,
+                        uint64_t term,
+                        const struct replica_snapshot_info *image,
+                        const char *path)
 {
     int fd = -1;
     uint64_t size = 0;

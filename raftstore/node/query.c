@@ -480,12 +480,12 @@ respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryRepl
     }
 }
 
-void query_answer(void *arg,
-                  const struct access *access,
-                  uint64_t frame_id,
-                  const Hf__Query *q,
-                  struct arena *arena,
-                  struct buf *out)
+void query_respond(void *arg,
+                   const struct access *access,
+                   uint64_t frame_id,
+                   const Hf__Query *q,
+                   struct arena *arena,
+                   struct buf *out)
 {
     struct node *n = arg;
     uint64_t now_ns = clock_mono_ns(n->clock);

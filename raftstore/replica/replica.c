@@ -125,12 +125,12 @@ static void config_fill(struct replica *r, const struct replica_config *c)
 
 static bool stored_snapshot_valid(const struct replica_stored *s)
 {
-    const struct replica_image *snapshot = &s->image;
+    const struct replica_snapshot_info *snapshot = &s->image;
     if (snapshot->index == 0)
         return true;
     return snapshot->index <= REPLICA_INDEX_MAX && snapshot->term >= 1 &&
            snapshot->term <= s->term && snapshot->conf_index >= 1 &&
-           snapshot->conf_index <= snapshot->index && codec_configuration_sound(snapshot->conf);
+           snapshot->conf_index <= snapshot->index && codec_configuration_valid(snapshot->conf);
 }
 
 /* Check that the stored term, snapshot and log are consistent with each other. */
@@ -144,7 +144,7 @@ static bool stored_valid(const struct replica_stored *s)
         if (e->term < term || e->index != s->entries[0].index + i || e->index > REPLICA_INDEX_MAX ||
             e->data.size > ENTRY_BYTES_LIMIT || e->type < RAFT_COMMAND || e->type > RAFT_CHANGE)
             return false;
-        if (e->type == RAFT_CHANGE && !codec_configuration_sound(e->data))
+        if (e->type == RAFT_CHANGE && !codec_configuration_valid(e->data))
             return false;
         if (e->index == s->image.index && e->term != s->image.term)
             return false;
@@ -498,11 +498,11 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
         p->inflight_snapshot_index = 0;
 }
 
-void replica_peer_ended(struct replica *r, uint64_t now_ns, uint64_t id)
+void replica_peer_exited(struct replica *r, uint64_t now_ns, uint64_t id)
 {
     replica_enter(r, now_ns);
     if (!r->stopped && !r->rebuild_wanted && !r->installing)
-        core_leader_ended(r, id);
+        core_leader_exited(r, id);
 }
 
 /* ---- End of a loop iteration ------------------------------------------------------------- */
@@ -592,7 +592,7 @@ struct replica_view replica_view(const struct replica *r)
     };
 }
 
-const struct replica_figures *replica_figures(const struct replica *r)
+const struct replica_metrics *replica_metrics(const struct replica *r)
 {
     return &r->figures;
 }

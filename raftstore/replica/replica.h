@@ -66,7 +66,7 @@ struct replica_write {
 };
 
 /* Raft metadata that identifies a snapshot of the lock table. */
-struct replica_image {
+struct replica_snapshot_info {
     uint64_t index;
     uint64_t term;
     uint64_t conf_index;
@@ -78,14 +78,14 @@ struct replica_io {
     void (*persist)(void *arg, const struct replica_write *w);
     /* Send a frame to a node. Frames may be lost, but not reordered within a connection. */
     void (*send)(void *arg, uint64_t to, const Hf__PeerFrame *frame);
-    /* Stream the newest durable snapshot to a node, then call replica_image_sent(). `term` is the
+    /* Stream the newest durable snapshot to a node, then call replica_snapshot_sent(). `term` is the
      * sender's current term. */
-    void (*send_image)(void *arg, uint64_t to, uint64_t term);
+    void (*send_snapshot)(void *arg, uint64_t to, uint64_t term);
     /* Snapshot the current state; call replica_snapshot_taken() once the snapshot is durable. */
-    void (*take_snapshot)(void *arg, const struct replica_image *snapshot);
-    /* Install the snapshot last passed to replica_receive_image(): atomically store it and drop the
-     * whole log, load it, then call replica_image_installed(). */
-    void (*install_image)(void *arg, const struct replica_image *snapshot);
+    void (*take_snapshot)(void *arg, const struct replica_snapshot_info *snapshot);
+    /* Install the snapshot last passed to replica_receive_snapshot(): atomically store it and drop the
+     * whole log, load it, then call replica_snapshot_installed(). */
+    void (*install_received_snapshot)(void *arg, const struct replica_snapshot_info *snapshot);
     /* The outcome of a submitted command. `result` is NULL unless status is REPLICA_OK. */
     void (*command_done)(void *arg,
                          uint64_t request_id,
@@ -159,7 +159,8 @@ struct replica_config {
     uint32_t level_newest; /* Highest feature level this program supports (wire/level.h). */
     /* How long all members must support a higher feature level before it is enabled. */
     uint64_t level_wait_ms;
-    bool found_by_all; /* Bootstrapping a cluster needs all initial members, not just a quorum. */
+    bool
+        bootstrap_needs_all; /* Bootstrapping a cluster needs all initial members, not just a quorum. */
     const struct replica_io *io;
     void *io_arg;
 };
@@ -168,7 +169,7 @@ struct replica_config {
 struct replica_stored {
     uint64_t term;
     uint64_t voted_for;
-    struct replica_image image; /* index 0 = none. */
+    struct replica_snapshot_info image; /* index 0 = none. */
     struct lock_table
         *table; /* Restored from the snapshot, or empty. The replica takes ownership on success. */
     /* Contiguous, starting at or below the snapshot index + 1; copied. */
@@ -203,18 +204,18 @@ void replica_receive(struct replica *r, uint64_t now_ns, uint64_t from, const Hf
 /* All writes up to this ticket are durable. */
 void replica_persisted(struct replica *r, uint64_t now_ns, uint64_t ticket);
 
-/* Report that the driver has received a complete snapshot. If libraft accepts it, io->install_image
+/* Report that the driver has received a complete snapshot. If libraft accepts it, io->install_received_snapshot
  * is called.
  * Return: true if the snapshot is being installed; otherwise the driver may discard it. */
-bool replica_receive_image(struct replica *r,
-                           uint64_t now_ns,
-                           uint64_t from,
-                           uint64_t leader_term,
-                           const struct replica_image *snapshot);
-void replica_image_installed(struct replica *r, uint64_t now_ns, struct lock_table *table);
+bool replica_receive_snapshot(struct replica *r,
+                              uint64_t now_ns,
+                              uint64_t from,
+                              uint64_t leader_term,
+                              const struct replica_snapshot_info *snapshot);
+void replica_snapshot_installed(struct replica *r, uint64_t now_ns, struct lock_table *table);
 
-/* Report the result of a snapshot transfer started by io->send_image. */
-void replica_image_sent(
+/* Report the result of a snapshot transfer started by io->send_snapshot. */
+void replica_snapshot_sent(
     struct replica *r, uint64_t now_ns, uint64_t to, uint64_t index, bool delivered);
 
 /* Report that the snapshot requested by io->take_snapshot is durable, or failed (`ok` false). */
@@ -225,7 +226,7 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
 
 /* Report that the process of peer `id` has certainly exited. If it was the leader, an election
  * starts without waiting for the election timeout. */
-void replica_peer_ended(struct replica *r, uint64_t now_ns, uint64_t id);
+void replica_peer_exited(struct replica *r, uint64_t now_ns, uint64_t id);
 
 /* Feature level support reported by a member. Call replica_member_level() whenever it, the
  * membership or the connections change. Pass this node's own id to set its `held` flag. */
@@ -304,10 +305,10 @@ uint64_t replica_cluster_now_ns(const struct replica *r,
                                 uint64_t now_ns);
 const struct raft_configuration *replica_members(const struct replica *r);
 
-/* List the initial members that bootstrap still waits for (config.found_by_all): those that have
+/* List the initial members that bootstrap still waits for (config.bootstrap_needs_all): those that have
  * not yet shown that their log is empty too.
  * Return: the number of ids stored, at most `max`; 0 if the node is not waiting. */
-unsigned replica_founders_missing(const struct replica *r, uint64_t *ret_ids, unsigned max);
+unsigned replica_bootstrap_missing(const struct replica *r, uint64_t *ret_ids, unsigned max);
 
 struct replica_view {
     enum raft_state state;
@@ -327,13 +328,13 @@ struct replica_view {
 struct replica_view replica_view(const struct replica *r);
 
 /* Metrics accumulated since the replica started. */
-struct replica_figures {
+struct replica_metrics {
     struct buckets commit;     /* Leader: latency from proposing an entry to its commit. */
     struct buckets read_round; /* Latency of obtaining a confirmed read index. */
     uint64_t elections_won;
     uint64_t tables_differ; /* Number of digest mismatches with other nodes. */
 };
-const struct replica_figures *replica_figures(const struct replica *r);
+const struct replica_metrics *replica_metrics(const struct replica *r);
 
 struct replica_queues {
     uint64_t reads;        /* Pending reads, including those of followers. */

@@ -30,7 +30,7 @@ static const struct raft_server *bootstrap_next_missing(const struct replica *r,
 bool bootstrap_is_waiting(const struct replica *r)
 {
     unsigned from = 0;
-    return r->config.found_by_all && bootstrap_is_blank(r) && r->leader_id == 0 &&
+    return r->config.bootstrap_needs_all && bootstrap_is_blank(r) && r->leader_id == 0 &&
            bootstrap_next_missing(r, &from) != NULL;
 }
 
@@ -45,7 +45,7 @@ bool bootstrap_on_vote_request(struct replica *r, uint64_t from, const struct ra
     return !bootstrap_is_waiting(r);
 }
 
-unsigned replica_founders_missing(const struct replica *r, uint64_t *ret_ids, unsigned max)
+unsigned replica_bootstrap_missing(const struct replica *r, uint64_t *ret_ids, unsigned max)
 {
     const struct raft_server *s;
     unsigned from = 0, n = 0;

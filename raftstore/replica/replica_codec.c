@@ -55,7 +55,7 @@ int codec_configuration_decode(struct bytes encoded, struct raft_configuration *
     return raft_configuration_decode(&buf, ret) == 0 ? 0 : -EINVAL;
 }
 
-bool codec_configuration_sound(struct bytes encoded)
+bool codec_configuration_valid(struct bytes encoded)
 {
     struct raft_configuration c;
     if (codec_configuration_decode(encoded, &c) != 0)
@@ -90,7 +90,7 @@ static bool parse_entry(const Hf__Entry *e, uint64_t term_min, uint64_t term_max
     case RAFT_BARRIER:
         return true;
     case RAFT_CHANGE:
-        return codec_configuration_sound(pack_bytes(e->data));
+        return codec_configuration_valid(pack_bytes(e->data));
     default:
         return false;
     }

@@ -157,7 +157,7 @@ static void core_update(struct replica *r, const struct raft_update *u, struct l
     if (u->flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR | RAFT_UPDATE_ENTRIES))
         core_persist(r, u, chunk);
     if (u->flags & RAFT_UPDATE_SNAPSHOT)
-        image_accepted(r, u);
+        snapshot_accepted(r, u);
     if (r->stopped)
         return;
     for (unsigned i = 0; (u->flags & RAFT_UPDATE_MESSAGES) && i < u->messages.n; i++)
@@ -301,7 +301,7 @@ static unsigned core_rank(const struct replica *r, uint64_t leader)
 /* Forget an exited leader and shorten the election timer; libraft has no API for this. A follower
  * without a leader votes for any up-to-date candidate. Timers are staggered to avoid split votes,
  * and the first is delayed until the other followers have noticed the exit too. */
-void core_leader_ended(struct replica *r, uint64_t id)
+void core_leader_exited(struct replica *r, uint64_t id)
 {
     if (r->core.state != RAFT_FOLLOWER || r->core.follower_state.current_leader.id != id)
         return;

@@ -164,7 +164,8 @@ static enum guard_verdict guard_append_result(struct replica *r,
         m->last_log_index = 0;
     }
     /* A heartbeat overtook the snapshot in flight; its rejection must not trigger another one. */
-    if (m->rejected > 0 && snapshot_is_inflight(r, from) && replica_rule(r, RULE_IMAGE_REJECTION)) {
+    if (m->rejected > 0 && snapshot_is_inflight(r, from) &&
+        replica_rule(r, RULE_SNAPSHOT_REJECTION)) {
         m->rejected = 0;
         m->last_log_index = 0;
     }
@@ -209,12 +210,12 @@ enum guard_verdict guard_message(struct replica *r,
     }
 }
 
-enum guard_verdict guard_image(struct replica *r,
-                               uint64_t from,
-                               uint64_t leader_term,
-                               const struct replica_image *snapshot,
-                               struct raft_append_entries_result *ret_response,
-                               const char **ret_why)
+enum guard_verdict guard_snapshot(struct replica *r,
+                                  uint64_t from,
+                                  uint64_t leader_term,
+                                  const struct replica_snapshot_info *snapshot,
+                                  struct raft_append_entries_result *ret_response,
+                                  const char **ret_why)
 {
     *ret_why = NULL;
     if (guard_alone(r)) {

@@ -45,7 +45,7 @@ static void snapshot_take(struct replica *r)
     r->taking_conf_index = r->conf_applied_index;
     r->taking_conf.size = 0;
     buf_add(&r->taking_conf, r->conf_applied.data, r->conf_applied.size);
-    struct replica_image snapshot = {
+    struct replica_snapshot_info snapshot = {
         .index = r->taking_index,
         .term = r->taking_term,
         .conf_index = r->taking_conf_index,
@@ -144,7 +144,7 @@ void replica_snapshot_taken(struct replica *r, uint64_t now_ns, uint64_t index, 
 bool snapshot_is_inflight(struct replica *r, uint64_t to)
 {
     const struct peer *p = replica_peer(r, to);
-    return p != NULL && p->inflight_snapshot_index != 0 && r->now_ns < p->image_until_ns;
+    return p != NULL && p->inflight_snapshot_index != 0 && r->now_ns < p->snapshot_deadline_ns;
 }
 
 /* Start a snapshot transfer unless one is in flight. libraft requests a resend whenever a heartbeat
@@ -152,15 +152,15 @@ bool snapshot_is_inflight(struct replica *r, uint64_t to)
 void snapshot_send(struct replica *r, const struct raft_message *m)
 {
     struct peer *p = replica_peer(r, m->server_id);
-    if (p == NULL || (snapshot_is_inflight(r, m->server_id) && replica_rule(r, RULE_ONE_IMAGE)))
+    if (p == NULL || (snapshot_is_inflight(r, m->server_id) && replica_rule(r, RULE_ONE_SNAPSHOT)))
         return;
     p->inflight_snapshot_index = m->install_snapshot.last_index;
-    p->image_until_ns = r->now_ns + REPLICA_SNAPSHOT_SEND_NS;
+    p->snapshot_deadline_ns = r->now_ns + REPLICA_SNAPSHOT_SEND_NS;
     p->snapshot_delivered_ns = 0;
-    r->io->send_image(r->io_arg, m->server_id, r->core.current_term);
+    r->io->send_snapshot(r->io_arg, m->server_id, r->core.current_term);
 }
 
-void replica_image_sent(
+void replica_snapshot_sent(
     struct replica *r, uint64_t now_ns, uint64_t to, uint64_t index, bool delivered)
 {
     replica_enter(r, now_ns);
@@ -169,13 +169,13 @@ void replica_image_sent(
         return;
     if (!delivered) {
         /* Back off: libraft retries at the next heartbeat, which would fail again. */
-        p->image_until_ns = r->now_ns + REPLICA_SNAPSHOT_RESEND_NS;
+        p->snapshot_deadline_ns = r->now_ns + REPLICA_SNAPSHOT_RESEND_NS;
         p->snapshot_delivered_ns = 0;
         return;
     }
     if (index != 0)
         p->inflight_snapshot_index = index; /* The driver may have sent a newer snapshot. */
-    p->image_until_ns = r->now_ns + REPLICA_SNAPSHOT_LOAD_NS;
+    p->snapshot_deadline_ns = r->now_ns + REPLICA_SNAPSHOT_LOAD_NS;
     p->snapshot_delivered_ns = r->now_ns;
 }
 
@@ -209,8 +209,9 @@ void snapshot_leader_begin(struct replica *r)
 
 /* ---- Installing -------------------------------------------------------------------------- */
 
-static bool
-snapshot_valid(const struct replica *r, const struct replica_image *snapshot, uint64_t leader_term)
+static bool snapshot_valid(const struct replica *r,
+                           const struct replica_snapshot_info *snapshot,
+                           uint64_t leader_term)
 {
     return codec_term_valid(r, leader_term) && snapshot->index >= 1 &&
            snapshot->index <= REPLICA_INDEX_MAX && snapshot->term >= 1 &&
@@ -229,11 +230,11 @@ snapshot_respond(struct replica *r, uint64_t to, const struct raft_append_entrie
     codec_send(r, &m);
 }
 
-bool replica_receive_image(struct replica *r,
-                           uint64_t now_ns,
-                           uint64_t from,
-                           uint64_t leader_term,
-                           const struct replica_image *snapshot)
+bool replica_receive_snapshot(struct replica *r,
+                              uint64_t now_ns,
+                              uint64_t from,
+                              uint64_t leader_term,
+                              const struct replica_snapshot_info *snapshot)
 {
     struct raft_append_entries_result response;
     const char *why = NULL;
@@ -248,7 +249,7 @@ bool replica_receive_image(struct replica *r,
                          (unsigned long long)from);
         return false;
     }
-    enum guard_verdict verdict = guard_image(r, from, leader_term, snapshot, &response, &why);
+    enum guard_verdict verdict = guard_snapshot(r, from, leader_term, snapshot, &response, &why);
     if (verdict != GUARD_PASS) {
         raft_configuration_close(&m.install_snapshot.conf);
         if (verdict == GUARD_RESPOND)
@@ -272,7 +273,7 @@ bool replica_receive_image(struct replica *r,
 /* Start installing a snapshot that libraft accepted. libraft has already cleared its log; the
  * replica keeps its own, on disk and in memory, until the snapshot is durable. Meanwhile no entry
  * is applied or reported as persisted. */
-void image_accepted(struct replica *r, const struct raft_update *u)
+void snapshot_accepted(struct replica *r, const struct raft_update *u)
 {
     struct buf conf = BUF_INIT;
     r->installing = true;
@@ -284,17 +285,17 @@ void image_accepted(struct replica *r, const struct raft_update *u)
         return;
     }
     codec_configuration_encode(&r->install.configuration, &conf);
-    struct replica_image snapshot = {
+    struct replica_snapshot_info snapshot = {
         .index = r->install.index,
         .term = r->install.term,
         .conf_index = r->install.configuration_index,
         .conf = bytes_of(conf.data, conf.size),
     };
-    r->io->install_image(r->io_arg, &snapshot);
+    r->io->install_received_snapshot(r->io_arg, &snapshot);
     buf_deinit(&conf);
 }
 
-void replica_image_installed(struct replica *r, uint64_t now_ns, struct lock_table *table)
+void replica_snapshot_installed(struct replica *r, uint64_t now_ns, struct lock_table *table)
 {
     struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT};
     replica_enter(r, now_ns);

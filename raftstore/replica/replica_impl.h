@@ -126,7 +126,7 @@ struct peer {
     uint64_t heard_ns;    /* Leader: time of the last response in this term; 0 = never. */
     uint64_t commit_sent; /* Leader: commit index last sent in AppendEntries. */
     uint64_t inflight_snapshot_index; /* Index of the snapshot in flight to the peer; 0 = none. */
-    uint64_t image_until_ns;          /* Deadline after which that snapshot counts as lost. */
+    uint64_t snapshot_deadline_ns;    /* Deadline after which that snapshot counts as lost. */
     uint64_t snapshot_delivered_ns;   /* Delivery time of the snapshot; 0 = not yet. */
     struct digest_mark digest;        /* Last digest the peer reported; index 0 = none. */
     bool connected;
@@ -231,7 +231,7 @@ struct replica {
     /* Reads. */
     struct read_list reads_new, reads_waiting, reads_forwarded;
     struct read_round rounds[2];
-    uint64_t asked_nonce, forward_leader,
+    uint64_t forward_nonce, forward_leader,
         forward_sent_ns;       /* ReadIndex request in flight; nonce 0 = none. */
     uint64_t forward_first_ns; /* Time of the request's first transmission. */
     uint64_t forward_retry_ns;
@@ -267,7 +267,7 @@ struct replica {
     uint64_t digest_newest, digest_sent, digest_sent_ns;
 
     uint64_t n_entries, n_commands, n_reads, n_rounds, n_elections, n_dropped;
-    struct replica_figures figures;
+    struct replica_metrics figures;
 };
 
 static inline bool replica_rule(const struct replica *r, enum replica_rule rule)
@@ -323,7 +323,7 @@ int core_step(struct replica *r, struct raft_event *event, struct log_chunk *chu
 int core_start(struct replica *r, uint64_t term, uint64_t voted_for);
 void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for);
 void core_timeouts(struct replica *r);
-void core_leader_ended(struct replica *r, uint64_t id);
+void core_leader_exited(struct replica *r, uint64_t id);
 uint64_t core_timeout_ns(const struct replica *r);
 void core_members_check(struct replica *r);
 
@@ -341,7 +341,7 @@ void write_free(struct replica *r);
 /* replica_codec.c */
 int codec_configuration_decode(struct bytes encoded, struct raft_configuration *ret);
 /* Return true if the configuration decodes. An invalid one causes a double free in libraft. */
-bool codec_configuration_sound(struct bytes encoded);
+bool codec_configuration_valid(struct bytes encoded);
 /* Return a member's address, or "?" for a non-member. The copy is valid until the next call. */
 const char *codec_address(struct replica *r, uint64_t id);
 void codec_configuration_encode(const struct raft_configuration *c, struct buf *ret);
@@ -377,12 +377,12 @@ enum guard_verdict guard_message(struct replica *r,
                                  struct raft_message *m,
                                  struct raft_append_entries_result *ret_response,
                                  const char **ret_why);
-enum guard_verdict guard_image(struct replica *r,
-                               uint64_t from,
-                               uint64_t leader_term,
-                               const struct replica_image *snapshot,
-                               struct raft_append_entries_result *ret_response,
-                               const char **ret_why);
+enum guard_verdict guard_snapshot(struct replica *r,
+                                  uint64_t from,
+                                  uint64_t leader_term,
+                                  const struct replica_snapshot_info *snapshot,
+                                  struct raft_append_entries_result *ret_response,
+                                  const char **ret_why);
 /* Return true if libraft's configuration matches the newest one in the log. */
 bool guard_configuration(struct replica *r);
 
@@ -441,7 +441,7 @@ uint64_t level_wake_ns(const struct replica *r);
 
 /* replica_image.c */
 void snapshot_send(struct replica *r, const struct raft_message *m);
-void image_accepted(struct replica *r, const struct raft_update *u);
+void snapshot_accepted(struct replica *r, const struct raft_update *u);
 void snapshot_flush(struct replica *r);
 uint64_t snapshot_wake_ns(const struct replica *r);
 /* Update the snapshot transfer state from a follower's response in the current term. */

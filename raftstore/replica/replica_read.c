@@ -251,7 +251,7 @@ static uint64_t read_step_ns(const struct replica *r)
 
 static void forward_abort(struct replica *r)
 {
-    r->asked_nonce = 0;
+    r->forward_nonce = 0;
     reads_move(&r->reads_new, &r->reads_forwarded);
 }
 
@@ -260,7 +260,7 @@ static void forward_send(struct replica *r)
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__ReadIndex m = HF__READ_INDEX__INIT;
     r->forward_sent_ns = r->now_ns;
-    m.nonce = r->asked_nonce;
+    m.nonce = r->forward_nonce;
     frame.body_case = HF__PEER_FRAME__BODY_READ_INDEX;
     frame.read_index = &m;
     outbox_send(r, r->leader_id, &frame);
@@ -269,7 +269,7 @@ static void forward_send(struct replica *r)
 static void forward_begin(struct replica *r)
 {
     reads_move(&r->reads_forwarded, &r->reads_new);
-    r->asked_nonce = ++r->nonce;
+    r->forward_nonce = ++r->nonce;
     r->forward_leader = r->leader_id;
     r->forward_first_ns = r->now_ns;
     r->n_rounds++;
@@ -278,7 +278,7 @@ static void forward_begin(struct replica *r)
 
 void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResult *m)
 {
-    if (r->asked_nonce == 0 || m->nonce != r->asked_nonce || from != r->forward_leader ||
+    if (r->forward_nonce == 0 || m->nonce != r->forward_nonce || from != r->forward_leader ||
         m->index > REPLICA_INDEX_MAX)
         return;
     if (!m->ok) {
@@ -286,7 +286,7 @@ void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResu
         r->forward_retry_ns = r->now_ns + read_step_ns(r);
         return;
     }
-    r->asked_nonce = 0;
+    r->forward_nonce = 0;
     buckets_add(&r->figures.read_round, r->now_ns - r->forward_first_ns);
     reads_confirm(r, &r->reads_forwarded, m->index);
 }
@@ -295,11 +295,11 @@ void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResu
  * attempt is still accepted. */
 static void forward_flush(struct replica *r)
 {
-    if (r->asked_nonce != 0 && (r->forward_leader != r->leader_id || r->reads_forwarded.n == 0))
+    if (r->forward_nonce != 0 && (r->forward_leader != r->leader_id || r->reads_forwarded.n == 0))
         forward_abort(r);
-    if (r->asked_nonce != 0 && r->now_ns >= r->forward_sent_ns + 4 * read_step_ns(r))
+    if (r->forward_nonce != 0 && r->now_ns >= r->forward_sent_ns + 4 * read_step_ns(r))
         forward_send(r);
-    if (r->asked_nonce == 0 && r->reads_new.n > 0 && r->leader_id != 0 &&
+    if (r->forward_nonce == 0 && r->reads_new.n > 0 && r->leader_id != 0 &&
         r->leader_id != r->config.id && r->now_ns >= r->forward_retry_ns)
         forward_begin(r);
 }
@@ -386,7 +386,7 @@ uint64_t read_wake_ns(const struct replica *r)
         if (r->rounds[i].open)
             at = earlier(at, r->rounds[i].sent_ns + 2 * read_step_ns(r));
     }
-    if (r->asked_nonce != 0)
+    if (r->forward_nonce != 0)
         at = earlier(at, r->forward_sent_ns + 4 * read_step_ns(r));
     else if (r->reads_new.n > 0 && r->state != RAFT_LEADER && r->leader_id != 0)
         at = earlier(at, r->forward_retry_ns);

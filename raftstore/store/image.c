@@ -9,18 +9,18 @@
 #include "raftstore/store/image_internal.h"
 #include "raftstore/store/store_files.h"
 
-static void value(struct image_meta_value **next, uint64_t *number, const char *key)
+static void value(struct snapshot_meta_value **next, uint64_t *number, const char *key)
 {
     (void)snprintf((*next)->key, sizeof(*next)->key, "%s", key);
     (*next)->value = number;
     (*next)++;
 }
 
-unsigned image_meta_values(struct image_meta *m,
-                           int version,
-                           struct image_meta_value ret[IMAGE_META_VALUES_MAX])
+unsigned snapshot_meta_values(struct snapshot_meta *m,
+                              int version,
+                              struct snapshot_meta_value ret[SNAPSHOT_META_VALUES_MAX])
 {
-    struct image_meta_value *at = ret;
+    struct snapshot_meta_value *at = ret;
     value(&at, &m->image.index, "raft_index");
     value(&at, &m->image.term, "raft_term");
     value(&at, &m->image.conf_index, "raft_conf_index");
@@ -38,11 +38,11 @@ unsigned image_meta_values(struct image_meta *m,
     value(&at, &m->row.meta.limits.directories_max, "directories_max");
     value(&at, &m->row.meta.digest.lo, "digest_lo");
     value(&at, &m->row.meta.digest.hi, "digest_hi");
-    for (unsigned i = 0; i < image_n_tables(version); i++) {
+    for (unsigned i = 0; i < snapshot_n_tables(version); i++) {
         char key[32];
-        (void)snprintf(key, sizeof key, "%s_rows", image_tables[i].name);
+        (void)snprintf(key, sizeof key, "%s_rows", snapshot_tables[i].name);
         value(&at, &m->tables[i].n_rows, key);
-        (void)snprintf(key, sizeof key, "%s_checksum", image_tables[i].name);
+        (void)snprintf(key, sizeof key, "%s_checksum", snapshot_tables[i].name);
         value(&at, &m->tables[i].sum, key);
     }
     if (version >= 4)
@@ -55,10 +55,10 @@ unsigned image_meta_values(struct image_meta *m,
     return (unsigned)(at - ret);
 }
 
-uint64_t image_meta_sum(struct image_meta *m, int version)
+uint64_t snapshot_meta_sum(struct snapshot_meta *m, int version)
 {
-    struct image_meta_value values[IMAGE_META_VALUES_MAX];
-    unsigned n_values = image_meta_values(m, version, values);
+    struct snapshot_meta_value values[SNAPSHOT_META_VALUES_MAX];
+    unsigned n_values = snapshot_meta_values(m, version, values);
     uint32_t sum = 0;
     for (unsigned i = 0; i < n_values; i++) {
         uint8_t le[8];
@@ -76,8 +76,8 @@ struct writer {
     const char *path;
     const atomic_bool *stop;
     int version; /* Format version being written. */
-    struct image_meta meta;
-    struct image_cursor cursors[IMAGE_TABLES];
+    struct snapshot_meta meta;
+    struct snapshot_cursor cursors[SNAPSHOT_TABLES];
     char *message;
 };
 
@@ -91,10 +91,10 @@ static int write_row(void *arg, const struct lock_row *row)
     if (w->stop != NULL && atomic_load_explicit(w->stop, memory_order_relaxed))
         return fail_with(-ECANCELED, w->path, "given up", &w->message);
     unsigned i = 0;
-    while (image_tables[i].type != row->type)
+    while (snapshot_tables[i].type != row->type)
         i++;
     /* The cast is safe: a writing cursor does not modify the row. */
-    image_row(&w->cursors[i], &image_tables[i], (struct lock_row *)(uintptr_t)row);
+    snapshot_row(&w->cursors[i], &snapshot_tables[i], (struct lock_row *)(uintptr_t)row);
     return sql_run(w->cursors[i].stmt, w->path, "can't be written", &w->message);
 }
 
@@ -105,8 +105,8 @@ static int write_meta(struct writer *w)
         sql_prepare(w->db, w->path, "INSERT INTO meta(key, value) VALUES(?,?)", &stmt, &w->message);
     if (error != 0)
         return error;
-    struct image_meta_value values[IMAGE_META_VALUES_MAX];
-    unsigned n_values = image_meta_values(&w->meta, w->version, values);
+    struct snapshot_meta_value values[SNAPSHOT_META_VALUES_MAX];
+    unsigned n_values = snapshot_meta_values(&w->meta, w->version, values);
     for (unsigned i = 0; i < n_values && error == 0; i++) {
         (void)sqlite3_bind_text(stmt, 1, values[i].key, -1, SQLITE_STATIC);
         (void)sql_bind_u64(stmt, 2, *values[i].value);
@@ -121,7 +121,7 @@ static int write_meta(struct writer *w)
     }
     if (error == 0) {
         (void)sqlite3_bind_text(stmt, 1, "checksum", -1, SQLITE_STATIC);
-        (void)sql_bind_u64(stmt, 2, image_meta_sum(&w->meta, w->version));
+        (void)sql_bind_u64(stmt, 2, snapshot_meta_sum(&w->meta, w->version));
         error = sql_run(stmt, w->path, "can't be written", &w->message);
     }
     return error;
@@ -135,16 +135,16 @@ static int make_tables(struct writer *w)
                "PRAGMA cache_size=-4096; PRAGMA temp_store=MEMORY; PRAGMA application_id=%d;"
                "PRAGMA user_version=%d; BEGIN; CREATE TABLE meta(key TEXT, value);",
                SNAPSHOT_APPLICATION_ID, w->version);
-    for (unsigned i = 0; i < image_n_tables(w->version); i++)
-        buf_printf(&sql, "CREATE TABLE %s(%s%s%s);", image_tables[i].name, image_tables[i].columns,
-                   w->version >= 6 ? image_tables[i].columns_6 : "",
-                   w->version >= 7 ? image_tables[i].columns_7 : "");
+    for (unsigned i = 0; i < snapshot_n_tables(w->version); i++)
+        buf_printf(&sql, "CREATE TABLE %s(%s%s%s);", snapshot_tables[i].name,
+                   snapshot_tables[i].columns, w->version >= 6 ? snapshot_tables[i].columns_6 : "",
+                   w->version >= 7 ? snapshot_tables[i].columns_7 : "");
     buf_add(&sql, "", 1);
     int error = sql_exec(w->db, w->path, (const char *)sql.data, &w->message);
-    for (unsigned i = 0; i < image_n_tables(w->version) && error == 0; i++) {
+    for (unsigned i = 0; i < snapshot_n_tables(w->version) && error == 0; i++) {
         sql.size = 0;
-        buf_printf(&sql, "INSERT INTO %s VALUES(?", image_tables[i].name);
-        for (int j = 1; j < image_tables[i].n_columns[w->version - 1]; j++)
+        buf_printf(&sql, "INSERT INTO %s VALUES(?", snapshot_tables[i].name);
+        for (int j = 1; j < snapshot_tables[i].n_columns[w->version - 1]; j++)
             buf_printf(&sql, ",?");
         buf_add(&sql, ")", 2);
         error =
@@ -162,15 +162,15 @@ static int write_database(struct writer *w, const struct lock_table *table, int6
                  : level == 1                  ? 4
                  : level < LOCK_LEVEL_IDENTITY ? 5
                  : level < LOCK_LEVEL_FAIRNESS ? 6
-                                               : IMAGE_FORMAT_VERSION;
-    for (unsigned i = 0; i < IMAGE_TABLES; i++)
-        w->cursors[i] = (struct image_cursor){
+                                               : SNAPSHOT_FORMAT_VERSION;
+    for (unsigned i = 0; i < SNAPSHOT_TABLES; i++)
+        w->cursors[i] = (struct snapshot_cursor){
             .writing = true, .version = w->version, .wall_offset_ns = wall_offset_ns};
     int error = make_tables(w);
     if (error == 0)
         error = lock_export(table, write_row, w);
-    for (unsigned i = 0; i < IMAGE_TABLES; i++) {
-        struct image_cursor *c = &w->cursors[i];
+    for (unsigned i = 0; i < SNAPSHOT_TABLES; i++) {
+        struct snapshot_cursor *c = &w->cursors[i];
         w->meta.tables[i].n_rows = c->n_rows;
         w->meta.tables[i].sum = c->sum;
         (void)sqlite3_finalize(c->stmt); /* Any error was already reported. */
@@ -187,7 +187,7 @@ static int write_database(struct writer *w, const struct lock_table *table, int6
 
 int snapshot_file_write_until(const char *path,
                               const struct lock_table *table,
-                              const struct replica_image *snapshot,
+                              const struct replica_snapshot_info *snapshot,
                               int64_t wall_offset_ns,
                               const atomic_bool *stop,
                               char **ret_message)
@@ -212,18 +212,18 @@ int snapshot_file_write_until(const char *path,
     return error;
 }
 
-int image_write(const char *path,
-                const struct lock_table *table,
-                const struct replica_image *snapshot,
-                int64_t wall_offset_ns,
-                char **ret_message)
+int snapshot_file_write(const char *path,
+                        const struct lock_table *table,
+                        const struct replica_snapshot_info *snapshot,
+                        int64_t wall_offset_ns,
+                        char **ret_message)
 {
     return snapshot_file_write_until(path, table, snapshot, wall_offset_ns, NULL, ret_message);
 }
 
-int image_write_bytes(const struct lock_table *table,
-                      const struct replica_image *snapshot,
-                      struct bytes *ret_bytes)
+int snapshot_file_write_bytes(const struct lock_table *table,
+                              const struct replica_snapshot_info *snapshot,
+                              struct bytes *ret_bytes)
 {
     struct writer w = {.path = ":memory:", .meta.image = *snapshot};
     int error = sql_open(w.path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &w.db, &w.message);

@@ -23,7 +23,7 @@
 #include "raftstore/lock/lock.h"
 #include "raftstore/replica/replica.h"
 
-#define IMAGE_FORMAT_VERSION 7 /* Newest format version. */
+#define SNAPSHOT_FORMAT_VERSION 7 /* Newest format version. */
 
 /* Write the table and its Raft metadata to `path`, replacing any existing file. The file is fsynced
  * and has no WAL.
@@ -31,31 +31,33 @@
  * @wall_offset_ns: wall clock minus cluster time, for the informational columns.
  * @ret_message: on failure, a malloc()ed error message that names the file.
  * Return: 0 or a negative errno. */
-int image_write(const char *path,
-                const struct lock_table *table,
-                const struct replica_image *snapshot,
-                int64_t wall_offset_ns,
-                char **ret_message);
+int snapshot_file_write(const char *path,
+                        const struct lock_table *table,
+                        const struct replica_snapshot_info *snapshot,
+                        int64_t wall_offset_ns,
+                        char **ret_message);
 
-/* Read a file written by image_write(). The caller frees the returned table and the metadata's
+/* Read a file written by snapshot_file_write(). The caller frees the returned table and the metadata's
  * conf.data.
  * Return: 0; -EBADMSG if the file is corrupt or has a newer format; another negative errno. */
-int image_read(const char *path,
-               struct lock_table **ret_table,
-               struct replica_image *ret_snapshot,
-               char **ret_message);
+int snapshot_file_read(const char *path,
+                       struct lock_table **ret_table,
+                       struct replica_snapshot_info *ret_snapshot,
+                       char **ret_message);
 
 /* Verify a whole snapshot file, and that it has the expected index, term and configuration.
  * Return: 0; -EBADMSG if it is corrupt or does not match; another negative errno. On failure
  * *ret_message is a malloc()ed error message. */
-int image_check(const char *path, const struct replica_image *expected, char **ret_message);
+int snapshot_file_check(const char *path,
+                        const struct replica_snapshot_info *expected,
+                        char **ret_message);
 
-/* In-memory variants of image_write() and image_read(). The caller frees the results. */
-int image_write_bytes(const struct lock_table *table,
-                      const struct replica_image *snapshot,
-                      struct bytes *ret_bytes);
-int image_read_bytes(struct bytes in,
-                     struct lock_table **ret_table,
-                     struct replica_image *ret_snapshot);
+/* In-memory variants of snapshot_file_write() and snapshot_file_read(). The caller frees the results. */
+int snapshot_file_write_bytes(const struct lock_table *table,
+                              const struct replica_snapshot_info *snapshot,
+                              struct bytes *ret_bytes);
+int snapshot_file_read_bytes(struct bytes in,
+                             struct lock_table **ret_table,
+                             struct replica_snapshot_info *ret_snapshot);
 
 #endif

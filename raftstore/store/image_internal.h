@@ -9,43 +9,43 @@
 
 #define SNAPSHOT_APPLICATION_ID 0x4866496d /* "HfIm". */
 
-/* Maximum number of numeric key-value rows in the meta table; image_meta_values() defines their
+/* Maximum number of numeric key-value rows in the meta table; snapshot_meta_values() defines their
  * order. */
-#define IMAGE_META_VALUES_MAX (21 + 2 * IMAGE_TABLES)
+#define SNAPSHOT_META_VALUES_MAX (21 + 2 * SNAPSHOT_TABLES)
 
-struct image_meta {
-    struct replica_image image;
+struct snapshot_meta {
+    struct replica_snapshot_info image;
     struct lock_row row; /* LOCK_ROW_META. */
     struct {
         uint64_t n_rows, sum;
-    } tables[IMAGE_TABLES];
+    } tables[SNAPSHOT_TABLES];
 };
 
-struct image_meta_value {
+struct snapshot_meta_value {
     char key[32];
     uint64_t *value;
 };
 
 /* List the numeric meta rows of a format version. Return: their number. */
-unsigned image_meta_values(struct image_meta *m,
-                           int version,
-                           struct image_meta_value ret[IMAGE_META_VALUES_MAX]);
+unsigned snapshot_meta_values(struct snapshot_meta *m,
+                              int version,
+                              struct snapshot_meta_value ret[SNAPSHOT_META_VALUES_MAX]);
 
 /* Checksum over all values and the configuration. */
-uint64_t image_meta_sum(struct image_meta *m, int version);
+uint64_t snapshot_meta_sum(struct snapshot_meta *m, int version);
 
-/* Like image_write(), but fails with -ECANCELED once *stop is true. `stop` may be NULL. */
+/* Like snapshot_file_write(), but fails with -ECANCELED once *stop is true. `stop` may be NULL. */
 int snapshot_file_write_until(const char *path,
                               const struct lock_table *table,
-                              const struct replica_image *snapshot,
+                              const struct replica_snapshot_info *snapshot,
                               int64_t wall_offset_ns,
                               const atomic_bool *stop,
                               char **ret_message);
 
-/* image_read_bytes() that fails with -ECANCELED when *stop becomes true; NULL = never. */
+/* snapshot_file_read_bytes() that fails with -ECANCELED when *stop becomes true; NULL = never. */
 int snapshot_file_read_bytes_until(struct bytes in,
                                    const atomic_bool *stop,
                                    struct lock_table **ret_table,
-                                   struct replica_image *ret_snapshot);
+                                   struct replica_snapshot_info *ret_snapshot);
 
 #endif

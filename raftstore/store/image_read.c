@@ -14,7 +14,7 @@ struct reader {
     uint64_t size_bytes; /* File size. */
     int version;         /* Format version of the file. */
     struct lock_table *table;
-    struct image_meta meta;
+    struct snapshot_meta meta;
     const atomic_bool *stop; /* May be NULL. */
     char *message;
 };
@@ -37,10 +37,10 @@ static int check_file(struct reader *r)
                             (unsigned long long)r->size_bytes, (long long)n_pages * page_bytes);
     if (application != SNAPSHOT_APPLICATION_ID || version < 1)
         return fail_damaged(&r->message, r->path, "it is no image of a lock table");
-    if (version > IMAGE_FORMAT_VERSION)
+    if (version > SNAPSHOT_FORMAT_VERSION)
         return fail_damaged(&r->message, r->path,
                             "its format is version %lld, this program knows up to %d",
-                            (long long)version, IMAGE_FORMAT_VERSION);
+                            (long long)version, SNAPSHOT_FORMAT_VERSION);
     r->version = (int)version;
     SQL_STMT *stmt = NULL;
     error = sql_prepare(r->db, r->path, "PRAGMA quick_check(1)", &stmt, &r->message);
@@ -72,8 +72,8 @@ static int read_meta(struct reader *r)
     SQL_STMT *stmt = NULL;
     int error = sql_prepare(r->db, r->path, "SELECT key, value FROM meta ORDER BY rowid", &stmt,
                             &r->message);
-    struct image_meta_value values[IMAGE_META_VALUES_MAX];
-    unsigned n_values = image_meta_values(&r->meta, r->version, values);
+    struct snapshot_meta_value values[SNAPSHOT_META_VALUES_MAX];
+    unsigned n_values = snapshot_meta_values(&r->meta, r->version, values);
     for (unsigned i = 0; i < n_values && error == 0; i++) {
         error = step_meta(r, stmt, values[i].key);
         if (error == 0)
@@ -89,7 +89,7 @@ static int read_meta(struct reader *r)
             memcpy((void *)(uintptr_t)r->meta.image.conf.data, conf.data, conf.size);
         error = step_meta(r, stmt, "checksum");
     }
-    if (error == 0 && sql_u64(stmt, 1) != image_meta_sum(&r->meta, r->version))
+    if (error == 0 && sql_u64(stmt, 1) != snapshot_meta_sum(&r->meta, r->version))
         error = fail_damaged(&r->message, r->path, "its table meta does not match its checksum");
     if (error == 0 && r->meta.row.meta.level > LEVEL_NEWEST)
         error = fail_damaged(&r->message, r->path,
@@ -106,7 +106,7 @@ static int import(struct reader *r, const struct lock_row *row, const char *tabl
     return fail_damaged(&r->message, r->path, "a row of its table %s contradicts others", table);
 }
 
-static int read_rows(struct reader *r, const struct image_table *t, struct image_cursor *c)
+static int read_rows(struct reader *r, const struct snapshot_table *t, struct snapshot_cursor *c)
 {
     struct lock_row row;
     int rc;
@@ -114,7 +114,7 @@ static int read_rows(struct reader *r, const struct image_table *t, struct image
         if (r->stop != NULL && atomic_load(r->stop))
             return -ECANCELED;
         memset(&row, 0, sizeof row);
-        image_row(c, t, &row);
+        snapshot_row(c, t, &row);
         if (c->bad)
             return fail_damaged(&r->message, r->path, "a row of its table %s is not valid",
                                 t->name);
@@ -129,8 +129,8 @@ static int read_rows(struct reader *r, const struct image_table *t, struct image
 
 static int read_table(struct reader *r, unsigned i)
 {
-    const struct image_table *t = &image_tables[i];
-    struct image_cursor c = {.version = r->version};
+    const struct snapshot_table *t = &snapshot_tables[i];
+    struct snapshot_cursor c = {.version = r->version};
     int n_columns = t->n_columns[r->version - 1];
     if (t->type == LOCK_ROW_HOLD && r->meta.tables[i].n_rows < r->size_bytes)
         lock_import_reserve(r->table, r->meta.tables[i].n_rows);
@@ -159,15 +159,16 @@ static int read_all(struct reader *r)
     r->table = lock_table_new();
     r->meta.row.type = LOCK_ROW_META;
     error = import(r, &r->meta.row, "meta");
-    for (unsigned i = 0; i < image_n_tables(r->version) && error == 0; i++)
+    for (unsigned i = 0; i < snapshot_n_tables(r->version) && error == 0; i++)
         error = read_table(r, i);
     if (error == 0 && lock_import_finish(r->table) != 0)
         error = fail_damaged(&r->message, r->path, "its content does not match its digest");
     return error;
 }
 
-static int
-read_database(struct reader *r, struct lock_table **ret_table, struct replica_image *ret_snapshot)
+static int read_database(struct reader *r,
+                         struct lock_table **ret_table,
+                         struct replica_snapshot_info *ret_snapshot)
 {
     int error = read_all(r);
     (void)sqlite3_close(r->db); /* Read-only, so errors do not matter. */
@@ -181,10 +182,10 @@ read_database(struct reader *r, struct lock_table **ret_table, struct replica_im
     return 0;
 }
 
-int image_read(const char *path,
-               struct lock_table **ret_table,
-               struct replica_image *ret_snapshot,
-               char **ret_message)
+int snapshot_file_read(const char *path,
+                       struct lock_table **ret_table,
+                       struct replica_snapshot_info *ret_snapshot,
+                       char **ret_message)
 {
     struct reader r = {.path = path, .size_bytes = files_size(path)};
     int error = sql_open_immutable(path, &r.db, &r.message);
@@ -195,11 +196,13 @@ int image_read(const char *path,
     return error;
 }
 
-int image_check(const char *path, const struct replica_image *expected, char **ret_message)
+int snapshot_file_check(const char *path,
+                        const struct replica_snapshot_info *expected,
+                        char **ret_message)
 {
     struct lock_table *table;
-    struct replica_image snapshot;
-    int rv = image_read(path, &table, &snapshot, ret_message);
+    struct replica_snapshot_info snapshot;
+    int rv = snapshot_file_read(path, &table, &snapshot, ret_message);
     if (rv < 0)
         return rv;
     bool same = snapshot.index == expected->index && snapshot.term == expected->term &&
@@ -213,9 +216,9 @@ int image_check(const char *path, const struct replica_image *expected, char **r
     return -EBADMSG;
 }
 
-int image_read_bytes(struct bytes in,
-                     struct lock_table **ret_table,
-                     struct replica_image *ret_snapshot)
+int snapshot_file_read_bytes(struct bytes in,
+                             struct lock_table **ret_table,
+                             struct replica_snapshot_info *ret_snapshot)
 {
     return snapshot_file_read_bytes_until(in, NULL, ret_table, ret_snapshot);
 }
@@ -223,7 +226,7 @@ int image_read_bytes(struct bytes in,
 int snapshot_file_read_bytes_until(struct bytes in,
                                    const atomic_bool *stop,
                                    struct lock_table **ret_table,
-                                   struct replica_image *ret_snapshot)
+                                   struct replica_snapshot_info *ret_snapshot)
 {
     struct reader r = {.path = "image in memory", .size_bytes = in.size, .stop = stop};
     int error = sql_open(":memory:", SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &r.db, &r.message);

@@ -5,7 +5,7 @@
 
 #include "raftstore/base/clock.h"
 
-static void add_sum_u64(struct image_cursor *c, uint64_t value)
+static void add_sum_u64(struct snapshot_cursor *c, uint64_t value)
 {
     uint8_t *p = buf_reserve(&c->values, 8);
     for (int i = 0; i < 8; i++)
@@ -13,14 +13,14 @@ static void add_sum_u64(struct image_cursor *c, uint64_t value)
     c->values.size += 8;
 }
 
-static void add_sum_bytes(struct image_cursor *c, struct bytes b)
+static void add_sum_bytes(struct snapshot_cursor *c, struct bytes b)
 {
     add_sum_u64(c, b.size);
     if (b.size > 0)
         buf_add(&c->values, b.data, b.size);
 }
 
-static void u64(struct image_cursor *c, uint64_t *value)
+static void u64(struct snapshot_cursor *c, uint64_t *value)
 {
     if (c->writing)
         (void)sql_bind_u64(c->stmt, c->column + 1, *value);
@@ -30,7 +30,7 @@ static void u64(struct image_cursor *c, uint64_t *value)
     add_sum_u64(c, *value);
 }
 
-static void u32(struct image_cursor *c, uint32_t *value)
+static void u32(struct snapshot_cursor *c, uint32_t *value)
 {
     uint64_t wide = *value;
     u64(c, &wide);
@@ -40,7 +40,7 @@ static void u32(struct image_cursor *c, uint32_t *value)
     c->bad = c->bad || *value != wide;
 }
 
-static void flag(struct image_cursor *c, bool *value)
+static void flag(struct snapshot_cursor *c, bool *value)
 {
     uint64_t wide = *value;
     u64(c, &wide);
@@ -76,7 +76,7 @@ static bool is_text(struct bytes b)
     return true;
 }
 
-static void bytes(struct image_cursor *c, struct bytes *b)
+static void bytes(struct snapshot_cursor *c, struct bytes *b)
 {
     if (!c->writing)
         *b = sql_bytes(c->stmt, c->column);
@@ -92,7 +92,7 @@ static void bytes(struct image_cursor *c, struct bytes *b)
 /* Bind or read an enum stored as text. `words` is NULL-terminated; words[i] names the value first +
  * i. */
 static unsigned
-word(struct image_cursor *c, const char *const *words, unsigned first, unsigned value)
+word(struct snapshot_cursor *c, const char *const *words, unsigned first, unsigned value)
 {
     struct bytes b = {0};
     unsigned n = 0;
@@ -110,13 +110,13 @@ word(struct image_cursor *c, const char *const *words, unsigned first, unsigned 
     return first;
 }
 
-static void mode(struct image_cursor *c, enum lock_mode *value)
+static void mode(struct snapshot_cursor *c, enum lock_mode *value)
 {
     static const char *const words[] = {"shared", "exclusive", NULL};
     *value = (enum lock_mode)word(c, words, LOCK_SHARED, *value);
 }
 
-static void kind(struct image_cursor *c, enum lock_kind *value)
+static void kind(struct snapshot_cursor *c, enum lock_kind *value)
 {
     static const char *const words[] = {"api",   "excl", "mkdir",     "symlink", "flock",
                                         "posix", "ofd",  "directory", NULL};
@@ -125,7 +125,7 @@ static void kind(struct image_cursor *c, enum lock_kind *value)
 
 /* Bind or read an informational column: a cluster time as wall-clock milliseconds, or NULL if
  * unset. */
-static void wall(struct image_cursor *c, uint64_t cluster_ns)
+static void wall(struct snapshot_cursor *c, uint64_t cluster_ns)
 {
     bool none = cluster_ns == 0 || cluster_ns == LOCK_DEADLINE_NEVER;
     int64_t ms = 0;
@@ -145,7 +145,7 @@ static void wall(struct image_cursor *c, uint64_t cluster_ns)
     add_sum_u64(c, (uint64_t)ms);
 }
 
-static void row_directory(struct image_cursor *c, struct lock_row *r)
+static void row_directory(struct snapshot_cursor *c, struct lock_row *r)
 {
     bytes(c, &r->directory.path);
     u64(c, &r->directory.directory_id);
@@ -163,7 +163,7 @@ static void row_directory(struct image_cursor *c, struct lock_row *r)
         bytes(c, &r->directory.user);
 }
 
-static void row_session(struct image_cursor *c, struct lock_row *r)
+static void row_session(struct snapshot_cursor *c, struct lock_row *r)
 {
     u64(c, &r->session.session_id);
     bytes(c, &r->session.host);
@@ -175,7 +175,7 @@ static void row_session(struct image_cursor *c, struct lock_row *r)
     flag(c, &r->session.lapsed);
 }
 
-static void row_result(struct image_cursor *c, struct lock_row *r)
+static void row_result(struct snapshot_cursor *c, struct lock_row *r)
 {
     struct lock_result *result = &r->result.result;
     uint32_t code = (uint32_t)result->code;
@@ -193,7 +193,7 @@ static void row_result(struct image_cursor *c, struct lock_row *r)
         u64(c, &result->file_id);
 }
 
-static void row_hold(struct image_cursor *c, struct lock_row *r)
+static void row_hold(struct snapshot_cursor *c, struct lock_row *r)
 {
     bytes(c, &r->hold.path);
     bytes(c, &r->hold.owner);
@@ -236,7 +236,7 @@ static void row_hold(struct image_cursor *c, struct lock_row *r)
 
 /* A waiter's first path is stored in lock_id. The others share one column, separated by "//", which
  * no path contains. */
-static void waiter_paths(struct image_cursor *c, struct lock_row *r)
+static void waiter_paths(struct snapshot_cursor *c, struct lock_row *r)
 {
     bytes(c, &r->waiter.paths[0]);
     struct bytes rest = {0};
@@ -266,7 +266,7 @@ static void waiter_paths(struct image_cursor *c, struct lock_row *r)
     }
 }
 
-static void row_waiter(struct image_cursor *c, struct lock_row *r)
+static void row_waiter(struct snapshot_cursor *c, struct lock_row *r)
 {
     waiter_paths(c, r);
     bytes(c, &r->waiter.owner);
@@ -300,20 +300,20 @@ static void row_waiter(struct image_cursor *c, struct lock_row *r)
     }
 }
 
-static void row_delay(struct image_cursor *c, struct lock_row *r)
+static void row_delay(struct snapshot_cursor *c, struct lock_row *r)
 {
     bytes(c, &r->delay.path);
     wall(c, r->delay.until_ns);
     u64(c, &r->delay.until_ns);
 }
 
-static void row_node(struct image_cursor *c, struct lock_row *r)
+static void row_node(struct snapshot_cursor *c, struct lock_row *r)
 {
     u64(c, &r->node.node_id);
     bytes(c, &r->node.host);
 }
 
-static void row_file(struct image_cursor *c, struct lock_row *r)
+static void row_file(struct snapshot_cursor *c, struct lock_row *r)
 {
     bytes(c, &r->file.path);
     bytes(c, &r->file.text);
@@ -332,14 +332,14 @@ static void row_file(struct image_cursor *c, struct lock_row *r)
         bytes(c, &r->file.user);
 }
 
-static void row_alias(struct image_cursor *c, struct lock_row *r)
+static void row_alias(struct snapshot_cursor *c, struct lock_row *r)
 {
     u64(c, &r->alias.token);
     u64(c, &r->alias.hold_token);
 }
 
 /* Untyped columns keep text as text and blobs as blobs. */
-const struct image_table image_tables[IMAGE_TABLES] = {
+const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
     {LOCK_ROW_DIRECTORY,
      "directory",
      "path, directory_id INTEGER, implicit INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
@@ -412,7 +412,7 @@ const struct image_table image_tables[IMAGE_TABLES] = {
      row_alias},
 };
 
-void image_row(struct image_cursor *c, const struct image_table *t, struct lock_row *row)
+void snapshot_row(struct snapshot_cursor *c, const struct snapshot_table *t, struct lock_row *row)
 {
     c->column = 0;
     c->values.size = 0;

@@ -10,9 +10,9 @@
 #include "raftstore/store/image.h"
 #include "raftstore/store/store_sql.h"
 
-#define IMAGE_TABLES 9
+#define SNAPSHOT_TABLES 9
 
-struct image_cursor {
+struct snapshot_cursor {
     sqlite3_stmt *stmt;
     bool writing;
     int version;            /* Format version. */
@@ -25,27 +25,29 @@ struct image_cursor {
     struct buf paths;  /* Writing: scratch. */
 };
 
-struct image_table {
+struct snapshot_table {
     enum lock_row_type type;
     const char *name;
-    const char *columns;                 /* For CREATE TABLE. */
-    const char *columns_6;               /* Appended in version 6. */
-    const char *columns_7;               /* Appended in version 7. */
-    int n_columns[IMAGE_FORMAT_VERSION]; /* Column count in each format version. */
-    void (*describe)(struct image_cursor *c, struct lock_row *row);
+    const char *columns;                    /* For CREATE TABLE. */
+    const char *columns_6;                  /* Appended in version 6. */
+    const char *columns_7;                  /* Appended in version 7. */
+    int n_columns[SNAPSHOT_FORMAT_VERSION]; /* Column count in each format version. */
+    void (*describe)(struct snapshot_cursor *c, struct lock_row *row);
 };
 
 /* All tables except meta, in import order. */
-extern const struct image_table image_tables[IMAGE_TABLES];
+extern const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES];
 
-/* Return how many leading elements of image_tables a format version has. */
-static inline unsigned image_n_tables(int version)
+/* Return how many leading elements of snapshot_tables a format version has. */
+static inline unsigned snapshot_n_tables(int version)
 {
-    return version >= 6 ? IMAGE_TABLES : version == 5 ? IMAGE_TABLES - 1 : IMAGE_TABLES - 2;
+    return version >= 6   ? SNAPSHOT_TABLES
+           : version == 5 ? SNAPSHOT_TABLES - 1
+                          : SNAPSHOT_TABLES - 2;
 }
 
 /* Bind or read one row. The statement must be reset (writing) or positioned on the row (reading).
  * Writing does not modify `row`. */
-void image_row(struct image_cursor *c, const struct image_table *t, struct lock_row *row);
+void snapshot_row(struct snapshot_cursor *c, const struct snapshot_table *t, struct lock_row *row);
 
 #endif

@@ -26,12 +26,12 @@ struct job {
     STAILQ_ENTRY(job) link;
     enum shadow_job_type type;
     uint64_t index;
-    size_t size;                   /* APPLY: size of `data`. */
-    size_t backlog_bytes;          /* This job's share of shadow.backlog_bytes. */
-    struct replica_image snapshot; /* SNAPSHOT; conf.data is owned. */
-    struct lock_digest expected;   /* SNAPSHOT. */
-    int64_t wall_offset_ns;        /* SNAPSHOT. */
-    char *path;                    /* SNAPSHOT, LOAD; owned. */
+    size_t size;                           /* APPLY: size of `data`. */
+    size_t backlog_bytes;                  /* This job's share of shadow.backlog_bytes. */
+    struct replica_snapshot_info snapshot; /* SNAPSHOT; conf.data is owned. */
+    struct lock_digest expected;           /* SNAPSHOT. */
+    int64_t wall_offset_ns;                /* SNAPSHOT. */
+    char *path;                            /* SNAPSHOT, LOAD; owned. */
     int status;
     char *message;            /* Owned. */
     struct lock_table *table; /* LOAD: the copy for the loop. */
@@ -155,13 +155,13 @@ static void unmap_snapshot(struct shadow *s)
 static int open_snapshot(struct shadow *s,
                          const char *path,
                          struct lock_table **ret_table,
-                         struct replica_image *ret_snapshot,
+                         struct replica_snapshot_info *ret_snapshot,
                          char **ret_message)
 {
     struct lock_table *table;
-    struct replica_image snapshot;
+    struct replica_snapshot_info snapshot;
     struct bytes mapping = {0};
-    int error = image_read(path, &table, &snapshot, ret_message);
+    int error = snapshot_file_read(path, &table, &snapshot, ret_message);
     if (error != 0)
         return error;
     error = map_file(path, &mapping, ret_message);
@@ -180,7 +180,7 @@ static int open_snapshot(struct shadow *s,
 /* Replace the shadow's table with the snapshot that open_snapshot() mapped, if there is one. */
 static void read_own_table(struct shadow *s)
 {
-    struct replica_image snapshot = {0};
+    struct replica_snapshot_info snapshot = {0};
     if (s->snapshot.data == NULL)
         return;
     lock_table_free(s->table);
@@ -308,18 +308,18 @@ static int start(struct shadow *s, char **ret_message)
 }
 
 int shadow_start(const struct shadow_config *config,
-                 const char *image_path,
+                 const char *snapshot_path,
                  struct shadow **ret_shadow,
                  struct lock_table **ret_table,
-                 struct replica_image *ret_snapshot,
+                 struct replica_snapshot_info *ret_snapshot,
                  char **ret_message)
 {
     struct shadow *s = shadow_new(config);
     struct lock_table *table = NULL;
-    struct replica_image snapshot = {0};
+    struct replica_snapshot_info snapshot = {0};
     int error = 0;
-    if (image_path != NULL) {
-        error = open_snapshot(s, image_path, &table, &snapshot, ret_message);
+    if (snapshot_path != NULL) {
+        error = open_snapshot(s, snapshot_path, &table, &snapshot, ret_message);
     } else {
         s->table = lock_table_new();
         lock_table_mute(s->table, true);
@@ -360,7 +360,7 @@ void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry)
 }
 
 void shadow_snapshot(struct shadow *s,
-                     const struct replica_image *snapshot,
+                     const struct replica_snapshot_info *snapshot,
                      const char *path,
                      struct lock_digest expected,
                      int64_t wall_offset_ns)
@@ -375,10 +375,10 @@ void shadow_snapshot(struct shadow *s,
     post(s, j);
 }
 
-void shadow_load(struct shadow *s, const char *image_path)
+void shadow_load(struct shadow *s, const char *snapshot_path)
 {
     struct job *j = job_new(JOB_LOAD, 0);
-    j->path = xstrdup(image_path);
+    j->path = xstrdup(snapshot_path);
     post(s, j);
 }
 

@@ -27,16 +27,16 @@ struct shadow_config {
     void *arg;
 };
 
-/* Start the thread with an empty table, or with one read from `image_path`.  This blocks while it
+/* Start the thread with an empty table, or with one read from `snapshot_path`.  This blocks while it
  * reads the caller's table.  The thread reads its own table later, even if the file is removed.
  *
  * @ret_table: a second table of the same state, for the loop; owned by the caller.
  * Return: 0; -EBADMSG, -EIO, ... with *ret_message malloc()ed. */
 int shadow_start(const struct shadow_config *config,
-                 const char *image_path,
+                 const char *snapshot_path,
                  struct shadow **ret_shadow,
                  struct lock_table **ret_table,
-                 struct replica_image *ret_snapshot,
+                 struct replica_snapshot_info *ret_snapshot,
                  char **ret_message);
 
 /* End the pause that shadow_config.paused began.  Further calls have no effect. */
@@ -47,14 +47,14 @@ void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry);
 
 /* Queue a snapshot of the state after everything queued before. */
 void shadow_snapshot(struct shadow *s,
-                     const struct replica_image *snapshot,
+                     const struct replica_snapshot_info *snapshot,
                      const char *path,
                      struct lock_digest expected,
                      int64_t wall_offset_ns);
 
 /* Replace the shadow's state with a snapshot file. on_loaded receives a second copy of the table.
  */
-void shadow_load(struct shadow *s, const char *image_path);
+void shadow_load(struct shadow *s, const char *snapshot_path);
 
 /* Bytes queued and not yet applied (backpressure and statistics).  Entries that were queued during
  * the pause do not count: replaying the stored log must not cause backpressure. */

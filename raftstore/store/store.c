@@ -47,9 +47,9 @@ static void take_done(struct store *s, struct store_done *d)
 {
     struct snapshot_request *r = d->snapshot;
     free((void *)(uintptr_t)s->image.conf.data);
-    free(s->image_path);
+    free(s->snapshot_path);
     s->image = r->image;
-    s->image_path = d->path;
+    s->snapshot_path = d->path;
     r->image.conf = (struct bytes){0};
     free(d);
     if (r->done != NULL)
@@ -121,7 +121,7 @@ static void store_free(struct store *s)
         free(d);
     }
     free((void *)(uintptr_t)s->image.conf.data);
-    free(s->image_path);
+    free(s->snapshot_path);
     free(s->peers);
     free(s->failure);
     wakeup_free(s->wakeup);
@@ -285,14 +285,15 @@ void store_set_peer_incarnation(struct store *s, uint64_t node_id, uint64_t inca
     post_number(s, ITEM_PEER, node_id, incarnation);
 }
 
-void store_image_path(struct store *s, uint64_t index, bool incoming, char *out, size_t size)
+void store_snapshot_temp_path(
+    struct store *s, uint64_t index, bool incoming, char *out, size_t size)
 {
     (void)snprintf(out, size, "%s/%s-%llu.db", s->directory, incoming ? "incoming" : "image",
                    (unsigned long long)index);
 }
 
 void store_snapshot_commit(struct store *s,
-                           const struct replica_image *snapshot,
+                           const struct replica_snapshot_info *snapshot,
                            const char *path,
                            bool drop_log,
                            void (*done)(void *arg, int status),
@@ -313,13 +314,13 @@ void store_snapshot_commit(struct store *s,
 }
 
 bool store_snapshot(const struct store *s,
-                    struct replica_image *ret_snapshot,
+                    struct replica_snapshot_info *ret_snapshot,
                     const char **ret_path)
 {
     if (s->image.index == 0)
         return false;
     *ret_snapshot = s->image;
-    *ret_path = s->image_path;
+    *ret_path = s->snapshot_path;
     return true;
 }
 
@@ -352,10 +353,10 @@ struct store_stats store_stats(struct store *s)
     return stats;
 }
 
-void store_figures(struct store *s, struct store_figures *ret)
+void store_metrics(struct store *s, struct store_metrics *ret)
 {
     pthread_mutex_lock(&s->mutex);
-    *ret = (struct store_figures){
+    *ret = (struct store_metrics){
         .commit = s->commit, .writes = s->n_writes, .bytes = s->n_bytes, .by_loop = s->n_by_loop};
     pthread_mutex_unlock(&s->mutex);
 }
@@ -386,12 +387,12 @@ static int end_threads(struct store *s, char **ret_message)
     return -EIO;
 }
 
-int store_found(struct store *s,
-                uint64_t node_id,
-                uint64_t cluster_id,
-                const struct replica_image *snapshot,
-                const char *path,
-                char **ret_message)
+int store_bootstrap_from_snapshot(struct store *s,
+                                  uint64_t node_id,
+                                  uint64_t cluster_id,
+                                  const struct replica_snapshot_info *snapshot,
+                                  const char *path,
+                                  char **ret_message)
 {
     int error = end_threads(s, ret_message);
     if (error != 0)

@@ -50,8 +50,8 @@ struct store_loaded {
     uint64_t node_id;     /* 0 = fresh. */
     uint64_t term;
     uint64_t voted_for;
-    struct replica_image image; /* index 0 = none. */
-    const char *image_path;     /* Path of the snapshot file; NULL = none. */
+    struct replica_snapshot_info image; /* index 0 = none. */
+    const char *snapshot_path;          /* Path of the snapshot file; NULL = none. */
     const struct replica_entry *entries;
     unsigned n_entries;
 };
@@ -77,14 +77,14 @@ int store_initialise(struct store *s,
                      unsigned n_entries,
                      char **ret_message);
 
-/* Initialize a fresh directory from a finished snapshot file at store_image_path(). Blocks. Only
+/* Initialize a fresh directory from a finished snapshot file at store_snapshot_temp_path(). Blocks. Only
  * store_close() may follow. */
-int store_found(struct store *s,
-                uint64_t node_id,
-                uint64_t cluster_id,
-                const struct replica_image *snapshot,
-                const char *path,
-                char **ret_message);
+int store_bootstrap_from_snapshot(struct store *s,
+                                  uint64_t node_id,
+                                  uint64_t cluster_id,
+                                  const struct replica_snapshot_info *snapshot,
+                                  const char *path,
+                                  char **ret_message);
 
 /* Store the cluster id that a joining node learns. Ordered with the writes; no callback follows. */
 void store_set_cluster_id(struct store *s, uint64_t cluster_id);
@@ -107,16 +107,17 @@ bool store_flush(struct store *s, bool may_block);
 
 /* Format the path of a temporary snapshot file in the data directory. store_open() removes
  * leftovers. */
-void store_image_path(struct store *s, uint64_t index, bool incoming, char *out, size_t size);
+void store_snapshot_temp_path(
+    struct store *s, uint64_t index, bool incoming, char *out, size_t size);
 
-/* Make `path`, a closed and fsynced file at store_image_path(), the current snapshot, and remove
+/* Make `path`, a closed and fsynced file at store_snapshot_temp_path(), the current snapshot, and remove
  * the previous one. Does not block. The commit is ordered after earlier writes.
  *
  * @drop_log: drop the whole log in the same transaction, to install a received snapshot. Later
  * writes then wait for the commit; otherwise they may become durable first.
  * @done: called on the loop with status 0; not called if the store fails. */
 void store_snapshot_commit(struct store *s,
-                           const struct replica_image *snapshot,
+                           const struct replica_snapshot_info *snapshot,
                            const char *path,
                            bool drop_log,
                            void (*done)(void *arg, int status),
@@ -125,7 +126,7 @@ void store_snapshot_commit(struct store *s,
 /* Get the current snapshot's metadata and path, valid until the next commit's `done` callback.
  * Return: false if there is no snapshot. */
 bool store_snapshot(const struct store *s,
-                    struct replica_image *ret_snapshot,
+                    struct replica_snapshot_info *ret_snapshot,
                     const char **ret_path);
 
 struct store_stats {
@@ -136,12 +137,12 @@ struct store_stats {
 struct store_stats store_stats(struct store *s);
 
 /* Counters since the store was opened. Reading them needs no disk access. */
-struct store_figures {
+struct store_metrics {
     struct buckets commit; /* One transaction: BEGIN, INSERT, COMMIT with its fdatasync. */
     uint64_t writes, bytes;
     uint64_t by_loop; /* Transactions that store_flush() committed synchronously. */
 };
-void store_figures(struct store *s, struct store_figures *ret);
+void store_metrics(struct store *s, struct store_metrics *ret);
 
 /* Finish the queued writes, join the threads and close the store. Blocks until then. NULL is
  * accepted. */

@@ -19,8 +19,8 @@
 enum item_type { ITEM_WRITE, ITEM_SNAPSHOT, ITEM_CLUSTER, ITEM_PEER };
 
 struct snapshot_request {
-    struct replica_image image; /* conf.data is owned. */
-    char *path;                 /* Owned. */
+    struct replica_snapshot_info image; /* conf.data is owned. */
+    char *path;                         /* Owned. */
     bool drop_log;
     void (*done)(void *arg, int status);
     void *arg;
@@ -90,10 +90,10 @@ struct store {
 
     /* Event loop only. */
     struct store_loaded loaded;
-    struct replica_entry *entries; /* Backs loaded.entries; the array and data are owned. */
-    struct replica_image image;    /* The current snapshot; conf.data is owned. */
-    char *image_path;              /* NULL = none; owned. */
-    struct meta_peer *peers;       /* Owned. */
+    struct replica_entry *entries;      /* Backs loaded.entries; the array and data are owned. */
+    struct replica_snapshot_info image; /* The current snapshot; conf.data is owned. */
+    char *snapshot_path;                /* NULL = none; owned. */
+    struct meta_peer *peers;            /* Owned. */
     unsigned n_peers;
     uint64_t ticket_reported;
     bool posted;  /* Items were queued since the last store_flush(). */

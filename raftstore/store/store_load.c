@@ -128,7 +128,7 @@ static int load_log(struct load *l)
 static int check_log(struct load *l)
 {
     struct store *s = l->s;
-    const struct replica_image *snapshot = &s->meta.image;
+    const struct replica_snapshot_info *snapshot = &s->meta.image;
     if (snapshot->index != 0) {
         char *path = files_snapshot_path(s->directory, snapshot->index);
         int error =
@@ -223,7 +223,7 @@ static void fill_loaded(struct load *l)
     if (s->meta.image.index != 0) {
         s->image = s->meta.image;
         s->image.conf.data = xmemdup(s->meta.image.conf.data, s->meta.image.conf.size);
-        s->image_path = files_snapshot_path(s->directory, s->image.index);
+        s->snapshot_path = files_snapshot_path(s->directory, s->image.index);
     }
     s->n_peers = s->meta.n_peers;
     s->peers = s->n_peers > 0 ? xmemdup(s->meta.peers, s->n_peers * sizeof *s->peers) : NULL;
@@ -234,7 +234,7 @@ static void fill_loaded(struct load *l)
                                       .term = s->term,
                                       .voted_for = s->voted_for,
                                       .image = s->image,
-                                      .image_path = s->image_path,
+                                      .snapshot_path = s->snapshot_path,
                                       .entries = s->entries,
                                       .n_entries = l->n};
 }

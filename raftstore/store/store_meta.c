@@ -44,7 +44,7 @@ struct meta_file *meta_file(struct meta *m, uint64_t seq)
     return NULL;
 }
 
-void meta_set_snapshot(struct meta *m, const struct replica_image *snapshot)
+void meta_set_snapshot(struct meta *m, const struct replica_snapshot_info *snapshot)
 {
     void *conf = xmemdup(snapshot->conf.data, snapshot->conf.size);
     free((void *)(uintptr_t)m->image.conf.data);
@@ -240,10 +240,10 @@ static void row_identity(struct meta *m, sqlite3_stmt *stmt)
 
 static void row_snapshot(struct meta *m, sqlite3_stmt *stmt)
 {
-    struct replica_image snapshot = {.index = sql_u64(stmt, 0),
-                                     .term = sql_u64(stmt, 1),
-                                     .conf_index = sql_u64(stmt, 2),
-                                     .conf = sql_bytes(stmt, 3)};
+    struct replica_snapshot_info snapshot = {.index = sql_u64(stmt, 0),
+                                             .term = sql_u64(stmt, 1),
+                                             .conf_index = sql_u64(stmt, 2),
+                                             .conf = sql_bytes(stmt, 3)};
     meta_set_snapshot(m, &snapshot);
 }
 

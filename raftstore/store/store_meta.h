@@ -36,8 +36,8 @@ struct meta {
     uint64_t base_term; /* Term and vote to use if no log file has been begun. */
     uint64_t base_voted_for;
     uint64_t next_seq; /* Number of the next log file; no file at or above it was ever begun. */
-    struct replica_image image; /* index 0 = none; conf.data is owned. */
-    struct meta_file *files;    /* Owned. */
+    struct replica_snapshot_info image; /* index 0 = none; conf.data is owned. */
+    struct meta_file *files;            /* Owned. */
     unsigned n_files;
     struct meta_peer *peers; /* Owned. */
     unsigned n_peers;
@@ -47,7 +47,7 @@ void meta_deinit(struct meta *m);
 void meta_add_file(struct meta *m, struct meta_file f);
 void meta_remove_files(struct meta *m, unsigned from, unsigned n);
 struct meta_file *meta_file(struct meta *m, uint64_t seq);
-void meta_set_snapshot(struct meta *m, const struct replica_image *snapshot);
+void meta_set_snapshot(struct meta *m, const struct replica_snapshot_info *snapshot);
 void meta_set_peer(struct meta *m, uint64_t node_id, uint64_t incarnation);
 
 struct meta_db {

@@ -10,10 +10,10 @@ struct dial {
     uv_timer_t timer;     /* Defers the Unix socket connect to the event loop. */
     struct stream_hub *hub;
     struct address address;
-    struct reach *reach;   /* NULL for a Unix socket. */
-    struct stream *stream; /* Unix stream that is connecting, or NULL. */
-    bool connecting;       /* The `connect` request is in flight. */
-    bool over;             /* Finished; freed after libuv's last callback. */
+    struct connector *reach; /* NULL for a Unix socket. */
+    struct stream *stream;   /* Unix stream that is connecting, or NULL. */
+    bool connecting;         /* The `connect` request is in flight. */
+    bool over;               /* Finished; freed after libuv's last callback. */
     bool timer_closed;
     void (*cb)(void *arg, int status, struct stream *s);
     void *arg;
@@ -37,7 +37,7 @@ static void dial_over(struct dial *d)
     d->over = true;
     stream_close(d->stream);
     d->stream = NULL;
-    reach_close(d->reach);
+    connector_close(d->reach);
     uv_close((uv_handle_t *)&d->timer, timer_closed);
 }
 
@@ -109,7 +109,7 @@ struct dial *dial_start(struct stream_hub *hub,
     if (address->is_unix)
         (void)uv_timer_start(&d->timer, dial_unix, 0, 0);
     else
-        d->reach = reach_start(hub->loop, address, timeout_ms, on_tcp_connected, d);
+        d->reach = connector_start(hub->loop, address, timeout_ms, on_tcp_connected, d);
     return d;
 }
 

@@ -163,7 +163,7 @@ static size_t frame_missing(const struct stream *s)
 /* May the stream read now, given the limit on TLS handshakes?  Incoming handshakes are expensive
  * and unauthenticated, so each loop iteration runs only a few steps and queues the rest.  Otherwise
  * a few hundred simultaneous clients would delay a leader's heartbeats. */
-static bool may_shake(struct stream *s)
+static bool may_handshake(struct stream *s)
 {
     struct stream_hub *hub = s->hub;
     if (s->role == TLS_CLIENT || (s->tls != NULL && tls_session_open(s->tls)))
@@ -220,7 +220,7 @@ static void stream_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
     (void)suggested;
     size_t limit = read_limit(s);
     s->read_deferred = limit == 0;
-    if (s->read_deferred || (s->secure && !may_shake(s))) {
+    if (s->read_deferred || (s->secure && !may_handshake(s))) {
         *ret = uv_buf_init(NULL, 0); /* Defers the read: libuv reports UV_ENOBUFS. */
         return;
     }

@@ -196,7 +196,7 @@ int otlp_start(const struct otlp_config *config,
         return rv;
     }
     o->spans = spans_new(o->settings.ratio, 0);
-    if (!o->settings.heeds_parent)
+    if (!o->settings.follows_parent)
         spans_ignore_parents(o->spans);
     o->random.state = random_system();
     (void)sigfillset(&all); /* The exporter thread must not receive signals. */

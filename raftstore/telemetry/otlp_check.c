@@ -14,7 +14,7 @@ void otlp_check(const char *name, const struct otlp_config *config)
     if (name != NULL)
         option_check_result(name, rv, &message);
     for (unsigned i = 0; i < settings.n_warnings; i++)
-        option_doubt("%s", settings.warnings[i]);
+        option_warn("%s", settings.warnings[i]);
     free(message);
     otlp_settings_deinit(&settings);
 }

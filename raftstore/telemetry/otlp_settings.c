@@ -155,7 +155,7 @@ static void read_transport(struct otlp_settings *s)
 
 static const struct {
     const char *name;
-    bool heeds_parent;
+    bool follows_parent;
     bool has_ratio; /* OTEL_TRACES_SAMPLER_ARG overrides `ratio`. */
     double ratio;
 } samplers[] = {
@@ -171,7 +171,7 @@ static void read_sampler(struct otlp_settings *s, const struct otlp_config *conf
 {
     static const char name[] = "OTEL_TRACES_SAMPLER", argument_name[] = "OTEL_TRACES_SAMPLER_ARG";
     const char *value = otel_variable(name), *argument = otel_variable(argument_name);
-    s->heeds_parent = true;
+    s->follows_parent = true;
     s->ratio = config->url != NULL ? config->ratio_of_url : 1;
     if (config->ratio >= 0) {
         s->ratio = config->ratio;
@@ -182,7 +182,7 @@ static void read_sampler(struct otlp_settings *s, const struct otlp_config *conf
     for (size_t i = 0; i < sizeof samplers / sizeof samplers[0]; i++) {
         if (strcasecmp(value, samplers[i].name) != 0)
             continue;
-        s->heeds_parent = samplers[i].heeds_parent;
+        s->follows_parent = samplers[i].follows_parent;
         s->ratio = samplers[i].ratio;
         if (samplers[i].has_ratio && argument != NULL && trace_ratio_parse(argument, &s->ratio) < 0)
             warn(s, argument_name, "not a number from 0 to 1; using 1");

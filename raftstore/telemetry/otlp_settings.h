@@ -28,9 +28,9 @@ struct otlp_settings {
     struct pairs headers;
     uint64_t timeout_ms; /* Timeout of one request; 0 = unlimited. */
     bool gzip;
-    bool binary;       /* http/protobuf, not http/json. */
-    bool heeds_parent; /* Follow the sampling decision of a span's parent. */
-    double ratio;      /* Fraction of traces to sample when no parent decides. */
+    bool binary;         /* http/protobuf, not http/json. */
+    bool follows_parent; /* Follow the sampling decision of a span's parent. */
+    double ratio;        /* Fraction of traces to sample when no parent decides. */
     struct pairs resource;
     bool has_own_instance; /* The environment sets service.instance.id. */
     char *warnings[OTLP_WARNINGS_MAX];

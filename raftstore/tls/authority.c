@@ -235,7 +235,7 @@ static int create(struct work *w, const char *dir, unsigned days)
     return rv == 0 ? file_write(w, dir, "ca.crt", 0644) : rv;
 }
 
-int authority_create(const char *dir, unsigned days, char **ret_message)
+int ca_create(const char *dir, unsigned days, char **ret_message)
 {
     struct work w = {.ret_message = ret_message};
     char *path = join(dir, "ca.crt");
@@ -344,12 +344,12 @@ static int issue(struct work *w,
     return rv == 0 ? file_write(w, out, "ca.crt", 0644) : rv;
 }
 
-int authority_issue(const char *dir,
-                    const struct identity *identity,
-                    const char *const *names,
-                    unsigned days,
-                    const char *out,
-                    char **ret_message)
+int ca_issue(const char *dir,
+             const struct identity *identity,
+             const char *const *names,
+             unsigned days,
+             const char *out,
+             char **ret_message)
 {
     struct work w = {.ret_message = ret_message};
     *ret_message = NULL;
@@ -431,12 +431,12 @@ static int issue_for(struct work *w,
     return rv == 0 ? file_write(w, out, "tls.crt", 0644) : rv;
 }
 
-int authority_sign(const char *dir,
-                   const struct identity *identity,
-                   struct bytes request,
-                   unsigned days,
-                   struct buf *ret_crt,
-                   char **ret_message)
+int ca_sign(const char *dir,
+            const struct identity *identity,
+            struct bytes request,
+            unsigned days,
+            struct buf *ret_crt,
+            char **ret_message)
 {
     struct work w = {.ret_message = ret_message};
     char *out = xasprintf("%s/%s-%s", dir, identity_kind_name(identity->kind), identity->name);
@@ -453,7 +453,7 @@ int authority_sign(const char *dir,
     return rv;
 }
 
-int authority_read(const char *dir, struct buf *ret_crt, char **ret_message)
+int ca_read(const char *dir, struct buf *ret_crt, char **ret_message)
 {
     char *path = join(dir, "ca.crt");
     int rv = pem_read(path, PEM_CERTIFICATE, ret_crt, ret_message);
@@ -461,10 +461,7 @@ int authority_read(const char *dir, struct buf *ret_crt, char **ret_message)
     return rv;
 }
 
-int authority_find(const char *dir,
-                   enum identity_kind kind,
-                   struct bytes request,
-                   struct identity *ret)
+int ca_find(const char *dir, enum identity_kind kind, struct bytes request, struct identity *ret)
 {
     char *ignored = NULL;
     struct work w = {.ret_message = &ignored};
@@ -489,7 +486,7 @@ int authority_find(const char *dir,
     return found ? 0 : -ENOENT;
 }
 
-int authority_request(const char *key_path, struct buf *ret_request, char **ret_message)
+int ca_request(const char *key_path, struct buf *ret_request, char **ret_message)
 {
     struct work w = {.ret_message = ret_message};
     char *dir = xstrdup(key_path), *name = strrchr(dir, '/');

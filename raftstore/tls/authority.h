@@ -11,18 +11,18 @@
 
 /* Create the CA unless it exists.
  * Return: 1 if created; 0 if it exists; a negative errno, with a message that the caller frees. */
-int authority_create(const char *dir, unsigned days, char **ret_message);
+int ca_create(const char *dir, unsigned days, char **ret_message);
 
 /* Issue a certificate and key into the directory `out`, which is created if missing.
  *
  * @names: additional DNS names and IP addresses, for HTTPS clients; NULL-terminated; may be NULL.
  * Return: 0; -EEXIST if a certificate exists; another negative errno. Failure sets *ret_message. */
-int authority_issue(const char *dir,
-                    const struct identity *identity,
-                    const char *const *names,
-                    unsigned days,
-                    const char *out,
-                    char **ret_message);
+int ca_issue(const char *dir,
+             const struct identity *identity,
+             const char *const *names,
+             unsigned days,
+             const char *out,
+             char **ret_message);
 
 /* The functions below serve hosts that keep their private key and send a certificate signing
  * request (PKCS#10, PEM). Only the request's public key is used. */
@@ -31,7 +31,7 @@ int authority_issue(const char *dir,
  *
  * @key_path: must include a directory, which must exist.
  * Return: 0, or a negative errno with a message that the caller frees. */
-int authority_request(const char *key_path, struct buf *ret_request, char **ret_message);
+int ca_request(const char *key_path, struct buf *ret_request, char **ret_message);
 
 /* Sign a request and save the certificate as DIR/KIND-NAME/tls.crt. A retry with the same key
  * returns the same certificate.
@@ -39,22 +39,19 @@ int authority_request(const char *key_path, struct buf *ret_request, char **ret_
  * @ret_crt: the PEM certificate is appended.
  * Return: 0; -EEXIST if the name was issued for another key; another negative errno. Failure sets
  * *ret_message. */
-int authority_sign(const char *dir,
-                   const struct identity *identity,
-                   struct bytes request,
-                   unsigned days,
-                   struct buf *ret_crt,
-                   char **ret_message);
+int ca_sign(const char *dir,
+            const struct identity *identity,
+            struct bytes request,
+            unsigned days,
+            struct buf *ret_crt,
+            char **ret_message);
 
 /* Append the CA certificate (PEM) to `ret_crt`. Return: 0, or a negative errno with *ret_message.
  */
-int authority_read(const char *dir, struct buf *ret_crt, char **ret_message);
+int ca_read(const char *dir, struct buf *ret_crt, char **ret_message);
 
-/* Find the identity of this kind that authority_sign() issued for the request's key. Return: 0, or
+/* Find the identity of this kind that ca_sign() issued for the request's key. Return: 0, or
  * -ENOENT if there is none. */
-int authority_find(const char *dir,
-                   enum identity_kind kind,
-                   struct bytes request,
-                   struct identity *ret);
+int ca_find(const char *dir, enum identity_kind kind, struct bytes request, struct identity *ret);
 
 #endif

@@ -228,13 +228,13 @@ static int verify_server(gnutls_session_t gnutls)
     return 0;
 }
 
-int exchange_ask(int fd,
-                 const uint8_t fingerprint[FINGERPRINT_BYTES],
-                 struct bytes request,
-                 unsigned timeout_ms,
-                 struct buf *ret_response,
-                 struct buf *ret_ca,
-                 char **ret_message)
+int exchange_request(int fd,
+                     const uint8_t fingerprint[FINGERPRINT_BYTES],
+                     struct bytes request,
+                     unsigned timeout_ms,
+                     struct buf *ret_response,
+                     struct buf *ret_ca,
+                     char **ret_message)
 {
     struct exchange *x = xcalloc(1, sizeof *x);
     x->fd = fd;
@@ -306,7 +306,7 @@ int exchange_accept(int fd,
     return rv;
 }
 
-int exchange_answer(struct exchange *x, struct bytes response, unsigned timeout_ms)
+int exchange_respond(struct exchange *x, struct bytes response, unsigned timeout_ms)
 {
     char *message = NULL;
     set_deadline(x, timeout_ms);

@@ -31,13 +31,13 @@ void exchange_digest(struct bytes data, uint8_t ret_digest[32]);
  * @fd: a connected socket; the caller keeps ownership.
  * Return: 0; -EACCES if the server is not a node of the expected CA; -ETIMEDOUT; -EPROTO. Failure
  * sets *ret_message. */
-int exchange_ask(int fd,
-                 const uint8_t fingerprint[FINGERPRINT_BYTES],
-                 struct bytes request,
-                 unsigned timeout_ms,
-                 struct buf *ret_response,
-                 struct buf *ret_ca,
-                 char **ret_message);
+int exchange_request(int fd,
+                     const uint8_t fingerprint[FINGERPRINT_BYTES],
+                     struct bytes request,
+                     unsigned timeout_ms,
+                     struct buf *ret_response,
+                     struct buf *ret_ca,
+                     char **ret_message);
 
 struct exchange; /* Server side of an accepted exchange. */
 
@@ -45,7 +45,7 @@ struct exchange; /* Server side of an accepted exchange. */
  *
  * @node_dir: directory with the node's tls.crt and tls.key.
  * @ca: path of the CA certificate.
- * @ret: set on success; finish the exchange with exchange_answer().
+ * @ret: set on success; finish the exchange with exchange_respond().
  * Return: 0, or a negative errno with *ret_message. */
 int exchange_accept(int fd,
                     const char *node_dir,
@@ -57,6 +57,6 @@ int exchange_accept(int fd,
 
 /* Send the response and free the exchange. Return: 0, or a negative errno if the client may not
  * have received it. */
-int exchange_answer(struct exchange *x, struct bytes response, unsigned timeout_ms);
+int exchange_respond(struct exchange *x, struct bytes response, unsigned timeout_ms);
 
 #endif

@@ -52,7 +52,7 @@ static int fail_damaged(char **ret_message, const char *path, const char *what, 
     return -EINVAL;
 }
 
-int pem_check_authorities(const char *path, char **ret_message)
+int pem_check_ca_bundle(const char *path, char **ret_message)
 {
     struct buf text = BUF_INIT;
     gnutls_x509_crt_t *list = NULL;
@@ -71,10 +71,10 @@ int pem_check_authorities(const char *path, char **ret_message)
     return rv;
 }
 
-void pem_warn_of_authorities(const char *path)
+void pem_warn_if_bad_ca_bundle(const char *path)
 {
     char *why = NULL;
-    if (path == NULL || pem_check_authorities(path, &why) == 0)
+    if (path == NULL || pem_check_ca_bundle(path, &why) == 0)
         return;
     LOG_WARN("no certificates to trust", "why=%s", log_quote(bytes_str(why)));
     free(why);

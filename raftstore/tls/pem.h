@@ -21,11 +21,11 @@ enum pem_kind { PEM_CERTIFICATE, PEM_KEY, PEM_CRL };
 int pem_read(const char *path, enum pem_kind kind, struct buf *ret_text, char **ret_message);
 
 /* Validate a CA bundle that another library will load. Return: as pem_read(). */
-int pem_check_authorities(const char *path, char **ret_message);
+int pem_check_ca_bundle(const char *path, char **ret_message);
 
 /* Log a warning if a CA bundle is invalid; other libraries only report untrusted peers. NULL is
  * accepted. */
-void pem_warn_of_authorities(const char *path);
+void pem_warn_if_bad_ca_bundle(const char *path);
 
 /* A certificate, its intermediate CA certificates and its private key. */
 struct pem_pair {

@@ -15,7 +15,7 @@
 static const char *const names[N_NAMES] = {"ca.crt", "ca.crl", "tls.crt", "tls.key"};
 
 /* One poll of the files. It can outlive its owner, so it has its own copies of the paths. */
-struct renewal_look {
+struct renewal_poll {
     uv_work_t work;
     struct renewal *owner; /* NULL after renewal_deinit(). */
     char *paths[N_NAMES + N_FILES];
@@ -40,9 +40,9 @@ static uint64_t add_file(uint64_t hash, const char *path)
     return bytes_hash(hash, bytes_of(marks, sizeof marks));
 }
 
-static struct renewal_look *poll_new(struct renewal *r)
+static struct renewal_poll *poll_new(struct renewal *r)
 {
-    struct renewal_look *l = xcalloc(1, sizeof *l);
+    struct renewal_poll *l = xcalloc(1, sizeof *l);
     l->owner = r;
     for (unsigned i = 0; r->dir != NULL && i < N_NAMES; i++)
         l->paths[l->n_paths++] = xasprintf("%s/%s", r->dir, names[i]);
@@ -52,14 +52,14 @@ static struct renewal_look *poll_new(struct renewal *r)
     return l;
 }
 
-static void poll_destroy(struct renewal_look *l)
+static void poll_destroy(struct renewal_poll *l)
 {
     for (unsigned i = 0; i < l->n_paths; i++)
         free(l->paths[i]);
     free(l);
 }
 
-static void poll_run(struct renewal_look *l)
+static void poll_run(struct renewal_poll *l)
 {
     l->found = BYTES_HASH_BEGIN;
     for (unsigned i = 0; i < l->n_paths; i++)
@@ -68,7 +68,7 @@ static void poll_run(struct renewal_look *l)
 
 void renewal_begin(struct renewal *r)
 {
-    struct renewal_look *l = poll_new(r);
+    struct renewal_poll *l = poll_new(r);
     poll_run(l);
     r->reading = l->found;
     poll_destroy(l);
@@ -104,7 +104,7 @@ static void on_work(uv_work_t *work)
 
 static void on_polled(uv_work_t *work, int status)
 {
-    struct renewal_look *l = work->data;
+    struct renewal_poll *l = work->data;
     struct renewal *r = l->owner;
     uint64_t found = l->found;
     poll_destroy(l);
@@ -115,7 +115,7 @@ static void on_polled(uv_work_t *work, int status)
         r->on_renewed(r->arg);
 }
 
-void renewal_look(struct renewal *r, uv_loop_t *loop)
+void renewal_poll(struct renewal *r, uv_loop_t *loop)
 {
     if (r->look != NULL)
         return;

@@ -6,7 +6,7 @@
  *
  *   renewal_begin()  call before reading the files
  *   renewal_end()    call once they are in use
- *   renewal_look()   call every RENEWAL_LOOK_MS; invokes `on_renewed` if a reload is due
+ *   renewal_poll()   call every RENEWAL_POLL_MS; invokes `on_renewed` if a reload is due
  *
  * Use from one event loop. Polls run on a worker thread, as a network file system may hang. */
 #ifndef HOLDFAST_TLS_RENEWAL_H
@@ -15,9 +15,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#define RENEWAL_LOOK_MS 10000
+#define RENEWAL_POLL_MS 10000
 
-struct renewal_look;
+struct renewal_poll;
 
 /* Watcher state. Zero-initialize it, then set dir, file, on_renewed and arg. */
 struct renewal {
@@ -29,13 +29,13 @@ struct renewal {
     uint64_t used;             /* Metadata hash of the files in use. */
     uint64_t seen;             /* Metadata hash at the last poll. */
     unsigned n_waits;          /* Polls until a failed reload is retried. */
-    struct renewal_look *look; /* Poll in progress, or NULL. */
+    struct renewal_poll *look; /* Poll in progress, or NULL. */
 };
 
 void renewal_begin(struct renewal *r);
 void renewal_end(struct renewal *r);
 /* Does nothing while a poll is in progress. */
-void renewal_look(struct renewal *r, uv_loop_t *loop);
+void renewal_poll(struct renewal *r, uv_loop_t *loop);
 
 /* Stop all callbacks. The loop must keep running until any poll in progress has finished. */
 void renewal_deinit(struct renewal *r);

@@ -21,8 +21,8 @@ static void warn_if_expiring(const char *name, const char *path, int64_t expires
 {
     int64_t left_s = expires_s - wall_s();
     if (left_s >= 0 && left_s < EXPIRY_WARNING_S)
-        option_doubt("%s: the certificate in %s ends in %lld days", name, path,
-                     (long long)(left_s / 86400));
+        option_warn("%s: the certificate in %s ends in %lld days", name, path,
+                    (long long)(left_s / 86400));
 }
 
 /* Warn if the certificate does not verify against its own ca.crt, since peers usually trust the
@@ -35,9 +35,9 @@ static void warn_if_untrusted(const char *name, const char *directory, const str
            gnutls_certificate_get_crt_raw(c->credentials, 0, n, &chain[n]) == GNUTLS_E_SUCCESS)
         n++;
     if (tls_context_verify(c, chain, n, &status) == 0 && status != 0)
-        option_doubt("%s: %s/tls.crt is refused by whoever trusts the same authorities, those in "
-                     "%s/ca.crt: none of them made it, or it is revoked",
-                     name, directory, directory);
+        option_warn("%s: %s/tls.crt is refused by whoever trusts the same authorities, those in "
+                    "%s/ca.crt: none of them made it, or it is revoked",
+                    name, directory, directory);
 }
 
 struct tls_context *tls_check_directory(const char *name, const char *directory)
@@ -46,7 +46,7 @@ struct tls_context *tls_check_directory(const char *name, const char *directory)
     char *message = NULL, *crt = xasprintf("%s/tls.crt", directory);
     char *ca = xasprintf("%s/ca.crt", directory), *key = xasprintf("%s/tls.key", directory);
     struct pem_pair pair;
-    int ca_rv = pem_check_authorities(ca, &message), rv;
+    int ca_rv = pem_check_ca_bundle(ca, &message), rv;
     /* tls_context_load() would stop at this error, so check the other files separately. */
     if (ca_rv < 0) {
         option_check_result(name, ca_rv, &message);
@@ -84,9 +84,9 @@ void tls_check_pair(const char *name, const char *crt_path, const char *key_path
     pem_pair_deinit(&pair);
 }
 
-void tls_check_authorities(const char *name, const char *path)
+void tls_check_ca_bundle(const char *name, const char *path)
 {
     char *message = NULL;
     if (path != NULL)
-        option_check_result(name, pem_check_authorities(path, &message), &message);
+        option_check_result(name, pem_check_ca_bundle(path, &message), &message);
 }

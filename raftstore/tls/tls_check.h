@@ -13,6 +13,6 @@ struct tls_context *tls_check_directory(const char *name, const char *directory)
 void tls_check_pair(const char *name, const char *crt_path, const char *key_path);
 
 /* Check a CA bundle. Does nothing if `path` is NULL. */
-void tls_check_authorities(const char *name, const char *path);
+void tls_check_ca_bundle(const char *name, const char *path);
 
 #endif

@@ -166,7 +166,7 @@ static void on_answer(void *arg,
                       struct buf *out)
 {
     struct door *d = arg;
-    query_answer(&d->node, access, frame_id, query, arena, out);
+    query_respond(&d->node, access, frame_id, query, arena, out);
 }
 
 static enum replica_status on_admin(

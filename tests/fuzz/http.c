@@ -66,7 +66,7 @@ int client_command_traced(struct client *c,
     fuzz_require(command->n_paths >= 1 && command->n_paths <= (is_pool ? WIRE_POOL_MAX : 1),
                  "a command has %zu paths", command->n_paths);
     for (size_t i = 0; i < command->n_paths; i++)
-        fuzz_require(lockid_problem(pack_bytes(command->paths[i])) == NULL,
+        fuzz_require(lock_id_validate(pack_bytes(command->paths[i])) == NULL,
                      "a command has an invalid path");
     fuzz_require(command->owner.len <= WIRE_OWNER_BYTES_MAX &&
                      (command->owner.len > 0 || command->token != 0),
@@ -170,34 +170,34 @@ void conn_resume(struct conn *conn)
     (void)conn;
 }
 
-void handle_events(struct call *call)
+void handle_events(struct http_request *call)
 {
-    call_answer_empty(call, 200);
+    request_respond_empty(call, 200);
 }
 
-void handle_health(struct call *call)
+void handle_health(struct http_request *call)
 {
-    call_answer_empty(call, 200);
+    request_respond_empty(call, 200);
 }
 
-void handle_ready(struct call *call)
+void handle_ready(struct http_request *call)
 {
-    call_answer_empty(call, 200);
+    request_respond_empty(call, 200);
 }
 
-void handle_metrics(struct call *call)
+void handle_metrics(struct http_request *call)
 {
-    call_answer_empty(call, 200);
+    request_respond_empty(call, 200);
 }
 
-void handle_ui(struct call *call)
+void handle_ui(struct http_request *call)
 {
-    call_answer_empty(call, 200);
+    request_respond_empty(call, 200);
 }
 
-void handle_openapi(struct call *call)
+void handle_openapi(struct http_request *call)
 {
-    call_answer_empty(call, 200);
+    request_respond_empty(call, 200);
 }
 
 /* ---- The cluster's answers --------------------------------------------------------------- */
@@ -247,7 +247,7 @@ static void answer(struct feed *f, struct arena *a)
 }
 
 /* What an answer must be: a known status and, but for one document, JSON or plain text. */
-static void check_answer(const struct call *call)
+static void check_answer(const struct http_request *call)
 {
     static const unsigned known[] = {200, 400, 401, 403, 404, 405, 409,
                                      413, 423, 429, 503, 500, 501};
@@ -269,14 +269,14 @@ static void run(struct gateway *gw, struct feed *f)
     struct bytes body = feed_bytes(f, 255);
     struct arena a;
     arena_init(&a);
-    struct call *call = call_begin(gw, target);
+    struct http_request *call = request_create(gw, target);
     cluster_is_odd = false;
     router_head(call, method, wrong);
     fuzz_require(wrong == NULL || call->status == 400, "a head that is wrong is taken");
-    call->state = CALL_BODY;
-    call_body(call, body.data, body.size);
+    call->state = REQUEST_STATE_BODY;
+    request_add_body(call, body.data, body.size);
     if (call->response == NULL) {
-        call->state = CALL_RUNNING;
+        call->state = REQUEST_STATE_RUNNING;
         router_run(call);
     }
     for (unsigned i = 0; i < ANSWERS_MAX && call->response == NULL && n_pending > 0; i++)
@@ -284,8 +284,8 @@ static void run(struct gateway *gw, struct feed *f)
     if (call->response != NULL)
         check_answer(call);
     else
-        call_gone(call);
-    call_free(call);
+        request_abort(call);
+    request_destroy(call);
     struct feed end = feed_of(NULL, 0);
     for (unsigned i = 0; n_pending > 0; i++) { /* What goes on without the call. */
         fuzz_require(i < 100, "it asks for ever");
@@ -306,15 +306,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .no_auth = true,
     };
     struct gateway gw = {.options = &options, .metrics = xcalloc(1, sizeof(struct metrics))};
-    struct guard_config guard = {.clock = clock_system()};
+    struct authenticator_config guard = {.clock = clock_system()};
     char *sentence = NULL;
-    fuzz_require(guard_open(NULL, &guard, &gw.guard, &sentence) == 0, "no guard");
+    fuzz_require(authenticator_open(NULL, &guard, &gw.guard, &sentence) == 0, "no guard");
     TAILQ_INIT(&gw.acquires);
     TAILQ_INIT(&gw.any_acquires);
     run(&gw, &f);
     fuzz_require(TAILQ_EMPTY(&gw.acquires) && TAILQ_EMPTY(&gw.any_acquires) && gw.n_commands == 0,
                  "something is left");
-    guard_close(gw.guard, free, NULL);
+    authenticator_close(gw.guard, free, NULL);
     free(gw.metrics);
     return 0;
 }

@@ -25,10 +25,11 @@ static const uint8_t conf[] = {1, 2, 3, 4};
 static struct bytes image_begin(uint8_t about)
 {
     static struct bytes made[256]; /* Kept, as their tables are. */
-    struct replica_image ident = {50, 3, 1, bytes_of(conf, sizeof conf)};
+    struct replica_snapshot_info ident = {50, 3, 1, bytes_of(conf, sizeof conf)};
     struct bytes *image = &made[about];
-    int rv =
-        image->size > 0 ? 0 : image_write_bytes(rows_table(about, about >= 128), &ident, image);
+    int rv = image->size > 0
+                 ? 0
+                 : snapshot_file_write_bytes(rows_table(about, about >= 128), &ident, image);
     fuzz_require(rv == 0, "no image: %d", rv);
     return bytes_of(xmemdup(image->data, image->size), image->size);
 }
@@ -36,8 +37,8 @@ static struct bytes image_begin(uint8_t about)
 static void image_try(struct bytes image, struct feed *f)
 {
     struct lock_table *t = NULL;
-    struct replica_image ident;
-    if (image_read_bytes(image, &t, &ident) != 0)
+    struct replica_snapshot_info ident;
+    if (snapshot_file_read_bytes(image, &t, &ident) != 0)
         return;
     rows_accepted(t, f);
     lock_table_free(t);
@@ -69,7 +70,7 @@ static void run(sqlite3 *db, const char *sql)
 }
 
 /* A value of any type, in the place of one of a row's. */
-static void edit_value(sqlite3 *db, const struct image_table *t, struct feed *f)
+static void edit_value(sqlite3 *db, const struct snapshot_table *t, struct feed *f)
 {
     char sql[300];
     sqlite3_stmt *stmt = NULL;
@@ -112,7 +113,7 @@ static void edit_value(sqlite3 *db, const struct image_table *t, struct feed *f)
     (void)sqlite3_finalize(stmt);
 }
 
-static void edit_row(sqlite3 *db, const struct image_table *t, uint8_t how, struct feed *f)
+static void edit_row(sqlite3 *db, const struct snapshot_table *t, uint8_t how, struct feed *f)
 {
     char sql[300];
     unsigned row = 1 + feed_u8(f), other = 1 + feed_u8(f);
@@ -131,7 +132,7 @@ static void edit_version(sqlite3 *db, struct feed *f)
 {
     char sql[60];
     (void)snprintf(sql, sizeof sql, "PRAGMA user_version = %u",
-                   feed_below(f, IMAGE_FORMAT_VERSION + 2));
+                   feed_below(f, SNAPSHOT_FORMAT_VERSION + 2));
     run(db, sql);
 }
 
@@ -148,10 +149,10 @@ static int64_t number(sqlite3 *db, const char *sql)
 
 /* What the rows of a table sum up to, and themselves into a lock table (NULL: only sums). */
 static bool
-sum_table(sqlite3 *db, int version, unsigned i, struct image_meta *m, struct lock_table *t)
+sum_table(sqlite3 *db, int version, unsigned i, struct snapshot_meta *m, struct lock_table *t)
 {
-    const struct image_table *table = &image_tables[i];
-    struct image_cursor c = {.version = version};
+    const struct snapshot_table *table = &snapshot_tables[i];
+    struct snapshot_cursor c = {.version = version};
     char sql[100];
     bool good = true;
     (void)snprintf(sql, sizeof sql, "SELECT * FROM %s ORDER BY rowid", table->name);
@@ -159,7 +160,7 @@ sum_table(sqlite3 *db, int version, unsigned i, struct image_meta *m, struct loc
         return false;
     while (good && sqlite3_step(c.stmt) == SQLITE_ROW) {
         struct lock_row row = {0};
-        image_row(&c, table, &row);
+        snapshot_row(&c, table, &row);
         good = !c.bad && (t == NULL || lock_import_row(t, &row) == 0);
     }
     m->tables[i].n_rows = c.n_rows;
@@ -174,10 +175,10 @@ static int format_of(sqlite3 *db)
     return (int)number(db, "PRAGMA user_version");
 }
 
-static void meta_read(sqlite3 *db, struct image_meta *m)
+static void meta_read(sqlite3 *db, struct snapshot_meta *m)
 {
-    struct image_meta_value values[IMAGE_META_VALUES_MAX];
-    unsigned n = image_meta_values(m, format_of(db), values);
+    struct snapshot_meta_value values[SNAPSHOT_META_VALUES_MAX];
+    unsigned n = snapshot_meta_values(m, format_of(db), values);
     for (unsigned i = 0; i < n; i++) {
         char sql[100];
         (void)snprintf(sql, sizeof sql, "SELECT value FROM meta WHERE key = '%.31s'",
@@ -186,11 +187,11 @@ static void meta_read(sqlite3 *db, struct image_meta *m)
     }
 }
 
-static void meta_write(sqlite3 *db, struct image_meta *m)
+static void meta_write(sqlite3 *db, struct snapshot_meta *m)
 {
-    struct image_meta_value values[IMAGE_META_VALUES_MAX];
+    struct snapshot_meta_value values[SNAPSHOT_META_VALUES_MAX];
     char sql[120];
-    unsigned n = image_meta_values(m, format_of(db), values);
+    unsigned n = snapshot_meta_values(m, format_of(db), values);
     for (unsigned i = 0; i < n; i++) {
         (void)snprintf(sql, sizeof sql, "UPDATE meta SET value = %lld WHERE key = '%.31s'",
                        (long long)*values[i].value, values[i].key);
@@ -198,28 +199,29 @@ static void meta_write(sqlite3 *db, struct image_meta *m)
     }
     m->image.conf = bytes_of(conf, sizeof conf);
     (void)snprintf(sql, sizeof sql, "UPDATE meta SET value = %lld WHERE key = 'checksum'",
-                   (long long)image_meta_sum(m, format_of(db)));
+                   (long long)snapshot_meta_sum(m, format_of(db)));
     run(db, sql);
 }
 
-static void edit_meta(struct image_meta *m, int version, struct feed *f)
+static void edit_meta(struct snapshot_meta *m, int version, struct feed *f)
 {
-    struct image_meta_value values[IMAGE_META_VALUES_MAX];
-    struct image_meta_value *v = &values[feed_below(f, image_meta_values(m, version, values))];
+    struct snapshot_meta_value values[SNAPSHOT_META_VALUES_MAX];
+    struct snapshot_meta_value *v =
+        &values[feed_below(f, snapshot_meta_values(m, version, values))];
     const uint64_t bases[] = {*v->value, 0, UINT64_MAX, UINT64_C(1) << 60};
     *v->value = feed_near(f, bases, 4);
 }
 
 /* Make every checksum and the digest fit what the rows say. */
-static void fit(sqlite3 *db, struct image_meta *m)
+static void fit(sqlite3 *db, struct snapshot_meta *m)
 {
     int version = format_of(db);
-    if (version < 1 || version > IMAGE_FORMAT_VERSION)
+    if (version < 1 || version > SNAPSHOT_FORMAT_VERSION)
         return;
     struct lock_table *t = lock_table_new();
     m->row.type = LOCK_ROW_META;
     bool good = lock_import_row(t, &m->row) == 0;
-    for (unsigned i = 0; i < image_n_tables(version); i++)
+    for (unsigned i = 0; i < snapshot_n_tables(version); i++)
         good = sum_table(db, version, i, m, good ? t : NULL) && good;
     if (good)
         m->row.meta.digest = lock_digest(t);
@@ -229,7 +231,7 @@ static void fit(sqlite3 *db, struct image_meta *m)
 static void edit_values(struct bytes image, struct feed *f)
 {
     sqlite3 *db = NULL;
-    struct image_meta m = {0};
+    struct snapshot_meta m = {0};
     sqlite3_int64 size = 0;
     unsigned char *copy = sqlite3_malloc64(image.size);
     memcpy(copy, image.data, image.size);
@@ -242,7 +244,7 @@ static void edit_values(struct bytes image, struct feed *f)
     meta_read(db, &m);
     for (unsigned i = 0; i < EDITS_MAX && feed_u8(f) % 8 != 0; i++) {
         uint8_t how = feed_u8(f);
-        const struct image_table *t = &image_tables[how % IMAGE_TABLES];
+        const struct snapshot_table *t = &snapshot_tables[how % SNAPSHOT_TABLES];
         if (how < 160)
             edit_value(db, t, f);
         else if (how < 220)

@@ -83,7 +83,7 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     return k;
 }
 
-void client_conn_foresee(const struct address *address)
+void client_conn_prefetch(const struct address *address)
 {
     (void)address; /* There are no names here. */
 }

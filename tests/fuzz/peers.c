@@ -208,8 +208,11 @@ static bool on_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path, 
     return index != 99;
 }
 
-static void on_received(
-    void *arg, uint64_t from, uint64_t term, const struct replica_image *image, const char *path)
+static void on_received(void *arg,
+                        uint64_t from,
+                        uint64_t term,
+                        const struct replica_snapshot_info *image,
+                        const char *path)
 {
     (void)arg;
     (void)from;
@@ -332,11 +335,11 @@ static void set_members(struct peers *p, uint8_t which)
     peers_set(p, members, n);
 }
 
-static void send_image(struct peers *p, uint64_t to)
+static void send_snapshot(struct peers *p, uint64_t to)
 {
     static const uint8_t conf[] = {1, 2, 3};
-    struct replica_image image = {5, 2, 1, bytes_of(conf, sizeof conf)};
-    (void)peers_send_image(p, to, 3, &image, world.image);
+    struct replica_snapshot_info image = {5, 2, 1, bytes_of(conf, sizeof conf)};
+    (void)peers_send_snapshot(p, to, 3, &image, world.image);
 }
 
 static void step(struct peers *p, struct feed *f)
@@ -353,7 +356,7 @@ static void step(struct peers *p, struct feed *f)
     else if (op < 80)
         work_one();
     else if (op < 92)
-        send_image(p, 2 + op % 4);
+        send_snapshot(p, 2 + op % 4);
     else if (s == NULL)
         world.on_connection(&world.server, 0);
     else if (op < 136)
@@ -382,7 +385,7 @@ static void remove_directory(void)
 static void prepare(void)
 {
     static const uint8_t conf[] = {1, 2, 3};
-    struct replica_image image = {5, 2, 1, bytes_of(conf, sizeof conf)};
+    struct replica_snapshot_info image = {5, 2, 1, bytes_of(conf, sizeof conf)};
     char *sentence = NULL;
     if (world.image_bytes.size > 0)
         return;
@@ -392,7 +395,7 @@ static void prepare(void)
                    tmp != NULL && strlen(tmp) < 200 ? tmp : "/tmp");
     fuzz_require(mkdtemp(directory) != NULL, "no directory");
     (void)snprintf(world.image, sizeof world.image, "%s/image", directory);
-    int rv = image_write(world.image, t, &image, 0, &sentence);
+    int rv = snapshot_file_write(world.image, t, &image, 0, &sentence);
     fuzz_require(rv == 0, "no image: %s", sentence);
     lock_table_free(t);
     FILE *file = fopen(world.image, "rb");
@@ -451,10 +454,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .ended = on_end,
         .wiped = on_wiped,
         .taken_over = on_wiped,
-        .image_wanted = on_wanted,
-        .image_check = image_check,
-        .image_received = on_received,
-        .image_sent = on_sent,
+        .snapshot_wanted = on_wanted,
+        .snapshot_file_check = snapshot_file_check,
+        .snapshot_received = on_received,
+        .snapshot_sent = on_sent,
     };
     struct peers *p = peers_new(&config);
     int rv = peers_listen(p, &address, false, NULL);

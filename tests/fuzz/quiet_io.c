@@ -20,7 +20,7 @@ static void on_send_image(void *arg, uint64_t to, uint64_t term)
     (void)term;
 }
 
-static void on_image(void *arg, const struct replica_image *image)
+static void on_image(void *arg, const struct replica_snapshot_info *image)
 {
     (void)arg;
     (void)image;
@@ -104,9 +104,9 @@ struct replica_io quiet_io(void)
     return (struct replica_io){
         .persist = on_persist,
         .send = on_send,
-        .send_image = on_send_image,
+        .send_snapshot = on_send_image,
         .take_snapshot = on_image,
-        .install_image = on_image,
+        .install_received_snapshot = on_image,
         .command_done = on_command_done,
         .read_done = on_read_done,
         .admin_done = on_admin_done,

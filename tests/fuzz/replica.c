@@ -26,7 +26,7 @@ static void deliver_image(struct node *n, bool whole)
     struct image *i = image_ref(n->disk.image);
     if (to != NULL && whole)
         real_receive_image(to, n->id, n->image_term, i);
-    replica_image_sent(n->r, n->world->now_ns, id, i->ident.index, to != NULL && whole);
+    replica_snapshot_sent(n->r, n->world->now_ns, id, i->ident.index, to != NULL && whole);
     image_drop(i);
 }
 
@@ -172,7 +172,7 @@ static void real_step(struct node *n, uint8_t op, struct feed *f)
     case 8:
         replica_peer_connected(n->r, w->now_ns, 1 + feed_below(f, LIAR_LAST), feed_u8(f) & 1);
         if (feed_u8(f) & 1)
-            replica_peer_ended(n->r, w->now_ns, 1 + feed_below(f, LIAR_LAST));
+            replica_peer_exited(n->r, w->now_ns, 1 + feed_below(f, LIAR_LAST));
         break;
     case 9:
         deliver_image(n, feed_u8(f) & 1);
@@ -237,7 +237,7 @@ static void disk_begin(struct world *w, struct disk *d, uint8_t how)
     if ((how & 0x80) == 0)
         return;
     struct lock_table *t = lock_table_new();
-    struct replica_image ident = {50, 3, 1, w->conf};
+    struct replica_snapshot_info ident = {50, 3, 1, w->conf};
     d->image = image_make(t, &ident);
     lock_table_free(t);
     buf_deinit(&d->entries[0].data);

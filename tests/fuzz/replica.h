@@ -41,7 +41,7 @@ enum liars {
 
 /* A snapshot: the table is a copy of its own. */
 struct image {
-    struct replica_image ident; /* conf is in `conf`. */
+    struct replica_snapshot_info ident; /* conf is in `conf`. */
     struct buf conf;
     struct lock_table *table;
     unsigned n_refs;
@@ -122,7 +122,7 @@ struct world {
 
 /* replica_node.c */
 struct bytes configuration_make(unsigned n_voters, bool standby); /* malloc()ed. */
-struct image *image_make(const struct lock_table *t, const struct replica_image *ident);
+struct image *image_make(const struct lock_table *t, const struct replica_snapshot_info *ident);
 struct image *image_ref(struct image *i);
 void image_drop(struct image *i); /* NULL is accepted. */
 void real_start(struct node *n);

@@ -194,7 +194,7 @@ static void lie_timeout_now(struct liar *l)
 static uint64_t lie_nonce(struct liar *l)
 {
     const struct replica *r = l->to->r;
-    const uint64_t bases[] = {r->nonce, r->rounds[0].nonce, r->rounds[1].nonce, r->asked_nonce};
+    const uint64_t bases[] = {r->nonce, r->rounds[0].nonce, r->rounds[1].nonce, r->forward_nonce};
     return feed_near(l->f, bases, 4);
 }
 
@@ -258,7 +258,7 @@ static void lie_image(struct liar *l)
 {
     struct buf conf = BUF_INIT;
     uint64_t term = lie_term(l);
-    struct replica_image ident = {.index = lie_index(l)};
+    struct replica_snapshot_info ident = {.index = lie_index(l)};
     uint8_t how = feed_u8(l->f);
     ident.term = lie_term_at(l, ident.index);
     ident.conf_index = how & 1 ? lie_index(l) : 1;

@@ -22,7 +22,7 @@ static struct lock_table *table_copy(const struct lock_table *t)
     return copy;
 }
 
-struct image *image_make(const struct lock_table *t, const struct replica_image *ident)
+struct image *image_make(const struct lock_table *t, const struct replica_snapshot_info *ident)
 {
     struct image *i = xcalloc(1, sizeof *i);
     i->n_refs = 1;
@@ -181,7 +181,7 @@ static void real_report(struct node *n, enum disk_op_type type, uint64_t ticket)
         image_drop(n->incoming);
         n->incoming = NULL;
         n->commit_seen = n->applied_seen = 0; /* May be a false leader's. */
-        replica_image_installed(n->r, now_ns, table_copy(n->disk.image->table));
+        replica_snapshot_installed(n->r, now_ns, table_copy(n->disk.image->table));
     }
 }
 
@@ -281,13 +281,13 @@ static void on_send_image(void *arg, uint64_t to, uint64_t term)
     n->image_term = term;
 }
 
-static void on_take_snapshot(void *arg, const struct replica_image *image)
+static void on_take_snapshot(void *arg, const struct replica_snapshot_info *image)
 {
     struct node *n = arg;
     disk_submit(&n->disk, DISK_SNAPSHOT, NULL, image_make(replica_table(n->r), image));
 }
 
-static void on_install_image(void *arg, const struct replica_image *image)
+static void on_install_image(void *arg, const struct replica_snapshot_info *image)
 {
     struct node *n = arg;
     fuzz_require(n->incoming != NULL && n->incoming->ident.index == image->index,
@@ -416,9 +416,9 @@ static void on_log(void *arg, int level, const char *msg, const char *fields)
 static const struct replica_io real_io = {
     .persist = on_persist,
     .send = on_send,
-    .send_image = on_send_image,
+    .send_snapshot = on_send_image,
     .take_snapshot = on_take_snapshot,
-    .install_image = on_install_image,
+    .install_received_snapshot = on_install_image,
     .command_done = on_command_done,
     .read_done = on_read_done,
     .admin_done = on_admin_done,
@@ -548,7 +548,7 @@ void real_receive_image(struct node *n, uint64_t from, uint64_t term, struct ima
     if (n->r == NULL || n->incoming != NULL)
         return;
     n->incoming = image_ref(i);
-    if (!replica_receive_image(n->r, n->world->now_ns, from, term, &i->ident)) {
+    if (!replica_receive_snapshot(n->r, n->world->now_ns, from, term, &i->ident)) {
         image_drop(n->incoming);
         n->incoming = NULL;
     }

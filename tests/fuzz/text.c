@@ -222,7 +222,7 @@ static void try_message(struct bytes text, bool event)
         event_line((const Hf__Event *)(const void *)m, &out);
         fuzz_require(out.size == 0 || count(&out, '\n') == 1, "an event of several lines");
     } else if (m != NULL) {
-        lock_text_add((const Hf__Node *)(const void *)m, &out);
+        lock_report_add((const Hf__Node *)(const void *)m, &out);
     }
     fuzz_require(!has(&out, '\0') && !has(&out, '\x1b'), "control bytes are shown");
     buf_deinit(&out);

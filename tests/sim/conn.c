@@ -167,7 +167,7 @@ static void on_cable_lost(void *arg, int error)
 static const struct cable_ops ops = {
     .connected = on_connected, .bytes = on_bytes, .lost = on_cable_lost};
 
-void client_conn_foresee(const struct address *address)
+void client_conn_prefetch(const struct address *address)
 {
     (void)address; /* There are no names here. */
 }

@@ -96,7 +96,7 @@ uint32_t sim_image_sum(const struct sim_image *i)
     return sum_bytes(sum, i->ident.conf);
 }
 
-static struct sim_image *image_new(const struct replica_image *ident)
+static struct sim_image *image_new(const struct replica_snapshot_info *ident)
 {
     struct sim_image *i = xcalloc(1, sizeof *i);
     i->n_refs = 1;
@@ -115,7 +115,8 @@ struct sim_image *sim_image_copy(const struct sim_image *i)
     return copy;
 }
 
-struct sim_image *sim_image_take(const struct lock_table *t, const struct replica_image *ident)
+struct sim_image *sim_image_take(const struct lock_table *t,
+                                 const struct replica_snapshot_info *ident)
 {
     struct sim_image *i = image_new(ident);
     (void)lock_export(t, image_visit, i); /* The visitor never fails. */

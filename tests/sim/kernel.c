@@ -18,7 +18,7 @@ struct process_table {
     struct kernel *kernel;
 };
 
-uint64_t process_name_space(void)
+uint64_t process_pid_namespace(void)
 {
     return 0;
 }
@@ -48,14 +48,14 @@ struct process_id process_of_thread(struct process_table *t, uint32_t tid)
 
 bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage)
 {
-    ret_lineage->n = ret_lineage->n_heirs = 0;
+    ret_lineage->n = ret_lineage->n_successors = 0;
     if (!process_alive(t, id))
         return false;
     uint32_t parent = t->kernel->parent(t->kernel->arg, id.pid);
     ret_lineage->ids[ret_lineage->n++] = id;
     if (parent != 0)
         ret_lineage->ids[ret_lineage->n++] = (struct process_id){parent, parent};
-    ret_lineage->n_heirs = ret_lineage->n;
+    ret_lineage->n_successors = ret_lineage->n;
     return true;
 }
 
@@ -149,24 +149,24 @@ int kernel_pidfd(uint32_t pid)
 
 /* ---- fs/watch/inotify_thread.h: nobody watches ------------------------------------------------------- */
 
-struct notifier {
+struct inotify_thread {
     void *nothing;
 };
 
-struct notifier *notifier_new(uv_loop_t *loop,
-                              const char *dir,
-                              void (*on_done)(void *arg, const struct notice *n),
-                              void *arg)
+struct inotify_thread *inotify_thread_new(uv_loop_t *loop,
+                                          const char *dir,
+                                          void (*on_done)(void *arg, const struct notice *n),
+                                          void *arg)
 {
     (void)loop;
     (void)dir;
     (void)on_done;
     (void)arg;
-    return xcalloc(1, sizeof(struct notifier));
+    return xcalloc(1, sizeof(struct inotify_thread));
 }
 
-void notifier_created(
-    struct notifier *n, const char *path, uint64_t number, mode_t mode, uint32_t uid)
+void inotify_thread_created(
+    struct inotify_thread *n, const char *path, uint64_t number, mode_t mode, uint32_t uid)
 {
     (void)n;
     (void)path;
@@ -175,7 +175,10 @@ void notifier_created(
     (void)uid;
 }
 
-void notifier_deleted(struct notifier *n, const char *path, uint64_t number, mode_t mode)
+void inotify_thread_deleted(struct inotify_thread *n,
+                            const char *path,
+                            uint64_t number,
+                            mode_t mode)
 {
     (void)n;
     (void)path;
@@ -183,8 +186,8 @@ void notifier_deleted(struct notifier *n, const char *path, uint64_t number, mod
     (void)mode;
 }
 
-void notifier_renamed(
-    struct notifier *n, const char *path, const char *to, uint64_t number, mode_t mode)
+void inotify_thread_renamed(
+    struct inotify_thread *n, const char *path, const char *to, uint64_t number, mode_t mode)
 {
     (void)n;
     (void)path;
@@ -193,7 +196,7 @@ void notifier_renamed(
     (void)mode;
 }
 
-bool notifier_probe(struct notifier *n, const char *path, uint64_t number)
+bool inotify_thread_probe(struct inotify_thread *n, const char *path, uint64_t number)
 {
     (void)n;
     (void)path;
@@ -201,37 +204,37 @@ bool notifier_probe(struct notifier *n, const char *path, uint64_t number)
     return false;
 }
 
-bool notifier_is_caller(const struct notifier *n, pid_t thread_id)
+bool inotify_thread_is_caller(const struct inotify_thread *n, pid_t thread_id)
 {
     (void)n;
     (void)thread_id;
     return false;
 }
 
-const struct notice *notifier_current(struct notifier *n)
+const struct notice *inotify_thread_current(struct inotify_thread *n)
 {
     (void)n;
     return NULL;
 }
 
-const char *notifier_secret(const struct notifier *n)
+const char *inotify_thread_secret(const struct inotify_thread *n)
 {
     (void)n;
     return "";
 }
 
-struct notifier_stats notifier_stats(struct notifier *n)
+struct inotify_thread_stats inotify_thread_stats(struct inotify_thread *n)
 {
     (void)n;
-    return (struct notifier_stats){0};
+    return (struct inotify_thread_stats){0};
 }
 
-void notifier_close(struct notifier *n)
+void inotify_thread_close(struct inotify_thread *n)
 {
     (void)n;
 }
 
-void notifier_free(struct notifier *n)
+void inotify_thread_free(struct inotify_thread *n)
 {
     free(n);
 }
@@ -277,7 +280,7 @@ void control_lease_lost(struct fs *fs, const struct lease *h)
     (void)h;
 }
 
-void control_lock_lost(struct fs *fs, const struct locker *l)
+void control_lock_lost(struct fs *fs, const struct lock_owner *l)
 {
     (void)fs;
     (void)l;

@@ -77,7 +77,7 @@ static int answer(fuse_req_t r, int error, const struct answer *a)
     flat.data = NULL;
     for (int i = 1; i < n_parts; i++)
         head.len += (uint32_t)parts[i].iov_len;
-    ssize_t n = inflight_answer(r->kernel->inflight, parts, n_parts);
+    ssize_t n = inflight_reply(r->kernel->inflight, parts, n_parts);
     request_free(r);
     return n < 0 ? (int)n : 0;
 }

@@ -46,7 +46,7 @@ struct hold_check {
     const struct lock_table *table;
     uint64_t session_id;
     bool nobody; /* There is none who could have anything. */
-    const struct locker *locker;
+    const struct lock_owner *lock_owner;
     uint64_t next; /* So far the cluster has what that one has, */
     uint64_t end;  /* of what ends here. */
     enum range_mode mode;
@@ -55,9 +55,9 @@ struct hold_check {
 static bool has_locker(const struct mount *m, struct bytes text)
 {
     const struct lock_file *f;
-    const struct locker *l;
+    const struct lock_owner *l;
     for (f = m->fs.lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lockers, in_file)
+        LIST_FOREACH(l, &f->lock_owners, in_file)
         {
             if (bytes_equal(bytes_str(l->text), text))
                 return true;
@@ -129,17 +129,18 @@ void mount_check_holds(struct mount *m)
 static bool visit_own(void *arg, const struct lock_hold_view *h)
 {
     struct hold_check *s = arg;
-    const struct locker *l = s->locker->leans != NULL ? s->locker->leans : s->locker;
+    const struct lock_owner *l =
+        s->lock_owner->covered_by != NULL ? s->lock_owner->covered_by : s->lock_owner;
     bool is_flock = h->kind == LOCK_KIND_FLOCK;
     if (h->start <= s->next && s->next <= h->end && bytes_equal(h->owner, bytes_str(l->text)) &&
-        is_flock == (l->kind == LOCKER_FLOCK) &&
+        is_flock == (l->kind == LOCK_OWNER_FLOCK) &&
         (h->mode == LOCK_EXCLUSIVE || s->mode == RANGE_SHARED))
         s->next = h->end < s->end ? h->end + 1 : 0;
     return s->next != 0;
 }
 
 /* The locker's holds must be where its next command would look for them. */
-static void check_locker(struct hold_check *s, const struct locker *l)
+static void check_locker(struct hold_check *s, const struct lock_owner *l)
 {
     struct mount *m = s->mount;
     struct lock_target target = {bytes_str(l->path), l->parent_id, l->file->file_id,
@@ -150,7 +151,7 @@ static void check_locker(struct hold_check *s, const struct locker *l)
         world_fail(m->site.world, "mount %u: the cluster cannot locate the lock of %s",
                    m->site.number, l->text);
     struct lock_node_view node = lock_lookup(s->table, path);
-    s->locker = l;
+    s->lock_owner = l;
     for (struct byte_range *r = byte_ranges_from(&l->ranges, 0); r != NULL;
          r = byte_ranges_next(r)) {
         s->next = r->start;
@@ -171,14 +172,14 @@ static void check_locker(struct hold_check *s, const struct locker *l)
 void mount_check_lockers(struct mount *m)
 {
     const struct lock_file *f;
-    const struct locker *l;
+    const struct lock_owner *l;
     struct hold_check s = {.mount = m, .table = world_table(m->site.world)};
     if (s.table == NULL || !client_session_live(m->client))
         return;
     for (f = m->fs.lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lockers, in_file)
+        LIST_FOREACH(l, &f->lock_owners, in_file)
         {
-            if (locker_holds(l) && !l->lost && !f->is_moving &&
+            if (lock_owner_holds(l) && !l->lost && !f->is_moving &&
                 !has_command(m, 0, bytes_str(l->text)) && !world_robbed(m->site.world, l->text))
                 check_locker(&s, l);
         }

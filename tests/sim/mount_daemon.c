@@ -17,7 +17,7 @@ static void process(struct mount *m, struct bytes bytes)
     struct message message;
     memcpy(&message, bytes.data, sizeof message);
     if (message.head.opcode == FUSE_INIT)
-        mount_life_set_init(&m->fs, bytes);
+        mount_record_set_init(&m->fs, bytes);
     libfuse_process(&m->kernel, &message);
     inflight_done(m->kernel.inflight);
 }
@@ -132,13 +132,13 @@ static void on_gap(void *arg)
     if (m->client == NULL)
         return;
     fs_on_gap(&m->fs);
-    path_events_on_gap(&m->fs.path_events);
+    subscriptions_on_gap(&m->fs.subscriptions);
 }
 
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct mount *m = arg;
-    path_events_on_watch(&m->fs.path_events, version, index);
+    subscriptions_on_watch(&m->fs.subscriptions, version, index);
 }
 
 /* ---- Its start --------------------------------------------------------------------------- */

@@ -35,7 +35,7 @@ struct file {
 
 /* What is asked for by flock(2) or fcntl(2). */
 struct want {
-    enum locker_kind kind;
+    enum lock_owner_kind kind;
     enum range_mode mode; /* RANGE_NONE: unlock. */
     bool sleep;
     unsigned from, to; /* Parts of the range, both inclusive; of flock all. */
@@ -72,7 +72,7 @@ struct process {
     enum range_mode parts[APP_PARTS];
     enum range_mode before[APP_PARTS]; /* Its latest call. */
     bool ofd;                          /* Its fcntl locks are the first open file's. */
-    bool asked[2];                     /* By enum locker_kind: it may hold such a lock. */
+    bool asked[2];                     /* By enum lock_owner_kind: it may hold such a lock. */
     struct want want;                  /* Of the latest call. */
     uint64_t began_ns;                 /* The world's: when that began. */
     uint64_t robbed_ns;                /* Since when it has what was taken away; 0 = not. */

@@ -25,12 +25,12 @@ void process_unlocked(struct process *p, const struct file *f)
     bool first = f == NULL || f == &p->files[0];
     if (first) {
         p->flocked = RANGE_NONE;
-        p->asked[LOCKER_FLOCK] = false;
+        p->asked[LOCK_OWNER_FLOCK] = false;
     }
     /* Any close() drops the ranges of a process (POSIX); F_OFD_* are of one open file. */
     for (unsigned i = 0; i < APP_PARTS && (first || !p->ofd); i++)
         p->parts[i] = p->before[i] = RANGE_NONE;
-    p->asked[LOCKER_FCNTL] &= !first && p->ofd;
+    p->asked[LOCK_OWNER_FCNTL] &= !first && p->ofd;
 }
 
 /* While it asks for less, it has less already.  What it asks for more of, it keeps as it is; but
@@ -38,22 +38,22 @@ void process_unlocked(struct process *p, const struct file *f)
 static void give_less(struct process *p, const struct want *want)
 {
     memcpy(p->before, p->parts, sizeof p->before);
-    if (want->kind == LOCKER_FLOCK)
+    if (want->kind == LOCK_OWNER_FLOCK)
         p->flocked = RANGE_NONE;
-    for (unsigned i = want->from; i <= want->to && want->kind == LOCKER_FCNTL; i++)
+    for (unsigned i = want->from; i <= want->to && want->kind == LOCK_OWNER_FCNTL; i++)
         p->parts[i] = p->parts[i] < want->mode ? p->parts[i] : want->mode;
 }
 
 static void take(struct process *p, const struct want *want)
 {
     bool all = want->from == 0 && want->to == APP_PARTS - 1;
-    if (want->kind == LOCKER_FLOCK)
+    if (want->kind == LOCK_OWNER_FLOCK)
         p->flocked = want->mode;
-    for (unsigned i = want->from; i <= want->to && want->kind == LOCKER_FCNTL; i++)
+    for (unsigned i = want->from; i <= want->to && want->kind == LOCK_OWNER_FCNTL; i++)
         p->parts[i] = want->mode;
     p->asked[want->kind] &= !all || want->mode != RANGE_NONE;
-    p->mount->counts.flocks += want->kind == LOCKER_FLOCK && want->mode != RANGE_NONE;
-    p->mount->counts.ranges += want->kind == LOCKER_FCNTL && want->mode != RANGE_NONE;
+    p->mount->counts.flocks += want->kind == LOCK_OWNER_FLOCK && want->mode != RANGE_NONE;
+    p->mount->counts.ranges += want->kind == LOCK_OWNER_FCNTL && want->mode != RANGE_NONE;
 }
 
 void process_check_ranges(struct process *p)
@@ -61,7 +61,7 @@ void process_check_ranges(struct process *p)
     struct mount *m = p->mount;
     const struct handle *h = process_handle(p, &p->files[0].fi);
     uint64_t owner = p->ofd ? p->files[0].fi.lock_owner : process_files_name(p);
-    const struct locker *l = locker_find(h, LOCKER_FCNTL, owner);
+    const struct lock_owner *l = lock_owner_find(h, LOCK_OWNER_FCNTL, owner);
     uint64_t end;
     for (unsigned i = 0; i < APP_PARTS; i++) {
         uint64_t start = (uint64_t)part_starts[i];
@@ -96,13 +96,13 @@ bool process_is_moved(const struct process *p)
     uint64_t file_id = world_file_at(p->mount->site.world, process_path_name(p, name));
     for (unsigned i = 0; i < FILES; i++) {
         const struct handle *h = process_handle(p, &p->files[i].fi);
-        const struct locker *l;
+        const struct lock_owner *l;
         if (h == NULL)
             continue;
         if (strcmp(h->inode->path, name) != 0 ||
             (h->inode->file_id != 0 && h->inode->file_id != file_id))
             return true;
-        LIST_FOREACH(l, &h->lockers, in_handle)
+        LIST_FOREACH(l, &h->lock_owners, in_handle)
         {
             if (l->file->is_moving)
                 return true;
@@ -126,13 +126,13 @@ bool process_has_two_files(const struct process *p)
 static struct want some_want(struct process *p)
 {
     struct world *w = p->mount->site.world;
-    enum locker_kind kind = world_chance(w, 350) ? LOCKER_FLOCK : LOCKER_FCNTL;
+    enum lock_owner_kind kind = world_chance(w, 350) ? LOCK_OWNER_FLOCK : LOCK_OWNER_FCNTL;
     struct want want = {.kind = kind, .to = APP_PARTS - 1, .file = &p->files[0]};
     want.mode = world_chance(w, 300) ? RANGE_SHARED : RANGE_EXCLUSIVE;
     /* What it holds by the other call is in its own way. */
-    want.sleep =
-        world_chance(w, 600) && !p->asked[kind == LOCKER_FLOCK ? LOCKER_FCNTL : LOCKER_FLOCK];
-    if (kind == LOCKER_FLOCK)
+    want.sleep = world_chance(w, 600) &&
+                 !p->asked[kind == LOCK_OWNER_FLOCK ? LOCK_OWNER_FCNTL : LOCK_OWNER_FLOCK];
+    if (kind == LOCK_OWNER_FLOCK)
         return want;
     want.from = (unsigned)world_below(w, APP_PARTS);
     want.to = (unsigned)world_between(w, want.from, APP_PARTS - 1);
@@ -158,7 +158,7 @@ static struct flock lock_of(const struct process *p, const struct want *want)
 static struct fuse_file_info owned(const struct process *p, const struct want *want)
 {
     struct fuse_file_info fi = want->file->fi;
-    if (want->kind == LOCKER_FCNTL && !p->ofd)
+    if (want->kind == LOCK_OWNER_FCNTL && !p->ofd)
         fi.lock_owner = process_files_name(p);
     return fi;
 }
@@ -169,7 +169,7 @@ static void send_want(struct process *p, struct kernel_call *c)
     const struct want *want = &p->want;
     struct fuse_file_info fi = owned(p, want);
     struct flock lock = lock_of(p, want);
-    if (want->kind == LOCKER_FLOCK)
+    if (want->kind == LOCK_OWNER_FLOCK)
         call_flock(c, want->file->ino, &fi, ops[want->mode] | (want->sleep ? 0 : LOCK_NB));
     else
         call_setlk(c, want->file->ino, &fi, &lock, want->sleep);
@@ -210,7 +210,7 @@ static void ask(struct process *p, const struct want *want)
 static void check_deadlock(struct process *p)
 {
     p->mount->counts.deadlocks++;
-    if (!process_has_locks(p) || !p->want.sleep || p->want.kind != LOCKER_FCNTL)
+    if (!process_has_locks(p) || !p->want.sleep || p->want.kind != LOCK_OWNER_FCNTL)
         world_fail(p->mount->site.world, "process %u.%u: EDEADLK, and nobody can wait for it",
                    p->mount->site.number, p->slot);
 }
@@ -220,7 +220,7 @@ static void check_refused(struct process *p)
 {
     const struct handle *h = process_handle(p, &p->want.file->fi);
     struct fuse_file_info fi = owned(p, &p->want);
-    const struct locker *l = h != NULL ? locker_find(h, p->want.kind, fi.lock_owner) : NULL;
+    const struct lock_owner *l = h != NULL ? lock_owner_find(h, p->want.kind, fi.lock_owner) : NULL;
     if (l != NULL && !p->want.sleep)
         p->mount->counts.refused += world_refused(p->mount->site.world, l->text, p->began_ns);
 }
@@ -281,7 +281,7 @@ static void on_told(struct process *p, const struct answer *a)
 static void look(struct process *p)
 {
     struct want want = some_want(p);
-    want.kind = LOCKER_FCNTL;
+    want.kind = LOCK_OWNER_FCNTL;
     want.sleep = false;
     p->want = want;
     p->rival = rival(p);

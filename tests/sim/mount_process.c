@@ -50,12 +50,12 @@ static bool locks_are_lost(const struct process *p)
         return true;
     for (unsigned i = 0; i < FILES; i++) {
         const struct handle *h = process_handle(p, &p->files[i].fi);
-        const struct locker *l;
+        const struct lock_owner *l;
         if (p->files[i].fi.fh == 0)
             continue;
         if (h == NULL || h->lost) /* NULL: another daemon does not know it. */
             return true;
-        LIST_FOREACH(l, &h->lockers, in_handle)
+        LIST_FOREACH(l, &h->lock_owners, in_handle)
         {
             if (l->lost || world_robbed(p->mount->site.world, l->text))
                 return true;
@@ -72,8 +72,8 @@ static uint64_t locks_token(const struct process *p)
         return p->frozen.token;
     for (unsigned i = 0; i < FILES; i++) {
         const struct handle *h = process_handle(p, &p->files[i].fi);
-        const struct locker *l;
-        LIST_FOREACH(l, h != NULL ? &h->lockers : &(struct locker_list){NULL}, in_handle)
+        const struct lock_owner *l;
+        LIST_FOREACH(l, h != NULL ? &h->lock_owners : &(struct lock_owner_list){NULL}, in_handle)
         token = l->ranges.n > 0 && l->token > token ? l->token : token;
     }
     return token != 0 ? token : NO_TOKEN;
@@ -85,11 +85,11 @@ static uint64_t locks_token(const struct process *p)
 static bool locks_are_apart(const struct process *p)
 {
     const struct handle *h = process_handle(p, &p->files[0].fi);
-    const struct locker *l;
+    const struct lock_owner *l;
     const struct world *w = p->mount->site.world;
     if (h == NULL)
         return false;
-    LIST_FOREACH(l, &h->lockers, in_handle)
+    LIST_FOREACH(l, &h->lock_owners, in_handle)
     {
         if (l->ranges.n == 0 || !world_tokens_are_apart(w, l->token, locks_token(p)))
             continue;
@@ -387,16 +387,16 @@ static void on_late(struct call *c)
     m->kernel.on_readable(m);
 }
 
-/* What goes with an open file, unless it is another one's by now (locker_move()), or holds for
+/* What goes with an open file, unless it is another one's by now (lock_owner_move()), or holds for
  * another locker, too. */
 static void tell_closed(struct process *p, const struct file *f)
 {
     struct world *w = p->mount->site.world;
     const struct handle *h = process_handle(p, &f->fi);
-    const struct locker *l;
-    LIST_FOREACH(l, h != NULL ? &h->lockers : &(struct locker_list){NULL}, in_handle)
+    const struct lock_owner *l;
+    LIST_FOREACH(l, h != NULL ? &h->lock_owners : &(struct lock_owner_list){NULL}, in_handle)
     {
-        if (l->latest == NULL && l->leans == NULL && l->leaner == NULL)
+        if (l->latest == NULL && l->covered_by == NULL && l->covers == NULL)
             world_closed(w, l->text);
     }
     if (p->flushed != NULL)
@@ -442,8 +442,9 @@ void process_close(struct process *p, struct file *f)
     p->at = f;
     p->closes_all = false;
     const struct handle *h = process_handle(p, &f->fi);
-    const struct locker *l = h != NULL ? locker_find(h, LOCKER_FCNTL, process_files_name(p)) : NULL;
-    if (l != NULL && l->leans == NULL && l->leaner == NULL)
+    const struct lock_owner *l =
+        h != NULL ? lock_owner_find(h, LOCK_OWNER_FCNTL, process_files_name(p)) : NULL;
+    if (l != NULL && l->covered_by == NULL && l->covers == NULL)
         p->flushed = xstrdup(l->text);
     flush(process_call(p, "close", on_flushed), p, f);
 }

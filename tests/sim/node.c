@@ -81,14 +81,14 @@ static void on_send_image(void *arg, uint64_t to, uint64_t term)
     e->incarnation = w->nodes[to - 1].incarnation;
 }
 
-static void on_take_snapshot(void *arg, const struct replica_image *image)
+static void on_take_snapshot(void *arg, const struct replica_snapshot_info *image)
 {
     struct node *n = arg;
     n->world->n_snapshots++;
     disk_submit(n, DISK_SNAPSHOT, NULL, sim_image_take(replica_table(n->replica), image));
 }
 
-static void on_install_image(void *arg, const struct replica_image *image)
+static void on_install_image(void *arg, const struct replica_snapshot_info *image)
 {
     struct node *n = arg;
     if (n->incoming == NULL || n->incoming->ident.index != image->index)
@@ -235,9 +235,9 @@ static void on_log(void *arg, int level, const char *msg, const char *fields)
 const struct replica_io node_io = {
     .persist = on_persist,
     .send = on_send,
-    .send_image = on_send_image,
+    .send_snapshot = on_send_image,
     .take_snapshot = on_take_snapshot,
-    .install_image = on_install_image,
+    .install_received_snapshot = on_install_image,
     .command_done = on_command_done,
     .read_done = on_read_done,
     .admin_done = on_admin_done,
@@ -369,7 +369,7 @@ void node_start(struct node *n)
         .trailing_entries = (unsigned)world_between(w, 5, 100),
         .level_newest = n->level,
         .level_wait_ms = w->options.seed % 2 * 2000,
-        .found_by_all = true,
+        .bootstrap_needs_all = true,
         .io = &node_io,
         .io_arg = n,
     };
@@ -522,8 +522,8 @@ static void node_image(struct node *n, struct event *e)
     }
     if (delivered && n->incoming == NULL) {
         n->incoming = sim_image_ref(e->image);
-        if (!replica_receive_image(n->replica, node_clock_ns(n), e->a + 1, e->b,
-                                   &e->image->ident)) {
+        if (!replica_receive_snapshot(n->replica, node_clock_ns(n), e->a + 1, e->b,
+                                      &e->image->ident)) {
             sim_image_unref(n->incoming);
             n->incoming = NULL;
         }
@@ -594,7 +594,7 @@ void node_event(struct node *n, struct event *e)
         node_frame(n, e);
         break;
     case EVENT_ENDED:
-        replica_peer_ended(n->replica, node_clock_ns(n), e->a);
+        replica_peer_exited(n->replica, node_clock_ns(n), e->a);
         break;
     case EVENT_DISK:
         disk_event(n);
@@ -603,7 +603,7 @@ void node_event(struct node *n, struct event *e)
         node_image(n, e);
         break;
     case EVENT_IMAGE_SENT:
-        replica_image_sent(n->replica, node_clock_ns(n), e->a + 1, e->b, e->c != 0);
+        replica_snapshot_sent(n->replica, node_clock_ns(n), e->a + 1, e->b, e->c != 0);
         break;
     case EVENT_REQUEST:
         node_request(n, e);

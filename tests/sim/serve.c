@@ -69,7 +69,7 @@ static void on_answer(void *arg,
                       struct buf *out)
 {
     struct serve *s = arg;
-    query_answer(&s->node, access, frame_id, query, arena, out);
+    query_respond(&s->node, access, frame_id, query, arena, out);
 }
 
 static enum replica_status on_admin(
@@ -251,13 +251,13 @@ void serve_installed(struct serve *s, uint64_t index)
 {
     events_lost(s->node.events, index);
     listener_drop_subscribers(s->node.listener);
-    listener_tell_level(s->node.listener);
+    listener_notify_level(s->node.listener);
     serve_turn(s);
 }
 
 void serve_tell_level(struct serve *s)
 {
-    listener_tell_level(s->node.listener);
+    listener_notify_level(s->node.listener);
 }
 
 void serve_forget_events(struct serve *s)

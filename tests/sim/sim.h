@@ -69,7 +69,7 @@ struct event {
 /* A snapshot: identity and rows. */
 struct sim_image {
     unsigned n_refs;
-    struct replica_image ident; /* conf is in the arena. */
+    struct replica_snapshot_info ident; /* conf is in the arena. */
     struct lock_row *rows;
     size_t n_rows, n_alloc;
     struct arena arena;
@@ -295,7 +295,8 @@ bool world_run(struct world *w, const struct options *o); /* True: no check fail
 void world_free(struct world *w);
 
 /* image.c */
-struct sim_image *sim_image_take(const struct lock_table *t, const struct replica_image *ident);
+struct sim_image *sim_image_take(const struct lock_table *t,
+                                 const struct replica_snapshot_info *ident);
 struct sim_image *sim_image_copy(const struct sim_image *i);
 uint32_t sim_image_sum(const struct sim_image *i);
 struct sim_image *sim_image_ref(struct sim_image *i);

@@ -73,14 +73,14 @@ static void images(unsigned n_locks)
 {
     char path[600];
     char *sentence = NULL;
-    struct replica_image image = {.index = n_locks, .term = 1};
+    struct replica_snapshot_info image = {.index = n_locks, .term = 1};
     struct lock_table *t = table_of_leases(n_locks), *back;
     (void)snprintf(path, sizeof path, "%s/image-1.db", rig.directory);
     uint64_t start = now_ns();
-    if (image_write(path, t, &image, 0, &sentence) != 0)
+    if (snapshot_file_write(path, t, &image, 0, &sentence) != 0)
         exit(1);
     uint64_t written = now_ns();
-    if (image_read(path, &back, &image, &sentence) != 0)
+    if (snapshot_file_read(path, &back, &image, &sentence) != 0)
         exit(1);
     uint64_t read = now_ns();
     struct stat st;

@@ -225,14 +225,14 @@ void rig_write(struct rig *r, const struct model *before, const struct op *op)
 {
     if (op->snapshot_index != 0) {
         char path[600];
-        store_image_path(r->store, op->snapshot_index, op->install, path, sizeof path);
+        store_snapshot_temp_path(r->store, op->snapshot_index, op->install, path, sizeof path);
         int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
         if (fd < 0 || write(fd, "image", 5) != 5 || close(fd) != 0)
             abort();
-        struct replica_image image = {.index = op->snapshot_index,
-                                      .term = before->term,
-                                      .conf_index = 1,
-                                      .conf = bytes_str("conf")};
+        struct replica_snapshot_info image = {.index = op->snapshot_index,
+                                              .term = before->term,
+                                              .conf_index = 1,
+                                              .conf = bytes_str("conf")};
         store_snapshot_commit(r->store, &image, path, op->install, on_done, r);
         (void)store_flush(r->store, r->by_loop);
         return;

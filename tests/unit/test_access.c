@@ -15,7 +15,7 @@ static void test_commands(void **state)
         int who;
         enum lock_op op;
         const char *a, *b;
-        enum access_answer answer;
+        enum access_decision answer;
     } cases[] = {
         {WEB, LOCK_OP_ACQUIRE, "web", NULL, ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/x", NULL, ACCESS_YES},
@@ -111,7 +111,7 @@ static void test_kinds(void **state)
         const struct identity *identity;
         enum lock_op op;
         const char *host;
-        enum access_answer answer;
+        enum access_decision answer;
     } cases[] = {
         {NULL, LOCK_OP_BREAK, "", ACCESS_YES},
         {NULL, LOCK_OP_SESSION_OPEN, "any", ACCESS_YES},

@@ -93,13 +93,13 @@ static struct lock_command request(const struct fixture *f,
     return c;
 }
 
-static enum access_answer check(struct fixture *f, struct lock_command c)
+static enum access_decision check(struct fixture *f, struct lock_command c)
 {
     struct access_state state = leader(&f->w);
     return access_command(&f->a, &state, &c, &f->denial);
 }
 
-static enum access_answer
+static enum access_decision
 ask(struct fixture *f, Hf__Query__What what, const char *hint, uint64_t parent_id, uint64_t file_id)
 {
     Hf__Query q = HF__QUERY__INIT;

@@ -15,11 +15,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static enum access_answer ask(struct access *a,
-                              const struct lock_table *table,
-                              Hf__Query__What what,
-                              const char *path,
-                              uint64_t number)
+static enum access_decision ask(struct access *a,
+                                const struct lock_table *table,
+                                Hf__Query__What what,
+                                const char *path,
+                                uint64_t number)
 {
     struct access_denial denial;
     Hf__Query q = HF__QUERY__INIT;

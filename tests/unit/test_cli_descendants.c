@@ -81,7 +81,7 @@ static void nobody_is_told_twice(void **state)
     descendants_init(&d);
     pid_t here = start("(setsid sh -c 'echo; exec sleep 1000') & exec sleep 1000");
     pid_t elsewhere = start("exec setsid -w sh -c 'echo; exec sleep 1000'");
-    descendants_know(&d, getpgrp());
+    descendants_begin_signal(&d, getpgrp());
     descendants_signal(&d, SIGKILL, 0);
     assert_int_equal(waitpid(-1, NULL, 0), elsewhere);
     assert_int_equal(waitpid(-1, NULL, WNOHANG), 0); /* Nor whom he has below him. */
@@ -90,7 +90,7 @@ static void nobody_is_told_twice(void **state)
     descendants_signal(&d, SIGKILL, 0);
     assert_int_equal(waitpid(-1, NULL, 0), later);
     assert_int_equal(waitpid(-1, NULL, WNOHANG), 0);
-    descendants_know(&d, -1); /* Of the next one. */
+    descendants_begin_signal(&d, -1); /* Of the next one. */
     descendants_signal(&d, SIGKILL, here);
     reap_all(&d);
     descendants_deinit(&d);
@@ -106,14 +106,14 @@ static void who_is_stopped_hears_of_the_loss(void **state)
     assert_int_equal(kill(pid, SIGSTOP), 0);
     assert_int_equal(waitpid(pid, &status, WUNTRACED), pid);
     assert_true(WIFSTOPPED(status));
-    assert_false(process_awaits(pid, SIGTERM));
+    assert_false(process_has_pending(pid, SIGTERM));
     assert_int_equal(kill(pid, SIGTERM), 0);
-    assert_true(process_awaits(pid, SIGTERM)); /* It can't take it. */
-    assert_false(process_awaits(pid, SIGINT));
+    assert_true(process_has_pending(pid, SIGTERM)); /* It can't take it. */
+    assert_false(process_has_pending(pid, SIGINT));
     descendants_stop(&d, SIGTERM, pid);
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_int_equal(child_exit_code(status), 128 + SIGTERM);
-    assert_false(process_awaits(pid, SIGTERM));
+    assert_false(process_has_pending(pid, SIGTERM));
     reap_all(&d);
     descendants_deinit(&d);
 }
@@ -127,7 +127,7 @@ static void who_blocks_a_signal_is_not_frozen(void **state)
     (void)sigaddset(&set, SIGUSR1);
     assert_int_equal(sigprocmask(SIG_BLOCK, &set, &old), 0);
     assert_int_equal(kill(getpid(), SIGUSR1), 0);
-    assert_false(process_awaits(getpid(), SIGUSR1));
+    assert_false(process_has_pending(getpid(), SIGUSR1));
     assert_int_equal(sigwaitinfo(&set, NULL), SIGUSR1);
     assert_int_equal(sigprocmask(SIG_SETMASK, &old, NULL), 0);
 }

@@ -30,7 +30,7 @@ static void set_up(struct cluster *c)
                                       "certificate_expires_s"};
         const uint64_t values[] = {UINT64_C(50000000000), UINT64_C(100000000000),
                                    (uint64_t)(NOW_S + 100 * DAY_S)};
-        struct survey_node *node = &c->s.nodes[i];
+        struct node_report *node = &c->s.nodes[i];
         Hf__Status *status = &c->status[i];
         for (unsigned k = 0; k < 3; k++) {
             hf__metric__init(&c->metrics[i][k]);
@@ -39,7 +39,7 @@ static void set_up(struct cluster *c)
             c->list[i][k] = &c->metrics[i][k];
         }
         hf__status__init(status);
-        *node = (struct survey_node){.report = &c->s, .id = i + 1, .status = status, .votes = true};
+        *node = (struct node_report){.report = &c->s, .id = i + 1, .status = status, .votes = true};
         (void)snprintf(node->address, sizeof node->address, "h%u:7100", i + 1);
         status->node_id = i + 1;
         status->state = i == 0 ? "leader" : "follower";
@@ -58,7 +58,7 @@ static void set_up(struct cluster *c)
 static void assert_problem_own(
     const struct cluster *c, int64_t own_s, const char *type, int node, const char *keywords)
 {
-    json_t *list = survey_problems(&c->s, NOW_S, own_s);
+    json_t *list = health_problems(&c->s, NOW_S, own_s);
     const json_t *problem = json_array_get(list, 0);
     assert_int_equal(json_array_size(list), 1);
     assert_string_equal(json_string_value(json_object_get(problem, "problem")), type);
@@ -75,7 +75,7 @@ assert_problem(const struct cluster *c, const char *type, int node, const char *
 
 static void assert_healthy(const struct cluster *c, int64_t own_s)
 {
-    json_t *list = survey_problems(&c->s, NOW_S, own_s);
+    json_t *list = health_problems(&c->s, NOW_S, own_s);
     assert_int_equal(json_array_size(list), 0);
     json_decref(list);
 }
@@ -127,7 +127,7 @@ static void tables_are_compared(void **state)
     (void)state;
     set_up(&c);
     c.status[2].digest_lo = 1;
-    assert_true(survey_tables_differ(&c.s));
+    assert_true(health_tables_differ(&c.s));
     assert_problem(&c, "digests", 0, "digest");
     c.status[2].applied_index = 99; /* It is behind: nothing can be said. */
     assert_healthy(&c, 0);
@@ -170,7 +170,7 @@ static void versions_may_differ_for_a_day(void **state)
 
 static void assert_keeper(const struct cluster *c, const char *wanted)
 {
-    json_t *list = survey_level_kept_by(&c->s);
+    json_t *list = health_level_kept_by(&c->s);
     const char *text = json_string_value(json_array_get(list, 0));
     assert_keywords(text != NULL ? text : "", wanted);
     assert_int_equal(json_array_size(list), wanted[0] != '\0');
@@ -186,7 +186,7 @@ static void what_keeps_the_level_is_told(void **state)
     assert_keeper(&c, ""); /* There is none to rise to. */
     for (unsigned i = 0; i < 3; i++)
         c.status[i].level = 0;
-    assert_int_equal(survey_level_newest(&c.s), 1);
+    assert_int_equal(health_level_newest(&c.s), 1);
     assert_keeper(&c, "node 2|operator");
     c.status[1].level_held = false;
     assert_keeper(&c, "");

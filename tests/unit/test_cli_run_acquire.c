@@ -193,7 +193,7 @@ void run_on_waiting(uv_timer_t *timer)
     (void)timer;
 }
 
-bool run_leases(const struct run *r)
+bool run_uses_leases(const struct run *r)
 {
     (void)r;
     return fake.leases;
@@ -205,7 +205,7 @@ int run_hold_begin(struct run *r)
     return fake.holds_fail > 0 && fake.holds_fail-- > 0 ? -ESTALE : 0;
 }
 
-void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token)
+void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token)
 {
     (void)r;
     assert_true(token > 0 && n == 1);

@@ -116,41 +116,42 @@ static void strange_bytes_are_escaped(void **state)
 
 /* ---- Cells ------------------------------------------------------------------------------ */
 
-static void assert_cell(const char *value, size_t width, enum cells_cut cut, const char *wanted)
+static void
+assert_cell(const char *value, size_t width, enum text_width_cut cut, const char *wanted)
 {
     struct buf out = BUF_INIT;
-    cells_add(&out, bytes_str(value), width, cut);
+    text_width_fit(&out, bytes_str(value), width, cut);
     buf_add(&out, "", 1);
     assert_string_equal((const char *)out.data, wanted);
-    assert_int_equal(cells_width(bytes_str((const char *)out.data)), width);
+    assert_int_equal(text_width(bytes_str((const char *)out.data)), width);
     buf_deinit(&out);
 }
 
 static void cells_have_their_width(void **state)
 {
     (void)state;
-    assert_cell("job", 5, CELLS_CUT_END, "job  ");
-    assert_cell("deploy/web", 6, CELLS_CUT_END, "deplo…");
-    assert_cell("deploy/web", 6, CELLS_CUT_BEGINNING, "…y/web");
-    assert_cell("deploy", 6, CELLS_CUT_END, "deploy");
-    assert_cell("部署", 6, CELLS_CUT_END, "部署  ");
-    assert_cell("部署部署", 6, CELLS_CUT_END, "部署… ");
-    assert_cell("部署部署", 6, CELLS_CUT_BEGINNING, "…部署 ");
-    assert_cell("e\xcc\x81t\xc3\xa9", 4, CELLS_CUT_END, "e\xcc\x81t\xc3\xa9 ");
-    assert_cell("x", 0, CELLS_CUT_END, "");
-    assert_cell("xy", 1, CELLS_CUT_END, "…");
+    assert_cell("job", 5, TEXT_CUT_END, "job  ");
+    assert_cell("deploy/web", 6, TEXT_CUT_END, "deplo…");
+    assert_cell("deploy/web", 6, TEXT_CUT_BEGINNING, "…y/web");
+    assert_cell("deploy", 6, TEXT_CUT_END, "deploy");
+    assert_cell("部署", 6, TEXT_CUT_END, "部署  ");
+    assert_cell("部署部署", 6, TEXT_CUT_END, "部署… ");
+    assert_cell("部署部署", 6, TEXT_CUT_BEGINNING, "…部署 ");
+    assert_cell("e\xcc\x81t\xc3\xa9", 4, TEXT_CUT_END, "e\xcc\x81t\xc3\xa9 ");
+    assert_cell("x", 0, TEXT_CUT_END, "");
+    assert_cell("xy", 1, TEXT_CUT_END, "…");
 }
 
 /* Neither commands for the terminal, nor what makes a name read like another one. */
 static void cells_are_harmless(void **state)
 {
     (void)state;
-    assert_cell("a\x1b[2Jb", 10, CELLS_CUT_END, "a\\x1b[2Jb ");
-    assert_cell("\xc2\x9b", 8, CELLS_CUT_END, "\\xc2\\x9b"); /* CSI in one character. */
+    assert_cell("a\x1b[2Jb", 10, TEXT_CUT_END, "a\\x1b[2Jb ");
+    assert_cell("\xc2\x9b", 8, TEXT_CUT_END, "\\xc2\\x9b"); /* CSI in one character. */
     assert_cell("a\xe2\x80\xae"
                 "b",
-                14, CELLS_CUT_END, "a\\xe2\\x80\\xaeb");
-    assert_cell("\xff\\", 8, CELLS_CUT_END, "\\xff\\x5c");
+                14, TEXT_CUT_END, "a\\xe2\\x80\\xaeb");
+    assert_cell("\xff\\", 8, TEXT_CUT_END, "\\xff\\x5c");
 }
 
 int main(void)

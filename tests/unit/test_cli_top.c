@@ -66,7 +66,7 @@ static void
 happen(struct top_model *b, uint32_t type, const char *path, const char *owner, uint64_t token)
 {
     Hf__Event e = event(type, path, owner, token);
-    board_event(b, &e, NOW_MS, false);
+    top_model_apply_event(b, &e, NOW_MS, false);
 }
 
 /* One who waits has his name's first letter for his session. */
@@ -77,17 +77,17 @@ wait_for(struct top_model *b, uint32_t type, const char *path, const char *owner
     e.session_id = (uint64_t)owner[0];
     e.seq = 1;
     e.waited = type != WIRE_EFFECT_QUEUED;
-    board_event(b, &e, NOW_MS, false);
+    top_model_apply_event(b, &e, NOW_MS, false);
 }
 
 /* "job: a b | c": who holds it and who waits; "" without any lock. */
 static void assert_board(struct top_model *b, const char *wanted)
 {
     struct buf out = BUF_INIT;
-    board_refresh(b, NOW_MS);
+    top_model_refresh(b, NOW_MS);
     for (size_t i = 0; i < b->n_by_name; i++) {
-        const struct board_lock *l = b->by_name[i];
-        const struct board_party *p;
+        const struct top_lock *l = b->by_name[i];
+        const struct top_party *p;
         buf_printf(&out, "%s%s:", i > 0 ? "; " : "", l->path);
         TAILQ_FOREACH(p, &l->holds, link)
         buf_printf(&out, " %s", p->owner);
@@ -105,7 +105,7 @@ static void events_keep_it_up(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
     wait_for(&b, WIRE_EFFECT_QUEUED, "job", "b", 0);
     wait_for(&b, WIRE_EFFECT_QUEUED, "job", "c", 0);
@@ -120,61 +120,61 @@ static void events_keep_it_up(void **state)
     assert_board(&b, "another: x; job: b");
     Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "b", 3);
     moved.path2 = pack_binary(bytes_str("work"));
-    board_event(&b, &moved, NOW_MS, false);
+    top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "another: x; job:; work: b"); /* It was taken in the last minute. */
     assert_int_equal(b.n_taken, 3);
     happen(&b, WIRE_EFFECT_SESSION_ENDED, "", "", 0);
-    board_refresh(&b, NOW_MS + 61000);
+    top_model_refresh(&b, NOW_MS + 61000);
     assert_int_equal(b.n_by_name, 2); /* That is over. */
     assert_int_equal(b.n_taken, 0);
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 static void removed_files_are_not_shown(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
     Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "a", 1);
     moved.path2 = pack_binary(bytes_str("/removed/7"));
-    board_event(&b, &moved, NOW_MS, false);
+    top_model_apply_event(&b, &moved, NOW_MS, false);
     happen(&b, WIRE_EFFECT_GRANTED, "/removed/7", "b", 2);
     assert_board(&b, "job:");
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 static void a_rename_with_waiters_needs_a_query(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
     wait_for(&b, WIRE_EFFECT_QUEUED, "job", "b", 0);
     Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "a", 1);
     moved.path2 = pack_binary(bytes_str("work"));
-    board_event(&b, &moved, NOW_MS, false);
+    top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "job: | b; work: a");
     assert_true(b.by_name[0]->is_stale);
     assert_true(b.by_name[1]->is_stale);
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 static void only_the_prefix_is_shown(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str("team/"));
+    top_model_init(&b, bytes_str("team/"));
     happen(&b, WIRE_EFFECT_GRANTED, "team/a", "x", 1);
     Hf__Event moved = event(WIRE_EFFECT_RENAMED, "team/a", "x", 1);
     moved.path2 = pack_binary(bytes_str("elsewhere"));
-    board_event(&b, &moved, NOW_MS, false);
+    top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "team/a:");
     moved.path = moved.path2;
     moved.path2 = pack_binary(bytes_str("team/b"));
-    board_event(&b, &moved, NOW_MS, false);
+    top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "team/a:; team/b: x");
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 static void list_noted(
@@ -190,7 +190,7 @@ static void list_noted(
     hold.note = pack_binary(bytes_str(note));
     node.holds = holds;
     node.n_holds = node.holds_total = owner[0] != '\0' ? 1 : 0;
-    board_node(b, &node, NOW_MS);
+    top_model_set_node(b, &node, NOW_MS);
 }
 
 static void list_lock(struct top_model *b, const char *path, const char *owner, uint64_t token)
@@ -203,26 +203,26 @@ static void an_old_list_does_no_harm(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     Hf__Event ended = event(WIRE_EFFECT_ENDED, "job", "a", 1);
     Hf__Event granted = event(WIRE_EFFECT_GRANTED, "job", "b", 2);
-    board_list_begin(&b);
-    board_event(&b, &ended, NOW_MS, false);
-    board_event(&b, &granted, NOW_MS, false);
+    top_model_list_begin(&b);
+    top_model_apply_event(&b, &ended, NOW_MS, false);
+    top_model_apply_event(&b, &granted, NOW_MS, false);
     list_lock(&b, "job", "a", 1);
     assert_board(&b, "job: a");
-    board_event(&b, &ended, NOW_MS, true);
-    board_event(&b, &granted, NOW_MS, true);
-    board_list_end(&b);
+    top_model_apply_event(&b, &ended, NOW_MS, true);
+    top_model_apply_event(&b, &granted, NOW_MS, true);
+    top_model_list_end(&b);
     assert_board(&b, "job: b");
     assert_int_equal(b.n_taken, 1); /* Once. */
     /* And a newer one than events that are late. */
     list_lock(&b, "job", "c", 3);
-    board_event(&b, &granted, NOW_MS, false);
+    top_model_apply_event(&b, &granted, NOW_MS, false);
     happen(&b, WIRE_EFFECT_ENDED, "job", "b", 2);
     happen(&b, WIRE_EFFECT_GRANTED, "job", "c", 3);
     assert_board(&b, "job: c");
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 /* After a gap, what is neither in the list nor in events since is gone. */
@@ -230,15 +230,15 @@ static void a_list_ends_what_it_lacks(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     list_lock(&b, "kept", "a", 1);
     list_lock(&b, "gone", "b", 2);
-    board_list_begin(&b);
+    top_model_list_begin(&b);
     list_lock(&b, "kept", "a", 1);
     happen(&b, WIRE_EFFECT_GRANTED, "fresh", "c", 3);
-    board_list_end(&b);
+    top_model_list_end(&b);
     assert_board(&b, "fresh: c; kept: a");
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 /* Where events don't tell enough, the cluster is asked. */
@@ -246,17 +246,17 @@ static void parts_make_it_unsure(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "file", "a", 1);
     assert_true(TAILQ_EMPTY(&b.stale));
     Hf__Event part = event(WIRE_EFFECT_ENDED, "file", "a", 1);
     part.start = 10;
-    board_event(&b, &part, NOW_MS, false);
+    top_model_apply_event(&b, &part, NOW_MS, false);
     assert_string_equal(TAILQ_FIRST(&b.stale)->path, "file");
     list_lock(&b, "file", "", 0);
     assert_true(TAILQ_EMPTY(&b.stale));
     assert_board(&b, "file:");
-    board_deinit(&b);
+    top_model_deinit(&b);
 }
 
 /* Notes are in no event: they are asked for where somebody looks, unless locks change hands too fast. */
@@ -264,19 +264,19 @@ static void notes_are_asked_for(void **state)
 {
     struct top_model b;
     (void)state;
-    board_init(&b, bytes_str(""));
+    top_model_init(&b, bytes_str(""));
     happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
-    struct board_lock *l = b.by_name[0];
-    assert_false(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS - 1));
-    assert_true(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS));
+    struct top_lock *l = b.by_name[0];
+    assert_false(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS - 1));
+    assert_true(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS));
     assert_ptr_equal(TAILQ_FIRST(&b.stale), l);
-    assert_false(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS)); /* Once. */
+    assert_false(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS)); /* Once. */
     list_noted(&b, "job", "a", 1, "backup");
     assert_string_equal(TAILQ_FIRST(&l->holds)->note, "backup");
-    assert_false(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS));
+    assert_false(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS));
     happen(&b, WIRE_EFFECT_NOTED, "job", "a", 1);
-    assert_true(board_want_notes(&b, l, NOW_MS + BOARD_NOTE_MS));
-    board_deinit(&b);
+    assert_true(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS));
+    top_model_deinit(&b);
 }
 
 /* ---- The view --------------------------------------------------------------------------- */
@@ -286,19 +286,19 @@ static void notes_are_asked_for(void **state)
 struct screen {
     struct top_model board;
     struct top_view view;
-    struct top_news news;
+    struct top_frame_info news;
     struct buf lines[HEIGHT_MAX];
 };
 
 static int set_up(void **state)
 {
     struct screen *s = calloc(1, sizeof *s);
-    board_init(&s->board, bytes_str(""));
-    s->news = (struct top_news){.now_ms = NOW_MS + 5000,
-                                .wall_ms = WALL_MS + 5000,
-                                .counted_ms = 60000,
-                                .health = "all is well",
-                                .why = ""};
+    top_model_init(&s->board, bytes_str(""));
+    s->news = (struct top_frame_info){.now_ms = NOW_MS + 5000,
+                                      .wall_ms = WALL_MS + 5000,
+                                      .counted_ms = 60000,
+                                      .health = "all is well",
+                                      .why = ""};
     *state = s;
     return 0;
 }
@@ -309,7 +309,7 @@ static int tear_down(void **state)
     for (unsigned i = 0; i < HEIGHT_MAX; i++)
         buf_deinit(&s->lines[i]);
     top_view_deinit(&s->view);
-    board_deinit(&s->board);
+    top_model_deinit(&s->board);
     free(s);
     return 0;
 }
@@ -325,7 +325,7 @@ static void read_line(const struct buf *line, size_t width, char out[512])
         else
             out[n++] = (char)line->data[i];
     }
-    size_t columns = cells_width(bytes_of(out, n));
+    size_t columns = text_width(bytes_of(out, n));
     if (columns != width && n > 0)
         fail_msg("%zu columns, not %zu: '%.*s'", columns, width, (int)n, out);
     while (n > 0 && out[n - 1] == ' ')
@@ -336,7 +336,7 @@ static void read_line(const struct buf *line, size_t width, char out[512])
 static void assert_screen(struct screen *s, size_t width, size_t height, const char *const *wanted)
 {
     char line[512];
-    board_refresh(&s->board, NOW_MS);
+    top_model_refresh(&s->board, NOW_MS);
     top_view_sort(&s->view, &s->board);
     top_view_draw(&s->view, &s->board, &s->news, width, height, s->lines);
     for (size_t i = 0; i < height; i++) {
@@ -399,7 +399,7 @@ static void noted(void **state)
     list_noted(&s->board, "job", "ann", 1, "a\x1b[2J\xe9\x83\xa8");
     char line[512];
     for (unsigned i = 0; i < 2; i++) {
-        board_refresh(&s->board, NOW_MS);
+        top_model_refresh(&s->board, NOW_MS);
         top_view_sort(&s->view, &s->board);
         top_view_draw(&s->view, &s->board, &s->news, 80, 8, s->lines);
         read_line(&s->lines[3], 80, line);
@@ -478,7 +478,7 @@ static void moving(void **state)
         {"n", "lock00"},   {"\x1b[B", "lock01"}, {" ", "lock05"}, {"\x1b[5~", "lock01"},
         {"kkk", "lock00"}, {"\x1b[F", "lock99"}, {"j", "lock99"}, {"\x1b[H", "lock00"},
     };
-    board_refresh(&s->board, NOW_MS);
+    top_model_refresh(&s->board, NOW_MS);
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         (void)type(s, table[i].keys);
         top_view_sort(&s->view, &s->board);
@@ -501,7 +501,7 @@ static void more_than_are_listed(void **state)
     node.waiters = waiters;
     node.n_waiters = 1;
     node.waiters_total = 5000;
-    board_node(&s->board, &node, NOW_MS);
+    top_model_set_node(&s->board, &node, NOW_MS);
     assert_screen(s, 80, 7,
                   (const char *[]){
                       "all is well",
@@ -527,7 +527,7 @@ static void crowds(void **state)
     happen(&s->board, WIRE_EFFECT_GRANTED, "b", "y", 2);
     (void)type(s, "n");
     char line[512];
-    board_refresh(&s->board, NOW_MS);
+    top_model_refresh(&s->board, NOW_MS);
     top_view_sort(&s->view, &s->board);
     top_view_draw(&s->view, &s->board, &s->news, 80, 12, s->lines);
     read_line(&s->lines[7], 80, line);

@@ -264,7 +264,7 @@ static void one_full_class_refuses_no_other(void **state)
         bulkhead_force(&b, c); /* What the client has to do itself always goes. */
         for (unsigned other = c + 1; other < CLIENT_CLASSES; other++) {
             assert_true(bulkhead_enter(&b, other));
-            bulkhead_leave(&b, other, BULKHEAD_LINE);
+            bulkhead_leave(&b, other, BULKHEAD_UNSENT);
         }
     }
     bulkhead_init(&b, 1);
@@ -290,7 +290,7 @@ static void bulkhead_random(void **state)
         switch (random_below(&r, 3)) {
         case 0:
             if (bulkhead_enter(&b, c))
-                n[c][BULKHEAD_LINE]++;
+                n[c][BULKHEAD_UNSENT]++;
             else
                 assert_int_equal(all, b.limits[c].all_max);
             break;

@@ -96,8 +96,8 @@ static const struct option_row rows[] = {
     {OPT_MEMBER, "member", "ID=RAFT,CLIENT", "", OPTION_LIST},
     {OPT_JOIN, "join", NULL, ""},
     {OPT_LOG_LEVEL, "log-level", "LEVEL", ""},
-    {OPT_CONFIG, "config", "FILE", "", OPTION_TYPED},
-    {OPT_VERSION, "version", NULL, "", OPTION_TYPED},
+    {OPT_CONFIG, "config", "FILE", "", OPTION_COMMAND_LINE_ONLY},
+    {OPT_VERSION, "version", NULL, "", OPTION_COMMAND_LINE_ONLY},
     {0},
 };
 static char path[] = "/tmp/holdfast-config-XXXXXX";

@@ -154,8 +154,8 @@ static void test_ring_bounds(void **state)
     for (uint64_t i = 1; i <= n; i++)
         add(e, i, 5, i % 2 == 0 ? "even" : "odd");
     assert_true(events_bytes(e) <= EVENTS_BYTES_MAX);
-    assert_false(events_reach(e, 1));
-    assert_true(events_reach(e, n - 30000));
+    assert_false(events_can_replay(e, 1));
+    assert_true(events_can_replay(e, n - 30000));
     struct sink s = {0};
     subscribe(e, &s, 0, "even", n - 30000);
     events_replay(e, &s.sub, 0);
@@ -175,15 +175,15 @@ static void test_ring_gives_memory_back(void **state)
     for (uint64_t i = 1; i <= 5000; i++)
         add(e, i, 5, "p");
     assert_true(events_bytes(e) > 0);
-    assert_true(events_reach(e, 0));
+    assert_true(events_can_replay(e, 0));
     events_trim(e, 1000 + EVENTS_AGE_MS);
     assert_true(events_bytes(e) > 0);
     events_trim(e, 1001 + EVENTS_AGE_MS);
     assert_int_equal(events_bytes(e), 0);
-    assert_false(events_reach(e, 4999));
-    assert_true(events_reach(e, 5000));
+    assert_false(events_can_replay(e, 4999));
+    assert_true(events_can_replay(e, 5000));
     events_lost(e, 6000);
-    assert_false(events_reach(e, 5999));
+    assert_false(events_can_replay(e, 5999));
     events_free(e);
 }
 

@@ -324,7 +324,7 @@ static void test_log_goes_on(void **state)
     buf_deinit(&text);
     event_log_last(&old, 1050, &last);
     assert_int_equal(last.size, 1000); /* Whole lines. */
-    event_log_go_on(&l, old.end - last.size);
+    event_log_resume(&l, old.end - last.size);
     event_log_add(&l, bytes_of(last.data, last.size));
     fill(&l, 700, 701);
     text = take_all(&l, &near, 37);

@@ -18,9 +18,9 @@ static void test_answers(void **state)
 {
     struct fuse_stats t = {0};
     (void)state;
-    fuse_stats_answer(&t, 2, 0, 50000); /* Nobody knows it. */
+    fuse_stats_reply(&t, 2, 0, 50000); /* Nobody knows it. */
     fuse_stats_begin(&t, FUSE_LOOKUP, 4, 1000);
-    fuse_stats_answer(&t, 4, ENOENT, 50000);
+    fuse_stats_reply(&t, 4, ENOENT, 50000);
     fuse_stats_end(&t);
     fuse_stats_begin(&t, FUSE_FORGET, 6, 1000); /* Never answered. */
     fuse_stats_end(&t);
@@ -28,27 +28,27 @@ static void test_answers(void **state)
     fuse_stats_begin(&t, FUSE_SETLKW, 8, 1000);
     fuse_stats_end(&t);
     fuse_stats_begin(&t, FUSE_INTERRUPT, 9, 1000);
-    fuse_stats_answer(&t, 8, EINTR, 50000); /* In the middle of another one. */
+    fuse_stats_reply(&t, 8, EINTR, 50000); /* In the middle of another one. */
     fuse_stats_end(&t);
-    fuse_stats_answer(&t, 8, EINTR, 50000); /* Once only. */
-    fuse_stats_answer(&t, 0, 0, 50000);     /* A notification. */
+    fuse_stats_reply(&t, 8, EINTR, 50000); /* Once only. */
+    fuse_stats_reply(&t, 0, 0, 50000);     /* A notification. */
     assert_int_equal(t.n_pending, 0);
     assert_int_equal(t.kinds[FUSE_LOOKUP]->counts[ENOENT], 1);
     assert_int_equal(t.kinds[FUSE_SETLKW]->counts[EINTR], 1);
     assert_int_equal(t.kinds[FUSE_SETLKW]->counts[0], 0);
     assert_null(t.kinds[FUSE_FORGET]);
     fuse_stats_begin(&t, 4711, 10, 1000); /* Of a later kernel. */
-    fuse_stats_answer(&t, 10, 4711, 50000);
+    fuse_stats_reply(&t, 10, 4711, 50000);
     fuse_stats_end(&t);
     assert_int_equal(t.kinds[0]->counts[FUSE_STATS_ERRNOS - 1], 1);
     for (uint32_t i = 40; i < 64; i++) { /* TMPFILE, STATX and others without a name are one. */
         fuse_stats_begin(&t, i, 12, 1000);
-        fuse_stats_answer(&t, 12, ENOSYS, 50000);
+        fuse_stats_reply(&t, 12, ENOSYS, 50000);
         fuse_stats_end(&t);
         assert_true(t.kinds[i] == NULL || strcmp(fuse_stats_name(i), "other") != 0);
     }
     fuse_stats_begin(&t, FUSE_LOOKUP, 14, 1000);
-    fuse_stats_answer(&t, 14, 133, 50000); /* The last with a name. */
+    fuse_stats_reply(&t, 14, 133, 50000); /* The last with a name. */
     fuse_stats_end(&t);
     assert_int_equal(t.kinds[FUSE_LOOKUP]->counts[FUSE_STATS_ERRNOS - 1], 0);
     /* 49 us is between 32 and 64. */
@@ -78,7 +78,7 @@ static void test_many(void **state)
             open[n_open++] = unique;
         } else {
             uint64_t at = (random >> 33) % n_open;
-            fuse_stats_answer(&t, open[at], 0, 50000);
+            fuse_stats_reply(&t, open[at], 0, 50000);
             open[at] = open[--n_open];
             n_answers++;
         }
@@ -86,7 +86,7 @@ static void test_many(void **state)
         assert_int_equal(t.kinds[FUSE_READ] != NULL ? t.kinds[FUSE_READ]->counts[0] : 0, n_answers);
     }
     while (n_open > 0)
-        fuse_stats_answer(&t, open[--n_open], EIO, 50000);
+        fuse_stats_reply(&t, open[--n_open], EIO, 50000);
     assert_int_equal(t.n_pending, 0);
     assert_true(t.kinds[FUSE_READ]->counts[EIO] > 0);
     fuse_stats_deinit(&t);

@@ -34,19 +34,19 @@ void fs_save(struct fs *fs)
     longjmp(death, 1);
 }
 
-void half_done_end(struct fs *fs, uint64_t unique)
+void request_progress_end(struct fs *fs, uint64_t unique)
 {
     (void)fs;
     (void)unique;
 }
 
-int late_answer_error(struct fs *fs, const struct answer_gives *gives)
+int reply_replay_error(struct fs *fs, const struct reply_grant *gives)
 {
     (void)fs;
     return gives->lease == TOKEN ? ETIMEDOUT : 0; /* That one is over. */
 }
 
-void late_answer_undo(struct fs *fs, const struct answer_gives *gives, uint64_t unique)
+void reply_replay_undo(struct fs *fs, const struct reply_grant *gives, uint64_t unique)
 {
     (void)fs;
     assert_int_equal(gives->lease, TOKEN);
@@ -199,9 +199,9 @@ static void a_late_answer_is_undone_before_it_is_refused(void **state)
     struct iovec part = {&head, sizeof head};
     (void)state;
     begin(&r);
-    r.fs.told_lease = TOKEN;
+    r.fs.reply_lease_token = TOKEN;
     saved_begin(&r.fs.saved, &lease, &type, 0);
-    (void)inflight_answer(r.inflight, &part, 1);
+    (void)inflight_reply(r.inflight, &part, 1);
     dies_at_commit = true;
     if (setjmp(death) == 0)
         inflight_settle(r.inflight);

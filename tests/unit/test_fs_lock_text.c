@@ -17,7 +17,7 @@
 static void assert_report(const Hf__Node *node, const char *expected)
 {
     struct buf text = BUF_INIT;
-    lock_text_add(node, &text);
+    lock_report_add(node, &text);
     buf_add(&text, "", 1);
     assert_string_equal((const char *)text.data, expected);
     buf_deinit(&text);

@@ -271,9 +271,9 @@ static void test_who_calls(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char *copy = strdup(cases[i].line), *words[32];
         int n = split(copy, words);
-        assert_int_equal(mount_call_shaped(n, words, false), cases[i].loose);
-        assert_int_equal(mount_call_shaped(n, words, true), cases[i].strict);
-        assert_false(mount_call(n, words)); /* It is a test that calls. */
+        assert_int_equal(mount_helper_args_match(n, words, false), cases[i].loose);
+        assert_int_equal(mount_helper_args_match(n, words, true), cases[i].strict);
+        assert_false(mount_helper_detect(n, words)); /* It is a test that calls. */
         free(copy);
     }
 }

@@ -247,11 +247,11 @@ static void test_adoption(void **state)
     assert_true(l.n >= 3);
     assert_true(process_equal(l.ids[1], middle_id));
     assert_true(process_equal(l.ids[2], self()));
-    assert_true(l.n_heirs >= 3); /* setsid(1) by a child of ours breaks nothing. */
+    assert_true(l.n_successors >= 3); /* setsid(1) by a child of ours breaks nothing. */
     reap(middle);
     assert_true(process_lineage(table, id, &l));
     assert_true(process_equal(l.ids[1], self()));
-    assert_int_equal(l.n_heirs, 1); /* Its session's leader is gone: we adopted it. */
+    assert_int_equal(l.n_successors, 1); /* Its session's leader is gone: we adopted it. */
     assert_false(lineage_contains(&l, middle_id));
     assert_int_equal(kill(pid, SIGKILL), 0);
     assert_int_equal(waitpid(pid, NULL, 0), pid);
@@ -410,7 +410,7 @@ static void test_error_is_not_an_exit(void **state)
     rlim_t old = set_descriptor_limit(0);
     assert_false(process_entry_ended(entry));
     assert_true(process_alive(table, id));
-    assert_true(process_equal(heirs_living(table, &id, 1), id));
+    assert_true(process_equal(successors_first_alive(table, &id, 1), id));
     assert_int_equal(process_identify(table, id.pid, &l), -EMFILE);
     assert_int_equal(process_signal(id, SIGKILL), -EMFILE);
     reap(c);

@@ -10,21 +10,21 @@
 #include <cmocka.h>
 
 /* Connect until a refusal, which must name `quota`.  Return: the number of connections. */
-static unsigned fill(struct relay_quota *q, uid_t uid, const char *quota)
+static unsigned fill(struct proxy_quota *q, uid_t uid, const char *quota)
 {
     unsigned n = 0;
     char *refusal;
-    while ((refusal = relay_quota_acquire(q, uid)) == NULL)
-        assert_in_range(++n, 1, RELAY_QUOTA_TOTAL_MAX);
+    while ((refusal = proxy_quota_acquire(q, uid)) == NULL)
+        assert_in_range(++n, 1, PROXY_QUOTA_TOTAL_MAX);
     assert_non_null(strstr(refusal, quota));
     free(refusal);
     return n;
 }
 
-static void release(struct relay_quota *q, uid_t uid, unsigned n)
+static void release(struct proxy_quota *q, uid_t uid, unsigned n)
 {
     while (n-- > 0)
-        relay_quota_release(q, uid);
+        proxy_quota_release(q, uid);
 }
 
 static void test_one_user_gets_an_eighth_of_the_descriptors(void **state)
@@ -32,10 +32,10 @@ static void test_one_user_gets_an_eighth_of_the_descriptors(void **state)
     static const uint64_t cases[][2] = {{64, 8}, {1024, 128}, {8192, 1024}, {UINT64_MAX, 1024}};
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct relay_quota q;
-        relay_quota_init(&q, cases[i][0]);
+        struct proxy_quota q;
+        proxy_quota_init(&q, cases[i][0]);
         assert_int_equal(fill(&q, 1, "per-user quota"), cases[i][1]);
-        assert_null(relay_quota_acquire(&q, 2));
+        assert_null(proxy_quota_acquire(&q, 2));
         release(&q, 1, (unsigned)cases[i][1]);
         release(&q, 2, 1);
         assert_null(q.users);
@@ -45,9 +45,9 @@ static void test_one_user_gets_an_eighth_of_the_descriptors(void **state)
 static void test_busy_users_leave_a_reserve(void **state)
 {
     static const unsigned expected[] = {128, 80, 8, 8, 8, 8, 8, 8, 0};
-    struct relay_quota q;
+    struct proxy_quota q;
     (void)state;
-    relay_quota_init(&q, 1024);
+    proxy_quota_init(&q, 1024);
     for (int round = 0; round < 2; round++) {
         for (uid_t uid = 0; uid < 9; uid++) {
             const char *quota = uid == 0 ? "per-user" : uid < 8 ? "shared" : "total";
@@ -59,7 +59,7 @@ static void test_busy_users_leave_a_reserve(void **state)
     /* The same connections fit in the reverse order. */
     for (uid_t uid = 9; uid-- > 0;)
         for (unsigned i = 0; i < expected[uid]; i++)
-            assert_null(relay_quota_acquire(&q, uid));
+            assert_null(proxy_quota_acquire(&q, uid));
     for (uid_t uid = 0; uid < 9; uid++)
         release(&q, uid, expected[uid]);
 }

@@ -43,10 +43,10 @@ static int end_child(void **state)
     return kill(child, SIGKILL) == 0 && waitpid(child, NULL, 0) == child ? 0 : -1;
 }
 
-static struct watchdog serving(bool holders_expect_signal, uint64_t timeout_ms)
+static struct watchdog serving(bool lost_signal_is_enabled, uint64_t timeout_ms)
 {
     struct watchdog w;
-    watchdog_start(&w, child, holders_expect_signal, 0, BEGIN_NS);
+    watchdog_start(&w, child, lost_signal_is_enabled, 0, BEGIN_NS);
     assert_true(watchdog_due_boot_ns(&w) == UINT64_MAX);
     watchdog_heartbeat(&w, timeout_ms, DEADLINE_NS, BEGIN_NS);
     return w;

@@ -129,11 +129,11 @@ static void test_percent(void **state)
     static const char *const bad[] = {"%", "%2", "a%", "%g0", "%0g", "%%41", "ab%4"};
     struct buf b = BUF_INIT;
     (void)state;
-    assert_int_equal(percent_undo(&b, bytes_str("a%2Fb%41%00+")), 0);
+    assert_int_equal(percent_decode(&b, bytes_str("a%2Fb%41%00+")), 0);
     assert_int_equal(b.size, 6);
     assert_memory_equal(b.data, "a/bA\0+", 6);
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
-        assert_int_equal(percent_undo(&b, bytes_str(bad[i])), -EINVAL);
+        assert_int_equal(percent_decode(&b, bytes_str(bad[i])), -EINVAL);
     buf_deinit(&b);
 }
 
@@ -141,23 +141,23 @@ static void test_lockid(void **state)
 {
     char text[1100];
     (void)state;
-    assert_null(lockid_problem(bytes_str("a")));
-    assert_null(lockid_problem(bytes_str("a/b.c/..d/.holdfast2")));
-    assert_null(lockid_problem(bytes_str("a/.holdfast"))); /* A tree. */
-    assert_null(lockid_problem(bytes_str("1/2/3/4/5/6/7/8/9/10/11/12/13/14/15/16")));
-    assert_non_null(lockid_problem(bytes_str("1/2/3/4/5/6/7/8/9/10/11/12/13/14/15/16/17")));
+    assert_null(lock_id_validate(bytes_str("a")));
+    assert_null(lock_id_validate(bytes_str("a/b.c/..d/.holdfast2")));
+    assert_null(lock_id_validate(bytes_str("a/.holdfast"))); /* A tree. */
+    assert_null(lock_id_validate(bytes_str("1/2/3/4/5/6/7/8/9/10/11/12/13/14/15/16")));
+    assert_non_null(lock_id_validate(bytes_str("1/2/3/4/5/6/7/8/9/10/11/12/13/14/15/16/17")));
     static const char *const bad[] = {"",   "/",    "/a",  "a/",        "a//b",         ".",
                                       "..", "a/..", "./a", ".holdfast", "a/.holdfast/b"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
-        assert_non_null(lockid_problem(bytes_str(bad[i])));
-    assert_non_null(lockid_problem(bytes_of("a\0b", 3)));
+        assert_non_null(lock_id_validate(bytes_str(bad[i])));
+    assert_non_null(lock_id_validate(bytes_of("a\0b", 3)));
     memset(text, 'x', sizeof text);
-    assert_null(lockid_problem(bytes_of(text, 255)));
-    assert_non_null(lockid_problem(bytes_of(text, 256)));
+    assert_null(lock_id_validate(bytes_of(text, 255)));
+    assert_non_null(lock_id_validate(bytes_of(text, 256)));
     for (size_t i = 200; i < sizeof text; i += 201)
         text[i] = '/';
-    assert_null(lockid_problem(bytes_of(text, 1023)));
-    assert_non_null(lockid_problem(bytes_of(text, 1024)));
+    assert_null(lock_id_validate(bytes_of(text, 1023)));
+    assert_non_null(lock_id_validate(bytes_of(text, 1024)));
 }
 
 /* As people type them, and as browsers send them. */
@@ -199,7 +199,7 @@ static void test_origins(void **state)
         assert_null(origin_parse(good[i][0], origin));
         assert_string_equal(origin, good[i][1]);
         assert_null(origins_add(&origins, good[i][0]));
-        assert_true(origins_name(&origins, good[i][1]));
+        assert_true(origins_contains(&origins, good[i][1]));
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         if (origins_add(&origins, bad[i]) == NULL)
@@ -209,7 +209,7 @@ static void test_origins(void **state)
     longer[sizeof longer - 1] = '\0';
     assert_non_null(origin_parse(longer, origin));
     assert_null(origins_add(&origins, "*"));
-    assert_true(origins.any && !origins_name(&origins, "https://b.example"));
+    assert_true(origins.any && !origins_contains(&origins, "https://b.example"));
     while (origins.n < ORIGINS_MAX)
         assert_null(origins_add(&origins, "https://x.example"));
     assert_non_null(origins_add(&origins, "https://x.example"));
@@ -228,10 +228,10 @@ static void test_metrics(void **state)
     struct buf out = BUF_INIT;
     (void)state;
     assert_non_null(m);
-    metrics_answered(m, CALL_KIND_ACQUIRE, 200, 2 * NS_PER_MS);
-    metrics_answered(m, CALL_KIND_ACQUIRE, 200, 30 * NS_PER_S);
-    metrics_answered(m, CALL_KIND_ACQUIRE, 429, 0);
-    metrics_answered(m, CALL_KIND_SHOW, 403, NS_PER_MS);
+    metrics_record_response(m, ENDPOINT_ACQUIRE, 200, 2 * NS_PER_MS);
+    metrics_record_response(m, ENDPOINT_ACQUIRE, 200, 30 * NS_PER_S);
+    metrics_record_response(m, ENDPOINT_ACQUIRE, 429, 0);
+    metrics_record_response(m, ENDPOINT_SHOW, 403, NS_PER_MS);
     metrics_write(m, &out);
     assert_true(
         has(&out, "\nholdfast_gateway_requests_total{call=\"acquire\",status=\"200\"} 2\n"));
@@ -253,32 +253,32 @@ static void test_metrics(void **state)
 
 static void test_grants(void **state)
 {
-    static struct grants g;
+    static struct grant_cache g;
     struct bytes path = bytes_str("a/b"), me = bytes_str("http//me");
     (void)state;
-    assert_int_equal(grants_take(&g, path, me), 0);
-    grants_add(&g, path, me, 7);
-    assert_int_equal(grants_take(&g, path, bytes_str("http//you")), 0);
-    assert_int_equal(grants_take(&g, bytes_str("a"), bytes_str("bhttp//me")), 0);
-    assert_int_equal(grants_take(&g, path, me), 7);
-    assert_int_equal(grants_take(&g, path, me), 0);
-    grants_add(&g, path, me, 7);
-    grants_add(&g, path, me, 9);
-    assert_int_equal(grants_take(&g, path, me), 9);
+    assert_int_equal(grant_cache_take(&g, path, me), 0);
+    grant_cache_add(&g, path, me, 7);
+    assert_int_equal(grant_cache_take(&g, path, bytes_str("http//you")), 0);
+    assert_int_equal(grant_cache_take(&g, bytes_str("a"), bytes_str("bhttp//me")), 0);
+    assert_int_equal(grant_cache_take(&g, path, me), 7);
+    assert_int_equal(grant_cache_take(&g, path, me), 0);
+    grant_cache_add(&g, path, me, 7);
+    grant_cache_add(&g, path, me, 9);
+    assert_int_equal(grant_cache_take(&g, path, me), 9);
     /* The same hold again: it was renewed. */
-    grants_add(&g, path, me, 11);
-    grants_add(&g, path, me, 11);
-    assert_int_equal(grants_take(&g, path, me), 0);
+    grant_cache_add(&g, path, me, 11);
+    grant_cache_add(&g, path, me, 11);
+    assert_int_equal(grant_cache_take(&g, path, me), 0);
     /* Many: those that are still known are right. */
     unsigned known = 0;
-    for (uint64_t token = 1; token <= GRANTS_PLACES; token++)
-        grants_add(&g, bytes_of(&token, sizeof token), me, token);
-    for (uint64_t token = 1; token <= GRANTS_PLACES; token++) {
-        uint64_t found = grants_take(&g, bytes_of(&token, sizeof token), me);
+    for (uint64_t token = 1; token <= GRANT_CACHE_SLOTS; token++)
+        grant_cache_add(&g, bytes_of(&token, sizeof token), me, token);
+    for (uint64_t token = 1; token <= GRANT_CACHE_SLOTS; token++) {
+        uint64_t found = grant_cache_take(&g, bytes_of(&token, sizeof token), me);
         assert_true(found == 0 || found == token);
         known += found != 0;
     }
-    assert_in_range(known, GRANTS_PLACES / 2, GRANTS_PLACES);
+    assert_in_range(known, GRANT_CACHE_SLOTS / 2, GRANT_CACHE_SLOTS);
 }
 
 int main(void)

@@ -58,17 +58,17 @@ static void test_machines(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf body = text(cases[i].body);
-        struct fleet_body b = {0};
-        const char *wrong = fleet_body_read(&body, &b);
+        struct fleetlock_body b = {0};
+        const char *wrong = fleetlock_body_read(&body, &b);
         if ((wrong == NULL) != (cases[i].wrong == NULL) ||
             (wrong != NULL && strstr(wrong, cases[i].wrong) == NULL))
             fail_msg("%s: %s", cases[i].body, wrong);
-        assert_true(wrong != NULL || (b.id.size > 0 && fleet_group_valid(b.group)));
+        assert_true(wrong != NULL || (b.id.size > 0 && fleetlock_group_valid(b.group)));
         if (i == 0) {
             assert_true(bytes_equal(b.id, bytes_str("m 1/\xc3\xa4")));
             assert_true(bytes_equal(b.group, bytes_str("eu-1.a")));
         }
-        fleet_body_deinit(&b);
+        fleetlock_body_deinit(&b);
         buf_deinit(&body);
     }
 }
@@ -77,27 +77,27 @@ static void test_slots(void **state)
 {
     static const char *const wrong[] = {"",   "0",  "-1",  "x",     "65536",
                                         "a=", "=2", "a=0", "a/b=2", "a=b=2"};
-    struct fleet_slots slots = {0};
-    char many[FLEET_GROUPS_MAX + 1][8];
+    struct fleetlock_slot_table slots = {0};
+    char many[FLEETLOCK_GROUPS_MAX + 1][8];
     (void)state;
-    assert_int_equal(fleet_slots_of(&slots, bytes_str("default")), 1);
+    assert_int_equal(fleetlock_slots_of(&slots, bytes_str("default")), 1);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
-        if (fleet_slots_add(&slots, wrong[i]) == NULL)
+        if (fleetlock_slots_add(&slots, wrong[i]) == NULL)
             fail_msg("'%s' is taken", wrong[i]);
-    assert_null(fleet_slots_add(&slots, "2"));
-    assert_null(fleet_slots_add(&slots, "db=1"));
-    assert_null(fleet_slots_add(&slots, "web=10"));
-    assert_null(fleet_slots_add(&slots, "web=65535"));
-    assert_int_equal(fleet_slots_of(&slots, bytes_str("db")), 1);
-    assert_int_equal(fleet_slots_of(&slots, bytes_str("web")), 65535);
-    assert_int_equal(fleet_slots_of(&slots, bytes_str("we")), 2);
-    slots = (struct fleet_slots){0};
-    for (unsigned i = 0; i <= FLEET_GROUPS_MAX; i++) {
+    assert_null(fleetlock_slots_add(&slots, "2"));
+    assert_null(fleetlock_slots_add(&slots, "db=1"));
+    assert_null(fleetlock_slots_add(&slots, "web=10"));
+    assert_null(fleetlock_slots_add(&slots, "web=65535"));
+    assert_int_equal(fleetlock_slots_of(&slots, bytes_str("db")), 1);
+    assert_int_equal(fleetlock_slots_of(&slots, bytes_str("web")), 65535);
+    assert_int_equal(fleetlock_slots_of(&slots, bytes_str("we")), 2);
+    slots = (struct fleetlock_slot_table){0};
+    for (unsigned i = 0; i <= FLEETLOCK_GROUPS_MAX; i++) {
         (void)snprintf(many[i], sizeof many[i], "g%u=3", i);
-        assert_int_equal(fleet_slots_add(&slots, many[i]) == NULL, i < FLEET_GROUPS_MAX);
+        assert_int_equal(fleetlock_slots_add(&slots, many[i]) == NULL, i < FLEETLOCK_GROUPS_MAX);
     }
-    assert_null(fleet_slots_add(&slots, "g0=4")); /* It is there already. */
-    assert_int_equal(fleet_slots_of(&slots, bytes_str("g0")), 4);
+    assert_null(fleetlock_slots_add(&slots, "g0=4")); /* It is there already. */
+    assert_int_equal(fleetlock_slots_of(&slots, bytes_str("g0")), 4);
 }
 
 /* ---- Terraform --------------------------------------------------------------------------- */
@@ -107,7 +107,7 @@ static void test_slots(void **state)
 static json_t *told(struct bytes note)
 {
     struct buf o = json_begin();
-    state_info_add(&o, note);
+    terraform_lock_info_add(&o, note);
     json_close(&o, '}');
     json_t *root = json_loadb((const char *)o.data, o.size, JSON_REJECT_DUPLICATES, NULL);
     assert_non_null(root);
@@ -127,11 +127,11 @@ static void test_states(void **state)
              "\"ann@web1\",\"Version\":\"1.11.4\",\"Created\":\"2026-12-24T10:00:00Z\","
              "\"Path\":\"\"}");
     struct buf note = BUF_INIT;
-    struct state_info info;
+    struct terraform_lock_info info;
     (void)state;
-    assert_null(state_info_read(&body, &info));
+    assert_null(terraform_lock_info_read(&body, &info));
     assert_true(bytes_equal(info.id, bytes_str(ID)));
-    state_info_note(&info, &note);
+    terraform_lock_info_note(&info, &note);
     assert_true(
         bytes_equal(all(&note), bytes_str("{\"Who\":\"ann@web1\",\"Operation\":"
                                           "\"OperationTypeApply\",\"Version\":\"1.11.4\"}")));
@@ -139,7 +139,7 @@ static void test_states(void **state)
     assert_member(root, "Who", "ann@web1");
     assert_member(root, "Info", "");
     json_decref(root);
-    state_info_deinit(&info);
+    terraform_lock_info_deinit(&info);
     buf_deinit(&note);
     buf_deinit(&body);
     /* Locks that others took. */
@@ -156,17 +156,17 @@ static void test_long_notes(void **state)
     (void)state;
     for (size_t n = 1; n < 400; n++) {
         struct buf body = BUF_INIT, note = BUF_INIT;
-        struct state_info info;
+        struct terraform_lock_info info;
         buf_printf(&body, "{\"ID\":\"x\",\"Info\":\"%0*d\",\"Who\":\"ann\"}", (int)n, 0);
-        assert_null(state_info_read(&body, &info));
-        state_info_note(&info, &note);
+        assert_null(terraform_lock_info_read(&body, &info));
+        terraform_lock_info_note(&info, &note);
         assert_true(note.size <= WIRE_NOTE_BYTES_MAX);
         json_t *root = told(all(&note));
         assert_member(root, "Who", "ann");
         size_t n_info = json_string_length(json_object_get(root, "Info"));
         assert_true(n_info == n || (n_info == 0 && n + 23 > WIRE_NOTE_BYTES_MAX));
         json_decref(root);
-        state_info_deinit(&info);
+        terraform_lock_info_deinit(&info);
         buf_deinit(&note);
         buf_deinit(&body);
     }
@@ -193,12 +193,12 @@ static void test_ids(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf body = text(cases[i].body);
-        struct state_info info = {0};
-        const char *wrong = state_info_read(&body, &info);
+        struct terraform_lock_info info = {0};
+        const char *wrong = terraform_lock_info_read(&body, &info);
         assert_int_equal(wrong == NULL, cases[i].id != NULL);
         if (wrong == NULL)
             assert_true(bytes_equal(info.id, bytes_str(cases[i].id)));
-        state_info_deinit(&info);
+        terraform_lock_info_deinit(&info);
         buf_deinit(&body);
     }
 }
@@ -249,8 +249,8 @@ static void test_noise(void **state)
     (void)state;
     for (unsigned i = 0; i < 200000; i++) {
         struct buf body = BUF_INIT, copy = BUF_INIT, note = BUF_INIT;
-        struct fleet_body b = {0};
-        struct state_info info = {0};
+        struct fleetlock_body b = {0};
+        struct terraform_lock_info info = {0};
         if (random_below(&random, 2) == 0)
             buf_add(&body, "{", 1);
         for (uint64_t n = random_below(&random, 9); n > 0; n--) {
@@ -258,17 +258,17 @@ static void test_noise(void **state)
             buf_add(&body, piece, strlen(piece));
         }
         buf_add(&copy, body.data, body.size);
-        if (fleet_body_read(&body, &b) == NULL)
-            assert_true(b.id.size > 0 && fleet_group_valid(b.group));
-        if (state_info_read(&copy, &info) == NULL) {
+        if (fleetlock_body_read(&body, &b) == NULL)
+            assert_true(b.id.size > 0 && fleetlock_group_valid(b.group));
+        if (terraform_lock_info_read(&copy, &info) == NULL) {
             n_read++;
-            assert_true(info.id.size <= STATE_ID_BYTES_MAX);
-            state_info_note(&info, &note);
+            assert_true(info.id.size <= TERRAFORM_ID_BYTES_MAX);
+            terraform_lock_info_note(&info, &note);
             json_decref(told(all(&note)));
         }
         json_decref(told(all(&body))); /* As the note of somebody else. */
-        fleet_body_deinit(&b);
-        state_info_deinit(&info);
+        fleetlock_body_deinit(&b);
+        terraform_lock_info_deinit(&info);
         buf_deinit(&note);
         buf_deinit(&copy);
         buf_deinit(&body);

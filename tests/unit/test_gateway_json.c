@@ -154,7 +154,7 @@ static void test_instants(void **state)
 static bool check_plain(const char *text, size_t size)
 {
     struct json_member members[4];
-    int n = json_plain_read(bytes_of(text, size), members, 4), i = 0;
+    int n = json_read_simple(bytes_of(text, size), members, 4), i = 0;
     const char *name;
     json_t *value;
     if (n < 0)

@@ -110,7 +110,7 @@ static void test_leases(void **state)
     assert_int_equal(parse(PLACE "--no-auth", &o, said), -1);
     assert_int_equal(o.fleetlock_lease_ms, 86400000);
     assert_int_equal(o.terraform_lease_ms, 86400000);
-    assert_int_equal(fleet_slots_of(&o.fleetlock_slots, bytes_str("db")), 1);
+    assert_int_equal(fleetlock_slots_of(&o.fleetlock_slots, bytes_str("db")), 1);
     assert_int_equal(parse(PLACE "--no-auth --fleetlock-lease 30d --terraform-lease 6h "
                                  "--fleetlock-slots 2 --fleetlock-slots db=3",
                            &o, said),
@@ -118,8 +118,8 @@ static void test_leases(void **state)
     assert_string_equal(said, "");
     assert_int_equal(o.fleetlock_lease_ms, 30 * UINT64_C(86400000));
     assert_int_equal(o.terraform_lease_ms, 6 * 3600000);
-    assert_int_equal(fleet_slots_of(&o.fleetlock_slots, bytes_str("db")), 3);
-    assert_int_equal(fleet_slots_of(&o.fleetlock_slots, bytes_str("web")), 2);
+    assert_int_equal(fleetlock_slots_of(&o.fleetlock_slots, bytes_str("db")), 3);
+    assert_int_equal(fleetlock_slots_of(&o.fleetlock_slots, bytes_str("web")), 2);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         (void)snprintf(line, sizeof line, PLACE "--no-auth %s", wrong[i]);
         assert_int_equal(parse(line, &o, said), OPTIONS_EXIT_USAGE);

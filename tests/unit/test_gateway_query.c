@@ -181,7 +181,7 @@ static void test_cursors_of_the_released_version(void **state)
         check_way(content(&sent), name, "a cursor of then");
         cursor_write(name, &now);
         if (now.data[0] != '~') { /* And the other way round. */
-            assert_int_equal(percent_undo(&read, content(&now)), 0);
+            assert_int_equal(percent_decode(&read, content(&now)), 0);
             assert_bytes(&read, name, "a cursor of now, read as then");
         }
         buf_deinit(&old);

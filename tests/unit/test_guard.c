@@ -24,7 +24,7 @@
 struct rig {
     uv_loop_t loop;
     struct authenticator *guard;
-    struct guard_config config;
+    struct authenticator_config config;
     struct jwks_waiter waiter;
     int n_woken;
     bool closed;
@@ -95,13 +95,13 @@ static void rig_prepare(struct rig *rig)
 static void rig_open(struct rig *rig)
 {
     char *sentence = NULL;
-    if (guard_open(&rig->loop, &rig->config, &rig->guard, &sentence) < 0)
+    if (authenticator_open(&rig->loop, &rig->config, &rig->guard, &sentence) < 0)
         fail_msg("%s", sentence);
 }
 
 static void rig_close(struct rig *rig)
 {
-    guard_close(rig->guard, on_closed, rig);
+    authenticator_close(rig->guard, on_closed, rig);
     while (!rig->closed)
         (void)uv_run(&rig->loop, UV_RUN_ONCE);
     (void)uv_run(&rig->loop, UV_RUN_DEFAULT);
@@ -110,33 +110,35 @@ static void rig_close(struct rig *rig)
     unlink(rig->policy);
 }
 
-/* Enter with a token from an address.  Return: as guard_authenticate(). */
+/* Enter with a token from an address.  Return: as authenticator_authenticate(). */
 static int enter_from(struct rig *rig,
                       const char *peer,
                       const char *name,
-                      struct guard_caller **caller,
-                      struct guard_refusal *r)
+                      struct authenticator_caller **caller,
+                      struct authenticator_refusal *r)
 {
     struct buf header = BUF_INIT;
-    *r = (struct guard_refusal){0};
+    *r = (struct authenticator_refusal){0};
     buf_printf(&header, "Bearer %s", (const char *)made_token(name).data);
     buf_add(&header, "", 1);
-    int result = guard_authenticate(rig->guard, (char *)header.data, bytes_str(peer), &rig->waiter,
-                                    caller, r);
+    int result = authenticator_authenticate(rig->guard, (char *)header.data, bytes_str(peer),
+                                            &rig->waiter, caller, r);
     buf_deinit(&header);
     return result;
 }
 
-static int
-enter(struct rig *rig, const char *name, struct guard_caller **caller, struct guard_refusal *r)
+static int enter(struct rig *rig,
+                 const char *name,
+                 struct authenticator_caller **caller,
+                 struct authenticator_refusal *r)
 {
     return enter_from(rig, "", name, caller, r);
 }
 
 static void check_refused(struct rig *rig, const char *name, unsigned status, const char *error)
 {
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     char want[64];
     assert_int_equal(enter(rig, name, &caller, &r), 1);
     assert_null(caller);
@@ -152,20 +154,22 @@ static void test_entering(void **state)
 {
     static const char *const no_token[] = {NULL, "", "Basic YTpi", "Bearer", "bearer", "Bearer: x"};
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
-    assert_true(guard_is_ready(rig.guard));
+    assert_true(authenticator_is_ready(rig.guard));
     for (size_t i = 0; i < sizeof no_token / sizeof no_token[0]; i++) {
         assert_int_equal(
-            guard_authenticate(rig.guard, no_token[i], bytes_str(""), NULL, &caller, &r), 1);
+            authenticator_authenticate(rig.guard, no_token[i], bytes_str(""), NULL, &caller, &r),
+            1);
         assert_int_equal(r.status, 401);
         /* RFC 6750, 3.1: without a token no error is told. */
         assert_string_equal(r.challenge, "Bearer realm=\"holdfast\"");
     }
-    assert_int_equal(guard_authenticate(rig.guard, "Bearer ", bytes_str(""), NULL, &caller, &r), 1);
+    assert_int_equal(
+        authenticator_authenticate(rig.guard, "Bearer ", bytes_str(""), NULL, &caller, &r), 1);
     assert_int_equal(r.status, 401);
     check_refused(&rig, "none", 401, "invalid_token");
     check_refused(&rig, "thief", 401, "invalid_token");
@@ -173,40 +177,41 @@ static void test_entering(void **state)
     check_refused(&rig, "scope_none", 403, "insufficient_scope");
     for (int i = 0; i < 2; i++) { /* The second time it is known. */
         assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
-        assert_string_equal(guard_caller_subject(caller), "ci");
-        assert_int_equal(guard_caller_end_s(caller), MADE_NOW_S + 330);
-        guard_caller_unref(caller);
+        assert_string_equal(authenticator_caller_subject(caller), "ci");
+        assert_int_equal(authenticator_caller_end_s(caller), MADE_NOW_S + 330);
+        authenticator_caller_unref(caller);
         caller = NULL;
     }
     struct buf header = BUF_INIT;
     buf_printf(&header, "bEARER   %s  ", (const char *)made_token("es256").data);
     buf_add(&header, "", 1);
-    assert_int_equal(
-        guard_authenticate(rig.guard, (char *)header.data, bytes_str(""), NULL, &caller, &r), 0);
+    assert_int_equal(authenticator_authenticate(rig.guard, (char *)header.data, bytes_str(""), NULL,
+                                                &caller, &r),
+                     0);
     buf_deinit(&header);
-    assert_int_equal(guard_counts(rig.guard).unauthenticated, 6 + 1 + 3);
-    assert_int_equal(guard_counts(rig.guard).denied, 1);
+    assert_int_equal(authenticator_counts(rig.guard).unauthenticated, 6 + 1 + 3);
+    assert_int_equal(authenticator_counts(rig.guard).denied, 1);
     /* A caller outlives the guard. */
     rig_close(&rig);
-    assert_string_equal(guard_caller_subject(caller), "ci");
-    assert_ptr_equal(guard_caller_ref(caller), caller);
-    guard_caller_unref(caller);
-    guard_caller_unref(caller);
-    guard_caller_unref(NULL);
+    assert_string_equal(authenticator_caller_subject(caller), "ci");
+    assert_ptr_equal(authenticator_caller_ref(caller), caller);
+    authenticator_caller_unref(caller);
+    authenticator_caller_unref(caller);
+    authenticator_caller_unref(NULL);
 }
 
 /* Who sends too many bad tokens is not heard any more: not even with a good one, if it is new. */
 static void test_failures(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     (void)state;
     rig_prepare(&rig);
     rig.config.failed = (struct rate_limit){.number = 1, .period_ns = 10 * NS_PER_S, .burst = 2};
     rig_open(&rig);
     assert_int_equal(enter_from(&rig, "a", "rs256", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(enter_from(&rig, "a", "thief", &caller, &r), 1);
         assert_int_equal(r.status, 401);
@@ -215,13 +220,13 @@ static void test_failures(void **state)
         assert_int_equal(enter_from(&rig, "a", i == 0 ? "es256" : "thief", &caller, &r), 1);
         assert_true(r.status == 429 && r.retry_after_s == 10 && r.challenge[0] == '\0');
     }
-    assert_int_equal(guard_counts(rig.guard).throttled, 3);
-    assert_int_equal(guard_counts(rig.guard).unauthenticated, 2);
+    assert_int_equal(authenticator_counts(rig.guard).throttled, 3);
+    assert_int_equal(authenticator_counts(rig.guard).unauthenticated, 2);
     /* A token that was found good before; another address; one that is not known. */
     assert_int_equal(enter_from(&rig, "a", "rs256", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     assert_int_equal(enter_from(&rig, "b", "es256", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     for (int i = 0; i < 4; i++) {
         assert_int_equal(enter_from(&rig, "", "thief", &caller, &r), 1);
         assert_int_equal(r.status, 401);
@@ -229,7 +234,7 @@ static void test_failures(void **state)
     /* It passes. */
     mono_ns += 10 * NS_PER_S;
     assert_int_equal(enter_from(&rig, "a", "eddsa", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     assert_int_equal(enter_from(&rig, "a", "scope_none", &caller, &r), 1);
     assert_int_equal(r.status, 403);
     assert_int_equal(enter_from(&rig, "a", "thief", &caller, &r), 1);
@@ -241,8 +246,8 @@ static void test_failures(void **state)
 static void test_look(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     struct buf header = BUF_INIT;
     static const struct {
         const char *name;
@@ -255,12 +260,13 @@ static void test_look(void **state)
         header.size = 0;
         buf_printf(&header, "Bearer %s", (const char *)made_token(looks[i].name).data);
         buf_add(&header, "", 1);
-        assert_int_equal(guard_look(rig.guard, (char *)header.data, bytes_str(""), &caller, &r),
-                         looks[i].result);
+        assert_int_equal(
+            authenticator_check_headers(rig.guard, (char *)header.data, bytes_str(""), &caller, &r),
+            looks[i].result);
     }
-    assert_string_equal(guard_caller_subject(caller), "ci");
-    guard_caller_unref(caller);
-    assert_int_equal(guard_look(rig.guard, NULL, bytes_str(""), &caller, &r), 1);
+    assert_string_equal(authenticator_caller_subject(caller), "ci");
+    authenticator_caller_unref(caller);
+    assert_int_equal(authenticator_check_headers(rig.guard, NULL, bytes_str(""), &caller, &r), 1);
     assert_int_equal(rig.n_woken, 0);
     buf_deinit(&header);
     rig_close(&rig);
@@ -270,13 +276,13 @@ static void test_look(void **state)
 static void test_strict(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
     assert_int_equal(enter(&rig, "typ_jwt", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     rig_close(&rig);
     rig = (struct rig){0};
     rig_prepare(&rig);
@@ -286,15 +292,15 @@ static void test_strict(void **state)
     check_refused(&rig, "typ_jwt", 401, "invalid_token");
     check_refused(&rig, "typ_none", 401, "invalid_token");
     assert_int_equal(enter(&rig, "typ_long", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     rig_close(&rig);
 }
 
 static void test_rotation(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
@@ -304,7 +310,7 @@ static void test_rotation(void **state)
     while (rig.n_woken == 0)
         (void)uv_run(&rig.loop, UV_RUN_ONCE);
     assert_int_equal(enter(&rig, "rotated_out", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     caller = NULL;
     /* Another that is not known, soon after: no. */
     check_refused(&rig, "kid_unknown", 401, "invalid_token");
@@ -317,12 +323,12 @@ static void test_rotation(void **state)
     check_refused(&rig, "rotated_out", 401, "invalid_token");
     /* Keys that can't be confirmed any more let nobody in. */
     assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
-    guard_caller_unref(caller);
+    authenticator_caller_unref(caller);
     caller = NULL;
     mono_ns += UINT64_C(25) * 3600 * NS_PER_S;
     assert_int_equal(enter(&rig, "rs256", &caller, &r), 1);
     assert_true(r.status == 503 && r.retry_after_s > 0 && r.challenge[0] == '\0');
-    assert_false(guard_is_ready(rig.guard));
+    assert_false(authenticator_is_ready(rig.guard));
     rig_close(&rig);
 }
 
@@ -336,8 +342,8 @@ static void test_without_keys(void **state)
         {"{\"keys\":[]}", "empty"},
         {"{\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\",\"k\":\"AA\"}]}", "secret"},
     };
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct rig rig = {0};
@@ -345,45 +351,48 @@ static void test_without_keys(void **state)
         rig_prepare(&rig);
         write_file(rig.keys, cases[i].keys);
         rig_open(&rig);
-        assert_false(guard_is_ready(rig.guard));
-        assert_int_equal(guard_keys(rig.guard).n_usable, 0);
-        guard_explain(rig.guard, &why);
+        assert_false(authenticator_is_ready(rig.guard));
+        assert_int_equal(authenticator_keys(rig.guard).n_usable, 0);
+        authenticator_explain(rig.guard, &why);
         buf_add(&why, "", 1);
         if (strstr((const char *)why.data, cases[i].why) == NULL)
             fail_msg("%s: %s", cases[i].keys, (const char *)why.data);
         buf_deinit(&why);
         assert_int_equal(enter(&rig, "rs256", &caller, &r), 1);
         assert_true(r.status == 503 && r.retry_after_s == 1 && r.challenge[0] == '\0');
-        assert_int_equal(guard_counts(rig.guard).no_keys, 1);
+        assert_int_equal(authenticator_counts(rig.guard).no_keys, 1);
         /* They come. */
         write_keys(&rig, "jwks");
-        guard_reload(rig.guard);
-        while (!guard_is_ready(rig.guard))
+        authenticator_reload(rig.guard);
+        while (!authenticator_is_ready(rig.guard))
             (void)uv_run(&rig.loop, UV_RUN_ONCE);
         assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
-        guard_caller_unref(caller);
+        authenticator_caller_unref(caller);
         mono_ns += 90 * NS_PER_S;
-        assert_true(guard_keys(rig.guard).n_usable > 0);
-        assert_int_equal(guard_keys(rig.guard).age_ns, 90 * NS_PER_S);
+        assert_true(authenticator_keys(rig.guard).n_usable > 0);
+        assert_int_equal(authenticator_keys(rig.guard).age_ns, 90 * NS_PER_S);
         rig_close(&rig);
     }
 }
 
-static bool
-allows(struct rig *rig, struct guard_caller *caller, enum policy_verb verb, const char *path)
+static bool allows(struct rig *rig,
+                   struct authenticator_caller *caller,
+                   enum policy_verb verb,
+                   const char *path)
 {
-    struct guard_refusal r = {0};
-    bool allowed = guard_allows(rig->guard, caller, verb, bytes_str(path), &r);
+    struct authenticator_refusal r = {0};
+    bool allowed = authenticator_allows(rig->guard, caller, verb, bytes_str(path), &r);
     assert_int_equal(r.status, allowed ? 0 : 403);
     if (!allowed)
         assert_non_null(strstr(r.challenge, "insufficient_scope"));
     return allowed;
 }
 
-static void reload(struct rig *rig, struct guard_caller *caller, const char *path, bool until)
+static void
+reload(struct rig *rig, struct authenticator_caller *caller, const char *path, bool until)
 {
-    guard_reload(rig->guard);
-    while (guard_sees(rig->guard, caller, bytes_str(path)) != until)
+    authenticator_reload(rig->guard);
+    while (authenticator_may_read(rig->guard, caller, bytes_str(path)) != until)
         (void)uv_run(&rig->loop, UV_RUN_ONCE);
 }
 
@@ -399,9 +408,9 @@ static void on_policy(void *arg, const char *why)
 static void test_policy(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_caller *none = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_caller *none = NULL;
+    struct authenticator_refusal r;
     (void)state;
     rig_prepare(&rig);
     rig.config.on_policy = on_policy;
@@ -412,35 +421,35 @@ static void test_policy(void **state)
     assert_false(allows(&rig, caller, POLICY_BREAK, "deploy/a"));
     assert_false(allows(&rig, caller, POLICY_ACQUIRE, "jobs/a"));
     assert_false(allows(&rig, none, POLICY_ACQUIRE, "deploy/a"));
-    assert_true(guard_sees(rig.guard, caller, bytes_str("deploy")));
-    assert_false(guard_sees(rig.guard, none, bytes_str("deploy")));
-    assert_int_equal(guard_counts(rig.guard).denied, 3);
+    assert_true(authenticator_may_read(rig.guard, caller, bytes_str("deploy")));
+    assert_false(authenticator_may_read(rig.guard, none, bytes_str("deploy")));
+    assert_int_equal(authenticator_counts(rig.guard).denied, 3);
     /* Read again, off the loop; for those who are in already, too. */
     write_file(rig.policy, POLICY("/jobs"));
-    assert_false(guard_sees(rig.guard, caller, bytes_str("jobs")));
+    assert_false(authenticator_may_read(rig.guard, caller, bytes_str("jobs")));
     reload(&rig, caller, "jobs", true);
     assert_false(allows(&rig, caller, POLICY_ACQUIRE, "deploy/a"));
     /* A bad one changes nothing; several at once are fine, as is an end in the middle. */
     write_file(rig.policy, "{\"version\":1,\"roles\":{},\"x\":1}");
     int before = n_reloads;
-    guard_reload(rig.guard);
-    guard_reload(rig.guard);
+    authenticator_reload(rig.guard);
+    authenticator_reload(rig.guard);
     while (n_reloads < before + 2)
         (void)uv_run(&rig.loop, UV_RUN_ONCE);
-    assert_true(guard_sees(rig.guard, caller, bytes_str("jobs")));
+    assert_true(authenticator_may_read(rig.guard, caller, bytes_str("jobs")));
     write_file(rig.policy, POLICY("/x"));
     reload(&rig, caller, "x", true);
-    guard_reload(rig.guard);
-    guard_caller_unref(caller);
-    guard_caller_unref(none);
+    authenticator_reload(rig.guard);
+    authenticator_caller_unref(caller);
+    authenticator_caller_unref(none);
     rig_close(&rig);
 }
 
 static void test_rates(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r = {0};
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r = {0};
     struct rate_state s = {0};
     (void)state;
     rig_prepare(&rig);
@@ -448,43 +457,43 @@ static void test_rates(void **state)
     rig.config.owner = (struct rate_limit){.number = 1, .period_ns = 10 * NS_PER_S, .burst = 1};
     rig_open(&rig);
     assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
-    assert_true(guard_take_subject(rig.guard, caller, &s, &r));
+    assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
     assert_true(s.limit == 3 && s.remaining == 2);
-    assert_true(guard_take_owner(rig.guard, caller, bytes_str("me"), &s, &r));
+    assert_true(authenticator_take_owner(rig.guard, caller, bytes_str("me"), &s, &r));
     assert_true(s.limit == 1 && s.remaining == 0 && s.reset_s == 10); /* The tighter one. */
-    assert_false(guard_take_owner(rig.guard, caller, bytes_str("me"), &s, &r));
+    assert_false(authenticator_take_owner(rig.guard, caller, bytes_str("me"), &s, &r));
     assert_true(r.status == 429 && r.retry_after_s == 10 && r.challenge[0] == '\0');
-    assert_true(guard_take_owner(rig.guard, caller, bytes_str("you"), &s, &r));
+    assert_true(authenticator_take_owner(rig.guard, caller, bytes_str("you"), &s, &r));
     /* Another subject's owner of the same name has its own. */
-    struct guard_caller *other = NULL;
+    struct authenticator_caller *other = NULL;
     assert_int_equal(enter(&rig, "sub_utf8", &other, &r), 0);
-    assert_true(guard_take_owner(rig.guard, other, bytes_str("me"), &s, &r));
+    assert_true(authenticator_take_owner(rig.guard, other, bytes_str("me"), &s, &r));
     s = (struct rate_state){0};
-    assert_true(guard_take_subject(rig.guard, caller, &s, &r));
-    assert_true(guard_take_subject(rig.guard, caller, &s, &r));
-    assert_false(guard_take_subject(rig.guard, caller, &s, &r));
+    assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
+    assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
+    assert_false(authenticator_take_subject(rig.guard, caller, &s, &r));
     assert_true(r.status == 429 && r.retry_after_s == 1);
-    assert_true(guard_take_subject(rig.guard, other, &s, &r));
+    assert_true(authenticator_take_subject(rig.guard, other, &s, &r));
     mono_ns += NS_PER_S;
-    assert_true(guard_take_subject(rig.guard, caller, &s, &r));
-    assert_int_equal(guard_counts(rig.guard).rate_limited, 2);
+    assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
+    assert_int_equal(authenticator_counts(rig.guard).rate_limited, 2);
     /* What it was let in for is as much work as three requests. */
     struct rate_state subject = {0}, owner = {0};
-    guard_charge(rig.guard, caller, bytes_str("you"), 2, &subject, &owner);
+    authenticator_charge(rig.guard, caller, bytes_str("you"), 2, &subject, &owner);
     assert_true(subject.limit == 3 && subject.remaining == 0 && subject.reset_s == 5);
     assert_true(owner.limit == 1 && owner.remaining == 0 && owner.reset_s == 29);
     mono_ns += 2 * NS_PER_S;
-    assert_false(guard_take_subject(rig.guard, caller, &subject, &r));
-    guard_caller_unref(caller);
-    guard_caller_unref(other);
+    assert_false(authenticator_take_subject(rig.guard, caller, &subject, &r));
+    authenticator_caller_unref(caller);
+    authenticator_caller_unref(other);
     rig_close(&rig);
 }
 
 static void test_without_tokens(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r = {0};
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r = {0};
     struct rate_state s = {0};
     (void)state;
     rig_prepare(&rig);
@@ -492,27 +501,28 @@ static void test_without_tokens(void **state)
     rig.config.policy = NULL;
     rig.config.owner = (struct rate_limit){.number = 1, .period_ns = 10 * NS_PER_S, .burst = 1};
     rig_open(&rig);
-    guard_reload(rig.guard);
-    assert_true(guard_is_ready(rig.guard));
-    assert_int_equal(guard_authenticate(rig.guard, NULL, bytes_str(""), NULL, &caller, &r), 0);
-    assert_string_equal(guard_caller_subject(caller), "");
-    assert_true(guard_caller_end_s(caller) == INT64_MAX);
+    authenticator_reload(rig.guard);
+    assert_true(authenticator_is_ready(rig.guard));
+    assert_int_equal(authenticator_authenticate(rig.guard, NULL, bytes_str(""), NULL, &caller, &r),
+                     0);
+    assert_string_equal(authenticator_caller_subject(caller), "");
+    assert_true(authenticator_caller_end_s(caller) == INT64_MAX);
     assert_true(allows(&rig, caller, POLICY_ADMIN, ""));
-    assert_true(guard_sees(rig.guard, caller, bytes_str("x")));
-    assert_true(guard_take_subject(rig.guard, caller, &s, &r));
+    assert_true(authenticator_may_read(rig.guard, caller, bytes_str("x")));
+    assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
     assert_int_equal(s.limit, 0);
-    assert_true(guard_take_owner(rig.guard, caller, bytes_str("a"), &s, &r));
-    assert_false(guard_take_owner(rig.guard, caller, bytes_str("a"), &s, &r));
-    guard_caller_unref(caller);
+    assert_true(authenticator_take_owner(rig.guard, caller, bytes_str("a"), &s, &r));
+    assert_false(authenticator_take_owner(rig.guard, caller, bytes_str("a"), &s, &r));
+    authenticator_caller_unref(caller);
     rig_close(&rig);
 }
 
-/* Enter with "Basic NAME:PASSWORD".  Return: as guard_authenticate(). */
+/* Enter with "Basic NAME:PASSWORD".  Return: as authenticator_authenticate(). */
 static int enter_basic(struct rig *rig,
                        const char *peer,
                        const char *credentials,
-                       struct guard_caller **caller,
-                       struct guard_refusal *r)
+                       struct authenticator_caller **caller,
+                       struct authenticator_refusal *r)
 {
     const gnutls_datum_t plain = {(uint8_t *)(uintptr_t)credentials, (unsigned)strlen(credentials)};
     gnutls_datum_t encoded;
@@ -521,8 +531,8 @@ static int enter_basic(struct rig *rig,
     buf_printf(&header, "Basic %.*s", (int)encoded.size, (const char *)encoded.data);
     buf_add(&header, "", 1);
     gnutls_free(encoded.data);
-    int result = guard_authenticate(rig->guard, (char *)header.data, bytes_str(peer), &rig->waiter,
-                                    caller, r);
+    int result = authenticator_authenticate(rig->guard, (char *)header.data, bytes_str(peer),
+                                            &rig->waiter, caller, r);
     buf_deinit(&header);
     return result;
 }
@@ -530,7 +540,7 @@ static int enter_basic(struct rig *rig,
 static void reload_all(struct rig *rig)
 {
     int before = n_reloads;
-    guard_reload(rig->guard);
+    authenticator_reload(rig->guard);
     while (n_reloads == before)
         (void)uv_run(&rig->loop, UV_RUN_ONCE);
 }
@@ -541,8 +551,8 @@ static void reload_all(struct rig *rig)
 static void test_basic(void **state)
 {
     struct rig rig = {0};
-    struct guard_caller *caller = NULL;
-    struct guard_refusal r;
+    struct authenticator_caller *caller = NULL;
+    struct authenticator_refusal r;
     char passwords[80];
     (void)state;
     rig_prepare(&rig);
@@ -558,14 +568,15 @@ static void test_basic(void **state)
     for (int with_tokens = 1; with_tokens >= 0; with_tokens--) {
         rig.config.jwks = with_tokens ? rig.keys : NULL;
         rig_open(&rig);
-        assert_true(guard_is_ready(rig.guard));
+        assert_true(authenticator_is_ready(rig.guard));
         assert_int_equal(enter_basic(&rig, "a", "fleet:" PASSWORD, &caller, &r), 0);
-        assert_string_equal(guard_caller_subject(caller), "fleet");
-        assert_int_equal(guard_caller_end_s(caller), MADE_NOW_S + 3600);
+        assert_string_equal(authenticator_caller_subject(caller), "fleet");
+        assert_int_equal(authenticator_caller_end_s(caller), MADE_NOW_S + 3600);
         assert_true(allows(&rig, caller, POLICY_ACQUIRE, "fleetlock/a"));
         assert_false(allows(&rig, caller, POLICY_ACQUIRE, "deploy"));
-        guard_caller_unref(caller);
-        assert_int_equal(guard_authenticate(rig.guard, NULL, bytes_str("a"), NULL, &caller, &r), 1);
+        authenticator_caller_unref(caller);
+        assert_int_equal(
+            authenticator_authenticate(rig.guard, NULL, bytes_str("a"), NULL, &caller, &r), 1);
         assert_string_equal(r.challenge, "Bearer realm=\"holdfast\""); /* Never Basic. */
         /* Who guesses is not told that he was right; who came in from there before is let in all the same. */
         for (int i = 0; i < 8; i++) {
@@ -574,7 +585,7 @@ static void test_basic(void **state)
             assert_int_equal(r.status, i % 4 < 2 ? 401 : 429);
         }
         assert_int_equal(enter_basic(&rig, "a", "fleet:" PASSWORD, &caller, &r), 0);
-        guard_caller_unref(caller);
+        authenticator_caller_unref(caller);
         assert_int_equal(enter_basic(&rig, "e", "fleet:" PASSWORD, &caller, &r), 1);
         assert_int_equal(r.status, 429);
         struct buf token = BUF_INIT;
@@ -583,25 +594,25 @@ static void test_basic(void **state)
         int rv = enter_basic(&rig, "b", (char *)token.data, &caller, &r);
         assert_int_equal(rv, with_tokens ? 0 : 1);
         if (with_tokens) {
-            assert_string_equal(guard_caller_subject(caller), "ci");
-            guard_caller_unref(caller);
+            assert_string_equal(authenticator_caller_subject(caller), "ci");
+            authenticator_caller_unref(caller);
         }
         assert_int_equal(enter_from(&rig, "c", "rs256", &caller, &r), with_tokens ? 0 : 1);
         if (with_tokens)
-            guard_caller_unref(caller);
+            authenticator_caller_unref(caller);
         buf_deinit(&token);
         /* A file that is bad changes nothing; a good one counts. */
         write_file(passwords, "fleet:short\n");
         reload_all(&rig);
         assert_int_equal(enter_basic(&rig, "d", "fleet:" PASSWORD, &caller, &r), 0);
-        guard_caller_unref(caller);
+        authenticator_caller_unref(caller);
         write_file(passwords, "fleet:new-" PASSWORD "\n");
         reload_all(&rig);
         assert_int_equal(enter_basic(&rig, "d", "fleet:" PASSWORD, &caller, &r), 1);
         assert_int_equal(enter_basic(&rig, "d", "fleet:new-" PASSWORD, &caller, &r), 0);
-        guard_caller_unref(caller);
+        authenticator_caller_unref(caller);
         write_file(passwords, "fleet:" PASSWORD "\n");
-        guard_close(rig.guard, on_closed, &rig);
+        authenticator_close(rig.guard, on_closed, &rig);
         while (!rig.closed)
             (void)uv_run(&rig.loop, UV_RUN_ONCE);
         rig.closed = false;
@@ -620,16 +631,16 @@ static void test_bad_start(void **state)
     (void)state;
     rig_prepare(&rig);
     write_file(rig.policy, "{}");
-    assert_int_equal(guard_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
+    assert_int_equal(authenticator_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
     assert_non_null(strstr(sentence, rig.policy));
     free(sentence);
     write_file(rig.policy, POLICY("/"));
     write_file(rig.keys, "{}");
-    assert_int_equal(guard_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
+    assert_int_equal(authenticator_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
     assert_non_null(strstr(sentence, rig.keys));
     free(sentence);
     rig.config.jwks = "http://issuer.example/keys";
-    assert_int_equal(guard_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
+    assert_int_equal(authenticator_open(&rig.loop, &rig.config, &rig.guard, &sentence), -EINVAL);
     assert_non_null(strstr(sentence, "https"));
     free(sentence);
     assert_int_equal(uv_loop_close(&rig.loop), 0);

@@ -20,7 +20,7 @@
 
 static struct rig rig; /* Only its directory is used. */
 static char path[600];
-static const struct replica_image identity = {.index = 4711, .term = 12, .conf_index = 3};
+static const struct replica_snapshot_info identity = {.index = 4711, .term = 12, .conf_index = 3};
 
 static int setup(void **state)
 {
@@ -105,13 +105,13 @@ static void test_round_trip(void **state)
         struct lock_table *t = table_of_commands(seed, seed == 1 ? 0 : 100 * (unsigned)seed);
         if (seed % 2 == 0)
             add_tree(t);
-        struct replica_image in = identity, out;
+        struct replica_snapshot_info in = identity, out;
         char conf[16] = {1, 0, 2, (char)seed};
         in.conf = bytes_of(conf, seed % 2 == 0 ? sizeof conf : 0);
         char *sentence = NULL;
         struct lock_table *back;
-        assert_int_equal(image_write(path, t, &in, 12345, &sentence), 0);
-        int error = image_read(path, &back, &out, &sentence);
+        assert_int_equal(snapshot_file_write(path, t, &in, 12345, &sentence), 0);
+        int error = snapshot_file_read(path, &back, &out, &sentence);
         if (error != 0)
             print_error("seed %d: %s\n", (int)seed, sentence);
         assert_int_equal(error, 0);
@@ -134,17 +134,17 @@ static void test_bytes(void **state)
     (void)state;
     struct lock_table *t = table_of_commands(3, 2000), *back;
     struct bytes image, again;
-    struct replica_image out;
-    assert_int_equal(image_write_bytes(t, &identity, &image), 0);
-    assert_int_equal(image_write_bytes(t, &identity, &again), 0);
+    struct replica_snapshot_info out;
+    assert_int_equal(snapshot_file_write_bytes(t, &identity, &image), 0);
+    assert_int_equal(snapshot_file_write_bytes(t, &identity, &again), 0);
     assert_true(bytes_equal(image, again));
-    assert_int_equal(image_read_bytes(image, &back, &out), 0);
+    assert_int_equal(snapshot_file_read_bytes(image, &back, &out), 0);
     assert_same_digest(t, back);
     assert_int_equal(out.index, identity.index);
     free((void *)(uintptr_t)out.conf.data);
     lock_table_free(back);
-    assert_int_equal(image_read_bytes(bytes_of(image.data, 100), &back, &out), -EBADMSG);
-    assert_int_equal(image_read_bytes(bytes_of(NULL, 0), &back, &out), -EBADMSG);
+    assert_int_equal(snapshot_file_read_bytes(bytes_of(image.data, 100), &back, &out), -EBADMSG);
+    assert_int_equal(snapshot_file_read_bytes(bytes_of(NULL, 0), &back, &out), -EBADMSG);
     free((void *)(uintptr_t)image.data);
     free((void *)(uintptr_t)again.data);
     lock_table_free(t);
@@ -166,7 +166,7 @@ static void test_shell(void **state)
     struct lock_table *t = table_of_leases(10);
     char *sentence = NULL;
     int64_t wall_ns = INT64_C(1700000000000) * 1000000;
-    assert_int_equal(image_write(path, t, &identity, wall_ns, &sentence), 0);
+    assert_int_equal(snapshot_file_write(path, t, &identity, wall_ns, &sentence), 0);
     sqlite3 *db;
     assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
     one_text(db, "PRAGMA user_version", "3");
@@ -189,7 +189,7 @@ static void test_flips(void **state)
     (void)state;
     struct lock_table *t = table_of_commands(5, 1500);
     char *sentence = NULL;
-    assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
+    assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     struct stat st = {0};
     assert_true(fd >= 0 && fstat(fd, &st) == 0);
@@ -202,8 +202,8 @@ static void test_flips(void **state)
         bad = byte ^ mask;
         assert_int_equal(pwrite(fd, &bad, 1, at), 1);
         struct lock_table *back;
-        struct replica_image out;
-        int error = image_read(path, &back, &out, &sentence);
+        struct replica_snapshot_info out;
+        int error = snapshot_file_read(path, &back, &out, &sentence);
         if (error == 0) {
             assert_same_digest(t, back);
             assert_true(out.index == identity.index && out.term == identity.term);
@@ -230,19 +230,19 @@ static void test_truncated(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 1500), *back;
-    struct replica_image out;
+    struct replica_snapshot_info out;
     char *sentence = NULL;
-    assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
+    assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
     struct stat st;
     assert_int_equal(stat(path, &st), 0);
     for (off_t size = st.st_size - 1; size >= 0; size = size * 3 / 4 - 1) {
         assert_int_equal(truncate(path, size), 0);
-        assert_int_equal(image_read(path, &back, &out, &sentence), -EBADMSG);
+        assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), -EBADMSG);
         assert_non_null(strstr(sentence, path));
         free(sentence);
     }
     assert_int_equal(unlink(path), 0);
-    assert_int_not_equal(image_read(path, &back, &out, &sentence), 0);
+    assert_int_not_equal(snapshot_file_read(path, &back, &out, &sentence), 0);
     assert_non_null(strstr(sentence, path));
     free(sentence);
     lock_table_free(t);
@@ -253,18 +253,18 @@ static void test_level(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 10), *back;
-    struct replica_image out;
+    struct replica_snapshot_info out;
     struct lock_effects effects;
     char *sentence = NULL;
     struct lock_command raise = {.op = LOCK_OP_LEVEL, .level = 1};
     sqlite3 *db;
     for (int version = 3; version <= 4; version++) {
         char expected[2] = {(char)('0' + version), '\0'};
-        assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
+        assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
         assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
         one_text(db, "PRAGMA user_version", expected);
         sqlite3_close(db);
-        assert_int_equal(image_read(path, &back, &out, &sentence), 0);
+        assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), 0);
         assert_int_equal(lock_level(back), version - 3);
         assert_same_digest(t, back);
         lock_table_free(back);
@@ -273,8 +273,8 @@ static void test_level(void **state)
     }
     raise.level = 1000;
     lock_step(t, 20001, &raise, &effects);
-    assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
-    assert_int_equal(image_read(path, &back, &out, &sentence), -EBADMSG);
+    assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
+    assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), -EBADMSG);
     assert_non_null(strstr(sentence, " 1000"));
     free(sentence);
     lock_table_free(t);
@@ -284,14 +284,14 @@ static void test_newer_format(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 10), *back;
-    struct replica_image out;
+    struct replica_snapshot_info out;
     char *sentence = NULL;
-    assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
+    assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
     sqlite3 *db;
     assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
     assert_int_equal(sqlite3_exec(db, "PRAGMA user_version=8", NULL, NULL, NULL), SQLITE_OK);
     sqlite3_close(db);
-    assert_int_equal(image_read(path, &back, &out, &sentence), -EBADMSG);
+    assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), -EBADMSG);
     assert_non_null(strstr(sentence, "version 8"));
     free(sentence);
     lock_table_free(t);
@@ -333,13 +333,13 @@ static struct lock_table *read_dump(const char *name)
 {
     char *dump = text_of_file(name), *sentence = NULL;
     struct lock_table *t;
-    struct replica_image out;
+    struct replica_snapshot_info out;
     sqlite3 *db;
     assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
     assert_int_equal(sqlite3_exec(db, dump, NULL, NULL, NULL), SQLITE_OK);
     sqlite3_close(db);
     free(dump);
-    int error = image_read(path, &t, &out, &sentence);
+    int error = snapshot_file_read(path, &t, &out, &sentence);
     if (error != 0)
         print_error("%s\n", sentence);
     assert_int_equal(error, 0);
@@ -353,10 +353,10 @@ static struct lock_table *read_dump(const char *name)
 static void write_and_compare(struct lock_table *t)
 {
     struct lock_table *back;
-    struct replica_image out;
+    struct replica_snapshot_info out;
     char *sentence = NULL;
-    assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
-    assert_int_equal(image_read(path, &back, &out, &sentence), 0);
+    assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
+    assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), 0);
     free((void *)(uintptr_t)out.conf.data);
     assert_same_digest(t, back);
     assert_same_future(t, back, 4);
@@ -417,10 +417,10 @@ static void test_columns_kept(void **state)
     (void)state;
     struct lock_table *t = table_of_commands(7, 2000), *back;
     char *sentence = NULL;
-    struct replica_image out;
+    struct replica_snapshot_info out;
     link_all(t);
-    assert_int_equal(image_write(path, t, &identity, 0, &sentence), 0);
-    assert_int_equal(image_read(path, &back, &out, &sentence), 0);
+    assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
+    assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), 0);
     free((void *)(uintptr_t)out.conf.data);
     for (uint64_t token = 1; token <= lock_counts(t).last_token; token++) {
         struct lock_hold_view a, b;
@@ -583,7 +583,7 @@ static void test_unwritable(void **state)
     (void)state;
     struct lock_table *t = table_of_commands(5, 10);
     char *sentence = NULL;
-    assert_true(image_write("/nonexistent/image.db", t, &identity, 0, &sentence) < 0);
+    assert_true(snapshot_file_write("/nonexistent/image.db", t, &identity, 0, &sentence) < 0);
     assert_non_null(strstr(sentence, "/nonexistent/image.db"));
     free(sentence);
     lock_table_free(t);

@@ -27,9 +27,9 @@ static int64_t now_s(void)
 
 /* ---- The word ------------------------------------------------------------------------------------ */
 
-static struct join_word a_word(void)
+static struct join_token a_word(void)
 {
-    struct join_word word = {.kind = IDENTITY_NODE, .address = {.host = "a", .port = 7101}};
+    struct join_token word = {.kind = IDENTITY_NODE, .address = {.host = "a", .port = 7101}};
     for (unsigned i = 0; i < 16; i++) {
         word.fingerprint[i] = (uint8_t)(i * 37 + 11);
         word.secret[i] = (uint8_t)(255 - i * 13);
@@ -40,9 +40,9 @@ static struct join_word a_word(void)
 static void a_word_is_read_as_it_was_written(void **state)
 {
     (void)state;
-    struct join_word word = a_word(), read;
-    char text[JOIN_WORD_BYTES], other[JOIN_WORD_BYTES];
-    assert_null(join_word_parse(join_word_format(&word, text), &read));
+    struct join_token word = a_word(), read;
+    char text[JOIN_TOKEN_BYTES], other[JOIN_TOKEN_BYTES];
+    assert_null(join_token_parse(join_token_format(&word, text), &read));
     assert_memory_equal(read.fingerprint, word.fingerprint, sizeof word.fingerprint);
     assert_memory_equal(read.secret, word.secret, sizeof word.secret);
     assert_int_equal(read.kind, IDENTITY_NODE);
@@ -57,12 +57,12 @@ static void a_word_is_read_as_it_was_written(void **state)
                            : *c >= 'A' && *c <= 'Z'           ? *c + 32
                                                               : *c);
     *to = '\0';
-    assert_null(join_word_parse(other, &read));
+    assert_null(join_token_parse(other, &read));
     assert_memory_equal(read.secret, word.secret, sizeof word.secret);
 
     word.kind = IDENTITY_MOUNT;
     (void)snprintf(word.address.host, sizeof word.address.host, "fd00::1");
-    assert_null(join_word_parse(join_word_format(&word, text), &read));
+    assert_null(join_token_parse(join_token_format(&word, text), &read));
     assert_int_equal(read.kind, IDENTITY_MOUNT);
     assert_string_equal(read.address.host, "fd00::1");
 }
@@ -71,30 +71,30 @@ static void typing_errors_are_found(void **state)
 {
     (void)state;
     static const char symbols[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-    struct join_word word = a_word(), read;
-    char text[JOIN_WORD_BYTES], wrong[JOIN_WORD_BYTES + 1];
-    char *begin = strchr(join_word_format(&word, text), '/') + 1;
+    struct join_token word = a_word(), read;
+    char text[JOIN_TOKEN_BYTES], wrong[JOIN_TOKEN_BYTES + 1];
+    char *begin = strchr(join_token_format(&word, text), '/') + 1;
     for (char *c = begin; *c != '\0'; c++) {
         for (unsigned i = 0; i < 32 && *c != '-'; i++) {
             char old = *c;
             *c = symbols[i];
-            assert_int_equal(join_word_parse(text, &read) == NULL, symbols[i] == old);
+            assert_int_equal(join_token_parse(text, &read) == NULL, symbols[i] == old);
             *c = old;
         }
         if (c[0] != '-' && c[1] != '-' && c[1] != '\0' && c[0] != c[1]) {
             (void)snprintf(wrong, sizeof wrong, "%s", text);
             wrong[c - text] = c[1];
             wrong[c - text + 1] = c[0];
-            assert_non_null(join_word_parse(wrong, &read));
+            assert_non_null(join_token_parse(wrong, &read));
         }
     }
     (void)snprintf(wrong, sizeof wrong, "%s7", text);
-    assert_non_null(join_word_parse(wrong, &read));
+    assert_non_null(join_token_parse(wrong, &read));
     wrong[strlen(text) - 1] = '\0';
-    assert_non_null(strstr(join_word_parse(wrong, &read), "missing"));
-    assert_non_null(join_word_parse(begin, &read)); /* Without its address. */
-    assert_non_null(join_word_parse("", &read));
-    assert_non_null(join_word_parse("a:7101/", &read));
+    assert_non_null(strstr(join_token_parse(wrong, &read), "missing"));
+    assert_non_null(join_token_parse(begin, &read)); /* Without its address. */
+    assert_non_null(join_token_parse("", &read));
+    assert_non_null(join_token_parse("a:7101/", &read));
 }
 
 /* ---- The rules ------------------------------------------------------------------------------------ */
@@ -154,7 +154,7 @@ static json_t *ask(const struct machine *m, const char *address)
     struct buf request = BUF_INIT;
     char hex[2 * JOIN_SECRET_BYTES + 1], *sentence = NULL, *told = NULL;
     char *key = xasprintf("%s/%s.key", base, m->host);
-    assert_int_equal(authority_request(key, &request, &sentence), 0);
+    assert_int_equal(ca_request(key, &request, &sentence), 0);
     for (unsigned i = 0; i < JOIN_SECRET_BYTES; i++)
         (void)snprintf(hex + 2 * i, 3, "%02x", secret[i]);
     json_t *o = json_pack("{s:i, s:s, s:s%, s:s, s:I}", "format", 1, "secret", hex, "request",
@@ -165,7 +165,7 @@ static json_t *ask(const struct machine *m, const char *address)
         (void)json_object_set_new(o, "client", json_string(address));
     }
     char *text = json_dumps(o, 0);
-    json_t *answer = admission_answer(&a, bytes_str(text), &told);
+    json_t *answer = admission_respond(&a, bytes_str(text), &told);
     assert_non_null(told);
     assert_null(strstr(told, hex)); /* The log does not know it. */
     free(told);
@@ -204,7 +204,7 @@ static json_int_t check_admitted(const struct machine *m, const char *address)
 static char *new_authority(const char *name)
 {
     char *dir = xasprintf("%s/%s", base, name), *sentence = NULL;
-    assert_int_equal(authority_create(dir, 10, &sentence), 1);
+    assert_int_equal(ca_create(dir, 10, &sentence), 1);
     return dir;
 }
 
@@ -242,7 +242,7 @@ static void a_word_lets_in_whom_it_is_for(void **state)
     check_refused(&d, NULL, "expired");
     struct invitation one = invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
     char *sub = admission_invitations(dir);
-    invitation_end(sub, &one);
+    invitation_remove(sub, &one);
     free(sub);
     check_refused(&d, NULL, "valid");
     json_decref(all);
@@ -265,7 +265,7 @@ static void nonsense_is_refused(void **state)
         .dir = base, .now_s = now_s(), .members = members, .shared = shared, .resolves = resolves};
     for (unsigned i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         char *told = NULL;
-        json_t *answer = admission_answer(&a, bytes_str(texts[i]), &told);
+        json_t *answer = admission_respond(&a, bytes_str(texts[i]), &told);
         assert_non_null(json_object_get(answer, "error"));
         json_decref(answer);
         free(told);
@@ -282,10 +282,10 @@ static int serve(int fd, const char *node_dir, const char *authority)
     char *sentence = NULL;
     if (exchange_accept(fd, node_dir, authority, 60000, &x, &question, &sentence) < 0)
         return 3;
-    return exchange_answer(x, bytes_of(question.data, question.size), 60000) == 0 ? 0 : 4;
+    return exchange_respond(x, bytes_of(question.data, question.size), 60000) == 0 ? 0 : 4;
 }
 
-/* @node_dir: what the other side shows.  Return: as exchange_ask(). */
+/* @node_dir: what the other side shows.  Return: as exchange_request(). */
 static int exchange(const char *node_dir,
                     const char *authority,
                     const uint8_t fingerprint[FINGERPRINT_BYTES],
@@ -304,12 +304,12 @@ static int exchange(const char *node_dir,
     char *question = xcalloc(1, 30001);
     memset(question, 'x', 30000);
     int rv =
-        exchange_ask(fds[0], fingerprint, bytes_str(question), 60000, &answer, &got, &sentence);
+        exchange_request(fds[0], fingerprint, bytes_str(question), 60000, &answer, &got, &sentence);
     if (rv == 0) {
         struct buf wanted = BUF_INIT;
         assert_true(bytes_equal(bytes_of(answer.data, answer.size), bytes_str(question)));
         char *dir = xasprintf("%s/one", base);
-        assert_int_equal(authority_read(dir, &wanted, &sentence), 0);
+        assert_int_equal(ca_read(dir, &wanted, &sentence), 0);
         assert_true(bytes_equal(bytes_of(wanted.data, wanted.size), bytes_of(got.data, got.size)));
         buf_deinit(&wanted);
         free(dir);
@@ -331,7 +331,7 @@ static char *issue(const char *dir, const char *uri)
     struct identity identity;
     char *out = xasprintf("%s/shown-%s", dir, strchr(uri, '/') + 1), *sentence = NULL;
     assert_int_equal(identity_parse(bytes_str(uri), &identity), 0);
-    assert_int_equal(authority_issue(dir, &identity, NULL, 10, out, &sentence), 0);
+    assert_int_equal(ca_issue(dir, &identity, NULL, 10, out, &sentence), 0);
     return out;
 }
 

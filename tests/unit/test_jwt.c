@@ -226,7 +226,7 @@ static const struct {
 };
 #define N_CASES (sizeof cases / sizeof cases[0])
 
-/* Of an error_description, within guard_refusal.challenge. */
+/* Of an error_description, within authenticator_refusal.challenge. */
 static bool is_for_headers(const char *reason)
 {
     if (strlen(reason) > 180)

@@ -126,7 +126,7 @@ static void expect(struct bytes name, enum lock_name_fault fault)
         fail_msg("'%s': the lock table", text);
     bool directory =
         tree && lock_name_tree(name).size > 0; /* Nobody locks everything by mistake. */
-    if ((lockid_problem(name) == NULL) != (fine || directory))
+    if ((lock_id_validate(name) == NULL) != (fine || directory))
         fail_msg("'%s': the gateway", text);
     if (fault != LOCK_NAME_HAS_NUL && mount_takes(text) != fine) /* There a NUL ends the name. */
         fail_msg("'%s': the mount", text);

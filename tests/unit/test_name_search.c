@@ -10,40 +10,40 @@
 
 #include <stdio.h>
 
-static bool refuse(struct name_searches *s, uint32_t thread, unsigned name)
+static bool refuse(struct mkstemp_guard *s, uint32_t thread, unsigned name)
 {
     char path[32];
     (void)snprintf(path, sizeof path, "d/%u", name);
-    return name_search_is_over(s, thread, path);
+    return mkstemp_guard_count(s, thread, path);
 }
 
 static void test_ends(void **state)
 {
-    struct name_searches s = {0};
+    struct mkstemp_guard s = {0};
     (void)state;
     for (unsigned round = 0; round < 3; round++)
-        for (unsigned i = 1; i <= NAME_SEARCH_MAX; i++) {
-            assert_int_equal(refuse(&s, 7, i), i == NAME_SEARCH_MAX);
+        for (unsigned i = 1; i <= MKSTEMP_GUARD_NAMES_MAX; i++) {
+            assert_int_equal(refuse(&s, 7, i), i == MKSTEMP_GUARD_NAMES_MAX);
             assert_false(refuse(&s, 8, 1)); /* Another one waits for its lock. */
         }
 }
 
 static void test_same_names_again(void **state)
 {
-    struct name_searches s = {0};
+    struct mkstemp_guard s = {0};
     (void)state;
-    for (unsigned i = 0; i < 10 * NAME_SEARCH_MAX; i++)
-        assert_false(refuse(&s, 7, i % (NAME_SEARCH_MAX - 1)));
+    for (unsigned i = 0; i < 10 * MKSTEMP_GUARD_NAMES_MAX; i++)
+        assert_false(refuse(&s, 7, i % (MKSTEMP_GUARD_NAMES_MAX - 1)));
 }
 
 static void test_place_taken(void **state)
 {
-    struct name_searches s = {0};
+    struct mkstemp_guard s = {0};
     (void)state;
-    for (unsigned i = 1; i < NAME_SEARCH_MAX; i++)
+    for (unsigned i = 1; i < MKSTEMP_GUARD_NAMES_MAX; i++)
         assert_false(refuse(&s, 7, i));
-    assert_false(refuse(&s, 7 + NAME_SEARCHES, NAME_SEARCH_MAX));
-    assert_false(refuse(&s, 7, NAME_SEARCH_MAX));
+    assert_false(refuse(&s, 7 + MKSTEMP_GUARD_THREADS, MKSTEMP_GUARD_NAMES_MAX));
+    assert_false(refuse(&s, 7, MKSTEMP_GUARD_NAMES_MAX));
 }
 
 int main(void)

@@ -23,7 +23,7 @@ static struct {
     unsigned n_asked, n_inside;
 } resolver = {.mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
-static int resolve(const char *host, struct names_answer *ret)
+static int resolve(const char *host, struct resolver_result *ret)
 {
     (void)host;
     (void)pthread_mutex_lock(&resolver.mutex);
@@ -64,7 +64,7 @@ static void begin(struct harness *h, unsigned n_nodes, const char *first, const 
     resolver.n_asked = 0;
     resolver.addresses[0] = first;
     resolver.addresses[1] = second;
-    names_set_resolver(resolve);
+    resolver_set_backend(resolve);
     harness_init(h, n_nodes);
     for (unsigned i = 0; i < n_nodes; i++) {
         char port[8];

@@ -548,9 +548,9 @@ static void test_expired_certificate(void **state)
     cluster_begin(&c, 1);
     (void)snprintf(ca, sizeof ca, "%s/ca", c.directory);
     (void)snprintf(out, sizeof out, "%s/tls", c.directory);
-    assert_int_equal(authority_create(ca, 10, &sentence), 1);
+    assert_int_equal(ca_create(ca, 10, &sentence), 1);
     assert_int_equal(identity_parse(bytes_str("holdfast:node/1"), &identity), 0);
-    assert_int_equal(authority_issue(ca, &identity, NULL, 0, out, &sentence), 0);
+    assert_int_equal(ca_issue(ca, &identity, NULL, 0, out, &sentence), 0);
     (void)sleep(2); /* It was good for no day. */
     c.config.tls = out;
     expect_refusal(&c, 0, -EKEYEXPIRED, "expired");

@@ -192,7 +192,7 @@ static void test_which(void **state)
     static const struct {
         const char *environment, *option;
         double given, ratio;
-        bool heeds_parent;
+        bool follows_parent;
         unsigned n_warnings;
     } table[] = {
         {"", "http://localhost", OTLP_RATIO_NONE, 0, true, 0},
@@ -216,9 +216,9 @@ static void test_which(void **state)
             .url = table[i].option, .ratio = table[i].given, .service = "x"};
         struct otlp_settings s;
         read_settings(table[i].environment, &config, &s);
-        if (s.ratio != table[i].ratio || s.heeds_parent != table[i].heeds_parent ||
+        if (s.ratio != table[i].ratio || s.follows_parent != table[i].follows_parent ||
             s.n_warnings != table[i].n_warnings)
-            fail_msg("%s: %g, %d, %u warnings", table[i].environment, s.ratio, s.heeds_parent,
+            fail_msg("%s: %g, %d, %u warnings", table[i].environment, s.ratio, s.follows_parent,
                      s.n_warnings);
         otlp_settings_deinit(&s);
     }

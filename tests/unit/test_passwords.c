@@ -117,7 +117,7 @@ static void check_sent(const char *header, const char *name, const char *passwor
 {
     struct buf text = BUF_INIT;
     struct bytes n, p;
-    bool sent = passwords_sent(header, &text, &n, &p);
+    bool sent = passwords_parse_basic(header, &text, &n, &p);
     assert_int_equal(sent, name != NULL);
     if (sent && name != NULL) {
         assert_true(bytes_equal(n, bytes_str(name)));
@@ -164,7 +164,7 @@ static void test_noise(void **state)
         struct bytes name, password;
         buf_printf(&header, "Basic %.*s", (int)n, text);
         buf_add(&header, "", 1);
-        if (passwords_sent((char *)header.data, &sent, &name, &password))
+        if (passwords_parse_basic((char *)header.data, &sent, &name, &password))
             assert_true(name.size + password.size + 1 == sent.size);
         passwords_forget(&sent);
         buf_deinit(&header);

@@ -123,13 +123,15 @@ static bool side_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path
     return s->want_image;
 }
 
-static int check_good(const char *path, const struct replica_image *image, char **ret_message)
+static int
+check_good(const char *path, const struct replica_snapshot_info *image, char **ret_message)
 {
     (void)ret_message;
     return access(path, R_OK) == 0 && image->index > 0 ? 0 : -EIO;
 }
 
-static int check_bad(const char *path, const struct replica_image *image, char **ret_message)
+static int
+check_bad(const char *path, const struct replica_snapshot_info *image, char **ret_message)
 {
     (void)path;
     (void)image;
@@ -137,8 +139,11 @@ static int check_bad(const char *path, const struct replica_image *image, char *
     return -EBADMSG;
 }
 
-static void side_received(
-    void *arg, uint64_t from, uint64_t term, const struct replica_image *image, const char *path)
+static void side_received(void *arg,
+                          uint64_t from,
+                          uint64_t term,
+                          const struct replica_snapshot_info *image,
+                          const char *path)
 {
     struct side *s = arg;
     struct stat st;
@@ -185,10 +190,11 @@ side_begin(struct side *s, struct net *net, uint64_t id, uint64_t cluster, uint6
                                   .ended = side_ended,
                                   .wiped = side_wiped,
                                   .taken_over = side_taken_over,
-                                  .image_wanted = side_wanted,
-                                  .image_check = s->check_status < 0 ? check_bad : check_good,
-                                  .image_received = side_received,
-                                  .image_sent = side_sent};
+                                  .snapshot_wanted = side_wanted,
+                                  .snapshot_file_check =
+                                      s->check_status < 0 ? check_bad : check_good,
+                                  .snapshot_received = side_received,
+                                  .snapshot_sent = side_sent};
     s->peers = peers_new(&config);
     assert_int_equal(peers_listen(s->peers, &address, false, &sentence), 0);
     s->port = peers_port(s->peers);
@@ -588,16 +594,16 @@ static bool a_sent(void *arg)
     return p->a.n_sent > 0;
 }
 
-static struct replica_image an_image(void)
+static struct replica_snapshot_info an_image(void)
 {
-    return (struct replica_image){
+    return (struct replica_snapshot_info){
         .index = 40, .term = 3, .conf_index = 1, .conf = bytes_str("configuration")};
 }
 
 static void image_transfer(size_t size, bool wanted, int check_status, bool delivered)
 {
     struct pair p = {0};
-    struct replica_image image = an_image();
+    struct replica_snapshot_info image = an_image();
     char path[128];
     p.b.check_status = check_status;
     net_begin(&p.net);
@@ -610,9 +616,9 @@ static void image_transfer(size_t size, bool wanted, int check_status, bool deli
     introduce(&p.b, &p.a);
     assert_true(net_run(&p.net, both_up, &p, 3000));
     p.b.want_image = wanted;
-    assert_int_equal(peers_send_image(p.a.peers, 7, 3, &image, path), -ENOENT);
-    assert_int_equal(peers_send_image(p.a.peers, 2, 3, &image, path), 0);
-    assert_int_equal(peers_send_image(p.a.peers, 2, 3, &image, path), -EBUSY);
+    assert_int_equal(peers_send_snapshot(p.a.peers, 7, 3, &image, path), -ENOENT);
+    assert_int_equal(peers_send_snapshot(p.a.peers, 2, 3, &image, path), 0);
+    assert_int_equal(peers_send_snapshot(p.a.peers, 2, 3, &image, path), -EBUSY);
     assert_true(net_run(&p.net, a_sent, &p, 10000));
     assert_int_equal(p.a.n_delivered, delivered);
     assert_int_equal(p.b.n_images, delivered);

@@ -138,8 +138,8 @@ static void test_twin_roles(void **state)
     (void)state;
     assert_false(may(policy, &someone, "a"));
     assert_true(may(policy, &someone, "b"));
-    assert_int_equal(policy_n_doubts(policy), 1);
-    assert_non_null(strstr(policy_doubt(policy, 0), "roles"));
+    assert_int_equal(policy_n_warnings(policy), 1);
+    assert_non_null(strstr(policy_warning(policy, 0), "roles"));
     policy_free(policy);
 }
 
@@ -221,7 +221,7 @@ static void test_doubts(void **state)
         (void)snprintf(text, sizeof text, cases[i].policy, cases[i].name);
 #pragma GCC diagnostic pop
         struct policy *policy = parse(text);
-        const char *found = policy_n_doubts(policy) > 0 ? policy_doubt(policy, 0) : NULL;
+        const char *found = policy_n_warnings(policy) > 0 ? policy_warning(policy, 0) : NULL;
         if ((found == NULL) != (cases[i].word == NULL) ||
             (found != NULL &&
              (strstr(found, cases[i].word) == NULL || strncmp(found, "line 2: column ", 15) != 0)))

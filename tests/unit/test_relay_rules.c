@@ -12,20 +12,21 @@
 #include <errno.h>
 
 static gid_t groups[] = {50, 60};
-static const struct relay_user user = {.uid = 1000, .gid = 100, .groups = groups, .n_groups = 2};
+static const struct access_user user = {.uid = 1000, .gid = 100, .groups = groups, .n_groups = 2};
 
 static void modes_are_the_kernels(void **state)
 {
-    const struct relay_user root = {0};
+    const struct access_user root = {0};
     (void)state;
-    assert_true(relay_user_may(&user, 1000, 1, 0700, 7));
-    assert_false(relay_user_may(&user, 1000, 100, 0077, 1)); /* The first class that fits counts. */
-    assert_true(relay_user_may(&user, 1, 100, 0050, 5));
-    assert_true(relay_user_may(&user, 1, 60, 0050, 5));
-    assert_false(relay_user_may(&user, 1, 60, 0057, 2));
-    assert_true(relay_user_may(&user, 1, 1, 0003, 3));
-    assert_false(relay_user_may(&user, 1, 1, 0770, 1));
-    assert_true(relay_user_may(&root, 1, 1, 0, 7));
+    assert_true(user_access_allowed(&user, 1000, 1, 0700, 7));
+    assert_false(
+        user_access_allowed(&user, 1000, 100, 0077, 1)); /* The first class that fits counts. */
+    assert_true(user_access_allowed(&user, 1, 100, 0050, 5));
+    assert_true(user_access_allowed(&user, 1, 60, 0050, 5));
+    assert_false(user_access_allowed(&user, 1, 60, 0057, 2));
+    assert_true(user_access_allowed(&user, 1, 1, 0003, 3));
+    assert_false(user_access_allowed(&user, 1, 1, 0770, 1));
+    assert_true(user_access_allowed(&root, 1, 1, 0, 7));
 }
 
 /* ---- ACQUIRE ------------------------------------------------------------------------------ */
@@ -35,7 +36,7 @@ static void modes_are_the_kernels(void **state)
         .path = (at), .type = WIRE_NODE_DIRECTORY, .uid = (owner), .perm = (mode)                  \
     }
 
-static struct relay_fact root_fact = DIRECTORY("", 0, 01777);
+static struct proxy_fact root_fact = DIRECTORY("", 0, 01777);
 
 static Hf__Command acquire(ProtobufCBinaryData *path, const char *name, const char *owner)
 {
@@ -48,69 +49,70 @@ static Hf__Command acquire(ProtobufCBinaryData *path, const char *name, const ch
     return c;
 }
 
-static enum relay_verdict
-judge(const char *name, uint64_t ttl_ms, struct relay_fact directory, struct relay_fact file)
+static enum proxy_verdict
+judge(const char *name, uint64_t ttl_ms, struct proxy_fact directory, struct proxy_fact file)
 {
-    struct relay_fact list[] = {root_fact, directory, file};
-    const struct relay_facts facts = {list, 3};
+    struct proxy_fact list[] = {root_fact, directory, file};
+    const struct proxy_facts facts = {list, 3};
     const char *why;
     ProtobufCBinaryData path;
     Hf__Command c = acquire(&path, name, "web1:7:1000:0123456789abcdef");
     c.ttl_ms = ttl_ms;
-    return relay_judge_command(&user, &facts, &c, &why);
+    return proxy_authorize_command(&user, &facts, &c, &why);
 }
 
 static void who_can_make_the_file_can_lock_it(void **state)
 {
-    const struct relay_fact nothing = {.path = "d/x"};
-    const struct relay_fact readable = {.path = "d/x", .stands = true, .perm = 0644};
-    const struct relay_fact secret = {.path = "d/x", .stands = true, .perm = 0600};
-    struct relay_fact unknown = DIRECTORY("d", 1000, 0755);
+    const struct proxy_fact nothing = {.path = "d/x"};
+    const struct proxy_fact readable = {.path = "d/x", .stands = true, .perm = 0644};
+    const struct proxy_fact secret = {.path = "d/x", .stands = true, .perm = 0600};
+    struct proxy_fact unknown = DIRECTORY("d", 1000, 0755);
     (void)state;
-    assert_int_equal(judge("d/x", 0, (struct relay_fact)DIRECTORY("d", 1000, 0755), nothing),
-                     RELAY_YES);
-    assert_int_equal(judge("d/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0755), nothing),
-                     RELAY_NO);
-    assert_int_equal(judge("d/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0766), nothing),
-                     RELAY_NO);
+    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
+                     PROXY_ALLOW);
+    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), nothing),
+                     PROXY_DENY);
+    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0766), nothing),
+                     PROXY_DENY);
     /* One that is there may be opened; but a lease is always a new file. */
-    assert_int_equal(judge("d/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0755), readable),
-                     RELAY_YES);
-    assert_int_equal(judge("d/x", 5000, (struct relay_fact)DIRECTORY("d", 0, 0755), readable),
-                     RELAY_NO);
-    assert_int_equal(judge("d/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0755), secret), RELAY_NO);
-    assert_int_equal(judge("d/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0700), readable),
-                     RELAY_NO);
+    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
+                     PROXY_ALLOW);
+    assert_int_equal(judge("d/x", 5000, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
+                     PROXY_DENY);
+    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), secret),
+                     PROXY_DENY);
+    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0700), readable),
+                     PROXY_DENY);
     /* Missing directories are made where the last one lets him. */
-    assert_int_equal(judge("d/e/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0755),
-                           (struct relay_fact){.path = "d/e"}),
-                     RELAY_NO);
-    assert_int_equal(judge("d/e/x", 0, (struct relay_fact)DIRECTORY("d", 0, 0777),
-                           (struct relay_fact){.path = "d/e"}),
-                     RELAY_YES);
+    assert_int_equal(judge("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755),
+                           (struct proxy_fact){.path = "d/e"}),
+                     PROXY_DENY);
+    assert_int_equal(judge("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777),
+                           (struct proxy_fact){.path = "d/e"}),
+                     PROXY_ALLOW);
     unknown.status = -ETIMEDOUT;
-    assert_int_equal(judge("d/x", 0, unknown, nothing), RELAY_UNKNOWN);
+    assert_int_equal(judge("d/x", 0, unknown, nothing), PROXY_UNKNOWN);
     unknown.status = -EACCES;
-    assert_int_equal(judge("d/x", 0, unknown, nothing), RELAY_NO);
+    assert_int_equal(judge("d/x", 0, unknown, nothing), PROXY_DENY);
 }
 
 /* It keeps others from what is theirs: where they can't take each other's files, nobody but the owner may. */
 static void who_rules_a_directory_can_lock_its_tree(void **state)
 {
-    const struct relay_fact nothing = {.path = "d/.holdfast"};
-    const struct relay_fact held = {.path = "d/.holdfast", .stands = true, .perm = 0666};
+    const struct proxy_fact nothing = {.path = "d/.holdfast"};
+    const struct proxy_fact held = {.path = "d/.holdfast", .stands = true, .perm = 0666};
     (void)state;
     assert_int_equal(
-        judge("d/.holdfast", 0, (struct relay_fact)DIRECTORY("d", 1000, 01777), nothing),
-        RELAY_YES);
-    assert_int_equal(judge("d/.holdfast", 0, (struct relay_fact)DIRECTORY("d", 0, 0777), nothing),
-                     RELAY_YES);
-    assert_int_equal(judge("d/.holdfast", 0, (struct relay_fact)DIRECTORY("d", 0, 01777), nothing),
-                     RELAY_NO);
-    assert_int_equal(judge("d/.holdfast", 0, (struct relay_fact)DIRECTORY("d", 0, 0755), held),
-                     RELAY_NO);
-    assert_int_equal(judge(".holdfast", 0, (struct relay_fact)DIRECTORY("d", 1000, 0755), nothing),
-                     RELAY_NO);
+        judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 01777), nothing),
+        PROXY_ALLOW);
+    assert_int_equal(judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777), nothing),
+                     PROXY_ALLOW);
+    assert_int_equal(judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 01777), nothing),
+                     PROXY_DENY);
+    assert_int_equal(judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), held),
+                     PROXY_DENY);
+    assert_int_equal(judge(".holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
+                     PROXY_DENY);
 }
 
 static void an_owners_name_is_his(void **state)
@@ -123,47 +125,47 @@ static void an_owners_name_is_his(void **state)
         {"web1:7:1000:0123456789abcdeX", true},  {":1000:0123456789abcdef", false},
         {"1000:0123456789abcdef", true},         {"deploy", true},
     };
-    struct relay_questions questions;
+    struct proxy_lookups questions;
     ProtobufCBinaryData path;
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         Hf__Command c = acquire(&path, "x", cases[i].owner);
         bool asked = false;
-        relay_ask_command(&user, &c, &questions);
+        proxy_lookups_for_command(&user, &c, &questions);
         for (size_t k = 0; k < questions.n; k++)
-            asked |= questions.list[k].question == RELAY_OWNER;
+            asked |= questions.list[k].question == PROXY_LOOKUP_OWNER;
         if (asked != cases[i].asked)
             fail_msg("'%s': %d", cases[i].owner, asked);
     }
-    struct relay_fact list[] = {
-        root_fact, {.path = "x"}, {.path = "x", .question = RELAY_OWNER, .is_there = true}};
-    const struct relay_facts facts = {list, 3};
+    struct proxy_fact list[] = {
+        root_fact, {.path = "x"}, {.path = "x", .question = PROXY_LOOKUP_OWNER, .is_there = true}};
+    const struct proxy_facts facts = {list, 3};
     const char *why;
     Hf__Command c = acquire(&path, "x", "deploy");
-    assert_int_equal(relay_judge_command(&user, &facts, &c, &why), RELAY_NO);
+    assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_DENY);
     list[2].is_own = true;
-    assert_int_equal(relay_judge_command(&user, &facts, &c, &why), RELAY_YES);
+    assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
 }
 
 /* ---- What is held ------------------------------------------------------------------------- */
 
 static void only_ones_own_is_given_back(void **state)
 {
-    struct relay_fact list[] = {{.path = "x", .question = RELAY_HOLD, .is_there = true}};
-    const struct relay_facts facts = {list, 1};
+    struct proxy_fact list[] = {{.path = "x", .question = PROXY_LOOKUP_HOLD, .is_there = true}};
+    const struct proxy_facts facts = {list, 1};
     const char *why;
     ProtobufCBinaryData path;
     Hf__Command c = acquire(&path, "x", "");
     (void)state;
     c.op = WIRE_OP_RELEASE;
     c.token = 7;
-    assert_int_equal(relay_judge_command(&user, &facts, &c, &why), RELAY_NO);
+    assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_DENY);
     list[0].is_own = true;
-    assert_int_equal(relay_judge_command(&user, &facts, &c, &why), RELAY_YES);
+    assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
     assert_int_equal(c.flags, 0);
     /* A token that nobody has yet may be another's when the command is done: it must not touch it. */
     list[0].is_there = list[0].is_own = false;
-    assert_int_equal(relay_judge_command(&user, &facts, &c, &why), RELAY_YES);
+    assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
     assert_int_equal(c.flags, WIRE_F_OWNER);
     assert_true(c.owner.len > 0);
 }
@@ -177,16 +179,16 @@ static void nothing_else_is_offered(void **state)
         Hf__Command c = acquire(&path, "x", "me");
         bool offered = op >= WIRE_OP_SESSION_OPEN && op <= WIRE_OP_NOTE;
         c.op = op;
-        if (relay_offers(&c, &why) != offered)
+        if (proxy_allows_command(&c, &why) != offered)
             fail_msg("%s", wire_op_name(op));
         c.flags = WIRE_F_LEAVE;
-        assert_false(relay_offers(&c, &why));
+        assert_false(proxy_allows_command(&c, &why));
     }
     Hf__Command c = acquire(&path, "x", "me");
     c.token = 7; /* A lock above it. */
-    assert_true(relay_offers(&c, &why));
+    assert_true(proxy_allows_command(&c, &why));
     c.kind = WIRE_KIND_EXCL;
-    assert_false(relay_offers(&c, &why));
+    assert_false(proxy_allows_command(&c, &why));
 }
 
 static void identities_are_refused(void **state)
@@ -199,15 +201,15 @@ static void identities_are_refused(void **state)
     (void)state;
     for (size_t i = 0; i < 4; i++) {
         *ids[i] = 1;
-        assert_false(relay_offers(&c, &why));
+        assert_false(proxy_allows_command(&c, &why));
         *ids[i] = 0;
         c.flags = flags[i];
-        assert_false(relay_offers(&c, &why));
+        assert_false(proxy_allows_command(&c, &why));
         c.flags = 0;
-        assert_true(relay_offers(&c, &why));
+        assert_true(proxy_allows_command(&c, &why));
     }
     c = acquire(&path, "/removed/5", "me");
-    assert_false(relay_offers(&c, &why));
+    assert_false(proxy_allows_command(&c, &why));
 
     Hf__Query plain = HF__QUERY__INIT;
     Hf__Query refused[] = {plain, plain, plain, plain};
@@ -215,19 +217,19 @@ static void identities_are_refused(void **state)
     refused[1].file_id = 5;
     refused[2].or_name = true;
     refused[3].path = path;
-    assert_true(relay_offers_query(&plain));
+    assert_true(proxy_allows_query(&plain));
     for (size_t i = 0; i < 4; i++)
-        assert_false(relay_offers_query(&refused[i]));
+        assert_false(proxy_allows_query(&refused[i]));
 }
 
 static void a_leading_slash_ends_the_walk(void **state)
 {
-    static struct relay_questions questions;
+    static struct proxy_lookups questions;
     Hf__Query q = HF__QUERY__INIT;
     (void)state;
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = pack_binary(bytes_str("/removed/5"));
-    relay_ask_query(&q, &questions);
+    proxy_lookups_for_query(&q, &questions);
     assert_int_equal(questions.n, 1); /* The root. */
 }
 

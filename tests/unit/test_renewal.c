@@ -46,8 +46,8 @@ static void on_renewed(void *arg)
 static bool looks_renewed(struct renewal *r)
 {
     unsigned before = n_renewed;
-    renewal_look(r, uv_default_loop());
-    renewal_look(r, uv_default_loop()); /* One at a time. */
+    renewal_poll(r, uv_default_loop());
+    renewal_poll(r, uv_default_loop()); /* One at a time. */
     assert_int_equal(uv_run(uv_default_loop(), UV_RUN_DEFAULT), 0);
     assert_true(n_renewed - before <= 1);
     return n_renewed > before;
@@ -142,7 +142,7 @@ static void an_owner_may_end_while_a_look_is_under_way(void **state)
     (void)state;
     put("tls.crt");
     assert_false(looks_renewed(&r));
-    renewal_look(&r, uv_default_loop());
+    renewal_poll(&r, uv_default_loop());
     renewal_deinit(&r);
     memset(&r, 0xff, sizeof r);
     assert_int_equal(uv_run(uv_default_loop(), UV_RUN_DEFAULT), 0);

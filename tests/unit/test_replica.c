@@ -27,7 +27,7 @@ static void test_bootstrap(void **state)
     assert_int_equal(replica_bootstrap(&c, &data), -EINVAL);
     assert_int_equal(raft_configuration_add(&c, 1, "a", RAFT_VOTER), 0);
     assert_int_equal(replica_bootstrap(&c, &data), 0);
-    assert_true(codec_configuration_sound(data));
+    assert_true(codec_configuration_valid(data));
     free((void *)(uintptr_t)data.data);
     assert_int_equal(raft_configuration_add(&c, 2, "b", RAFT_VOTER), 0);
     assert_int_equal(replica_bootstrap(&c, &data), -EINVAL); /* Even. */
@@ -95,7 +95,7 @@ static void test_contradictions(void **state)
     e[0].data = conf;
     e[1].type = 9;
     assert_int_equal(open_stored(&s), -EINVAL);
-    s.image = (struct replica_image){5, 2, 1, conf};
+    s.image = (struct replica_snapshot_info){5, 2, 1, conf};
     s.entries = &e[2];
     s.n_entries = 1;
     e[2].index = 7;
@@ -430,7 +430,7 @@ static void test_snapshot_while_an_image_travels(void **state)
     rig.r->config.trailing_entries = 10;
     struct peer *p = replica_peer(rig.r, 3);
     p->image_index = 15;
-    p->image_until_ns = rig.now_ns + 1000 * RIG_MS;
+    p->snapshot_deadline_ns = rig.now_ns + 1000 * RIG_MS;
     replica_want_snapshot(rig.r);
     (void)rig_flush(&rig);
     replica_snapshot_taken(rig.r, rig.now_ns, rig.snapshot.index, true);
@@ -446,7 +446,7 @@ static void test_install(void **state)
     assert_true(rig_image(&rig, 2, 5, 100, 4));
     rig_append(&rig, 2, 5, 100, 4, 100, NULL, 0);
     assert_int_equal(replica_view(rig.r).applied_index, 1); /* Nothing is applied meanwhile. */
-    replica_image_installed(rig.r, rig.now_ns, lock_table_new());
+    replica_snapshot_installed(rig.r, rig.now_ns, lock_table_new());
     struct replica_view v = replica_view(rig.r);
     assert_int_equal(v.applied_index, 100);
     assert_int_equal(v.first_index, 101);
@@ -484,11 +484,11 @@ static void test_leader_ended(void **state)
     (void)state;
     rig_open(&rig, &three);
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
-    replica_peer_ended(rig.r, rig.now_ns, 3); /* It does not lead. */
+    replica_peer_exited(rig.r, rig.now_ns, 3); /* It does not lead. */
     assert_false(votes_for_3());
     assert_int_equal(replica_view(rig.r).leader_id, 2);
 
-    replica_peer_ended(rig.r, rig.now_ns, 2);
+    replica_peer_exited(rig.r, rig.now_ns, 2);
     assert_int_equal(replica_view(rig.r).leader_id, 0);
     assert_true(votes_for_3());
     rig_pass(&rig, 30); /* The election time-out is 250. */
@@ -499,7 +499,7 @@ static void test_leader_ended(void **state)
     /* It was not true: the leader is followed on. */
     rig_open(&rig, &three);
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
-    replica_peer_ended(rig.r, rig.now_ns, 2);
+    replica_peer_exited(rig.r, rig.now_ns, 2);
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
     rig_pass(&rig, 200);
     assert_int_equal(replica_view(rig.r).leader_id, 2);

@@ -579,15 +579,15 @@ static void test_one_image(void **state)
 {
     (void)state;
     assert_int_equal(images_sent(0), 1);
-    assert_int_equal(images_sent(OFF(RULE_IMAGE_REJECTION)), 1);
-    assert_true(images_sent(OFF(RULE_IMAGE_REJECTION) | OFF(RULE_ONE_IMAGE)) > 1);
+    assert_int_equal(images_sent(OFF(RULE_SNAPSHOT_REJECTION)), 1);
+    assert_true(images_sent(OFF(RULE_SNAPSHOT_REJECTION) | OFF(RULE_ONE_SNAPSHOT)) > 1);
 }
 
 static void test_image_rejection(void **state)
 {
     (void)state;
-    assert_int_equal(images_sent(OFF(RULE_ONE_IMAGE)), 1);
-    assert_true(images_sent(OFF(RULE_ONE_IMAGE) | OFF(RULE_IMAGE_REJECTION)) > 1);
+    assert_int_equal(images_sent(OFF(RULE_ONE_SNAPSHOT)), 1);
+    assert_true(images_sent(OFF(RULE_ONE_SNAPSHOT) | OFF(RULE_SNAPSHOT_REJECTION)) > 1);
 }
 
 /* A second image while one is being installed; the core would leak it. */
@@ -598,8 +598,8 @@ static bool installing(uint64_t rules_off)
     assert_int_equal(rig.n_installs, 1);
     struct raft_append_entries_result answer;
     const char *why;
-    struct replica_image second = {.index = 200, .term = 4, .conf_index = 1};
-    bool dropped = guard_image(rig.r, 2, 5, &second, &answer, &why) == GUARD_DROP;
+    struct replica_snapshot_info second = {.index = 200, .term = 4, .conf_index = 1};
+    bool dropped = guard_snapshot(rig.r, 2, 5, &second, &answer, &why) == GUARD_DROP;
     if (dropped)
         assert_false(rig_image(&rig, 2, 5, 200, 4));
     assert_int_equal(rig.n_installs, 1);

@@ -17,12 +17,12 @@ static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
 /* ---- Founding ---------------------------------------------------------------------------- */
 
-static const struct rig_stored founder = {.term = 1, .n_voters = 3, .found_by_all = true};
+static const struct rig_stored founder = {.term = 1, .n_voters = 3, .bootstrap_needs_all = true};
 
 static unsigned missing(uint64_t *ret_first)
 {
     uint64_t ids[REPLICA_MEMBERS_MAX] = {0};
-    unsigned n = replica_founders_missing(rig.r, ids, REPLICA_MEMBERS_MAX);
+    unsigned n = replica_bootstrap_missing(rig.r, ids, REPLICA_MEMBERS_MAX);
     *ret_first = ids[0];
     return n;
 }
@@ -76,7 +76,7 @@ static void test_founded_before(void **state)
     assert_int_equal(replica_view(rig.r).leader_id, 3);
     assert_int_equal(missing(&first), 0);
     rig_close(&rig);
-    rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 1, .found_by_all = true});
+    rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 1, .bootstrap_needs_all = true});
     assert_int_equal(replica_view(rig.r).state, RAFT_LEADER); /* Alone it is all. */
     rig_close(&rig);
 }

@@ -44,7 +44,7 @@ static void on_send_image(void *arg, uint64_t to, uint64_t term)
     ((struct rig *)arg)->n_images_sent++;
 }
 
-static void on_take_snapshot(void *arg, const struct replica_image *image)
+static void on_take_snapshot(void *arg, const struct replica_snapshot_info *image)
 {
     struct rig *g = arg;
     g->n_snapshots++;
@@ -52,7 +52,7 @@ static void on_take_snapshot(void *arg, const struct replica_image *image)
     g->snapshot.conf = (struct bytes){0};
 }
 
-static void on_install_image(void *arg, const struct replica_image *image)
+static void on_install_image(void *arg, const struct replica_snapshot_info *image)
 {
     (void)image;
     ((struct rig *)arg)->n_installs++;
@@ -141,9 +141,9 @@ static void on_log(void *arg, int level, const char *msg, const char *fields)
 static const struct replica_io rig_io = {
     .persist = on_persist,
     .send = on_send,
-    .send_image = on_send_image,
+    .send_snapshot = on_send_image,
     .take_snapshot = on_take_snapshot,
-    .install_image = on_install_image,
+    .install_received_snapshot = on_install_image,
     .command_done = on_command_done,
     .read_done = on_read_done,
     .admin_done = on_admin_done,
@@ -217,7 +217,7 @@ void rig_open(struct rig *g, const struct rig_stored *s)
         .n_entries = n,
     };
     if (s->image_index != 0)
-        stored.image = (struct replica_image){s->image_index, s->image_term, 1, conf};
+        stored.image = (struct replica_snapshot_info){s->image_index, s->image_term, 1, conf};
     struct replica_config config = {
         .id = 1,
         .address = "n1:1,n1:2",
@@ -227,7 +227,7 @@ void rig_open(struct rig *g, const struct rig_stored *s)
         .queue_commands_late = 5,
         .level_newest = s->level_newest,
         .level_wait_ms = s->level_wait_ms,
-        .found_by_all = s->found_by_all,
+        .bootstrap_needs_all = s->bootstrap_needs_all,
         .io = &rig_io,
         .io_arg = g,
     };
@@ -398,8 +398,8 @@ Hf__Entry rig_change(uint64_t term, struct bytes conf)
 bool rig_image(struct rig *g, uint64_t from, uint64_t term, uint64_t index, uint64_t iterm)
 {
     struct bytes conf = rig_configuration(3, 0);
-    struct replica_image image = {index, iterm, 1, conf};
-    bool taken = replica_receive_image(g->r, g->now_ns, from, term, &image);
+    struct replica_snapshot_info image = {index, iterm, 1, conf};
+    bool taken = replica_receive_snapshot(g->r, g->now_ns, from, term, &image);
     free((void *)(uintptr_t)conf.data);
     return taken;
 }

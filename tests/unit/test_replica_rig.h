@@ -38,7 +38,7 @@ struct rig {
     struct rig_done commands[RIG_MAX], reads[RIG_MAX], admins[RIG_MAX];
     unsigned n_commands, n_reads, n_admins;
     unsigned n_images_sent, n_installs, n_snapshots, n_effects;
-    struct replica_image snapshot; /* Asked for; conf not kept. */
+    struct replica_snapshot_info snapshot; /* Asked for; conf not kept. */
     char fatal[512];
     unsigned n_logs;
 };
@@ -56,7 +56,7 @@ struct rig_stored {
     uint64_t rules_off;
     uint32_t level_newest;
     uint64_t level_wait_ms;
-    bool found_by_all;
+    bool bootstrap_needs_all;
 };
 
 /* Make a replica with id 1. */

@@ -168,14 +168,14 @@ static int read_context(char **ret_message)
 
 static int read_authorities(char **ret_message)
 {
-    return pem_check_authorities(at("tls/ca.crt"), ret_message);
+    return pem_check_ca_bundle(at("tls/ca.crt"), ret_message);
 }
 
 static int read_authority_to_sign(char **ret_message)
 {
     struct identity identity;
     assert_int_equal(identity_parse(bytes_str("holdfast:client/x"), &identity), 0);
-    int rv = authority_issue(at("ca"), &identity, NULL, 1, at("made"), ret_message);
+    int rv = ca_issue(at("ca"), &identity, NULL, 1, at("made"), ret_message);
     (void)unlink(at("made/tls.key"));
     (void)unlink(at("made/tls.crt"));
     (void)unlink(at("made/ca.crt"));
@@ -379,9 +379,9 @@ static int make_files(void **state)
     char *sentence = NULL;
     (void)state;
     (void)snprintf(base, sizeof base, "/tmp/holdfast-saved-XXXXXX");
-    if (mkdtemp(base) == NULL || authority_create(at("ca"), 10, &sentence) != 1 ||
+    if (mkdtemp(base) == NULL || ca_create(at("ca"), 10, &sentence) != 1 ||
         identity_parse(bytes_str("holdfast:mount/host-a"), &identity) != 0 ||
-        authority_issue(at("ca"), &identity, NULL, 1, at("tls"), &sentence) != 0)
+        ca_issue(at("ca"), &identity, NULL, 1, at("tls"), &sentence) != 0)
         return -1;
     make_list();
     save("policy.json",

@@ -24,7 +24,7 @@ static int judge(uint32_t kind, const char *content)
     records_put(r, &place, kind,
                 content != NULL ? bytes_str(content) : bytes_of(packed.data, packed.size));
     records_commit(r);
-    int result = saved_judge(r);
+    int result = saved_check_compat(r);
     records_close(r);
     buf_deinit(&packed);
     return result;

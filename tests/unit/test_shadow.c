@@ -55,16 +55,16 @@ static void on_loaded(void *arg, struct lock_table *t, int status, const char *w
     o->sentence = why != NULL ? xstrdup(why) : NULL;
 }
 
-static void start(const char *image_path)
+static void start(const char *snapshot_path)
 {
     struct shadow_config config = {.loop = &rig.loop,
                                    .on_snapshot = on_snapshot,
                                    .on_loaded = on_loaded,
                                    .paused = start_paused,
                                    .arg = &outcome};
-    struct replica_image image;
+    struct replica_snapshot_info image;
     char *sentence = NULL;
-    int error = shadow_start(&config, image_path, &shadow, &table, &image, &sentence);
+    int error = shadow_start(&config, snapshot_path, &shadow, &table, &image, &sentence);
     if (error != 0)
         print_error("%s\n", sentence);
     assert_int_equal(error, 0);
@@ -110,7 +110,7 @@ static void apply(unsigned n)
 
 static void snapshot(const char *name)
 {
-    struct replica_image image = {
+    struct replica_snapshot_info image = {
         .index = applied, .term = 2, .conf_index = 1, .conf = bytes_str("conf")};
     char path[600];
     (void)snprintf(path, sizeof path, "%s/%s", rig.directory, name);
@@ -126,9 +126,9 @@ static void wait_snapshots(unsigned n)
 static void assert_image_is(const char *path, struct lock_digest d, uint64_t index)
 {
     struct lock_table *t;
-    struct replica_image image;
+    struct replica_snapshot_info image;
     char *sentence = NULL;
-    assert_int_equal(image_read(path, &t, &image, &sentence), 0);
+    assert_int_equal(snapshot_file_read(path, &t, &image, &sentence), 0);
     struct lock_digest found = lock_digest(t);
     assert_true(found.lo == d.lo && found.hi == d.hi);
     assert_int_equal(image.index, index);
@@ -237,7 +237,7 @@ static void test_divergence(void **state)
     (void)state;
     start(NULL);
     apply(100);
-    struct replica_image image = {.index = applied, .term = 2};
+    struct replica_snapshot_info image = {.index = applied, .term = 2};
     struct lock_digest wrong = lock_digest(table);
     wrong.hi ^= 1;
     char path[600];

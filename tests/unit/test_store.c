@@ -181,7 +181,7 @@ static void test_snapshot_and_drop(void **state)
     unsigned before = count_files("^log-.*db$");
     run(&(struct op){.snapshot_index = 290});
     assert_true(rig_wait_done(&rig, 1));
-    struct replica_image image;
+    struct replica_snapshot_info image;
     const char *path;
     assert_true(store_snapshot(rig.store, &image, &path));
     assert_int_equal(image.index, 290);

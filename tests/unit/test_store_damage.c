@@ -88,7 +88,7 @@ static int setup(bool clean_close)
         struct stat st;
         (void)snprintf(path, sizeof path, "%s/%s", rig.directory, e->d_name);
         if (e->d_name[0] == '.' || stat(path, &st) != 0 || st.st_size == 0 ||
-            strncmp(e->d_name, "snapshot", 8) == 0) /* Verified by image_read(). */
+            strncmp(e->d_name, "snapshot", 8) == 0) /* Verified by snapshot_file_read(). */
             continue;
         (void)snprintf(names[n_files], sizeof names[0], "%.60s", e->d_name);
         sizes[n_files++] = st.st_size;

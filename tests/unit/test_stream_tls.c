@@ -62,12 +62,12 @@ static int setup(void **state)
     (void)snprintf(base, sizeof base, "/tmp/holdfast-stream-XXXXXX");
     assert_non_null(mkdtemp(base));
     (void)snprintf(ca, sizeof ca, "%s/ca", base);
-    assert_int_equal(authority_create(ca, 10, &sentence), 1);
+    assert_int_equal(ca_create(ca, 10, &sentence), 1);
     for (int i = 0; i < 2; i++) {
         struct identity identity;
         assert_int_equal(identity_parse(bytes_str(uris[i]), &identity), 0);
         (void)snprintf(out, sizeof out, "%s/%s", base, names[i]);
-        assert_int_equal(authority_issue(ca, &identity, NULL, 1, out, &sentence), 0);
+        assert_int_equal(ca_issue(ca, &identity, NULL, 1, out, &sentence), 0);
     }
     return 0;
 }
@@ -392,7 +392,7 @@ static void test_recheck(void **state)
     stream_hub_recheck(&v.net.hub);
     assert_int_equal(v.sides[0].ended, 0);
     (void)snprintf(dir, sizeof dir, "%s/other", base);
-    assert_int_equal(authority_create(dir, 10, &sentence), 1);
+    assert_int_equal(ca_create(dir, 10, &sentence), 1);
     (void)snprintf(command, sizeof command, "cd %s && cp -r node node2 && cp other/ca.crt node2",
                    base);
     assert_int_equal(system(command), 0);

@@ -34,7 +34,7 @@ static void issue(const char *ca, const char *uri, unsigned days, const char *ou
     char *sentence = NULL;
     const char *const names[] = {"localhost", "127.0.0.1", "::1", NULL};
     assert_int_equal(identity_parse(bytes_str(uri), &identity), 0);
-    int rv = authority_issue(at(ca), &identity, names, days, at(out), &sentence);
+    int rv = ca_issue(at(ca), &identity, names, days, at(out), &sentence);
     if (rv < 0)
         fail_msg("%s", sentence);
 }
@@ -45,9 +45,9 @@ static int setup(void **state)
     (void)state;
     (void)snprintf(base, sizeof base, "/tmp/holdfast-tls-XXXXXX");
     assert_non_null(mkdtemp(base));
-    assert_int_equal(authority_create(at("ca"), 10, &sentence), 1);
-    assert_int_equal(authority_create(at("ca"), 10, &sentence), 0);
-    assert_int_equal(authority_create(at("other"), 10, &sentence), 1);
+    assert_int_equal(ca_create(at("ca"), 10, &sentence), 1);
+    assert_int_equal(ca_create(at("ca"), 10, &sentence), 0);
+    assert_int_equal(ca_create(at("other"), 10, &sentence), 1);
     issue("ca", "holdfast:node/1", 10, "node1");
     issue("ca", "holdfast:mount/host-a", 10, "mount");
     issue("other", "holdfast:node/1", 10, "foreign");
@@ -394,8 +394,7 @@ static void test_files(void **state)
     assert_int_equal(tls_context_load(at("bad"), &c, &sentence), -EINVAL);
     free(sentence);
     assert_int_equal(identity_parse(bytes_str("holdfast:node/1"), &identity), 0);
-    assert_int_equal(authority_issue(at("ca"), &identity, NULL, 1, at("node1"), &sentence),
-                     -EEXIST);
+    assert_int_equal(ca_issue(at("ca"), &identity, NULL, 1, at("node1"), &sentence), -EEXIST);
     assert_non_null(strstr(sentence, "tls.key"));
     free(sentence);
 }

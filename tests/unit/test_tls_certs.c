@@ -395,13 +395,13 @@ static void test_two_authorities(void **state)
     (void)state;
     (void)snprintf(a, sizeof a, "%s/ca-a", base);
     (void)snprintf(b, sizeof b, "%s/ca-b", base);
-    assert_int_equal(authority_create(a, 10, &sentence), 1);
-    assert_int_equal(authority_create(b, 10, &sentence), 1);
+    assert_int_equal(ca_create(a, 10, &sentence), 1);
+    assert_int_equal(ca_create(b, 10, &sentence), 1);
     assert_int_equal(identity_parse(bytes_str("holdfast:node/1"), &identity), 0);
     (void)snprintf(out, sizeof out, "%s/old", base);
-    assert_int_equal(authority_issue(a, &identity, NULL, 1, out, &sentence), 0);
+    assert_int_equal(ca_issue(a, &identity, NULL, 1, out, &sentence), 0);
     (void)snprintf(out, sizeof out, "%s/new", base);
-    assert_int_equal(authority_issue(b, &identity, NULL, 1, out, &sentence), 0);
+    assert_int_equal(ca_issue(b, &identity, NULL, 1, out, &sentence), 0);
     char command[512];
     (void)snprintf(command, sizeof command,
                    "cd %s && cat ca-a/ca.crt ca-b/ca.crt > both && cp both old/ca.crt && "
@@ -544,14 +544,14 @@ static void test_issue_again(void **state)
     (void)snprintf(out, sizeof out, "%s/again", base);
     (void)snprintf(path, sizeof path, "%s/tls.crt", out);
     mode_t mask = umask(0);
-    assert_int_equal(authority_create(ca, 10, &sentence), 1);
+    assert_int_equal(ca_create(ca, 10, &sentence), 1);
     assert_int_equal(mkdir(out, 0700), 0);
     assert_int_equal(mkdir(path, 0700), 0); /* tls.key can be written, tls.crt can't. */
     assert_int_equal(identity_parse(bytes_str("holdfast:client/me"), &identity), 0);
-    assert_int_equal(authority_issue(ca, &identity, NULL, 1, out, &sentence), -EEXIST);
+    assert_int_equal(ca_issue(ca, &identity, NULL, 1, out, &sentence), -EEXIST);
     free(sentence);
     assert_int_equal(rmdir(path), 0);
-    assert_int_equal(authority_issue(ca, &identity, NULL, 1, out, &sentence), 0);
+    assert_int_equal(ca_issue(ca, &identity, NULL, 1, out, &sentence), 0);
     static const struct {
         const char *name;
         mode_t mode;

@@ -377,7 +377,7 @@ int main(int argc, char **argv)
     const char *tls = variable("HOLDFAST_TLS");
     const char *cluster = variable("HOLDFAST_CLUSTER");
     struct sigaction ignore = {.sa_handler = SIG_IGN};
-    standard_files_fill();
+    stdio_fds_reserve();
     (void)sigaction(SIGPIPE, &ignore, &cli.old_pipe);
     (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() needs a UTF-8 locale. */
     if (uv_loop_init(&cli.loop) < 0)

@@ -71,7 +71,7 @@ int main(int argc, char **argv)
 {
     static struct process p;
     char *message = NULL;
-    standard_files_fill();
+    stdio_fds_reserve();
     memory_init();
     int code = options_parse(argc, argv, &p.options);
     if (code >= 0)

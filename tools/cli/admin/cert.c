@@ -71,7 +71,7 @@ static int issue(const struct cli *cli,
         return code;
     char *out = directory_of(dir, &cert_spec.identity);
     unsigned days = opt->days != 0 ? opt->days : DAYS;
-    int rv = authority_issue(dir, &cert_spec.identity, cert_spec.names, days, out, &message);
+    int rv = ca_issue(dir, &cert_spec.identity, cert_spec.names, days, out, &message);
     if (rv < 0)
         code = cli_fail(rv == -EEXIST ? EXIT_REFUSED : EXIT_CANT_WRITE, "%s", message);
     else if (cli->json)
@@ -100,7 +100,7 @@ int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **w
     }
     if (code != EXIT_DONE)
         return code;
-    int rv = authority_create(words[0], DAYS_CA, &message);
+    int rv = ca_create(words[0], DAYS_CA, &message);
     if (rv < 0) {
         code = cli_fail(EXIT_CANT_WRITE, "%s", message);
         free(message);

@@ -16,8 +16,8 @@ static json_t *json_of(const struct cli_admin_options *opt,
                        const struct policy *policy)
 {
     json_t *warnings = json_array();
-    for (size_t i = 0; i < policy_n_doubts(policy); i++)
-        json_array_append_new(warnings, text_json(bytes_str(policy_doubt(policy, i))));
+    for (size_t i = 0; i < policy_n_warnings(policy); i++)
+        json_array_append_new(warnings, text_json(bytes_str(policy_warning(policy, i))));
     json_t *roles = json_array();
     for (unsigned i = 0; i < opt->n_roles; i++)
         json_array_append_new(roles, text_json(bytes_str(opt->roles[i])));
@@ -60,8 +60,8 @@ static int check(struct cli *cli, const struct cli_admin_options *opt, char **wo
         (void)print_json(json_of(opt, words, allowed, bytes_of(why.data, why.size), policy));
     else
         (void)printf("%.*s\n", (int)why.size, (const char *)why.data);
-    for (size_t i = 0; i < policy_n_doubts(policy) && !cli->json; i++)
-        (void)fprintf(stderr, "holdfast: warning: %s: %s\n", words[0], policy_doubt(policy, i));
+    for (size_t i = 0; i < policy_n_warnings(policy) && !cli->json; i++)
+        (void)fprintf(stderr, "holdfast: warning: %s: %s\n", words[0], policy_warning(policy, i));
     buf_deinit(&why);
     policy_free(policy);
     return allowed ? EXIT_DONE : EXIT_REFUSED;

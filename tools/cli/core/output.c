@@ -210,7 +210,7 @@ void table_print(struct table *t)
 {
     size_t *widest = xcalloc(t->n_columns, sizeof *widest);
     for (size_t i = 0; i < t->n_cells; i++) {
-        size_t n = cells_width(bytes_str(t->cells[i]));
+        size_t n = text_width(bytes_str(t->cells[i]));
         if (n > widest[i % t->n_columns])
             widest[i % t->n_columns] = n;
     }
@@ -220,7 +220,7 @@ void table_print(struct table *t)
         if (column + 1 == t->n_columns)
             (void)printf("%s\n", cell);
         else
-            (void)printf("%s%*s", cell, (int)(widest[column] - cells_width(bytes_str(cell)) + 2),
+            (void)printf("%s%*s", cell, (int)(widest[column] - text_width(bytes_str(cell)) + 2),
                          "");
     }
     free(widest);

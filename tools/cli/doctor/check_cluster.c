@@ -50,7 +50,7 @@ static char *remedy_for_address(const char *address, bool is_here)
 
 /* ---- Problems that `status --check` also reports --------------------------------------------- */
 
-static const struct survey_node *find_node(const struct nodes_report *s, uint64_t id)
+static const struct node_report *find_node(const struct nodes_report *s, uint64_t id)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id && id != 0)
@@ -90,10 +90,10 @@ static char *remedy_of(const char *word, const char *host)
 
 /* Find the node that a problem refers to.  Without a quorum, an unreachable node may be known only
  * by the address that starts the problem's text. */
-static const struct survey_node *
+static const struct node_report *
 find_subject(const struct nodes_report *s, const json_t *problem, const char *text)
 {
-    const struct survey_node *node =
+    const struct node_report *node =
         find_node(s, (uint64_t)json_integer_value(json_object_get(problem, "node")));
     for (unsigned i = 0; node == NULL && i < s->n; i++)
         if (s->nodes[i].id == 0 &&
@@ -116,14 +116,14 @@ static void take_problems(struct doctor *d,
                           bool explained)
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
-    json_t *problems = survey_problems(s, now_s, 0);
+    json_t *problems = health_problems(s, now_s, 0);
     for (size_t i = 0; i < json_array_size(problems); i++) {
         const json_t *p = json_array_get(problems, i);
         const char *word = json_string_value(json_object_get(p, "problem"));
         const char *text = json_string_value(json_object_get(p, "text"));
         if (explained && strncmp(word, "leader", strlen("leader")) == 0)
             continue; /* The prefix also matches "leaderless". */
-        const struct survey_node *about = find_subject(s, p, text);
+        const struct node_report *about = find_subject(s, p, text);
         char *host = host_of(about != NULL ? about->address : "");
         doctor_report(d, word, xasprintf("In the cluster: %s", text),
                       strcmp(word, "away") == 0 && about != NULL
@@ -163,10 +163,10 @@ static bool take_reasons(struct doctor *d, const struct nodes_report *s)
 static void check_views(struct doctor *d, const struct nodes_report *s)
 {
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *from = &s->nodes[i];
+        const struct node_report *from = &s->nodes[i];
         for (size_t k = 0; from->reply != NULL && k < from->reply->n_members; k++) {
             const Hf__Member *m = from->reply->members[k];
-            const struct survey_node *to = find_node(s, m->node_id);
+            const struct node_report *to = find_node(s, m->node_id);
             if (m->level_known || from->status->level_newest == 0 || to == NULL ||
                 to->status == NULL || from->status->uptime_ms < SETTLED_MS ||
                 to->status->uptime_ms < SETTLED_MS)
@@ -211,7 +211,7 @@ check_clocks(struct doctor *d, const struct nodes_report *s, int64_t begin_ms, i
         n_off += status != NULL && llabs(ahead_ms(status, begin_ms, end_ms)) > CLOCK_MS;
     }
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *node = &s->nodes[i];
+        const struct node_report *node = &s->nodes[i];
         int64_t ms = node->status != NULL ? ahead_ms(node->status, begin_ms, end_ms) : 0;
         char by[32], *host = host_of(node->address);
         /* If all nodes differ, the local clock is wrong. */
@@ -291,7 +291,7 @@ static void check_addresses(struct doctor *d, const char *cluster, const struct 
 static void
 check_loss(struct doctor *d, const struct nodes_report *s, const struct doctor_node *node)
 {
-    const struct survey_node *own = find_node(s, node->id);
+    const struct node_report *own = find_node(s, node->id);
     if (own == NULL || own->status != NULL || !doctor_data_is_empty(node))
         return;
     doctor_report(

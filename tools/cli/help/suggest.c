@@ -32,7 +32,7 @@ void suggest_offer(struct suggestions *s, const char *known, const char *shown)
     unsigned how_far;
     if (n > 0 && strncmp(s->typed, known, n) == 0)
         offer(s, 1, shown); /* A prefix counts as one edit. */
-    else if (similar_words(s->typed, known, &how_far))
+    else if (suggest_is_close(s->typed, known, &how_far))
         offer(s, how_far, shown);
 }
 

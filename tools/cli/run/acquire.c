@@ -56,7 +56,7 @@ static void on_response(void *arg, const struct client_result *result)
     }
     if (q->unwanted || r->decided) {
         if (is_granted(&outcome))
-            run_give_back(r, q->first, q->n, outcome.token);
+            run_release_grant(r, q->first, q->n, outcome.token);
     } else {
         r->outcome = outcome;
         r->decided = !is_busy(&outcome) || TAILQ_EMPTY(&r->requests);
@@ -94,7 +94,7 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     command.mode = r->lock->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
     command.limit = (uint32_t)r->lock->limit;
     command.wait_ms = wait_ms;
-    command.ttl_ms = run_leases(r) ? cli->session_ttl_ms : 0;
+    command.ttl_ms = run_uses_leases(r) ? cli->session_ttl_ms : 0;
     command.note = pack_binary(
         bytes_of(note, note_bytes < WIRE_NOTE_BYTES_MAX ? note_bytes : WIRE_NOTE_BYTES_MAX));
     command.pid = (uint32_t)getpid();
@@ -257,7 +257,7 @@ static int acquire_them(struct run *r)
         /* An owner that requests a lock it already holds gets the same hold.  That is right for a
          * lease whose grant was not received, but not for a hold that is bound to a lost session.
          */
-        if (r->owner[0] == '\0' || !run_leases(r))
+        if (r->owner[0] == '\0' || !run_uses_leases(r))
             cli_make_owner(r->owner);
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
         if (r->opt->any)
@@ -266,7 +266,7 @@ static int acquire_them(struct run *r)
             request_all(r, begin_ns);
         /* A lost session takes its queued requests and its grants with it. */
         bool ended = r->outcome.status == 0 && (client_is_session_loss(r->outcome.code) ||
-                                                (!run_leases(r) && n_ended != r->n_ended));
+                                                (!run_uses_leases(r) && n_ended != r->n_ended));
         if (!ended && !is_granted(&r->outcome))
             return fail(r);
         if (!ended) {
@@ -280,7 +280,7 @@ static int acquire_them(struct run *r)
                 return code;
         }
         /* The retry reuses the owner, so finish releasing first. */
-        if (!cli->interrupted && run_leases(r))
+        if (!cli->interrupted && run_uses_leases(r))
             (void)cli_settle(cli);
         if (!cli->interrupted)
             cli_sleep(cli, RETRY_MS);
@@ -298,7 +298,7 @@ int run_acquire(struct run *r)
     (void)uv_timer_stop(&r->patience);
     r->waits = false;
     /* A session-bound hold is released with the session, but a lease would stay held unnoticed. */
-    if (!r->held && run_leases(r))
+    if (!r->held && run_uses_leases(r))
         (void)cli_settle(r->cli);
     return code;
 }

@@ -88,7 +88,7 @@ static void forward_signal(struct child *c, const struct signalfd_siginfo *info)
         return;
     }
     c->ending = number;
-    descendants_know(&c->descendants, group_signaled ? getpgrp() : -1);
+    descendants_begin_signal(&c->descendants, group_signaled ? getpgrp() : -1);
     if (command == 0 || !command_signaled)
         descendants_signal(&c->descendants, number, command);
 }

@@ -340,7 +340,7 @@ char *descendants_text(const struct descendants *d)
     return (char *)out.data;
 }
 
-void descendants_know(struct descendants *d, pid_t group)
+void descendants_begin_signal(struct descendants *d, pid_t group)
 {
     d->signaled.n = 0;
     if (group == -1)
@@ -401,7 +401,7 @@ static uint64_t mask_of(const char *status, const char *name)
     return line != NULL ? strtoull(line + strlen(name), NULL, 16) : 0;
 }
 
-bool process_awaits(pid_t pid, int number)
+bool process_has_pending(pid_t pid, int number)
 {
     char text[8192];
     if (!read_file(pid, "status", text, sizeof text))

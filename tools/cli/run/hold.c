@@ -23,7 +23,7 @@
 #define RESPONSE_MS 5000 /* Request timeout; after it, the locks are left to expire. */
 #define CHECK_MS    1000 /* Maximum interval between lease checks. */
 
-bool run_leases(const struct run *r)
+bool run_uses_leases(const struct run *r)
 {
     return r->opt->at_least_ms != 0;
 }
@@ -78,7 +78,7 @@ static bool send_for_each(struct run *r, Hf__Command *command)
     return (r->n_in_flight == 0 || cli_run(r->cli, &r->all_replied)) && !r->timed_out;
 }
 
-void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token)
+void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token)
 {
     for (unsigned i = 0; i < n; i++) {
         Hf__Command command = HF__COMMAND__INIT;
@@ -189,7 +189,7 @@ int run_hold_begin(struct run *r)
 {
     if (r->cli->interrupted)
         return -EINTR;
-    if (run_leases(r))
+    if (run_uses_leases(r))
         return begin_leases(r);
     return client_session_live(r->cli->client) ? 0 : -ESTALE;
 }
@@ -197,7 +197,7 @@ int run_hold_begin(struct run *r)
 bool run_hold_is_live(const struct run *r)
 {
     bool live = true;
-    if (!run_leases(r))
+    if (!run_uses_leases(r))
         return client_session_live(r->cli->client);
     for (unsigned i = 0; i < r->n; i++)
         live = live && r->holds[i].lease != NULL &&
@@ -208,7 +208,7 @@ bool run_hold_is_live(const struct run *r)
 uint64_t run_hold_grace_end_boot_ns(const struct run *r)
 {
     uint64_t first_ns = UINT64_MAX;
-    if (!run_leases(r))
+    if (!run_uses_leases(r))
         return client_session_grace_end_boot_ns(r->cli->client);
     for (unsigned i = 0; i < r->n; i++) {
         uint64_t end_ns = client_lease_grace_end_boot_ns(r->holds[i].lease, r->cli->grace_ms);
@@ -224,7 +224,7 @@ void run_release(struct run *r)
     Hf__Command command = HF__COMMAND__INIT;
     command.op = WIRE_OP_RELEASE;
     forget(r);
-    if (run_leases(r))
+    if (run_uses_leases(r))
         r->cli->interrupted = false; /* Leases outlive the session, so wait despite a signal. */
     (void)send_for_each(
         r, &command); /* If interrupted, session-bound holds expire with the session. */
@@ -248,7 +248,7 @@ static void leave_note(struct run *r, int exit_code)
 void run_hold_end(struct run *r, int exit_code)
 {
     uint64_t now_ns = now_boot_ns();
-    if (!run_leases(r) || now_ns >= r->least_boot_ns) {
+    if (!run_uses_leases(r) || now_ns >= r->least_boot_ns) {
         run_release(r);
         return;
     }

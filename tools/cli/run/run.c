@@ -91,7 +91,7 @@ static void on_session(void *arg, enum client_session_event event)
     struct run *r = arg;
     if (event == CLIENT_SESSION_ENDED)
         r->n_ended++;
-    if (run_leases(r)) /* Leases outlive the session. */
+    if (run_uses_leases(r)) /* Leases outlive the session. */
         return;
     if (event == CLIENT_SESSION_LOST)
         run_lose(r, run_lost_silence);
@@ -267,7 +267,7 @@ static void on_late(uv_timer_t *timer)
 {
     struct run *r = timer->data;
     int last_signal = r->child.in_grace ? SIGKILL : loss_signal(r);
-    if (!r->child.ended && !process_awaits(r->child.pid, last_signal))
+    if (!r->child.ended && !process_has_pending(r->child.pid, last_signal))
         return; /* The command has received the signal and may take time to clean up. */
     char *left = descendants_text(&r->child.descendants);
     if (left != NULL)
@@ -316,7 +316,7 @@ static int hold_and_run_it(struct run *r)
     if (overslept)
         (void)cli_fail(0, "lost before %s ended: %s", r->command[0], run_lost_silence);
     if (r->lost || overslept) {
-        if (run_leases(r)) /* Some of the leases may still be held. */
+        if (run_uses_leases(r)) /* Some of the leases may still be held. */
             run_release(r);
         return EXIT_LOST;
     }

@@ -93,7 +93,7 @@ char *descendants_text(const struct descendants *d);
 /* Start tracking a new termination signal.
  *
  * @group: process group that has already received the signal; -1 = none. */
-void descendants_know(struct descendants *d, pid_t group);
+void descendants_begin_signal(struct descendants *d, pid_t group);
 
 /* Send a signal to the current descendants that have not yet received it.  Children of a process
  * that has received it are skipped, because they may be doing its cleanup.
@@ -106,7 +106,7 @@ void descendants_stop(const struct descendants *d, int number, pid_t command);
 
 /* Return true if the signal is pending and unblocked in the process.  If that lasts for seconds,
  * the process is frozen, traced or in uninterruptible sleep. */
-bool process_awaits(pid_t pid, int number);
+bool process_has_pending(pid_t pid, int number);
 
 /* Return true if `pid` is an ancestor of this process; false if not, or if /proc is unavailable. */
 bool process_is_ancestor(pid_t pid);
@@ -272,7 +272,7 @@ void run_on_waiting(uv_timer_t *timer);
 /* ---- hold.c ---------------------------------------------------------------------------------- */
 
 /* Return true if the locks are leases.  --at-least needs leases, which outlive this process. */
-bool run_leases(const struct run *r);
+bool run_uses_leases(const struct run *r);
 
 /* Start holding the granted locks.  On success they last for --at-least even if this process dies.
  *
@@ -286,7 +286,7 @@ bool run_hold_is_live(const struct run *r);
 uint64_t run_hold_grace_end_boot_ns(const struct run *r);
 
 /* Release the locks that a request was granted, without waiting for the response. */
-void run_give_back(struct run *r, unsigned first, unsigned n, uint64_t token);
+void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token);
 
 /* Release all held locks. */
 void run_release(struct run *r);

@@ -155,8 +155,7 @@ static char *add_certificate(const struct admission *a,
 {
     struct buf crt = BUF_INIT;
     char *message = NULL;
-    int rv =
-        authority_sign(a->dir, identity, bytes_str(q->request), ADMISSION_DAYS, &crt, &message);
+    int rv = ca_sign(a->dir, identity, bytes_str(q->request), ADMISSION_DAYS, &crt, &message);
     if (rv == 0)
         (void)json_object_set_new(response, identity_kind_name(identity->kind),
                                   json_stringn((const char *)crt.data, crt.size));
@@ -188,7 +187,7 @@ static void node_identity(const struct admission *a,
                           json_t *members,
                           struct identity *ret)
 {
-    if (authority_find(a->dir, IDENTITY_NODE, bytes_str(q->request), ret) == 0)
+    if (ca_find(a->dir, IDENTITY_NODE, bytes_str(q->request), ret) == 0)
         return;
     *ret = (struct identity){.kind = IDENTITY_NODE, .node_id = next_id(a, members)};
     (void)snprintf(ret->name, sizeof ret->name, "%" PRIu64, ret->node_id);
@@ -261,8 +260,8 @@ static char *check_request(const struct admission *a, const struct join_request 
 static char *response(const struct admission *a, const struct join_request *q, json_t *ret)
 {
     struct identity identity;
-    bool known = authority_find(a->dir, q->raft != NULL ? IDENTITY_NODE : IDENTITY_MOUNT,
-                                bytes_str(q->request), &identity) == 0;
+    bool known = ca_find(a->dir, q->raft != NULL ? IDENTITY_NODE : IDENTITY_MOUNT,
+                         bytes_str(q->request), &identity) == 0;
     char *why = check_request(a, q, known);
     if (why != NULL)
         return why;
@@ -285,7 +284,7 @@ static char *response(const struct admission *a, const struct join_request *q, j
     return why;
 }
 
-json_t *admission_answer(const struct admission *a, struct bytes join_request, char **ret_log)
+json_t *admission_respond(const struct admission *a, struct bytes join_request, char **ret_log)
 {
     struct join_request q;
     json_t *o = json_loadb(join_request.data, join_request.size, 0, NULL);

@@ -34,7 +34,7 @@ struct admission {
  *
  * @ret_log: receives key=value pairs that describe the outcome for the log; the caller frees them.
  */
-json_t *admission_answer(const struct admission *a, struct bytes join_request, char **ret_log);
+json_t *admission_respond(const struct admission *a, struct bytes join_request, char **ret_log);
 
 /* Return the path of the invitations directory inside the CA directory.  The caller frees it. */
 char *admission_invitations(const char *dir);

@@ -53,7 +53,7 @@ static int make_authority(void)
 {
     char *message = NULL;
     int code = host_make_dir(HOST_CA_DIR, 0700);
-    if (code == EXIT_DONE && authority_create(HOST_CA_DIR, DAYS_CA, &message) < 0)
+    if (code == EXIT_DONE && ca_create(HOST_CA_DIR, DAYS_CA, &message) < 0)
         code = cli_fail(EXIT_CANT_WRITE, "%s", message);
     free(message);
     return code;
@@ -73,11 +73,10 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
                         name);
     if (code == EXIT_DONE)
         code = host_make_csr(dir, &request);
-    if (code == EXIT_DONE &&
-        authority_sign(HOST_CA_DIR, &identity, bytes_of(request.data, request.size), DAYS, &crt,
-                       &message) < 0)
+    if (code == EXIT_DONE && ca_sign(HOST_CA_DIR, &identity, bytes_of(request.data, request.size),
+                                     DAYS, &crt, &message) < 0)
         code = cli_fail(EXIT_REFUSED, "%s", message);
-    if (code == EXIT_DONE && authority_read(HOST_CA_DIR, &authority, &message) < 0)
+    if (code == EXIT_DONE && ca_read(HOST_CA_DIR, &authority, &message) < 0)
         code = cli_fail(EXIT_REFUSED, "%s", message);
     if (code == EXIT_DONE)
         code = host_write_tls(dir, bytes_of(crt.data, crt.size),

@@ -82,7 +82,7 @@ int host_make_csr(const char *dir, struct buf *ret_request)
 {
     char *key = xasprintf("%s/tls.key", dir), *message = NULL;
     int code = host_make_dir(dir, 0700);
-    if (code == EXIT_DONE && authority_request(key, ret_request, &message) < 0)
+    if (code == EXIT_DONE && ca_request(key, ret_request, &message) < 0)
         code = cli_fail(EXIT_CANT_WRITE, "%s", message);
     free(message);
     free(key);

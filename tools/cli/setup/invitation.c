@@ -76,7 +76,7 @@ int invitation_find(const char *dir,
     return rv;
 }
 
-void invitation_end(const char *dir, const struct invitation *invitation)
+void invitation_remove(const char *dir, const struct invitation *invitation)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name);
     (void)unlink(path); /* The file may already be gone. */
@@ -94,7 +94,7 @@ unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
         struct invitation one;
         int rv = load(found.gl_pathv[i], &one);
         if (rv == 0 && one.ends_s <= now_s - ENDED_S)
-            invitation_end(dir, &one);
+            invitation_remove(dir, &one);
         else if (rv == 0 && one.ends_s > now_s && n < INVITATIONS_MAX)
             ret[n++] = one;
     }

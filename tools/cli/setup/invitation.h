@@ -39,7 +39,7 @@ int invitation_find(const char *dir,
                     const uint8_t secret[JOIN_SECRET_BYTES],
                     struct invitation *ret);
 
-void invitation_end(const char *dir, const struct invitation *invitation);
+void invitation_remove(const char *dir, const struct invitation *invitation);
 
 /* List the unexpired invitations in name order, and delete those that expired over a day ago.
  *

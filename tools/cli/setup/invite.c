@@ -34,7 +34,7 @@ int invite_address(const struct host_node *node, struct address *ret)
 
 /* ---- Creating tokens ------------------------------------------------------------------------- */
 
-static int fill_token(const struct host_node *node, struct join_word *token)
+static int fill_token(const struct host_node *node, struct join_token *token)
 {
     char *path = xasprintf("%s/ca.crt", HOST_CA_DIR), *message = NULL;
     int code = invite_address(node, &token->address);
@@ -86,20 +86,20 @@ int invite_make(const struct cli_setup_options *opt,
                 enum identity_kind kind,
                 json_t **ret)
 {
-    struct join_word token = {.kind = kind};
+    struct join_token token = {.kind = kind};
     unsigned uses = kind == IDENTITY_NODE ? USES_NODE : USES_MOUNT;
     uint64_t for_ms = opt->for_ms != 0 ? opt->for_ms : FOR_MS;
     struct invitation invitation = {.kind = kind,
                                     .ends_s = now_s() + (int64_t)(for_ms / 1000),
                                     .uses_left = opt->uses != 0 ? opt->uses : uses};
-    char text[JOIN_WORD_BYTES];
+    char text[JOIN_TOKEN_BYTES];
     int code = fill_token(node, &token);
     invitation_set_name(&invitation, token.secret);
     if (code == EXIT_DONE)
         code = save(&invitation);
     if (code == EXIT_DONE) {
         *ret = describe(&invitation);
-        (void)json_object_set_new(*ret, "word", json_string(join_word_format(&token, text)));
+        (void)json_object_set_new(*ret, "word", json_string(join_token_format(&token, text)));
     }
     return code;
 }
@@ -167,7 +167,7 @@ static int revoke_one(const char *dir, const struct invitation *all, unsigned n,
     for (unsigned i = 0; i < n; i++) {
         if (strlen(id) != INVITATION_ID_CHARS || strncmp(all[i].name, id, INVITATION_ID_CHARS) != 0)
             continue;
-        invitation_end(dir, &all[i]);
+        invitation_remove(dir, &all[i]);
         return EXIT_DONE;
     }
     return cli_fail(

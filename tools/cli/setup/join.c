@@ -30,7 +30,7 @@
 struct join {
     struct cli *cli;
     const struct cli_setup_options *opt;
-    struct join_word token;
+    struct join_token token;
     char *inviter; /* Owned: HOST:PORT of the join server. */
 };
 
@@ -63,7 +63,7 @@ static int fail_dial(const struct join *j, int status)
             j->inviter, j->token.address.port, host);
     return cli_fail(EXIT_UNAVAILABLE,
                     "cannot reach %s: %s.  If the name does not resolve, add it to /etc/hosts",
-                    j->inviter, names_error_text(status));
+                    j->inviter, resolver_error_text(status));
 }
 
 /* Connect to the join server.  Return: an exit code; errors are printed.
@@ -75,9 +75,10 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     struct sockaddr_storage own;
     socklen_t size = sizeof own;
     char near[INET6_ADDRSTRLEN + 1];
-    struct reach *r = reach_start(&j->cli->loop, &j->token.address, CONNECT_MS, on_reached, &d);
+    struct connector *r =
+        connector_start(&j->cli->loop, &j->token.address, CONNECT_MS, on_reached, &d);
     (void)cli_run(j->cli, &d.done);
-    reach_close(r);
+    connector_close(r);
     (void)uv_run(&j->cli->loop, UV_RUN_NOWAIT);
     if (!d.done)
         return cli_fail(EXIT_SIGNAL, "interrupted");
@@ -184,8 +185,8 @@ static int request_join(const struct join *j,
     if (code == EXIT_DONE) {
         json_t *o = make_join_request(j, &request, *ret_raft, *ret_client);
         char *text = json_dumps(o, JSON_COMPACT);
-        if (exchange_ask(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
-                         ret_authority, &message) < 0)
+        if (exchange_request(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
+                             ret_authority, &message) < 0)
             code = cli_fail(
                 EXIT_UNAVAILABLE,
                 "cannot join through %s: %s (check that this is the join port, by default 7101)",
@@ -547,7 +548,7 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
                                     "'holdfast cluster invite' on a node)");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
         return rejoin_cluster(cli, opt, words[1]);
-    const char *wrong = join_word_parse(words[1], &j.token);
+    const char *wrong = join_token_parse(words[1], &j.token);
     if (wrong != NULL)
         return cli_fail(EXIT_USAGE, "invalid join token: %s", wrong);
     bool is_node = j.token.kind == IDENTITY_NODE;

@@ -28,6 +28,6 @@ bool join_node_runs(const struct host_node *node);
 int join_query_members(struct cli *cli, const struct host_node *node, struct nodes_report **ret);
 
 /* Return the entry of node `id`, or NULL if that node did not respond. */
-const struct survey_node *query_nodes_find(const struct nodes_report *s, uint64_t id);
+const struct node_report *query_nodes_find(const struct nodes_report *s, uint64_t id);
 
 #endif

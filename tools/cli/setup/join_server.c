@@ -131,12 +131,13 @@ static void handle_join(int fd, const char *from)
         LOG_WARN("invalid join request", "from=%s why=%s", from, log_quote(bytes_str(message)));
         return;
     }
-    json_t *reply = admission_answer(&admission, bytes_of(request.data, request.size), &log_fields);
+    json_t *reply =
+        admission_respond(&admission, bytes_of(request.data, request.size), &log_fields);
     bool refused = json_object_get(reply, "error") != NULL;
     if (refused)
         (void)sleep(REFUSED_S);
     char *text = json_dumps(reply, JSON_COMPACT);
-    int rv = exchange_answer(x, bytes_str(text), RESPONSE_MS);
+    int rv = exchange_respond(x, bytes_str(text), RESPONSE_MS);
     if (refused)
         LOG_WARN("join refused", "from=%s %s", from, log_fields);
     else

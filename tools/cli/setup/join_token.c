@@ -25,7 +25,7 @@ static unsigned crc(const uint8_t *at, size_t size)
     return sum;
 }
 
-char *join_word_format(const struct join_word *token, char out[JOIN_WORD_BYTES])
+char *join_token_format(const struct join_token *token, char out[JOIN_TOKEN_BYTES])
 {
     uint8_t bytes[BYTES];
     char address[300], text[N_SYMBOLS + N_SYMBOLS / GROUP + 1];
@@ -46,7 +46,7 @@ char *join_word_format(const struct join_word *token, char out[JOIN_WORD_BYTES])
         }
     }
     text[n] = '\0';
-    (void)snprintf(out, JOIN_WORD_BYTES, "%s/%s",
+    (void)snprintf(out, JOIN_TOKEN_BYTES, "%s/%s",
                    address_format(&token->address, address, sizeof address), text);
     return out;
 }
@@ -85,12 +85,12 @@ static const char *read_bytes(const char *slash, uint8_t out[BYTES])
     return n_symbols < N_SYMBOLS ? "part of it is missing: copy the whole token again" : NULL;
 }
 
-const char *join_word_parse(const char *text, struct join_word *ret)
+const char *join_token_parse(const char *text, struct join_token *ret)
 {
     uint8_t bytes[BYTES];
     char address[300];
     const char *slash = strrchr(text, '/');
-    *ret = (struct join_word){0};
+    *ret = (struct join_token){0};
     if (slash == NULL || (size_t)(slash - text) >= sizeof address)
         return BAD_FORMAT;
     memcpy(address, text, (size_t)(slash - text));

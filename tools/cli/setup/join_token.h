@@ -13,18 +13,18 @@
 #include "raftstore/tls/identity.h"
 
 #define JOIN_SECRET_BYTES 16u
-#define JOIN_WORD_BYTES   400u /* Buffer size for a token, including its address and NUL. */
+#define JOIN_TOKEN_BYTES  400u /* Buffer size for a token, including its address and NUL. */
 
-struct join_word {
+struct join_token {
     struct address address;  /* Address of the join server. */
     enum identity_kind kind; /* IDENTITY_NODE or IDENTITY_MOUNT. */
     uint8_t fingerprint[FINGERPRINT_BYTES];
     uint8_t secret[JOIN_SECRET_BYTES];
 };
 
-char *join_word_format(const struct join_word *token, char out[JOIN_WORD_BYTES]);
+char *join_token_format(const struct join_token *token, char out[JOIN_TOKEN_BYTES]);
 
 /* Parse a join token.  Return: NULL on success, or a static error message. */
-const char *join_word_parse(const char *text, struct join_word *ret);
+const char *join_token_parse(const char *text, struct join_token *ret);
 
 #endif

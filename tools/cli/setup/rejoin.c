@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-const struct survey_node *query_nodes_find(const struct nodes_report *s, uint64_t id)
+const struct node_report *query_nodes_find(const struct nodes_report *s, uint64_t id)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id && s->nodes[i].status != NULL)
@@ -48,7 +48,7 @@ int join_query_members(struct cli *cli, const struct host_node *node, struct nod
  * Return: EXIT_REFUSED, after printing an error, if another member has the node's ID. */
 static int find_place(struct cli *cli,
                       const struct host_node *node,
-                      const struct survey_node *there,
+                      const struct node_report *there,
                       bool *ret_is_there)
 {
     struct nodes_report *s = query_nodes_at(cli, join_node_runs(node) ? node->client : "");
@@ -125,7 +125,7 @@ static int change_options(const struct cli_setup_options *opt,
 static int change(struct cli *cli,
                   const struct cli_setup_options *opt,
                   const struct host_node *node,
-                  const struct survey_node *there)
+                  const struct node_report *there)
 {
     char *aside = NULL, *clients = NULL;
     int code = need_no_quorum(cli, node);
@@ -176,7 +176,7 @@ int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const c
         return code;
     }
     struct nodes_report *s = query_nodes_at(cli, address);
-    const struct survey_node *there = &s->nodes[0];
+    const struct node_report *there = &s->nodes[0];
     bool is_there = false;
     if (there->status == NULL)
         code = cli_fail(EXIT_UNAVAILABLE, "no node answers at %s: %s", address, there->error);

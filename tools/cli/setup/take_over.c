@@ -37,7 +37,7 @@ static int compare(const Hf__Status *a, const Hf__Status *b)
     return a->last_index > b->last_index ? 1 : a->last_index < b->last_index ? -1 : 0;
 }
 
-static int fail_voter(const struct survey_node *voter, const Hf__Status *own)
+static int fail_voter(const struct node_report *voter, const Hf__Status *own)
 {
     if (compare(voter->status, own) > 0)
         return cli_fail(
@@ -64,7 +64,7 @@ static bool is_member(const Hf__QueryReply *reply, uint64_t id)
 static int check_safe(const struct take_over *t)
 {
     const struct nodes_report *s = t->report;
-    const struct survey_node *own = query_nodes_find(s, t->node.id);
+    const struct node_report *own = query_nodes_find(s, t->node.id);
     if (s->majority)
         return cli_fail(EXIT_REFUSED,
                         "the cluster still has a quorum, so no take-over is needed.  To move it "
@@ -172,7 +172,7 @@ static char *find_listeners(const char *addresses)
 static int need_standbys(const struct take_over *t, const struct nodes_report *now)
 {
     for (unsigned i = 0; t->report != NULL && i < t->report->n; i++) {
-        const struct survey_node *before = &t->report->nodes[i];
+        const struct node_report *before = &t->report->nodes[i];
         if (before->status != NULL && before->id != t->node.id &&
             (now == NULL || query_nodes_find(now, before->id) == NULL))
             return cli_fail(

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static bool knows_levels(const struct survey_node *node)
+static bool knows_levels(const struct node_report *node)
 {
     return node->status->level_newest > 0;
 }
@@ -15,7 +15,7 @@ static json_t *level_json(const struct nodes_report *s)
 {
     json_t *nodes = json_array();
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *node = &s->nodes[i];
+        const struct node_report *node = &s->nodes[i];
         json_t *o = json_pack("{s:I, s:b}", "id", (json_int_t)node->id, "answers",
                               (int)(node->status != NULL));
         if (node->status != NULL) {
@@ -26,9 +26,9 @@ static json_t *level_json(const struct nodes_report *s)
         (void)json_array_append_new(nodes, o);
     }
     return json_pack("{s:I, s:I, s:I, s:o, s:o}", "level", (json_int_t)health_level(s),
-                     "level_newest", (json_int_t)survey_level_newest(s), "level_rises_ms",
+                     "level_newest", (json_int_t)health_level_newest(s), "level_rises_ms",
                      (json_int_t)health_best_node(s)->status->level_rises_ms, "level_kept_by",
-                     survey_level_kept_by(s), "nodes", nodes);
+                     health_level_kept_by(s), "nodes", nodes);
 }
 
 static void print_level(const struct nodes_report *s)
@@ -37,7 +37,7 @@ static void print_level(const struct nodes_report *s)
     struct table t;
     table_init(&t, 4, heading);
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *node = &s->nodes[i];
+        const struct node_report *node = &s->nodes[i];
         table_addf(&t, "%" PRIu64, node->id);
         table_add(&t, bytes_str(node->status != NULL ? node->status->version : "no answer"));
         if (node->status != NULL)
@@ -55,16 +55,16 @@ static void print_level(const struct nodes_report *s)
  *
  * @ret_n_done: receives the number of nodes that applied the request.
  * Return: the first node that failed, or NULL. */
-static const struct survey_node *print_responses(const struct cli *cli,
+static const struct node_report *print_responses(const struct cli *cli,
                                                  const struct cli_status_options *opt,
                                                  const struct nodes_report *s,
                                                  unsigned *ret_n_done)
 {
-    const struct survey_node *failed = NULL;
+    const struct node_report *failed = NULL;
     FILE *out = cli->json ? stderr : stdout;
     *ret_n_done = 0;
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *node = &s->nodes[i];
+        const struct node_report *node = &s->nodes[i];
         if (node->status == NULL) {
             (void)fprintf(out, "node %" PRIu64 " (%s): %s\n", node->id, node->address, node->error);
         } else if (!knows_levels(node)) {
@@ -96,7 +96,7 @@ static int set_hold(struct cli *cli, const struct cli_status_options *opt, struc
     query_nodes_admin(cli, s,
                       opt->hold ? HF__ADMIN__WHAT__LEVEL_HOLD : HF__ADMIN__WHAT__LEVEL_RELEASE,
                       knows_levels);
-    const struct survey_node *failed = print_responses(cli, opt, s, &n_done);
+    const struct node_report *failed = print_responses(cli, opt, s, &n_done);
     if (failed == NULL && n_done == 0)
         return cli_fail(EXIT_REFUSED, "%s: no node supports feature levels: upgrade one first",
                         what);

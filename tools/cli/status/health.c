@@ -13,11 +13,11 @@
 #define LAG_ENTRIES       4096
 #define SILENT_MS         3000
 
-const struct survey_node *health_best_node(const struct nodes_report *s)
+const struct node_report *health_best_node(const struct nodes_report *s)
 {
-    const struct survey_node *found = NULL;
+    const struct node_report *found = NULL;
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *node = &s->nodes[i];
+        const struct node_report *node = &s->nodes[i];
         if (node->status == NULL)
             continue;
         if (strcmp(node->status->state, "leader") == 0)
@@ -28,7 +28,7 @@ const struct survey_node *health_best_node(const struct nodes_report *s)
     return found;
 }
 
-bool survey_tables_differ(const struct nodes_report *s)
+bool health_tables_differ(const struct nodes_report *s)
 {
     for (unsigned i = 0; i < s->n; i++) {
         const Hf__Status *a = s->nodes[i].status;
@@ -52,7 +52,7 @@ static void add_text(struct buf *out, const char *text)
 }
 
 /* Append "node ID", or the node's address if its ID is unknown. */
-static void add_name(struct buf *out, const struct survey_node *node)
+static void add_name(struct buf *out, const struct node_report *node)
 {
     char text[32];
     (void)snprintf(text, sizeof text, "node %" PRIu64, node->id);
@@ -70,11 +70,11 @@ static json_t *take_text(struct buf *text)
 
 uint32_t health_level(const struct nodes_report *s)
 {
-    const struct survey_node *top = health_best_node(s);
+    const struct node_report *top = health_best_node(s);
     return top != NULL ? top->status->level : 0;
 }
 
-uint32_t survey_level_newest(const struct nodes_report *s)
+uint32_t health_level_newest(const struct nodes_report *s)
 {
     uint32_t newest = health_level(s);
     for (unsigned i = 0; i < s->n; i++)
@@ -84,7 +84,7 @@ uint32_t survey_level_newest(const struct nodes_report *s)
 }
 
 /* Append why `node` keeps the feature level below `newest`.  Return: false if it does not. */
-static bool add_level_blocker(struct buf *out, const struct survey_node *node, uint32_t newest)
+static bool add_level_blocker(struct buf *out, const struct node_report *node, uint32_t newest)
 {
     const Hf__Status *status = node->status;
     if (status != NULL && status->level_newest >= newest && !status->level_held && !node->cut_off)
@@ -103,10 +103,10 @@ static bool add_level_blocker(struct buf *out, const struct survey_node *node, u
     return true;
 }
 
-json_t *survey_level_kept_by(const struct nodes_report *s)
+json_t *health_level_kept_by(const struct nodes_report *s)
 {
     json_t *list = json_array();
-    uint32_t newest = survey_level_newest(s);
+    uint32_t newest = health_level_newest(s);
     for (unsigned i = 0; newest > health_level(s) && i < s->n; i++) {
         struct buf text = BUF_INIT;
         if (add_level_blocker(&text, &s->nodes[i], newest))
@@ -117,9 +117,9 @@ json_t *survey_level_kept_by(const struct nodes_report *s)
 
 void health_print_level(const struct nodes_report *s)
 {
-    json_t *blockers = survey_level_kept_by(s);
-    const struct survey_node *top = health_best_node(s);
-    uint32_t level = health_level(s), newest = survey_level_newest(s);
+    json_t *blockers = health_level_kept_by(s);
+    const struct node_report *top = health_best_node(s);
+    uint32_t level = health_level(s), newest = health_level_newest(s);
     char left[32];
     (void)printf("level: %" PRIu32, level);
     if (json_array_size(blockers) > 0) {
@@ -141,7 +141,7 @@ void health_print_level(const struct nodes_report *s)
 /* Add a problem to `list`.  The message starts with the node's name; NULL means the whole cluster.
  */
 static void __attribute__((format(printf, 4, 5)))
-add(json_t *list, const char *word, const struct survey_node *node, const char *format, ...)
+add(json_t *list, const char *word, const struct node_report *node, const char *format, ...)
 {
     struct buf text = BUF_INIT;
     char rest[900];
@@ -161,7 +161,7 @@ add(json_t *list, const char *word, const struct survey_node *node, const char *
 
 static void check_leader(const struct nodes_report *s, json_t *list)
 {
-    const struct survey_node *top = health_best_node(s);
+    const struct node_report *top = health_best_node(s);
     unsigned there = 0;
     if (s->majority && top->status->leader_id != 0)
         return;
@@ -175,9 +175,9 @@ static void check_leader(const struct nodes_report *s, json_t *list)
 }
 
 static void
-check_presence(const struct nodes_report *s, const struct survey_node *node, json_t *list)
+check_presence(const struct nodes_report *s, const struct node_report *node, json_t *list)
 {
-    const struct survey_node *top = health_best_node(s);
+    const struct node_report *top = health_best_node(s);
     char silent[32];
     if (node->status == NULL)
         add(list, "away", node, " does not answer: %s", node->error);
@@ -204,7 +204,7 @@ uint64_t health_metric(const Hf__Status *status, const char *name)
 }
 
 static void
-check_certificate(json_t *list, const struct survey_node *node, int64_t now_s, int64_t expires_s)
+check_certificate(json_t *list, const struct node_report *node, int64_t now_s, int64_t expires_s)
 {
     const char *whose = node != NULL ? ": its" : "your own";
     char left[32];
@@ -222,7 +222,7 @@ bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes)
     return free_bytes < DISK_FREE_BYTES || free_bytes < size_bytes / 100 * DISK_FREE_PERCENT;
 }
 
-static void check_disk(const struct survey_node *node, json_t *list)
+static void check_disk(const struct node_report *node, json_t *list)
 {
     uint64_t free_bytes = health_metric(node->status, "store_free_bytes");
     uint64_t size =
@@ -239,7 +239,7 @@ static void check_disk(const struct survey_node *node, json_t *list)
  * is a lower bound for that period. */
 static void check_versions(const struct nodes_report *s, json_t *list)
 {
-    const struct survey_node *one = NULL, *other = NULL;
+    const struct node_report *one = NULL, *other = NULL;
     uint64_t longest_ms = VERSIONS_MS;
     char since[32];
     for (unsigned i = 0; i < s->n; i++) {
@@ -262,14 +262,14 @@ static void check_versions(const struct nodes_report *s, json_t *list)
             other->status->version);
 }
 
-json_t *survey_problems(const struct nodes_report *s, int64_t now_s, int64_t own_expires_s)
+json_t *health_problems(const struct nodes_report *s, int64_t now_s, int64_t own_expires_s)
 {
     json_t *list = json_array();
     check_leader(s, list);
-    if (survey_tables_differ(s))
+    if (health_tables_differ(s))
         add(list, "digests", NULL, "nodes at the same index have different digests");
     for (unsigned i = 0; i < s->n; i++) {
-        const struct survey_node *node = &s->nodes[i];
+        const struct node_report *node = &s->nodes[i];
         check_presence(s, node, list);
         if (node->status == NULL)
             continue;

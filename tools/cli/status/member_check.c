@@ -8,7 +8,7 @@
 #define SILENT_MS   3000
 
 /* Return true if `node` is a connected, up-to-date voter that counts toward the quorum. */
-static bool is_fit(const struct survey_node *node, uint64_t committed)
+static bool is_fit(const struct node_report *node, uint64_t committed)
 {
     return node->status != NULL && node->votes && !node->cut_off && node->silent_ms <= SILENT_MS &&
            node->status->leader_id != 0 && node->status->applied_index + LAG_ENTRIES >= committed;
@@ -16,7 +16,7 @@ static bool is_fit(const struct survey_node *node, uint64_t committed)
 
 static int check_quorum(const struct nodes_report *s, uint64_t id)
 {
-    const struct survey_node *top = health_best_node(s);
+    const struct node_report *top = health_best_node(s);
     unsigned n_fit = 0;
     bool votes = false;
     if (!s->majority || top->status->leader_id == 0)

@@ -8,7 +8,7 @@
 
 #define NODE_TIMEOUT_MS 2000
 
-static struct survey_node *find(struct nodes_report *s, uint64_t id)
+static struct node_report *find(struct nodes_report *s, uint64_t id)
 {
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].id == id)
@@ -23,7 +23,7 @@ static void on_members(void *arg, const struct client_reply *reply)
         const Hf__Member *m = reply->query->members[i];
         if (s->n == QUERY_NODES_MAX)
             break;
-        struct survey_node *node = &s->nodes[s->n++];
+        struct node_report *node = &s->nodes[s->n++];
         node->id = m->node_id;
         node->role = (int)m->role;
         (void)snprintf(node->address, sizeof node->address, "%s", m->client_address);
@@ -39,7 +39,7 @@ static void nodes_of_client(struct nodes_report *s, const struct cli *cli)
         if (strncmp(known[i].address, "unix:", 5) == 0 &&
             strcmp(known[i].address + 5, cli->socket) == 0)
             continue; /* Skip the mount's proxy socket. */
-        struct survey_node *node = &s->nodes[s->n++];
+        struct node_report *node = &s->nodes[s->n++];
         node->role = -1;
         (void)snprintf(node->address, sizeof node->address, "%s", known[i].address);
     }
@@ -50,7 +50,7 @@ static void nodes_of_addresses(struct nodes_report *s, const char *cluster)
 {
     char *list = xstrdup(cluster), *rest = list, *word;
     while ((word = strsep(&rest, ",")) != NULL && s->n < QUERY_NODES_MAX) {
-        struct survey_node *node = &s->nodes[s->n++];
+        struct node_report *node = &s->nodes[s->n++];
         node->role = -1;
         (void)snprintf(node->address, sizeof node->address, "%s", word);
     }
@@ -70,9 +70,9 @@ static Hf__QueryReply *reply_copy(const Hf__QueryReply *reply)
 /* Find the node for a member, by ID or else by address, and fill in a missing ID and role.  Without
  * a quorum, nodes are known only by address until one responds.  Return: NULL if there is no match.
  */
-static struct survey_node *name(struct nodes_report *s, const Hf__Member *m)
+static struct node_report *name(struct nodes_report *s, const Hf__Member *m)
 {
-    struct survey_node *node = find(s, m->node_id);
+    struct node_report *node = find(s, m->node_id);
     for (unsigned i = 0; i < s->n && node == NULL; i++)
         if (s->nodes[i].id == 0 && strcmp(s->nodes[i].address, m->client_address) == 0)
             node = &s->nodes[i];
@@ -84,14 +84,14 @@ static struct survey_node *name(struct nodes_report *s, const Hf__Member *m)
 }
 
 /* Record one node's view of the members.  Only the leader's view of connectivity is used. */
-static void learn_members(struct survey_node *from, const Hf__QueryReply *reply)
+static void learn_members(struct node_report *from, const Hf__QueryReply *reply)
 {
     struct nodes_report *s = from->report;
     bool leads = strcmp(from->status->state, "leader") == 0;
     unsigned n_voters = 0;
     for (size_t i = 0; i < reply->n_members; i++) {
         const Hf__Member *m = reply->members[i];
-        struct survey_node *node = name(s, m);
+        struct node_report *node = name(s, m);
         n_voters += m->role == HF__MEMBER__ROLE__VOTER;
         if (m->node_id == from->id)
             from->votes = m->role == HF__MEMBER__ROLE__VOTER;
@@ -113,7 +113,7 @@ static const char *skip_address(const char *text, const char *address)
 
 static void on_status(void *arg, const struct client_reply *reply)
 {
-    struct survey_node *node = arg;
+    struct node_report *node = arg;
     if (reply->status == 0 && reply->query->status != NULL) {
         node->reply = reply_copy(reply->query);
         node->status = node->reply != NULL ? node->reply->status : NULL;
@@ -131,7 +131,7 @@ static void on_status(void *arg, const struct client_reply *reply)
 
 static void on_admin_reply(void *arg, const struct client_reply *reply)
 {
-    struct survey_node *node = arg;
+    struct node_report *node = arg;
     node->admin_status = reply->status;
     (void)snprintf(node->error, sizeof node->error, "%s", reply->text);
     node->report->done = --node->report->n_open == 0;
@@ -144,7 +144,7 @@ static void on_closed(void *arg)
 }
 
 /* Send a request to one node.  @admin: the request; NULL = query its status. */
-static void send_request(struct cli *cli, struct survey_node *node, const Hf__Admin *admin)
+static void send_request(struct cli *cli, struct node_report *node, const Hf__Admin *admin)
 {
     Hf__Query query = HF__QUERY__INIT;
     char agent[VERSION_AGENT_BYTES];
@@ -202,7 +202,7 @@ static void query_discovered(struct cli *cli, struct nodes_report *s)
             const Hf__Member *m = reply->members[k];
             if (s->n == QUERY_NODES_MAX || name(s, m) != NULL)
                 continue;
-            struct survey_node *node = &s->nodes[s->n++];
+            struct node_report *node = &s->nodes[s->n++];
             node->report = s;
             node->id = m->node_id;
             node->role = (int)m->role;
@@ -256,12 +256,12 @@ int query_nodes_all(struct cli *cli, const char *what, struct nodes_report **ret
 void query_nodes_admin(struct cli *cli,
                        struct nodes_report *s,
                        Hf__Admin__What what,
-                       bool (*fit)(const struct survey_node *node))
+                       bool (*fit)(const struct node_report *node))
 {
     Hf__Admin admin = HF__ADMIN__INIT;
     admin.what = what;
     for (unsigned i = 0; i < s->n; i++) {
-        struct survey_node *node = &s->nodes[i];
+        struct node_report *node = &s->nodes[i];
         if (node->status == NULL || !fit(node))
             continue;
         node->admin_status = -ETIMEDOUT; /* The response overwrites this. */

@@ -9,7 +9,7 @@
 
 #define QUERY_NODES_MAX 32
 
-struct survey_node {
+struct node_report {
     struct nodes_report *report;
     uint64_t id; /* 0 if only the address is known. */
     int role;    /* Hf__Member__Role; -1 = unknown. */
@@ -25,7 +25,7 @@ struct survey_node {
 };
 
 struct nodes_report {
-    struct survey_node nodes[QUERY_NODES_MAX];
+    struct node_report nodes[QUERY_NODES_MAX];
     unsigned n;
     unsigned n_open; /* Requests in flight. */
     unsigned n_clients;
@@ -55,12 +55,12 @@ struct nodes_report *query_nodes_at(struct cli *cli, const char *addresses);
 void query_nodes_admin(struct cli *cli,
                        struct nodes_report *s,
                        Hf__Admin__What what,
-                       bool (*fit)(const struct survey_node *node));
+                       bool (*fit)(const struct node_report *node));
 
 /* ---- health.c -------------------------------------------------------------------------------- */
 
 /* Return the leader, or else the node with the highest applied index; NULL if none responded. */
-const struct survey_node *health_best_node(const struct nodes_report *s);
+const struct node_report *health_best_node(const struct nodes_report *s);
 
 /* Warn when a certificate expires within this many seconds. */
 #define HEALTH_CERT_WARNING_S (INT64_C(14) * 86400)
@@ -73,13 +73,13 @@ bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
 
 /* Return true if two nodes have different lock tables at the same log index, which must never
  * happen. */
-bool survey_tables_differ(const struct nodes_report *s);
+bool health_tables_differ(const struct nodes_report *s);
 
 /* These return the cluster's feature level, the highest level that any node supports, and a JSON
  * array of reasons why the cluster is below that level. */
 uint32_t health_level(const struct nodes_report *s);
-uint32_t survey_level_newest(const struct nodes_report *s);
-json_t *survey_level_kept_by(const struct nodes_report *s);
+uint32_t health_level_newest(const struct nodes_report *s);
+json_t *health_level_kept_by(const struct nodes_report *s);
 
 /* Print the feature level, and what keeps it from rising, on one line. */
 void health_print_level(const struct nodes_report *s);
@@ -89,6 +89,6 @@ void health_print_level(const struct nodes_report *s);
  *
  * @now_s: Unix time.
  * @own_expires_s: expiry of the client's certificate; 0 = none. */
-json_t *survey_problems(const struct nodes_report *s, int64_t now_s, int64_t own_expires_s);
+json_t *health_problems(const struct nodes_report *s, int64_t now_s, int64_t own_expires_s);
 
 #endif

@@ -25,7 +25,7 @@ static void number(json_t *o, const char *key, uint64_t value)
     (void)json_object_set_new(o, key, json_integer((json_int_t)value));
 }
 
-static json_t *node_json(const struct survey_node *node)
+static json_t *node_json(const struct node_report *node)
 {
     json_t *o = json_object();
     const Hf__Status *s = node->status;
@@ -138,17 +138,17 @@ static void print_mount(const struct cli *cli)
 static json_t *status_json(const struct cli *cli, const struct nodes_report *s, json_t *problems)
 {
     json_t *o = json_object(), *nodes = json_array();
-    const struct survey_node *top = health_best_node(s);
+    const struct node_report *top = health_best_node(s);
     for (unsigned i = 0; i < s->n; i++)
         (void)json_array_append_new(nodes, node_json(&s->nodes[i]));
     number(o, "leader", top->status->leader_id);
     number(o, "term", top->status->term);
     (void)json_object_set_new(o, "majority", json_boolean(s->majority));
-    (void)json_object_set_new(o, "digests_differ", json_boolean(survey_tables_differ(s)));
+    (void)json_object_set_new(o, "digests_differ", json_boolean(health_tables_differ(s)));
     number(o, "level", health_level(s));
-    number(o, "level_newest", survey_level_newest(s));
+    number(o, "level_newest", health_level_newest(s));
     number(o, "level_rises_ms", top->status->level_rises_ms);
-    (void)json_object_set_new(o, "level_kept_by", survey_level_kept_by(s));
+    (void)json_object_set_new(o, "level_kept_by", health_level_kept_by(s));
     (void)json_object_set(o, "problems", problems);
     if (top->status->counts != NULL) {
         const Hf__Counts *c = top->status->counts;
@@ -169,7 +169,7 @@ static json_t *status_json(const struct cli *cli, const struct nodes_report *s, 
     return o;
 }
 
-static void add_row(struct table *t, const struct survey_node *node)
+static void add_row(struct table *t, const struct node_report *node)
 {
     const Hf__Status *s = node->status;
     char up[32];
@@ -198,7 +198,7 @@ static void add_row(struct table *t, const struct survey_node *node)
 }
 
 /* Print each standby's replication lag, which is what would be lost if all voters failed. */
-static void print_standbys(const struct survey_node *leader)
+static void print_standbys(const struct node_report *leader)
 {
     const Hf__QueryReply *reply = leader->reply;
     unsigned n = 0;
@@ -235,7 +235,7 @@ static void print_status_text(const struct cli *cli, const struct nodes_report *
     static const char *const heading[] = {"NODE",   "ROLE",   "ADDRESS",     "STATE", "TERM",
                                           "INDEX",  "DIGEST", "CONNECTIONS", "STALL", "(SNAPSHOT)",
                                           "MEMORY", "UP",     "VERSION"};
-    const struct survey_node *top = health_best_node(s);
+    const struct node_report *top = health_best_node(s);
     struct table t;
     table_init(&t, 13, heading);
     for (unsigned i = 0; i < s->n; i++)
@@ -258,7 +258,7 @@ static void print_status_text(const struct cli *cli, const struct nodes_report *
     if (top->status->counts != NULL)
         print_counts(top->status->counts);
     print_mount(cli);
-    if (survey_tables_differ(s))
+    if (health_tables_differ(s))
         (void)printf("ALARM: nodes at the same index have different digests\n");
 }
 
@@ -282,7 +282,7 @@ int cli_status(struct cli *cli, const struct cli_options *options, int n, char *
         return code;
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     json_t *problems =
-        survey_problems(s, now_s, cli->tls != NULL ? tls_context_expires_s(cli->tls) : 0);
+        health_problems(s, now_s, cli->tls != NULL ? tls_context_expires_s(cli->tls) : 0);
     bool wrong = json_array_size(problems) > 0;
     if (cli->json)
         (void)print_json(status_json(cli, s, problems));
@@ -292,7 +292,7 @@ int cli_status(struct cli *cli, const struct cli_options *options, int n, char *
         print_status_text(cli, s);
     if (!s->majority || health_best_node(s)->status->leader_id == 0)
         code = EXIT_UNAVAILABLE;
-    else if (survey_tables_differ(s))
+    else if (health_tables_differ(s))
         code = EXIT_DIFFER;
     else if (options->status.check && wrong)
         code = EXIT_REFUSED;

@@ -27,7 +27,7 @@ static size_t next(struct bytes text, size_t at, size_t *ret_width)
     return n > 0 ? n : 1;
 }
 
-size_t cells_width(struct bytes text)
+size_t text_width(struct bytes text)
 {
     size_t width = 0, one;
     for (size_t at = 0; at < text.size;) {
@@ -40,7 +40,7 @@ size_t cells_width(struct bytes text)
 /* Return the number of leading bytes to drop so that the text fits in `width` columns. */
 static size_t too_much(struct bytes text, size_t width)
 {
-    size_t all = cells_width(text), at = 0, one;
+    size_t all = text_width(text), at = 0, one;
     while (all > width) {
         at += next(text, at, &one);
         all -= one;
@@ -68,23 +68,23 @@ static size_t fitting(struct bytes text, size_t width)
     return at;
 }
 
-void cells_add(struct buf *out, struct bytes value, size_t width, enum cells_cut cut)
+void text_width_fit(struct buf *out, struct bytes value, size_t width, enum text_width_cut cut)
 {
     struct buf text = BUF_INIT;
     utf8_escape(&text, value);
     struct bytes all = bytes_of(text.data, text.size), shown = all;
     size_t start = out->size;
-    if (width > 0 && cells_width(all) > width && cut == CELLS_CUT_END) {
+    if (width > 0 && text_width(all) > width && cut == TEXT_CUT_END) {
         buf_add(out, all.data, fitting(all, width - 1));
         buf_add(out, ELLIPSIS, sizeof ELLIPSIS - 1);
-    } else if (width > 0 && cells_width(all) > width) {
+    } else if (width > 0 && text_width(all) > width) {
         size_t gone = too_much(all, width - 1);
         buf_add(out, ELLIPSIS, sizeof ELLIPSIS - 1);
         buf_add(out, text.data + gone, text.size - gone);
     } else if (width > 0) {
         buf_add(out, shown.data, shown.size);
     }
-    for (size_t n = cells_width(bytes_of(out->data + start, out->size - start)); n < width; n++)
+    for (size_t n = text_width(bytes_of(out->data + start, out->size - start)); n < width; n++)
         buf_add(out, " ", 1);
     buf_deinit(&text);
 }

@@ -8,12 +8,12 @@
 #include "raftstore/base/buf.h"
 
 /* Return the width in columns of text that is already escaped. */
-size_t cells_width(struct bytes text);
+size_t text_width(struct bytes text);
 
-enum cells_cut { CELLS_CUT_END, CELLS_CUT_BEGINNING };
+enum text_width_cut { TEXT_CUT_END, TEXT_CUT_BEGINNING };
 
 /* Append `value`, escaped and padded with spaces to exactly `width` columns.  Longer text is
  * truncated with an ellipsis at the end that `cut` selects. */
-void cells_add(struct buf *out, struct bytes value, size_t width, enum cells_cut cut);
+void text_width_fit(struct buf *out, struct bytes value, size_t width, enum text_width_cut cut);
 
 #endif

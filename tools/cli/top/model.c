@@ -10,9 +10,9 @@
 
 /* ---- Holders and waiters --------------------------------------------------------------------- */
 
-static struct board_party *party_find(struct top_parties *list, uint64_t a, uint64_t b)
+static struct top_party *party_find(struct top_parties *list, uint64_t a, uint64_t b)
 {
-    struct board_party *p;
+    struct top_party *p;
     TAILQ_FOREACH(p, list, link)
     {
         if (p->key[0] == a && p->key[1] == b)
@@ -21,7 +21,7 @@ static struct board_party *party_find(struct top_parties *list, uint64_t a, uint
     return NULL;
 }
 
-static void party_drop(struct top_parties *list, unsigned *n, struct board_party *p)
+static void party_drop(struct top_parties *list, unsigned *n, struct top_party *p)
 {
     if (p == NULL)
         return;
@@ -32,15 +32,15 @@ static void party_drop(struct top_parties *list, unsigned *n, struct board_party
 }
 
 /* Insert a holder or waiter.  It replaces the entry with the same key, or is appended. */
-static struct board_party *party_set(struct top_model *b,
-                                     struct top_parties *list,
-                                     unsigned *n,
-                                     const uint64_t key[2],
-                                     struct bytes owner,
-                                     uint64_t now_ms)
+static struct top_party *party_set(struct top_model *b,
+                                   struct top_parties *list,
+                                   unsigned *n,
+                                   const uint64_t key[2],
+                                   struct bytes owner,
+                                   uint64_t now_ms)
 {
-    struct board_party *old = party_find(list, key[0], key[1]);
-    struct board_party *p = xcalloc(1, sizeof *p + owner.size + 1);
+    struct top_party *old = party_find(list, key[0], key[1]);
+    struct top_party *p = xcalloc(1, sizeof *p + owner.size + 1);
     p->key[0] = key[0];
     p->key[1] = key[1];
     p->round = b->round;
@@ -66,7 +66,7 @@ static void parties_clear(struct top_parties *list, unsigned *n)
 /* Remove the entries that were not updated in listing `round`. */
 static void parties_sweep(struct top_parties *list, unsigned *n, unsigned round)
 {
-    struct board_party *p = TAILQ_FIRST(list), *next;
+    struct top_party *p = TAILQ_FIRST(list), *next;
     for (; p != NULL; p = next) {
         next = TAILQ_NEXT(p, link);
         if (p->round != round)
@@ -76,23 +76,23 @@ static void parties_sweep(struct top_parties *list, unsigned *n, unsigned round)
 
 /* ---- Locks ----------------------------------------------------------------------------------- */
 
-void board_init(struct top_model *b, struct bytes prefix)
+void top_model_init(struct top_model *b, struct bytes prefix)
 {
     *b = (struct top_model){.prefix = prefix};
     TAILQ_INIT(&b->stale);
 }
 
-static struct board_lock *lock_find(struct top_model *b, struct bytes path)
+static struct top_lock *lock_find(struct top_model *b, struct bytes path)
 {
-    struct board_lock *l = NULL;
+    struct top_lock *l = NULL;
     if (b->locks != NULL)
         HASH_FIND(hh, b->locks, path.data, path.size, l);
     return l;
 }
 
-static struct board_lock *lock_at(struct top_model *b, struct bytes path)
+static struct top_lock *lock_at(struct top_model *b, struct bytes path)
 {
-    struct board_lock *l = lock_find(b, path);
+    struct top_lock *l = lock_find(b, path);
     if (l != NULL)
         return l;
     l = xcalloc(1, sizeof *l + path.size + 1);
@@ -103,13 +103,13 @@ static struct board_lock *lock_at(struct top_model *b, struct bytes path)
     HASH_ADD_KEYPTR(hh, b->locks, l->path, l->size, l);
     if (b->n_by_name + b->n_fresh == b->n_alloc) {
         b->n_alloc = b->n_alloc * 2 + 64;
-        b->by_name = xrealloc(b->by_name, b->n_alloc * sizeof(struct board_lock *));
+        b->by_name = xrealloc(b->by_name, b->n_alloc * sizeof(struct top_lock *));
     }
     b->by_name[b->n_by_name + b->n_fresh++] = l;
     return l;
 }
 
-static void set_stale(struct top_model *b, struct board_lock *l, bool stale)
+static void set_stale(struct top_model *b, struct top_lock *l, bool stale)
 {
     if (stale && !l->is_stale)
         TAILQ_INSERT_TAIL(&b->stale, l, stale);
@@ -118,7 +118,7 @@ static void set_stale(struct top_model *b, struct board_lock *l, bool stale)
     l->is_stale = stale;
 }
 
-static void lock_free(struct top_model *b, struct board_lock *l)
+static void lock_free(struct top_model *b, struct top_lock *l)
 {
     set_stale(b, l, false);
     parties_clear(&l->holds, &l->n_holds);
@@ -128,7 +128,7 @@ static void lock_free(struct top_model *b, struct board_lock *l)
     free(l);
 }
 
-void board_deinit(struct top_model *b)
+void top_model_deinit(struct top_model *b)
 {
     for (size_t i = 0; i < b->n_by_name + b->n_fresh; i++)
         lock_free(b, b->by_name[i]);
@@ -136,7 +136,7 @@ void board_deinit(struct top_model *b)
 }
 
 /* Advance the lock's grant counters, clearing those older than a minute. */
-static void turn(struct board_lock *l, uint64_t now_ms)
+static void turn(struct top_lock *l, uint64_t now_ms)
 {
     uint64_t slot = now_ms / TOP_MODEL_SLOT_MS;
     for (unsigned i = 0; i < TOP_MODEL_SLOTS && l->slot < slot; i++)
@@ -147,11 +147,11 @@ static void turn(struct board_lock *l, uint64_t now_ms)
 
 /* ---- Events ---------------------------------------------------------------------------------- */
 
-static struct board_party *
-on_granted(struct top_model *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+static struct top_party *
+on_granted(struct top_model *b, struct top_lock *l, const Hf__Event *e, uint64_t now_ms)
 {
     const uint64_t key[2] = {e->token, e->start};
-    struct board_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(e->owner), now_ms);
+    struct top_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(e->owner), now_ms);
     p->since_wall_ms = e->wall_ms;
     p->mode = e->mode;
     p->limit = e->limit;
@@ -162,20 +162,19 @@ on_granted(struct top_model *b, struct board_lock *l, const Hf__Event *e, uint64
     return p;
 }
 
-static void
-on_queued(struct top_model *b, struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+static void on_queued(struct top_model *b, struct top_lock *l, const Hf__Event *e, uint64_t now_ms)
 {
     const uint64_t key[2] = {e->session_id, e->seq};
-    struct board_party *p =
+    struct top_party *p =
         party_set(b, &l->waiters, &l->n_waiters, key, pack_bytes(e->owner), now_ms);
     p->since_wall_ms = e->wall_ms;
     p->mode = e->mode;
     p->limit = e->limit;
 }
 
-static void on_renewed(struct board_lock *l, const Hf__Event *e, uint64_t now_ms)
+static void on_renewed(struct top_lock *l, const Hf__Event *e, uint64_t now_ms)
 {
-    struct board_party *p = party_find(&l->holds, e->token, e->start);
+    struct top_party *p = party_find(&l->holds, e->token, e->start);
     if (p != NULL && e->deadline_ns > e->stamp_ns)
         p->ends_ms = now_ms + (e->deadline_ns - e->stamp_ns) / 1000000;
 }
@@ -190,8 +189,8 @@ static bool is_shown(const struct top_model *b, struct bytes path)
  * both locks are queried again if there were any. */
 static void on_renamed(struct top_model *b, const Hf__Event *e, uint64_t now_ms)
 {
-    struct board_lock *from = lock_find(b, pack_bytes(e->path));
-    struct board_party *old = from != NULL ? party_find(&from->holds, e->token, e->start) : NULL;
+    struct top_lock *from = lock_find(b, pack_bytes(e->path));
+    struct top_party *old = from != NULL ? party_find(&from->holds, e->token, e->start) : NULL;
     uint64_t since_wall_ms = old != NULL ? old->since_wall_ms : e->wall_ms;
     if (from != NULL)
         party_drop(&from->holds, &from->n_holds, old);
@@ -200,7 +199,7 @@ static void on_renamed(struct top_model *b, const Hf__Event *e, uint64_t now_ms)
         set_stale(b, from, true);
     if (!is_shown(b, pack_bytes(e->path2)))
         return;
-    struct board_lock *to = lock_at(b, pack_bytes(e->path2));
+    struct top_lock *to = lock_at(b, pack_bytes(e->path2));
     on_granted(b, to, e, now_ms)->since_wall_ms = since_wall_ms;
     if (had_waiters || from == NULL) /* The waiters of a lock outside the prefix are unknown. */
         set_stale(b, to, true);
@@ -209,20 +208,20 @@ static void on_renamed(struct top_model *b, const Hf__Event *e, uint64_t now_ms)
 /* Invalidate a lock's cached notes after a write to a note or to the file that supplies one. */
 static void on_noted(struct top_model *b, const Hf__Event *e)
 {
-    struct board_lock *l = lock_find(b, pack_bytes(e->path));
-    struct board_party *p;
+    struct top_lock *l = lock_find(b, pack_bytes(e->path));
+    struct top_party *p;
     if (l == NULL)
         return;
     TAILQ_FOREACH(p, &l->holds, link)
     p->is_noted = false;
 }
 
-bool board_want_notes(struct top_model *b, struct board_lock *l, uint64_t now_ms)
+bool top_model_want_notes(struct top_model *b, struct top_lock *l, uint64_t now_ms)
 {
-    const struct board_party *p;
+    const struct top_party *p;
     TAILQ_FOREACH(p, &l->holds, link)
     {
-        if (!p->is_noted && now_ms - p->updated_ms >= BOARD_NOTE_MS && !l->is_stale) {
+        if (!p->is_noted && now_ms - p->updated_ms >= TOP_MODEL_NOTE_MS && !l->is_stale) {
             set_stale(b, l, true);
             return true;
         }
@@ -230,7 +229,7 @@ bool board_want_notes(struct top_model *b, struct board_lock *l, uint64_t now_ms
     return false;
 }
 
-void board_event(struct top_model *b, const Hf__Event *e, uint64_t now_ms, bool replay)
+void top_model_apply_event(struct top_model *b, const Hf__Event *e, uint64_t now_ms, bool replay)
 {
     if (e->type == WIRE_EFFECT_RENAMED)
         on_renamed(b, e, now_ms);
@@ -239,7 +238,7 @@ void board_event(struct top_model *b, const Hf__Event *e, uint64_t now_ms, bool 
     if (!is_shown(b, pack_bytes(e->path)) || e->type < WIRE_EFFECT_GRANTED ||
         e->type > WIRE_EFFECT_ENDED)
         return; /* Ignore session, directory and file events. */
-    struct board_lock *l = lock_at(b, pack_bytes(e->path));
+    struct top_lock *l = lock_at(b, pack_bytes(e->path));
     switch (e->type) {
     case WIRE_EFFECT_GRANTED:
         (void)on_granted(b, l, e, now_ms);
@@ -268,10 +267,10 @@ void board_event(struct top_model *b, const Hf__Event *e, uint64_t now_ms, bool 
 
 /* ---- Listings -------------------------------------------------------------------------------- */
 
-static void add_hold(struct top_model *b, struct board_lock *l, const Hf__Hold *h, uint64_t now_ms)
+static void add_hold(struct top_model *b, struct top_lock *l, const Hf__Hold *h, uint64_t now_ms)
 {
     const uint64_t key[2] = {h->token, h->start};
-    struct board_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(h->owner), now_ms);
+    struct top_party *p = party_set(b, &l->holds, &l->n_holds, key, pack_bytes(h->owner), now_ms);
     p->since_wall_ms = h->since_wall_ms;
     p->mode = h->mode;
     p->limit = h->limit;
@@ -285,19 +284,19 @@ static void add_hold(struct top_model *b, struct board_lock *l, const Hf__Hold *
 }
 
 static void
-add_waiter(struct top_model *b, struct board_lock *l, const Hf__Waiter *w, uint64_t now_ms)
+add_waiter(struct top_model *b, struct top_lock *l, const Hf__Waiter *w, uint64_t now_ms)
 {
     const uint64_t key[2] = {w->session_id, w->seq};
-    struct board_party *p =
+    struct top_party *p =
         party_set(b, &l->waiters, &l->n_waiters, key, pack_bytes(w->owner), now_ms);
     p->since_wall_ms = w->since_wall_ms;
     p->mode = w->mode;
     p->limit = w->limit;
 }
 
-void board_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms)
+void top_model_set_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms)
 {
-    struct board_lock *l = lock_find(b, pack_bytes(node->path));
+    struct top_lock *l = lock_find(b, pack_bytes(node->path));
     if (node->path.len == 0 || (l == NULL && node->n_holds == 0 && node->waiters_total == 0))
         return; /* Ignore the root, and directories and files that are not locked. */
     l = lock_at(b, pack_bytes(node->path));
@@ -314,15 +313,15 @@ void board_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms)
         set_stale(b, l, true); /* The response omitted the waiters. */
 }
 
-void board_list_begin(struct top_model *b)
+void top_model_list_begin(struct top_model *b)
 {
     b->round++;
 }
 
-void board_list_end(struct top_model *b)
+void top_model_list_end(struct top_model *b)
 {
     for (size_t i = 0; i < b->n_by_name + b->n_fresh; i++) {
-        struct board_lock *l = b->by_name[i];
+        struct top_lock *l = b->by_name[i];
         parties_sweep(&l->holds, &l->n_holds, b->round);
         parties_sweep(&l->waiters, &l->n_waiters, b->round);
         l->more_holds = l->n_holds > 0 ? l->more_holds : 0;
@@ -334,13 +333,13 @@ void board_list_end(struct top_model *b)
 
 static int compare_names(const void *a, const void *b)
 {
-    const struct board_lock *x = *(struct board_lock *const *)a;
-    const struct board_lock *y = *(struct board_lock *const *)b;
+    const struct top_lock *x = *(struct top_lock *const *)a;
+    const struct top_lock *y = *(struct top_lock *const *)b;
     return bytes_compare(bytes_of(x->path, x->size), bytes_of(y->path, y->size));
 }
 
 /* Binary-search the sorted part of by_name, starting at `from`, for the position of `lock`. */
-static size_t place_of(const struct top_model *b, size_t from, struct board_lock *const *lock)
+static size_t place_of(const struct top_model *b, size_t from, struct top_lock *const *lock)
 {
     size_t to = b->n_by_name;
     while (from < to) {
@@ -356,15 +355,15 @@ static size_t place_of(const struct top_model *b, size_t from, struct board_lock
 /* Merge the new locks into the sorted array.  They are few, so each is placed by binary search. */
 static void merge(struct top_model *b)
 {
-    struct board_lock **fresh = b->by_name + b->n_by_name;
+    struct top_lock **fresh = b->by_name + b->n_by_name;
     if (b->n_fresh == 0)
         return;
-    qsort(fresh, b->n_fresh, sizeof(struct board_lock *), compare_names);
-    struct board_lock **all = xcalloc(b->n_alloc, sizeof(struct board_lock *));
+    qsort(fresh, b->n_fresh, sizeof(struct top_lock *), compare_names);
+    struct top_lock **all = xcalloc(b->n_alloc, sizeof(struct top_lock *));
     size_t at = 0, n = 0;
     for (size_t i = 0; i <= b->n_fresh; i++) {
         size_t next = i < b->n_fresh ? place_of(b, at, &fresh[i]) : b->n_by_name;
-        memcpy(all + n, b->by_name + at, (next - at) * sizeof(struct board_lock *));
+        memcpy(all + n, b->by_name + at, (next - at) * sizeof(struct top_lock *));
         n += next - at;
         at = next;
         if (i < b->n_fresh)
@@ -376,7 +375,7 @@ static void merge(struct top_model *b)
     b->n_fresh = 0;
 }
 
-static void count(struct top_model *b, struct board_lock *l, uint64_t now_ms)
+static void count(struct top_model *b, struct top_lock *l, uint64_t now_ms)
 {
     turn(l, now_ms);
     l->n_taken = 0;
@@ -387,13 +386,13 @@ static void count(struct top_model *b, struct board_lock *l, uint64_t now_ms)
     b->n_taken += l->n_taken;
 }
 
-void board_refresh(struct top_model *b, uint64_t now_ms)
+void top_model_refresh(struct top_model *b, uint64_t now_ms)
 {
     size_t n = 0;
     merge(b);
     b->n_held = b->n_waiting = b->n_taken = 0;
     for (size_t i = 0; i < b->n_by_name; i++) {
-        struct board_lock *l = b->by_name[i];
+        struct top_lock *l = b->by_name[i];
         count(b, l, now_ms);
         if (l->n_holds + l->n_waiters + l->n_taken == 0 && !l->is_stale) {
             lock_free(b, l);

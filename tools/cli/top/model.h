@@ -9,7 +9,7 @@
  *
  * An event changes only its own hold or waiter, so each ends up in the state of its latest log
  * entry. If an event is not enough (a partial unlock, a mode change, a truncated list), the lock is
- * marked stale and must be queried.  Events carry no notes; board_want_notes() requests them on
+ * marked stale and must be queried.  Events carry no notes; top_model_want_notes() requests them on
  * demand.
  *
  * `wall_ms` values are Unix time on the cluster's clock; `now_ms` values are local CLOCK_BOOTTIME.
@@ -31,11 +31,11 @@
 
 /* Minimum age of a hold before its note is fetched.  This spares the cluster queries about locks
  * that change hands faster than a user can read. */
-#define BOARD_NOTE_MS 1000u
+#define TOP_MODEL_NOTE_MS 1000u
 
 /* A holder or waiter of a lock. */
-struct board_party {
-    TAILQ_ENTRY(board_party) link;
+struct top_party {
+    TAILQ_ENTRY(top_party) link;
     uint64_t key[2]; /* Hold: token and first byte.  Waiter: session ID and sequence number. */
     uint64_t since_wall_ms;
     uint64_t ends_ms;    /* Expiry in CLOCK_BOOTTIME; 0 for a session-bound hold or a waiter. */
@@ -49,9 +49,9 @@ struct board_party {
     size_t size;    /* Length of `owner`. */
     char owner[];   /* NUL-terminated and untrusted. */
 };
-TAILQ_HEAD(top_parties, board_party);
+TAILQ_HEAD(top_parties, top_party);
 
-struct board_lock {
+struct top_lock {
     struct top_parties holds;
     struct top_parties waiters; /* In queue order. */
     unsigned n_holds;
@@ -59,54 +59,57 @@ struct board_lock {
     uint64_t more_holds; /* Holds not listed; the cluster returns at most 1000. */
     uint64_t more_waiters;
     uint32_t taken[TOP_MODEL_SLOTS]; /* Grants in each slot of the last minute. */
-    uint32_t n_taken;                /* Sum of `taken` at the last board_refresh(). */
+    uint32_t n_taken;                /* Sum of `taken` at the last top_model_refresh(). */
     uint64_t slot;                   /* Number of the latest slot. */
     bool is_stale;
-    TAILQ_ENTRY(board_lock) stale; /* Link in the list of stale locks. */
+    TAILQ_ENTRY(top_lock) stale; /* Link in the list of stale locks. */
     UT_hash_handle hh;
     size_t size; /* Length of `path`. */
     char path[]; /* NUL-terminated. */
 };
 
 struct top_model {
-    struct bytes prefix;            /* Borrowed: only locks with this prefix are tracked. */
-    struct board_lock *locks;       /* Hash table keyed by path. */
-    TAILQ_HEAD(, board_lock) stale; /* Locks that must be queried again. */
-    struct board_lock **by_name;    /* Owned. */
-    size_t n_by_name;               /* Number of sorted entries at the start of by_name. */
-    size_t n_fresh;                 /* Number of unsorted entries after the sorted ones. */
+    struct bytes prefix;          /* Borrowed: only locks with this prefix are tracked. */
+    struct top_lock *locks;       /* Hash table keyed by path. */
+    TAILQ_HEAD(, top_lock) stale; /* Locks that must be queried again. */
+    struct top_lock **by_name;    /* Owned. */
+    size_t n_by_name;             /* Number of sorted entries at the start of by_name. */
+    size_t n_fresh;               /* Number of unsorted entries after the sorted ones. */
     size_t n_alloc;
     unsigned round; /* Number of full listings started. */
-    /* Totals at the last board_refresh(). */
+    /* Totals at the last top_model_refresh(). */
     uint64_t n_held;    /* Held locks. */
     uint64_t n_waiting; /* Waiters. */
     uint64_t n_taken;   /* Grants in the last minute. */
 };
 
 /* Initialize an empty model.  `prefix` must outlive it. */
-void board_init(struct top_model *b, struct bytes prefix);
-void board_deinit(struct top_model *b);
+void top_model_init(struct top_model *b, struct bytes prefix);
+void top_model_deinit(struct top_model *b);
 
 /* Apply an event to the model.
  *
  * @replay: the event is being replayed after a query, so a grant is not counted twice. */
-void board_event(struct top_model *b, const Hf__Event *event, uint64_t now_ms, bool replay);
+void top_model_apply_event(struct top_model *b,
+                           const Hf__Event *event,
+                           uint64_t now_ms,
+                           bool replay);
 
 /* Replace a lock's state with an entry from a listing or query.  The caller must then replay the
  * events received since the request was sent. */
-void board_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms);
+void top_model_set_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms);
 
-/* Mark a lock stale if a hold older than BOARD_NOTE_MS has an unknown note.
+/* Mark a lock stale if a hold older than TOP_MODEL_NOTE_MS has an unknown note.
  *
  * Return: true if this call marked the lock. */
-bool board_want_notes(struct top_model *b, struct board_lock *l, uint64_t now_ms);
+bool top_model_want_notes(struct top_model *b, struct top_lock *l, uint64_t now_ms);
 
 /* Begin and end a full listing.  The end removes holders and waiters that neither the listing nor
  * an event has mentioned since the beginning. */
-void board_list_begin(struct top_model *b);
-void board_list_end(struct top_model *b);
+void top_model_list_begin(struct top_model *b);
+void top_model_list_end(struct top_model *b);
 
 /* Sort the locks by name, update the totals, and drop locks that have been idle for a minute. */
-void board_refresh(struct top_model *b, uint64_t now_ms);
+void top_model_refresh(struct top_model *b, uint64_t now_ms);
 
 #endif

@@ -28,7 +28,7 @@ static const char *const headings[COLUMNS] = {"LOCK", "TAKEN", "STATE", "FOR",
                                               "LEFT", "WHO",   "NOTE"};
 
 struct top_row {
-    const struct board_lock *lock;
+    const struct top_lock *lock;
     char texts[COLUMN_WHO][32]; /* Formatted cells; COLUMN_LOCK is unused. */
     struct bytes who, note;
     bool waits;
@@ -42,8 +42,10 @@ void top_write_span(uint64_t ms, char out[32])
         (void)text_of_duration(ms, out);
 }
 
-static void
-fill_party(struct top_row *r, const struct board_party *p, const struct top_news *info, bool waits)
+static void fill_party(struct top_row *r,
+                       const struct top_party *p,
+                       const struct top_frame_info *info,
+                       bool waits)
 {
     uint64_t now = info->now_ms, wall = info->wall_ms;
     r->who = bytes_of(p->owner, p->size);
@@ -62,8 +64,7 @@ fill_party(struct top_row *r, const struct board_party *p, const struct top_news
 
 typedef bool (*top_row_fn)(void *arg, const struct top_row *row);
 
-static bool
-visit_more(const struct board_lock *l, bool waits, size_t n, top_row_fn visit, void *arg)
+static bool visit_more(const struct top_lock *l, bool waits, size_t n, top_row_fn visit, void *arg)
 {
     struct top_row r = {.lock = l, .waits = waits};
     char more[48];
@@ -74,8 +75,8 @@ visit_more(const struct board_lock *l, bool waits, size_t n, top_row_fn visit, v
 }
 
 /* Visit the rows for up to `max` holders or waiters.  Return: false if the visitor stopped. */
-static bool visit_parties(const struct board_lock *l,
-                          const struct top_news *info,
+static bool visit_parties(const struct top_lock *l,
+                          const struct top_frame_info *info,
                           bool waits,
                           size_t max,
                           top_row_fn visit,
@@ -84,7 +85,7 @@ static bool visit_parties(const struct board_lock *l,
     const struct top_parties *list = waits ? &l->waiters : &l->holds;
     size_t known = waits ? l->n_waiters : l->n_holds, done = 0;
     size_t n = known + (waits ? l->more_waiters : l->more_holds);
-    const struct board_party *p;
+    const struct top_party *p;
     TAILQ_FOREACH(p, list, link)
     {
         struct top_row r = {.lock = l};
@@ -100,8 +101,8 @@ static bool visit_parties(const struct board_lock *l,
     return n == known || visit_more(l, waits, n - known, visit, arg);
 }
 
-static bool visit_lock(const struct board_lock *l,
-                       const struct top_news *info,
+static bool visit_lock(const struct top_lock *l,
+                       const struct top_frame_info *info,
                        size_t max,
                        top_row_fn visit,
                        void *arg)
@@ -158,7 +159,7 @@ add_cell(const struct top_frame *p, struct buf *out, enum top_column c, struct b
         return;
     if (out->size > 0 && c != COLUMN_LOCK)
         buf_add(out, " ", 1);
-    cells_add(out, text, p->widths[c], c == COLUMN_LOCK ? CELLS_CUT_BEGINNING : CELLS_CUT_END);
+    text_width_fit(out, text, p->widths[c], c == COLUMN_LOCK ? TEXT_CUT_BEGINNING : TEXT_CUT_END);
 }
 
 static bool draw_row(void *arg, const struct top_row *row)
@@ -193,7 +194,7 @@ draw_text(struct buf *out, size_t width, const char *attribute, const char *form
     buf_vprintf(&text, format, args);
     va_end(args);
     buf_printf(out, "%s", attribute);
-    cells_add(out, bytes_of(text.data, text.size), width, CELLS_CUT_END);
+    text_width_fit(out, bytes_of(text.data, text.size), width, TEXT_CUT_END);
     if (attribute[0] != '\0')
         buf_printf(out, PLAIN);
     buf_deinit(&text);
@@ -209,7 +210,7 @@ static void draw_nothing(const struct top_view *v, struct top_frame *p, size_t w
         draw_text(&p->lines[p->n++], width, "", "No locks are held.");
 }
 
-static void draw_locks(struct top_view *v, struct top_frame *p, const struct top_news *info)
+static void draw_locks(struct top_view *v, struct top_frame *p, const struct top_frame_info *info)
 {
     bool alone = v->n == 1;
     size_t rows = alone ? v->order[0]->n_holds + v->order[0]->n_waiters : v->n;
@@ -264,8 +265,10 @@ static void draw_foot(const struct top_view *v, struct buf *out, size_t width)
         draw_text(out, width, REVERSED, "%s   q quit   h help   / search", sort_name(v->sort));
 }
 
-static void
-draw_counts(struct buf *out, size_t width, const struct top_model *b, const struct top_news *info)
+static void draw_counts(struct buf *out,
+                        size_t width,
+                        const struct top_model *b,
+                        const struct top_frame_info *info)
 {
     char span[32];
     struct buf text = BUF_INIT;
@@ -286,7 +289,7 @@ draw_counts(struct buf *out, size_t width, const struct top_model *b, const stru
 
 void top_view_draw(struct top_view *v,
                    const struct top_model *b,
-                   const struct top_news *info,
+                   const struct top_frame_info *info,
                    size_t width,
                    size_t height,
                    struct buf *lines)
@@ -333,7 +336,7 @@ static bool print_row(void *arg, const struct top_row *row)
 
 void top_view_print(const struct top_view *v,
                     const struct top_model *b,
-                    const struct top_news *info)
+                    const struct top_frame_info *info)
 {
     static const char *const columns[] = {"LOCK", "STATE", "FOR", "LEFT", "WHO", "NOTE"};
     struct table t;

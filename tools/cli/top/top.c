@@ -66,7 +66,7 @@ static void on_event(void *arg, const Hf__Event *event)
 {
     struct top *t = arg;
     uint64_t now = now_ms();
-    board_event(&t->model, event, now, false);
+    top_model_apply_event(&t->model, event, now, false);
     t->changed = true;
     if (t->querying) {
         const struct top_kept head = {hf__event__get_packed_size(event), now};
@@ -104,7 +104,7 @@ static void query_end(struct top *t)
         at += sizeof head;
         const Hf__Event *event = (const Hf__Event *)(const void *)pack_parse(
             &arena, &hf__event__descriptor, bytes_of(t->kept.data + at, head.size));
-        board_event(&t->model, event, head.came_ms, true);
+        top_model_apply_event(&t->model, event, head.came_ms, true);
         arena_reset(&arena);
     }
     arena_deinit(&arena);
@@ -124,7 +124,7 @@ struct top_page {
 static void on_node(void *arg, const Hf__Node *node)
 {
     struct top *t = arg;
-    board_node(&t->model, node, now_ms());
+    top_model_set_node(&t->model, node, now_ms());
     begin_time(t);
 }
 
@@ -152,7 +152,7 @@ static int load(struct top *t)
     query.limit = PAGE;
     t->missed = false;
     query_begin(t);
-    board_list_begin(&t->model);
+    top_model_list_begin(&t->model);
     do {
         /* The query points into the old cursor; on_page() fills a new one. */
         struct buf pending = p.after;
@@ -170,7 +170,7 @@ static int load(struct top *t)
         t->missed = true;
         return status;
     }
-    board_list_end(&t->model);
+    top_model_list_end(&t->model);
     t->listed = true;
     return 0;
 }
@@ -192,7 +192,7 @@ static void on_lock(void *arg, const struct client_reply *reply)
 /* Query the first stale lock.  Return: as cli_query(). */
 static int query_lock(struct top *t)
 {
-    const struct board_lock *l = TAILQ_FIRST(&t->model.stale);
+    const struct top_lock *l = TAILQ_FIRST(&t->model.stale);
     char *path = xmemdup(l->path, l->size + 1);
     struct lock_query pending = {t, bytes_of(path, l->size)};
     Hf__Query query = HF__QUERY__INIT;
@@ -233,7 +233,7 @@ static void want_notes(struct top *t)
     uint64_t now = now_ms();
     size_t first = v->n == 1 ? 0 : v->first; /* With one lock, v->first is a row index. */
     for (size_t i = first; i < v->n && i - first < v->n_seen; i++)
-        (void)board_want_notes(&t->model, v->order[i], now);
+        (void)top_model_want_notes(&t->model, v->order[i], now);
 }
 
 /* During a search, request the notes of all locks, one batch at a time. */
@@ -242,7 +242,7 @@ static void want_found_notes(struct top *t)
     uint64_t now = now_ms();
     unsigned n = 0;
     for (size_t i = 0; t->view.search[0] != '\0' && i < t->model.n_by_name && n < STALE_MAX; i++)
-        n += board_want_notes(&t->model, t->model.by_name[i], now);
+        n += top_model_want_notes(&t->model, t->model.by_name[i], now);
 }
 
 /* ---- Health ---------------------------------------------------------------------------------- */
@@ -309,10 +309,10 @@ static void watch_health(struct top *t)
 
 /* ---- The screen ------------------------------------------------------------------------------ */
 
-static struct top_news frame_info(const struct top *t)
+static struct top_frame_info frame_info(const struct top *t)
 {
     uint64_t now = now_ms(), since = now - t->begun_ms;
-    return (struct top_news){
+    return (struct top_frame_info){
         .now_ms = now,
         .wall_ms = clock_wall_ns(clock_system()) / NS_PER_MS,
         .counted_ms = since < MINUTE_MS ? since : MINUTE_MS,
@@ -327,7 +327,7 @@ static void sort_locks(struct top *t)
 {
     uint64_t begun_ms = now_ms();
     t->changed = false;
-    board_refresh(&t->model, begun_ms);
+    top_model_refresh(&t->model, begun_ms);
     top_view_sort(&t->view, &t->model);
     t->ordered_ms = now_ms();
     t->order_ms = t->ordered_ms - begun_ms;
@@ -351,7 +351,7 @@ static void make_lines(struct top *t)
 
 static void draw(struct top *t)
 {
-    struct top_news info = frame_info(t);
+    struct top_frame_info info = frame_info(t);
     if (!terminal_is_ready(&t->terminal))
         return; /* on_change() draws when the terminal is ready. */
     if (t->n_lines != t->terminal.height)
@@ -454,7 +454,7 @@ static int print_once(struct top *t)
         return cli_fail_status(t->cli, status, "top", NULL);
     t->view.sort = TOP_BY_WAITERS;
     sort_locks(t);
-    struct top_news info = frame_info(t);
+    struct top_frame_info info = frame_info(t);
     top_view_print(&t->view, &t->model, &info);
     return EXIT_DONE;
 }
@@ -467,7 +467,7 @@ int cli_top(struct cli *cli, const struct cli_options *options, int n, char **wo
     t->subscription.on_event = on_event;
     t->subscription.on_gap = on_gap;
     t->subscription.arg = t;
-    board_init(&t->model, bytes_str("")); /* No event arrives before the prefix is set. */
+    top_model_init(&t->model, bytes_str("")); /* No event arrives before the prefix is set. */
     int code = subscribe_begin(&t->subscription, cli, "top", n, words);
     if (code == EXIT_DONE) {
         t->model.prefix = bytes_str(t->subscription.prefix);
@@ -480,7 +480,7 @@ int cli_top(struct cli *cli, const struct cli_options *options, int n, char **wo
         buf_deinit(&t->lines[i]);
     free(t->lines);
     top_view_deinit(&t->view);
-    board_deinit(&t->model);
+    top_model_deinit(&t->model);
     subscribe_deinit(&t->subscription);
     buf_deinit(&t->kept);
     free(t);

@@ -8,7 +8,7 @@
 struct top_rank {
     uint64_t key;
     size_t rank;
-    struct board_lock *lock;
+    struct top_lock *lock;
 };
 
 void top_view_deinit(struct top_view *v)
@@ -18,7 +18,7 @@ void top_view_deinit(struct top_view *v)
 
 static bool has_text(const struct top_parties *list, const char *text)
 {
-    const struct board_party *p;
+    const struct top_party *p;
     TAILQ_FOREACH(p, list, link)
     {
         if (strcasestr(p->owner, text) != NULL ||
@@ -28,16 +28,16 @@ static bool has_text(const struct top_parties *list, const char *text)
     return false;
 }
 
-static bool is_wanted(const struct top_view *v, const struct board_lock *l)
+static bool is_wanted(const struct top_view *v, const struct top_lock *l)
 {
     return v->search[0] == '\0' || strcasestr(l->path, v->search) != NULL ||
            has_text(&l->holds, v->search) || has_text(&l->waiters, v->search);
 }
 
 /* Return a lock's sort key.  Smaller keys are listed first. */
-static uint64_t sort_key(enum top_sort sort, const struct board_lock *l)
+static uint64_t sort_key(enum top_sort sort, const struct top_lock *l)
 {
-    const struct board_party *first = TAILQ_FIRST(&l->holds);
+    const struct top_party *first = TAILQ_FIRST(&l->holds);
     uint64_t n_waiters = l->n_waiters + l->more_waiters;
     switch (sort) {
     case TOP_BY_TAKEN:
@@ -70,7 +70,7 @@ void top_view_sort(struct top_view *v, const struct top_model *b)
             ranks[n++] = (struct top_rank){sort_key(v->sort, b->by_name[i]), i, b->by_name[i]};
     if (v->sort != TOP_BY_NAME)
         qsort(ranks, n, sizeof *ranks, compare);
-    v->order = xrealloc(v->order, (n + 1) * sizeof(struct board_lock *));
+    v->order = xrealloc(v->order, (n + 1) * sizeof(struct top_lock *));
     for (size_t i = 0; i < n; i++)
         v->order[i] = ranks[i].lock;
     v->n = n;

@@ -12,7 +12,7 @@
 enum top_sort { TOP_BY_TAKEN, TOP_BY_WAITERS, TOP_BY_NAME, TOP_BY_AGE, TOP_BY_LEFT };
 
 /* Time and cluster health to show in one frame. */
-struct top_news {
+struct top_frame_info {
     uint64_t now_ms;     /* CLOCK_BOOTTIME. */
     uint64_t wall_ms;    /* Unix time. */
     uint64_t counted_ms; /* Period that the grant counts cover; at most a minute. */
@@ -30,7 +30,7 @@ struct top_view {
     bool noted;    /* A note has been displayed, so the NOTE column stays visible. */
     size_t first;  /* Index of the first visible lock, or of the first row if there is one lock. */
     size_t n_seen; /* Number of locks in the last frame. */
-    struct board_lock **order; /* Owned array, valid until the next board_refresh(). */
+    struct top_lock **order; /* Owned array, valid until the next top_model_refresh(). */
     size_t n;
 };
 
@@ -38,7 +38,7 @@ struct top_view {
 
 void top_view_deinit(struct top_view *v);
 
-/* Filter and sort the locks.  Call this after each board_refresh(). */
+/* Filter and sort the locks.  Call this after each top_model_refresh(). */
 void top_view_sort(struct top_view *v, const struct top_model *b);
 
 enum top_action { TOP_NOTHING, TOP_DRAW, TOP_SORT, TOP_REDRAW, TOP_QUIT };
@@ -57,7 +57,7 @@ void top_write_span(uint64_t ms, char out[32]);
  * @lines: `height` buffers, which are overwritten. */
 void top_view_draw(struct top_view *v,
                    const struct top_model *b,
-                   const struct top_news *info,
+                   const struct top_frame_info *info,
                    size_t width,
                    size_t height,
                    struct buf *lines);
@@ -65,6 +65,6 @@ void top_view_draw(struct top_view *v,
 /* Print all locks on stdout as a plain table. */
 void top_view_print(const struct top_view *v,
                     const struct top_model *b,
-                    const struct top_news *info);
+                    const struct top_frame_info *info);
 
 #endif

@@ -42,7 +42,7 @@
 
 struct acquire {
     struct gateway *gw;
-    struct call *request; /* NULL once abandoned. */
+    struct http_request *request; /* NULL once abandoned. */
     TAILQ_ENTRY(acquire) link;
     struct boot_timer overdue; /* Fires if the cluster's response is overdue. */
     uint64_t handle;           /* Identifies the command for client_cancel(). */
@@ -78,9 +78,9 @@ static void acquire_free(struct acquire *a)
 }
 
 /* Detach and return the HTTP request.  Any command in flight continues without it. */
-static struct call *detach_request(struct acquire *a)
+static struct http_request *detach_request(struct acquire *a)
 {
-    struct call *request = a->request;
+    struct http_request *request = a->request;
     a->request = NULL;
     a->gw->metrics->waiting -= a->wait_end_ns != 0;
     boot_timer_stop(&a->gw->timers, &a->overdue);
@@ -93,7 +93,7 @@ static void abandon(struct acquire *a)
     client_cancel(a->gw->client, a->handle);
 }
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct acquire *a = request->op;
     (void)detach_request(a);
@@ -152,7 +152,7 @@ static void undo(const struct acquire *a, uint64_t token)
 
 /* ---- Sending commands -------------------------------------------------------------------- */
 
-int acquire_send(const struct call *request,
+int acquire_send(const struct http_request *request,
                  const struct buf *paths,
                  unsigned n_paths,
                  struct bytes owner,
@@ -238,7 +238,7 @@ static bool names_tree(const struct request_body *f)
     return any;
 }
 
-bool acquire_check(struct call *request, const struct request_body *f)
+bool acquire_check(struct http_request *request, const struct request_body *f)
 {
     if (f->limit != 0 && f->mode != WIRE_MODE_EXCLUSIVE)
         problem_respond(request, &PROBLEM_BAD_REQUEST, "limit requires mode exclusive");
@@ -257,7 +257,7 @@ bool acquire_check(struct call *request, const struct request_body *f)
 /* The request could not be sent, or got no result.  The caller frees `a`. */
 static void fail(struct acquire *a, int status)
 {
-    struct call *request = detach_request(a);
+    struct http_request *request = detach_request(a);
     if (a->n_paths > 1 && (status == -EOPNOTSUPP || status == -EMSGSIZE))
         acquire_any_fallback(request, a->paths, a->n_paths, buf_bytes(&a->owner), &a->params,
                              a->wait_end_ns);
@@ -269,7 +269,7 @@ static void fail(struct acquire *a, int status)
  *
  * @lock_ids: one lock or, with `is_pool`, the locks to choose from.
  * @wait_ms: 0 to fail immediately on a conflict. */
-static void begin(struct call *request,
+static void begin(struct http_request *request,
                   const struct bytes *lock_ids,
                   unsigned n_lock_ids,
                   bool is_pool,
@@ -305,7 +305,7 @@ static void begin(struct call *request,
     request->on_gone = on_gone;
 }
 
-void acquire_begin(struct call *request,
+void acquire_begin(struct http_request *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
                    const struct acquire_params *params,
@@ -314,13 +314,13 @@ void acquire_begin(struct call *request,
     begin(request, &lock_id, 1, false, owner_id, params, 0, refuse);
 }
 
-void acquire_pool_begin(struct call *request, const struct request_body *f)
+void acquire_pool_begin(struct http_request *request, const struct request_body *f)
 {
     const struct acquire_params params = acquire_params_of(f, f->note);
     begin(request, f->lock_ids, f->n_lock_ids, true, f->owner_id, &params, f->wait_ms, NULL);
 }
 
-void handle_acquire(struct call *request)
+void handle_acquire(struct http_request *request)
 {
     struct request_body f;
     const unsigned required =
@@ -344,7 +344,7 @@ static void respond_granted(struct acquire *a, const struct client_result *r)
         (void)json_add_bytes(&o, "lock_id", path_of(a));
     json_add_u64(&o, "token", r->result->token);
     if (add_validity(&o, a->request, r->deadline_boot_ns)) {
-        grants_add(&a->gw->grants, path_of(a), buf_bytes(&a->owner), r->result->token);
+        grant_cache_add(&a->gw->grants, path_of(a), buf_bytes(&a->owner), r->result->token);
         request_respond_json(detach_request(a), 200, &o);
         return;
     }
@@ -418,7 +418,7 @@ static const char *refusal_message(uint32_t code)
 
 /* Send the 409 response for a refusal that is not a conflict with a holder. */
 static void
-respond_refused(struct call *request, uint32_t code, struct bytes lock_id, bool names_lock)
+respond_refused(struct http_request *request, uint32_t code, struct bytes lock_id, bool names_lock)
 {
     const struct problem *p = code == WIRE_CODE_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD;
     struct buf o = problem_begin(p, "%s", refusal_message(code));
@@ -438,7 +438,7 @@ static const char *invalid_message(struct bytes lock_id)
                                       : "the cluster rejected the request as malformed";
 }
 
-void acquire_respond_code(struct call *request,
+void acquire_respond_code(struct http_request *request,
                           const Hf__Result *result,
                           struct bytes lock_id,
                           bool names_lock)

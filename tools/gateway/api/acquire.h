@@ -23,18 +23,20 @@ struct acquire_params acquire_params_of(const struct request_body *f, struct byt
 
 /* Reject invalid parameter combinations, and waiting during shutdown.  Returns false after sending
  * an error response. */
-bool acquire_check(struct call *request, const struct request_body *f);
+bool acquire_check(struct http_request *request, const struct request_body *f);
 
 /* Callback that sends a protocol-specific response when a lock cannot be acquired.
  *
  * @holder: the conflicting hold; NULL if it has ended or `why` is set.
  * @why: error message if the cause is not a holder of this lock; otherwise NULL. */
-typedef void (*acquire_error_cb)(struct call *request, const Hf__Hold *holder, const char *why);
+typedef void (*acquire_error_cb)(struct http_request *request,
+                                 const Hf__Hold *holder,
+                                 const char *why);
 
 /* Acquire a lock without waiting, and respond with 200 and the fencing token, through `refuse`, or
  * with a problem document.  The caller must have authorized the request.  If the owner already
  * holds the lock with another limit, the hold keeps that limit and its lease is renewed. */
-void acquire_begin(struct call *request,
+void acquire_begin(struct http_request *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
                    const struct acquire_params *params,
@@ -42,12 +44,12 @@ void acquire_begin(struct call *request,
 
 /* Acquire one of `f->lock_ids` and send the response.  The caller must have authorized the request.
  */
-void acquire_pool_begin(struct call *request, const struct request_body *f);
+void acquire_pool_begin(struct http_request *request, const struct request_body *f);
 
 /* Acquire one lock of a pool with a separate command per lock, for clusters below feature level 5.
  *
  * @wait_end_ns: 0 if the request does not wait. */
-void acquire_any_fallback(struct call *request,
+void acquire_any_fallback(struct http_request *request,
                           const struct buf *pool,
                           unsigned n,
                           struct bytes owner,
@@ -56,7 +58,7 @@ void acquire_any_fallback(struct call *request,
 
 /* Send the command to acquire one lock, or any one of several.  Returns the result of
  * client_command(). */
-int acquire_send(const struct call *request,
+int acquire_send(const struct http_request *request,
                  const struct buf *paths,
                  unsigned n_paths,
                  struct bytes owner,
@@ -73,7 +75,7 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token);
 /* Send the error response for an acquire result other than a conflict with a holder.
  *
  * @names_lock: include `lock_id` in the response. */
-void acquire_respond_code(struct call *request,
+void acquire_respond_code(struct http_request *request,
                           const Hf__Result *result,
                           struct bytes lock_id,
                           bool names_lock);

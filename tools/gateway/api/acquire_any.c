@@ -9,7 +9,7 @@
 
 /* Authorize the request for every lock in the pool, because the client does not choose which one it
  * gets.  Returns false after sending an error response. */
-static bool authorize_pool(struct call *request, const struct request_body *f)
+static bool authorize_pool(struct http_request *request, const struct request_body *f)
 {
     if (!auth_require_change(request, f->lock_ids[0], f->owner_id))
         return false;
@@ -20,7 +20,7 @@ static bool authorize_pool(struct call *request, const struct request_body *f)
     return true;
 }
 
-void handle_acquire_any(struct call *request)
+void handle_acquire_any(struct http_request *request)
 {
     struct request_body f;
     const unsigned required =

@@ -58,7 +58,7 @@ struct candidate {
 
 struct acquire_any {
     struct gateway *gw;
-    struct call *request; /* NULL once abandoned or responded to. */
+    struct http_request *request; /* NULL once abandoned or responded to. */
     TAILQ_ENTRY(acquire_any) link;
     struct boot_timer overdue; /* Fires if the cluster's response is overdue. */
     uint64_t wait_end_ns;      /* 0 if the request does not wait. */
@@ -87,9 +87,9 @@ static void check(struct acquire_any *a);
 
 /* ---- Request lifetime -------------------------------------------------------------------- */
 
-static struct call *detach_request(struct acquire_any *a)
+static struct http_request *detach_request(struct acquire_any *a)
 {
-    struct call *request = a->request;
+    struct http_request *request = a->request;
     a->request = NULL;
     a->gw->metrics->waiting -= a->wait_end_ns != 0;
     boot_timer_stop(&a->gw->timers, &a->overdue);
@@ -132,7 +132,7 @@ static void abandon(struct acquire_any *a)
     free_if_done(a);
 }
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct acquire_any *a = request->op;
     (void)detach_request(a);
@@ -169,7 +169,7 @@ static void respond_granted(struct acquire_any *a)
     (void)json_add_bytes(&o, "lock_id", lock_id);
     json_add_u64(&o, "token", a->token);
     if (add_validity(&o, a->request, a->deadline_boot_ns)) {
-        grants_add(&a->gw->grants, lock_id, buf_bytes(&a->owner), a->token);
+        grant_cache_add(&a->gw->grants, lock_id, buf_bytes(&a->owner), a->token);
         a->granted = NULL; /* The client now owns the hold, so abandon() must not undo it. */
         request_respond_json(detach_request(a), 200, &o);
     } else {
@@ -346,7 +346,7 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
         a->token = r->result->token;
         a->deadline_boot_ns = r->deadline_boot_ns;
         a->has_short_lease = false;
-        grants_add(&a->gw->grants, buf_bytes(&a->granted->path), buf_bytes(&a->owner), token);
+        grant_cache_add(&a->gw->grants, buf_bytes(&a->granted->path), buf_bytes(&a->owner), token);
         if (a->token == token)
             respond_granted(a);
         else
@@ -566,7 +566,7 @@ static void begin(struct acquire_any *a)
 
 /* ---- Entry point ------------------------------------------------------------------------- */
 
-void acquire_any_fallback(struct call *request,
+void acquire_any_fallback(struct http_request *request,
                           const struct buf *pool,
                           unsigned n,
                           struct bytes owner,

@@ -28,7 +28,7 @@ const Hf__Node *blocker_of(const Hf__QueryReply *q, struct bytes owner, uint32_t
 }
 
 void blocker_add(struct buf *o,
-                 const struct call *request,
+                 const struct http_request *request,
                  struct bytes lock_id,
                  struct bytes blocker)
 {

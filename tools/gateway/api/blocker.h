@@ -14,7 +14,7 @@ const Hf__Node *blocker_of(const Hf__QueryReply *q, struct bytes owner, uint32_t
 
 /* Add "blocked_by" to a response if `blocker` is not empty and the client may see that name. */
 void blocker_add(struct buf *o,
-                 const struct call *request,
+                 const struct http_request *request,
                  struct bytes lock_id,
                  struct bytes blocker);
 

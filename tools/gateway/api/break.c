@@ -38,7 +38,7 @@ struct target {
 
 struct break_op {
     struct gateway *gw;
-    struct call *request; /* NULL after the client disconnects. */
+    struct http_request *request; /* NULL after the client disconnects. */
     struct buf path, owner, reason;
     uint64_t token; /* Fencing token of the hold to break, or 0 for all holds. */
     uint64_t end_ns;
@@ -77,7 +77,7 @@ static void break_op_free(struct break_op *b)
     free(b);
 }
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct break_op *b = request->op;
     b->request = NULL;
@@ -267,7 +267,7 @@ static int read_holds(struct break_op *b)
                                on_holds, b);
 }
 
-void handle_break(struct call *request)
+void handle_break(struct http_request *request)
 {
     struct request_body f;
     if (!request_body_parse(request, FIELD_BIT(FIELD_LOCK_ID),
@@ -278,7 +278,10 @@ void handle_break(struct call *request)
     request_body_deinit(&f);
 }
 
-void break_begin(struct call *request, struct bytes lock_id, uint64_t token, struct bytes reason)
+void break_begin(struct http_request *request,
+                 struct bytes lock_id,
+                 uint64_t token,
+                 struct bytes reason)
 {
     struct break_op *b = xcalloc(1, sizeof *b);
     b->gw = request->gw;

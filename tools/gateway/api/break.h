@@ -9,6 +9,9 @@
  *
  * @token: fencing token of the hold, or 0 for all holds.
  * @reason: text for the audit log; may be empty. */
-void break_begin(struct call *request, struct bytes lock_id, uint64_t token, struct bytes reason);
+void break_begin(struct http_request *request,
+                 struct bytes lock_id,
+                 uint64_t token,
+                 struct bytes reason);
 
 #endif

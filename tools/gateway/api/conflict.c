@@ -4,7 +4,7 @@
 #include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/codec/json_write.h"
 
-void conflict_respond(struct call *request, const struct conflict *t)
+void conflict_respond(struct http_request *request, const struct conflict *t)
 {
     struct buf o = json_begin();
     json_add_bool(&o, "lock_acquired", false);

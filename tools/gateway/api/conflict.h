@@ -13,6 +13,6 @@ struct conflict {
     bool names_lock;      /* Include `lock_id` in the response. */
 };
 
-void conflict_respond(struct call *request, const struct conflict *t);
+void conflict_respond(struct http_request *request, const struct conflict *t);
 
 #endif

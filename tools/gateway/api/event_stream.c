@@ -27,15 +27,15 @@
 struct stream {
     TAILQ_ENTRY(stream) link; /* In topic.streams. */
     struct topic *topic;
-    struct call *request; /* NULL if the stream has ended but is not yet freed. */
-    struct buf out;       /* Unsent output. */
-    struct buf prefix;    /* Only events for names with this prefix are sent. */
-    uint64_t index;       /* The client has the state up to this log index. */
-    bool reading;         /* A state query is in flight. */
-    bool again;           /* Repeat the state query, because events were missed during it. */
-    bool ending;          /* End the stream after sending `out`. */
-    bool idle;            /* The connection is suspended because there is nothing to send. */
-    bool reader_freed;    /* libmicrohttpd has released the content reader. */
+    struct http_request *request; /* NULL if the stream has ended but is not yet freed. */
+    struct buf out;               /* Unsent output. */
+    struct buf prefix;            /* Only events for names with this prefix are sent. */
+    uint64_t index;               /* The client has the state up to this log index. */
+    bool reading;                 /* A state query is in flight. */
+    bool again;        /* Repeat the state query, because events were missed during it. */
+    bool ending;       /* End the stream after sending `out`. */
+    bool idle;         /* The connection is suspended because there is nothing to send. */
+    bool reader_freed; /* libmicrohttpd has released the content reader. */
     struct boot_timer retry;
     struct boot_timer end; /* Fires when the client's access token expires. */
     struct held_back {
@@ -270,7 +270,7 @@ static void stream_end(struct stream *s)
     }
 }
 
-static void on_stream_gone(struct call *request)
+static void on_stream_gone(struct http_request *request)
 {
     struct stream *s = request->op;
     s->idle = false; /* The caller resumes the connection. */
@@ -541,7 +541,7 @@ static void on_token_end(struct boot_timer *t)
 /* End the stream when the access token that opened it expires. */
 static void limit_to_token(struct stream *s)
 {
-    int64_t end_s = guard_caller_end_s(s->request->caller);
+    int64_t end_s = authenticator_caller_end_s(s->request->caller);
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     s->end = (struct boot_timer){.cb = on_token_end, .arg = s};
     if (end_s - now_s > INT32_MAX)
@@ -553,7 +553,7 @@ static void limit_to_token(struct stream *s)
 
 /* Ask proxies to forward each event immediately.  By default nginx and compressing proxies buffer
  * several kilobytes of a response. */
-static void disable_proxy_buffering(struct call *request)
+static void disable_proxy_buffering(struct http_request *request)
 {
     request_header(request, "X-Accel-Buffering", "no");
     request_header(request, "Cache-Control", "no-transform");
@@ -571,7 +571,7 @@ static void begin_cluster(struct stream *s)
 
 /* Parse the optional `prefix` parameter of GET /events.  Returns false after sending an error
  * response. */
-static bool parse_prefix(struct call *request, struct buf *ret_prefix)
+static bool parse_prefix(struct http_request *request, struct buf *ret_prefix)
 {
     struct list_query query;
     const char *error = list_query_parse(request->query, &query);
@@ -588,7 +588,7 @@ static bool parse_prefix(struct call *request, struct buf *ret_prefix)
 }
 
 /* GET /events needs no permission up front: each event is filtered by the client's read access. */
-void handle_events(struct call *request)
+void handle_events(struct http_request *request)
 {
     struct streams *ss = request->gw->streams;
     bool is_all = request->lock_id.size == 0;

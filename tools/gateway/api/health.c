@@ -9,14 +9,14 @@
 
 #include <stdlib.h>
 
-static void respond_status(struct call *request, const char *status)
+static void respond_status(struct http_request *request, const char *status)
 {
     struct buf o = json_begin();
     json_add_text(&o, "status", status);
     request_respond_json(request, 200, &o);
 }
 
-void handle_health(struct call *request)
+void handle_health(struct http_request *request)
 {
     respond_status(request, "ok");
 }
@@ -29,13 +29,13 @@ static const struct problem *unready(const struct gateway *gw, const char **ret_
     if (gw->draining)
         return &PROBLEM_STOPPING;
     *ret_detail = "";
-    if (!guard_is_ready(gw->guard))
+    if (!authenticator_is_ready(gw->guard))
         return &PROBLEM_NO_KEYS;
     *ret_detail = "no majority of the nodes is responding";
     return client_session_live(gw->client) ? NULL : &PROBLEM_NO_MAJORITY;
 }
 
-void handle_ready(struct call *request)
+void handle_ready(struct http_request *request)
 {
     const char *detail;
     char reason[CLIENT_REASON_BYTES] = "";
@@ -44,9 +44,9 @@ void handle_ready(struct call *request)
         respond_status(request, "ready");
     } else if (why == &PROBLEM_NO_KEYS) {
         struct buf keys = BUF_INIT;
-        guard_explain(request->gw->guard, &keys);
+        authenticator_explain(request->gw->guard, &keys);
         request_header(request, "Retry-After", "%llu",
-                       (unsigned long long)guard_retry_after_s(request->gw->guard));
+                       (unsigned long long)authenticator_retry_after_s(request->gw->guard));
         problem_respond(request, why, "%.*s", (int)keys.size, (const char *)keys.data);
         buf_deinit(&keys);
     } else {
@@ -60,11 +60,11 @@ void handle_ready(struct call *request)
  * with thousands of connections that would block the loop for too long. */
 struct stats_job {
     uv_work_t job;
-    struct call *request; /* NULL after the client disconnects. */
+    struct http_request *request; /* NULL after the client disconnects. */
     struct process_stats process;
 };
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct stats_job *stats_job = request->op;
     stats_job->request = NULL;
@@ -78,7 +78,7 @@ static void on_stats_work(uv_work_t *job)
 
 static void write_keys(const struct gateway *gw, struct buf *out)
 {
-    struct guard_keys keys = guard_keys(gw->guard);
+    struct authenticator_keys keys = authenticator_keys(gw->guard);
     /* Without access tokens, a key count of 0 would trigger a false alert. */
     if (gw->options->jwks != NULL)
         prometheus_single(out, "holdfast_gateway_token_keys", "gauge",
@@ -88,7 +88,7 @@ static void write_keys(const struct gateway *gw, struct buf *out)
         "Time since the access token keys were loaded; 0 if tokens are not used.", keys.age_ns);
 }
 
-static void respond_metrics(struct call *request, const struct process_stats *process)
+static void respond_metrics(struct http_request *request, const struct process_stats *process)
 {
     struct gateway *gw = request->gw;
     struct buf out = BUF_INIT;
@@ -119,7 +119,7 @@ static void on_stats_done(uv_work_t *job, int status)
     free(stats_job);
 }
 
-void handle_metrics(struct call *request)
+void handle_metrics(struct http_request *request)
 {
     struct stats_job *stats_job = xcalloc(1, sizeof *stats_job);
     stats_job->job.data = stats_job;
@@ -134,7 +134,7 @@ void handle_metrics(struct call *request)
     request->on_gone = on_gone;
 }
 
-void handle_openapi(struct call *request)
+void handle_openapi(struct http_request *request)
 {
     request_respond_static(request, "application/openapi+json;version=3.1",
                            embedded_file(bytes_str("openapi.json")));

@@ -13,8 +13,8 @@
 
 struct list {
     struct gateway *gw;
-    struct call *request;    /* NULL after the client disconnects. */
-    struct buf locks, files; /* JSON array elements: held locks, and unlocked small files. */
+    struct http_request *request; /* NULL after the client disconnects. */
+    struct buf locks, files;      /* JSON array elements: held locks, and unlocked small files. */
     size_t n_listed;
     struct list_query query; /* query.after advances to the last name examined. */
     /* The last name listed, used as the cursor.  The cursor must not reveal a name that the client
@@ -34,7 +34,7 @@ static void list_free(struct list *l)
     free(l);
 }
 
-static void on_list_gone(struct call *request)
+static void on_list_gone(struct http_request *request)
 {
     struct list *l = request->op;
     l->request = NULL;
@@ -136,7 +136,7 @@ static void on_page(void *arg, const struct client_reply *reply)
     list_free(l);
 }
 
-void handle_list(struct call *request)
+void handle_list(struct http_request *request)
 {
     struct list *l = xcalloc(1, sizeof *l);
     l->gw = request->gw;

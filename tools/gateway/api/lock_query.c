@@ -44,7 +44,7 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
     return mode == WIRE_MODE_EXCLUSIVE || h->mode == WIRE_MODE_EXCLUSIVE;
 }
 
-bool add_validity(struct buf *o, const struct call *request, uint64_t deadline_boot_ns)
+bool add_validity(struct buf *o, const struct http_request *request, uint64_t deadline_boot_ns)
 {
     uint64_t now = clock_boot_ns(clock_system());
     if (deadline_boot_ns < now + NS_PER_MS) /* The response has millisecond resolution. */
@@ -65,14 +65,14 @@ uint64_t wait_left_ms(uint64_t end_boot_ns)
     return end_boot_ns > now ? (end_boot_ns - now + NS_PER_MS - 1) / NS_PER_MS : 0;
 }
 
-void respond_lease_expired(struct call *request)
+void respond_lease_expired(struct http_request *request)
 {
     problem_respond(request, &PROBLEM_NO_MAJORITY,
                     "the lease may have expired before the cluster's response arrived: retry, "
                     "possibly with a longer ttl");
 }
 
-static int show(const struct call *request,
+static int show(const struct http_request *request,
                 struct bytes path,
                 const struct bytes *owner,
                 client_reply_cb cb,
@@ -82,8 +82,8 @@ static int show(const struct call *request,
     Hf__Query q = HF__QUERY__INIT;
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = pack_binary(path);
-    q.brief = request->kind != CALL_KIND_SHOW || !query_has(request->query, "details");
-    q.with_text = request->kind == CALL_KIND_SHOW;
+    q.brief = request->kind != ENDPOINT_SHOW || !query_has(request->query, "details");
+    q.with_text = request->kind == ENDPOINT_SHOW;
     q.own = owner != NULL;
     if (owner != NULL)
         q.owner = pack_binary(*owner);
@@ -91,12 +91,12 @@ static int show(const struct call *request,
                                arg);
 }
 
-int query_lock(const struct call *request, struct bytes path, client_reply_cb cb, void *arg)
+int query_lock(const struct http_request *request, struct bytes path, client_reply_cb cb, void *arg)
 {
     return show(request, path, NULL, cb, arg);
 }
 
-int query_own(const struct call *request,
+int query_own(const struct http_request *request,
               struct bytes path,
               struct bytes owner,
               client_reply_cb cb,

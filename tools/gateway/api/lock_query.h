@@ -26,20 +26,23 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit);
  *
  * Return: false, adding nothing, if the lease may already have expired.  The client must then not
  * receive a success response, because another owner may hold the lock. */
-bool add_validity(struct buf *o, const struct call *request, uint64_t deadline_boot_ns);
+bool add_validity(struct buf *o, const struct http_request *request, uint64_t deadline_boot_ns);
 
 /* Return the milliseconds until the deadline, rounded up, or 0 if it has passed. */
 uint64_t wait_left_ms(uint64_t end_boot_ns);
 
 /* Respond with 503 because the lease may have expired before the cluster's response arrived. */
-void respond_lease_expired(struct call *request);
+void respond_lease_expired(struct http_request *request);
 
 /* Query the state of one lock for a request.  The reply lists about a thousand holds at most.
  * Returns the result of client_query(). */
-int query_lock(const struct call *request, struct bytes path, client_reply_cb cb, void *arg);
+int query_lock(const struct http_request *request,
+               struct bytes path,
+               client_reply_cb cb,
+               void *arg);
 
 /* Like query_lock(), but the reply lists only this owner's holds. */
-int query_own(const struct call *request,
+int query_own(const struct http_request *request,
               struct bytes path,
               struct bytes owner,
               client_reply_cb cb,

@@ -27,7 +27,7 @@
 
 struct hold_op {
     struct gateway *gw;
-    struct call *request; /* NULL after the client disconnects. */
+    struct http_request *request; /* NULL after the client disconnects. */
     struct buf path, owner;
     uint64_t token; /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
@@ -49,7 +49,7 @@ static void hold_op_free(struct hold_op *x)
     free(x);
 }
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct hold_op *x = request->op;
     x->request = NULL;
@@ -265,8 +265,8 @@ static void on_result(void *arg, const struct client_result *r)
 /* Send the command, first looking up the token if a release has none.  Takes ownership of `x`. */
 static void begin(struct hold_op *x)
 {
-    struct call *request = x->request;
-    uint64_t granted = grants_take(&x->gw->grants, buf_bytes(&x->path), buf_bytes(&x->owner));
+    struct http_request *request = x->request;
+    uint64_t granted = grant_cache_take(&x->gw->grants, buf_bytes(&x->path), buf_bytes(&x->owner));
     if (!x->renew && x->token == 0) {
         x->token = granted;
         x->token_cached = granted != 0;
@@ -282,7 +282,7 @@ static void begin(struct hold_op *x)
 }
 
 static struct hold_op *
-hold_op_new(struct call *request, struct bytes lock_id, struct bytes owner_id)
+hold_op_new(struct http_request *request, struct bytes lock_id, struct bytes owner_id)
 {
     struct hold_op *x = xcalloc(1, sizeof *x);
     x->gw = request->gw;
@@ -292,7 +292,7 @@ hold_op_new(struct call *request, struct bytes lock_id, struct bytes owner_id)
     return x;
 }
 
-void release_begin(struct call *request,
+void release_begin(struct http_request *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
                    release_error_cb refuse)
@@ -303,7 +303,7 @@ void release_begin(struct call *request,
     begin(x);
 }
 
-static void handle_hold_op(struct call *request, bool renew)
+static void handle_hold_op(struct http_request *request, bool renew)
 {
     struct request_body f;
     unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
@@ -321,12 +321,12 @@ static void handle_hold_op(struct call *request, bool renew)
     request_body_deinit(&f);
 }
 
-void handle_release(struct call *request)
+void handle_release(struct http_request *request)
 {
     handle_hold_op(request, false);
 }
 
-void handle_renew(struct call *request)
+void handle_renew(struct http_request *request)
 {
     handle_hold_op(request, true);
 }

@@ -10,7 +10,7 @@
  * @p: PROBLEM_NO_LOCK, or PROBLEM_OTHER_SUBJECT if another subject acquired the hold.
  * @holder: that hold or another hold of the lock; NULL if the lock is free.
  * @why: the error message. */
-typedef void (*release_error_cb)(struct call *request,
+typedef void (*release_error_cb)(struct http_request *request,
                                  const struct problem *p,
                                  const Hf__Hold *holder,
                                  const char *why);
@@ -20,7 +20,7 @@ typedef void (*release_error_cb)(struct call *request,
  *
  * @owner_id: if empty, release any hold of the client's subject whose owner_id is untruncated (up
  * to 78 encoded bytes; see codec/owner_id.h). */
-void release_begin(struct call *request,
+void release_begin(struct http_request *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
                    release_error_cb refuse);

@@ -101,9 +101,9 @@ static const char *
 parse_lock_id(const struct json_member *v, struct bytes *ret, char *error_buf, size_t n)
 {
     const char *error = parse_string(v, 1, WIRE_PATH_BYTES_MAX, ret, error_buf, n);
-    if (error != NULL || lockid_problem(*ret) == NULL)
+    if (error != NULL || lock_id_validate(*ret) == NULL)
         return error;
-    (void)snprintf(error_buf, n, "is invalid: %s", lockid_problem(*ret));
+    (void)snprintf(error_buf, n, "is invalid: %s", lock_id_validate(*ret));
     return error_buf;
 }
 
@@ -171,7 +171,7 @@ static const char *parse_value(struct request_body *f,
     }
 }
 
-static void refuse(struct call *request, struct bytes field, const char *error)
+static void refuse(struct http_request *request, struct bytes field, const char *error)
 {
     struct buf o = problem_begin(&PROBLEM_BAD_REQUEST, "%.*s %s", (int)field.size,
                                  (const char *)field.data, error);
@@ -180,7 +180,7 @@ static void refuse(struct call *request, struct bytes field, const char *error)
 }
 
 /* Look up and parse one member of the body.  Returns false after sending an error response. */
-static bool parse_member(struct call *request,
+static bool parse_member(struct http_request *request,
                          unsigned allowed,
                          const struct json_member *m,
                          struct request_body *f)
@@ -218,7 +218,7 @@ static struct json_member member_of(const char *name, json_t *v)
     };
 }
 
-static bool parse_object(struct call *request, unsigned allowed, struct request_body *f)
+static bool parse_object(struct http_request *request, unsigned allowed, struct request_body *f)
 {
     json_error_t error;
     const char *name;
@@ -244,11 +244,13 @@ static bool parse_object(struct call *request, unsigned allowed, struct request_
     return true;
 }
 
-static bool
-parse_body(struct call *request, unsigned required, unsigned allowed, struct request_body *f)
+static bool parse_body(struct http_request *request,
+                       unsigned required,
+                       unsigned allowed,
+                       struct request_body *f)
 {
     struct json_member members[FIELDS];
-    int n = json_plain_read(bytes_of(request->body.data, request->body.size), members, FIELDS);
+    int n = json_read_simple(bytes_of(request->body.data, request->body.size), members, FIELDS);
     if (n < 0 && !parse_object(request, allowed, f))
         return false;
     for (int i = 0; i < n; i++)
@@ -263,7 +265,7 @@ parse_body(struct call *request, unsigned required, unsigned allowed, struct req
     return true;
 }
 
-bool request_body_parse(struct call *request,
+bool request_body_parse(struct http_request *request,
                         unsigned required,
                         unsigned optional,
                         struct request_body *ret)

@@ -45,7 +45,7 @@ struct request_body {
  * @optional: FIELD_BIT() mask of the optional members.  All others are rejected.
  * Return: true, and the caller must call request_body_deinit(); or false after sending an error response.
  */
-bool request_body_parse(struct call *request,
+bool request_body_parse(struct http_request *request,
                         unsigned required,
                         unsigned optional,
                         struct request_body *ret);

@@ -91,10 +91,10 @@ struct show {
 
 struct viewer {
     TAILQ_ENTRY(viewer) link;
-    struct call *request; /* NULL after the client disconnects. */
+    struct http_request *request; /* NULL after the client disconnects. */
 };
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct viewer *v = request->op;
     v->request = NULL;
@@ -104,7 +104,7 @@ static void on_gone(struct call *request)
  * interpret 200 as held.
  *
  * @blocker: another held lock that conflicts with this one, or empty. */
-static void respond_free(const struct show *s, struct call *request, struct bytes blocker)
+static void respond_free(const struct show *s, struct http_request *request, struct bytes blocker)
 {
     struct buf o =
         problem_begin(&PROBLEM_FREE, "%s",
@@ -130,7 +130,7 @@ static void add_waiter(struct buf *o, const Hf__Waiter *w)
 }
 
 /* Add the queue of waiters and whether the client may break the lock. */
-static void add_details(struct buf *o, const struct call *request, const Hf__Node *n)
+static void add_details(struct buf *o, const struct http_request *request, const Hf__Node *n)
 {
     json_open_list(o, "queue");
     for (size_t i = 0; i < n->n_waiters; i++)
@@ -139,7 +139,7 @@ static void add_details(struct buf *o, const struct call *request, const Hf__Nod
     json_add_bool(o, "may_break", auth_permits(request, POLICY_BREAK, pack_bytes(n->path)));
 }
 
-static void respond_held(struct show *s, struct call *request, const Hf__Node *n)
+static void respond_held(struct show *s, struct http_request *request, const Hf__Node *n)
 {
     struct buf o = BUF_INIT;
     if (s->held.size == 0) {
@@ -178,10 +178,10 @@ static void show_free(struct show *s)
 }
 
 /* Dequeue the next request whose client is still connected, or return NULL. */
-static struct call *take_viewer(struct show *s)
+static struct http_request *take_viewer(struct show *s)
 {
     struct viewer *v;
-    struct call *request = NULL;
+    struct http_request *request = NULL;
     while (request == NULL && (v = TAILQ_FIRST(&s->viewers)) != NULL) {
         TAILQ_REMOVE(&s->viewers, v, link);
         request = v->request;
@@ -193,7 +193,7 @@ static struct call *take_viewer(struct show *s)
 /* Respond to all requests that the lock is free, naming any other lock that blocks it. */
 static void respond_all_free(struct show *s, const Hf__QueryReply *q)
 {
-    struct call *request;
+    struct http_request *request;
     const Hf__File *file = q != NULL && q->n_nodes == 1 ? q->nodes[0]->file : NULL;
     const Hf__Node *blocker = blocker_of(q, bytes_of(NULL, 0), WIRE_MODE_EXCLUSIVE);
     if (file != NULL) {
@@ -208,7 +208,7 @@ static void respond_all_free(struct show *s, const Hf__QueryReply *q)
 static void on_shown(void *arg, const struct client_reply *reply)
 {
     struct show *s = arg;
-    struct call *request;
+    struct http_request *request;
     const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
     if (reply->status == 0 && n == NULL)
         respond_all_free(s, reply->query);
@@ -221,7 +221,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
     show_free(s);
 }
 
-static void add_viewer(struct show *s, struct call *request)
+static void add_viewer(struct show *s, struct http_request *request)
 {
     struct viewer *v = xmalloc(sizeof *v);
     v->request = request;
@@ -230,7 +230,7 @@ static void add_viewer(struct show *s, struct call *request)
     request->on_gone = on_gone;
 }
 
-void handle_show(struct call *request)
+void handle_show(struct http_request *request)
 {
     struct gateway *gw = request->gw;
     struct bytes path = buf_bytes(&request->lock_id);

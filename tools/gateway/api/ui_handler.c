@@ -33,7 +33,7 @@ static const char *find_type(struct bytes name)
     return NULL;
 }
 
-static void add_security_headers(struct call *request)
+static void add_security_headers(struct http_request *request)
 {
     request_header(request, "Content-Security-Policy", "%s", content_policy);
     request_header(request, "Cross-Origin-Opener-Policy", "same-origin");
@@ -42,7 +42,7 @@ static void add_security_headers(struct call *request)
     request_header(request, "X-Content-Type-Options", "nosniff");
 }
 
-void handle_ui(struct call *request)
+void handle_ui(struct http_request *request)
 {
     struct bytes name = request->path;
     const char *type = "text/html; charset=utf-8";
@@ -52,7 +52,7 @@ void handle_ui(struct call *request)
                     /* Use a relative redirect, because a proxy may add a path prefix. */
                     bytes_str("/ui/"))) {
         request_header(request, "Location", "../ui");
-        call_answer_empty(request, MHD_HTTP_PERMANENT_REDIRECT);
+        request_respond_empty(request, MHD_HTTP_PERMANENT_REDIRECT);
         return;
     }
     if (bytes_equal(name, bytes_str("/ui"))) {

@@ -64,7 +64,7 @@ static bool is_named(const struct json_member *members, int n, struct bytes name
     return false;
 }
 
-int json_plain_read(struct bytes json, struct json_member *ret_members, unsigned max)
+int json_read_simple(struct bytes json, struct json_member *ret_members, unsigned max)
 {
     struct reader r = {json.data, (const uint8_t *)json.data + json.size};
     int n = 0;

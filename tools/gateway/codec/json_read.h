@@ -28,6 +28,6 @@ struct json_member {
  *
  * Return: the number of members, or -1 if the object is not simple or has more than `max` members.
  */
-int json_plain_read(struct bytes json, struct json_member *ret_members, unsigned max);
+int json_read_simple(struct bytes json, struct json_member *ret_members, unsigned max);
 
 #endif

@@ -27,7 +27,7 @@ static const char *const messages[] = {
     [LOCK_NAME_TOO_DEEP] = "a lock_id may have " PARTS_MAX " components at most",
 };
 
-const char *lockid_problem(struct bytes id)
+const char *lock_id_validate(struct bytes id)
 {
     bool is_tree =
         /* The tree lock of the root is not a valid lock_id. */

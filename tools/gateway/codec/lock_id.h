@@ -5,6 +5,6 @@
 #include "raftstore/base/bytes.h"
 
 /* Return NULL if the lock_id is valid, or a static error message. */
-const char *lockid_problem(struct bytes id);
+const char *lock_id_validate(struct bytes id);
 
 #endif

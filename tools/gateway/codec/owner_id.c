@@ -39,7 +39,7 @@ static int hex(uint8_t c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-int percent_undo(struct buf *out, struct bytes in)
+int percent_decode(struct buf *out, struct bytes in)
 {
     const uint8_t *p = in.data, *end = p + in.size, *percent;
     while (p < end && (percent = memchr(p, '%', (size_t)(end - p))) != NULL) {
@@ -121,7 +121,7 @@ void owner_show(struct bytes owner, struct buf *out)
 {
     struct bytes id;
     struct buf text = BUF_INIT;
-    if (id_part(owner, &id) && percent_undo(&text, id) == 0)
+    if (id_part(owner, &id) && percent_decode(&text, id) == 0)
         owner = bytes_of(text.data, text.size);
     buf_add(out, owner.data, owner.size);
     buf_deinit(&text);
@@ -137,7 +137,7 @@ bool owner_is_of(struct bytes owner, struct bytes subject)
 {
     struct bytes id;
     struct buf text = BUF_INIT, made = BUF_INIT;
-    bool is = id_part(owner, &id) && id.size > 0 && percent_undo(&text, id) == 0;
+    bool is = id_part(owner, &id) && id.size > 0 && percent_decode(&text, id) == 0;
     if (is) {
         owner_make(subject, bytes_of(text.data, text.size), &made);
         is = bytes_equal(bytes_of(made.data, made.size), owner);

@@ -37,6 +37,6 @@ void percent_add(struct buf *out, struct bytes in, const char *also);
 /* Percent-decode `in` and append the result.
  *
  * Return: 0, or -EINVAL if a '%' is not followed by two hexadecimal digits. */
-int percent_undo(struct buf *out, struct bytes in);
+int percent_decode(struct buf *out, struct bytes in);
 
 #endif

@@ -59,7 +59,7 @@ int cursor_read(struct bytes text, struct buf *out)
         return 0;
     if (p[0] == '~')
         return base64url_decode(bytes_of(p + 1, text.size - 1), out);
-    return percent_undo(out, text);
+    return percent_decode(out, text);
 }
 
 /* ---- Parameters ------------------------------------------------------------------------ */
@@ -71,7 +71,7 @@ static int form_decode(struct bytes text, struct buf *out)
     for (size_t i = 0; i < spaced.size; i++)
         if (spaced.data[i] == '+')
             spaced.data[i] = ' ';
-    int rv = percent_undo(out, content(&spaced));
+    int rv = percent_decode(out, content(&spaced));
     buf_deinit(&spaced);
     return rv;
 }

@@ -27,7 +27,7 @@
 
 /* Parse and authorize a FleetLock request and set its lock_id.  Returns false after sending an
  * error response. */
-static bool read_machine(struct call *request, struct fleet_body *ret)
+static bool read_machine(struct http_request *request, struct fleetlock_body *ret)
 {
     const char *header =
         MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, "fleet-lock-protocol");
@@ -36,7 +36,7 @@ static bool read_machine(struct call *request, struct fleet_body *ret)
                         "the required header 'fleet-lock-protocol: true' is missing");
         return false;
     }
-    const char *error = fleet_body_read(&request->body, ret);
+    const char *error = fleetlock_body_read(&request->body, ret);
     if (error != NULL) {
         problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
         return false;
@@ -45,16 +45,16 @@ static bool read_machine(struct call *request, struct fleet_body *ret)
     buf_add(&request->lock_id, ret->group.data, ret->group.size);
     error = lock_name_is_tree(buf_bytes(&request->lock_id))
                 ? "the name is reserved for the tree lock of all groups"
-                : lockid_problem(buf_bytes(&request->lock_id));
+                : lock_id_validate(buf_bytes(&request->lock_id));
     if (error != NULL)
         problem_respond(request, &PROBLEM_BAD_LOCK_ID, "invalid group name: %s", error);
     bool may = error == NULL && auth_require_change(request, buf_bytes(&request->lock_id), ret->id);
     if (!may)
-        fleet_body_deinit(ret);
+        fleetlock_body_deinit(ret);
     return may;
 }
 
-static void refuse_slot(struct call *request, const Hf__Hold *holder, const char *why)
+static void refuse_slot(struct http_request *request, const Hf__Hold *holder, const char *why)
 {
     struct buf machine = BUF_INIT;
     if (holder != NULL)
@@ -71,25 +71,25 @@ static void refuse_slot(struct call *request, const Hf__Hold *holder, const char
     buf_deinit(&machine);
 }
 
-void handle_pre_reboot(struct call *request)
+void handle_pre_reboot(struct http_request *request)
 {
     const struct options *o = request->gw->options;
-    struct fleet_body machine;
+    struct fleetlock_body machine;
     if (!read_machine(request, &machine))
         return;
     const struct acquire_params params = {
         .note = bytes_str("reboots"),
         .ttl_ms = o->fleetlock_lease_ms,
         .mode = WIRE_MODE_EXCLUSIVE,
-        .limit = fleet_slots_of(&o->fleetlock_slots, machine.group),
+        .limit = fleetlock_slots_of(&o->fleetlock_slots, machine.group),
     };
     acquire_begin(request, buf_bytes(&request->lock_id), machine.id, &params, refuse_slot);
-    fleet_body_deinit(&machine);
+    fleetlock_body_deinit(&machine);
 }
 
 /* Handle a steady-state request that released nothing.  It succeeds unless another subject holds
  * the machine's slot. */
-static void respond_steady(struct call *request,
+static void respond_steady(struct http_request *request,
                            const struct problem *p,
                            const Hf__Hold *holder,
                            const char *why)
@@ -105,11 +105,11 @@ static void respond_steady(struct call *request,
     request_respond_json(request, 200, &o);
 }
 
-void handle_steady_state(struct call *request)
+void handle_steady_state(struct http_request *request)
 {
-    struct fleet_body machine;
+    struct fleetlock_body machine;
     if (!read_machine(request, &machine))
         return;
     release_begin(request, buf_bytes(&request->lock_id), machine.id, respond_steady);
-    fleet_body_deinit(&machine);
+    fleetlock_body_deinit(&machine);
 }

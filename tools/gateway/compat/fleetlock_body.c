@@ -12,7 +12,7 @@ static struct bytes text_of(const json_t *object, const char *name)
     return bytes_of(json_string_value(value), json_string_length(value));
 }
 
-static const char *parse_params(struct fleet_body *b)
+static const char *parse_params(struct fleetlock_body *b)
 {
     const json_t *machine = json_object_get(b->root, "client_params");
     if (b->root == NULL)
@@ -23,14 +23,14 @@ static const char *parse_params(struct fleet_body *b)
     b->group = text_of(machine, "group");
     if (b->id.size == 0 || b->id.size > FLEETLOCK_ID_BYTES_MAX)
         return "client_params.id must be a string of 1 to 1024 bytes";
-    if (!fleet_group_valid(b->group))
+    if (!fleetlock_group_valid(b->group))
         return "client_params.group must be a string of letters, digits, dots and hyphens";
     return NULL;
 }
 
-const char *fleet_body_read(struct buf *body, struct fleet_body *ret)
+const char *fleetlock_body_read(struct buf *body, struct fleetlock_body *ret)
 {
-    struct fleet_body b = {0};
+    struct fleetlock_body b = {0};
     const char *error = text_file_clean(body);
     if (error != NULL)
         return error;
@@ -38,13 +38,13 @@ const char *fleet_body_read(struct buf *body, struct fleet_body *ret)
         b.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
     error = parse_params(&b);
     if (error != NULL)
-        fleet_body_deinit(&b);
+        fleetlock_body_deinit(&b);
     else
         *ret = b;
     return error;
 }
 
-void fleet_body_deinit(struct fleet_body *b)
+void fleetlock_body_deinit(struct fleetlock_body *b)
 {
     json_decref(b->root);
     b->root = NULL;

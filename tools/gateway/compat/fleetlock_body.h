@@ -10,16 +10,16 @@
 
 #define FLEETLOCK_ID_BYTES_MAX 1024u
 
-struct fleet_body {
+struct fleetlock_body {
     struct json_t *root; /* Owns the strings. */
     struct bytes id;     /* 1..FLEETLOCK_ID_BYTES_MAX bytes. */
-    struct bytes group;  /* Validated by fleet_group_valid(). */
+    struct bytes group;  /* Validated by fleetlock_group_valid(). */
 };
 
 /* Parse a FleetLock request body, which text_file_clean() modifies in place.
  *
- * Return: NULL, and the caller must call fleet_body_deinit(); or a static error message. */
-const char *fleet_body_read(struct buf *body, struct fleet_body *ret);
-void fleet_body_deinit(struct fleet_body *b);
+ * Return: NULL, and the caller must call fleetlock_body_deinit(); or a static error message. */
+const char *fleetlock_body_read(struct buf *body, struct fleetlock_body *ret);
+void fleetlock_body_deinit(struct fleetlock_body *b);
 
 #endif

@@ -24,15 +24,17 @@
 
 /* Respond with the holder in Terraform's LockInfo format.  Terraform displays only the ID, so if
  * there is no holder, the ID carries the error message. */
-static void
-respond_locked(struct call *request, unsigned status, const Hf__Hold *holder, const char *why)
+static void respond_locked(struct http_request *request,
+                           unsigned status,
+                           const Hf__Hold *holder,
+                           const char *why)
 {
     struct buf o = json_begin(), owner = BUF_INIT;
     if (holder != NULL) {
         owner_show(pack_bytes(holder->owner), &owner);
         (void)json_add_bytes(&o, "ID", buf_bytes(&owner));
         json_add_instant(&o, "Created", holder->since_wall_ms);
-        state_info_add(&o, pack_bytes(holder->note));
+        terraform_lock_info_add(&o, pack_bytes(holder->note));
     } else {
         json_add_text(&o, "ID",
                       why != NULL ? why
@@ -42,32 +44,32 @@ respond_locked(struct call *request, unsigned status, const Hf__Hold *holder, co
     request_respond_json(request, status, &o);
 }
 
-static void refuse_lock(struct call *request, const Hf__Hold *holder, const char *why)
+static void refuse_lock(struct http_request *request, const Hf__Hold *holder, const char *why)
 {
     respond_locked(request, MHD_HTTP_LOCKED, holder, why);
 }
 
 /* Parse and authorize a Terraform request.  Returns false after sending an error response. */
-static bool read_info(struct call *request, struct state_info *ret)
+static bool read_info(struct http_request *request, struct terraform_lock_info *ret)
 {
-    const char *error = state_info_read(&request->body, ret);
+    const char *error = terraform_lock_info_read(&request->body, ret);
     if (error != NULL) {
         problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
         return false;
     }
     if (auth_require_change(request, buf_bytes(&request->lock_id), ret->id))
         return true;
-    state_info_deinit(ret);
+    terraform_lock_info_deinit(ret);
     return false;
 }
 
-void handle_terraform_lock(struct call *request)
+void handle_terraform_lock(struct http_request *request)
 {
-    struct state_info info;
+    struct terraform_lock_info info;
     struct buf note = BUF_INIT;
     if (!read_info(request, &info))
         return;
-    state_info_note(&info, &note);
+    terraform_lock_info_note(&info, &note);
     const struct acquire_params params = {
         .note = buf_bytes(&note),
         .ttl_ms = request->gw->options->terraform_lease_ms,
@@ -80,12 +82,12 @@ void handle_terraform_lock(struct call *request)
                         "the ID is missing: the gateway locks state but does not store it; point "
                         "`address` at a state server");
     buf_deinit(&note);
-    state_info_deinit(&info);
+    terraform_lock_info_deinit(&info);
 }
 
 /* Handle an unlock that released nothing.  Unlocking a free lock succeeds, because the request may
  * be a retry. */
-static void respond_unlocked(struct call *request,
+static void respond_unlocked(struct http_request *request,
                              const struct problem *p,
                              const Hf__Hold *holder,
                              const char *why)
@@ -107,11 +109,11 @@ static void respond_unlocked(struct call *request,
     }
 }
 
-void handle_terraform_unlock(struct call *request)
+void handle_terraform_unlock(struct http_request *request)
 {
-    struct state_info info;
+    struct terraform_lock_info info;
     if (!read_info(request, &info))
         return;
     release_begin(request, buf_bytes(&request->lock_id), info.id, respond_unlocked);
-    state_info_deinit(&info);
+    terraform_lock_info_deinit(&info);
 }

@@ -11,7 +11,7 @@
 static const char *const members[] = {"Who", "Operation", "Version", "Info", "Path"};
 #define MEMBERS (sizeof members / sizeof members[0])
 
-static const char *parse_id(struct state_info *info)
+static const char *parse_id(struct terraform_lock_info *info)
 {
     const json_t *id = json_object_get(info->root, "ID");
     if (!json_is_object(info->root))
@@ -19,31 +19,31 @@ static const char *parse_id(struct state_info *info)
     if (id != NULL && !json_is_string(id))
         return "ID must be a string";
     info->id = bytes_of(json_string_value(id), json_string_length(id));
-    return info->id.size > STATE_ID_BYTES_MAX ? "ID must have at most 64 bytes" : NULL;
+    return info->id.size > TERRAFORM_ID_BYTES_MAX ? "ID must have at most 64 bytes" : NULL;
 }
 
-const char *state_info_read(struct buf *body, struct state_info *ret)
+const char *terraform_lock_info_read(struct buf *body, struct terraform_lock_info *ret)
 {
-    struct state_info info = {0};
+    struct terraform_lock_info info = {0};
     const char *error = text_file_clean(body);
     if (error == NULL && body->size > 0) {
         info.root = json_loadb((const char *)body->data, body->size, JSON_REJECT_DUPLICATES, NULL);
         error = parse_id(&info);
     }
     if (error != NULL)
-        state_info_deinit(&info);
+        terraform_lock_info_deinit(&info);
     else
         *ret = info;
     return error;
 }
 
-void state_info_deinit(struct state_info *info)
+void terraform_lock_info_deinit(struct terraform_lock_info *info)
 {
     json_decref(info->root);
     info->root = NULL;
 }
 
-void state_info_note(const struct state_info *info, struct buf *out)
+void terraform_lock_info_note(const struct terraform_lock_info *info, struct buf *out)
 {
     struct buf o = json_begin();
     for (unsigned i = 0; i < MEMBERS; i++) {
@@ -60,7 +60,7 @@ void state_info_note(const struct state_info *info, struct buf *out)
     buf_deinit(&o);
 }
 
-void state_info_add(struct buf *object, struct bytes note)
+void terraform_lock_info_add(struct buf *object, struct bytes note)
 {
     json_t *root = note.size > 0 ? json_loadb(note.data, note.size, 0, NULL) : NULL;
     for (unsigned i = 0; i < MEMBERS && json_is_object(root); i++) {

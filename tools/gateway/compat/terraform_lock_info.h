@@ -10,25 +10,25 @@
 
 #include "raftstore/base/buf.h"
 
-#define STATE_ID_BYTES_MAX 64u /* Short enough that the owner_id is not truncated. */
+#define TERRAFORM_ID_BYTES_MAX 64u /* Short enough that the owner_id is not truncated. */
 
-struct state_info {
+struct terraform_lock_info {
     struct json_t *root; /* Owns the ID. */
-    struct bytes id;     /* Up to STATE_ID_BYTES_MAX bytes; empty if absent. */
+    struct bytes id;     /* Up to TERRAFORM_ID_BYTES_MAX bytes; empty if absent. */
 };
 
 /* Parse a LockInfo request body, which text_file_clean() modifies in place.  An empty body has no
  * ID.
  *
- * Return: NULL, and the caller must call state_info_deinit(); or a static error message. */
-const char *state_info_read(struct buf *body, struct state_info *ret);
-void state_info_deinit(struct state_info *info);
+ * Return: NULL, and the caller must call terraform_lock_info_deinit(); or a static error message. */
+const char *terraform_lock_info_read(struct buf *body, struct terraform_lock_info *ret);
+void terraform_lock_info_deinit(struct terraform_lock_info *info);
 
 /* Append the lock note for a LockInfo, at most WIRE_NOTE_BYTES_MAX bytes. */
-void state_info_note(const struct state_info *info, struct buf *out);
+void terraform_lock_info_note(const struct terraform_lock_info *info, struct buf *out);
 
 /* Add the LockInfo members stored in a note to an open JSON object.  The note may be arbitrary
  * text, because other programs can hold the lock. */
-void state_info_add(struct buf *object, struct bytes note);
+void terraform_lock_info_add(struct buf *object, struct bytes note);
 
 #endif

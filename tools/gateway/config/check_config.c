@@ -17,12 +17,12 @@
 static void check_addresses(const struct options *o)
 {
     if (o->listen.host[0] != '\0') {
-        option_reader_go_to("listen", 0);
+        option_reader_locate("listen", 0);
         /* options_parse() checks the loopback rule. */
         option_check_listen("--listen", &o->listen, NULL);
     }
     if (o->cluster != NULL) {
-        option_reader_go_to("cluster", 0);
+        option_reader_locate("cluster", 0);
         option_check_reach_all("--cluster", o->cluster);
     }
 }
@@ -30,15 +30,15 @@ static void check_addresses(const struct options *o)
 static void check_certificates(const struct options *o)
 {
     if (o->cluster_tls != NULL) {
-        option_reader_go_to("tls", 0);
+        option_reader_locate("tls", 0);
         tls_context_unref(tls_check_directory("--tls", o->cluster_tls));
     }
     if (o->tls_cert != NULL && o->tls_key != NULL) {
-        option_reader_go_to("tls-cert", 0);
+        option_reader_locate("tls-cert", 0);
         tls_check_pair("--tls-cert", o->tls_cert, o->tls_key);
     }
-    option_reader_go_to("jwks-ca", 0);
-    tls_check_authorities("--jwks-ca", o->jwks_ca);
+    option_reader_locate("jwks-ca", 0);
+    tls_check_ca_bundle("--jwks-ca", o->jwks_ca);
 }
 
 static void check_key_file(const struct jwks_place *place)
@@ -52,8 +52,8 @@ static void check_key_file(const struct jwks_place *place)
         return;
     for (size_t i = 0; i < jwks_n_skipped(keys); i++)
         if (!jwks_skipped(keys, i)->encrypts)
-            option_doubt("--jwks: the key %s can't be used: %s", jwks_skipped(keys, i)->name,
-                         jwks_skipped(keys, i)->reason);
+            option_warn("--jwks: the key %s can't be used: %s", jwks_skipped(keys, i)->name,
+                        jwks_skipped(keys, i)->reason);
     if (jwks_n_usable(keys) == 0)
         (void)option_refuse("--jwks: %s has no key that can verify access tokens", place->location);
     jwks_free(keys);
@@ -66,13 +66,13 @@ static void check_keys(const struct options *o)
     char *message = NULL;
     if (o->jwks == NULL)
         return;
-    option_reader_go_to("jwks", 0);
+    option_reader_locate("jwks", 0);
     if (jwks_place_check(&place, &error) < 0)
         (void)option_refuse_url("jwks", o->jwks, error);
     else if (!jwks_location_is_url(o->jwks))
         check_key_file(&place);
     if (o->jwks_token_file != NULL) {
-        option_reader_go_to("jwks-token-file", 0);
+        option_reader_locate("jwks-token-file", 0);
         option_check_result("--jwks-token-file", jwks_token_check(o->jwks_token_file, &message),
                             &message);
     }
@@ -84,7 +84,7 @@ static void check_passwords(const struct options *o)
     char *why = NULL;
     if (o->passwords == NULL)
         return;
-    option_reader_go_to("passwords", 0);
+    option_reader_locate("passwords", 0);
     int rv = passwords_load(o->passwords, &passwords, &why);
     char *message = rv < 0 ? xasprintf("%s: %s", o->passwords, why) : NULL;
     option_check_result("--passwords", rv, &message);
@@ -103,12 +103,12 @@ static void check_telemetry(const struct options *o)
         .service = "holdfast-gateway",
     };
     if (o->audit != NULL && strcmp(o->audit, "-") != 0) {
-        option_reader_go_to("audit", 0);
+        option_reader_locate("audit", 0);
         option_check_append("--audit", o->audit);
     }
-    option_reader_go_to("otlp-ca", 0);
-    tls_check_authorities("--otlp-ca", o->otlp_ca);
-    option_reader_go_to("otlp-headers", 0);
+    option_reader_locate("otlp-ca", 0);
+    tls_check_ca_bundle("--otlp-ca", o->otlp_ca);
+    option_reader_locate("otlp-headers", 0);
     otlp_check_headers("--otlp-headers", o->otlp_headers);
     option_set_place(NULL, 0);
     otlp_check(NULL, &otlp);
@@ -121,7 +121,7 @@ void check_gateway_config(const struct options *o)
     check_keys(o);
     check_passwords(o);
     if (o->policy != NULL) {
-        option_reader_go_to("policy", 0);
+        option_reader_locate("policy", 0);
         policy_check("--policy", o->policy);
     }
     check_telemetry(o);

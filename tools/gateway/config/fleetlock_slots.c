@@ -3,7 +3,7 @@
 #include "raftstore/base/duration.h"
 #include "raftstore/wire/codes.h"
 
-bool fleet_group_valid(struct bytes name)
+bool fleetlock_group_valid(struct bytes name)
 {
     const uint8_t *p = name.data;
     for (size_t i = 0; i < name.size; i++) {
@@ -14,7 +14,7 @@ bool fleet_group_valid(struct bytes name)
     return name.size > 0;
 }
 
-static struct fleetlock_group *find(const struct fleet_slots *slots, struct bytes name)
+static struct fleetlock_group *find(const struct fleetlock_slot_table *slots, struct bytes name)
 {
     for (unsigned i = 0; i < slots->n_groups; i++)
         if (bytes_equal(slots->groups[i].name, name))
@@ -22,7 +22,7 @@ static struct fleetlock_group *find(const struct fleet_slots *slots, struct byte
     return NULL;
 }
 
-const char *fleet_slots_add(struct fleet_slots *slots, const char *text)
+const char *fleetlock_slots_add(struct fleetlock_slot_table *slots, const char *text)
 {
     const char *equals = strchr(text, '=');
     struct bytes name = bytes_of(text, equals != NULL ? (size_t)(equals - text) : 0);
@@ -34,10 +34,10 @@ const char *fleet_slots_add(struct fleet_slots *slots, const char *text)
         slots->others = (uint32_t)n;
         return NULL;
     }
-    if (!fleet_group_valid(name))
+    if (!fleetlock_group_valid(name))
         return "a group name may contain only letters, digits, dots and hyphens";
     struct fleetlock_group *group = find(slots, name);
-    if (group == NULL && slots->n_groups == FLEET_GROUPS_MAX)
+    if (group == NULL && slots->n_groups == FLEETLOCK_GROUPS_MAX)
         return "too many groups: the maximum is 64";
     if (group == NULL)
         group = &slots->groups[slots->n_groups++];
@@ -45,7 +45,7 @@ const char *fleet_slots_add(struct fleet_slots *slots, const char *text)
     return NULL;
 }
 
-uint32_t fleet_slots_of(const struct fleet_slots *slots, struct bytes group)
+uint32_t fleetlock_slots_of(const struct fleetlock_slot_table *slots, struct bytes group)
 {
     const struct fleetlock_group *found = find(slots, group);
     return found != NULL ? found->n : slots->others != 0 ? slots->others : 1;

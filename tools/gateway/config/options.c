@@ -88,8 +88,9 @@ enum {
 
 static const struct option_row rows[] = {
     {OPT_CONFIG, "config", "FILE", "read options from FILE; the command line overrides",
-     OPTION_TYPED},
-    {OPT_CHECK, "check", NULL, "check the options and their files, then exit", OPTION_TYPED},
+     OPTION_COMMAND_LINE_ONLY},
+    {OPT_CHECK, "check", NULL, "check the options and their files, then exit",
+     OPTION_COMMAND_LINE_ONLY},
     {OPT_LISTEN, "listen", "HOST:PORT", "listen on this address"},
     {OPT_CLUSTER, "cluster", "HOST:PORT,...", "connect to the nodes at these client addresses"},
     {OPT_CLUSTER_TLS, "tls", "DIR", "use TLS to the nodes, with the certificates in DIR"},
@@ -131,8 +132,8 @@ static const struct option_row rows[] = {
     {OPT_OTLP_HEADERS, "otlp-headers", "FILE", "send the HTTP headers in FILE to the collector"},
     {OPT_TRACE_RATIO, "trace-ratio", "N", "sample this fraction of new traces, 0 to 1 (0)"},
     {OPT_LOG_LEVEL, "log-level", "LEVEL", "log at level error, warn, info or debug (info)"},
-    {OPT_VERSION, "version", NULL, "print the version", OPTION_TYPED},
-    {OPT_HELP, "help", NULL, "print this text", OPTION_TYPED},
+    {OPT_VERSION, "version", NULL, "print the version", OPTION_COMMAND_LINE_ONLY},
+    {OPT_HELP, "help", NULL, "print this text", OPTION_COMMAND_LINE_ONLY},
     {0},
 };
 
@@ -265,7 +266,7 @@ static int one_option(int option, const char *value, struct options *o)
         o->leeway_s = (uint32_t)(n / 1000);
         return -1;
     case OPT_FLEETLOCK_SLOTS:
-        error = fleet_slots_add(&o->fleetlock_slots, value);
+        error = fleetlock_slots_add(&o->fleetlock_slots, value);
         return error == NULL ? -1 : option_refuse("--fleetlock-slots %s: %s", value, error);
     case OPT_FLEETLOCK_LEASE:
         return lease("fleetlock-lease", value, &o->fleetlock_lease_ms);
@@ -369,7 +370,7 @@ static int rule_no_auth(const struct options *o)
 static int rule_spans(const struct options *o)
 {
     const char *error = NULL;
-    option_reader_go_to("otlp", 0);
+    option_reader_locate("otlp", 0);
     if (o->otlp != NULL && otlp_check_url(o->otlp, o->insecure, &error) < 0)
         return option_refuse_url("otlp", o->otlp, error);
     if (o->otlp == NULL && !otel_wants_spans() &&
@@ -417,7 +418,7 @@ int options_parse(int argc, char **argv, struct options *ret)
     if (code < 0 && !ret->no_auth && ret->jwks == NULL && ret->issuer != NULL)
         ret->jwks = openid_configuration_url(ret->issuer); /* Never freed. */
     for (unsigned i = 0; i < sizeof rules / sizeof rules[0] && code < 0; i++) {
-        option_reader_go_to(NULL, 0);
+        option_reader_locate(NULL, 0);
         code = rules[i](ret);
     }
     return code;

@@ -45,7 +45,7 @@ struct options {
     const char *otlp_headers; /* File of HTTP headers for the collector, or NULL. */
     double trace_ratio;       /* Fraction of new traces to sample; OTLP_RATIO_NONE if unset. */
     struct origins origins;   /* Allowed CORS origins; empty with no_auth. */
-    struct fleet_slots fleetlock_slots;
+    struct fleetlock_slot_table fleetlock_slots;
     uint64_t fleetlock_lease_ms; /* Lease duration of a FleetLock reboot slot. */
     uint64_t terraform_lease_ms; /* Lease duration of a Terraform state lock. */
     bool no_auth;                /* Disable authentication. */

@@ -77,7 +77,7 @@ const char *origins_add(struct origins *origins, const char *text)
     return error;
 }
 
-bool origins_name(const struct origins *origins, const char *origin)
+bool origins_contains(const struct origins *origins, const char *origin)
 {
     for (unsigned i = 0; i < origins->n; i++)
         if (strcmp(origin, origins->list[i]) == 0)

@@ -30,6 +30,6 @@ static inline bool origins_some(const struct origins *origins)
 }
 
 /* Return true if the value of an Origin header is listed explicitly.  "*" does not match. */
-bool origins_name(const struct origins *origins, const char *origin);
+bool origins_contains(const struct origins *origins, const char *origin);
 
 #endif

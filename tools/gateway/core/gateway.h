@@ -57,7 +57,7 @@ struct gateway {
     struct tls_context *tls;       /* For connections to the nodes; NULL for plaintext. */
     struct client *client;         /* Cluster client with a session, for commands and queries. */
     struct client_outage outage;   /* Tracks cluster outages seen by `client`. */
-    struct authenticator *guard;           /* Checks access tokens, policy and rate limits. */
+    struct authenticator *guard;   /* Checks access tokens, policy and rate limits. */
     struct server *server;         /* The HTTP server. */
     struct streams *streams;       /* Open server-sent event streams. */
     struct metrics *metrics;
@@ -79,7 +79,7 @@ struct gateway {
     uint64_t n_runs;                      /* Number of completed MHD_run() calls. */
     struct show *
         shows[GATEWAY_SHOWS]; /* The latest in-flight lock query for each path hash (api/show.c). */
-    struct grants grants;     /* Fencing tokens of recent grants. */
+    struct grant_cache grants; /* Fencing tokens of recent grants. */
     bool draining;       /* The gateway is shutting down and only finishes accepted requests. */
     unsigned n_commands; /* Cluster operations still in flight after their HTTP request ended. */
     void (*on_stopped)(void *arg); /* Called after gateway_stop(), once everything is closed. */

@@ -11,12 +11,12 @@ static uint64_t key_of(struct bytes path, struct bytes owner)
 
 /* Return the cache slot for a key.  The high bits are folded in because FNV mixes its low bits
  * poorly. */
-static struct grant *slot_of(struct grants *g, uint64_t key)
+static struct grant *slot_of(struct grant_cache *g, uint64_t key)
 {
-    return &g->places[(key ^ key >> 32) % GRANTS_PLACES];
+    return &g->places[(key ^ key >> 32) % GRANT_CACHE_SLOTS];
 }
 
-uint64_t grants_take(struct grants *g, struct bytes path, struct bytes owner)
+uint64_t grant_cache_take(struct grant_cache *g, struct bytes path, struct bytes owner)
 {
     uint64_t key = key_of(path, owner);
     struct grant *slot = slot_of(g, key);
@@ -26,7 +26,7 @@ uint64_t grants_take(struct grants *g, struct bytes path, struct bytes owner)
     return token;
 }
 
-void grants_add(struct grants *g, struct bytes path, struct bytes owner, uint64_t token)
+void grant_cache_add(struct grant_cache *g, struct bytes path, struct bytes owner, uint64_t token)
 {
     uint64_t key = key_of(path, owner);
     struct grant *slot = slot_of(g, key);

@@ -11,21 +11,21 @@
 
 #include <stdint.h>
 
-#define GRANTS_PLACES 8192u
+#define GRANT_CACHE_SLOTS 8192u
 
-struct grants {
+struct grant_cache {
     struct grant {
         uint64_t key; /* Hash of the path and the owner. */
         uint64_t token;
-    } places[GRANTS_PLACES];
+    } places[GRANT_CACHE_SLOTS];
 };
 
 /* Remove and return the cached fencing token for this path and owner, or return 0 if there is none.
  * The entry is removed because the caller is about to release or renew the hold. */
-uint64_t grants_take(struct grants *g, struct bytes path, struct bytes owner);
+uint64_t grant_cache_take(struct grant_cache *g, struct bytes path, struct bytes owner);
 
 /* Record the fencing token that an acquire returned.  If the same token is already cached, the
  * acquire renewed the hold, and the entry is removed. */
-void grants_add(struct grants *g, struct bytes path, struct bytes owner, uint64_t token);
+void grant_cache_add(struct grant_cache *g, struct bytes path, struct bytes owner, uint64_t token);
 
 #endif

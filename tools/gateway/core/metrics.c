@@ -12,7 +12,7 @@ const char *endpoint_name(enum endpoint_kind kind)
 {
     static const char *const names[N_ENDPOINTS] = {
         [ENDPOINT_OTHER] = "other",
-        [CALL_KIND_ACQUIRE] = "acquire",
+        [ENDPOINT_ACQUIRE] = "acquire",
         [ENDPOINT_ACQUIRE_ANY] = "acquire_any",
         [ENDPOINT_RELEASE] = "release",
         [ENDPOINT_RENEW] = "renew",
@@ -21,7 +21,7 @@ const char *endpoint_name(enum endpoint_kind kind)
         [ENDPOINT_STEADY_STATE] = "steady_state",
         [ENDPOINT_TERRAFORM_LOCK] = "terraform_lock",
         [ENDPOINT_TERRAFORM_UNLOCK] = "terraform_unlock",
-        [CALL_KIND_SHOW] = "show",
+        [ENDPOINT_SHOW] = "show",
         [ENDPOINT_LIST] = "list",
         [ENDPOINT_EVENTS] = "events",
         [ENDPOINT_HEALTH] = "healthz",
@@ -34,7 +34,10 @@ const char *endpoint_name(enum endpoint_kind kind)
     return names[kind];
 }
 
-void metrics_answered(struct metrics *m, enum endpoint_kind kind, unsigned status, uint64_t took_ns)
+void metrics_record_response(struct metrics *m,
+                             enum endpoint_kind kind,
+                             unsigned status,
+                             uint64_t took_ns)
 {
     double seconds = (double)took_ns / (double)NS_PER_S;
     unsigned i = 0;

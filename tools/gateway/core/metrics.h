@@ -8,7 +8,7 @@
 
 enum endpoint_kind {
     ENDPOINT_OTHER = 0, /* Unknown path or method. */
-    CALL_KIND_ACQUIRE,
+    ENDPOINT_ACQUIRE,
     ENDPOINT_ACQUIRE_ANY,
     ENDPOINT_RELEASE,
     ENDPOINT_RENEW,
@@ -17,7 +17,7 @@ enum endpoint_kind {
     ENDPOINT_STEADY_STATE,
     ENDPOINT_TERRAFORM_LOCK,
     ENDPOINT_TERRAFORM_UNLOCK,
-    CALL_KIND_SHOW,
+    ENDPOINT_SHOW,
     ENDPOINT_LIST,
     ENDPOINT_EVENTS,
     ENDPOINT_HEALTH,
@@ -51,10 +51,10 @@ struct metrics {
 };
 
 /* Record the status and duration of a completed request. */
-void metrics_answered(struct metrics *m,
-                      enum endpoint_kind kind,
-                      unsigned status,
-                      uint64_t took_ns);
+void metrics_record_response(struct metrics *m,
+                             enum endpoint_kind kind,
+                             unsigned status,
+                             uint64_t took_ns);
 
 void metrics_write(const struct metrics *m, struct buf *out);
 

@@ -14,17 +14,17 @@
 /* A request that waits for a JWKS refresh.  Outlives the request if the client disconnects. */
 struct keys_wait {
     struct jwks_waiter waiter;
-    struct call *request; /* NULL after the client disconnects. */
-    void (*next)(struct call *request);
+    struct http_request *request; /* NULL after the client disconnects. */
+    void (*next)(struct http_request *request);
 };
 
-static const char *header(const struct call *request, const char *name)
+static const char *header(const struct http_request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, name);
 }
 
 /* Add the client address, such as "192.0.2.1:4711", to an audit record. */
-static void add_client(struct buf *line, const struct call *request)
+static void add_client(struct buf *line, const struct http_request *request)
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(request->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
@@ -42,7 +42,7 @@ static void add_client(struct buf *line, const struct call *request)
 }
 
 /* Add the subject, client address and trace ID to an audit record. */
-static void add_caller(struct buf *line, const struct call *request)
+static void add_caller(struct buf *line, const struct http_request *request)
 {
     char id[TRACE_ID_HEX + 1];
     if (request->caller != NULL)
@@ -51,7 +51,7 @@ static void add_caller(struct buf *line, const struct call *request)
     audit_text(line, "trace_id", trace_hex(request->trace.trace_id, TRACE_ID_BYTES, id));
 }
 
-void auth_audit_denial(const struct call *request,
+void auth_audit_denial(const struct http_request *request,
                        const char *what,
                        struct bytes lock_id,
                        const char *reason)
@@ -68,7 +68,7 @@ void auth_audit_denial(const struct call *request,
     audit_end(audit);
 }
 
-void auth_audit_break(const struct call *request,
+void auth_audit_break(const struct http_request *request,
                       struct bytes lock_id,
                       uint64_t token,
                       struct bytes reason)
@@ -89,8 +89,10 @@ void auth_audit_break(const struct call *request,
 
 /* Send the error response for an authentication, authorization or rate limit failure.  `what` (the
  * policy verb or request kind) and `lock_id` are for the audit log. */
-static void
-refuse(struct call *request, const struct guard_refusal *r, const char *what, struct bytes lock_id)
+static void refuse(struct http_request *request,
+                   const struct authenticator_refusal *r,
+                   const char *what,
+                   struct bytes lock_id)
 {
     const struct problem *p = r->status == 401   ? &PROBLEM_UNAUTHORIZED
                               : r->status == 403 ? &PROBLEM_FORBIDDEN
@@ -137,7 +139,7 @@ static bool is_loopback_host(const char *host)
 }
 
 /* Return true if `origin` is the gateway's own origin when it is reached as `host`. */
-static bool is_own_origin(const struct call *request, const char *origin, const char *host)
+static bool is_own_origin(const struct http_request *request, const char *origin, const char *host)
 {
     const char *scheme = request->gw->options->tls_cert != NULL ? "https://" : "http://";
     size_t n = strlen(scheme), n_host = host != NULL ? trimmed(host) : 0;
@@ -148,7 +150,7 @@ static bool is_own_origin(const struct call *request, const char *origin, const 
 /* Detect a browser request made by a foreign web page.  A cross-origin request shows in Origin or
  * Sec-Fetch-Site, and DNS rebinding shows as a non-loopback name in Host.  Only the gateway's own
  * web UI is trusted. */
-static bool is_cross_site(const struct call *request)
+static bool is_cross_site(const struct http_request *request)
 {
     const char *host = header(request, MHD_HTTP_HEADER_HOST);
     const char *origin = header(request, MHD_HTTP_HEADER_ORIGIN);
@@ -158,7 +160,7 @@ static bool is_cross_site(const struct call *request)
            (host != NULL && !is_loopback_host(host));
 }
 
-bool auth_require_ui(struct call *request)
+bool auth_require_ui(struct http_request *request)
 {
     const char *host = header(request, MHD_HTTP_HEADER_HOST);
     if (!request->gw->options->no_auth || host == NULL || is_loopback_host(host))
@@ -173,25 +175,26 @@ bool auth_require_ui(struct call *request)
 
 static void on_keys(struct jwks_waiter *waiter);
 
-static void on_gone(struct call *request)
+static void on_gone(struct http_request *request)
 {
     struct keys_wait *e = request->op;
     e->request = NULL;
 }
 
-static void
-authenticate(struct call *request, struct keys_wait *again, void (*next)(struct call *request))
+static void authenticate(struct http_request *request,
+                         struct keys_wait *again,
+                         void (*next)(struct http_request *request))
 {
     struct gateway *gw = request->gw;
-    struct guard_refusal refusal;
+    struct authenticator_refusal refusal;
     int rv = 0;
     if (request->caller == NULL) {
         struct keys_wait *e = again == NULL ? xcalloc(1, sizeof *e) : NULL;
         if (e != NULL)
             *e = (struct keys_wait){.waiter = {.fn = on_keys}, .request = request, .next = next};
-        rv = guard_authenticate(gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION),
-                                conn_peer(request->conn), e != NULL ? &e->waiter : NULL,
-                                &request->caller, &refusal);
+        rv = authenticator_authenticate(gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION),
+                                        conn_peer(request->conn), e != NULL ? &e->waiter : NULL,
+                                        &request->caller, &refusal);
         if (rv == -EAGAIN) {
             request->op = e;
             request->on_gone = on_gone;
@@ -199,11 +202,11 @@ authenticate(struct call *request, struct keys_wait *again, void (*next)(struct 
         }
         free(e);
     }
-    if (rv != 0 || !guard_take_subject(gw->guard, request->caller,
-                                       &request->rates[REQUEST_RATE_SUBJECT], &refusal)) {
+    if (rv != 0 || !authenticator_take_subject(gw->guard, request->caller,
+                                               &request->rates[REQUEST_RATE_SUBJECT], &refusal)) {
         refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
     } else if (!subject_quota_acquire(gw, request_subject(request), &request->quota)) {
-        refusal = (struct guard_refusal){
+        refusal = (struct authenticator_refusal){
             .status = 429,
             .detail = "half of this gateway's connections are in use by requests of this subject",
             .retry_after_s = 1,
@@ -217,7 +220,7 @@ authenticate(struct call *request, struct keys_wait *again, void (*next)(struct 
 static void on_keys(struct jwks_waiter *waiter)
 {
     struct keys_wait *e = (struct keys_wait *)(void *)waiter; /* `waiter` is the first member. */
-    struct call *request = e->request;
+    struct http_request *request = e->request;
     if (request != NULL) {
         request->op = NULL;
         request->on_gone = NULL;
@@ -226,16 +229,17 @@ static void on_keys(struct jwks_waiter *waiter)
     free(e);
 }
 
-void auth_precheck(struct call *request)
+void auth_precheck(struct http_request *request)
 {
-    struct guard_refusal refusal;
-    int rv = guard_look(request->gw->guard, header(request, MHD_HTTP_HEADER_AUTHORIZATION),
-                        conn_peer(request->conn), &request->caller, &refusal);
+    struct authenticator_refusal refusal;
+    int rv = authenticator_check_headers(request->gw->guard,
+                                         header(request, MHD_HTTP_HEADER_AUTHORIZATION),
+                                         conn_peer(request->conn), &request->caller, &refusal);
     if (rv > 0)
         refuse(request, &refusal, endpoint_name(request->kind), buf_bytes(&request->lock_id));
 }
 
-void auth_admit(struct call *request, void (*next)(struct call *request))
+void auth_admit(struct http_request *request, void (*next)(struct http_request *request))
 {
     if (request->gw->options->no_auth && is_cross_site(request)) {
         auth_audit_denial(request, endpoint_name(request->kind), buf_bytes(&request->lock_id),
@@ -251,38 +255,39 @@ void auth_admit(struct call *request, void (*next)(struct call *request))
 
 /* ---- Authorization ----------------------------------------------------------------------- */
 
-bool auth_require(struct call *request, enum policy_verb verb, struct bytes lock_id)
+bool auth_require(struct http_request *request, enum policy_verb verb, struct bytes lock_id)
 {
-    struct guard_refusal refusal;
-    if (guard_allows(request->gw->guard, request->caller, verb, lock_id, &refusal))
+    struct authenticator_refusal refusal;
+    if (authenticator_allows(request->gw->guard, request->caller, verb, lock_id, &refusal))
         return true;
     refuse(request, &refusal, policy_verb_name(verb), lock_id);
     return false;
 }
 
-bool auth_require_change(struct call *request, struct bytes lock_id, struct bytes owner_id)
+bool auth_require_change(struct http_request *request, struct bytes lock_id, struct bytes owner_id)
 {
-    struct guard_refusal refusal;
-    if (!guard_take_owner(request->gw->guard, request->caller, owner_id,
-                          &request->rates[REQUEST_RATE_OWNER], &refusal)) {
+    struct authenticator_refusal refusal;
+    if (!authenticator_take_owner(request->gw->guard, request->caller, owner_id,
+                                  &request->rates[REQUEST_RATE_OWNER], &refusal)) {
         refuse(request, &refusal, NULL, lock_id);
         return false;
     }
     return auth_require(request, POLICY_ACQUIRE, lock_id);
 }
 
-void auth_charge(struct call *request, struct bytes owner_id, unsigned times)
+void auth_charge(struct http_request *request, struct bytes owner_id, unsigned times)
 {
-    guard_charge(request->gw->guard, request->caller, owner_id, times,
-                 &request->rates[REQUEST_RATE_SUBJECT], &request->rates[REQUEST_RATE_OWNER]);
+    authenticator_charge(request->gw->guard, request->caller, owner_id, times,
+                         &request->rates[REQUEST_RATE_SUBJECT],
+                         &request->rates[REQUEST_RATE_OWNER]);
 }
 
-bool auth_permits(const struct call *request, enum policy_verb verb, struct bytes lock_id)
+bool auth_permits(const struct http_request *request, enum policy_verb verb, struct bytes lock_id)
 {
-    return guard_permits(request->gw->guard, request->caller, verb, lock_id);
+    return authenticator_permits(request->gw->guard, request->caller, verb, lock_id);
 }
 
-bool auth_can_see(const struct call *request, struct bytes lock_id)
+bool auth_can_see(const struct http_request *request, struct bytes lock_id)
 {
-    return guard_sees(request->gw->guard, request->caller, lock_id);
+    return authenticator_may_read(request->gw->guard, request->caller, lock_id);
 }

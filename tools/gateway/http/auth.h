@@ -8,7 +8,7 @@
  *
  * @what: the policy verb or request kind.
  * @reason: a human-readable message. */
-void auth_audit_denial(const struct call *request,
+void auth_audit_denial(const struct http_request *request,
                        const char *what,
                        struct bytes lock_id,
                        const char *reason);
@@ -18,41 +18,41 @@ void auth_audit_denial(const struct call *request,
  *
  * @token: fencing token of the hold, or 0 for all holds.
  * @reason: free text from the client; may be empty. */
-void auth_audit_break(const struct call *request,
+void auth_audit_break(const struct http_request *request,
                       struct bytes lock_id,
                       uint64_t token,
                       struct bytes reason);
 
 /* Authenticate a request from its headers, if that is possible without waiting.  A definite failure
  * is rejected immediately, so that the body need not be buffered. */
-void auth_precheck(struct call *request);
+void auth_precheck(struct http_request *request);
 
 /* Authenticate the request if necessary, charge the subject's rate limit, and call `next` once,
  * either immediately or after a JWKS refresh.  If the request is rejected, send the error response
  * instead. */
-void auth_admit(struct call *request, void (*next)(struct call *request));
+void auth_admit(struct http_request *request, void (*next)(struct http_request *request));
 
 /* Check access to the web UI.  No token is required, but with --no-auth the Host header must name
  * loopback, as for the API.  Returns false after sending an error response. */
-bool auth_require_ui(struct call *request);
+bool auth_require_ui(struct http_request *request);
 
 /* Check that the policy allows `verb` on the lock.  Returns false after sending an error response.
  */
-bool auth_require(struct call *request, enum policy_verb verb, struct bytes lock_id);
+bool auth_require(struct http_request *request, enum policy_verb verb, struct bytes lock_id);
 
 /* Return true if the policy allows `verb` on the lock.  Sends no response and writes no audit
  * record. */
-bool auth_permits(const struct call *request, enum policy_verb verb, struct bytes lock_id);
+bool auth_permits(const struct http_request *request, enum policy_verb verb, struct bytes lock_id);
 
 /* Charge the owner_id's rate limit and check that the policy allows acquiring the lock.  Returns
  * false after sending an error response. */
-bool auth_require_change(struct call *request, struct bytes lock_id, struct bytes owner_id);
+bool auth_require_change(struct http_request *request, struct bytes lock_id, struct bytes owner_id);
 
 /* Charge the subject's and owner_id's rate limits `times` more, for a request that costs as much as
  * several.  This request is not rejected; any deficit delays later requests. */
-void auth_charge(struct call *request, struct bytes owner_id, unsigned times);
+void auth_charge(struct http_request *request, struct bytes owner_id, unsigned times);
 
 /* Return true if the client may see that this lock is held.  Sends no response. */
-bool auth_can_see(const struct call *request, struct bytes lock_id);
+bool auth_can_see(const struct http_request *request, struct bytes lock_id);
 
 #endif

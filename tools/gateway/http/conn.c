@@ -215,7 +215,7 @@ void conns_sweep(struct conns *cs)
 
 static void hung_up(struct conn *c)
 {
-    struct call *request = c->request;
+    struct http_request *request = c->request;
     assert(request != NULL); /* A suspended connection always has a request. */
     c->conns->metrics->hang_ups++;
     c->shut = true;

@@ -7,7 +7,7 @@
 struct conn;
 
 /* Suspend the connection until conn_resume().  A client disconnect in the meantime calls
- * call_gone(). */
+ * request_abort(). */
 void conn_suspend(struct conn *c);
 void conn_resume(struct conn *c);
 

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-struct call;
+struct http_request;
 struct metrics;
 
 enum phase { PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_WORKING, PHASE_RESPONDING, PHASES };
@@ -18,8 +18,8 @@ struct conn {
     TAILQ_ENTRY(conn) link; /* In conns.by_phase, oldest first. */
     struct conns *conns;
     struct MHD_Connection *mhd;
-    struct call *request; /* The current request; NULL between requests. */
-    uv_poll_t poll;       /* Watches the socket while it is parked; initialized on first use. */
+    struct http_request *request; /* The current request; NULL between requests. */
+    uv_poll_t poll; /* Watches the socket while it is parked; initialized on first use. */
     int fd;
     uint8_t peer[16]; /* The client's IPv4 address or IPv6 /64 prefix, for rate limiting. */
     enum phase phase;
@@ -50,7 +50,7 @@ struct conns {
     bool mhd_error;
     bool draining; /* Shut connections down when they become idle. */
     /* Called when a suspended request's client disconnects. */
-    void (*on_hang_up)(struct call *request);
+    void (*on_hang_up)(struct http_request *request);
     void (*on_work)(void *arg); /* Called when libmicrohttpd needs to run. */
     void *arg;                  /* Argument for on_work(). */
 };

@@ -14,9 +14,9 @@
 
 /* Respond to a CORS preflight request.  Returns false if the request is not a preflight or CORS is
  * disabled. */
-bool cors_preflight(struct call *request, const char *method);
+bool cors_preflight(struct http_request *request, const char *method);
 
 /* Add the CORS headers to a response. */
-void cors_add(const struct call *request, struct MHD_Response *response);
+void cors_add(const struct http_request *request, struct MHD_Response *response);
 
 #endif

@@ -11,7 +11,7 @@ static const char *const methods[] = {"GET",     "HEAD",  "POST",  "PUT",  "DELE
                                       "OPTIONS", "PATCH", "TRACE", "QUERY"};
 
 static const char *const routes[N_ENDPOINTS] = {
-    [CALL_KIND_ACQUIRE] = "/locks/acquire",
+    [ENDPOINT_ACQUIRE] = "/locks/acquire",
     [ENDPOINT_ACQUIRE_ANY] = "/locks/acquire-any",
     [ENDPOINT_RELEASE] = "/locks/release",
     [ENDPOINT_RENEW] = "/locks/renew",
@@ -20,7 +20,7 @@ static const char *const routes[N_ENDPOINTS] = {
     [ENDPOINT_STEADY_STATE] = "/fleetlock/v1/steady-state",
     [ENDPOINT_TERRAFORM_LOCK] = "/terraform/{name}",
     [ENDPOINT_TERRAFORM_UNLOCK] = "/terraform/{name}",
-    [CALL_KIND_SHOW] = "/locks/{lock_id}",
+    [ENDPOINT_SHOW] = "/locks/{lock_id}",
     [ENDPOINT_LIST] = "/locks",
     [ENDPOINT_EVENTS] = "/locks/{lock_id}/events",
 };
@@ -59,12 +59,12 @@ void http_span_query(struct bytes query, struct buf *out)
 
 /* ---- Client and server addresses --------------------------------------------------------- */
 
-static const char *header(const struct call *request, const char *name)
+static const char *header(const struct http_request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, name);
 }
 
-static const char *peer(const struct call *request, char out[INET6_ADDRSTRLEN])
+static const char *peer(const struct http_request *request, char out[INET6_ADDRSTRLEN])
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(request->mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
@@ -78,7 +78,7 @@ static const char *peer(const struct call *request, char out[INET6_ADDRSTRLEN])
 }
 
 /* Return the first entry of X-Forwarded-For if it is an IP address, or NULL. */
-static const char *forwarded(const struct call *request, char out[INET6_ADDRSTRLEN])
+static const char *forwarded(const struct http_request *request, char out[INET6_ADDRSTRLEN])
 {
     const char *list = header(request, "X-Forwarded-For");
     uint8_t ignored[sizeof(struct in6_addr)];
@@ -91,7 +91,7 @@ static const char *forwarded(const struct call *request, char out[INET6_ADDRSTRL
                                                                                            : NULL;
 }
 
-static const char *scheme(const struct call *request)
+static const char *scheme(const struct http_request *request)
 {
     const char *outside = header(request, "X-Forwarded-Proto");
     if (outside != NULL && strcasecmp(outside, "https") == 0)
@@ -99,7 +99,7 @@ static const char *scheme(const struct call *request)
     return request->gw->options->tls_cert != NULL ? "https" : "http";
 }
 
-static void add_addresses(struct call *request)
+static void add_addresses(struct http_request *request)
 {
     char text[INET6_ADDRSTRLEN];
     struct address server;
@@ -131,7 +131,7 @@ static const char *known_method(const char *method)
     return NULL;
 }
 
-void http_span_request(struct call *request, const char *method, struct bytes path)
+void http_span_request(struct http_request *request, const char *method, struct bytes path)
 {
     struct buf query = BUF_INIT;
     const char *known = known_method(method), *agent;
@@ -152,7 +152,7 @@ void http_span_request(struct call *request, const char *method, struct bytes pa
     add_addresses(request);
 }
 
-void http_span_response(struct call *request, unsigned status)
+void http_span_response(struct http_request *request, unsigned status)
 {
     char text[16], name[SPAN_NAME_BYTES_MAX];
     const char *route = routes[request->kind], *method = request->method;

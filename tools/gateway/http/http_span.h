@@ -10,10 +10,10 @@
 #include "tools/gateway/http/request.h"
 
 /* Set the span's request attributes once the headers have arrived. */
-void http_span_request(struct call *request, const char *method, struct bytes path);
+void http_span_request(struct http_request *request, const char *method, struct bytes path);
 
 /* Set the span's name and response attributes. */
-void http_span_response(struct call *request, unsigned status);
+void http_span_response(struct http_request *request, unsigned status);
 
 /* Append the query string with the values of unknown parameters redacted.  Exported for tests. */
 void http_span_query(struct bytes query, struct buf *out);

@@ -55,7 +55,7 @@ struct buf problem_begin(const struct problem *p, const char *format, ...)
     return o;
 }
 
-void problem_respond_json(struct call *request, const struct problem *p, struct buf *o)
+void problem_respond_json(struct http_request *request, const struct problem *p, struct buf *o)
 {
     json_close(o, '}');
     if (p->status == 503 && p != &PROBLEM_NO_KEYS) /* PROBLEM_NO_KEYS has its own Retry-After. */
@@ -63,7 +63,7 @@ void problem_respond_json(struct call *request, const struct problem *p, struct 
     request_respond_text(request, p->status, "application/problem+json", o);
 }
 
-void problem_respond(struct call *request, const struct problem *p, const char *format, ...)
+void problem_respond(struct http_request *request, const struct problem *p, const char *format, ...)
 {
     va_list args;
     struct buf text = BUF_INIT;
@@ -80,7 +80,7 @@ void problem_respond(struct call *request, const struct problem *p, const char *
     problem_respond_json(request, p, &o);
 }
 
-void problem_respond_errno(struct call *request, int status)
+void problem_respond_errno(struct http_request *request, int status)
 {
     switch (status) {
     case -ETIMEDOUT:

@@ -33,14 +33,14 @@ static void add_number(struct MHD_Response *response, const char *name, uint64_t
 
 /* Return true if RateLimit-Policy lists this limit.  For an authenticated client it lists every
  * configured limit, charged or not, so that the header is the same in all responses. */
-static bool applies(const struct call *request, unsigned rate)
+static bool applies(const struct http_request *request, unsigned rate)
 {
     if (rate == REQUEST_RATE_ADDRESS || request->rates[rate].limit != 0)
         return request->rates[rate].limit != 0;
     return request->caller != NULL && limit_of(request->gw->options, rate)->number != 0;
 }
 
-static void add_lists(const struct call *request, struct MHD_Response *response)
+static void add_lists(const struct http_request *request, struct MHD_Response *response)
 {
     char policy[200] = "", now[200] = "";
     size_t n_policy = 0, n_now = 0;
@@ -63,7 +63,7 @@ static void add_lists(const struct call *request, struct MHD_Response *response)
         (void)MHD_add_response_header(response, "RateLimit", now);
 }
 
-void ratelimit_headers_add(const struct call *request, struct MHD_Response *response)
+void ratelimit_headers_add(const struct http_request *request, struct MHD_Response *response)
 {
     const struct rate_state *subject = &request->rates[REQUEST_RATE_SUBJECT];
     const struct rate_state *owner = &request->rates[REQUEST_RATE_OWNER];

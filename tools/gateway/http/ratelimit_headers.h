@@ -7,6 +7,6 @@
 #include "tools/gateway/http/request.h"
 
 /* Add the rate limit headers to a response.  Adds nothing if no limit applies. */
-void ratelimit_headers_add(const struct call *request, struct MHD_Response *response);
+void ratelimit_headers_add(const struct http_request *request, struct MHD_Response *response);
 
 #endif

@@ -11,14 +11,14 @@
 #include <assert.h>
 #include <stdlib.h>
 
-struct call *call_begin(struct gateway *gw, const char *uri)
+struct http_request *request_create(struct gateway *gw, const char *uri)
 {
-    struct call *request = xmalloc(sizeof *request);
-    *request = (struct call){.gw = gw, .state = REQUEST_STATE_HEAD, .uri = xstrdup(uri)};
+    struct http_request *request = xmalloc(sizeof *request);
+    *request = (struct http_request){.gw = gw, .state = REQUEST_STATE_HEAD, .uri = xstrdup(uri)};
     return request;
 }
 
-void call_free(struct call *request)
+void request_destroy(struct http_request *request)
 {
     if (request->response != NULL)
         MHD_destroy_response(request->response);
@@ -28,12 +28,12 @@ void call_free(struct call *request)
     buf_deinit(&request->lock_id);
     buf_deinit(&request->body);
     subject_quota_release(request->gw, request->quota);
-    guard_caller_unref(request->caller);
+    authenticator_caller_unref(request->caller);
     free(request->uri);
     free(request);
 }
 
-void call_body(struct call *request, const void *data, size_t size)
+void request_add_body(struct http_request *request, const void *data, size_t size)
 {
     request->body_bytes += size;
     if (request->body_bytes > REQUEST_BODY_BYTES_MAX)
@@ -44,12 +44,12 @@ void call_body(struct call *request, const void *data, size_t size)
         buf_add(&request->body, data, size);
 }
 
-void call_gone(struct call *request)
+void request_abort(struct http_request *request)
 {
     if (request->response == NULL && request->state != REQUEST_STATE_GONE && request->mhd != NULL)
         request->gw->metrics->in_flight--;
     request->state = REQUEST_STATE_GONE;
-    void (*on_gone)(struct call *) = request->on_gone;
+    void (*on_gone)(struct http_request *) = request->on_gone;
     request->on_gone = NULL;
     if (on_gone != NULL)
         on_gone(request);
@@ -57,7 +57,7 @@ void call_gone(struct call *request)
 
 /* ---- Responses --------------------------------------------------------------------------- */
 
-void request_header(struct call *request, const char *name, const char *format, ...)
+void request_header(struct http_request *request, const char *name, const char *format, ...)
 {
     assert(request->n_headers < sizeof request->headers / sizeof request->headers[0]);
     struct request_header *h = &request->headers[request->n_headers++];
@@ -69,7 +69,8 @@ void request_header(struct call *request, const char *name, const char *format, 
 
 /* Attach the response to the request, and resume the connection if it is suspended so that
  * libmicrohttpd sends it. */
-static void respond(struct call *request, unsigned status, const char *type, struct MHD_Response *r)
+static void
+respond(struct http_request *request, unsigned status, const char *type, struct MHD_Response *r)
 {
     assert(request->response == NULL && r != NULL);
     struct gateway *gw = request->gw;
@@ -86,8 +87,8 @@ static void respond(struct call *request, unsigned status, const char *type, str
     if (gw->draining)
         (void)MHD_add_response_header(r, "Connection", "close");
     gw->metrics->in_flight--;
-    metrics_answered(gw->metrics, request->kind, status,
-                     clock_boot_ns(clock_system()) - request->boot_ns);
+    metrics_record_response(gw->metrics, request->kind, status,
+                            clock_boot_ns(clock_system()) - request->boot_ns);
     char id[TRACE_ID_HEX + 1];
     LOG_DEBUG("answered", "call=%s status=%u trace_id=%s", endpoint_name(request->kind), status,
               trace_hex(request->trace.trace_id, TRACE_ID_BYTES, id));
@@ -95,13 +96,16 @@ static void respond(struct call *request, unsigned status, const char *type, str
         conn_resume(request->conn);
 }
 
-static void done(struct call *request)
+static void done(struct http_request *request)
 {
     request->on_gone = NULL;
     request->op = NULL;
 }
 
-void request_respond_text(struct call *request, unsigned status, const char *type, struct buf *text)
+void request_respond_text(struct http_request *request,
+                          unsigned status,
+                          const char *type,
+                          struct buf *text)
 {
     struct buf taken = *text;
     *text = BUF_INIT;
@@ -110,19 +114,19 @@ void request_respond_text(struct call *request, unsigned status, const char *typ
             MHD_create_response_from_buffer(taken.size, taken.data, MHD_RESPMEM_MUST_FREE));
 }
 
-void request_respond_json(struct call *request, unsigned status, struct buf *object)
+void request_respond_json(struct http_request *request, unsigned status, struct buf *object)
 {
     json_close(object, '}');
     request_respond_text(request, status, "application/json", object);
 }
 
-void call_answer_empty(struct call *request, unsigned status)
+void request_respond_empty(struct http_request *request, unsigned status)
 {
     done(request);
     respond(request, status, NULL, MHD_create_response_from_buffer(0, "", MHD_RESPMEM_PERSISTENT));
 }
 
-void request_respond_static(struct call *request, const char *type, struct bytes text)
+void request_respond_static(struct http_request *request, const char *type, struct bytes text)
 {
     done(request);
     respond(request, 200, type,
@@ -130,7 +134,7 @@ void request_respond_static(struct call *request, const char *type, struct bytes
                                             MHD_RESPMEM_PERSISTENT));
 }
 
-void request_respond_stream(struct call *request,
+void request_respond_stream(struct http_request *request,
                             const char *type,
                             MHD_ContentReaderCallback reader,
                             void *arg,

@@ -34,8 +34,8 @@
 
 enum http_request_state {
     REQUEST_STATE_HEAD,
-    CALL_BODY,
-    CALL_RUNNING,
+    REQUEST_STATE_BODY,
+    REQUEST_STATE_RUNNING,
     REQUEST_STATE_PARKED,
     REQUEST_STATE_RESPONDED,
     REQUEST_STATE_GONE
@@ -51,7 +51,7 @@ struct conn;
 /* The rate limits that can apply to a request. */
 enum request_rate { REQUEST_RATE_SUBJECT, REQUEST_RATE_OWNER, REQUEST_RATE_ADDRESS, REQUEST_RATES };
 
-struct call {
+struct http_request {
     struct gateway *gw;
     struct conn *conn;          /* Set once the headers have arrived. */
     struct MHD_Connection *mhd; /* Set once the headers have arrived. */
@@ -60,7 +60,7 @@ struct call {
     const char *method; /* Method name for the span; NULL if nonstandard. */
     bool head_only;     /* The method is HEAD. */
     /* Counted reference to the client's identity; NULL if unauthenticated. */
-    struct guard_caller *caller;
+    struct authenticator_caller *caller;
     struct subject_quota *quota; /* The subject's in-flight quota, once charged. */
     struct trace_context trace;  /* Trace context passed on to cluster requests. */
     struct span *span;           /* NULL if the span is not recorded or has ended. */
@@ -78,38 +78,38 @@ struct call {
     struct MHD_Response *response;
     struct request_header headers[8];
     unsigned n_headers;
-    void (*on_gone)(struct call *request);
+    void (*on_gone)(struct http_request *request);
     void *op; /* The handler's private state. */
 };
 
 /* Create a request when its request line arrives.  Copies `uri`. */
-struct call *call_begin(struct gateway *gw, const char *uri);
+struct http_request *request_create(struct gateway *gw, const char *uri);
 /* Append a chunk of the request body. */
-void call_body(struct call *request, const void *data, size_t size);
+void request_add_body(struct http_request *request, const void *data, size_t size);
 /* Notify the handler that the client has disconnected or the gateway is shutting down. */
-void call_gone(struct call *request);
-void call_free(struct call *request);
+void request_abort(struct http_request *request);
+void request_destroy(struct http_request *request);
 
 /* Return the authenticated subject, or "" if authentication is disabled. */
-static inline struct bytes request_subject(const struct call *request)
+static inline struct bytes request_subject(const struct http_request *request)
 {
-    return bytes_str(guard_caller_subject(request->caller));
+    return bytes_str(authenticator_caller_subject(request->caller));
 }
 
 /* Add a header to the response.  Call before responding. */
-void request_header(struct call *request, const char *name, const char *format, ...)
+void request_header(struct http_request *request, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* Respond with JSON.  Closes the open object (codec/json_write.h) and takes ownership of its
  * buffer. */
-void request_respond_json(struct call *request, unsigned status, struct buf *object);
-void request_respond_text(struct call *request,
+void request_respond_json(struct http_request *request, unsigned status, struct buf *object);
+void request_respond_text(struct http_request *request,
                           unsigned status,
                           const char *type,
                           struct buf *text);
-void call_answer_empty(struct call *request, unsigned status);
-void request_respond_static(struct call *request, const char *type, struct bytes text);
-void request_respond_stream(struct call *request,
+void request_respond_empty(struct http_request *request, unsigned status);
+void request_respond_static(struct http_request *request, const char *type, struct bytes text);
+void request_respond_stream(struct http_request *request,
                             const char *type,
                             MHD_ContentReaderCallback reader,
                             void *arg,
@@ -133,12 +133,14 @@ struct buf problem_begin(const struct problem *p, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Respond with a problem document.  Status 503 includes Retry-After. */
-void problem_respond(struct call *request, const struct problem *p, const char *format, ...)
+void problem_respond(struct http_request *request, const struct problem *p, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Respond with a document from problem_begin(), and take ownership of it. */
-void problem_respond_json(struct call *request, const struct problem *p, struct buf *document);
+void problem_respond_json(struct http_request *request,
+                          const struct problem *p,
+                          struct buf *document);
 
 /* Respond with the problem document for a negative errno from the client library. */
-void problem_respond_errno(struct call *request, int status);
+void problem_respond_errno(struct http_request *request, int status);
 
 #endif

@@ -28,7 +28,7 @@ on_header(void *arg, enum MHD_ValueKind kind, const char *name, const char *valu
 }
 
 /* Adopt the client's trace context.  Returns false if the request has no valid traceparent. */
-static bool adopt_context(struct call *request)
+static bool adopt_context(struct http_request *request)
 {
     struct headers h = {0};
     if (MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, "traceparent") == NULL)
@@ -54,7 +54,7 @@ static bool is_recorded(struct bytes path)
     return false;
 }
 
-void tracing_begin(struct call *request, const char *method, struct bytes path)
+void tracing_begin(struct http_request *request, const char *method, struct bytes path)
 {
     struct gateway *gw = request->gw;
     bool taken = adopt_context(request);
@@ -71,7 +71,7 @@ void tracing_begin(struct call *request, const char *method, struct bytes path)
     http_span_request(request, method, path);
 }
 
-void tracing_response(struct call *request, unsigned status)
+void tracing_response(struct http_request *request, unsigned status)
 {
     char text[TRACE_PARENT_BYTES + 1];
     if (!trace_is_set(&request->trace))
@@ -83,7 +83,7 @@ void tracing_response(struct call *request, unsigned status)
     request->span = NULL;
 }
 
-void tracing_gone(struct call *request)
+void tracing_gone(struct http_request *request)
 {
     span_text(request->span, "error.type", bytes_str("cancelled"));
     span_set_status(request->span, SPAN_ERROR, "the client hung up");

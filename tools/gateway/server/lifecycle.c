@@ -152,7 +152,7 @@ void gateway_reload(struct gateway *gw)
         return;
     if (gw->audit != NULL)
         audit_reopen(gw->audit);
-    guard_reload(gw->guard);
+    authenticator_reload(gw->guard);
     certificate_expiry_reset(gw);
     reload_certificate(gw);
     reload_cluster_tls(gw);
@@ -175,13 +175,13 @@ static void on_cluster_tls_renewed(void *arg)
 static void on_renewal_check(struct boot_timer *timer)
 {
     struct gateway *gw = timer->arg;
-    boot_timer_set(&gw->timers, timer, clock_boot_ns(clock_system()) + RENEWAL_LOOK_MS * NS_PER_MS);
+    boot_timer_set(&gw->timers, timer, clock_boot_ns(clock_system()) + RENEWAL_POLL_MS * NS_PER_MS);
     if (gw->draining)
         return;
     if (gw->options->tls_cert != NULL)
-        renewal_look(&gw->https_renewal, gw->loop);
+        renewal_poll(&gw->https_renewal, gw->loop);
     if (gw->options->cluster_tls != NULL)
-        renewal_look(&gw->cluster_renewal, gw->loop);
+        renewal_poll(&gw->cluster_renewal, gw->loop);
 }
 
 /* ---- Startup ----------------------------------------------------------------------------- */
@@ -189,7 +189,7 @@ static void on_renewal_check(struct boot_timer *timer)
 static int open_guard(struct gateway *gw, char **ret_message)
 {
     const struct options *o = gw->options;
-    struct guard_config config = {
+    struct authenticator_config config = {
         .jwks = o->jwks,
         .jwks_ca = o->jwks_ca,
         .jwks_token_file = o->jwks_token_file,
@@ -210,7 +210,7 @@ static int open_guard(struct gateway *gw, char **ret_message)
     config.arg = gw;
     /* With neither keys nor passwords, the authenticator accepts every request. */
     assert((o->jwks == NULL && o->passwords == NULL) == o->no_auth);
-    int rv = guard_open(gw->loop, &config, &gw->guard, ret_message);
+    int rv = authenticator_open(gw->loop, &config, &gw->guard, ret_message);
     if (rv == 0 && o->policy != NULL)
         audit_policy(gw, "loaded", NULL);
     return rv;
@@ -232,8 +232,8 @@ int gateway_start(struct gateway *gw, char **ret_message)
     gw->timers.alarm.fd = -1;
     TAILQ_INIT(&gw->acquires);
     TAILQ_INIT(&gw->any_acquires);
-    pem_warn_of_authorities(gw->options->jwks_ca);
-    pem_warn_of_authorities(gw->options->otlp_ca);
+    pem_warn_if_bad_ca_bundle(gw->options->jwks_ca);
+    pem_warn_if_bad_ca_bundle(gw->options->otlp_ca);
     int rv = open_telemetry(gw, ret_message);
     if (rv == 0)
         rv = load_certificate(gw, ret_message);
@@ -261,7 +261,7 @@ int gateway_start(struct gateway *gw, char **ret_message)
     gw->https_renewal.arg = gw->cluster_renewal.arg = gw;
     gw->renewal = (struct boot_timer){.cb = on_renewal_check, .arg = gw};
     boot_timer_set(&gw->timers, &gw->renewal,
-                   clock_boot_ns(clock_system()) + RENEWAL_LOOK_MS * NS_PER_MS);
+                   clock_boot_ns(clock_system()) + RENEWAL_POLL_MS * NS_PER_MS);
     return server_new(gw, &gw->server, ret_message);
 }
 
@@ -284,7 +284,7 @@ static void on_timers_closed(void *arg)
 {
     struct gateway *gw = arg;
     if (gw->guard != NULL)
-        guard_close(gw->guard, on_guard_closed, gw);
+        authenticator_close(gw->guard, on_guard_closed, gw);
     else
         on_guard_closed(gw);
 }

@@ -12,7 +12,7 @@
 
 struct kind {
     const char *methods; /* Space-separated.  GET implies HEAD. */
-    void (*handle)(struct call *request);
+    void (*handle)(struct http_request *request);
     bool open; /* Needs no authentication and is served during shutdown. */
 };
 
@@ -20,7 +20,7 @@ struct kind {
 #define UNLOCK_METHODS "UNLOCK DELETE"
 
 static const struct kind kinds[N_ENDPOINTS] = {
-    [CALL_KIND_ACQUIRE] = {"POST", handle_acquire},
+    [ENDPOINT_ACQUIRE] = {"POST", handle_acquire},
     [ENDPOINT_ACQUIRE_ANY] = {"POST", handle_acquire_any},
     [ENDPOINT_RELEASE] = {"POST", handle_release},
     [ENDPOINT_RENEW] = {"POST", handle_renew},
@@ -29,7 +29,7 @@ static const struct kind kinds[N_ENDPOINTS] = {
     [ENDPOINT_STEADY_STATE] = {"POST", handle_steady_state},
     [ENDPOINT_TERRAFORM_LOCK] = {LOCK_METHODS, handle_terraform_lock},
     [ENDPOINT_TERRAFORM_UNLOCK] = {UNLOCK_METHODS, handle_terraform_unlock},
-    [CALL_KIND_SHOW] = {"GET", handle_show},
+    [ENDPOINT_SHOW] = {"GET", handle_show},
     [ENDPOINT_LIST] = {"GET", handle_list},
     [ENDPOINT_EVENTS] = {"GET", handle_events},
     [ENDPOINT_HEALTH] = {"GET", handle_health, true},
@@ -66,14 +66,14 @@ static const struct {
     const char *path;
     enum endpoint_kind kind;
 } posts[] = {
-    {"/locks/acquire", CALL_KIND_ACQUIRE}, {"/locks/acquire-any", ENDPOINT_ACQUIRE_ANY},
-    {"/locks/release", ENDPOINT_RELEASE},  {"/locks/renew", ENDPOINT_RENEW},
+    {"/locks/acquire", ENDPOINT_ACQUIRE}, {"/locks/acquire-any", ENDPOINT_ACQUIRE_ANY},
+    {"/locks/release", ENDPOINT_RELEASE}, {"/locks/renew", ENDPOINT_RENEW},
     {"/locks/break", ENDPOINT_BREAK},
 };
 
 /* Set call->query and return the path of the request target, without the scheme and authority of
  * the absolute form (RFC 9112, section 3.2.2). */
-static struct bytes split_target(struct call *request)
+static struct bytes split_target(struct http_request *request)
 {
     char *path = request->uri;
     if (strncasecmp(path, "http://", 7) == 0 || strncasecmp(path, "https://", 8) == 0) {
@@ -101,23 +101,23 @@ static bool has_method(const char *methods, const char *method)
 }
 
 /* Decode a lock name from the path.  Sends an error response if the name is invalid. */
-static void parse_lock_id(struct call *request, struct bytes id)
+static void parse_lock_id(struct http_request *request, struct bytes id)
 {
     const char *error =
-        percent_undo(&request->lock_id, id) < 0
+        percent_decode(&request->lock_id, id) < 0
             ? "invalid percent-encoding: '%' must be followed by two hexadecimal digits"
-            : lockid_problem(bytes_of(request->lock_id.data, request->lock_id.size));
+            : lock_id_validate(bytes_of(request->lock_id.data, request->lock_id.size));
     if (error != NULL)
         problem_respond(request, &PROBLEM_BAD_LOCK_ID, "%s", error);
 }
 
 /* Route /locks/{lock_id} and /locks/{lock_id}/events. */
-static enum endpoint_kind find_lock(struct call *request, struct bytes path)
+static enum endpoint_kind find_lock(struct http_request *request, struct bytes path)
 {
     static const char events[] = "/events";
     const size_t n_prefix = strlen("/locks/"), n_events = strlen(events);
     struct bytes id = bytes_of((const char *)path.data + n_prefix, path.size - n_prefix);
-    enum endpoint_kind kind = CALL_KIND_SHOW;
+    enum endpoint_kind kind = ENDPOINT_SHOW;
     if (id.size > n_events &&
         memcmp((const char *)id.data + id.size - n_events, events, n_events) == 0) {
         id.size -= n_events;
@@ -129,7 +129,7 @@ static enum endpoint_kind find_lock(struct call *request, struct bytes path)
 }
 
 static enum endpoint_kind
-find_terraform(struct call *request, struct bytes path, const char *method)
+find_terraform(struct http_request *request, struct bytes path, const char *method)
 {
     request->kind =
         has_method(UNLOCK_METHODS, method) ? ENDPOINT_TERRAFORM_UNLOCK : ENDPOINT_TERRAFORM_LOCK;
@@ -137,7 +137,8 @@ find_terraform(struct call *request, struct bytes path, const char *method)
     return request->kind;
 }
 
-static enum endpoint_kind find_kind(struct call *request, struct bytes path, const char *method)
+static enum endpoint_kind
+find_kind(struct http_request *request, struct bytes path, const char *method)
 {
     const bool post = strcmp(method, "POST") == 0;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
@@ -158,7 +159,7 @@ static enum endpoint_kind find_kind(struct call *request, struct bytes path, con
 }
 
 /* Return the methods allowed for the request's path, in the format of the Allow header. */
-static const char *allowed(const struct call *request)
+static const char *allowed(const struct http_request *request)
 {
     for (size_t i = 0; i < sizeof posts / sizeof posts[0]; i++)
         if (bytes_equal(request->path, bytes_str(posts[i].path)))
@@ -168,7 +169,7 @@ static const char *allowed(const struct call *request)
     return has_method(kinds[request->kind].methods, "GET") ? "GET, HEAD" : "POST";
 }
 
-void router_head(struct call *request, const char *method, const char *malformed)
+void router_head(struct http_request *request, const char *method, const char *malformed)
 {
     request->boot_ns = clock_boot_ns(clock_system());
     request->gw->metrics->in_flight++;
@@ -185,7 +186,7 @@ void router_head(struct call *request, const char *method, const char *malformed
     /* Server-wide OPTIONS. */
     if (bytes_equal(path, bytes_str("*")) && strcmp(method, "OPTIONS") == 0) {
         request_header(request, "Allow", "GET, HEAD, POST, OPTIONS");
-        call_answer_empty(request, MHD_HTTP_NO_CONTENT);
+        request_respond_empty(request, MHD_HTTP_NO_CONTENT);
         return;
     }
     request->kind = find_kind(request, path, method);
@@ -199,14 +200,14 @@ void router_head(struct call *request, const char *method, const char *malformed
     }
 }
 
-static void handle(struct call *request)
+static void handle(struct http_request *request)
 {
     kinds[request->kind].handle(request);
     buf_deinit(&request->body);
     request->body = BUF_INIT;
 }
 
-void router_run(struct call *request)
+void router_run(struct http_request *request)
 {
     if (request->too_large)
         problem_respond(request, &PROBLEM_TOO_LARGE, "the body exceeds the limit of %u bytes",

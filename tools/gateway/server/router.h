@@ -9,9 +9,9 @@
  * such as 401, 404 or 405.
  *
  * @malformed: NULL, or an error message to respond with before closing the connection. */
-void router_head(struct call *request, const char *method, const char *malformed);
+void router_head(struct http_request *request, const char *method, const char *malformed);
 
 /* Run the handler of a complete request that has no response yet. */
-void router_run(struct call *request);
+void router_run(struct http_request *request);
 
 #endif

@@ -94,10 +94,10 @@ static void *on_uri(void *cls, const char *uri, struct MHD_Connection *mhd)
 {
     struct server *s = cls;
     (void)mhd;
-    return call_begin(s->gw, uri);
+    return request_create(s->gw, uri);
 }
 
-static enum MHD_Result queue(struct call *request)
+static enum MHD_Result queue(struct http_request *request)
 {
     enum MHD_Result rv = MHD_queue_response(request->mhd, request->status, request->response);
     request->state = REQUEST_STATE_RESPONDED;
@@ -108,7 +108,7 @@ static enum MHD_Result queue(struct call *request)
 
 /* Reject an oversized body.  Returns true if an error response must be sent without reading the
  * body. */
-static bool refuse_body(struct call *request)
+static bool refuse_body(struct http_request *request)
 {
     const char *size =
         MHD_lookup_connection_value(request->mhd, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
@@ -147,8 +147,10 @@ on_field(void *cls, enum MHD_ValueKind kind, const char *name, const char *value
     return MHD_YES;
 }
 
-static enum MHD_Result
-on_head(struct call *request, struct MHD_Connection *mhd, const char *method, const char *version)
+static enum MHD_Result on_head(struct http_request *request,
+                               struct MHD_Connection *mhd,
+                               const char *method,
+                               const char *version)
 {
     struct conn *conn = conn_of(mhd);
     /* Do not execute a request on a connection that was shut down: the client cannot receive the
@@ -165,14 +167,14 @@ on_head(struct call *request, struct MHD_Connection *mhd, const char *method, co
     if (wrong == NULL && head.memory > HEAD_MEMORY_MAX)
         wrong = "the request headers are too long: the limit is about 24 kB";
     router_head(request, method, wrong);
-    request->state = CALL_BODY;
+    request->state = REQUEST_STATE_BODY;
     return wrong != NULL || refuse_body(request) ? queue(request) : MHD_YES;
 }
 
-static enum MHD_Result on_end(struct call *request)
+static enum MHD_Result on_end(struct http_request *request)
 {
     conn_phase(request->conn, PHASE_WORKING);
-    request->state = CALL_RUNNING;
+    request->state = REQUEST_STATE_RUNNING;
     if (request->response == NULL)
         router_run(request);
     if (request->response != NULL)
@@ -191,16 +193,16 @@ static enum MHD_Result on_request(void *cls,
                                   size_t *size,
                                   void **context)
 {
-    struct call *request = *context;
+    struct http_request *request = *context;
     (void)cls;
     (void)url; /* Unused: after decoding, an escaped slash looks like a path separator. */
     switch (request->state) {
     case REQUEST_STATE_HEAD:
         return on_head(request, mhd, method, version);
-    case CALL_BODY:
+    case REQUEST_STATE_BODY:
         if (*size == 0)
             return on_end(request);
-        call_body(request, data, *size);
+        request_add_body(request, data, *size);
         *size = 0;
         return request->body_bytes <= REQUEST_DISCARD_MAX ? MHD_YES : MHD_NO;
     case REQUEST_STATE_PARKED:
@@ -215,7 +217,7 @@ static void on_completed(void *cls,
                          void **context,
                          enum MHD_RequestTerminationCode code)
 {
-    struct call *request = *context;
+    struct http_request *request = *context;
     (void)cls;
     (void)mhd;
     (void)code;
@@ -226,8 +228,8 @@ static void on_completed(void *cls,
         request->conn->request = NULL;
         conn_phase(request->conn, PHASE_IDLE);
     }
-    call_gone(request);
-    call_free(request);
+    request_abort(request);
+    request_destroy(request);
 }
 
 /* Disable libmicrohttpd's URL decoding, because escaped slashes are significant. */
@@ -339,7 +341,7 @@ int server_new(struct gateway *gw, struct server **ret, char **ret_message)
     conns_init(&s->conns, gw->loop, gw->metrics, connections_max(o->connections_max),
                o->idle_timeout_ms);
     s->conns.tls = o->tls_cert != NULL;
-    s->conns.on_hang_up = call_gone;
+    s->conns.on_hang_up = request_abort;
     s->conns.on_work = on_work;
     s->conns.arg = s;
     /* options_parse() has already checked whether a non-loopback address is allowed. */
@@ -423,7 +425,7 @@ void server_close(struct server *s, void (*cb)(void *arg), void *arg)
                 conn_wake(c);
             if (!c->suspended)
                 continue;
-            call_gone(c->request);
+            request_abort(c->request);
             if (c->suspended)
                 conn_resume(c);
         }
