@@ -15,7 +15,7 @@ lock_lib = static_library(
     'expire.c',
     'export.c',
     'fencing.c',
-    'file.c',
+    'lease_links.c',
     'file_commands.c',
     'file_lock.c',
     'file_rename.c',

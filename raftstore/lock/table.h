@@ -742,7 +742,7 @@ enum lock_code directory_check_move(const struct op *o,
 struct path_node *
 directory_move(struct lock_table *t, struct path_node *from, const struct place *to);
 
-/* file.c: rings of hard-linked leases. */
+/* lease_links.c: rings of hard-linked leases. */
 uint64_t file_token(const struct hold *h);
 unsigned file_links(const struct lock_table *t, const struct hold *h);
 void file_join(struct lock_table *t, struct hold *h, struct hold *made);

@@ -6,8 +6,8 @@ peers_sources = files(
   'checksum.c',
   'peers.c',
   'peers_admit.c',
-  'peers_image_in.c',
-  'peers_image_out.c',
+  'peers_snapshot_in.c',
+  'peers_snapshot_out.c',
 )
 
 # The event loop that connects the replica, store, listener and peers.

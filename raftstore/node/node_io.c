@@ -7,7 +7,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 
 #include <assert.h>
 #include <errno.h>

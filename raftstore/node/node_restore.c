@@ -6,7 +6,7 @@
 #include "raftstore/node/checksum.h"
 #include "raftstore/node/node_internal.h"
 #include "raftstore/replica/apply.h"
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 #include "raftstore/store/store_files.h"
 
 #include <errno.h>

@@ -9,7 +9,7 @@ replica_sources = files(
   'replica_entry.c',
   'replica_bootstrap.c',
   'replica_guard.c',
-  'replica_image.c',
+  'replica_snapshot.c',
   'replica_level.c',
   'replica_log.c',
   'replica_member.c',

@@ -439,7 +439,7 @@ uint32_t level_first(struct replica *r);
 void level_flush(struct replica *r);
 uint64_t level_wake_ns(const struct replica *r);
 
-/* replica_image.c */
+/* replica_snapshot.c */
 void snapshot_send(struct replica *r, const struct raft_message *m);
 void snapshot_accepted(struct replica *r, const struct raft_update *u);
 void snapshot_flush(struct replica *r);

@@ -3,9 +3,9 @@ store_deps = [replica_dep, sqlite_dep, threads_dep, uv_dep, zlib_dep]
 store_lib = static_library(
   'store',
   files(
-    'image.c',
-    'image_read.c',
-    'image_rows.c',
+    'snapshot_file.c',
+    'snapshot_file_read.c',
+    'snapshot_rows.c',
     'snapshot_shadow.c',
     'store.c',
     'store_files.c',

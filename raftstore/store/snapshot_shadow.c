@@ -12,7 +12,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/replica/apply.h"
-#include "raftstore/store/image_internal.h"
+#include "raftstore/store/snapshot_file_internal.h"
 #include "raftstore/store/store_sql.h"
 #include "raftstore/store/wakeup.h"
 

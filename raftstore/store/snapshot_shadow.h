@@ -8,7 +8,7 @@
 #ifndef HOLDFAST_STORE_SNAPSHOT_SHADOW_H
 #define HOLDFAST_STORE_SNAPSHOT_SHADOW_H
 
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 
 #include <uv.h>
 

@@ -1,7 +1,7 @@
 tls_lib = static_library(
   'tls',
   files(
-    'authority.c',
+    'ca.c',
     'context.c',
     'exchange.c',
     'identity.c',

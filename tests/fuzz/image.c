@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "raftstore/base/buf.h"
-#include "raftstore/store/image.h"
-#include "raftstore/store/image_internal.h"
+#include "raftstore/store/snapshot_file.h"
+#include "raftstore/store/snapshot_file_internal.h"
 #include "tests/fuzz/rows.h"
 
 #define EDITS_MAX 24u

@@ -16,7 +16,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/node/checksum.h"
 #include "raftstore/node/peers.h"
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 #include "raftstore/stream/bind.h"
 #include "raftstore/stream/dial.h"
 #include "raftstore/wire/frame.h"

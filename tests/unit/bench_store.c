@@ -10,7 +10,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 #include "store_harness.h"
 #include "table_harness.h"
 

@@ -423,7 +423,7 @@ auth_test_support = static_library(
   dependencies: [auth_dep, cmocka_dep],
 )
 foreach name : [
-  'guard',
+  'authenticator',
   'jwks',
   'jwks_source',
   'jwt',

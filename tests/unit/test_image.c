@@ -14,7 +14,7 @@
 #include <sqlite3.h>
 
 #include "raftstore/lock/view.h"
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 #include "store_harness.h"
 #include "table_harness.h"
 

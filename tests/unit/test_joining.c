@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "raftstore/base/clock.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 #include "tools/cli/setup/admission.h"
 
 static char base[64];

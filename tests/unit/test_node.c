@@ -4,7 +4,7 @@
 #include "raftstore/base/log.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/node/node.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 #include "raftstore/wire/frame.h"
 
 #include <arpa/inet.h>

@@ -19,7 +19,7 @@
 #include "raftstore/auth/policy.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 #include "raftstore/tls/pem.h"
 #include "raftstore/tls/tls.h"
 

@@ -18,7 +18,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/stream/bind.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 #include "raftstore/wire/frame.h"
 
 #define CLIENTS_MAX 64

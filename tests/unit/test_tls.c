@@ -14,7 +14,7 @@
 #include <gnutls/gnutls.h>
 
 #include "raftstore/base/random.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 #include "raftstore/tls/tls.h"
 
 static char base[64];

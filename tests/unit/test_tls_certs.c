@@ -19,7 +19,7 @@
 #include <gnutls/x509.h>
 
 #include "raftstore/base/clock.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 #include "raftstore/tls/tls_impl.h"
 
 #define HOUR_S 3600

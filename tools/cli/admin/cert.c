@@ -1,7 +1,7 @@
 /* `holdfast cert`: creates a private CA and issues certificates for a cluster. */
 #include "tools/cli/core/cli.h"
 
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 #include "tools/cli/setup/admission.h"
 
 #include "raftstore/base/log.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 
 #include <errno.h>
 #include <glob.h>

@@ -16,7 +16,7 @@
 #define ADMISSION_DAYS        825
 
 struct admission {
-    /* CA directory (raftstore/tls/authority.h), which also holds the invitations. */
+    /* CA directory (raftstore/tls/ca.h), which also holds the invitations. */
     const char *dir;
     int64_t now_s;
     /* Returns the members as [{"id", "raft", "client"}], owned by the caller, or NULL with

@@ -2,7 +2,7 @@
  * hosts. */
 #include "tools/cli/setup/invite.h"
 
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 
 #include <dirent.h>
 #include <errno.h>

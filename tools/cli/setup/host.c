@@ -3,7 +3,7 @@
 #include "tools/cli/core/subprocess.h"
 
 #include "raftstore/base/text_file.h"
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,7 +7,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/lock/restore.h"
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 #include "raftstore/store/store_sql.h"
 
 #define SNAPSHOT_TABLES 9

@@ -2,8 +2,8 @@
 #ifndef HOLDFAST_STORE_SNAPSHOT_FILE_INTERNAL_H
 #define HOLDFAST_STORE_SNAPSHOT_FILE_INTERNAL_H
 
-#include "raftstore/store/image.h"
-#include "raftstore/store/image_rows.h"
+#include "raftstore/store/snapshot_file.h"
+#include "raftstore/store/snapshot_rows.h"
 
 #include <stdatomic.h>
 

@@ -1,4 +1,4 @@
-#include "raftstore/tls/authority.h"
+#include "raftstore/tls/ca.h"
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"

@@ -1,5 +1,5 @@
 /* Reads and verifies a snapshot file, and rebuilds the lock table from it. */
-#include "raftstore/store/image_internal.h"
+#include "raftstore/store/snapshot_file_internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

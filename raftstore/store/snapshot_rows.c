@@ -1,4 +1,4 @@
-#include "raftstore/store/image_rows.h"
+#include "raftstore/store/snapshot_rows.h"
 
 #include <string.h>
 #include <zlib.h>

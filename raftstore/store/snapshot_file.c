@@ -1,4 +1,4 @@
-#include "raftstore/store/image.h"
+#include "raftstore/store/snapshot_file.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include <zlib.h>
 
 #include "raftstore/base/buf.h"
-#include "raftstore/store/image_internal.h"
+#include "raftstore/store/snapshot_file_internal.h"
 #include "raftstore/store/store_files.h"
 
 static void value(struct snapshot_meta_value **next, uint64_t *number, const char *key)
