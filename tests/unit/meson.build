@@ -337,8 +337,8 @@ test(
 )
 
 test(
-  'name_search',
-  executable('test_name_search', 'test_name_search.c', dependencies: [fs_dep, cmocka_dep]),
+  'mkstemp_guard',
+  executable('test_mkstemp_guard', 'test_mkstemp_guard.c', dependencies: [fs_dep, cmocka_dep]),
   suite: 'unit',
 )
 
@@ -516,10 +516,10 @@ foreach name : ['tls', 'tls_certs', 'renewal']
 endforeach
 
 test(
-  'saved_judge',
+  'record_compat',
   executable(
-    'test_saved_judge',
-    'test_saved_judge.c',
+    'test_record_compat',
+    'test_record_compat.c',
     saved_judge_sources,
     dependencies: [fs_dep, saved_pb_dep, cmocka_dep],
   ),
