@@ -75,7 +75,7 @@ int exchange_fingerprint(const char *path,
     return 0;
 }
 
-/* ---- The session -------------------------------------------------------------------------------- */
+/* ---- The session ----------------------------------------------------------------------------- */
 
 static void free_exchange(struct exchange *x)
 {
@@ -185,7 +185,7 @@ static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, c
     }
 }
 
-/* ---- The client --------------------------------------------------------------------------------- */
+/* ---- The client ------------------------------------------------------------------------------ */
 
 /* Return true if the certificate is a node certificate issued by this CA. */
 static bool is_node_of(const gnutls_datum_t *der, const gnutls_datum_t *ca_der)
@@ -248,12 +248,12 @@ int exchange_request(int fd,
     if (rv == 0)
         rv = send_text(x, request, ret_message);
     if (rv == 0)
-        rv = receive_text(x, ANSWER_BYTES_MAX, ret_response, ret_message);
+        rv = receive_text(x, EXCHANGE_RESPONSE_BYTES_MAX, ret_response, ret_message);
     free_exchange(x);
     return rv;
 }
 
-/* ---- The server --------------------------------------------------------------------------------- */
+/* ---- The server ------------------------------------------------------------------------------ */
 
 /* Load the server's chain: the node certificate followed by the CA certificate. */
 static int load_chain(struct exchange *x, const char *node_dir, const char *ca, char **ret_message)

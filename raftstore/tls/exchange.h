@@ -12,9 +12,10 @@
 
 #include "raftstore/base/buf.h"
 
-#define FINGERPRINT_BYTES          16u /* Prefix of a SHA-256 digest, long enough to resist forgery. */
-#define EXCHANGE_REQUEST_BYTES_MAX 65536u
-#define ANSWER_BYTES_MAX           (4u * 1024u * 1024u)
+/* Prefix of a SHA-256 digest, long enough to resist forgery. */
+#define FINGERPRINT_BYTES           16u
+#define EXCHANGE_REQUEST_BYTES_MAX  65536u
+#define EXCHANGE_RESPONSE_BYTES_MAX (4u * 1024u * 1024u)
 
 /* Compute the fingerprint of the first CA certificate in a file.
  * Return: 0, or a negative errno with a message that the caller frees. */

@@ -51,7 +51,7 @@ def median(r: Results, side: str, figure: str) -> Optional[float]:
 
 
 def missing(r: Results) -> list[str]:
-    """Return the services for which no round has a complete set of measurements."""
+    """Return the services that no round measured completely."""
     wanted = {side: FIGURES - ({"gap_ms"} if side in LEADERLESS else set()) for side in LABELS}
     return [side for side in LABELS if not any(wanted[side] <= set(figures) for figures in r["rows"].get(side, []))]
 
