@@ -106,7 +106,8 @@ static int find_paths(struct program *p, bool is_root)
         p->data = chosen != NULL ? absolute(chosen) : NULL;
         free(chosen);
         if (p->data == NULL) {
-            (void)fprintf(stderr, "mount.holdfast: no home directory: say -o data=DIR\n");
+            (void)fprintf(stderr, "mount.holdfast: cannot choose a data directory: no home "
+                                  "directory; use -o data=DIR\n");
             return EXIT_USAGE;
         }
     }
@@ -137,7 +138,7 @@ static int wait_for_daemon(int fd, pid_t child)
     bool mounted = used > 0 && text[0] == '+';
     if (!mounted || used > 1)
         (void)fprintf(stderr, "mount.holdfast: %s\n",
-                      used > 1 ? text + 1 : "the daemon died at its start");
+                      used > 1 ? text + 1 : "the daemon died during startup; see its log");
     if (mounted)
         return 0;
     int status;
@@ -191,13 +192,13 @@ static int open_log(struct program *p)
         *slash = '/';
         if (r < 0) {
             errno = -r;
-            return print_error("can't make its directory", p->log);
+            return print_error("cannot create the log directory", p->log);
         }
     }
     int r = redirect(STDERR_FILENO, p->log, O_WRONLY | O_CREAT | O_APPEND);
     if (r < 0) {
         errno = -r;
-        return print_error("can't be opened for the log", p->log);
+        return print_error("cannot open the log file", p->log);
     }
     return 0;
 }
@@ -239,7 +240,7 @@ static int run(struct program *p)
     };
     live_upgrade_call_set_mount(&p->call, p->dir);
     if (chdir("/") < 0)
-        return print_error("can't go there", "/");
+        return print_error("cannot change directory", "/");
     p->is_supervised = true;
     (void)umask(022);
     /* The program may have been run through a symlink. */
@@ -277,12 +278,12 @@ static int run_in_background(struct program *p)
         p->log = xstrdup("/dev/null");
     int status = open_log(p);
     if (status != 0) {
-        on_ready(p, false, "the log file can't be opened (say -o log=FILE)");
+        on_ready(p, false, "cannot open the log file; choose another with -o log=FILE");
         return status;
     }
     if (redirect(STDIN_FILENO, "/dev/null", O_RDONLY) < 0 ||
         redirect(STDOUT_FILENO, "/dev/null", O_WRONLY) < 0) {
-        on_ready(p, false, "/dev/null can't be opened");
+        on_ready(p, false, "cannot open /dev/null");
         return DAEMON_EXIT_MOUNT;
     }
     return run(p);
@@ -317,8 +318,7 @@ static int run_check(struct program *p)
     char *message = NULL;
     int r = daemon_check(&config, &message);
     if (r < 0)
-        LOG_ERROR("the mount's options are not understood", "why=%s",
-                  log_quote(bytes_str(message)));
+        LOG_ERROR("invalid mount options", "why=%s", log_quote(bytes_str(message)));
     else
         r = live_upgrade_check_records(p->live_upgrade.records_fd);
     free(message);
@@ -330,12 +330,11 @@ static int run_remount(struct program *p)
     int r = mount_point_remount(p->dir, bytes_of(p->options.fuse.data, p->options.fuse.size));
     if (r == 0)
         return 0;
-    (void)fprintf(
-        stderr, "mount.holdfast: %s: %s\n", p->dir,
-        r == -ENOENT ? "there is no Holdfast mount to remount"
-        : r == -EPERM
-            ? "only root can remount; to change other options, unmount it and mount it anew"
-            : strerror(-r));
+    (void)fprintf(stderr, "mount.holdfast: %s: %s\n", p->dir,
+                  r == -ENOENT ? "there is no Holdfast mount to remount"
+                  : r == -EPERM
+                      ? "only root can remount; to change other options, unmount and mount again"
+                      : strerror(-r));
     return DAEMON_EXIT_MOUNT;
 }
 

@@ -52,38 +52,38 @@ enum {
 
 /* The mount options.  One row may list several names, separated by ", ". */
 static const struct option_row rows[] = {
-    {OPT_FILES, "files", NULL, "for programs that know only files; turns keep on"},
-    {OPT_PERSIST, "persist", NULL, "keep every name until it is removed; turns files on"},
-    {OPT_TTL, "ttl", "TIME", "how long a lease lasts, unless it is renewed (30s)"},
+    {OPT_FILES, "files", NULL, "support ordinary lock and pid files; implies keep"},
+    {OPT_PERSIST, "persist", NULL, "keep every name until it is removed; implies files"},
+    {OPT_TTL, "ttl", "TIME", "set the time to live of leases (30s)"},
     {OPT_KEEP, "keep", NULL, "renew each lease as long as its holder lives"},
-    {OPT_SESSION_TTL, "session_ttl", "TIME", "how long the cluster waits for a silent mount (10s)"},
-    {OPT_TIMEOUT, "timeout", "TIME", "longest wait for an answer of the cluster (10s)"},
-    {OPT_DATA, "data", "DIR", "SOURCE local: where the store lives"},
-    {OPT_TLS, "tls", "DIR", "speak TLS 1.3 with the certificates in DIR"},
-    {OPT_HOST, "host", "NAME", "the host that this mount speaks for (this machine)"},
-    {OPT_ALLOW_OTHER, "allow_other", NULL, "other users may use the mount (if root mounts)"},
-    {OPT_NOALLOW_OTHER, "noallow_other", NULL, "they may not (if others mount)"},
-    {OPT_UNSEEN, "unseen", "uid|token", "who may release what an unseen process took (uid)"},
-    {OPT_RATE, "rate", "RATE", "locks that each user may ask for, such as 600/m:50"},
-    {OPT_RELEASE, "release", "sync|async", "does rm wait until the release is durable? (sync)"},
-    {OPT_LOST, "lost", "SIGNAL", "sent to a process whose lock was lost; or 'freeze'"},
-    {OPT_GRACE, "grace", "TIME", "with lost: time to stop, then KILL (0: no KILL)"},
-    {OPT_DIRWATCH, "dirwatch", NULL, "inotify on directories hears of other mounts, too"},
-    {OPT_DIRCACHE, "dircache", "TIME", "how long the kernel keeps directories' modes (10ms)"},
-    {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz, in the clear"},
-    {OPT_HTTP_INSECURE, "http_insecure", NULL, "allow that beyond loopback"},
+    {OPT_SESSION_TTL, "session_ttl", "TIME", "set the session timeout (10s)"},
+    {OPT_TIMEOUT, "timeout", "TIME", "set the timeout of requests to the cluster (10s)"},
+    {OPT_DATA, "data", "DIR", "store the data of SOURCE local in DIR"},
+    {OPT_TLS, "tls", "DIR", "use TLS 1.3 with the certificates in DIR"},
+    {OPT_HOST, "host", "NAME", "report this host name (this machine's name)"},
+    {OPT_ALLOW_OTHER, "allow_other", NULL, "allow access by other users (if root mounts)"},
+    {OPT_NOALLOW_OTHER, "noallow_other", NULL, "deny access by other users (unless root mounts)"},
+    {OPT_UNSEEN, "unseen", "uid|token", "authorize invisible processes by uid or token (uid)"},
+    {OPT_RATE, "rate", "RATE", "limit lock requests per user, such as 600/m:50"},
+    {OPT_RELEASE, "release", "sync|async", "make rm wait for a durable release, or not (sync)"},
+    {OPT_LOST, "lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'"},
+    {OPT_GRACE, "grace", "TIME", "send KILL this long after lost= (0: no KILL)"},
+    {OPT_DIRWATCH, "dirwatch", NULL, "report other mounts' changes to directory watches"},
+    {OPT_DIRCACHE, "dircache", "TIME", "cache directory attributes for this long (10ms)"},
+    {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext"},
+    {OPT_HTTP_INSECURE, "http_insecure", NULL, "allow http= on a non-loopback address"},
     {OPT_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPT_OTLP_HEADERS, "otlp_headers", "FILE", "headers to send along, such as Authorization"},
-    {OPT_TRACE_RATIO, "trace_ratio", "N", "share of the mount's requests to record, 0 to 1 (0)"},
-    {OPT_LOG, "log", "FILE", "log of a daemon in the background"},
+    {OPT_OTLP_HEADERS, "otlp_headers", "FILE", "send the HTTP headers in FILE to the collector"},
+    {OPT_TRACE_RATIO, "trace_ratio", "N", "trace this fraction of requests, 0 to 1 (0)"},
+    {OPT_LOG, "log", "FILE", "write the log to FILE"},
     {OPT_LOG_LEVEL, "log_level", "LEVEL", "error, warn, info or debug (info)"},
     {OPT_CONFIG, "config", "FILE", "as --config"},
-    {OPT_BACKGROUND, "bg, fg", NULL, "mount also while the cluster is away, or fail"},
-    {OPT_GUARD, "guard, noguard", NULL, "make the bare directory immutable, or don't"},
-    {OPT_GUARD_REQUIRED, "guard_required", NULL, "don't mount where that can't be done"},
-    {OPT_TAKE_OVER, "take_over", NULL, "go on with the mount that is there, from its program"},
-    {OPT_REMOUNT, "remount", NULL, "change the next line's of a mount that is there"},
-    {OPT_KERNEL, "ro, noexec, noatime, sync, dirsync", NULL, "as mount(8) describes them"},
+    {OPT_BACKGROUND, "bg, fg", NULL, "mount even if the cluster is unreachable, or fail"},
+    {OPT_GUARD, "guard, noguard", NULL, "make the underlying directory immutable, or don't"},
+    {OPT_GUARD_REQUIRED, "guard_required", NULL, "fail if the directory cannot be made immutable"},
+    {OPT_TAKE_OVER, "take_over", NULL, "take over a running mount from its process"},
+    {OPT_REMOUNT, "remount", NULL, "change the flags below on an existing mount"},
+    {OPT_KERNEL, "ro, noexec, noatime, sync, dirsync", NULL, "set these flags as in mount(8)"},
     {OPT_IGNORED, "rw, exec, atime, relatime, async, suid, nosuid, dev, nodev", NULL, "no effect"},
     {OPT_IGNORED, "auto, noauto, user, nouser, users, owner, group, _netdev, nofail", NULL,
      "no effect here; mount(8) and systemd read them"},
@@ -93,9 +93,9 @@ static const struct option_row rows[] = {
      "no effect"},
     {OPT_IGNORED, "defaults, default_permissions", NULL, "no effect"},
     {OPT_IGNORED, "helper", "TYPE", "no effect; mount(8) may pass it on"},
-    {OPT_IGNORED, "uhelper", "TYPE", "likewise"},
-    {OPT_IGNORED, "user", "NAME", "likewise"},
-    {OPT_IGNORED, "comment", "TEXT", "no effect; the same goes for what begins with x-"},
+    {OPT_IGNORED, "uhelper", "TYPE", "no effect; mount(8) may pass it on"},
+    {OPT_IGNORED, "user", "NAME", "no effect; mount(8) may pass it on"},
+    {OPT_IGNORED, "comment", "TEXT", "no effect, like all options that begin with x-"},
     {0},
 };
 
@@ -203,14 +203,14 @@ static int parse_time(const char *name,
 {
     if (duration_parse(bytes_str(value), true, ret) == 0 && *ret >= min_ms && *ret <= max_ms)
         return 0;
-    return options_refuse(ret_message, "%s= wants a time such as 30s, 1500ms or 2m, not '%s'", name,
-                          value);
+    return options_refuse(ret_message, "%s= requires a time such as 30s, 1500ms or 2m, not '%s'",
+                          name, value);
 }
 
 int options_set_text(const char *name, const char *value, char **target, char **ret_message)
 {
     if (value[0] == '\0')
-        return options_refuse(ret_message, "%s= wants a value", name);
+        return options_refuse(ret_message, "%s= requires a value", name);
     free(*target);
     *target = xstrdup(value);
     return 0;
@@ -228,7 +228,7 @@ static int parse_lost(struct options *o, const char *value, char **ret_message)
     }
     if (o->lost_freeze || o->lost_signal != 0)
         return 0;
-    return options_refuse(ret_message, "lost= wants the name of a signal such as TERM, or freeze");
+    return options_refuse(ret_message, "lost= requires a signal name such as TERM, or freeze");
 }
 
 /* Parse the value of an option that takes a keyword, a number or an address. */
@@ -238,32 +238,33 @@ static int parse_word(struct options *o, int id, const char *value, char **ret_m
     case OPT_RATE:
         if (rate_limit_parse(value, &o->rate) == 0)
             return 0;
-        return options_refuse(ret_message, "rate= wants NUMBER[/s|/m|/h][:BURST], such as 100/s or "
-                                           "600/m:50");
+        return options_refuse(ret_message,
+                              "rate= requires NUMBER[/s|/m|/h][:BURST], such as 100/s or "
+                              "600/m:50");
     case OPT_UNSEEN:
         o->unseen_by_uid = strcmp(value, "uid") == 0;
         if (o->unseen_by_uid || strcmp(value, "token") == 0)
             return 0;
-        return options_refuse(ret_message, "unseen= wants uid or token");
+        return options_refuse(ret_message, "unseen= must be uid or token");
     case OPT_RELEASE:
         o->release_async = strcmp(value, "async") == 0;
         if (o->release_async || strcmp(value, "sync") == 0)
             return 0;
-        return options_refuse(ret_message, "release= wants sync or async");
+        return options_refuse(ret_message, "release= must be sync or async");
     case OPT_LOST:
         return parse_lost(o, value, ret_message);
     case OPT_HTTP:
         if (address_parse(value, &o->http) == 0 && !o->http.is_unix)
             return 0;
-        return options_refuse(ret_message, "http= wants HOST:PORT");
+        return options_refuse(ret_message, "http= requires HOST:PORT");
     case OPT_TRACE_RATIO:
         if (trace_ratio_parse(value, &o->trace_ratio) == 0)
             return 0;
-        return options_refuse(ret_message, "trace_ratio= wants a number from 0 to 1");
+        return options_refuse(ret_message, "trace_ratio= must be a number from 0 to 1");
     case OPT_LOG_LEVEL:
         if (log_level_parse(value, &o->log_level) == 0)
             return 0;
-        return options_refuse(ret_message, "log_level= wants error, warn, info or debug");
+        return options_refuse(ret_message, "log_level= must be error, warn, info or debug");
     default: /* OPT_IGNORED */
         return 0;
     }
@@ -299,7 +300,7 @@ parse_value(struct options *o, const struct option_row *row, const char *value, 
         if ((value[0] != ':' && strlen(value) > WIRE_HOST_BYTES_MAX) ||
             strchr(value, '/') != NULL || strcmp(value, ":") == 0)
             return options_refuse(ret_message,
-                                  "host= wants a name of at most %u bytes without slashes",
+                                  "host= must be a name of at most %u bytes without slashes",
                                   WIRE_HOST_BYTES_MAX);
         return options_set_text(name, value, &o->host, ret_message);
     default:

@@ -30,9 +30,9 @@ static const struct option_row letters[] = {
     {1, "-f, --foreground", NULL, "stay in the foreground, log to standard error"},
     {1, "-v", NULL, "log more, as log_level=debug does"},
     {1, "-o", "OPTION,...", "see below"},
-    {1, "--config", "FILE", "read SOURCE and options from FILE, one a line"},
-    {1, "--check", NULL, "say what is wrong with them and their files; end"},
-    {1, "-s", NULL, "ignore what -o does not know"},
+    {1, "--config", "FILE", "read SOURCE and options from FILE, one per line"},
+    {1, "--check", NULL, "validate the configuration and exit"},
+    {1, "-s", NULL, "ignore unknown -o options"},
     {1, "-n", NULL, "no effect; mount(8) may pass it on"},
     {1, "-t", "TYPE", "holdfast or fuse.holdfast; mount(8) may pass it on"},
     {1, "-V, --version", NULL, "print the version"},
@@ -117,7 +117,7 @@ static int parse_long(
     else
         return options_refuse(ret_message, "unknown option '%.*s'", (int)strcspn(word, "="), word);
     if (a->config == NULL && strcmp(word, "--config") == 0)
-        return options_refuse(ret_message, "--config wants a file");
+        return options_refuse(ret_message, "--config requires a file");
     return 0;
 }
 
@@ -125,7 +125,7 @@ static int parse_type(const char *type, char **ret_message)
 {
     if (type != NULL && (strcmp(type, "holdfast") == 0 || strcmp(type, "fuse.holdfast") == 0))
         return 0;
-    return options_refuse(ret_message, "-t wants holdfast");
+    return options_refuse(ret_message, "-t must be holdfast or fuse.holdfast");
 }
 
 /* Parse a group of short options such as "-fv", as getopt() does. */
@@ -157,7 +157,7 @@ static int parse_letters(
         case 'o': {
             const char *list = argument(argc, argv, index, p + 1);
             if (list == NULL || a->n_lists >= sizeof a->lists / sizeof a->lists[0])
-                return options_refuse(ret_message, "-o wants options");
+                return options_refuse(ret_message, "-o requires a list of options");
             a->lists[a->n_lists++] = list;
             return 0;
         }
@@ -209,23 +209,22 @@ static int options_check(struct options *o, const struct config_file *config, ch
         return options_refuse(ret_message, "the source is missing: the nodes' addresses, or local");
     if (o->source == NULL && o->dir != NULL && config != NULL)
         return options_refuse(
-            ret_message, "the nodes are missing: say 'source HOST:PORT,...' in %s", config->path);
+            ret_message, "the nodes are missing: add 'source HOST:PORT,...' to %s", config->path);
     if (!o->check &&
         (o->source == NULL || o->dir == NULL || o->source[0] == '\0' || o->dir[0] == '\0'))
         return options_refuse(ret_message, "SOURCE and DIR are needed (see --help)");
     /* "local:" is an alias that mount(8) never mistakes for a file in the working directory. */
     o->is_local = strcmp(o->source, "local") == 0 || strcmp(o->source, "local:") == 0;
     if (o->take_over && !o->foreground && !o->check)
-        r = options_refuse(ret_message, "take_over is for a program in the foreground: say -f");
+        r = options_refuse(ret_message, "take_over requires running in the foreground: add -f");
     if (!o->is_local && o->data != NULL)
         r = options_refuse(ret_message, "data= is for SOURCE local only");
     if (o->otlp == NULL && (o->otlp_headers != NULL || o->trace_ratio > 0) && !otel_wants_spans())
-        r = options_refuse(ret_message, "otlp_headers= and trace_ratio= belong to otlp=");
+        r = options_refuse(ret_message, "otlp_headers= and trace_ratio= require otlp=");
     if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
         r = options_refuse(ret_message, "grace= requires lost=: add lost=TERM, or remove grace=");
     if (o->is_local && o->tls != NULL)
-        r = options_refuse(ret_message,
-                           "tls= is for the nodes of a cluster; SOURCE local has none");
+        r = options_refuse(ret_message, "tls= cannot be used with SOURCE local");
     return r;
 }
 

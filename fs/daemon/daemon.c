@@ -99,7 +99,7 @@ static void warn(struct daemon *d, const char *format, ...)
     va_start(args, format);
     char *message = xvasprintf(format, args);
     va_end(args);
-    LOG_WARN("mounting all the same", "why=%s", log_quote(bytes_str(message)));
+    LOG_WARN("mounting despite a problem", "why=%s", log_quote(bytes_str(message)));
     buf_printf(&d->warnings, "%s%s", d->warnings.size > 0 ? "; " : "", message);
     free(message);
 }
@@ -149,7 +149,7 @@ static void log_open_handle(uv_handle_t *handle, void *arg)
 static void on_late(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
-    LOG_ERROR("the end takes long", "client=%d node=%d requests=%d", d->client != NULL,
+    LOG_ERROR("shutdown is taking too long", "client=%d node=%d requests=%d", d->client != NULL,
               d->node != NULL, (int)d->loop.active_reqs.count);
     uv_walk(&d->loop, log_open_handle, d);
 }
@@ -190,7 +190,7 @@ int daemon_check_host(const char *tls,
     if (requested == NULL || own->kind != IDENTITY_MOUNT || requested[0] == ':' ||
         identity_speaks_for(own, bytes_str(requested)))
         return 0;
-    *ret_message = xasprintf("%s/tls.crt is that of mount/%s; it can't speak for host=%s", tls,
+    *ret_message = xasprintf("%s/tls.crt is issued to mount/%s and is not valid for host=%s", tls,
                              own->name, requested);
     return -EINVAL;
 }
@@ -203,9 +203,10 @@ static int check_tls(const struct daemon *d, const struct tls_context *tls, char
     const char *requested = d->config->options->host;
     const struct identity *before = d->tls != NULL ? tls_context_identity(d->tls) : NULL;
     if (before != NULL && (before->kind != own->kind || strcmp(before->name, own->name) != 0)) {
-        *ret_message = xasprintf("%s/tls.crt is that of %s/%s now; this mount began as %s/%s",
-                                 d->config->tls, identity_kind_name(own->kind), own->name,
-                                 identity_kind_name(before->kind), before->name);
+        *ret_message =
+            xasprintf("%s/tls.crt is now issued to %s/%s, but this mount started as %s/%s",
+                      d->config->tls, identity_kind_name(own->kind), own->name,
+                      identity_kind_name(before->kind), before->name);
         return -EINVAL;
     }
     if (daemon_check_host(d->config->tls, own, requested, ret_message) < 0)
@@ -244,7 +245,7 @@ static void reload(struct daemon *d)
         return;
     }
     if (load_tls(d, &message) < 0) {
-        LOG_ERROR("certificates not reloaded, the old ones stay", "why=%s",
+        LOG_ERROR("certificates not reloaded; keeping the old ones", "why=%s",
                   log_quote(bytes_str(message)));
     } else if (d->client != NULL) {
         client_set_tls(d->client, d->tls);
@@ -313,7 +314,7 @@ static void on_mount_usable(void *arg)
     heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy);
     d->channel.heartbeat = &d->heartbeat;
     if (is_restarted(d))
-        LOG_INFO("the mount goes on", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
+        LOG_INFO("mount resumed", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
                  d->fs.life.n_restarts);
     else
         LOG_INFO("mounted", "source=%s dir=%s", log_quote(bytes_str(d->config->options->source)),
@@ -352,14 +353,13 @@ static void on_no_response(struct daemon *d, int status)
     char why[CLIENT_REASON_BYTES];
     client_reason(d->client, why, sizeof why);
     if (!o->background || status != -ETIMEDOUT || client_info(d->client).refused) {
-        fail(d, "no answer from the cluster at %s within %llu ms (%s)", d->cluster,
+        fail(d, "no response from the cluster at %s within %llu ms (%s)", d->cluster,
              (unsigned long long)mount_timeout_ms(o), why);
         return;
     }
     warn(d,
-         "no answer from the cluster at %s yet (%s): %s is mounted, and locks there fail with "
-         "ETIMEDOUT until it "
-         "answers",
+         "no response from the cluster at %s yet (%s): %s is mounted, and locks there fail with "
+         "ETIMEDOUT until the cluster responds",
          d->cluster, why, d->config->dir);
     root_assume(&d->fs);
     daemon_mount(d);
@@ -440,14 +440,14 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
 static char *no_addresses(const char *source)
 {
     return xasprintf("'%s' is not a list of HOST:PORT%s", source,
-                     source[0] == '/' ? "; for a store on this machine say local, or local:" : "");
+                     source[0] == '/' ? "; for a store on this machine, use local or local:" : "");
 }
 
 /* End the mount because its saved state cannot be restored safely. */
 static void refuse(struct daemon *d, int error)
 {
-    LOG_ERROR("the mount's state can't be gone on with", "error=\"%s\"", strerror(-error));
-    daemon_link_stopping(d->config->inherited->link);
+    LOG_ERROR("cannot restore the mount's saved state", "error=\"%s\"", strerror(-error));
+    keeper_link_over(d->config->inherited->link);
     exit(DAEMON_EXIT_MOUNT);
 }
 
@@ -532,7 +532,7 @@ static void start_client(struct daemon *d)
         (void)uv_timer_start(&d->retry, on_waiting, WAITING_MS, WAITING_MS); /* Never fails. */
     r = client_query(d->client, &query, mount_timeout_ms(o), false, on_root, d);
     if (r < 0)
-        fail(d, "the cluster can't be asked: %s", strerror(-r));
+        fail(d, "cannot query the cluster: %s", strerror(-r));
 }
 
 static void on_node_failed(void *arg, const char *message)
@@ -608,7 +608,7 @@ static const char *on_unready(void *arg)
 {
     struct daemon *d = arg;
     if (d->stopping)
-        return "this mount ends";
+        return "this mount is shutting down";
     if (!d->ready || d->client == NULL)
         return "not mounted yet";
     if (d->node != NULL && node_unready(d->node) != NULL)
@@ -616,7 +616,7 @@ static const char *on_unready(void *arg)
     if (!client_in_touch(d->client)) {
         char why[CLIENT_REASON_BYTES];
         client_reason(d->client, why, sizeof why);
-        (void)snprintf(d->unready, sizeof d->unready, "no leader answers (%s)", why);
+        (void)snprintf(d->unready, sizeof d->unready, "no leader responds (%s)", why);
         return d->unready;
     }
     return NULL;
@@ -713,7 +713,8 @@ static void begin(struct daemon *d)
     char *message = NULL;
     if (open_spans(d, &message) < 0 || open_endpoint(d, &message) < 0) {
         if (is_restarted(d)) /* Keeping the locks matters more than telemetry. */
-            LOG_ERROR("the mount goes on without", "why=%s", log_quote(bytes_str(message)));
+            LOG_ERROR("resuming the mount without telemetry", "why=%s",
+                      log_quote(bytes_str(message)));
         else
             fail(d, "%s", message);
         free(message);
@@ -734,28 +735,27 @@ static void begin(struct daemon *d)
         guarded = mount_point_prepare(d->config->dir, d->config->options->guard, &n_hidden);
     if (n_hidden > 0 && guarded == 0)
         warn(d,
-             "%s is not empty: the mount hides %u files, and who locks them while nothing is "
-             "mounted locks nobody "
-             "out",
+             "%s is not empty: the mount hides %u files, and locks taken on them while it is "
+             "unmounted are local to this host",
              d->config->dir, n_hidden);
     host_check_request_timeout();
     host_check_pid_namespace(d->config->options->unseen_by_uid);
     if (r == -EBUSY)
         fail(d, "%s has a Holdfast mount already", d->config->dir);
     else if (r < 0)
-        fail(d, "%s has a dead Holdfast mount that can't be unmounted", d->config->dir);
+        fail(d, "cannot unmount the dead Holdfast mount at %s", d->config->dir);
     else if (guarded == -ENOTEMPTY)
         fail(d,
-             "%s has files of its own, and who locks them locks nobody out: with guard_required it "
-             "must be empty",
+             "%s is not empty, and locks on its files are local to this host: with guard_required "
+             "it must be empty",
              d->config->dir);
     else if (guarded < 0)
-        fail(d, "%s can't be made immutable, as guard_required wants it: %s", d->config->dir,
+        fail(d, "%s can't be made immutable, as guard_required demands: %s", d->config->dir,
              strerror(-guarded));
     else if (d->config->data == NULL)
         start_client(d);
     else if ((r = host_make_directory(d->config->data)) < 0)
-        fail(d, "can't make the data directory %s: %s", d->config->data, strerror(-r));
+        fail(d, "cannot create the data directory %s: %s", d->config->data, strerror(-r));
     else
         start_node(d);
 }
@@ -812,6 +812,6 @@ int daemon_run(const struct daemon_config *config)
     buf_deinit(&d.warnings);
     tls_context_unref(d.tls);
     if (uv_loop_close(&d.loop) < 0)
-        LOG_WARN("the loop had handles left", "%s", "");
+        LOG_WARN("the event loop had handles left", "%s", "");
     return d.status;
 }

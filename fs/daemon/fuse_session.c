@@ -271,15 +271,19 @@ int fuse_channel_open(struct fuse_channel *c,
                       char **ret_message)
 {
     if (!open_session(c, fs, on_gone, arg))
-        return fail("libfuse refuses the options", ret_message);
-    struct stderr_capture stderr_capture;
-    stderr_capture_begin(&stderr_capture);
+        return fail("libfuse rejected the mount options", ret_message);
+    struct overheard overheard;
+    overheard_begin(&overheard);
     int mounted = fuse_session_mount(c->session, dir);
-    stderr_capture_end(&stderr_capture, last_message, sizeof last_message);
-    if (mounted != 0) {
+    overheard_end(&overheard, last_message, sizeof last_message);
+    if (mounted != 0 && access("/dev/fuse", F_OK) < 0 && errno == ENOENT) {
+        *ret_message = xstrdup("mount failed: /dev/fuse is missing; run 'modprobe fuse', or in a "
+                               "container add --device /dev/fuse --cap-add SYS_ADMIN or use the "
+                               "HTTP gateway");
+    } else if (mounted != 0) {
         (void)fail("mount failed", ret_message);
     } else if (begin(c, fuse_session_fd(c->session)) < 0 || start_reading(c) < 0) {
-        (void)fail("can't watch /dev/fuse", ret_message);
+        (void)fail("cannot poll /dev/fuse", ret_message);
         fuse_session_unmount(c->session);
     } else {
         return 0;
@@ -348,7 +352,7 @@ void fuse_channel_unmount(int fd, const char *dir)
     bool gone = poll(&p, 1, 0) == 1 && (p.revents & POLLERR) != 0;
     (void)close(fd);
     if (!gone && host_unmount(dir) < 0)
-        LOG_WARN("can't be unmounted", "dir=%s", log_quote(bytes_str(dir)));
+        LOG_WARN("cannot unmount", "dir=%s", log_quote(bytes_str(dir)));
 }
 
 void fuse_channel_close(struct fuse_channel *c)

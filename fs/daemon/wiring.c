@@ -32,7 +32,7 @@
 static void on_holder_gone(void *arg, struct lease *h)
 {
     struct fs *fs = arg;
-    LOG_INFO("kept hold released: its process has ended", "path=%s token=%" PRIu64,
+    LOG_INFO("auto-renewed lease released: its process has exited", "path=%s token=%" PRIu64,
              log_quote(bytes_str(h->at->path)), h->token);
     if (h->is_published && !h->holder_killed) {
         cluster_leave(fs, h->at->path, h->token);

@@ -255,7 +255,7 @@ static void write_reply(struct inflight *in, struct reply *a)
     while (n < 0 && errno == EINTR);
     /* ENOENT, ENODEV: the caller no longer waits. */
     if (n < 0 && errno != ENOENT && errno != ENODEV)
-        LOG_ERROR("the kernel refuses an answer", "error=%d size=%zu", errno, a->size);
+        LOG_ERROR("the kernel rejected a FUSE reply", "error=%d size=%zu", errno, a->size);
     /* The removal takes effect with the next commit, which is early enough. */
     records_remove(in->records, &a->place);
     end_request(in, a->unique);
@@ -496,7 +496,7 @@ static bool is_settled(struct inflight *in, struct waiting *w)
         const struct fuse_in_header *message = (const struct fuse_in_header *)w->message;
         if (w->head.n_tries < INFLIGHT_TRIES_MAX && w->head.n_kills < INFLIGHT_KILLS_MAX)
             return false;
-        LOG_ERROR("a request fails with EIO, since the daemon has died of it",
+        LOG_ERROR("a request fails with EIO because it repeatedly crashed the daemon",
                   "times=%" PRIu32 " opcode=%" PRIu32 " pid=%" PRIu32 " uid=%" PRIu32,
                   w->head.n_tries + w->head.n_kills, message->opcode, message->pid, message->uid);
         ssize_t n = write(in->fd, &head, sizeof head);

@@ -23,7 +23,9 @@ void fs_save(struct fs *fs)
     saved_write(&fs->saved);
     if (!records_ok(fs->saved.records) && !fs->life.forgotten) {
         fs->life.forgotten = true;
-        LOG_ERROR("the mount will end with its daemon: there is no memory for its state", "%s", "");
+        LOG_ERROR(
+            "cannot save the mount's state: out of memory; the mount will end with its daemon",
+            "%s", "");
     }
 }
 

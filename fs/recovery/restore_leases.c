@@ -73,7 +73,7 @@ int leases_restore(struct fs *fs)
             (const Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content);
         if (m == NULL || !is_valid(m)) {
             uint64_t place = r.place;
-            LOG_ERROR("a lease is lost: its record can't be read", "bytes=%zu", r.content.size);
+            LOG_ERROR("lease lost: its saved record is corrupt", "bytes=%zu", r.content.size);
             records_remove(fs->saved.records, &place);
             continue;
         }

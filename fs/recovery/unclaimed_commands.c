@@ -31,7 +31,7 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
     if (h == NULL || !ends || h->state == LEASE_ENDED ||
         (h->state == LEASE_RELEASING && !h->for_request && !h->left))
         return; /* Nothing to release, or a release is already in flight. */
-    LOG_WARN("a lease is given up: nobody knows what its last request has done",
+    LOG_WARN("releasing a lease: the outcome of its last request is unknown",
              "path=%s token=%" PRIu64, log_quote(bytes_str(path)), h->token);
     cluster_release(fs, path, h->token);
 }

@@ -96,8 +96,8 @@ void saved_restore(struct saved_state *all,
         uint64_t place = r.place;
         const ProtobufCMessage *message = pack_parse(&arena, descriptor, r.content);
         if (message == NULL || !take(arg, message, r.place)) {
-            LOG_WARN("a record can't be restored", "kind=%s size=%zu", descriptor->short_name,
-                     r.content.size);
+            LOG_WARN("cannot restore a saved record; dropping it", "kind=%s size=%zu",
+                     descriptor->short_name, r.content.size);
             records_remove(all->records, &place);
         }
         arena_reset(&arena);

@@ -45,7 +45,8 @@ int saved_check_compat(const struct records *r)
         bool known = at.kind < sizeof descriptors / sizeof descriptors[0];
         if (!known || (descriptors[at.kind] != NULL &&
                        pack_parse(&arena, descriptors[at.kind], at.content) == NULL)) {
-            LOG_ERROR("a record is not understood", "kind=%u size=%zu", at.kind, at.content.size);
+            LOG_ERROR("a saved record is corrupt or from a newer version", "kind=%u size=%zu",
+                      at.kind, at.content.size);
             result = -EBADMSG;
         }
         arena_reset(&arena);

@@ -184,7 +184,7 @@ bool live_upgrade_check(const struct live_upgrade_call *c, int records_fd, uint6
                                                                             : LIVE_UPGRADE_CHECK_MS)
                      : -1;
     if (status != 0)
-        LOG_ERROR("the program that is installed can't go on with this mount",
+        LOG_ERROR("live upgrade refused: the installed program cannot resume this mount",
                   "program=%s status=%d",
                   log_quote(bytes_str(c->program != NULL ? c->program : "")), status);
     return status == 0;
@@ -217,7 +217,8 @@ int live_upgrade_check_records(int records_fd)
     if (r == 0)
         r = saved_check_compat(records);
     if (r < 0)
-        LOG_ERROR("the mount's state is not understood", "error=\"%s\"", strerror(-r));
+        LOG_ERROR("the mount's saved state is corrupt or incompatible", "error=\"%s\"",
+                  strerror(-r));
     records_close(records);
     return r;
 }

@@ -76,7 +76,7 @@ int mount_takeover_offer(void)
             return fds[0];
         (void)close(fds[0]);
     }
-    LOG_WARN("no other program can take this mount over", "error=\"%s\"", strerror(errno));
+    LOG_WARN("cannot accept takeover requests for this mount", "error=\"%s\"", strerror(errno));
     return -1;
 }
 
@@ -208,10 +208,10 @@ void mount_takeover_take(const char *dir, struct live_upgrade *ret)
         r = take(dir, ret);
     }
     if (r == 0)
-        LOG_INFO("going on with the mount of another program", "dir=%s", log_quote(bytes_str(dir)));
+        LOG_INFO("taking over the mount from another process", "dir=%s", log_quote(bytes_str(dir)));
     /* A dead mount needs no warning. */
     else if (r != -ENOTCONN && r != -ECONNABORTED && host_is_holdfast(dir))
-        LOG_WARN("the mount that is there can't be taken over", "dir=%s error=\"%s\"",
+        LOG_WARN("cannot take over the existing mount", "dir=%s error=\"%s\"",
                  log_quote(bytes_str(dir)), strerror(-r));
 }
 

@@ -107,8 +107,8 @@ static void begin_records(struct supervisor *k)
         records_close(r);
     }
     if (k->records_fd < 0)
-        LOG_WARN("the mount will end with its daemon: there is no memory for its state", "error=%d",
-                 -error);
+        LOG_WARN("cannot save the mount's state: out of memory; the mount will end with its daemon",
+                 "error=%d", -error);
 }
 
 /* Create the socket for local clients unless it already exists.  The mount also works without it.
@@ -118,9 +118,8 @@ static void ensure_socket(struct supervisor *k)
     char *message = NULL;
     if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
         return;
-    if (socket_dir_acquire(&k->place, k->config->dir, k->config->options->allow_other, &message) <
-        0)
-        LOG_WARN("no socket for holdfast(1): it has to reach the nodes itself", "why=%s",
+    if (relay_place_take(&k->place, k->config->dir, k->config->options->allow_other, &message) < 0)
+        LOG_WARN("no socket for holdfast(1): it must connect to the nodes directly", "why=%s",
                  log_quote(bytes_str(message)));
     free(message);
     mount_takeover_offer_socket(k->offer_fd, k->place.listen_fd);
@@ -154,7 +153,7 @@ static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
     lost_signal_clear(&k->holders);
     int r = k->records_fd >= 0 ? records_open(k->records_fd, &i.records) : 0;
     if (r < 0 && k->fuse_fd >= 0) {
-        LOG_ERROR("the mount's state can't be read", "error=%d", -r);
+        LOG_ERROR("cannot read the mount's saved state", "error=%d", -r);
         return EXIT_FAILED;
     }
     daemon_link_open(&link, link_fd, k->stat_fd);
@@ -329,7 +328,7 @@ static int set_limit(struct supervisor *k)
     int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
     int error = fd < 0 ? -errno : records_open(fd, &r);
     if (error < 0) {
-        LOG_ERROR("the mount's state can't be read, the mount ends", "error=%d", -error);
+        LOG_ERROR("cannot read the mount's saved state; ending the mount", "error=%d", -error);
         close_fd(&fd);
         return error;
     }
@@ -493,8 +492,8 @@ static void count_crash(struct supervisor *k, int status)
 static void log_death(const struct supervisor *k, int status)
 {
     const char *name = WIFSIGNALED(status) ? sigabbrev_np(WTERMSIG(status)) : NULL;
-    LOG_WARN("the daemon has died, another one goes on", "pid=%d signal=%s in_a_row=%u",
-             (int)k->pid, name != NULL ? name : "unknown", k->n_deaths);
+    LOG_WARN("the daemon has died; restarting it", "pid=%d signal=%s in_a_row=%u", (int)k->pid,
+             name != NULL ? name : "unknown", k->n_deaths);
 }
 
 /* Return whether the daemon's exit ends the mount.  A daemon that exits before it is ready is
@@ -512,9 +511,8 @@ static void upgrade(struct supervisor *k)
     /* Leave most of the remaining time for starting the next daemon. */
     if (!live_upgrade_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
         return;
-    int error =
-        live_upgrade_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
-    LOG_ERROR("the program that is installed can't be executed", "error=%d", -error);
+    int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
+    LOG_ERROR("live upgrade failed: cannot execute the installed program", "error=%d", -error);
 }
 
 /* Like start(), but retry until the deadline if a mount exists. */
@@ -522,7 +520,7 @@ static int start_in_time(struct supervisor *k, int *ret_status)
 {
     int r = start(k, ret_status);
     if (r < 0 && k->mounted)
-        LOG_WARN("no daemon can be started yet", "error=%d", -r);
+        LOG_WARN("no daemon can be started; retrying", "error=%d", -r);
     while (r < 0 && k->mounted && now() < k->until_boot_ns) {
         (void)poll(NULL, 0, FORK_PAUSE_MS);
         lost_signal_send_expired(&k->holders, now());
@@ -541,7 +539,7 @@ static bool transfer_mount(struct supervisor *k)
     socket_dir_unlock(&k->place);
     int r = mount_takeover_give(k->requester_fd, k->fuse_fd, k->records_fd);
     if (r < 0)
-        LOG_ERROR("the mount can't be passed on", "error=%d", -r);
+        LOG_ERROR("cannot transfer the mount to the new process", "error=%d", -r);
     while (r == 0 && poll(&p, 1, -1) < 0 && errno == EINTR) {
     }
     if (r == 0 && mount_takeover_is_done(k->requester_fd))
@@ -556,7 +554,7 @@ static int idle_after_takeover(struct supervisor *k)
 {
     struct pollfd fds[] = {{.fd = k->requester_fd, .events = POLLIN},
                            {.fd = k->signal_fd, .events = POLLIN}};
-    LOG_INFO("another program goes on with the mount", "%s", "");
+    LOG_INFO("another process has taken over the mount", "%s", "");
     close_fd(&k->fuse_fd);
     close_fd(&k->records_fd);
     close_socket(k);
@@ -578,12 +576,12 @@ static int supervise(struct supervisor *k)
     while ((r = start_in_time(k, &status)) > 0) {
         bool died = watch(k);
         if (!died)
-            LOG_ERROR("no other daemon was ready in time, the mount ends", "%s", "");
+            LOG_ERROR("no new daemon was ready in time; ending the mount", "%s", "");
         bool reaped = reap(k, false, &status);
         close_fd(&k->link_fd);
         if (k->left) {
-            LOG_INFO("the mount stays for the next start", "%s", "");
-            socket_dir_unlock(&k->place);
+            LOG_INFO("leaving the mount in place for the restart", "%s", "");
+            relay_place_unlock(&k->place);
             return 0;
         }
         if (died && k->requester_fd >= 0 && !k->over && transfer_mount(k))
@@ -591,7 +589,7 @@ static int supervise(struct supervisor *k)
         if (!died || is_end(k, reaped, status))
             return end(k, reaped, status);
         if (must_give_up(k)) {
-            LOG_ERROR("daemons die again and again, the mount ends", "times=%u", k->n_deaths);
+            LOG_ERROR("the daemon keeps dying; ending the mount", "times=%u", k->n_deaths);
             return end(k, reaped, status);
         }
         if (!reaped)
@@ -633,7 +631,7 @@ int supervisor_run(const struct supervisor_config *config)
                            .place = {.lock_fd = -1, .listen_fd = config->socket_fd}};
     int r = begin_signals(&k);
     if (r < 0) {
-        LOG_ERROR("signals can't be waited for", "error=%d", -r);
+        LOG_ERROR("cannot set up signal handling", "error=%d", -r);
         return EXIT_FAILED;
     }
     if (k.fuse_fd < 0)

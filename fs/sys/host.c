@@ -109,7 +109,7 @@ int host_clear_dead_mount(const char *dir)
         if (getxattr(dir, "user.holdfast.mount", NULL, 0) >= 0 ||
             (errno != ENOTCONN && errno != ECONNABORTED))
             return -EBUSY;
-        LOG_INFO("unmounting what a dead daemon left", "dir=%s", log_quote(bytes_str(dir)));
+        LOG_INFO("unmounting a dead mount", "dir=%s", log_quote(bytes_str(dir)));
         if (host_unmount(dir) < 0)
             return -EIO;
     }
@@ -163,12 +163,11 @@ void host_check_request_timeout(void)
 
 void host_check_pid_namespace(bool unseen_by_uid)
 {
-    if (process_pid_namespace() != 0)
-        LOG_WARN(
-            "processes outside this container can't be seen: their leases are not kept, and the "
-            "option unseen= says who may renew and release them; if such processes use this "
-            "mount, run it in the host's PID name space",
-            "unseen=%s", unseen_by_uid ? "uid" : "token");
+    if (process_name_space() != 0)
+        LOG_WARN("cannot identify processes outside this container: their leases are not "
+                 "auto-renewed, and the option unseen= controls renewal and release; if such "
+                 "processes use this mount, run it in the host's PID namespace",
+                 "unseen=%s", unseen_by_uid ? "uid" : "token");
 }
 
 void host_raise_limits(void)

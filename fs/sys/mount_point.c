@@ -64,12 +64,11 @@ static int make_immutable(int fd, const char *dir)
         r = ioctl(fd, FS_IOC_SETFLAGS, &flags);
     int error = r < 0 ? -errno : 0;
     if (r == 0)
-        LOG_INFO("the bare mount point is immutable from now on", "dir=%s undo=\"chattr -i\"",
+        LOG_INFO("made the directory underneath the mount immutable", "dir=%s undo=\"chattr -i\"",
                  log_quote(bytes_str(dir)));
     else
-        LOG_INFO("the bare mount point can't be made immutable: who locks files there while "
-                 "nothing is mounted "
-                 "locks nobody out",
+        LOG_INFO("the directory underneath the mount can't be made immutable: locks taken there "
+                 "while it is unmounted are local to this host",
                  "dir=%s error=\"%s\"", log_quote(bytes_str(dir)), strerror(-error));
     return error;
 }
