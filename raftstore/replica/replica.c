@@ -378,8 +378,8 @@ static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *
     const char *why = NULL;
     if (!codec_parse(r, from, frame, &m, &why)) {
         if (replica_may_log_drop(r))
-            replica_log_line(r, LOG_LEVEL_WARN, "impossible message dropped",
-                             "peer=%llu what=\"%s\"", (unsigned long long)from, why);
+            replica_log_line(r, LOG_LEVEL_WARN, "invalid message dropped", "peer=%llu what=\"%s\"",
+                             (unsigned long long)from, why);
         return;
     }
     switch (guard_message(r, &m, &response, &why)) {
@@ -458,7 +458,7 @@ void replica_receive(struct replica *r, uint64_t now_ns, uint64_t from, const Hf
         return; /* Treat the frame as lost. */
     if (!receive_expected(r, from, frame)) {
         if (replica_may_log_drop(r))
-            replica_log_line(r, LOG_LEVEL_INFO, "message of a stranger dropped",
+            replica_log_line(r, LOG_LEVEL_INFO, "message from a non-member dropped",
                              "peer=%llu type=%u", (unsigned long long)from,
                              (unsigned)frame->body_case);
         return;

@@ -33,8 +33,8 @@ static void apply_each(void *arg,
     r->io->effects(r->io_arg, job->index, command, effects);
     if (command->op == LOCK_OP_LEVEL && command->level > r->config.level_newest)
         replica_fatal(r,
-                      "the cluster uses level %u by now, this program knows levels up to %u: "
-                      "install Holdfast %s or later on this node",
+                      "the cluster uses feature level %u, but this version supports levels up to "
+                      "%u: install Holdfast %s or later on this node",
                       command->level, r->config.level_newest, level_version(command->level));
 }
 
@@ -67,7 +67,7 @@ static void apply_change(struct replica *r, uint64_t index, const struct log_ent
     buf_add(&r->conf_applied, e->data.data, e->data.size);
     r->conf_applied_index = index;
     if (codec_configuration_decode(e->data, &event.configuration.conf) != 0) {
-        replica_fatal(r, "log entry %llu holds a configuration that can't be read",
+        replica_fatal(r, "log entry %llu contains an invalid Raft configuration",
                       (unsigned long long)index);
         return;
     }
@@ -90,8 +90,10 @@ static void apply_entry(struct replica *r, uint64_t index, const struct log_entr
             r->io->entry_applied(r->io_arg, index, kept.term, kept.data);
         log_chunk_unref(kept.chunk);
         if (!ok) {
-            replica_fatal(r, "log entry %llu has a command that this version does not know",
-                          (unsigned long long)index);
+            replica_fatal(
+                r,
+                "log entry %llu has a command that this version does not know: upgrade this node",
+                (unsigned long long)index);
             return;
         }
     } else if (e->type == RAFT_CHANGE) {

@@ -39,7 +39,8 @@ static void core_truncate(struct replica *r, uint64_t from, struct replica_write
         write_cap(r, from - 1);
     log_truncate(&r->log, from);
     if (from <= r->applied)
-        replica_fatal(r, "the core truncates applied entries (from %llu, applied %llu)",
+        replica_fatal(r,
+                      "internal error: libraft truncated applied entries (from %llu, applied %llu)",
                       (unsigned long long)from, (unsigned long long)r->applied);
 }
 
@@ -80,7 +81,7 @@ core_persist(struct replica *r, const struct raft_update *u, struct log_chunk *s
         if (u->entries.index <= log_last(&r->log))
             core_truncate(r, u->entries.index, &w);
         if (u->entries.index != log_last(&r->log) + 1) {
-            replica_fatal(r, "the core left a gap in the log");
+            replica_fatal(r, "internal error: libraft left a gap in the log");
             return;
         }
         if (u->entries.n > 1)
@@ -164,7 +165,8 @@ static void core_update(struct replica *r, const struct raft_update *u, struct l
         codec_send(r, &u->messages.batch[i]);
     core_state_check(r);
     if (truncates && !guard_configuration(r)) {
-        replica_log_line(r, LOG_LEVEL_WARN, "core rolled back too far, rebuilding it", " ");
+        replica_log_line(r, LOG_LEVEL_WARN,
+                         "libraft rolled its configuration back too far; restarting it", " ");
         r->rebuild_wanted = true;
     }
     if (members && !r->rebuild_wanted)
@@ -271,7 +273,7 @@ void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
     }
     raft_close(&r->core, NULL);
     if (core_start(r, term, voted_for) != 0) {
-        replica_fatal(r, "the Raft core can't be restarted");
+        replica_fatal(r, "cannot restart the Raft state machine");
         return;
     }
     /* The restarted core does not know which configuration has been applied. */

@@ -114,14 +114,14 @@ static enum guard_verdict guard_append(struct replica *r,
                                        const char **ret_why)
 {
     if (guard_alone(r)) {
-        *ret_why = "entries for the only voter";
+        *ret_why = "entries sent to the sole voter";
         return GUARD_DROP;
     }
     if (m->term < r->core.current_term && replica_rule(r, RULE_STALE_TERM))
         return guard_stale(r, m, ret_response);
     if (m->term == r->core.current_term && replica_is_leader(r) &&
         replica_rule(r, RULE_SAME_TERM_LEADER)) {
-        *ret_why = "another leader of our term";
+        *ret_why = "another leader of the current term";
         return GUARD_DROP;
     }
     if (guard_other_leader(r, from, m->term)) {
@@ -149,7 +149,7 @@ static enum guard_verdict guard_append_result(struct replica *r,
         return GUARD_PASS;
     if (m->last_log_index > log_last(&r->log) && m->rejected == 0 &&
         replica_rule(r, RULE_RESULT_BOUND)) {
-        *ret_why = "result beyond our log";
+        *ret_why = "response beyond the end of the local log";
         return GUARD_DROP;
     }
     snapshot_on_append_result(r, from, m);
@@ -185,7 +185,7 @@ enum guard_verdict guard_message(struct replica *r,
         if (!guard_alone(r))
             return bootstrap_on_vote_request(r, m->server_id, &m->request_vote) ? GUARD_PASS
                                                                                 : GUARD_DROP;
-        *ret_why = "a vote of the only voter is asked for";
+        *ret_why = "vote request sent to the sole voter";
         return GUARD_DROP;
     case RAFT_APPEND_ENTRIES_RESULT:
         return guard_append_result(r, m->server_id, &m->append_entries_result, ret_why);
@@ -196,7 +196,7 @@ enum guard_verdict guard_message(struct replica *r,
             return GUARD_DROP;
         if (m->request_vote_result.vote_granted &&
             m->request_vote_result.term > r->core.current_term + 1) {
-            *ret_why = "a vote for a term that we did not ask for";
+            *ret_why = "vote for a term that was not requested";
             return GUARD_DROP;
         }
         return GUARD_PASS;
@@ -232,7 +232,7 @@ enum guard_verdict guard_snapshot(struct replica *r,
     }
     if (leader_term == r->core.current_term && replica_is_leader(r) &&
         replica_rule(r, RULE_SAME_TERM_LEADER)) {
-        *ret_why = "from another leader of our term";
+        *ret_why = "from another leader of the current term";
         return GUARD_DROP;
     }
     if (r->installing && replica_rule(r, RULE_INSTALLING)) {
@@ -251,7 +251,7 @@ enum guard_verdict guard_snapshot(struct replica *r,
         return GUARD_RESPOND;
     }
     if (snapshot->index <= r->applied && guard_term_of(r, snapshot->index) != snapshot->term) {
-        *ret_why = "older than our state";
+        *ret_why = "older than the applied state";
         return GUARD_DROP;
     }
     guard_follow(r, from, leader_term);

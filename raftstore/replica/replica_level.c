@@ -66,7 +66,7 @@ static uint64_t level_rises_at_ns(const struct replica *r)
 
 static void log_rise(const struct replica *r, uint32_t level)
 {
-    replica_log_line(r, LOG_LEVEL_INFO, "the cluster's level rises", "from=%u to=%u",
+    replica_log_line(r, LOG_LEVEL_INFO, "raising the feature level", "from=%u to=%u",
                      lock_level(r->table), level);
 }
 

@@ -27,7 +27,7 @@ static const char *admin_obstacle(const struct replica *r)
     if (!r->ready)
         return "the leader has just been elected: try again";
     if (r->admin.kind != ADMIN_NONE)
-        return "another membership change or transfer is under way";
+        return "another membership change or transfer is in progress: retry when it has finished";
     if (r->core.configuration_uncommitted_index != 0)
         return "the last membership change is not yet committed";
     if (raft_transferee(&r->core) != 0)
@@ -178,9 +178,10 @@ enum replica_status replica_member_add(
     if (id == 0 || address == NULL || address[0] == '\0' || strlen(address) > REPLICA_ADDRESS_MAX)
         return REPLICA_BAD;
     if (replica_member(r, id) != NULL)
-        return refuse(r, request_id, "a node with this id is a member already");
+        return refuse(r, request_id, "a node with this id is already a member");
     if (r->core.configuration.n >= REPLICA_MEMBERS_MAX)
-        return refuse(r, request_id, "the cluster has as many members as it can");
+        return refuse(r, request_id,
+                      "the cluster has the maximum number of members: remove one first");
     const char *obstacle = admin_obstacle(r);
     if (obstacle != NULL)
         return refuse(r, request_id, obstacle);
@@ -220,7 +221,7 @@ enum replica_status replica_member_role(
     if (server == NULL)
         return refuse(r, request_id, "no such node");
     if ((server->role == RAFT_VOTER) == voter) {
-        r->io->admin_done(r->io_arg, request_id, REPLICA_OK, "it has this role already");
+        r->io->admin_done(r->io_arg, request_id, REPLICA_OK, "the node already has this role");
         return REPLICA_OK;
     }
     obstacle = admin_obstacle(r);
@@ -231,9 +232,10 @@ enum replica_status replica_member_role(
     if (id == r->config.id)
         return refuse(r, request_id, "the leader can't be demoted: transfer leadership first");
     if (replica_voters(r) <= 2)
-        return refuse(r, request_id, "a cluster never goes down to one voter");
+        return refuse(r, request_id,
+                      "a cluster cannot shrink to one voter: add another voter first");
     if (!members_are_healthy(r, id))
-        return refuse(r, request_id, "too few of the other voters answer");
+        return refuse(r, request_id, "too few of the other voters are responding to form a quorum");
     return change_begin(r, request_id, id, server->address, RAFT_STANDBY, /* remove= */ false);
 }
 
@@ -261,14 +263,15 @@ enum replica_status replica_member_move(
     if (server == NULL)
         return refuse(r, request_id, "no such node");
     if (strcmp(server->address, address) == 0) {
-        r->io->admin_done(r->io_arg, request_id, REPLICA_OK, "it has these addresses already");
+        r->io->admin_done(r->io_arg, request_id, REPLICA_OK,
+                          "the node already has these addresses");
         return REPLICA_OK;
     }
     obstacle = admin_obstacle(r);
     if (obstacle != NULL)
         return refuse(r, request_id, obstacle);
     if (!members_can_spare(r, server))
-        return refuse(r, request_id, "too few of the other voters answer");
+        return refuse(r, request_id, "too few of the other voters are responding to form a quorum");
     return change_begin(r, request_id, id, address, server->role, /* remove= */ false);
 }
 
@@ -286,9 +289,10 @@ replica_member_remove(struct replica *r, uint64_t now_ns, uint64_t request_id, u
     if (id == r->config.id)
         return refuse(r, request_id, "the leader can't be removed: transfer leadership first");
     if (server->role == RAFT_VOTER && replica_voters(r) <= 2)
-        return refuse(r, request_id, "a cluster never goes down to one voter");
+        return refuse(r, request_id,
+                      "a cluster cannot shrink to one voter: add another voter first");
     if (server->role == RAFT_VOTER && !members_are_healthy(r, id))
-        return refuse(r, request_id, "too few of the other voters answer");
+        return refuse(r, request_id, "too few of the other voters are responding to form a quorum");
     obstacle = admin_obstacle(r);
     if (obstacle != NULL)
         return refuse(r, request_id, obstacle);
@@ -330,7 +334,7 @@ replica_transfer(struct replica *r, uint64_t now_ns, uint64_t request_id, uint64
     if (status != REPLICA_OK)
         return status;
     if (to == r->config.id) {
-        r->io->admin_done(r->io_arg, request_id, REPLICA_OK, "it is the leader already");
+        r->io->admin_done(r->io_arg, request_id, REPLICA_OK, "the node is already the leader");
         return REPLICA_OK;
     }
     obstacle = admin_obstacle(r);
@@ -340,7 +344,7 @@ replica_transfer(struct replica *r, uint64_t now_ns, uint64_t request_id, uint64
         to = transfer_choose(r);
     server = to == 0 ? NULL : replica_member(r, to);
     if (server == NULL || server->role != RAFT_VOTER)
-        return refuse(r, request_id, "no such voter, or none that answers");
+        return refuse(r, request_id, "no such voter, or no voter is responding");
     if (!member_is_live(r, to))
         return refuse(r, request_id, "the node does not answer");
     r->admin = (struct admin){.kind = ADMIN_TRANSFER,
@@ -378,7 +382,7 @@ static void promote_finish(struct replica *r)
 {
     struct raft_configuration c;
     if (!change_build(r, r->admin.id, "", RAFT_VOTER, /* remove= */ false, &c)) {
-        admin_end(r, REPLICA_REFUSED, "the node is no member any more");
+        admin_end(r, REPLICA_REFUSED, "the node is no longer a member");
         return;
     }
     if (!members_suffice_for_one_more(r)) {
@@ -398,7 +402,7 @@ static void catch_up_flush(struct replica *r)
     if (replica_member(r, r->admin.id) == NULL ||
         raft_catch_up(&r->core, r->admin.id, &status) != 0 ||
         raft_match_index(&r->core, r->admin.id, &match) != 0) {
-        admin_end(r, REPLICA_REFUSED, "the node is no member any more");
+        admin_end(r, REPLICA_REFUSED, "the node is no longer a member");
         return;
     }
     if (status == RAFT_CATCH_UP_ABORTED) {
@@ -444,7 +448,8 @@ void member_role_changed(struct replica *r)
 {
     bool same = r->state == RAFT_LEADER && r->term == r->admin.term;
     if (r->admin.kind == ADMIN_CHANGE && !same)
-        admin_end(r, REPLICA_UNKNOWN, "leadership was lost: the change may or may not be done");
+        admin_end(r, REPLICA_UNKNOWN,
+                  "leadership was lost: the change may or may not have been applied");
     else if (r->admin.kind == ADMIN_INFORM && !same)
         admin_end(r, REPLICA_OK, "done");
     else if (r->admin.kind == ADMIN_CATCH_UP && !same)

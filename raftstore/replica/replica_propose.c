@@ -223,7 +223,7 @@ static bool propose_chunk(struct replica *r, struct log_chunk *chunk, struct inf
     int rv = core_step(r, &event, chunk);
     log_chunk_unref(chunk);
     if (rv != 0)
-        replica_fatal(r, "the Raft core refuses an entry: %s", raft_strerror(rv));
+        replica_fatal(r, "libraft rejected a log entry: %s", raft_strerror(rv));
     return rv == 0;
 }
 

@@ -111,7 +111,7 @@ static void snapshot_compact(struct replica *r)
     event.snapshot.metadata.configuration_index = r->taking_conf_index;
     if (codec_configuration_decode(bytes_of(r->taking_conf.data, r->taking_conf.size),
                                    &event.snapshot.metadata.configuration) != 0) {
-        replica_fatal(r, "the configuration of a snapshot can't be read");
+        replica_fatal(r, "cannot compact the log: the snapshot's Raft configuration is invalid");
         return;
     }
     drop_to = r->taking_index - event.snapshot.trailing;
@@ -245,7 +245,7 @@ bool replica_receive_snapshot(struct replica *r,
         return false;
     if (!snapshot_valid(r, snapshot, leader_term) ||
         codec_configuration_decode(snapshot->conf, &m.install_snapshot.conf) != 0) {
-        replica_log_line(r, LOG_LEVEL_WARN, "impossible image dropped", "peer=%llu",
+        replica_log_line(r, LOG_LEVEL_WARN, "invalid snapshot dropped", "peer=%llu",
                          (unsigned long long)from);
         return false;
     }
@@ -255,7 +255,7 @@ bool replica_receive_snapshot(struct replica *r,
         if (verdict == GUARD_RESPOND)
             snapshot_respond(r, from, &response);
         else
-            replica_log_line(r, LOG_LEVEL_INFO, "image dropped", "peer=%llu why=\"%s\"",
+            replica_log_line(r, LOG_LEVEL_INFO, "snapshot dropped", "peer=%llu why=\"%s\"",
                              (unsigned long long)from, why);
         return false;
     }
@@ -281,7 +281,8 @@ void snapshot_accepted(struct replica *r, const struct raft_update *u)
     raft_free(u->snapshot.chunk.base);
     write_cap(r, 0);
     if (r->install.index <= r->applied) {
-        replica_fatal(r, "the core installs an image that is older than the state");
+        replica_fatal(r,
+                      "internal error: libraft accepted a snapshot older than the applied state");
         return;
     }
     codec_configuration_encode(&r->install.configuration, &conf);

@@ -89,13 +89,13 @@ static int write_row(void *arg, const struct lock_row *row)
         return 0;
     }
     if (w->stop != NULL && atomic_load_explicit(w->stop, memory_order_relaxed))
-        return fail_with(-ECANCELED, w->path, "given up", &w->message);
+        return fail_with(-ECANCELED, w->path, "snapshot canceled", &w->message);
     unsigned i = 0;
     while (snapshot_tables[i].type != row->type)
         i++;
     /* The cast is safe: a writing cursor does not modify the row. */
-    snapshot_row(&w->cursors[i], &snapshot_tables[i], (struct lock_row *)(uintptr_t)row);
-    return sql_run(w->cursors[i].stmt, w->path, "can't be written", &w->message);
+    image_row(&w->cursors[i], &image_tables[i], (struct lock_row *)(uintptr_t)row);
+    return sql_run(w->cursors[i].stmt, w->path, "cannot write", &w->message);
 }
 
 static int write_meta(struct writer *w)
@@ -110,19 +110,19 @@ static int write_meta(struct writer *w)
     for (unsigned i = 0; i < n_values && error == 0; i++) {
         (void)sqlite3_bind_text(stmt, 1, values[i].key, -1, SQLITE_STATIC);
         (void)sql_bind_u64(stmt, 2, *values[i].value);
-        error = sql_run(stmt, w->path, "can't be written", &w->message);
+        error = sql_run(stmt, w->path, "cannot write", &w->message);
     }
     if (error == 0) {
         const struct bytes *conf = &w->meta.image.conf;
         (void)sqlite3_bind_text(stmt, 1, "raft_conf", -1, SQLITE_STATIC);
         (void)sqlite3_bind_blob64(stmt, 2, conf->size > 0 ? conf->data : "", conf->size,
                                   SQLITE_STATIC);
-        error = sql_run(stmt, w->path, "can't be written", &w->message);
+        error = sql_run(stmt, w->path, "cannot write", &w->message);
     }
     if (error == 0) {
         (void)sqlite3_bind_text(stmt, 1, "checksum", -1, SQLITE_STATIC);
-        (void)sql_bind_u64(stmt, 2, snapshot_meta_sum(&w->meta, w->version));
-        error = sql_run(stmt, w->path, "can't be written", &w->message);
+        (void)sql_bind_u64(stmt, 2, image_meta_sum(&w->meta, w->version));
+        error = sql_run(stmt, w->path, "cannot write", &w->message);
     }
     return error;
 }
@@ -200,7 +200,7 @@ int snapshot_file_write_until(const char *path,
         error = write_database(&w, table, wall_offset_ns);
     int rc = sqlite3_close(w.db);
     if (error == 0 && rc != SQLITE_OK)
-        error = sql_fail(NULL, rc, path, "can't be closed", &w.message);
+        error = sql_fail(NULL, rc, path, "cannot close", &w.message);
     if (error == 0)
         error = files_sync(path, &w.message);
     if (error != 0) {

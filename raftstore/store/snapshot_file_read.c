@@ -36,11 +36,11 @@ static int check_file(struct reader *r)
         return fail_damaged(&r->message, r->path, "it is %llu bytes long and must have %lld",
                             (unsigned long long)r->size_bytes, (long long)n_pages * page_bytes);
     if (application != SNAPSHOT_APPLICATION_ID || version < 1)
-        return fail_damaged(&r->message, r->path, "it is no image of a lock table");
-    if (version > SNAPSHOT_FORMAT_VERSION)
+        return fail_damaged(&r->message, r->path, "it is not a Holdfast snapshot");
+    if (version > IMAGE_FORMAT_VERSION)
         return fail_damaged(&r->message, r->path,
-                            "its format is version %lld, this program knows up to %d",
-                            (long long)version, SNAPSHOT_FORMAT_VERSION);
+                            "its format is version %lld, but this program supports up to %d",
+                            (long long)version, IMAGE_FORMAT_VERSION);
     r->version = (int)version;
     SQL_STMT *stmt = NULL;
     error = sql_prepare(r->db, r->path, "PRAGMA quick_check(1)", &stmt, &r->message);
@@ -48,7 +48,7 @@ static int check_file(struct reader *r)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW)
-        return sql_fail(r->db, rc, r->path, "can't be read", &r->message);
+        return sql_fail(r->db, rc, r->path, "cannot read", &r->message);
     const char *text = (const char *)sqlite3_column_text(stmt, 0);
     if (text == NULL || strcmp(text, "ok") != 0)
         return fail_damaged(&r->message, r->path, "%s", text != NULL ? text : "unreadable");
@@ -60,7 +60,7 @@ static int step_meta(struct reader *r, sqlite3_stmt *stmt, const char *key)
 {
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-        return sql_fail(r->db, rc, r->path, "can't be read", &r->message);
+        return sql_fail(r->db, rc, r->path, "cannot read", &r->message);
     const char *found = rc == SQLITE_ROW ? (const char *)sqlite3_column_text(stmt, 0) : NULL;
     if (found == NULL || strcmp(found, key) != 0)
         return fail_damaged(&r->message, r->path, "its table meta has no %s", key);
@@ -93,8 +93,8 @@ static int read_meta(struct reader *r)
         error = fail_damaged(&r->message, r->path, "its table meta does not match its checksum");
     if (error == 0 && r->meta.row.meta.level > LEVEL_NEWEST)
         error = fail_damaged(&r->message, r->path,
-                             "its cluster uses level %llu, this program knows levels up to %u: "
-                             "install a newer version",
+                             "it needs feature level %llu, but this version supports levels up to "
+                             "%u: install a newer version",
                              (unsigned long long)r->meta.row.meta.level, LEVEL_NEWEST);
     return error;
 }
@@ -103,7 +103,8 @@ static int import(struct reader *r, const struct lock_row *row, const char *tabl
 {
     if (lock_import_row(r->table, row) == 0)
         return 0;
-    return fail_damaged(&r->message, r->path, "a row of its table %s contradicts others", table);
+    return fail_damaged(&r->message, r->path,
+                        "a row of its table %s is inconsistent with other rows", table);
 }
 
 static int read_rows(struct reader *r, const struct snapshot_table *t, struct snapshot_cursor *c)
@@ -123,7 +124,7 @@ static int read_rows(struct reader *r, const struct snapshot_table *t, struct sn
             return error;
     }
     if (rc != SQLITE_DONE)
-        return sql_fail(r->db, rc, r->path, "can't be read", &r->message);
+        return sql_fail(r->db, rc, r->path, "cannot read", &r->message);
     return 0;
 }
 
@@ -138,7 +139,7 @@ static int read_table(struct reader *r, unsigned i)
     int error = sql_prepare(r->db, r->path, sql, &c.stmt, &r->message);
     free(sql);
     if (error == 0 && sqlite3_column_count(c.stmt) != n_columns)
-        error = fail_damaged(&r->message, r->path, "its table %s has other columns", t->name);
+        error = fail_damaged(&r->message, r->path, "its table %s has unexpected columns", t->name);
     if (error == 0)
         error = read_rows(r, t, &c);
     if (error == 0 && (c.n_rows != r->meta.tables[i].n_rows || c.sum != r->meta.tables[i].sum))
@@ -212,7 +213,8 @@ int snapshot_file_check(const char *path,
     free((void *)(uintptr_t)snapshot.conf.data);
     if (same)
         return 0;
-    *ret_message = xstrdup("the image is not the one that was announced");
+    *ret_message =
+        xstrdup("the snapshot's index, term or configuration differs from the one announced");
     return -EBADMSG;
 }
 
@@ -228,14 +230,14 @@ int snapshot_file_read_bytes_until(struct bytes in,
                                    struct lock_table **ret_table,
                                    struct replica_snapshot_info *ret_snapshot)
 {
-    struct reader r = {.path = "image in memory", .size_bytes = in.size, .stop = stop};
+    struct reader r = {.path = "snapshot in memory", .size_bytes = in.size, .stop = stop};
     int error = sql_open(":memory:", SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &r.db, &r.message);
     if (error == 0) {
         int rc = sqlite3_deserialize(r.db, "main", (unsigned char *)(uintptr_t)in.data,
                                      (sqlite3_int64)in.size, (sqlite3_int64)in.size,
                                      SQLITE_DESERIALIZE_READONLY);
         if (rc != SQLITE_OK) {
-            error = sql_fail(r.db, rc, r.path, "can't be read", &r.message);
+            error = sql_fail(r.db, rc, r.path, "cannot read", &r.message);
             (void)sqlite3_close(r.db); /* The database is empty. */
         } else {
             error = read_database(&r, ret_table, ret_snapshot);

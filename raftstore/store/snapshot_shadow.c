@@ -111,14 +111,14 @@ static void do_snapshot(struct shadow *s, struct job *j)
     struct lock_digest d = lock_digest(s->table);
     if (s->broken != 0) {
         j->status = s->broken;
-        j->message = xasprintf("%s: the snapshot is not taken: an entry before it can't be applied",
-                               j->path);
+        j->message = xasprintf(
+            "%s: cannot take the snapshot: an earlier log entry could not be applied", j->path);
     } else if (d.lo != j->expected.lo || d.hi != j->expected.hi) {
         j->status = -EILSEQ;
-        j->message = xasprintf("%s: the snapshot is not taken: at index %llu the shadow's "
-                               "state differs from the node's; replace this node: see "
-                               "docs/operate.md#replace-a-damaged-node",
-                               j->path, (unsigned long long)j->snapshot.index);
+        j->message = xasprintf(
+            "%s: cannot take the snapshot: at index %llu the shadow copy of the lock table differs "
+            "from the node's; replace this node: see docs/operate.md#replace-a-damaged-node",
+            j->path, (unsigned long long)j->snapshot.index);
     } else {
         j->status = snapshot_file_write_until(j->path, s->table, &j->snapshot, j->wall_offset_ns,
                                               &s->stop, &j->message);
@@ -304,7 +304,9 @@ static int start(struct shadow *s, char **ret_message)
     int error = wakeup_new(s->config.loop, on_wakeup, s, &s->wakeup);
     if (error == 0)
         error = -pthread_create(&s->thread, NULL, thread_run, s);
-    return error == 0 ? 0 : fail_with(error, "snapshots", "can't be started", ret_message);
+    return error == 0
+               ? 0
+               : fail_with(error, "snapshots", "cannot start the snapshot thread", ret_message);
 }
 
 int shadow_start(const struct shadow_config *config,

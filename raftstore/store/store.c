@@ -150,7 +150,7 @@ static int start_threads(struct store *s, char **ret_message)
         }
     }
     if (rc != 0)
-        return fail_with(-rc, s->directory, "a thread can't be started", ret_message);
+        return fail_with(-rc, s->directory, "cannot start a thread", ret_message);
     s->threads_run = true;
     if (s->prepared == NULL)
         store_job_post(s, (struct store_job){.type = JOB_PREPARE});
@@ -166,7 +166,7 @@ int store_open(const struct store_config *config,
     struct store *s = store_new(config);
     int error = wakeup_new(config->loop, on_wakeup, s, &s->wakeup);
     if (error != 0)
-        error = fail_with(error, s->directory, "can't be opened", ret_message);
+        error = fail_with(error, s->directory, "cannot open", ret_message);
     if (error == 0)
         error = files_lock_directory(s->directory, &s->lock_fd, ret_message);
     if (error == 0)

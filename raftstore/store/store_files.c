@@ -30,15 +30,27 @@ char *files_snapshot_path(const char *directory, uint64_t index)
     return xasprintf("%s/snapshot-%" PRIu64 ".db", directory, index);
 }
 
+/* A missing parent is a mistake in the path, so the remedy for disk errors does not apply. */
+static int fail_mkdir(int error, const char *directory, char **ret_message)
+{
+    if (error != -ENOENT && error != -ENOTDIR)
+        return fail_with(error, directory, "cannot create the data directory", ret_message);
+    *ret_message =
+        xasprintf("%s: cannot create the data directory: %s; %s", directory, strerror(-error),
+                  directory[0] == '~' ? "\"~\" is not expanded here, so use an absolute path"
+                                      : "create its parent directory or correct the path");
+    return error;
+}
+
 int files_lock_directory(const char *directory, int *ret_fd, char **ret_message)
 {
     if (mkdir(directory, 0700) != 0 && errno != EEXIST)
-        return fail_with(-errno, directory, "the data directory can't be made", ret_message);
+        return fail_mkdir(-errno, directory, ret_message);
     char *path = files_path(directory, "LOCK");
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     int error = 0;
     if (fd < 0)
-        error = fail_with(-errno, path, "can't be opened", ret_message);
+        error = fail_with(-errno, path, "cannot open", ret_message);
     else if (flock(fd, LOCK_EX | LOCK_NB) != 0)
         error = fail_with(errno == EWOULDBLOCK ? -EBUSY : -errno, path,
                           "the data directory is in use by another process", ret_message);
@@ -56,23 +68,23 @@ int files_sync(const char *path, char **ret_message)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return fail_with(-errno, path, "can't be opened", ret_message);
+        return fail_with(-errno, path, "cannot open", ret_message);
     int error = fsync(fd) != 0 ? -errno : 0;
     (void)close(fd); /* Nothing was written through this descriptor. */
-    return error == 0 ? 0 : fail_with(error, path, "can't be made durable", ret_message);
+    return error == 0 ? 0 : fail_with(error, path, "cannot sync to disk", ret_message);
 }
 
 int files_rename(const char *from, const char *to, char **ret_message)
 {
     if (rename(from, to) != 0)
-        return fail_with(-errno, from, "can't be renamed", ret_message);
+        return fail_with(-errno, from, "cannot rename", ret_message);
     return 0;
 }
 
 int files_remove(const char *path, char **ret_message)
 {
     if (unlink(path) != 0 && errno != ENOENT)
-        return fail_with(-errno, path, "can't be removed", ret_message);
+        return fail_with(-errno, path, "cannot remove", ret_message);
     return 0;
 }
 
@@ -119,14 +131,14 @@ int files_make_wal(const char *path, const char *spare, size_t size_bytes, char 
     int fd =
         open(made, reuse ? O_WRONLY | O_CLOEXEC : O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
-        return fail_with(-errno, made, "can't be opened", ret_message);
+        return fail_with(-errno, made, "cannot open", ret_message);
     /* SQLite treats a WAL with a zeroed header as empty. The zeros must be durable before the
      * rename, or the old pages could be replayed into the new database. */
     int error = write_zeros(fd, reuse ? WAL_HEADER_BYTES : size_bytes);
     if (close(fd) != 0 && error == 0)
         error = -errno;
     if (error != 0)
-        return fail_with(error, made, "can't be written", ret_message);
+        return fail_with(error, made, "cannot write", ret_message);
     return reuse ? files_rename(spare, path, ret_message) : 0;
 }
 
@@ -184,14 +196,14 @@ int files_visit(const char *directory,
 {
     DIR *d = opendir(directory);
     if (d == NULL)
-        return fail_with(-errno, directory, "can't be read", ret_message);
+        return fail_with(-errno, directory, "cannot read", ret_message);
     int error = 0;
     for (;;) {
         errno = 0;
         struct dirent *e = readdir(d);
         if (e == NULL) {
             if (errno != 0)
-                error = fail_with(-errno, directory, "can't be read", ret_message);
+                error = fail_with(-errno, directory, "cannot read", ret_message);
             break;
         }
         uint64_t number;

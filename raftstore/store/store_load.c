@@ -79,7 +79,9 @@ static int load_file(struct load *l, struct log_file *f, const struct meta_file 
     struct store *s = l->s;
     uint64_t first = f->head.first_index;
     if (first == 0)
-        return sealed == NULL ? 0 : fail_damaged(l->ret_message, f->path, "it has no beginning");
+        return sealed == NULL
+                   ? 0
+                   : fail_damaged(l->ret_message, f->path, "its header has no first index");
     pop_from(l, first);
     if (l->n > 0 && s->entries[l->n - 1].index + 1 != first)
         return fail_damaged(l->ret_message, f->path,
@@ -140,7 +142,7 @@ static int check_log(struct load *l)
     if (l->n > 0 && s->entries[0].index > snapshot->index + 1)
         return fail_damaged(l->ret_message, s->directory,
                             "the log starts at entry %" PRIu64
-                            ", but what is before it is only known up to %" PRIu64,
+                            ", but the snapshot only covers entries up to %" PRIu64,
                             s->entries[0].index, snapshot->index);
     return 0;
 }

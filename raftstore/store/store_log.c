@@ -98,7 +98,7 @@ static int make_database(const char *path, char **ret_message)
     int rc = sqlite3_close(db); /* Removes the empty WAL. */
     db = NULL;
     if (rc != SQLITE_OK)
-        return sql_fail(NULL, rc, path, "can't be closed", ret_message);
+        return sql_fail(NULL, rc, path, "cannot close", ret_message);
     return 0;
 }
 
@@ -175,7 +175,7 @@ int log_prepare(const char *directory,
 
 int log_begin(struct log_file *f, char **ret_message)
 {
-    return sql_run(f->begin, f->path, "can't be written", ret_message);
+    return sql_run(f->begin, f->path, "cannot write", ret_message);
 }
 
 int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_message)
@@ -187,8 +187,8 @@ int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_mes
     int rc = sqlite3_bind_blob64(f->insert, 5, e->data.size > 0 ? e->data.data : "", e->data.size,
                                  SQLITE_STATIC);
     if (rc != SQLITE_OK)
-        return sql_fail(f->db, rc, f->path, "can't be written", ret_message);
-    int error = sql_run(f->insert, f->path, "can't be written", ret_message);
+        return sql_fail(f->db, rc, f->path, "cannot write", ret_message);
+    int error = sql_run(f->insert, f->path, "cannot write", ret_message);
     if (error == 0)
         f->last_index = e->index;
     return error;
@@ -197,7 +197,7 @@ int log_insert(struct log_file *f, const struct replica_entry *e, char **ret_mes
 int log_cut(struct log_file *f, uint64_t from, char **ret_message)
 {
     (void)sql_bind_u64(f->truncate, 1, from);
-    int error = sql_run(f->truncate, f->path, "can't be written", ret_message);
+    int error = sql_run(f->truncate, f->path, "cannot write", ret_message);
     if (error == 0 && f->last_index >= from)
         f->last_index = from - 1;
     return error;
@@ -210,14 +210,14 @@ static int write_head(struct log_file *f, char **ret_message)
                                h->term, h->voted_for,   head_sum(h)};
     for (int i = 0; i < 6; i++)
         (void)sql_bind_u64(f->write_head, i + 1, values[i]);
-    return sql_run(f->write_head, f->path, "can't be written", ret_message);
+    return sql_run(f->write_head, f->path, "cannot write", ret_message);
 }
 
 int log_commit(struct log_file *f, char **ret_message)
 {
     int error = f->head_dirty ? write_head(f, ret_message) : 0;
     if (error == 0)
-        error = sql_run(f->commit, f->path, "can't be made durable", ret_message);
+        error = sql_run(f->commit, f->path, "cannot sync to disk", ret_message);
     if (error == 0)
         f->head_dirty = false;
     return error;
@@ -234,9 +234,9 @@ int log_checkpoint(struct log_file *f, char **ret_message)
     int n_frames = -1, n_done = -2;
     int rc = sqlite3_wal_checkpoint_v2(f->db, NULL, SQLITE_CHECKPOINT_PASSIVE, &n_frames, &n_done);
     if (rc != SQLITE_OK)
-        return sql_fail(f->db, rc, f->path, "can't be checkpointed", ret_message);
+        return sql_fail(f->db, rc, f->path, "cannot checkpoint the WAL", ret_message);
     if (n_frames != n_done)
-        return fail_with(-EIO, f->path, "can't be checkpointed as a whole", ret_message);
+        return fail_with(-EIO, f->path, "cannot checkpoint the whole WAL", ret_message);
     return 0;
 }
 
@@ -257,18 +257,19 @@ static int read_head(struct log_file *f, char **ret_message)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
-        return sql_fail(f->db, rc, f->path, "can't be read", ret_message);
+        return sql_fail(f->db, rc, f->path, "cannot read", ret_message);
     if (rc == SQLITE_DONE)
-        return fail_damaged(ret_message, f->path, "its head is missing");
+        return fail_damaged(ret_message, f->path, "its header is missing");
     struct log_head h = {.seq = sql_u64(stmt, 0),
                          .incarnation = sql_u64(stmt, 1),
                          .first_index = sql_u64(stmt, 2),
                          .term = sql_u64(stmt, 3),
                          .voted_for = sql_u64(stmt, 4)};
     if (head_sum(&h) != sql_u64(stmt, 5))
-        return fail_damaged(ret_message, f->path, "its head does not match its checksum");
+        return fail_damaged(ret_message, f->path, "its header does not match its checksum");
     if (h.seq != f->head.seq || h.incarnation != f->head.incarnation)
-        return fail_damaged(ret_message, f->path, "it is a file of another place or directory");
+        return fail_damaged(ret_message, f->path,
+                            "it was renamed, or belongs to another data directory");
     f->head = h;
     f->last_index = h.first_index > 0 ? h.first_index - 1 : 0;
     return 0;
@@ -280,7 +281,7 @@ static int compare_with_audit(struct log_file *f, const struct wal_audit *a, cha
     int n_frames = -1, n_done = -1;
     int rc = sqlite3_wal_checkpoint_v2(f->db, NULL, SQLITE_CHECKPOINT_PASSIVE, &n_frames, &n_done);
     if (rc != SQLITE_OK)
-        return sql_fail(f->db, rc, f->path, "can't be checkpointed", ret_message);
+        return sql_fail(f->db, rc, f->path, "cannot checkpoint the WAL", ret_message);
     if (n_frames < 0 || (uint64_t)n_frames != a->frames_committed)
         return fail_damaged(ret_message, f->path,
                             "SQLite finds %d frames in its WAL, the audit %" PRIu64, n_frames,
@@ -379,6 +380,6 @@ int log_read(struct log_file *f,
         f->last_index = next++;
     }
     if (rc != SQLITE_DONE)
-        return sql_fail(f->db, rc, f->path, "can't be read", ret_message);
+        return sql_fail(f->db, rc, f->path, "cannot read", ret_message);
     return 0;
 }

@@ -116,7 +116,7 @@ static int insert(sqlite3 *db,
         (void)sql_bind_u64(stmt, i + 1, values[i]);
     if (blob != NULL)
         (void)sqlite3_bind_blob64(stmt, n + 1, blob->data, blob->size, SQLITE_STATIC);
-    return sql_run(stmt, path, "can't be written", ret_message);
+    return sql_run(stmt, path, "cannot write", ret_message);
 }
 
 static int insert_all(sqlite3 *db, const char *path, const struct meta *m, char **ret_message)
@@ -225,7 +225,7 @@ static int each_row(struct meta_db *db,
     int rc;
     for (*ret_n = 0; (rc = sqlite3_step(stmt)) == SQLITE_ROW; (*ret_n)++)
         row(m, stmt);
-    return rc == SQLITE_DONE ? 0 : sql_fail(db->db, rc, db->path, "can't be read", ret_message);
+    return rc == SQLITE_DONE ? 0 : sql_fail(db->db, rc, db->path, "cannot read", ret_message);
 }
 
 static void row_identity(struct meta *m, sqlite3_stmt *stmt)
@@ -295,7 +295,7 @@ static int check(struct meta_db *db, char **ret_message)
         return error;
     int rc = sqlite3_step(stmt);
     if (rc != SQLITE_ROW)
-        return sql_fail(db->db, rc, db->path, "can't be read", ret_message);
+        return sql_fail(db->db, rc, db->path, "cannot read", ret_message);
     const char *text = (const char *)sqlite3_column_text(stmt, 0);
     if (text == NULL || strcmp(text, "ok") != 0)
         return fail_damaged(ret_message, db->path, "%s", text != NULL ? text : "unreadable");

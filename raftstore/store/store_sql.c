@@ -122,7 +122,7 @@ int sql_open(const char *path, int flags, sqlite3 **ret_db, char **ret_message)
     SQL_DB *db = NULL;
     int rc = sqlite3_open_v2(path, &db, flags | SQLITE_OPEN_NOMUTEX, NULL);
     if (rc != SQLITE_OK)
-        return sql_fail(db, rc, path, "can't be opened", ret_message);
+        return sql_fail(db, rc, path, "cannot open", ret_message);
     (void)sqlite3_extended_result_codes(db, 1);
     *ret_db = db;
     db = NULL;
@@ -145,14 +145,14 @@ int sql_open_immutable(const char *path, sqlite3 **ret_db, char **ret_message)
 int sql_exec(sqlite3 *db, const char *path, const char *sql, char **ret_message)
 {
     int rc = sqlite3_exec(db, sql, NULL, NULL, NULL);
-    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "can't be used", ret_message);
+    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "cannot execute SQL", ret_message);
 }
 
 int sql_prepare(
     sqlite3 *db, const char *path, const char *sql, sqlite3_stmt **ret_stmt, char **ret_message)
 {
     int rc = sqlite3_prepare_v3(db, sql, -1, SQLITE_PREPARE_PERSISTENT, ret_stmt, NULL);
-    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "can't be used", ret_message);
+    return rc == SQLITE_OK ? 0 : sql_fail(db, rc, path, "cannot execute SQL", ret_message);
 }
 
 int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_message)
@@ -179,7 +179,7 @@ int sql_query_int(
     if (rc == SQLITE_DONE)
         return fail_damaged(ret_message, path, "a row is missing");
     if (rc != SQLITE_ROW)
-        return sql_fail(db, rc, path, "can't be read", ret_message);
+        return sql_fail(db, rc, path, "cannot read", ret_message);
     *ret_value = sqlite3_column_int64(stmt, 0);
     return 0;
 }

@@ -211,13 +211,13 @@ int wal_audit(const char *path, struct wal_audit *ret_audit, char **ret_message)
     if (fd < 0 && errno == ENOENT)
         return fail_damaged(ret_message, path, "the file is missing");
     if (fd < 0)
-        return fail_with(-errno, path, "can't be opened", ret_message);
+        return fail_with(-errno, path, "cannot open", ret_message);
     uint8_t *data = NULL;
     size_t size = 0;
     int error = read_all(fd, &data, &size);
     (void)close(fd); /* Read-only, so errors do not matter. */
     if (error != 0)
-        return fail_with(error, path, "can't be read", ret_message);
+        return fail_with(error, path, "cannot read", ret_message);
     struct wal w = {.data = data, .size = size};
     error = audit_bytes(&w, path, ret_audit, ret_message);
     free(data);

@@ -134,7 +134,7 @@ static int make_key(struct work *w, gnutls_x509_privkey_t *ret)
     if (rv >= 0)
         rv = gnutls_x509_privkey_generate(*ret, GNUTLS_PK_ECDSA,
                                           GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1), 0);
-    return must(w, rv, "making a key");
+    return must(w, rv, "cannot generate a key");
 }
 
 static int set_key(const struct work *w)
@@ -179,7 +179,7 @@ static int begin_crt(struct work *w, const char *cn, unsigned days)
         rv = gnutls_x509_crt_get_key_id(w->crt, GNUTLS_KEYID_USE_SHA256, id, &id_size);
     if (rv >= 0)
         rv = gnutls_x509_crt_set_subject_key_id(w->crt, id, 20);
-    return must(w, rv, "making a certificate");
+    return must(w, rv, "cannot create a certificate");
 }
 
 static int put_crt(struct work *w, gnutls_x509_crt_t crt)
@@ -187,7 +187,7 @@ static int put_crt(struct work *w, gnutls_x509_crt_t crt)
     gnutls_datum_t d;
     int rv = gnutls_x509_crt_export2(crt, GNUTLS_X509_FMT_PEM, &d);
     if (rv < 0)
-        return must(w, rv, "writing a certificate");
+        return must(w, rv, "cannot encode a certificate");
     w->text.size = 0;
     buf_add(&w->text, d.data, d.size);
     gnutls_free(d.data);
@@ -199,7 +199,7 @@ static int put_key(struct work *w, gnutls_x509_privkey_t key)
     gnutls_datum_t d;
     int rv = gnutls_x509_privkey_export2_pkcs8(key, GNUTLS_X509_FMT_PEM, NULL, 0, &d);
     if (rv < 0)
-        return must(w, rv, "writing a key");
+        return must(w, rv, "cannot encode a key");
     w->text.size = 0;
     buf_add(&w->text, d.data, d.size);
     explicit_bzero(d.data, d.size);
@@ -225,7 +225,7 @@ static int create(struct work *w, const char *dir, unsigned days)
         rv = gnutls_x509_crt_set_key_usage(w->crt, GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN);
     if (rv >= 0)
         rv = gnutls_x509_crt_sign2(w->crt, w->crt, w->key, GNUTLS_DIG_SHA256, 0);
-    rv = must(w, rv, "making the authority");
+    rv = must(w, rv, "cannot create the CA");
     if (rv == 0)
         rv = put_key(w, w->key);
     if (rv == 0)
@@ -262,7 +262,7 @@ static int load_ca(struct work *w, const char *dir)
     rv = gnutls_x509_crt_init(&w->ca);
     if (rv >= 0)
         rv = gnutls_x509_crt_import(w->ca, &d, GNUTLS_X509_FMT_PEM);
-    rv = must(w, rv, "reading ca.crt");
+    rv = must(w, rv, "cannot parse ca.crt");
     if (rv == 0)
         rv = file_read(w, dir, "ca.key", PEM_KEY);
     if (rv < 0)
@@ -271,7 +271,7 @@ static int load_ca(struct work *w, const char *dir)
     rv = gnutls_x509_privkey_init(&w->ca_key);
     if (rv >= 0)
         rv = gnutls_x509_privkey_import2(w->ca_key, &d, GNUTLS_X509_FMT_PEM, NULL, 0);
-    return must(w, rv, "reading ca.key");
+    return must(w, rv, "cannot parse ca.key");
 }
 
 static int add_name(struct work *w, const char *name)
@@ -313,7 +313,7 @@ sign(struct work *w, const struct identity *identity, const char *const *names, 
         rv = gnutls_x509_crt_set_key_purpose_oid(w->crt, GNUTLS_KP_TLS_WWW_CLIENT, 0);
     if (rv >= 0)
         rv = gnutls_x509_crt_sign2(w->crt, w->ca, w->ca_key, GNUTLS_DIG_SHA256, 0);
-    return must(w, rv, "signing a certificate");
+    return must(w, rv, "cannot sign a certificate");
 }
 
 static int issue(struct work *w,
@@ -354,6 +354,13 @@ int ca_issue(const char *dir,
     struct work w = {.ret_message = ret_message};
     *ret_message = NULL;
     int rv = issue(&w, dir, identity, names, days, out);
+    if (rv == -EEXIST) {
+        char *cause = *ret_message;
+        *ret_message = xasprintf(
+            "cannot issue the certificate: %s; to renew it, move %s away and run the command again",
+            cause, out);
+        free(cause);
+    }
     if (rv < 0)
         remove_created_files(&w);
     work_deinit(&w);
@@ -373,7 +380,7 @@ static int load_request(struct work *w, struct bytes text)
         rv = gnutls_x509_crq_verify(w->request, 0); /* Proves possession of the private key. */
     if (rv >= 0 &&
         (gnutls_x509_crq_get_pk_algorithm(w->request, &bits) != GNUTLS_PK_ECDSA || bits != 256))
-        return fail(w, -EINVAL, "the request", "its key is not one of EC P-256");
+        return fail(w, -EINVAL, "the request", "the key must be EC P-256");
     return must(w, rv, "the request");
 }
 
@@ -396,14 +403,14 @@ static int find_issued(struct work *w, const char *dir)
     gnutls_datum_t d = {w->text.data, (unsigned)w->text.size};
     rv = gnutls_x509_crt_init(&crt);
     if (rv < 0)
-        return must(w, rv, "reading a certificate");
+        return must(w, rv, "cannot parse a certificate");
     rv = gnutls_x509_crt_import(crt, &d, GNUTLS_X509_FMT_PEM);
     if (rv >= 0)
         rv = gnutls_x509_crt_get_key_id(crt, GNUTLS_KEYID_USE_SHA256, a, &n_a);
     if (rv >= 0)
         rv = gnutls_x509_crq_get_key_id(w->request, GNUTLS_KEYID_USE_SHA256, b, &n_b);
     gnutls_x509_crt_deinit(crt);
-    rv = must(w, rv, "reading a certificate");
+    rv = must(w, rv, "cannot parse a certificate");
     if (rv < 0)
         return rv;
     return n_a == n_b && memcmp(a, b, n_a) == 0 ? 1 : -EEXIST;
@@ -419,7 +426,7 @@ static int issue_for(struct work *w,
     if (rv > 0)
         return 0;
     if (rv == -EEXIST)
-        return fail(w, rv, out, "there is a certificate of that name, for another key");
+        return fail(w, rv, out, "a certificate with that name was already issued for another key");
     if (rv == 0)
         rv = load_ca(w, dir);
     if (rv == 0)

@@ -62,7 +62,7 @@ load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **r
     c->expires_s = (int64_t)gnutls_x509_crt_get_expiration_time(crt);
     if (tls_certificate_identity(crt, &c->own) < 0)
         return tls_fail(ret_message, dir, "tls.crt", -EINVAL,
-                        "names nobody that Holdfast knows: it needs one subjectAltName URI such as "
+                        "has no Holdfast identity: it needs one subjectAltName URI such as "
                         "holdfast:mount/HOST (make one with: holdfast cert)");
     return 0;
 }
@@ -165,7 +165,7 @@ int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **re
     if (gmtime_r(&limit, &tm) == NULL || strftime(when, sizeof when, "%F %T UTC", &tm) == 0)
         (void)snprintf(when, sizeof when, "%lld", (long long)limit);
     buf_printf(&text, "our own certificate (%s) %s %s by this machine's clock",
-               identity_format(&c->own, uri), late ? "expired at" : "is not good before", when);
+               identity_format(&c->own, uri), late ? "expired at" : "is not valid before", when);
     buf_add(&text, "", 1);
     *ret_message = (char *)text.data;
     return late ? -EKEYEXPIRED : -EKEYREJECTED;

@@ -105,7 +105,7 @@ static int wait_on(struct exchange *x, int error, char **ret_message)
             now < x->end_mono_ns ? poll(&p, 1, (int)((x->end_mono_ns - now) / NS_PER_MS) + 1) : 0;
         if (n > 0 || (n < 0 && errno == EINTR))
             return 0;
-        *ret_message = xstrdup("no answer in time");
+        *ret_message = xstrdup("timed out waiting for a response");
         return -ETIMEDOUT;
     }
     if (x->refusal != NULL) {
@@ -127,7 +127,7 @@ static int begin(struct exchange *x, unsigned role, char **ret_message)
     if (rv >= 0)
         rv = gnutls_alpn_set_protocols(x->gnutls, &alpn, 1, GNUTLS_ALPN_MANDATORY);
     if (rv < 0 || fcntl(x->fd, F_SETFL, fcntl(x->fd, F_GETFL) | O_NONBLOCK) < 0) {
-        *ret_message = xasprintf("TLS can't be set up: %s", gnutls_strerror(rv));
+        *ret_message = xasprintf("cannot set up TLS: %s", gnutls_strerror(rv));
         return -EPROTO;
     }
     gnutls_session_set_ptr(x->gnutls, x);
@@ -179,7 +179,7 @@ static int receive_text(struct exchange *x, size_t bytes_max, struct buf *ret, c
             return rv;
         ret->size += n > 0 ? (size_t)n : 0;
         if (ret->size - before > bytes_max) {
-            *ret_message = xstrdup("the other side says too much");
+            *ret_message = xstrdup("the peer's message is too large");
             return -EPROTO;
         }
     }
@@ -218,7 +218,7 @@ static int verify_server(gnutls_session_t gnutls)
         return -1;
     }
     if (!is_node_of(&list[0], &list[n - 1])) {
-        x->refusal = "it does not prove that it is a node";
+        x->refusal = "it did not present a valid node certificate";
         return -1;
     }
     if (gnutls_pem_base64_encode2("CERTIFICATE", &list[n - 1], &text) < 0)
@@ -272,8 +272,8 @@ static int load_chain(struct exchange *x, const char *node_dir, const char *ca, 
         int error = gnutls_certificate_set_x509_key(x->credentials, chain, 2, own.key);
         gnutls_x509_crt_deinit(chain[1]);
         if (error < 0) {
-            *ret_message = xasprintf("%s and %s don't belong together: %s", node_dir, ca,
-                                     gnutls_strerror(error));
+            *ret_message = xasprintf("%s and %s do not form a valid certificate chain: %s",
+                                     node_dir, ca, gnutls_strerror(error));
             rv = -EINVAL;
         }
     }

@@ -72,15 +72,13 @@ static const char *explain_binary(const struct buf *file)
                "openssl "
                "pkcs12 -nodes -in FILE -out NEW, and give NEW for both";
     if (is_certificate(&der))
-        return "a certificate in DER, not PEM: turn it into PEM with openssl x509 -inform der -in "
-               "FILE "
-               "-out NEW";
+        return "a certificate in DER, not PEM: convert it to PEM with openssl x509 -inform der -in "
+               "FILE -out NEW";
     if (is_list(&der))
-        return "a list of revoked certificates in DER, not PEM: turn it into PEM with openssl crl "
-               "-inform "
-               "der -in FILE -out NEW";
+        return "a list of revoked certificates in DER, not PEM: convert it to PEM with openssl crl "
+               "-inform der -in FILE -out NEW";
     if (is_key(&der))
-        return "a key in DER, not PEM: turn it into PEM with openssl pkey -inform der -in FILE "
+        return "a key in DER, not PEM: convert it to PEM with openssl pkey -inform der -in FILE "
                "-out NEW";
     if (is_pkcs7(&der))
         return "a PKCS#7 bundle (.p7b), not PEM: take the certificates out of it with openssl "
@@ -92,9 +90,8 @@ static const char *explain_binary(const struct buf *file)
 static const char *explain_key(const struct buf *file)
 {
     if (has(file, "-----BEGIN ENCRYPTED PRIVATE KEY-----") || has(file, "Proc-Type: 4,ENCRYPTED"))
-        return "the key is encrypted, and nobody is there to type its password: write it without "
-               "one with "
-               "openssl pkey -in FILE -out NEW";
+        return "the key is encrypted, and passphrases are not supported: decrypt it with openssl "
+               "pkey -in FILE -out NEW";
     if (has(file, "-----BEGIN OPENSSH PRIVATE KEY-----"))
         return "a key in the format of OpenSSH: turn a copy of it into PEM with ssh-keygen -p -m "
                "PKCS8 -f "
@@ -102,7 +99,7 @@ static const char *explain_key(const struct buf *file)
     if (has(file, " PRIVATE KEY-----"))
         return NULL;
     return has(file, "-----BEGIN CERTIFICATE-----")
-               ? "a certificate, where the private key belongs: are the two files exchanged?"
+               ? "a certificate, where the private key belongs: are the two files swapped?"
                : "no private key in PEM (-----BEGIN PRIVATE KEY-----)";
 }
 
@@ -111,9 +108,9 @@ static const char *explain_certificate(const struct buf *file)
     if (has(file, "-----BEGIN CERTIFICATE-----") || has(file, "-----BEGIN X509 CERTIFICATE-----"))
         return NULL;
     if (has(file, " CERTIFICATE REQUEST-----"))
-        return "a request for a certificate: what the authority answers to it belongs here";
+        return "a certificate signing request: use the certificate that the CA issued for it";
     if (has(file, "PRIVATE KEY-----"))
-        return "a private key, where a certificate belongs: are the two files exchanged?";
+        return "a private key, where a certificate belongs: are the two files swapped?";
     if (has(file, "-----BEGIN PKCS7-----"))
         return "a PKCS#7 bundle: take the certificates out of it with openssl pkcs7 -print_certs "
                "-in FILE "
@@ -129,8 +126,7 @@ const char *pem_explain(const struct buf *file, enum pem_kind wanted)
         return why;
     if (file->size >= sizeof pem_in_base64 - 1 &&
         memcmp(file->data, pem_in_base64, sizeof pem_in_base64 - 1) == 0)
-        return "PEM once more in base64, as in a secret of Kubernetes: decode it with base64 -d "
-               "FILE";
+        return "base64-encoded PEM, as in a Kubernetes secret: decode it with base64 -d FILE";
     if (wanted == PEM_KEY)
         return explain_key(file);
     if (wanted == PEM_CERTIFICATE)

@@ -36,8 +36,8 @@ static const char *verify_signature(const struct revocation *r, gnutls_x509_crl_
     if (rv < 0)
         return gnutls_strerror(rv);
     if ((status & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0)
-        return "is a list of another authority than those in ca.crt";
-    return (status & BAD_STATUS) != 0 ? "is not signed by the authority that it names" : NULL;
+        return "the CRL was issued by a CA that is not in ca.crt";
+    return (status & BAD_STATUS) != 0 ? "the CRL is not signed by the CA that it names" : NULL;
 }
 
 static int
@@ -51,7 +51,7 @@ check_crls(struct tls_context *c, const struct revocation *r, const char *dir, c
         int64_t next_s = (int64_t)gnutls_x509_crl_get_next_update(r->lists[i]);
         if (next_s >= 0 && next_s < now_s)
             return tls_fail(ret, dir, FILE_NAME, -EKEYEXPIRED,
-                            "is past its next update: have the authority make a new list");
+                            "is past its next update: issue a new CRL from the CA");
         if (next_s >= 0 && next_s < c->lists_end_s) /* nextUpdate is optional. */
             c->lists_end_s = next_s;
     }

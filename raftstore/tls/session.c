@@ -47,7 +47,7 @@ static ssize_t pull(gnutls_transport_ptr_t ptr, void *to, size_t size)
     }
     if (!s->open && (s->n_handshake_bytes += n) > HANDSHAKE_BYTES_MAX) {
         /* GnuTLS would buffer up to 16 MiB. */
-        note(s, "the other side's handshake has no end", "");
+        note(s, "the peer's TLS handshake is too large", "");
         gnutls_transport_set_errno(s->gnutls, EMSGSIZE);
         return -1;
     }
@@ -92,9 +92,13 @@ static gnutls_alert_description_t alert_of(unsigned status)
 
 static int refuse_status(struct tls_session *s, unsigned status)
 {
+    if (status == (GNUTLS_CERT_INVALID | GNUTLS_CERT_SIGNER_NOT_FOUND))
+        return refuse(s, alert_of(status), "the peer's certificate is refused",
+                      "its issuer is unknown (not a trusted CA in ca.crt); issue the certificates "
+                      "of both sides from the cluster's CA");
     gnutls_datum_t text = {NULL, 0};
     int rv = gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text, 0);
-    (void)refuse(s, alert_of(status), "the other side's certificate is refused",
+    (void)refuse(s, alert_of(status), "the peer's certificate is refused",
                  rv == 0 ? (const char *)text.data : "");
     if (rv == 0)
         gnutls_free(text.data);
@@ -109,23 +113,23 @@ static int verify_peer(struct tls_session *s, struct identity *ret)
     gnutls_x509_crt_t crt;
     int rv = gnutls_certificate_verify_peers2(s->gnutls, &status);
     if (rv < 0)
-        return refuse(s, GNUTLS_A_BAD_CERTIFICATE, "the other side's certificate can't be verified",
+        return refuse(s, GNUTLS_A_BAD_CERTIFICATE, "the peer's certificate can't be verified",
                       gnutls_strerror(rv));
     if (status != 0)
         return refuse_status(s, status);
     if (tls_revoked_outdated(s->context))
-        return refuse(s, GNUTLS_A_CERTIFICATE_UNKNOWN, "nobody is let in",
+        return refuse(s, GNUTLS_A_CERTIFICATE_UNKNOWN, "all peers are rejected",
                       "our list of revoked certificates (ca.crl) is past its next update");
     const gnutls_datum_t *list = gnutls_certificate_get_peers(s->gnutls, &n);
     if (list == NULL || n == 0 || gnutls_x509_crt_init(&crt) < 0)
-        return refuse(s, GNUTLS_A_CERTIFICATE_REQUIRED, "the other side shows no certificate", "");
+        return refuse(s, GNUTLS_A_CERTIFICATE_REQUIRED, "the peer presented no certificate", "");
     rv = gnutls_x509_crt_import(crt, &list[0], GNUTLS_X509_FMT_DER);
     if (rv == 0)
         rv = tls_certificate_identity(crt, ret);
     gnutls_x509_crt_deinit(crt);
     if (rv != 0)
-        return refuse(s, GNUTLS_A_ACCESS_DENIED,
-                      "the other side's certificate names nobody that Holdfast knows", "");
+        return refuse(s, GNUTLS_A_ACCESS_DENIED, "the peer's certificate has no Holdfast identity",
+                      "");
     return 0;
 }
 
@@ -140,7 +144,7 @@ static void check(int rv)
 {
     if (rv >= 0)
         return;
-    (void)fprintf(stderr, "TLS can't be set up: %s\n", gnutls_strerror(rv));
+    (void)fprintf(stderr, "cannot set up TLS: %s\n", gnutls_strerror(rv));
     abort();
 }
 
@@ -218,10 +222,11 @@ static int over(struct tls_session *s, int error)
         gnutls_alert_description_t alert = gnutls_alert_get(s->gnutls);
         const char *name = gnutls_alert_get_name(alert);
         if (alert == GNUTLS_A_CERTIFICATE_EXPIRED && own_certificate_is_current(s))
-            name = "it is expired or not yet good by the clock there, but good by ours: is that "
-                   "clock right?";
+            name = "it is expired or not yet valid by the peer's clock, but valid by this host's: "
+                   "is that clock right?";
         s->refused = alert_refuses(alert);
-        note(s, s->refused ? "the other side refuses our certificate" : "the other side gives up",
+        note(s,
+             s->refused ? "the peer refuses our certificate" : "the peer aborted the TLS session",
              name != NULL ? name : "");
     } else if (s->refused) { /* refuse() has recorded the reason. */
         (void)gnutls_alert_send(s->gnutls, GNUTLS_AL_FATAL, s->refusal);
@@ -255,8 +260,8 @@ static int handshake(struct tls_session *s)
             return over(s, rv);
         /* Defensive: never accept an unverified peer. */
         if (rv == 0 && s->peer.kind == IDENTITY_NONE) {
-            (void)refuse(s, GNUTLS_A_CERTIFICATE_REQUIRED, "nobody has looked at the certificate",
-                         "");
+            (void)refuse(s, GNUTLS_A_CERTIFICATE_REQUIRED,
+                         "the peer's certificate was not verified", "");
             return over(s, GNUTLS_E_CERTIFICATE_ERROR);
         }
         s->open = rv == 0;
@@ -277,7 +282,7 @@ int tls_input(struct tls_session *s, struct bytes wire, struct buf *plain)
         if (needs_input(s, (int)n))
             return 0;
         if (n == 0) {
-            note(s, "the other side closed the session", "");
+            note(s, "the peer closed the TLS session", "");
             return -EPIPE;
         }
         if (n < 0 && gnutls_error_is_fatal((int)n) != 0)

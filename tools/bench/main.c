@@ -17,7 +17,7 @@ static const char usage[] =
     "\n"
     "modes\n"
     "  cycle      acquire and release, each client its own keys\n"
-    "  read       ask who holds a key (mount: open, read, close)\n"
+    "  read       query a lock's holder (mount: open, read, close)\n"
     "  mix        70 % reads, 30 % acquires and releases\n"
     "  contend    all clients take one key in turns (native: waiting in the queue;\n"
     "             mount: flock, or O_EXCL every millisecond where that is refused)\n"
@@ -36,13 +36,13 @@ static const char usage[] =
     "  --timeout MS      for one operation, native (5000)\n"
     "  --nodes N         nodes of the baseline (as many as the cluster has voters, else 3)\n"
     "  --baseline-dir D  where it keeps its logs: the same kind of disk as the nodes' (.)\n"
-    "  --no-baseline     leave it out\n"
-    "  --tls DIR         speak TLS with DIR/ca.crt, tls.crt and tls.key\n"
+    "  --no-baseline     skip the baseline\n"
+    "  --tls DIR         use TLS with DIR/ca.crt, tls.crt and tls.key\n"
     "  --pids LIST       processes of the servers, to count their CPU time\n"
-    "  --json            one JSON object a line\n"
+    "  --json            print one JSON object per line\n"
     "  --help, --version\n"
     "\n"
-    "Exit: 0 measured without an error; 1 some operation failed, or none ended; 2 wrong usage.\n";
+    "Exit: 0 measured without an error; 1 some operation failed, or none ended; 2 usage error.\n";
 
 /* Parse a decimal number in [min, max]. Return: 0 or -EINVAL. */
 static int parse_number(const char *text, uint64_t min, uint64_t max, uint64_t *ret_value)
@@ -208,9 +208,9 @@ static const char *check_options(const struct bench_options *o, bool ttl_given)
     bool only_baseline = o->n_modes == 1 && o->modes[0] == BENCH_BASELINE;
 
     if (o->n_modes == 0)
-        return "which mode?";
+        return "no mode given";
     if (o->cluster != NULL && o->mounts != NULL)
-        return "either --cluster or --mount";
+        return "--cluster and --mount are mutually exclusive";
     if (o->cluster == NULL && o->mounts == NULL && !only_baseline)
         return "--cluster or --mount is needed";
     if (o->mounts != NULL && (o->inflight > 1 || o->sessions_one || ttl_given))
@@ -238,7 +238,7 @@ static void parse_arguments(int argc, char **argv, struct bench_options *o)
         ttl_given = ttl_given || which == OPT_TTL;
         if (parse_option(which, o) != 0) {
             if (which != '?')
-                (void)fprintf(stderr, "holdfast-bench: bad value '%s'\n", optarg);
+                (void)fprintf(stderr, "holdfast-bench: invalid option value '%s'\n", optarg);
             exit(2);
         }
     }

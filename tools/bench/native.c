@@ -443,7 +443,7 @@ int bench_native_run(const struct bench_options *o, enum bench_mode mode, struct
         fill_finish(&n, began_ns);
     f->how = o->sessions_one ? "native, one session" : "native, a session for each client";
     if (n.gave_up)
-        (void)fprintf(stderr, "holdfast-bench: some requests were not answered in time\n");
+        (void)fprintf(stderr, "holdfast-bench: some requests timed out\n");
     free(n.clients);
     free(n.slots);
     return r;

@@ -28,12 +28,12 @@ static const char usage[] =
     "options\n"
     "  --clients N   processes with a session each (1)\n"
     "  --seconds N   length of the measured window (3)\n"
-    "  --timeout MS  of one request, where the client library has no idea of its own (5000)\n"
-    "  --poll        handoff: ask again every millisecond, even if the service has a queue\n"
+    "  --timeout MS  of one request, unless the client library has its own (5000)\n"
+    "  --poll        handoff: retry every millisecond, even if the service has a queue\n"
     "  --pids LIST   processes of the servers, to count their CPU time\n"
-    "  --services    only say which services this program knows, one a line\n"
+    "  --services    list the supported services, one per line\n"
     "\n"
-    "Prints a JSON object.  Exit: 0 measured; 1 could not be; 2 wrong usage.\n";
+    "Prints a JSON object.  Exit: 0 measured; 1 measurement failed; 2 usage error.\n";
 
 static const struct load_service *const services[] = {
     &load_excl,      &load_flock, &load_http, &load_native,
@@ -153,7 +153,7 @@ int main(int argc, char **argv)
             return list_services();
         if (parse_option(which, &o) != 0) {
             if (which != '?')
-                (void)fprintf(stderr, "peers-load: bad value '%s'\n", optarg);
+                (void)fprintf(stderr, "peers-load: invalid option value '%s'\n", optarg);
             return 2;
         }
     }
