@@ -62,7 +62,7 @@ load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **r
     c->expires_s = (int64_t)gnutls_x509_crt_get_expiration_time(crt);
     if (tls_certificate_identity(crt, &c->own) < 0)
         return tls_fail(ret_message, dir, "tls.crt", -EINVAL,
-                        "has no Holdfast identity: it needs one subjectAltName URI such as "
+                        "names no Holdfast identity: it needs one subjectAltName URI such as "
                         "holdfast:mount/HOST (make one with: holdfast cert)");
     return 0;
 }

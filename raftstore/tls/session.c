@@ -128,8 +128,8 @@ static int verify_peer(struct tls_session *s, struct identity *ret)
         rv = tls_certificate_identity(crt, ret);
     gnutls_x509_crt_deinit(crt);
     if (rv != 0)
-        return refuse(s, GNUTLS_A_ACCESS_DENIED, "the peer's certificate has no Holdfast identity",
-                      "");
+        return refuse(s, GNUTLS_A_ACCESS_DENIED,
+                      "the peer's certificate names no Holdfast identity", "");
     return 0;
 }
 
