@@ -447,7 +447,7 @@ static char *no_addresses(const char *source)
 static void refuse(struct daemon *d, int error)
 {
     LOG_ERROR("cannot restore the mount's saved state", "error=\"%s\"", strerror(-error));
-    keeper_link_over(d->config->inherited->link);
+    daemon_link_stopping(d->config->inherited->link);
     exit(DAEMON_EXIT_MOUNT);
 }
 

@@ -272,10 +272,10 @@ int fuse_channel_open(struct fuse_channel *c,
 {
     if (!open_session(c, fs, on_gone, arg))
         return fail("libfuse rejected the mount options", ret_message);
-    struct overheard overheard;
-    overheard_begin(&overheard);
+    struct stderr_capture stderr_capture;
+    stderr_capture_begin(&stderr_capture);
     int mounted = fuse_session_mount(c->session, dir);
-    overheard_end(&overheard, last_message, sizeof last_message);
+    stderr_capture_end(&stderr_capture, last_message, sizeof last_message);
     if (mounted != 0 && access("/dev/fuse", F_OK) < 0 && errno == ENOENT) {
         *ret_message = xstrdup("mount failed: /dev/fuse is missing; run 'modprobe fuse', or in a "
                                "container add --device /dev/fuse --cap-add SYS_ADMIN or use the "

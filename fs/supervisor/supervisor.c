@@ -118,7 +118,8 @@ static void ensure_socket(struct supervisor *k)
     char *message = NULL;
     if (k->place.socket != NULL && access(k->place.socket, F_OK) == 0)
         return;
-    if (relay_place_take(&k->place, k->config->dir, k->config->options->allow_other, &message) < 0)
+    if (socket_dir_acquire(&k->place, k->config->dir, k->config->options->allow_other, &message) <
+        0)
         LOG_WARN("no socket for holdfast(1): it must connect to the nodes directly", "why=%s",
                  log_quote(bytes_str(message)));
     free(message);
@@ -511,7 +512,8 @@ static void upgrade(struct supervisor *k)
     /* Leave most of the remaining time for starting the next daemon. */
     if (!live_upgrade_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
         return;
-    int error = handover_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
+    int error =
+        live_upgrade_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
     LOG_ERROR("live upgrade failed: cannot execute the installed program", "error=%d", -error);
 }
 
@@ -581,7 +583,7 @@ static int supervise(struct supervisor *k)
         close_fd(&k->link_fd);
         if (k->left) {
             LOG_INFO("leaving the mount in place for the restart", "%s", "");
-            relay_place_unlock(&k->place);
+            socket_dir_unlock(&k->place);
             return 0;
         }
         if (died && k->requester_fd >= 0 && !k->over && transfer_mount(k))

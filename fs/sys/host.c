@@ -163,7 +163,7 @@ void host_check_request_timeout(void)
 
 void host_check_pid_namespace(bool unseen_by_uid)
 {
-    if (process_name_space() != 0)
+    if (process_pid_namespace() != 0)
         LOG_WARN("cannot identify processes outside this container: their leases are not "
                  "auto-renewed, and the option unseen= controls renewal and release; if such "
                  "processes use this mount, run it in the host's PID namespace",

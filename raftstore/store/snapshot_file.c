@@ -94,7 +94,7 @@ static int write_row(void *arg, const struct lock_row *row)
     while (snapshot_tables[i].type != row->type)
         i++;
     /* The cast is safe: a writing cursor does not modify the row. */
-    image_row(&w->cursors[i], &image_tables[i], (struct lock_row *)(uintptr_t)row);
+    snapshot_row(&w->cursors[i], &snapshot_tables[i], (struct lock_row *)(uintptr_t)row);
     return sql_run(w->cursors[i].stmt, w->path, "cannot write", &w->message);
 }
 
@@ -121,7 +121,7 @@ static int write_meta(struct writer *w)
     }
     if (error == 0) {
         (void)sqlite3_bind_text(stmt, 1, "checksum", -1, SQLITE_STATIC);
-        (void)sql_bind_u64(stmt, 2, image_meta_sum(&w->meta, w->version));
+        (void)sql_bind_u64(stmt, 2, snapshot_meta_sum(&w->meta, w->version));
         error = sql_run(stmt, w->path, "cannot write", &w->message);
     }
     return error;

@@ -37,10 +37,10 @@ static int check_file(struct reader *r)
                             (unsigned long long)r->size_bytes, (long long)n_pages * page_bytes);
     if (application != SNAPSHOT_APPLICATION_ID || version < 1)
         return fail_damaged(&r->message, r->path, "it is not a Holdfast snapshot");
-    if (version > IMAGE_FORMAT_VERSION)
+    if (version > SNAPSHOT_FORMAT_VERSION)
         return fail_damaged(&r->message, r->path,
                             "its format is version %lld, but this program supports up to %d",
-                            (long long)version, IMAGE_FORMAT_VERSION);
+                            (long long)version, SNAPSHOT_FORMAT_VERSION);
     r->version = (int)version;
     SQL_STMT *stmt = NULL;
     error = sql_prepare(r->db, r->path, "PRAGMA quick_check(1)", &stmt, &r->message);

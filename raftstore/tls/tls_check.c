@@ -21,8 +21,8 @@ static void warn_if_expiring(const char *name, const char *path, int64_t expires
 {
     int64_t left_s = expires_s - wall_s();
     if (left_s >= 0 && left_s < EXPIRY_WARNING_S)
-        option_doubt("%s: the certificate in %s expires in %lld days", name, path,
-                     (long long)(left_s / 86400));
+        option_warn("%s: the certificate in %s expires in %lld days", name, path,
+                    (long long)(left_s / 86400));
 }
 
 /* Warn if the certificate does not verify against its own ca.crt, since peers usually trust the
@@ -35,9 +35,9 @@ static void warn_if_untrusted(const char *name, const char *directory, const str
            gnutls_certificate_get_crt_raw(c->credentials, 0, n, &chain[n]) == GNUTLS_E_SUCCESS)
         n++;
     if (tls_context_verify(c, chain, n, &status) == 0 && status != 0)
-        option_doubt("%s: %s/tls.crt will be rejected by peers that trust %s/ca.crt: it was not "
-                     "issued by a CA in that file, or it is revoked",
-                     name, directory, directory);
+        option_warn("%s: %s/tls.crt will be rejected by peers that trust %s/ca.crt: it was not "
+                    "issued by a CA in that file, or it is revoked",
+                    name, directory, directory);
 }
 
 struct tls_context *tls_check_directory(const char *name, const char *directory)

@@ -151,7 +151,7 @@ static void what_refers_to_nothing_is_stale(void **state)
     records_remove(fs->saved.records, &gone->saved.place);
     records_commit(fs->saved.records);
     fs = go_on(fs, false);
-    assert_true(handle_lost(ask(fs, 10))); /* Nobody knows what became of its lease. */
+    assert_true(ask(fs, 10)->lost); /* Nobody knows what became of its lease. */
     assert_null(ask(fs, 12));
     assert_int_equal(replied, ESTALE);
     end(fs);
@@ -166,7 +166,7 @@ static void a_lease_that_is_there_is_not_lost(void **state)
     fs = go_on(fs, true);
     assert_ptr_equal(ask(fs, 10)->lease, &lease);
     assert_true(lease.is_open);
-    assert_false(handle_lost(ask(fs, 10)));
+    assert_false(ask(fs, 10)->lost);
     end(fs);
     assert_int_equal(lease.n_refs, 0);
 }

@@ -174,7 +174,7 @@ static void what_strangers_cause_is_limited(void **state)
     for (unsigned i = 0; i < 100; i++)
         log_line_limited(&limit, LOG_LEVEL_WARN, "stranger", "i=%u", i);
     uint64_t left_out = limit.n_left_out;
-    limit.told_mono_ns -= 1000000000;
+    limit.last_mono_ns -= 1000000000;
     log_line_limited(&limit, LOG_LEVEL_WARN, "stranger", "%s", "");
     char *text = read_log(&r), expected[40];
     end(&r);

@@ -429,7 +429,7 @@ static void test_snapshot_while_an_image_travels(void **state)
     commit_entries(40);
     rig.r->config.trailing_entries = 10;
     struct peer *p = replica_peer(rig.r, 3);
-    p->image_index = 15;
+    p->inflight_snapshot_index = 15;
     p->snapshot_deadline_ns = rig.now_ns + 1000 * RIG_MS;
     replica_want_snapshot(rig.r);
     (void)rig_flush(&rig);
