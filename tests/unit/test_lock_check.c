@@ -179,7 +179,7 @@ static void test_sessions(void **state)
     struct session *s = session_find(t, 1), *two = session_find(t, 2), *three = session_find(t, 3);
     SPOIL(hold_extra(two->holds)->session_next, NULL, "session|count");
     SPOIL(hold_extra(s->holds)->session_next, three->holds, "session|holds|order");
-    SPOIL(TAILQ_FIRST(&s->waiters)->session, two, "session|waiter");
+    SPOIL(TAILQ_FIRST(&s->waiters)->session, two, "waiter|session");
     SPOIL(s->n_reserved, 7, "session|count");
     SPOIL(s->heap_index, 0, "session|lapsed");
     SPOIL(three->heap_index, 1, "session|lapsed");

@@ -296,8 +296,8 @@ static void test_other_files(void **state)
     static const struct {
         const char *crt, *key, *file, *word;
     } cases[] = {
-        {"tls/tls.key", "tls/tls.crt", "tls/tls.key: ", "exchanged"},
-        {"tls/tls.crt", "tls/tls.crt", "tls/tls.crt: ", "exchanged"},
+        {"tls/tls.key", "tls/tls.crt", "tls/tls.key: ", "swapped"},
+        {"tls/tls.crt", "tls/tls.crt", "tls/tls.crt: ", "swapped"},
         {"crt.der", "tls/tls.key", "crt.der: ", "openssl x509 -inform der"},
         {"tls/tls.crt", "key.der", "key.der: ", "openssl pkey -inform der"},
         {"bundle.p12", "bundle.p12", "bundle.p12: ", "PKCS#12"},
