@@ -19,9 +19,9 @@ struct size_notification {
     void *arg;
 };
 
-/* The write cannot be killed while it waits for a page.  The supervisor notices a killed daemon when
- * its descriptors close, and only the next daemon can release the page, so this thread first drops
- * every descriptor but the device. */
+/* The write cannot be killed while it waits for a page.  The supervisor notices a killed daemon
+ * when its descriptors close, and only the next daemon can release the page, so this thread first
+ * drops every descriptor but the device. */
 static void *write_alone(void *arg)
 {
     struct size_notification *n = arg;

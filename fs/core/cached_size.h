@@ -1,7 +1,8 @@
 /* Raise the file size that the kernel has cached, outside of a response.
  *
  * Only FUSE_NOTIFY_STORE can do this, and only if it stores data.  It locks the page, which may be
- * locked until the daemon responds to a READ, so the notification is sent from libuv's thread pool. */
+ * locked until the daemon responds to a READ, so the notification is sent from libuv's thread
+ * pool. */
 #ifndef HOLDFAST_FS_CORE_CACHED_SIZE_H
 #define HOLDFAST_FS_CORE_CACHED_SIZE_H
 

@@ -1,9 +1,9 @@
 /* Support for sendfile(2) and splice(2) on generated files: lock reports and the files in
  * `.holdfast/`.
  *
- * Since Linux 6.5 these calls read through the page cache even with FOPEN_DIRECT_IO, and stop at the
- * size that the kernel has cached.  They do not refresh that size.  Generated files must still show
- * st_size 0: programs test it, append at it, and read no further than a non-zero size.
+ * Since Linux 6.5 these calls read through the page cache even with FOPEN_DIRECT_IO, and stop at
+ * the size that the kernel has cached.  They do not refresh that size.  Generated files must still
+ * show st_size 0: programs test it, append at it, and read no further than a non-zero size.
  *
  * A read-only open therefore takes a snapshot of the text and sets the cached size to its exact
  * length.  A larger size is unsafe, because the kernel pads the text with NUL bytes if an attribute
@@ -48,8 +48,8 @@ void report_snapshot_detach(struct report_snapshot **reader);
 /* Return the text of @s, or an empty text if @s is NULL. */
 struct bytes report_snapshot_text(const struct report_snapshot *s);
 
-/* Give the kernel the length of @s as the size of FUSE node @node, then call @done(@arg), which must
- * respond to OPEN.  @done may be called before the function returns. */
+/* Give the kernel the length of @s as the size of FUSE node @node, then call @done(@arg), which
+ * must respond to OPEN.  @done may be called before the function returns. */
 void report_snapshot_publish(const struct report_snapshot *s,
                              const struct fs *fs,
                              uint64_t node,

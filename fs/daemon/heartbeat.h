@@ -33,7 +33,8 @@ void heartbeat_start(struct heartbeat *h,
 void heartbeat_send(struct heartbeat *h);
 
 /* Send a heartbeat if a lease expires before the deadline in the last one.  Cheap enough to call
- * before each response to the kernel, so that the supervisor learns of a lease before its holder. */
+ * before each response to the kernel, so that the supervisor learns of a lease before its
+ * holder. */
 void heartbeat_check_leases(struct heartbeat *h);
 
 void heartbeat_close(struct heartbeat *h);

@@ -8,7 +8,8 @@
 #include "fs/core/fs.h"
 #include "raftstore/base/buf.h"
 
-/* Progress of a descriptor's first pass through the file (fs/watch/poller.h).  The values are saved. */
+/* Progress of a descriptor's first pass through the file (fs/watch/poller.h).  The values are
+ * saved. */
 enum poll_reading {
     POLL_READING_DONE,   /* POLLIN reports only changes. */
     POLL_READING_OPENED, /* Not read to the end, and not polled. */

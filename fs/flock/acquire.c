@@ -370,10 +370,10 @@ static void check_file(struct lock_request *r)
         on_file_checked(r, &(struct client_reply){.status = error});
 }
 
-/* A waiter for a name moves with the file that has the name.  If other descriptors of the same inode
- * have locked the vacated name since, binding the inode would make them holders of a file that they
- * have not locked.  The same file in a second grant is at the name, because their holds keep another
- * session from renaming it. */
+/* A waiter for a name moves with the file that has the name.  If other descriptors of the same
+ * inode have locked the vacated name since, binding the inode would make them holders of a file
+ * that they have not locked.  The same file in a second grant is at the name, because their holds
+ * keep another session from renaming it. */
 static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
 {
     const struct lock_owner *other;

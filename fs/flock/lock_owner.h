@@ -103,7 +103,8 @@ void lock_file_unref(struct lock_file *f);
 bool lock_file_may_move(const struct lock_file *f);
 
 /* Does this mount hold or request the name `path` through a descriptor of a file other than
- * `file_id`, which has the name now?  The cluster would move that lock with a rename of the name. */
+ * `file_id`, which has the name now?  The cluster would move that lock with a rename of the
+ * name. */
 bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
 
 /* Move lock owners from a name to a file: those of `inode` (may be NULL), which has just been bound
@@ -152,8 +153,8 @@ struct lock_owner *
 lock_owner_new(struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner);
 
 /* Allocate a detached lock owner with one reference, for example to restore a saved one. The caller
- * fills it in. If the caller sets `handle` and calls lock_owner_attach(), the reference passes to the
- * file. */
+ * fills it in. If the caller sets `handle` and calls lock_owner_attach(), the reference passes to
+ * the file. */
 struct lock_owner *lock_owner_alloc(struct fs *fs,
                                     const struct target *target,
                                     enum lock_owner_kind kind,

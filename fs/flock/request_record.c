@@ -137,8 +137,8 @@ static void reattach_command(struct lock_request *r)
         lock_request_cancel_orphan(r);
 }
 
-/* A lock of a name may have moved with a rename whose result the last daemon did not see.  The owner
- * is unique, so a release by the new name finds this lock or nothing. */
+/* A lock of a name may have moved with a rename whose result the last daemon did not see.  The
+ * owner is unique, so a release by the new name finds this lock or nothing. */
 static void release_renamed(const struct lock_request *r)
 {
     struct fs *fs = lock_request_fs(r);

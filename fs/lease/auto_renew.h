@@ -54,7 +54,8 @@ void auto_renew_start(struct lease *h);
 
 bool auto_renew_is_active(const struct lease *h);
 
-/* Detach a lease from its holder and its successor processes. */
+/* Stop watching the process that a lease is renewed for, and the ancestors that could inherit
+ * it. */
 void auto_renew_stop(struct lease *h);
 
 /* Report the state of the descriptor that acquired the lease: it was opened, a process is closing a

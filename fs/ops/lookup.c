@@ -187,7 +187,8 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         inode_entered(&g->request.fs->inodes, g->inode, node->directory_id);
     if (g->inode->kind == INODE_DIRECTORY) {
         if (node->directory_id != g->inode->id) {
-            /* Removed.  An older cluster would take its path for the directory that is there now. */
+            /* Removed.  An older cluster would take its path for the directory that is there
+             * now. */
             bool is_replaced = node->type != WIRE_NODE_NONE && !fs_has_identity(g->request.fs);
             getattr_done(g, is_replaced ? ENOENT : 0, 0);
             return;

@@ -2,8 +2,8 @@
  *
  * Each connection takes two descriptors, and all connections together may take half of the
  * descriptor limit.  One user may have half of the connections, up to PROXY_QUOTA_USER_MAX.  A
- * quarter of the connections is reserved for the first PROXY_QUOTA_RESERVED of each user, so several
- * busy users cannot exclude the others either.
+ * quarter of the connections is reserved for the first PROXY_QUOTA_RESERVED of each user, so
+ * several busy users cannot exclude the others either.
  *
  * Whether a set of connections fits does not depend on their order.  All clients that were
  * connected before a daemon restart therefore fit again. */

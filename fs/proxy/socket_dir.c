@@ -140,7 +140,8 @@ static bool adopt(struct socket_dir *p, const char *prefix, mode_t mode)
     return lock_directory(p, address.sun_path, mode) == 0 && is_listening(p->socket);
 }
 
-/* The socket gets its name last, so a client never finds it with the wrong mode or not listening. */
+/* The socket gets its name last, so a client never finds it with the wrong mode or not
+ * listening. */
 static int create_socket(struct socket_dir *p, mode_t mode)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};

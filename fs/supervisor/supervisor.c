@@ -319,8 +319,8 @@ static void on_takeover_request(struct supervisor *k)
     }
 }
 
-/* Read the holders, and set the time limit for the next daemon: the deadline of the mount's session.
- * The watchdog may kill a daemon just before that deadline, which must not end the mount.
+/* Read the holders, and set the time limit for the next daemon: the deadline of the mount's
+ * session. The watchdog may kill a daemon just before that deadline, which must not end the mount.
  *
  * Return: 0, or a negative errno if the records cannot be read. */
 static int set_limit(struct supervisor *k)

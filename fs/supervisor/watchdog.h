@@ -15,8 +15,8 @@
  * | waiting for a CPU               | keep it, since a successor would be no faster; but replace |
  * |                                 | it before the deadline if holders expect a `lost=` signal  |
  *
- * A daemon that is still restoring the mount's state sends no heartbeats.  It is replaced only if it
- * is stopped; the supervisor's time limit covers the other cases. */
+ * A daemon that is still restoring the mount's state sends no heartbeats.  It is replaced only if
+ * it is stopped; the supervisor's time limit covers the other cases. */
 #ifndef HOLDFAST_FS_SUPERVISOR_WATCHDOG_H
 #define HOLDFAST_FS_SUPERVISOR_WATCHDOG_H
 

@@ -34,8 +34,9 @@
 #include <uthash.h>
 #include <uv.h>
 
-#define INOTIFY_THREAD_QUEUE_MAX    4096u /* Queue capacity; further notices are dropped. */
-#define INOTIFY_THREAD_COALESCE     256u /* From this queue length, a create and a delete cancel out. */
+#define INOTIFY_THREAD_QUEUE_MAX 4096u /* Queue capacity; further notices are dropped. */
+/* From this queue length, a create and a delete cancel out. */
+#define INOTIFY_THREAD_COALESCE     256u
 #define INOTIFY_THREAD_BURST        64u /* The thread pauses after this many notices. */
 #define INOTIFY_THREAD_PAUSE_MS     5u
 #define INOTIFY_THREAD_PROBES_MAX   1024u

@@ -60,7 +60,8 @@ static bool lease_in_jeopardy(const struct handle *h)
            clock_boot_ns(clock_system()) >= client_lease_jeopardy_boot_ns(h->lease->deadline);
 }
 
-/* A descriptor that requested a lock polls for waiters, and need never read the file. */
+/* Return true if poll() must report POLLIN because the descriptor has not yet read the whole file.
+ * A descriptor that requested a lock is exempt: it polls only to learn about waiters. */
 static bool is_unread(const struct handle *h)
 {
     return h->reading != POLL_READING_DONE && !h->was_locked;

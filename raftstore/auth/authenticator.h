@@ -119,8 +119,8 @@ int authenticator_authenticate(struct authenticator *auth,
                                struct authenticator_refusal *ret_refusal);
 
 /* Authenticate from the headers alone, so that the body of a rejected request is never buffered.
- * Return: as authenticator_authenticate(). After -EAGAIN, call that function once the request is complete.
- */
+ * Return: as authenticator_authenticate(). After -EAGAIN, call that function once the request is
+ * complete. */
 int authenticator_check_headers(struct authenticator *auth,
                                 const char *authorization,
                                 struct bytes peer,

@@ -3,8 +3,9 @@
  * Call all functions on the loop thread. Only jwks_source_open() blocks; later fetches run in the
  * thread pool. Changes and failures are logged.
  *
- *   - The document is fetched every refresh_ms.  A valid set, even an empty one, replaces the cached
- *     set, so removed keys stop working.  An invalid response leaves the cached set in place.
+ *   - The document is fetched every refresh_ms.  A valid set, even an empty one, replaces the
+ *     cached set, so removed keys stop working.  An invalid response leaves the cached set in
+ *     place.
  *   - Without usable keys, a URL is retried with backoff (jwks_retry.h) and a file after
  *     refetch_min_ms.
  *   - An unknown key id triggers a fetch (jwks_source_refetch()), at most once per refetch_min_ms

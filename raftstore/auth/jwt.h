@@ -5,8 +5,8 @@
  *
  * Two exceptions support common providers:
  *   - AWS Cognito omits "aud".  With "token_use": "access", "client_id" serves as the audience.
- *   - IdentityServer omits "sub" for machine clients.  The subject is then "client:CLIENT_ID", which
- *     is distinct from a user with the same name as the client. */
+ *   - IdentityServer omits "sub" for machine clients.  The subject is then "client:CLIENT_ID",
+ *     which is distinct from a user with the same name as the client. */
 #ifndef HOLDFAST_AUTH_JWT_H
 #define HOLDFAST_AUTH_JWT_H
 

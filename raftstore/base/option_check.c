@@ -22,7 +22,7 @@ void option_check_result(const char *name, int rv, char **message)
     *message = NULL;
 }
 
-/* ---- Addresses ---------------------------------------------------------------------------------------- */
+/* ---- Addresses ------------------------------------------------------------------------------- */
 
 /* Convert an address to IPv6, mapping IPv4, for comparison. Return: false for other families. */
 static bool take_address(const struct sockaddr *any, struct in6_addr *ret)
@@ -116,7 +116,7 @@ void option_check_listen(const char *name, const struct address *address, const 
         option_warn("%s: %s is not currently an address of this machine", name, address->host);
 }
 
-/* ---- Files -------------------------------------------------------------------------------------------- */
+/* ---- Files ----------------------------------------------------------------------------------- */
 
 void option_check_append(const char *name, const char *path)
 {

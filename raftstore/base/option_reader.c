@@ -53,7 +53,7 @@ static const struct option_row *row_named(const char *name)
     return row;
 }
 
-/* ---- The file ------------------------------------------------------------------------------------- */
+/* ---- The file -------------------------------------------------------------------------------- */
 
 static char *unknown_name(const char *name)
 {
@@ -102,7 +102,7 @@ static void read_file(const char *path)
     }
 }
 
-/* ---- The command line ----------------------------------------------------------------------------- */
+/* ---- The command line ------------------------------------------------------------------------ */
 
 /* Scan the command line for --config and --check. Return: the configuration file's path, or NULL.
  */

@@ -27,8 +27,8 @@ void utf8_escape(struct buf *out, struct bytes value);
 
 #define UTF8_ESCAPED_BYTES_MAX 4u
 
-/* Write the character at `*io_at` of `value` to `out` and advance `*io_at`.  A byte that utf8_char()
- * rejects or that occurs in `special` is written as \xNN.  No NUL is added.
+/* Write the character at `*io_at` of `value` to `out` and advance `*io_at`.  A byte that
+ * utf8_char() rejects or that occurs in `special` is written as \xNN.  No NUL is added.
  *
  * Return: the number of bytes written. */
 size_t utf8_escape_next(struct bytes value,

@@ -647,7 +647,8 @@ static void on_timer(struct boot_timer *t)
     if (k->canceled && k->n_unresolved == 0 && k->state != COMMAND_QUEUED) {
         finish_code(c, k, WIRE_CODE_CANCELED);
     } else if (k->too_new) {
-        finish_with(c, k, -EOPNOTSUPP, NULL, "some nodes of the cluster are too old for it");
+        finish_with(c, k, -EOPNOTSUPP, NULL,
+                    "some nodes of the cluster are too old for this request; upgrade them");
         commands_pump(c);
     } else if (k->state != COMMAND_QUEUED && !k->orphan && now >= k->deadline_ns) {
         time_out(c, k);

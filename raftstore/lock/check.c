@@ -291,7 +291,7 @@ static const char *check_agents(const struct tally *y)
     TAILQ_FOREACH(w, &t->waiters, all_entry)
     n_waiters -= w->agent != NULL;
     if (n_waiters != 0 || n_holds != y->n_agent_holds)
-        return "the agents' counts are wrong";
+        return "an agent's count of holds or waiters is wrong in deadlock detection";
     return NULL;
 }
 

@@ -69,8 +69,8 @@ bool file_is_in_use(const struct lock_table *t, const struct path_node *n);
 /* Is the file at `n` held under another name, other than by a linked lease? */
 bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *n);
 
-/* Must the file at `n` keep this name?  A holder by name may have used any of the file's names, so
- * none can be removed while it holds or waits. */
+/* Return true if the name `n` of a hard-linked file must not be removed.  A client that locks by
+ * path may have used any of the file's names, so all of them stay while it holds or waits. */
 bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n);
 
 /* Does anything stay at the node when the file's name is removed? */

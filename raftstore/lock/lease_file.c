@@ -1,6 +1,7 @@
 /* The small file behind a lease, created when the lease is written to or its file must outlive it.
  *
- * Linked leases (lease_links.c) are names of one file.  Each name is removed when its own lease ends. */
+ * Linked leases (lease_links.c) are names of one file.  Each name is removed when its own lease
+ * ends. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 

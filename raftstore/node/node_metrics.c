@@ -41,7 +41,8 @@ static void add_role(const struct node *n, const struct replica_view *v, struct 
                   {RAFT_CANDIDATE, "candidate"},
                   {RAFT_UNAVAILABLE, "unavailable"}};
     struct prometheus p =
-        prometheus_begin(out, "holdfast_node_state", "gauge", "1 for the role of this node.");
+        prometheus_begin(out, "holdfast_node_state", "gauge",
+                         "Raft role of this node: 1 for its current role, 0 for the others.");
     for (unsigned i = 0; i < sizeof states / sizeof states[0]; i++)
         prometheus_labelled(&p, "state", states[i].name, v->state == states[i].state);
     gauge(out, "holdfast_node_id", "Number of this node.", n->config.id);

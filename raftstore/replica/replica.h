@@ -78,13 +78,13 @@ struct replica_io {
     void (*persist)(void *arg, const struct replica_write *w);
     /* Send a frame to a node. Frames may be lost, but not reordered within a connection. */
     void (*send)(void *arg, uint64_t to, const Hf__PeerFrame *frame);
-    /* Stream the newest durable snapshot to a node, then call replica_snapshot_sent(). `term` is the
-     * sender's current term. */
+    /* Stream the newest durable snapshot to a node, then call replica_snapshot_sent(). `term` is
+     * the sender's current term. */
     void (*send_snapshot)(void *arg, uint64_t to, uint64_t term);
     /* Snapshot the current state; call replica_snapshot_taken() once the snapshot is durable. */
     void (*take_snapshot)(void *arg, const struct replica_snapshot_info *snapshot);
-    /* Install the snapshot last passed to replica_receive_snapshot(): atomically store it and drop the
-     * whole log, load it, then call replica_snapshot_installed(). */
+    /* Install the snapshot last passed to replica_receive_snapshot(): atomically store it and drop
+     * the whole log, load it, then call replica_snapshot_installed(). */
     void (*install_received_snapshot)(void *arg, const struct replica_snapshot_info *snapshot);
     /* The outcome of a submitted command. `result` is NULL unless status is REPLICA_OK. */
     void (*command_done)(void *arg,
@@ -159,8 +159,8 @@ struct replica_config {
     uint32_t level_newest; /* Highest feature level this program supports (wire/level.h). */
     /* How long all members must support a higher feature level before it is enabled. */
     uint64_t level_wait_ms;
-    bool
-        bootstrap_needs_all; /* Bootstrapping a cluster needs all initial members, not just a quorum. */
+    /* Bootstrapping a cluster needs all initial members, not just a quorum. */
+    bool bootstrap_needs_all;
     const struct replica_io *io;
     void *io_arg;
 };
@@ -204,8 +204,8 @@ void replica_receive(struct replica *r, uint64_t now_ns, uint64_t from, const Hf
 /* All writes up to this ticket are durable. */
 void replica_persisted(struct replica *r, uint64_t now_ns, uint64_t ticket);
 
-/* Report that the driver has received a complete snapshot. If libraft accepts it, io->install_received_snapshot
- * is called.
+/* Report that the driver has received a complete snapshot. If libraft accepts it,
+ * io->install_received_snapshot is called.
  * Return: true if the snapshot is being installed; otherwise the driver may discard it. */
 bool replica_receive_snapshot(struct replica *r,
                               uint64_t now_ns,
@@ -305,8 +305,8 @@ uint64_t replica_cluster_now_ns(const struct replica *r,
                                 uint64_t now_ns);
 const struct raft_configuration *replica_members(const struct replica *r);
 
-/* List the initial members that bootstrap still waits for (config.bootstrap_needs_all): those that have
- * not yet shown that their log is empty too.
+/* List the initial members that bootstrap still waits for (config.bootstrap_needs_all): those that
+ * have not yet shown that their log is empty too.
  * Return: the number of ids stored, at most `max`; 0 if the node is not waiting. */
 unsigned replica_bootstrap_missing(const struct replica *r, uint64_t *ret_ids, unsigned max);
 

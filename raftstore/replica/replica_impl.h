@@ -126,7 +126,7 @@ struct peer {
     uint64_t heard_ns;    /* Leader: time of the last response in this term; 0 = never. */
     uint64_t commit_sent; /* Leader: commit index last sent in AppendEntries. */
     uint64_t inflight_snapshot_index; /* Index of the snapshot in flight to the peer; 0 = none. */
-    uint64_t snapshot_deadline_ns;    /* Deadline after which that snapshot counts as lost. */
+    uint64_t snapshot_deadline_ns;    /* When the snapshot transfer to the peer times out. */
     uint64_t snapshot_delivered_ns;   /* Delivery time of the snapshot; 0 = not yet. */
     struct digest_mark digest;        /* Last digest the peer reported; index 0 = none. */
     bool connected;

@@ -37,8 +37,8 @@ int snapshot_file_write(const char *path,
                         int64_t wall_offset_ns,
                         char **ret_message);
 
-/* Read a file written by snapshot_file_write(). The caller frees the returned table and the metadata's
- * conf.data.
+/* Read a file written by snapshot_file_write(). The caller frees the returned table and the
+ * metadata's conf.data.
  * Return: 0; -EBADMSG if the file is corrupt or has a newer format; another negative errno. */
 int snapshot_file_read(const char *path,
                        struct lock_table **ret_table,
@@ -52,7 +52,8 @@ int snapshot_file_check(const char *path,
                         const struct replica_snapshot_info *expected,
                         char **ret_message);
 
-/* In-memory variants of snapshot_file_write() and snapshot_file_read(). The caller frees the results. */
+/* In-memory variants of snapshot_file_write() and snapshot_file_read(). The caller frees the
+ * results. */
 int snapshot_file_write_bytes(const struct lock_table *table,
                               const struct replica_snapshot_info *snapshot,
                               struct bytes *ret_bytes);

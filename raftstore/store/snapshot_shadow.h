@@ -27,8 +27,8 @@ struct shadow_config {
     void *arg;
 };
 
-/* Start the thread with an empty table, or with one read from `snapshot_path`.  This blocks while it
- * reads the caller's table.  The thread reads its own table later, even if the file is removed.
+/* Start the thread with an empty table, or with one read from `snapshot_path`.  This blocks while
+ * it reads the caller's table.  The thread reads its own table later, even if the file is removed.
  *
  * @ret_table: a second table of the same state, for the loop; owned by the caller.
  * Return: 0; -EBADMSG, -EIO, ... with *ret_message malloc()ed. */

@@ -77,8 +77,8 @@ int store_initialise(struct store *s,
                      unsigned n_entries,
                      char **ret_message);
 
-/* Initialize a fresh directory from a finished snapshot file at store_snapshot_temp_path(). Blocks. Only
- * store_close() may follow. */
+/* Initialize a fresh directory from a finished snapshot file at store_snapshot_temp_path(). Blocks.
+ * Only store_close() may follow. */
 int store_bootstrap_from_snapshot(struct store *s,
                                   uint64_t node_id,
                                   uint64_t cluster_id,
@@ -110,8 +110,8 @@ bool store_flush(struct store *s, bool may_block);
 void store_snapshot_temp_path(
     struct store *s, uint64_t index, bool incoming, char *out, size_t size);
 
-/* Make `path`, a closed and fsynced file at store_snapshot_temp_path(), the current snapshot, and remove
- * the previous one. Does not block. The commit is ordered after earlier writes.
+/* Make `path`, a closed and fsynced file at store_snapshot_temp_path(), the current snapshot, and
+ * remove the previous one. Does not block. The commit is ordered after earlier writes.
  *
  * @drop_log: drop the whole log in the same transaction, to install a received snapshot. Later
  * writes then wait for the commit; otherwise they may become durable first.

@@ -50,7 +50,8 @@ enum job_type {
     JOB_SEAL,     /* Seal `file`, which the job owns. */
     JOB_DROP,     /* Remove files whose entries are at or below `number`. */
     JOB_SNAPSHOT, /* Make a snapshot file current. */
-    /* Like JOB_SNAPSHOT, but also drop log files before seq `number`. The writer waits. */
+    /* Like JOB_SNAPSHOT, but also drop log files before seq `number`. The log writer thread blocks
+     * until this job is complete. */
     JOB_INSTALL,
     JOB_CLUSTER,
     JOB_PEER,

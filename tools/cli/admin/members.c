@@ -316,8 +316,9 @@ static bool wait_until_silent(struct cli *cli, uint64_t id)
     return false;
 }
 
-/* Return true if the node stays silent for SILENT_MS.  It counts as alive only after several recent
- * contacts in a row, because a new leader measures silence from its own election. */
+/* Return true if the node stays silent for SILENT_MS.  An election resets the leader's record
+ * of each node's last contact, which makes a dead node look recently seen.  A node therefore counts
+ * as alive only if several consecutive polls show a recent contact. */
 static bool is_dead(struct cli *cli, uint64_t id)
 {
     struct members all;

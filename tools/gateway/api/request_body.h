@@ -43,8 +43,8 @@ struct request_body {
  *
  * @required: FIELD_BIT() mask of the required members.
  * @optional: FIELD_BIT() mask of the optional members.  All others are rejected.
- * Return: true, and the caller must call request_body_deinit(); or false after sending an error response.
- */
+ * Return: true, and the caller must call request_body_deinit(); or false after sending an error
+ * response. */
 bool request_body_parse(struct http_request *request,
                         unsigned required,
                         unsigned optional,

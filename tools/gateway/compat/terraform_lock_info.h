@@ -20,7 +20,8 @@ struct terraform_lock_info {
 /* Parse a LockInfo request body, which text_file_clean() modifies in place.  An empty body has no
  * ID.
  *
- * Return: NULL, and the caller must call terraform_lock_info_deinit(); or a static error message. */
+ * Return: NULL, and the caller must call terraform_lock_info_deinit(); or a static error
+ * message. */
 const char *terraform_lock_info_read(struct buf *body, struct terraform_lock_info *ret);
 void terraform_lock_info_deinit(struct terraform_lock_info *info);
 

@@ -175,7 +175,8 @@ void conns_drain(struct conns *cs)
     }
 }
 
-/* Return connections parked idle for PARK_IDLE_MS to libmicrohttpd, to make room under PARKED_MAX. */
+/* Return connections parked idle for PARK_IDLE_MS to libmicrohttpd, to make room under
+ * PARKED_MAX. */
 static void wake_old(struct conns *cs, uint64_t now)
 {
     struct conn *c, *next;
