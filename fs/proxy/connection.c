@@ -299,14 +299,16 @@ static void find_node(struct proxy_connection *l, const char *member)
 
 /* ---- Client side ---- */
 
-/* Return true if `given` is the socket's key. */
+/* Return true if `given` is the socket's key.  The time does not depend on which bytes match. */
 static bool is_key(const char *given, const char *key)
 {
     size_t size = strlen(key);
-    unsigned differ = strlen(given) != size;
-    for (size_t i = 0; differ == 0 && i < size; i++)
-        differ |= (unsigned)(given[i] ^ key[i]) << 8;
-    return differ == 0;
+        unsigned differ = 0;
+    if (strlen(given) != size)
+        return false;
+    for (size_t i = 0; i < size; i++)
+        differ |= (unsigned char)(given[i] ^ key[i]);
+return differ == 0;
 }
 
 static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
