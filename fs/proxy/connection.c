@@ -303,12 +303,12 @@ static void find_node(struct proxy_connection *l, const char *member)
 static bool is_key(const char *given, const char *key)
 {
     size_t size = strlen(key);
-        unsigned differ = 0;
+    unsigned differ = 0;
     if (strlen(given) != size)
         return false;
     for (size_t i = 0; i < size; i++)
         differ |= (unsigned char)(given[i] ^ key[i]);
-return differ == 0;
+    return differ == 0;
 }
 
 static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)

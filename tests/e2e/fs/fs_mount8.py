@@ -9,7 +9,8 @@ from mountlib import free_ports, is_mounted, need, program, remove
 
 OPTIONS = None
 
-# Scripts that have used a file unmount lazily: the daemon can keep the mount busy for an instant (fs/watch/inotify_thread.h).
+# Scripts that have used a file unmount lazily: the daemon can keep the mount busy for an instant
+# (fs/watch/inotify_thread.h).
 # mount(8) finds its helpers in /sbin only: there they are for this script, and for nobody else.
 PREPARE = """
 set -eu

@@ -89,24 +89,25 @@ static int send_command(struct hold_op *x)
 /* ---- Refusals -------------------------------------------------------------------------- */
 
 /* The reason why a release or renewal failed. */
-struct failure {
+struct renew_release_error {
     const struct problem *problem;
     const Hf__Hold *holder; /* NULL if the lock is free. */
     const char *why;
 };
 
-static struct failure classify_failure(const struct hold_op *x, const Hf__Node *n)
+static struct renew_release_error classify_failure(const struct hold_op *x, const Hf__Node *n)
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
         struct bytes owner = pack_bytes(n->holds[i]->owner);
         if (!bytes_equal(owner, buf_bytes(&x->owner)) && owner_same_id(owner, buf_bytes(&x->owner)))
-            return (struct failure){&PROBLEM_OTHER_SUBJECT, n->holds[i],
-                                    "the hold of this owner_id was made by another subject"};
+            return (struct renew_release_error){
+                &PROBLEM_OTHER_SUBJECT, n->holds[i],
+                "the hold of this owner_id was made by another subject"};
     }
     if (x->any && n != NULL)
-        return (struct failure){&PROBLEM_OTHER_SUBJECT, n->holds[0],
-                                "it is held by another subject"};
-    return (struct failure){
+        return (struct renew_release_error){&PROBLEM_OTHER_SUBJECT, n->holds[0],
+                                            "it is held by another subject"};
+    return (struct renew_release_error){
         .problem = x->renew ? &PROBLEM_NOT_HELD : &PROBLEM_NO_LOCK,
         .holder = n != NULL ? n->holds[0] : NULL,
         .why = n != NULL ? "it is held, but not by this owner or with this token"
@@ -116,7 +117,7 @@ static struct failure classify_failure(const struct hold_op *x, const Hf__Node *
 
 static void respond_refused(struct hold_op *x, const Hf__Node *n)
 {
-    struct failure refusal = classify_failure(x, n);
+    struct renew_release_error refusal = classify_failure(x, n);
     bool is_other = refusal.problem == &PROBLEM_OTHER_SUBJECT;
     if (x->refuse != NULL) {
         x->refuse(x->request, refusal.problem, refusal.holder, refusal.why);
