@@ -19,9 +19,10 @@ struct size_notification {
     void *arg;
 };
 
-/* The write cannot be killed while it waits for a page.  The supervisor notices a killed daemon
- * when its descriptors close, and only the next daemon can release the page, so this thread first
- * drops every descriptor but the device. */
+/* Thread function that writes the notification to /dev/fuse. The write can block on a locked page,
+ * where SIGKILL does not interrupt it, and only the next daemon can unlock that page. The
+ * supervisor starts that daemon when this one's descriptors close, so the thread first drops its
+ * copies of all other descriptors. */
 static void *write_alone(void *arg)
 {
     struct size_notification *n = arg;
@@ -35,7 +36,8 @@ static void *write_alone(void *arg)
     return NULL;
 }
 
-/* Runs in the thread pool, and therefore bypasses libfuse's session. */
+/* Send the notification from a dedicated thread and wait for it. This runs in libuv's thread pool,
+ * and therefore bypasses libfuse's session. */
 static void send_notification(uv_work_t *work)
 {
     pthread_t thread;

@@ -27,7 +27,8 @@ void cluster_command_cancel(struct cluster_command *c);
 /* Release the hold with this token in the background, retrying until the cluster responds. */
 void cluster_release(struct fs *fs, const char *path, uint64_t token);
 
-/* Like cluster_release(), but keep the lease's file as a small file. */
+/* Release the lease with this token in the background, but keep its file as an ordinary small file.
+ * Retries until the cluster responds. */
 void cluster_leave(struct fs *fs, const char *path, uint64_t token);
 
 /* Look up a target with a linearizable read on behalf of a FUSE request.  `cb` receives the result
@@ -39,14 +40,15 @@ int cluster_show(const struct fuse_request *request,
                  client_reply_cb cb,
                  void *arg);
 
-/* Like cluster_show(), but also fetch the contents of a small file. */
+/* Look up a target with a linearizable read, including the contents of a small file. The callback
+ * and the return value are those of cluster_show(). */
 int cluster_show_text(const struct fuse_request *request,
                       const struct target *target,
                       client_reply_cb cb,
                       void *arg);
 
-/* Return whether an event is about a small file.  The second function also requires that this mount
- * created, changed or removed the file. */
+/* cluster_event_is_of_file() returns whether an event reports a change to a small file.
+ * cluster_did_to_file() returns whether this mount made that change. */
 bool cluster_event_is_of_file(const Hf__Event *event);
 bool cluster_did_to_file(const struct fs *fs, const Hf__Event *event);
 

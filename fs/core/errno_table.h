@@ -7,7 +7,7 @@
 /* The file operation that a command was sent for.  The errno of a result code depends on it. */
 enum errno_context {
     ERRNO_ACQUIRE,   /* open(O_CREAT|O_EXCL). */
-    ERRNO_CHANGE,    /* Renew, keep or note, by an authorized process. */
+    ERRNO_CHANGE,    /* Renew a lease or set its note, as an authorized process. */
     ERRNO_RELEASE,   /* unlink or "release", by an authorized process. */
     ERRNO_BY_HANDLE, /* Renew, keep, note or release on the acquiring descriptor. */
     ERRNO_BY_TOKEN,  /* Renew, keep, note or release by fencing token. */

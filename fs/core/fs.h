@@ -57,10 +57,10 @@ struct fs {
     char *socket_key;   /* Key that clients of that socket present; owned by the proxy. */
     struct fuse_stats stats;
     bool root_stale;       /* The root's cached attributes may be stale (fs/ops/root_getattr.h). */
-    uint64_t root_look_ms; /* Twice the latency of the last query for the root. */
+    uint64_t root_look_ms; /* Twice the latency of the last query of the root directory. */
     struct client *client;
     struct request_progress
-        *request_progress; /* uthash: requests that are between their two steps. */
+        *request_progress; /* uthash: saved progress of FUSE requests that take two steps. */
     struct pending_commands
         *pending_commands;        /* The previous daemon's commands; NULL except during recovery. */
     struct fuse_session *session; /* libfuse's session, while mounted. */
@@ -76,12 +76,13 @@ struct fs {
     struct process_table *processes;
     struct handle_list handles;       /* All open files; freed at unmount. */
     struct handle *handles_by_number; /* uthash: the open files, by number. */
-    struct dir_handle *dir_handles;   /* uthash, by number: open directories. */
+    struct dir_handle *dir_handles;   /* uthash: the open directories, by number. */
     struct poller_list pollers;       /* One for each open file that was polled. */
     struct lock_file *lock_files;     /* uthash: files and names with local flock or fcntl locks. */
     struct lock_owner *lock_owners_by_text; /* uthash: lock owners, by owner string. */
     struct lock_release *releases_by_text;  /* uthash: releases in flight, by owner string. */
-    uint64_t n_held[2]; /* Number of lock owners that have their own hold, by kind. */
+    /* Number of flock and of fcntl lock owners that hold a lock in the cluster. */
+    uint64_t n_held[2];
     LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
     uint64_t n_lockers_made;
     struct revalidation_queue *revalidations; /* Holds that may be lost and need revalidation. */

@@ -20,7 +20,8 @@ enum grace_cause {
 
 struct grace {
     LIST_HEAD(, pending_kill) kills;
-    void (*on_session_end)(struct fs *fs); /* The last GRACE_SESSION period has ended. */
+    /* Called when the last grace period of a lost session ends. */
+    void (*on_session_end)(struct fs *fs);
 };
 
 /* Kill `process` at `end_boot_ns`, or keep an earlier time that is already set.  Does nothing on a

@@ -20,8 +20,9 @@ uint64_t inode_directory_number(uint64_t directory_id)
     return directory_id;
 }
 
-/* Tokens are microseconds since 1970 and stay below this range until the year 2184.  The range
- * above it belongs to `.holdfast`. */
+/* The st_ino range of inodes that are numbered by a counter. Leases use their token, which counts
+ * microseconds since 1970 and stays below this range until the year 2184. The range above belongs
+ * to `.holdfast`. */
 #define PUBLIC_NAMES     (UINT64_C(6) << 50)
 #define PUBLIC_NAMES_MAX (UINT64_C(1) << 50)
 

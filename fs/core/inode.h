@@ -38,24 +38,24 @@ struct inode {
     uint64_t id;         /* DIRECTORY: directory ID.  HOLD: fencing token. */
     char *path;          /* Last known path; owned. */
     uid_t uid;           /* Owner as last reported by the cluster.  FREE: the first opener. */
-    gid_t gid;           /* Group, from the same source as `uid`. */
-    uint32_t perm;       /* Permission bits, from the same source as `uid`. */
+    gid_t gid;           /* Group ID, as last reported by the cluster. */
+    uint32_t perm;       /* Permission bits, as last reported by the cluster. */
     uint64_t time_ns;    /* Last reported mtime.  FREE: the time of the first open. */
     uint64_t changed_ns; /* Last reported ctime, which is the time of the last renewal. */
     mode_t type;         /* S_IFREG, S_IFDIR or S_IFLNK, depending on the call that created it. */
     uint64_t file;       /* Source of st_ino; hard links share the value. */
     nlink_t n_links;     /* Link count.  1 for a directory, which means "unknown". */
     uint64_t file_id;    /* The file that the inode is bound to, or 0. */
-    bool is_leased;      /* Bound HOLD: the lease was still held when last seen. */
+    bool is_leased;      /* HOLD with a `file_id`: the lease was still held when last seen. */
     bool is_wide;        /* Opened under version 0.2.0: keeps its 64-bit st_ino. */
     /* The next four fields are not saved. */
     bool is_name_lock;    /* At the last lookup, its lock belonged to the name and not to a file. */
     bool is_local;        /* HOLD: the lease was taken on this host. */
-    bool report_was_read; /* A holder read the report in place of the file's contents. */
-    uint64_t granted_index; /* Log index of the last grant of the name. */
+    bool report_was_read; /* A lock holder read the lock's status instead of the file's contents. */
+    uint64_t granted_index; /* Log index at which a lock on this name was last granted. */
     bool by_file;           /* The inode is in inode_table.free_by_file. */
     UT_hash_handle hh_file;
-    uint64_t state; /* poll_state() of the path at the last lookup. */
+    uint64_t state; /* attr_lock_state() of the path at the last lookup. */
     off_t size;     /* HOLD: length of a symlink's target. */
     uint64_t
         /* DIRECTORY: when the attributes were queried; 0 if they are stale.  Not saved. */
@@ -66,8 +66,8 @@ struct inode {
     struct inode *parent;    /* The directory it was last found in, with a reference; or NULL. */
     unsigned n_open;         /* Number of open files that the kernel has not released. */
     uint64_t
-        /* Loop time at which fs/watch/inotify.c made it a candidate for notifications, or 0.  Not
-         * saved. */
+        /* Loop time at which fs/watch/inotify.c queued the inode to check whether a process watches
+         * it, or 0. Not saved. */
         known_ms;
     uint64_t n_lookups;     /* The kernel's lookup count, which FORGET decrements. */
     unsigned n_refs;        /* References from handles, requests and child inodes. */
@@ -75,7 +75,8 @@ struct inode {
     bool by_path;           /* The inode is in one of the by-path tables. */
     UT_hash_handle hh_path; /* By path: FREE, DIRECTORY and provisional directories. */
 
-    struct report_snapshot snapshot; /* Saved with the handles that read it. */
+    /* Lock report for sendfile(2) and splice(2). Saved with the handles that read it. */
+    struct report_snapshot snapshot;
 };
 
 /* All inodes of a mount.  A directory stays in the table while any inode found in it does, so that
@@ -112,14 +113,15 @@ static inline bool inode_is_lease(const struct inode *i)
     return i->kind == INODE_HOLD && (i->file_id == 0 || i->is_leased);
 }
 
-/* Bind an unbound inode to a file.  Use bind_inode_to_file(), which also updates its locks. */
+/* Set the file ID of an inode that has none. Prefer bind_inode_to_file(), which also moves the
+ * inode's locks to the file. */
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
 
 /* Return the FREE inode of a file without taking a reference, or NULL. */
 struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id);
 
-/* Return a reference to a new FREE inode.  inode_name() reuses the name's unbound inode if there is
- * one. */
+/* Return a reference to an inode for the name `path`. inode_new_free() always creates one.
+ * inode_name() reuses the name's existing inode if that is not bound to a file. */
 struct inode *inode_new_free(struct inode_table *t, struct inode *directory, const char *path);
 struct inode *inode_name(struct inode_table *t, struct inode *directory, const char *path);
 
@@ -140,8 +142,8 @@ struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, cons
 struct inode *inode_hold(struct inode_table *t, uint64_t token, const char *path);
 struct inode *inode_free_lock(struct inode_table *t, const char *path);
 
-/* Mark a lease as a provisional directory, which becomes an ordinary directory when an entry is
- * created in it. */
+/* Mark a mkdir(2) lease as provisional: it becomes an ordinary directory when an entry is created
+ * in it. */
 void inode_set_provisional_dir(struct inode_table *t, struct inode *i);
 
 /* Convert a provisional directory's inode into the ordinary directory `directory_id` that is now at

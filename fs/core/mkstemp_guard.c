@@ -1,6 +1,6 @@
 #include "fs/core/mkstemp_guard.h"
 
-/* FNV-1a.  A collision only prolongs a search. */
+/* Hash a path with FNV-1a. A collision is harmless: it only resets the count of refused names. */
 static uint64_t hash_of(const char *path)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);

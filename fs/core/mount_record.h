@@ -21,7 +21,7 @@ struct mount_record {
     const struct fs *fs;
     uint64_t began_boot_ns; /* When the file system was mounted. */
     uint32_t n_restarts;    /* Number of daemons before this one. */
-    bool forgotten;         /* The records ran out of memory, and this was logged. */
+    bool forgotten;         /* Saving the state ran out of memory, and this was logged. */
     pid_t pid;              /* The supervisor's pid, which users see as the mount's pid. */
     char socket_key[33];    /* Saved copy of fs.socket_key; empty if there is none yet. */
     struct buf init;        /* The FUSE_INIT request; empty until it arrives. */
@@ -30,7 +30,7 @@ struct mount_record {
         [MOUNT_RECORD_NOTIFIERS];
     struct {
         uint64_t *now;  /* The live counter. */
-        uint64_t ahead; /* The value in the record. */
+        uint64_t ahead; /* Saved upper bound of the counter. */
     } counters[MOUNT_RECORD_COUNTERS];
 };
 
@@ -45,9 +45,10 @@ int mount_record_restore(struct fs *fs);
 /* Advance the saved value of each counter that has reached it.  Call before saved_write(). */
 void mount_record_check(struct fs *fs);
 
-/* Record the ID of this daemon's inotify thread, which is cheap if it is unchanged.  The second
- * function returns whether a thread belongs to a dead daemon and is blocked in a request to the
- * mount.  Such a request is an obsolete notification and must not be executed. */
+/* mount_record_set_notifier() records the ID of this daemon's inotify thread, which is cheap if it
+ * is unchanged. mount_record_had_notifier() returns whether a thread is the inotify thread of a
+ * dead daemon, still blocked in a request to the mount. Such a request is an obsolete notification
+ * and must not be executed. */
 void mount_record_set_notifier(struct fs *fs, pid_t thread_id);
 bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id);
 

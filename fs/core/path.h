@@ -13,7 +13,8 @@
  * "." or "..", or contains a slash; -EPERM for the reserved name. */
 int path_join(const char *parent, const char *name, char **ret_path);
 
-/* Like path_join(), but also accept the reserved name, which denotes the tree lock on `parent`. */
+/* Join `parent` and `name` as path_join() does, but also accept the reserved name `.holdfast`,
+ * which denotes the tree lock on `parent`. */
 int path_join_any(const char *parent, const char *name, char **ret_path);
 
 /* Return whether `name` ends in .lock or .lck, which makes mkdir(2) acquire a lock. */

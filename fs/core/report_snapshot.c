@@ -52,7 +52,8 @@ bool report_snapshot_serves(const struct fuse_file_info *fi)
     return fi->lock_owner == 0; /* The kernel sends the lock owner only with direct I/O. */
 }
 
-/* A size other than 0 belongs to a small file whose lock is free, and takes precedence. */
+/* Return true if the snapshot determines the file's cached size: it has readers, and `st` shows
+ * size 0. Any other size belongs to a small file whose lock is free, and takes precedence. */
 static bool is_in_use(const struct report_snapshot *s, const struct stat *st)
 {
     return s->n_readers > 0 && st->st_size == 0;

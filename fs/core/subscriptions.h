@@ -43,7 +43,8 @@ struct subscriber {
     struct subscriptions_path *at; /* NULL if not subscribed. */
     bool begun;                    /* SUBSCRIPTIONS_BEGUN was delivered. */
     LIST_ENTRY(subscriber) link;   /* In the path's list of subscribers. */
-    LIST_ENTRY(subscriber) silent; /* In subscriptions.silent until `begun` is set. */
+    /* In subscriptions.silent until SUBSCRIPTIONS_BEGUN is delivered. */
+    LIST_ENTRY(subscriber) silent;
     /* Called for an event at or below the path.  `event` is valid only during the call. */
     void (*on_event)(struct subscriber *f, const Hf__Event *event);
     void (*on_news)(struct subscriber *f, enum subscriptions_status news, uint64_t index);
@@ -52,17 +53,17 @@ LIST_HEAD(subscriber_list, subscriber);
 
 struct subscriptions {
     struct client *client;
-    uv_timer_t timer;                 /* Schedules the next update of the watch set. */
-    bool closed;                      /* subscriptions_close() was called. */
-    bool all;                         /* The last set sent was "", which covers all paths. */
-    bool changed;                     /* The last set sent differs from the subscribed paths. */
+    uv_timer_t timer; /* Schedules the next update of the paths that the cluster watches. */
+    bool closed;      /* subscriptions_close() was called. */
+    bool all;         /* The last set sent was "", which covers all paths. */
+    bool changed;     /* The last set sent differs from the subscribed paths. */
     struct subscriptions_path *paths; /* uthash. */
     struct subscriber_list silent;    /* Subscribers that await SUBSCRIPTIONS_BEGUN. */
     uint64_t sent_ms;                 /* Loop time at which the set was last sent; 0: never. */
     uint64_t version;                 /* Version of the last set sent; 0: none. */
     uint64_t begun_version;           /* Version of the newest active set. */
-    uint64_t begun_index;             /* Log index at which that set became active. */
-    uint64_t drop_ms; /* Loop time at which unused paths are next dropped; 0: none. */
+    uint64_t begun_index; /* Log index at which the newest active watch set took effect. */
+    uint64_t drop_ms;     /* Loop time at which unused paths are next dropped; 0: none. */
 };
 
 /* Initialize an empty table.  The caller must set `t->client` before the loop runs again. */

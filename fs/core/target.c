@@ -90,9 +90,10 @@ struct lease *target_lease(struct fs *fs, const struct target *target)
     return h->file_id == target->file_id || is_on_file ? h : NULL;
 }
 
-/* The feature level is unknown before the first session, and a new cluster reaches its level only
- * when it opens one.  Until then, assume support: an old cluster refuses the command.  Later
- * commands must not be refused, because a lock would then never be released. */
+/* The feature level is unknown before the first session, and a new cluster raises its level only
+ * when a session opens. Until then, assume that small files are supported; an older cluster rejects
+ * the command. Afterwards use the real level, because a rejected release would leave its lock held.
+ */
 bool fs_has_files(const struct fs *fs)
 {
     return client_level(fs->client) >= LEVEL_FILES || !fs->had_session;

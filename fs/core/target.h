@@ -18,8 +18,8 @@ struct target {
 /* Return whether the cluster's feature level supports file and directory IDs. */
 bool fs_has_identity(const struct fs *fs);
 
-/* Like fs_has_identity(), but also true while the feature level is unknown.  An older cluster then
- * refuses the command. */
+/* Return whether the cluster supports file and directory IDs, or its feature level is still
+ * unknown. If it turns out not to support them, it rejects the command that uses them. */
 bool fs_may_have_identity(const struct fs *fs);
 
 /* Return the target for the name `path` in a directory. */

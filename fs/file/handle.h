@@ -29,15 +29,16 @@ struct handle {
     bool has_report;   /* `report` is valid. */
     bool closed;       /* The kernel has sent RELEASE. */
     bool is_new;       /* The open created a name that becomes a small file unless it is locked. */
-    uint32_t maker;    /* PID of the creator if `is_new`; 0 if unknown. Not saved. */
-    bool is_making;    /* The command that creates the small file is in flight. */
-    bool is_of_file;   /* Locks apply to the file; if false, to the name (LOCK_F_OR_NAME). */
-    bool was_locked;   /* A lock was requested through this handle. */
-    bool lost;         /* A lock taken through this handle was lost: ESTALE from then on. */
-    uint64_t seen;     /* attr_lock_state() at the last read, or at open (0: free). */
-    uint64_t seen_index; /* Log index of `seen`; 0 if unknown. */
-    bool has_news;       /* For poll(2): the lock has changed since `seen`. */
-    uint64_t news_index; /* Log index of the latest such change. */
+    /* PID of the process that created the name, if `is_new`; 0 if unknown. Not saved. */
+    uint32_t maker;
+    bool is_making;      /* The command that creates the small file is in flight. */
+    bool is_of_file;     /* Locks apply to the file; if false, to the name (LOCK_F_OR_NAME). */
+    bool was_locked;     /* A lock was requested through this handle. */
+    bool lost;           /* A lock taken through this handle was lost: ESTALE from then on. */
+    uint64_t seen;       /* attr_lock_state() at the last read, or at open (0: free). */
+    uint64_t seen_index; /* Log index at which the lock's state was last read; 0 if unknown. */
+    bool has_news;       /* For poll(2): the lock has changed since the last read or the open. */
+    uint64_t news_index; /* Log index of the latest change to the lock that poll(2) reports. */
     bool wanted;         /* For poll(2): the lock held through this handle has a waiter. */
     enum poll_reading reading;
     /* The inode's snapshot, if this handle is one of its readers; otherwise NULL. */
@@ -89,6 +90,6 @@ static inline struct lease *handle_lease(const struct handle *h)
 /* Restore the previous daemon's handles. Restore inodes and leases first. Return: 0. */
 int handles_restore(struct fs *fs);
 
-extern const struct saved_type handle_saved_type; /* handle_record.c */
+extern const struct saved_type handle_saved_type; /* Defined in handle_record.c. */
 
 #endif

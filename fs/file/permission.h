@@ -4,14 +4,17 @@
 
 #include "fs/core/fs.h"
 
-/* Does the mode of an inode give the caller this access (USER_ACCESS_READ, USER_ACCESS_WRITE)? */
+/* Return whether the inode's owner, group and mode grant the caller `access` (USER_ACCESS_READ or
+ * USER_ACCESS_WRITE). */
 bool permission_by_mode(fuse_req_t req, const struct inode *inode, unsigned access);
 
-/* May the caller remove or rename entries of this directory?  The contents of a held lock
- * directory belong to the lock, so only a process that may release the lock can. */
+/* Return whether the caller may remove or rename entries of this directory. The contents of a
+ * directory that is held as a lock belong to that lock, so only a process that may release the lock
+ * is allowed to. */
 bool permission_to_remove_in(fuse_req_t req, const struct inode *directory);
 
-/* May the caller act on a lease without its descriptor or token? */
+/* Return whether the calling process may renew or release a lease without presenting its descriptor
+ * or token. */
 bool permission_for_lease(fuse_req_t req, const struct lease *lease);
 
 #endif

@@ -11,7 +11,8 @@
 
 #define LEVEL_TREES 3u /* The first feature level with tree locks (raftstore/wire/level.h). */
 
-/* The feature level is unknown before the first session, so assume support until then. */
+/* Return whether the cluster supports tree locks. Its feature level is unknown before the first
+ * session, so assume support until then. */
 static bool has_trees(const struct fs *fs)
 {
     return client_level(fs->client) >= LEVEL_TREES || !fs->had_session;

@@ -13,7 +13,8 @@
 /* Return true if `path` names a tree lock. */
 bool tree_lock_is_at(const char *path);
 
-/* Like inode_child(), but also accepts the name of the directory's tree lock. */
+/* Build the path of `name` in directory `parent` as inode_child() does, but also accept
+ * `.holdfast`, the name of the directory's tree lock. */
 int tree_lock_child(struct fs *fs,
                     fuse_ino_t parent,
                     const char *name,

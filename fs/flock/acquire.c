@@ -45,8 +45,8 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     command->flags |= WIRE_F_LEAVE;
 }
 
-/* Finish the replacement begun by take_lease(): end the lease if the lock was granted or the
- * outcome is unknown, and otherwise keep it. */
+/* Resolve the O_EXCL lease that this request tried to replace with a lock: end the lease if the
+ * lock was granted or the outcome is unknown, and otherwise keep it. */
 static void settle_lease(struct lock_request *r, bool granted, bool unknown)
 {
     struct lease *lease = r->lease;
@@ -71,9 +71,9 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
     lease_unref(lease);
 }
 
-/* The calling thread identifies the waiter for deadlock detection. A process or open file would not
- * do: it can hold a lock in one thread and wait in another, which is not a deadlock because the
- * first thread can still unlock. As on Linux, flock is excluded. */
+/* Identify the waiter by its thread. A process or open file would be wrong: it can hold a lock in
+ * one thread and wait in another, which is not a deadlock because the first thread can still
+ * unlock. As on Linux, flock requests get no deadlock detection. */
 uint64_t lock_request_agent(const struct lock_request *r)
 {
     uint32_t thread = (uint32_t)r->request.caller.pid;
@@ -81,7 +81,8 @@ uint64_t lock_request_agent(const struct lock_request *r)
         return 0;
     if (thread == 0) /* The caller is outside the daemon's PID namespace. */
         return r->lock_owner->kernel_owner;
-    return r->process.start << 32 | thread; /* Thread IDs are reused. */
+    /* Include the start time, because thread IDs are reused. */
+    return r->process.start << 32 | thread;
 }
 
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
@@ -123,7 +124,8 @@ void lock_request_send_step(struct lock_request *r, enum step step)
             command.token =
                 related_lock_token(lock_request_fs(r), l->path, command.uid, r->process);
     }
-    if (lock_request_send(r, step, &command) && !releases) /* Overlaps with the Raft commit. */
+    /* Reading /proc here overlaps with the Raft commit. */
+    if (lock_request_send(r, step, &command) && !releases)
         lock_owner_set_process(l, r->request.caller.uid, r->process);
 }
 
@@ -141,8 +143,9 @@ void lock_request_join(struct lock_request *r, struct lock_owner *l)
     TAILQ_INSERT_TAIL(&l->requests, r, link);
 }
 
-/* Return true if the request needs no command, because the lock owner is covered by another owner's
- * hold or covers another owner. Sets up the covering if a suitable owner exists. */
+/* Return true if the request needs no command, because its lock owner shares one whole-file hold
+ * with the same process's lock of the other kind (flock or fcntl). Starts that sharing if a
+ * suitable owner exists. */
 static bool is_covered(struct lock_request *r, bool alone)
 {
     struct lock_owner *l = r->lock_owner;
@@ -217,7 +220,8 @@ void lock_request_granted(struct lock_request *r)
     } else if (r->orphan) {
         lock_request_undo(r);
     } else if (l->lost) {
-        /* The range may overlap a hold that must last until the grace period ends. */
+        /* The owner has lost its locks, so release the new range, unless it may overlap a hold that
+         * must last until the grace period ends. */
         if (!lock_owner_holds(l) || !grace_session_pending(lock_request_fs(r)))
             flock_send_release(l, r->want.start, r->want.end);
         lock_request_finish(r, ESTALE);
@@ -320,9 +324,9 @@ static void handle_session_loss(struct lock_request *r)
         lock_request_send_step(r, STEP_ACQUIRE);
 }
 
-/* The kernel caches a file's size and times briefly, and an earlier holder may have changed them
- * since.  Drop them before the lock call returns, or a seek to the end lands on that holder's data.
- * A name without a file has no such attributes, so locking it needs no system call here. */
+/* Drop the kernel's cached size and times of the file before the lock call returns. The previous
+ * holder may have changed them, and a seek to the stale end would overwrite its data. A name
+ * without a file has no such attributes and is skipped. */
 static void invalidate_attributes(const struct lock_request *r)
 {
     const struct inode *i = r->handle->inode;
@@ -330,8 +334,9 @@ static void invalidate_attributes(const struct lock_request *r)
         (void)fuse_lowlevel_notify_inval_inode(lock_request_fs(r)->session, i->number, -1, 0);
 }
 
-/* Below feature level 4 the cluster locks a path. That is the lock of the open file only if the
- * file has no other name, which cannot change while the lock is held. */
+/* Complete a grant after checking that the locked path is the open file's only name, or roll it
+ * back with ESTALE. This is needed below feature level 4, where the cluster locks paths and not
+ * files. The names cannot change while the lock is held. */
 static void on_file_checked(void *arg, const struct client_reply *reply)
 {
     struct lock_request *r = arg;
@@ -370,10 +375,13 @@ static void check_file(struct lock_request *r)
         on_file_checked(r, &(struct client_reply){.status = error});
 }
 
-/* A waiter for a name moves with the file that has the name.  If other descriptors of the same
- * inode have locked the vacated name since, binding the inode would make them holders of a file
- * that they have not locked.  The same file in a second grant is at the name, because their holds
- * keep another session from renaming it. */
+/* Return true if the granted file may have been renamed away from the requested name, so that the
+ * request must be repeated.
+ *
+ * A waiter for a name follows the file when it is renamed. Other descriptors of the same inode may
+ * have locked the vacated name since, and binding the inode to the file would make them holders of
+ * a file that they never locked. If the repeated request is granted on the same file, that file
+ * does have the name, because their holds keep other sessions from renaming it. */
 static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
 {
     const struct lock_owner *other;

@@ -35,7 +35,7 @@ struct byte_ranges {
 
 void byte_ranges_deinit(struct byte_ranges *h);
 
-/* Remove the set from its counter. */
+/* Stop counting this set in *h->counter, the number of non-empty sets. */
 void byte_ranges_uncount(struct byte_ranges *h);
 
 /* Set the mode of the bytes start..end.  Every new range overlaps or adjoins these bytes. */
@@ -56,7 +56,7 @@ byte_ranges_piece(const struct byte_ranges *h, uint64_t start, uint64_t end, uin
 /* Return true if the whole file is held exclusively. */
 bool byte_ranges_all(const struct byte_ranges *h);
 
-/* Is any byte of start..end held? */
+/* Return true if any byte of start..end is held. */
 bool byte_ranges_any(const struct byte_ranges *h, uint64_t start, uint64_t end);
 
 #endif

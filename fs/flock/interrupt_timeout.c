@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define TREE_CHECK_MS 1000u /* The first interval; each one is twice as long as the last. */
+#define TREE_CHECK_MS 1000u /* Delay before the first deadlock check; doubles after each. */
 
 /* ---- Completion ---- */
 
@@ -149,7 +149,7 @@ static void apply_downgrade(struct lock_request *r)
 static bool become_orphan(struct lock_request *r)
 {
     if (r->step == STEP_WAIT_FOR_CANCEL && r->want.mode == RANGE_NONE) {
-        apply_downgrade(r); /* The unlock is sent when its turn comes. */
+        apply_downgrade(r); /* The unlock is sent after the owner's earlier requests. */
         lock_owner_changed(r->lock_owner);
         return false;
     }

@@ -6,7 +6,8 @@
 
 /* Move the lease with this token, and its inode, to `path`. An unknown token is ignored.
  *
- * `index` and `event` are passed to leases_moved(). */
+ * @index: log index at which the rename was reported; older reports are ignored.
+ * @event: the report is a cluster event, and therefore arrives in log order. */
 void lease_renamed(struct fs *fs, uint64_t token, struct bytes path, uint64_t index, bool event);
 
 #endif

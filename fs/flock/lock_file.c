@@ -41,7 +41,8 @@ struct lock_file *lock_file_at(const struct fs *fs, const char *path)
     return lock_file_find(fs, &target);
 }
 
-/* Return: NULL if the kernel does not know the directory. */
+/* Return the inode of the directory with this cluster ID, or NULL if the kernel does not know it.
+ */
 static struct inode *directory_inode(struct fs *fs, uint64_t id)
 {
     struct inode *lease =
@@ -103,7 +104,8 @@ bool lock_file_may_move(const struct lock_file *f)
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
         bool has_requests = !TAILQ_EMPTY(&l->requests);
-        /* A request by name may reach the cluster after the rename. */
+        /* A pending request by name could reach the cluster after the rename and lock the wrong
+         * file. */
         if (fs_has_identity(f->fs) ? lock_owner_holds(l) && has_requests
                                    : lock_owner_holds(l) || has_requests)
             return false;

@@ -43,7 +43,8 @@ void lock_owner_set_text(struct lock_owner *l, char *text)
     l->text = text;
     if (text != NULL)
         HASH_FIND(hh, fs->lock_owners_by_text, text, strlen(text), other);
-    /* A covered owner shares the text of the covering owner, and is found through that owner. */
+    /* An owner that shares another's hold also shares its owner string, so only that other owner is
+     * in the hash table. */
     l->by_text = text != NULL && other == NULL && l->covered_by == NULL;
     if (l->by_text)
         HASH_ADD_KEYPTR(hh, fs->lock_owners_by_text, l->text, strlen(l->text), l);
@@ -238,7 +239,7 @@ struct lock_owner *lock_owner_find_covering(const struct handle *h,
 
 void lock_owner_cover(struct lock_owner *l, struct lock_owner *on)
 {
-    /* Covering pairs two owners: it never forms a chain. */
+    /* At most two owners share a hold; they never form a chain. */
     assert(l != on);
     assert(l->covered_by == NULL && l->covers == NULL);
     assert(on->covered_by == NULL && on->covers == NULL);
@@ -359,7 +360,8 @@ bool lock_owner_check(struct lock_owner *l)
 {
     if (l->adopted != NULL)
         return lease_is_live(l->adopted);
-    if (l->ranges.n == 0) /* An owner without ranges is as valid as the owner that it covers. */
+    /* Without ranges of its own, it is valid if any owner that shares its hold is. */
+    if (l->ranges.n == 0)
         return !l->lost && (l->covers == NULL || lock_owner_check(l->covers));
     if (!l->lost && client_session_live(l->file->fs->client))
         return true;

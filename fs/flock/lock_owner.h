@@ -53,32 +53,35 @@ struct lock_file {
 struct lock_owner {
     struct saved saved; /* Must be first. */
     uint64_t number;    /* Unique within the mount; never reused. */
-    unsigned n_refs;    /* One while attached, one for each request, and one from `covers`. */
+    /* One while attached, one per request, and one from an owner that shares its hold. */
+    unsigned n_refs;
     enum lock_owner_kind kind;
     struct lock_file *file;
-    uint64_t kernel_owner;         /* fuse_file_info.lock_owner. */
-    struct handle *handle;         /* The handle of the first lock; NULL once detached. */
-    struct handle *latest;         /* Another handle used since (holds a reference), or NULL. */
-    char *text;                    /* Owner text in the cluster. Owned. */
-    struct byte_ranges ranges;     /* The ranges that the program was told it holds. */
-    uint64_t token;                /* Token of the latest grant. */
-    struct lease *adopted;         /* The adopted lease (holds a reference), or NULL. */
-    struct lock_owner *covered_by; /* The covering owner (holds a reference), or NULL. */
-    struct lock_owner *covers;     /* The owner that this one covers, or NULL. */
-    /* With `parent_id`, the name used in commands. Fixed while ranges are held. Owned. */
+    uint64_t kernel_owner;     /* fuse_file_info.lock_owner. */
+    struct handle *handle;     /* The handle of the first lock; NULL once detached. */
+    struct handle *latest;     /* Another handle used since (holds a reference), or NULL. */
+    char *text;                /* Owner text in the cluster. Owned. */
+    struct byte_ranges ranges; /* The ranges that the program was told it holds. */
+    uint64_t token;            /* Token of the latest grant. */
+    /* The O_EXCL lease that backs this owner's locks (holds a reference), or NULL. */
+    struct lease *adopted;
+    /* The owner whose whole-file lock this one shares (holds a reference), or NULL. */
+    struct lock_owner *covered_by;
+    struct lock_owner *covers; /* The owner that shares this one's whole-file lock, or NULL. */
+    /* The path that commands use, together with `parent_id`. Fixed while ranges are held. Owned. */
     char *path;
     uint64_t parent_id;
     /* The file on which the cluster granted its lock, if that is not `file`; else 0.  A request by
      * name waits for the file that has the name, and moves with it when it is renamed. */
     uint64_t granted_file_id;
-    bool is_of_file; /* Copy of handle.is_of_file. */
+    bool is_of_file; /* Locks apply to the file; if false, to its name. */
     bool by_text;    /* The owner is in fs.lock_owners_by_text. */
     UT_hash_handle hh;
     bool lost; /* The session was lost, or an operator broke the hold. */
     bool told; /* The program was notified of the loss, or will be killed: the loss is final. */
     uid_t uid; /* User of the latest lock request. */
     struct process_id process;     /* Process of the latest lock request; {0, 0} if unknown. */
-    unsigned n_successors;         /* Length of `heirs`. */
+    unsigned n_successors;         /* Length of `successors`. */
     struct process_id *successors; /* Owned: `process`, then its ancestors, nearest first. */
     bool visited;                  /* `requests` is being iterated. */
     unsigned n_orphans; /* Requests that got their FUSE reply before the cluster's response. */
@@ -102,9 +105,9 @@ void lock_file_unref(struct lock_file *f);
 /* Return true if the locks of `f` (may be NULL) can follow a rename. */
 bool lock_file_may_move(const struct lock_file *f);
 
-/* Does this mount hold or request the name `path` through a descriptor of a file other than
- * `file_id`, which has the name now?  The cluster would move that lock with a rename of the
- * name. */
+/* Return true if this mount holds or requests a lock on the name `path` through a descriptor of a
+ * file that no longer has that name. `file_id` is the file that has the name now. Renaming that
+ * file would make the cluster move the other file's lock with it. */
 bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
 
 /* Move lock owners from a name to a file: those of `inode` (may be NULL), which has just been bound
@@ -126,15 +129,16 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h);
 /* Return the lock owner with this owner text, whether or not it holds a range; or NULL. */
 struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text);
 
-/* Return the lock owner that holds a range under this owner text, which may be the covered owner;
- * or NULL. */
+/* Return the lock owner that holds a range under this owner string, or NULL. If two owners share
+ * one hold, and thus the string, the result may be either. */
 struct lock_owner *lock_owner_find_holder(const struct fs *fs, struct bytes text);
 
-/* Return true if a release of all holds of this owner text is in flight. The cluster may still show
- * the holds. */
+/* Return true if a release of all holds under this owner string is in flight. The cluster may still
+ * show the holds. */
 bool lock_owner_is_releasing(const struct fs *fs, struct bytes owner);
 
-/* Set the owner text. Takes ownership of `text`, which may be NULL. */
+/* Set the string that identifies this lock owner in the cluster. Takes ownership of `text`, which
+ * may be NULL. */
 void lock_owner_set_text(struct lock_owner *l, char *text);
 
 /* Make a lock owner rely on a lease instead of a hold of its own. */
@@ -180,14 +184,17 @@ void lock_owner_use_handle(struct lock_owner *l, struct handle *h);
  * Return: false if the owner has no other open handle. */
 bool lock_owner_move(struct lock_owner *l);
 
-/* Return a lock owner of `h` that can cover a new lock of this kind and process, or NULL. */
+/* Return the lock owner of `h` whose lock a new lock of this kind can share, or NULL. That owner
+ * must be of the other kind (flock or fcntl), belong to the same process, and hold the whole file
+ * exclusively. */
 struct lock_owner *lock_owner_find_covering(const struct handle *h,
                                             enum lock_owner_kind kind,
                                             struct process_id process);
 
 void lock_owner_cover(struct lock_owner *l, struct lock_owner *on);
 
-/* End the covering of `l` and give it a new owner text. Does nothing if `l` is not covered. */
+/* Stop `l` from sharing another owner's hold, and give it a new owner string. Does nothing if `l`
+ * shares none. */
 void lock_owner_uncover(struct lock_owner *l);
 
 /* Remove a lock owner from its file and handle. Pending requests keep it allocated. */
@@ -196,14 +203,15 @@ void lock_owner_detach(struct lock_owner *l);
 void lock_owner_ref(struct lock_owner *l);
 void lock_owner_unref(struct lock_owner *l);
 
-/* Assign a new owner text, so that commands in flight for the old text cannot affect later locks.
- */
+/* Give the lock owner a new identity in the cluster, so that commands in flight under the old owner
+ * string cannot affect later locks. */
 void lock_owner_reset_text(struct lock_owner *l);
 
 /* Record the locking user and process, for authorization and for lost= signals. */
 void lock_owner_set_process(struct lock_owner *l, uid_t uid, struct process_id process);
 
-/* Return true if the lock owner holds a range and has not adopted a lease. */
+/* Return true if the lock owner holds a flock or fcntl range that is not backed by an O_EXCL lease.
+ */
 bool lock_owner_holds(const struct lock_owner *l);
 
 /* Return true if the owner's locks are still valid. If not, the caller must report the loss,
@@ -214,14 +222,16 @@ bool lock_owner_check(struct lock_owner *l);
  * those for leases (fs/lease/lease_table.h). */
 bool lock_owner_authorized(const struct lock_owner *l, uid_t uid, const struct lineage *caller);
 
-/* Return a holder on `target` that the caller may act for, or NULL. The caller needs the same uid,
- * and must be the locking process, a descendant or, after that process exits, a successor. */
+/* Return a lock owner that holds a lock on `target` and that the caller may act for, or NULL. The
+ * caller needs the same uid, and must be the locking process or its descendant. After that process
+ * exits, its nearest running ancestor takes its place. */
 struct lock_owner *lock_owner_find_authorized(struct fs *fs,
                                               const struct target *target,
                                               uid_t uid,
                                               const struct lineage *caller);
 
-/* Return a lock owner of this handle for which lock_owner_holds() is true, or NULL. */
+/* Return a lock owner of this handle that holds a flock or fcntl range not backed by a lease, or
+ * NULL. */
 struct lock_owner *lock_owner_of_handle(const struct handle *h);
 
 /* Return true if an open file of this inode holds a flock or fcntl lock. */

@@ -45,7 +45,8 @@ void lock_owner_ranges_set(struct lock_owner *l, uint64_t start, uint64_t end, e
     if (records == NULL || (was_inline && is_inline(l)))
         return;
 
-    /* Only ranges at these bytes are new, but crossing the threshold affects all ranges. */
+    /* Only ranges that touch start..end can be new. If the number of ranges has crossed the inline
+     * limit, however, every range gains or loses its record. */
     bool crossed = was_inline != is_inline(l);
     uint64_t first = crossed || start == 0 ? 0 : start - 1;
     uint64_t last = crossed || end == RANGE_END ? RANGE_END : end + 1;
@@ -140,7 +141,8 @@ static size_t lower_bound(const struct range_records *all, uint64_t lock_owner)
     return low;
 }
 
-/* Return: false if the range is invalid or overlaps one that is already restored. */
+/* Add one saved range to the lock owner.
+ * Return: false if the range is invalid or overlaps one that is already restored. */
 static bool
 restore_range(struct lock_owner *l, uint64_t start, uint64_t end_inverted, uint32_t mode)
 {

@@ -48,7 +48,7 @@ void lock_command_fill(Hf__Command *command,
     struct target target = lock_owner_target(l);
     target_command(fs, &target, command, path);
     command->op = op;
-    /* Programs on a default mount rely on the name, so there a removed file is not locked. */
+    /* Without `-o files`, programs rely on the lock's name, so a removed file cannot be locked. */
     if (command->file_id != 0)
         command->flags = !l->is_of_file ? WIRE_F_OR_NAME : fs->options->files ? WIRE_F_REMOVED : 0;
     command->owner = pack_binary(bytes_str(l->text));
@@ -143,7 +143,7 @@ bool flock_is_unlocking(const struct lock_owner *l)
 
 /* ---- Covering ---- */
 
-/* Reduce the cluster's hold to the ranges that `l` still holds, now that it covers no other owner.
+/* Reduce the cluster's hold to the ranges that `l` still holds, now that no other owner shares it.
  */
 static void reconcile(struct lock_owner *l)
 {
@@ -195,7 +195,7 @@ static void drop(struct lock_owner *l)
         lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     if (l->covered_by != NULL)
         flock_uncover(l);
-    else if (any && l->covers == NULL) /* Otherwise the covered owner needs the hold. */
+    else if (any && l->covers == NULL) /* Keep a hold that another owner shares. */
         flock_send_release(l, 0, RANGE_END);
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {

@@ -45,7 +45,7 @@ void flock_flush(const struct handle *h, uint64_t owner);
 /* Release all locks of an open file after its last close. */
 void flock_release_handle(struct handle *h);
 
-/* Release all ranges of a lock owner and of the owner that it covers. The caller checks
+/* Release all ranges of a lock owner, and of any owner that shares its hold. The caller checks
  * authorization. Pending requests restart on a new lock owner, and `l` may be freed. */
 void flock_release_owner(struct lock_owner *l);
 
@@ -53,12 +53,12 @@ void flock_release_owner(struct lock_owner *l);
  * @path: the command's only path. */
 void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *command);
 
-/* Clear the ranges of the owner that `l` covers, and end the covering. The caller must hold a
- * reference to `l`. */
+/* If another lock owner shares the hold of `l`, clear that owner's ranges and separate the two. The
+ * caller must hold a reference to `l`. */
 void flock_drop_covered(struct lock_owner *l);
 
-/* Respond to the leader's probe whether a lock that another client requests is still in use. The
- * file may be closed already while its release has not been sent yet. */
+/* Tell the leader whether a lock of this mount that another client requests is still in use. The
+ * leader asks because the file may be closed already while its release has not been sent yet. */
 void holder_probe_respond(struct fs *fs, const Hf__Event *event);
 
 /* Start the requests on `f` (may be NULL) that waited for a rename to finish. */
@@ -74,7 +74,8 @@ void flock_session_ended(struct fs *fs);
 /* Return the number of blocking lock calls that await a reply. */
 uint64_t flock_n_waiting(const struct fs *fs);
 
-/* A lock owner's orphaned requests, in the form that its saved record uses. */
+/* A lock owner's requests that are still in progress although the kernel no longer waits for them,
+ * in the form that its saved record uses. */
 struct saved_orphans {
     size_t n;
     Saved__Orphan **list;
@@ -83,7 +84,8 @@ struct saved_orphans {
         Saved__Range want;
     } all[];
 };
-struct saved_orphans *flock_orphans_pack(const struct lock_owner *l); /* NULL if there are none. */
+/* Returns NULL if the owner has no such request. */
+struct saved_orphans *flock_orphans_pack(const struct lock_owner *l);
 void flock_orphans_free(struct saved_orphans *o);
 void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m);
 

@@ -13,15 +13,16 @@
 #include "holdfast.pb-c.h"
 
 enum step {
-    STEP_WAIT_FOR_CANCEL, /* Waits for the owner's orphans to finish, or for a rename. */
-    STEP_TRY_UPGRADE,     /* Tries a non-blocking flock upgrade from shared to exclusive. */
-    STEP_DROP_SHARED,     /* The upgrade failed; releases the shared lock. */
-    STEP_ACQUIRE,         /* Acquires the lock; a blocking request waits in the cluster's queue. */
-    STEP_RETRY,           /* Was rejected; retries after this mount's releases complete. */
-    STEP_SESSION,         /* Was granted while the session is in doubt. */
+    /* Waits for the owner's interrupted requests to finish, or for a rename. */
+    STEP_WAIT_FOR_CANCEL,
+    STEP_TRY_UPGRADE, /* Tries a non-blocking flock upgrade from shared to exclusive. */
+    STEP_DROP_SHARED, /* The upgrade failed; releases the shared lock. */
+    STEP_ACQUIRE,     /* Acquires the lock; a blocking request waits in the cluster's queue. */
+    STEP_RETRY,       /* Was rejected; retries after this mount's releases complete. */
+    STEP_SESSION,     /* Was granted while the session may have expired. */
     STEP_UNLOCK,
     STEP_AWAIT_RESTART, /* An interrupted wait was granted; waits for the call to restart. */
-    STEP_UNDO,          /* Rolls back a grant to an orphan. */
+    STEP_UNDO,          /* Rolls back a grant that the caller no longer waits for. */
 };
 
 struct lock_request {
@@ -32,11 +33,12 @@ struct lock_request {
     enum step step;
     bool sent;     /* A command is awaiting its response. */
     bool orphan;   /* The kernel has already received its reply. */
-    bool in_place; /* An orphan that keeps its queue position until `timer` fires. */
+    bool in_place; /* Interrupted, but keeps its queue position until `timer` fires. */
     bool restart;  /* The owner was dropped by a close; restart on a new owner. */
     bool retried;  /* The request has used its one STEP_RETRY. */
-    bool by_name;  /* Its last command named no file, and the result tells which one it locked. */
-    uint64_t doubted_file_id;     /* The file of a grant that was released: see may_have_moved(). */
+    bool by_name;  /* The last command addressed a name; the result identifies the locked file. */
+    /* File ID of a grant that was released because the file may have been renamed. */
+    uint64_t doubted_file_id;
     struct lock_file *retry_file; /* STEP_RETRY: the file whose `retry` list has the request. */
     unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* For client_cancel(). */
@@ -87,15 +89,17 @@ void lock_request_undo(struct lock_request *r);
 
 /* ---- interrupt_timeout.c ---- */
 
-/* Reply with a positive errno or 0, and free the request. An orphan gets no second reply. */
+/* Reply with a positive errno or 0, and free the request. A request that was already interrupted or
+ * has timed out gets no second reply. */
 void lock_request_finish(struct lock_request *r, int error);
 
 /* Return true if a request of this lock owner has already sent a command. */
 bool flock_has_sent_command(const struct lock_owner *l);
 
-/* Return true if the owner may start a request. It may not while it has orphans, or while its file
- * is being renamed and the right name is unknown, unless it already sent a command under the old
- * name. */
+/* Return true if the lock owner may start a request. It must wait while the cluster has not
+ * responded to one of its interrupted or timed-out requests. It must also wait while its file is
+ * being renamed, because the name to use is unknown, unless it has already sent a command under the
+ * old name. */
 bool flock_may_begin(const struct lock_owner *l);
 
 /* Start the owner's queued requests, as far as flock_may_begin() allows. */
@@ -110,10 +114,11 @@ void lock_request_watch_tree(struct lock_request *r);
 /* Handle an interrupt after EINTR has been sent to the kernel. */
 void lock_request_interrupted(struct fuse_request *request);
 
-/* Cancel an orphan and give up its queue position. May free `r`. */
+/* Cancel a request that the kernel no longer waits for, and give up its queue position. May free
+ * `r`. */
 void lock_request_cancel_orphan(struct lock_request *r);
 
-/* Find the orphan that keeps the queue position for a restarted call, or return NULL.
+/* Find the interrupted request that keeps the queue position for a restarted call, or return NULL.
  * lock_request_resume() attaches the new FUSE request to it.
  *
  * @thread: the calling thread; a call from another thread is a separate wait. */
@@ -140,7 +145,8 @@ int lock_command_send(struct fs *fs,
                       void *arg,
                       uint64_t *ret_handle);
 
-/* Like lock_command_send(), for a release or downgrade. Never rejected because of overload. */
+/* Send a release or downgrade without a timeout. It is never rejected because of overload.
+ * Return: 0 if `cb` will be called; otherwise a positive errno. */
 int lock_command_send_release(struct fs *fs,
                               const Hf__Command *command,
                               client_result_cb cb,
@@ -149,7 +155,8 @@ int lock_command_send_release(struct fs *fs,
 /* Release the bytes start..end asynchronously. */
 void flock_send_release(const struct lock_owner *l, uint64_t start, uint64_t end);
 
-/* End the covering of `l`, and reduce the cluster's hold to the covering owner's ranges. */
+/* Stop `l` from sharing another owner's hold, and reduce that hold in the cluster to the ranges
+ * that the other owner still has. */
 void flock_uncover(struct lock_owner *l);
 
 /* ---- request_record.c ---- */
@@ -158,8 +165,8 @@ void flock_uncover(struct lock_owner *l);
  * must be saved, because the kernel resends only pending requests to a restarted daemon. */
 bool lock_request_outlives(const struct lock_request *r);
 
-/* Return true if the previous daemon had started this request. It then does not wait for orphans,
- * which are newer. */
+/* Return true if the previous daemon had already sent this request's command. Such a request must
+ * not queue behind the owner's interrupted requests, because it was started before them. */
 bool lock_request_was_begun(const struct lock_request *r);
 
 #endif

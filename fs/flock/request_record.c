@@ -59,7 +59,8 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
     m->lease = r->lease != NULL ? r->lease->token : 0;
 }
 
-/* The requests of a detached owner are not saved: the client library undoes their commands. */
+/* The requests of an owner whose file is closed are not saved: the client library undoes their
+ * commands. */
 struct saved_orphans *flock_orphans_pack(const struct lock_owner *l)
 {
     const struct lock_request *r;
@@ -110,8 +111,8 @@ bool lock_request_was_begun(const struct lock_request *r)
     return pending_commands_find_lock(fs, &command) != NULL;
 }
 
-/* Reattach a restored orphan to its pending command. If the client has no such command, undo the
- * request. */
+/* Reattach a restored request, which the kernel no longer waits for, to its pending command. If the
+ * client has no such command, undo the request. */
 static void reattach_command(struct lock_request *r)
 {
     Hf__Command command;
@@ -137,8 +138,9 @@ static void reattach_command(struct lock_request *r)
         lock_request_cancel_orphan(r);
 }
 
-/* A lock of a name may have moved with a rename whose result the last daemon did not see.  The
- * owner is unique, so a release by the new name finds this lock or nothing. */
+/* If a rename of the locked name was pending when the previous daemon died, also release the lock
+ * under the new name, to which it may have moved. The owner string is unique, so this release
+ * cannot affect another lock. */
 static void release_renamed(const struct lock_request *r)
 {
     struct fs *fs = lock_request_fs(r);

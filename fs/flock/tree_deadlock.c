@@ -19,7 +19,8 @@ struct tree_check {
     void (*on_deadlock)(struct fs *fs, uint64_t unique);
 };
 
-/* A session is named after the mount's host or, if its client chose the name, after the machine. */
+/* Return true if a session's host name denotes this host. A session has the mount's host name or,
+ * if its client chose the name, that of the machine. */
 static bool is_this_host(const struct fs *fs, struct bytes host)
 {
     char machine[WIRE_HOST_BYTES_MAX + 1] = "";
@@ -57,7 +58,8 @@ static bool is_held_by_caller(const struct tree_check *c, const Hf__Hold *h)
     return is_related && open_files_has((uint32_t)c->caller.pid, LOCK_COMPONENT_RESERVED);
 }
 
-/* A request for a tree may instead be blocked by a lock below it. */
+/* Return true if `path` lies in the directory that `tree_lock` locks. This is false when a request
+ * for a tree lock is blocked by a lock further down. */
 static bool tree_contains(struct bytes tree_lock, const struct buf *path)
 {
     size_t size = tree_lock.size - strlen(LOCK_COMPONENT_RESERVED); /* With the last slash. */

@@ -10,8 +10,8 @@
 
 /* With the mount option `keep`: the processes that may inherit a lease when its holder exits. */
 struct succession {
-    /* Job of the current or last holder, or of a daemonized process that kept the file open after
-     * the holder exited. */
+    /* Process group and session of the current or last holder, or of a daemonized process that kept
+     * the file open after the holder exited. */
     struct process_job job;
     enum process_end end; /* How the last holder ended. */
     unsigned n;           /* Length of `successors`. */
@@ -83,8 +83,9 @@ static void release_unheld(struct lease *h)
     h->table->on_holder_gone(h->table->arg, h);
 }
 
-/* Pass the lease to the next successor after its holder has exited and its file is closed.  A
- * successor that has also exited is treated as if it had inherited the lease first. */
+/* Pass the lease to the nearest eligible ancestor, or release it, after its holder has exited and
+ * its file is closed. An ancestor that has also exited is treated as if it had inherited the lease
+ * first. */
 static void pass_to_successor(struct lease *h)
 {
     struct succession *s = h->succession;
@@ -167,8 +168,9 @@ void auto_renew_start(struct lease *h)
             s->successors[s->n++] =
                 (struct successor_process){h->successors[i], w, process_job_of(h->successors[i])};
     }
-    /* The acquiring process is waiting for the reply, so it normally runs.  A hard link, however,
-     * copies the successors of the original lease, which may have exited. */
+    /* Renew for the first of these processes that still runs. That is normally the acquiring
+     * process, which waits for the reply. A hard link, however, copies the process list of the
+     * original lease, whose processes may have exited. */
     while (s->next < s->n) {
         const struct successor_process *successor = &s->successors[s->next++];
         s->job = successor->job;

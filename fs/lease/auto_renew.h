@@ -47,9 +47,9 @@ int auto_renew_admit(struct lease_table *t, uid_t uid, uint32_t tid, struct line
  * Return: 0; -ESRCH if the process has exited; -ENOSPC as for auto_renew_admit(). */
 int auto_renew_for_process(struct lease *h, struct process_id process);
 
-/* Attach a new lease to its creator on a mount with the option `keep`.
- * lease_table.on_holder_gone() is called when no successor process remains.  The caller must start
- * the renewals if auto_renew_is_active() returns true afterwards. */
+/* Tie a new lease to its creator's lifetime, on a mount with the option `keep`.
+ * lease_table.on_holder_gone() is called once the creator has exited and no ancestor inherits the
+ * lease. The caller must start the renewals if auto_renew_is_active() returns true afterwards. */
 void auto_renew_start(struct lease *h);
 
 bool auto_renew_is_active(const struct lease *h);
@@ -81,11 +81,12 @@ struct auto_renew_record {
 
 void auto_renew_fill(const struct lease *h, struct auto_renew_record *r, Saved__Lease *out);
 
-/* Restore the holder and the successor processes of a lease that has not ended. */
+/* Resume watching the process that a restored lease is renewed for, and the ancestors that could
+ * inherit it. The lease must not have ended. */
 void auto_renew_restore(struct lease *h, const Saved__Lease *record);
 
-/* Call after the open files have been restored.  If the holder exited while no daemon was running,
- * pass the lease to a successor or release it. */
+/* Finish restoring a lease, after the open files have been restored. If its holder exited while no
+ * daemon was running, pass the lease to an ancestor of the holder or release it. */
 void auto_renew_restored(struct lease *h);
 
 #endif

@@ -47,12 +47,14 @@ struct lease {
     bool holder_killed;    /* A signal killed the holder.  Set for on_holder_gone(). */
     uint64_t file_id;      /* ID of the file that the lease is on, or that it will become. */
     uint64_t made_boot_ns; /* Acquisition time.  Not saved: 0 after a daemon restart. */
-    uint64_t grace_ms;     /* Its lock-delay; 0 if it has none or another mount acquired it. */
-    unsigned n_adopters;   /* Lock owners that rely on it; it must not end while there are any. */
-    bool remembered;       /* ENDED, lost and without references: in lease_table.ended. */
-    uid_t uid;             /* Of the acquiring process. */
-    char *moves_to;        /* Destination of a rename in flight; owned, or NULL. */
-    uint64_t moved_index;  /* Log index of the latest known rename. */
+    uint64_t grace_ms; /* The lease's lock-delay; 0 if it has none or another mount acquired it. */
+    /* Number of flock and fcntl owners that rely on the lease; it must not end while there are any.
+     */
+    unsigned n_adopters;
+    bool remembered;               /* ENDED, lost and without references: in lease_table.ended. */
+    uid_t uid;                     /* User ID of the acquiring process. */
+    char *moves_to;                /* Destination of a rename in flight; owned, or NULL. */
+    uint64_t moved_index;          /* Log index of the latest known rename. */
     struct client_lease *deadline; /* Tracks the expiry; NULL once ENDED. */
     struct process_watch *holder;  /* The process that the lease is auto-renewed for, or NULL. */
     struct succession *succession; /* Option `keep`: processes that may inherit it, or NULL. */
@@ -80,7 +82,7 @@ struct lease_table {
     struct lease_path *by_path; /* uthash. */
     struct lease_list ended;    /* Lost leases without references. */
     unsigned n_ended;
-    struct process_watches watches; /* Holders of auto-renewed leases, and their successors. */
+    struct process_watches watches; /* Holders of auto-renewed leases, and their ancestors. */
     struct client *client;
     struct saved_state *saved;
     bool closed;        /* leases_close() was called. */
@@ -153,15 +155,14 @@ bool leases_remembered(struct lease_table *t,
  * @stamp_ns: cluster time of the renewal; 0 if the values are current. */
 void leases_renewed(struct lease *h, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns);
 
-/* Mark a lease before its release is sent.  Local processes must no longer rely on the lease,
+/* Mark a lease before its release is sent. Local processes must no longer rely on the lease,
  * because the outcome is unknown until the response, which may never arrive.
  *
- * @for_request: see leases_for_request(). */
+ * @for_request: a pending FUSE request caused the release; see leases_for_request(). */
 void leases_releasing(struct lease *h, bool for_request);
 
-/* Like leases_releasing() for a FUSE request, when the holder gives up the lease but its file
- * remains.  Processes that have the file open are not notified of a loss.  leases_not_released()
- * undoes this. */
+/* Mark a lease as being released by a FUSE request that keeps the lease's file. Processes that have
+ * the file open are not notified of a loss. leases_not_released() undoes this. */
 void leases_leaving(struct lease *h);
 
 /* Record whether a pending FUSE request caused the lease's release.  If so, the lease is saved as
@@ -192,8 +193,8 @@ void leases_shortened(struct lease *h, enum client_lease_outcome outcome);
  * freed with its last reference, or immediately if it has none. */
 void leases_ended(struct lease *h, bool lost);
 
-/* Return the acquiring process if it still runs, else its nearest running successor, else {0, 0}.
- */
+/* Return the process that acquired the lease if it still runs, else its nearest running ancestor
+ * that may inherit the lease, else {0, 0}. */
 struct process_id leases_successor(struct lease_table *t, const struct lease *h);
 
 void lease_ref(struct lease *h);

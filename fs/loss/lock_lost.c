@@ -38,7 +38,7 @@ static void lose(struct lock_owner *l)
         lose(l->covers);
 }
 
-/* Call `visit` for every lock owner for which lock_owner_holds() is true. */
+/* Call `visit` for every lock owner that holds a flock or fcntl range not backed by a lease. */
 static void each(struct fs *fs, void (*visit)(struct fs *fs, struct lock_owner *l))
 {
     struct lock_file *f, *next_file;
@@ -55,7 +55,8 @@ static void each(struct fs *fs, void (*visit)(struct fs *fs, struct lock_owner *
     }
 }
 
-/* Mark an owner's locks as in doubt, because the session's local deadline has passed. */
+/* Mark an owner's locks as possibly lost, and apply `lost=` to its process, because the session's
+ * local deadline has passed. */
 static void on_lost(struct fs *fs, struct lock_owner *l)
 {
     const struct options *o = fs->options;
@@ -169,11 +170,12 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event)
 {
     struct lock_owner *l;
     while ((l = lock_owner_find_holder(fs, pack_bytes(event->owner))) != NULL)
-        lock_lost(fs, l); /* The next iteration finds the covered owner. */
+        lock_lost(fs, l); /* The next iteration finds an owner that shared the hold. */
 }
 
-/* A hold that moves with its file is still held.  Any other was renamed by a client that knew its
- * token, or its release by the old name came too late. */
+/* Handle the rename of a flock or fcntl hold of this mount. A hold that moved with its file is
+ * still valid. Any other is released and reported as lost: a client that knew its token renamed it,
+ * or its release under the old name arrived too late. */
 static void on_renamed(struct fs *fs, const Hf__Event *event)
 {
     struct bytes owner = pack_bytes(event->owner);

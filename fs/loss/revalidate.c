@@ -124,7 +124,7 @@ static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply
             return false;
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
-        d->fs->revalidations->on_gone(d->fs, l); /* The next iteration checks the covered owner. */
+        d->fs->revalidations->on_gone(d->fs, l); /* Then check an owner that shared the hold. */
     }
     return true;
 }
@@ -190,7 +190,7 @@ static void check_lease(const struct revalidation *d, const Hf__QueryReply *repl
     }
     const Hf__Hold *shown = reply->nodes[0]->holds[0];
     bool news = h->state == LEASE_LIVE &&
-                /* May be newer than the response. */
+                /* A renewal may be newer than the response. */
                 client_lease_stamp_ns(h->deadline) != d->stamp_ns;
     if (!news)
         leases_renewed(h, 0, shown->ttl_ms,

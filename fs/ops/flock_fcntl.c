@@ -74,7 +74,8 @@ static bool refuse_tree(fuse_req_t req, const struct handle *h)
     return is_tree;
 }
 
-/* libfuse has made the range absolute. A length of 0 extends to the end of the file. */
+/* Convert the arguments of an fcntl(2) lock. libfuse has already made the range absolute. A length
+ * of 0 extends to the end of the file. */
 struct lock_want lock_want_of_fcntl(const struct flock *lock, bool sleep)
 {
     return (struct lock_want){
@@ -133,7 +134,7 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
     const struct lock_owner *covering =
         lock_owner_find_covering(g->handle, LOCK_OWNER_FCNTL, fuse_request_process(&g->request));
     if (covering != NULL && covering->covers != NULL && covering->covers != l)
-        covering = NULL; /* The flock lock already covers another owner. */
+        covering = NULL; /* Another owner already shares the flock lock's hold. */
     const Hf__Hold *first = NULL;
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];

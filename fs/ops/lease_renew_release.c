@@ -202,7 +202,8 @@ static void lease_change_send(struct lease_change *a)
     struct target target = a->lock_owner != NULL ? lock_owner_target(a->lock_owner) : a->target;
     if (a->token != 0 && a->lock_owner == NULL)
         target.file_id = 0; /* The token identifies the lease. */
-    /* A lock directory's identity ends with its lease, and would make the command invalid. */
+    /* Address a lock directory by path. Its directory ID ceases to exist with its lease, and would
+     * then make the command invalid. */
     if (a->token != 0 && target.is_directory && follows_rename(a))
         target = (struct target){.path = target.path};
 
@@ -303,7 +304,7 @@ static bool may_act_on_shown(struct lease_change *a, const Hf__Hold *shown)
                                                lineage_contains(&a->lineage, process);
     struct lineage owner;
     if (allowed && here && process_lineage(fs->processes, process, &owner))
-        a->lineage = owner; /* Auto-renewal follows the acquirer, not a short-lived `echo`. */
+        a->lineage = owner; /* Renew for the acquiring process, not a short-lived `echo`. */
     return allowed;
 }
 
@@ -403,7 +404,7 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
     if (!lock_owner_check(l)) {
         lease_change_done(a, ESTALE);
     } else if (has_two_paths(a)) {
-        /* The lock is tied to its name, and only a lease can be linked. */
+        /* A flock or fcntl lock cannot be renamed or linked; only a lease can. */
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
     } else if (a->command.verb == COMMAND_NOTE) {
         a->by_handle = true;

@@ -31,7 +31,8 @@ struct lease_change {
     bool others; /* RELEASE by token: another process holds the lease, and must be notified. */
     struct process_id holder; /* KEEP: renew while this process lives; pid 0 if not known yet. */
     bool given_up; /* RENAME was interrupted: the lease is unusable until the response. */
-    /* The caller's ancestry; for KEEP of an untracked hold, the acquirer's. */
+    /* The caller's ancestry. For KEEP of a hold that this daemon does not track, the ancestry of
+     * the process that acquired the hold. */
     struct lineage lineage;
     /* Called with 0 or a positive errno. If it sends no reply, `error` is sent. The struct is freed
      * afterward. */

@@ -187,8 +187,8 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         inode_entered(&g->request.fs->inodes, g->inode, node->directory_id);
     if (g->inode->kind == INODE_DIRECTORY) {
         if (node->directory_id != g->inode->id) {
-            /* Removed.  An older cluster would take its path for the directory that is there
-             * now. */
+            /* The directory was removed. If its name has been reused, fail on a cluster without
+             * directory IDs, which would resolve the path to the replacement. */
             bool is_replaced = node->type != WIRE_NODE_NONE && !fs_has_identity(g->request.fs);
             getattr_done(g, is_replaced ? ENOENT : 0, 0);
             return;

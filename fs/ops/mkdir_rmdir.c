@@ -102,7 +102,7 @@ static void on_dir_changed(void *arg, const struct client_result *r)
         return;
     }
     if (error == ENOTDIR && d->context == ERRNO_RMDIR && fuse_request_waiting(&d->request) &&
-        /* A name of a lock was tried as a lock first. */
+        /* ops_rmdir() has already tried a *.lock or *.lck name as a lock. */
         !path_names_lock(path_name(d->target.path))) {
         request_progress_set(d->request.fs, d->request.unique, STEP_LOCK);
         rmdir_lock(fuse_request_take(&d->request), &d->target);
@@ -220,8 +220,9 @@ static void rmdir_lock(fuse_req_t req, const struct target *name)
     lease_change_start(req, name, NULL, &command, 0, on_lock_removed);
 }
 
-/* The name decides whether to try a lock or a directory first. A renamed lock can have either kind
- * of name. */
+/* Remove a directory, or release a lock that appears as one. A name that ends in .lock or .lck is
+ * tried as a lock first, and any other as a directory. Both are tried because a renamed lock can
+ * have any name. */
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -260,7 +261,7 @@ void ops_setattr_dir(
         return;
     }
     command.op = WIRE_OP_SETATTR;
-    /* Only the directory whose mode the kernel checked, not a replacement. */
+    /* Change only the directory whose mode the kernel checked, not one that has replaced it. */
     command.token = inode->id;
     command.uid = (to_set & FUSE_SET_ATTR_UID) != 0 ? attr->st_uid : UINT32_MAX;
     command.gid = (to_set & FUSE_SET_ATTR_GID) != 0 ? attr->st_gid : UINT32_MAX;

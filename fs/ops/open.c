@@ -91,8 +91,8 @@ void ops_create(
         create_free(a);
 }
 
-/* The kernel has already looked up the name and checked the mode. O_TRUNC empties the file's
- * content, but does not affect a lock's report. */
+/* Open an existing file. The kernel has already looked up the name and checked the mode. O_TRUNC
+ * empties the file's content, but does not affect a lock's report. */
 void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -103,7 +103,8 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     }
     struct handle *handle = handle_new(fs, fs->unique, inode, NULL);
     handle->is_of_file = fs->options->files || !inode->is_name_lock;
-    if (inode->file_id != 0 && inode->n_open == 1) /* See attr_timeout_s(). */
+    /* Attributes of an open file must not be cached. */
+    if (inode->file_id != 0 && inode->n_open == 1)
         (void)fuse_lowlevel_notify_inval_inode(fs->session, inode->number, -1, 0);
     handle->seen = inode->state; /* From the lookup that preceded this open. */
     poll_on_open(handle, fi->flags);

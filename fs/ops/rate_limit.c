@@ -12,7 +12,7 @@
 
 #define UIDS_MAX 4096 /* With more active users per refill period, some can exceed the rate. */
 
-#define CALLS_PER_TURN 64u /* Per user and turn of the event loop. */
+#define CALLS_PER_TURN 64u /* Maximum delayed calls run per user and loop iteration. */
 
 /* A flock or fcntl call. */
 struct lock_call {
@@ -89,8 +89,9 @@ bool user_rate_allows(struct user_rate *rate, uid_t uid)
     return false;
 }
 
-/* A request that is replayed after a restart has already passed the limit, unless it is marked as
- * delayed.  Its command may be in flight, so it must be neither delayed nor refused. */
+/* Return true while a restarted daemon replays requests. Such a request has already passed the
+ * limit, unless it is marked as delayed. Its command may be in flight, so it must be neither
+ * delayed nor refused. */
 static bool is_replay(const struct fs *fs)
 {
     return fs->pending_commands != NULL;
@@ -240,7 +241,8 @@ static void delay(struct user_rate *rate, uid_t uid, const struct lock_call *cal
     fuse_req_interrupt_func(c->req, on_interrupt, c);
 }
 
-/* Would a new call get its token soon enough for a non-blocking call? */
+/* Return true if a new call of this user would get its token within the time that a non-blocking
+ * call may wait. */
 static bool is_wait_short(const struct user_rate *rate, uid_t uid)
 {
     const struct options *o = rate->fs->options;
@@ -250,8 +252,8 @@ static bool is_wait_short(const struct user_rate *rate, uid_t uid)
     return token_wait_ns(rate, uid) + ahead_ns <= max_ms * NS_PER_MS;
 }
 
-/* Unlocks need no token. Neither does a waiting call that is restarted after a signal: a delay
- * would cost it its position in the cluster's queue. */
+/* Return true if the call bypasses the rate limit. Unlocks do, and so does a blocking call that is
+ * restarted after a signal, because a delay would cost it its position in the cluster's queue. */
 static bool is_exempt(struct fs *fs, const struct lock_call *c)
 {
     struct lock_want want = c->flock_op != 0 ? lock_want_of_flock(c->flock_op)

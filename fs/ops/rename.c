@@ -103,7 +103,8 @@ static void follow_rename(struct file_change *c)
                            c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
         c->inode->is_leased = false;
     }
-    /* The creator of a file may have another inode open than later lookups found. */
+    /* The file's creator may have the original lease's inode open, which differs from the inode
+     * that later lookups found. Update both. */
     struct inode *made = c->inode->file_id != 0
                              ? inode_get(&fs->inodes, inode_hold_number(c->inode->file_id))
                              : NULL;
@@ -144,7 +145,8 @@ static void on_file_renamed(struct file_change *c, int error)
     }
 }
 
-/* The caller's lease on a name, if `-o files` shows it as a file of this type. */
+/* With `-o files`, return the lease at `path` if the caller controls it, it has this file type, and
+ * no flock or fcntl lock relies on it. Otherwise return NULL. */
 static struct lease *own_lease(fuse_req_t req, const char *path, mode_t type)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -156,11 +158,11 @@ static struct lease *own_lease(fuse_req_t req, const char *path, mode_t type)
                                                                                        : NULL;
 }
 
-/* The lease that a rename turns into an ordinary file or directory; or NULL.
+/* Return the lease that this rename turns into an ordinary file or directory, or NULL.
  *
- * Programs publish data by renaming a temporary file, and take a lock by renaming one without
- * replacement.  mv(1) tries that first in either case, so a private file, or one whose creator
- * (cp, mktemp) has exited, counts as data. */
+ * Programs publish data by renaming a temporary file, and take a lock by renaming one with
+ * RENAME_NOREPLACE. mv(1) always tries that flag first, so the flag alone is ambiguous: a private
+ * file, or one whose creator (cp, mktemp) has exited, counts as data. */
 static struct lease *lease_to_publish(fuse_req_t req, const struct names *n)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -189,7 +191,8 @@ static struct inode *source_inode(struct fs *fs, const struct names *n, const st
     return directory != NULL ? directory : file;
 }
 
-/* Return: 0, or the errno of a rename that would separate a file from this mount's locks on it. */
+/* Return the errno for a rename that would separate a file from this mount's locks on it or that
+ * the cluster does not support, or 0 if the rename may proceed. */
 static int refusal(struct fs *fs, const struct target *name, const struct inode *source)
 {
     if (source == NULL)

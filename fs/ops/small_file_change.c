@@ -98,7 +98,7 @@ void file_change_take_id(struct file_change *c)
     bool is_lease =
         inode_is_lease(i) && (c->handle == NULL || lock_owner_of_handle(c->handle) == NULL);
     if (is_lease && !c->request.fs->options->files)
-        return; /* See attr_update_file(). */
+        return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
     bind_inode_to_file(c->request.fs, i, c->file_id);
     i->is_leased = is_lease;
 }
@@ -124,7 +124,8 @@ void file_change_send(struct file_change *c, Hf__Command *command)
         command->parent2_id = command->parent_id != 0 ? c->to.parent_id : 0;
     }
     if (c->text.size > 0 || (command->flags & WIRE_F_CUT) != 0) {
-        /* A time that is derived from cluster time would move with every outage. */
+        /* Set mtime from the local clock: a time derived from cluster time would shift with every
+         * outage. */
         if (command->mtime_ns == 0)
             command->mtime_ns = clock_wall_ns(clock_system());
         if ((command->flags & WIRE_F_APPEND) == 0)

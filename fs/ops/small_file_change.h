@@ -49,7 +49,8 @@ void file_change_end(struct file_change *c, int error);
  * it. */
 void file_change_fill(struct file_change *c, Hf__Command *command);
 
-/* Warn if a holder overwrites contents of which it could read only the report. */
+/* Log a warning if a lock holder is overwriting a file after its read returned the lock's status
+ * report instead of the contents. */
 void file_change_check_overwrite(struct inode *inode);
 
 /* Bind the inode to the file ID from a successful response. */

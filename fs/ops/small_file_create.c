@@ -206,7 +206,8 @@ static void send_create(struct creation *c)
         finish(c, error);
 }
 
-/* Return: NULL if the name is invalid; the request has then been failed. */
+/* Allocate the state for creating `name` in `parent`.
+ * Return: NULL if the name is invalid; the request has then been failed. */
 static struct creation *
 creation_new(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {

@@ -249,7 +249,8 @@ bool small_file_ops_setattr(
 {
     struct fs *fs = fuse_request_fs(req);
     struct lease *lease = inode_is_lease(inode) ? leases_find(&fs->leases, inode->id) : NULL;
-    /* With `-o files`, only the mount that has a lease treats its file as anything but a file. */
+    /* With `-o files`, a leased file is an ordinary file on every mount except the one that holds
+     * the lease. */
     bool is_file = !inode_is_lease(inode) ||
                    (fs->options->files && inode->file_id != 0 && (lease == NULL || lease->left));
     if (is_file)

@@ -41,8 +41,8 @@ static const char *const lock_names[XATTR_COUNT] = {
  * root lists them, because copy tools copy all listed attributes. */
 static const char *const root_names[] = {PREFIX "cluster", PREFIX "mount"};
 
-/* An unlisted directory attribute: the path within the mount, of which a bind mount may show only a
- * part. */
+/* An unlisted directory attribute: the directory's path from the root of the file system. A bind
+ * mount may show only a part of that path. */
 static const char path_name[] = PREFIX "path";
 
 /* Unlisted directory attributes: the proxy's socket and key (fs/proxy/proxy.h). Reading them proves

@@ -19,7 +19,7 @@
 #define PAGE_BYTES 4096u
 #define MESSAGE_BYTES                                                                              \
     (RECORDS_LANDING_BYTES - INFLIGHT_SLOTS_BYTES) /* Exceeds libfuse's maximum request size. */
-#define SUSPECT_AGE_MAX_NS (5 * NS_PER_S)          /* A request this old did not cause a crash. */
+#define SUSPECT_AGE_MAX_NS (5 * NS_PER_S)          /* An older request is not blamed for a crash. */
 #define INTERRUPT_BIT      UINT64_C(1) /* FUSE_INT_REQ_BIT, which the kernel does not export. */
 
 /* Precedes the message in a SAVED_REQUEST record.  The layout must never change. */
@@ -452,7 +452,7 @@ static void find_tried(struct inflight *in, bool killed)
     struct waiting *w = in->trial != 0 ? find(in, in->tried) : NULL;
     records_remove(in->records, &in->trial);
     if (w == NULL || (current_request(in)->len != 0 && current_request(in)->unique == in->tried))
-        return; /* In the second case, find_current() counts the death. */
+        return; /* If it is in the read buffer, find_current() counts the crash. */
     suspect(in, w, killed);
 }
 

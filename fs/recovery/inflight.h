@@ -69,10 +69,10 @@ void inflight_close(struct inflight *in);
  * Return: 0, or -EBADMSG if a record is corrupt. */
 int inflight_restore(struct inflight *in, bool killed);
 
-/* Get the next restored request that the kernel still waits for, in the original order.  The caller
+/* Get the next restored request that the kernel still waits for, in the original order. The caller
  * processes it like the result of inflight_read().
  *
- * @careful: replay recent requests in isolation; see inflight_is_tried().
+ * @careful: replay recent requests one at a time, so that a crash can be attributed to one of them.
  * Return: false if no request remains. */
 bool inflight_next(struct inflight *in, bool careful, struct bytes *ret);
 

@@ -47,7 +47,7 @@ static char *text_of(ProtobufCBinaryData d)
     return text;
 }
 
-/* Resolve a lock owner's references to handles and to its adopted lease. */
+/* Resolve a lock owner's references to its handles and to the O_EXCL lease that backs its locks. */
 static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 {
     struct lock_owner *l = f->lock_owner;

@@ -74,7 +74,8 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
     if (f == NULL)
         return;
     bool is_leased = inode->kind == INODE_HOLD && is_held(node, inode->id);
-    /* On a default mount a lease is a lock of the name, and what it contains ends with it. */
+    /* Without `-o files`, a lease locks the name and its contents end with it, so its inode is not
+     * bound to that file. */
     if (!is_leased || fs->options->files || f->hold_token == 0)
         bind_inode_to_file(fs, inode, f->id);
     inode->is_leased = is_leased;
@@ -144,7 +145,7 @@ double attr_timeout_s(const struct fs *fs, const struct inode *inode)
     if (inode->kind == INODE_DIRECTORY)
         return attr_directory_fresh_s(fs, inode);
     if (inode->kind == INODE_FREE && inode->file_id == 0 && fs->options->files)
-        return 0; /* A file can appear at any moment. */
+        return 0; /* Another host can create the file at any moment. */
     /* fstat(2) and lseek(2) must immediately see another host's changes to an open file. */
     return inode->file_id != 0 && inode->n_open > 0 ? 0 : ATTR_LOCK_TIMEOUT_S;
 }

@@ -16,7 +16,8 @@
  * Return: NULL if the lock is free. */
 const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node);
 
-/* The inode of a file that had this name at log index `index`, with a reference. */
+/* Find or create the inode of the file that had the name `path` at log index `index`. The caller
+ * receives a reference. */
 struct inode *attr_file_inode(
     struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index);
 

@@ -130,7 +130,8 @@ void inotify_unlinked(struct fs *fs, uint64_t number)
         i->unlinked = true;
         inode_changed(i);
     }
-    /* After FORGET, only dirwatch or a followed file could report the deletion again. */
+    /* Once the kernel forgets the inode, `unlinked` is lost. Remember the deletion if dirwatch or a
+     * watched file could report it again. */
     if (fs->options->dirwatch || fs->inotify_state->watched != NULL)
         inotify_replayed(fs, number);
 }
@@ -281,7 +282,7 @@ static struct watched *watched_of(struct subscriber *f)
 
 static void on_file_news(struct subscriber *f, enum subscriptions_status news, uint64_t index)
 {
-    (void)news; /* In every case, the end of the hold may have been missed. */
+    (void)news; /* After any status change, the end of the hold may have been missed. */
     (void)index;
     file_query(watched_of(f));
 }
@@ -335,7 +336,8 @@ static bool needs_events(struct fs *fs, const struct inode *i)
     return own == NULL || own->state == LEASE_ENDED;
 }
 
-/* Probe or follow an inode that the kernel still caches, because a process may be watching it.
+/* Handle an inode that the kernel still caches, so that a process may be watching it. First try to
+ * evict it with a probe; if it survives, subscribe to its path's events.
  *
  * Return: false if the probe queue is full. */
 static bool consider(struct fs *fs, struct inode *i, bool probed)
@@ -395,7 +397,7 @@ void inotify_on_done(void *fs, const struct notice *n)
     struct inode *i = inotify_inode(fs, n->number);
     if (n->type != NOTICE_PROBE || n->error != ENOENT || w->closed || i == NULL)
         return;
-    i->known_ms = uv_now(w->timer.loop); /* The kernel's FORGET may be still to come. */
+    i->known_ms = uv_now(w->timer.loop); /* The kernel's FORGET may not have arrived yet. */
     add_candidate(w, n->number, NULL, 0)->probed = true;
 }
 
@@ -410,7 +412,8 @@ static bool process_candidate(struct inotify_state *w, const struct candidate *c
     return true;
 }
 
-/* Stop following files that the kernel has forgotten, and probe the others periodically. */
+/* Unsubscribe from files that the kernel has forgotten, and periodically check whether the others
+ * are still watched. */
 static void sweep(struct inotify_state *w)
 {
     struct watched *one, *next;
@@ -481,7 +484,7 @@ void inotify_on_own_event(struct fs *fs, const Hf__Event *e)
         inode_changed(i);
     }
     if (e->code == WIRE_CODE_RELEASED && fs->options->dirwatch)
-        add_candidate(w, number, path, mode); /* Wait: an unlink(2) reports itself. */
+        add_candidate(w, number, path, mode); /* Delay: the kernel reports an unlink(2) itself. */
     else if (e->code == WIRE_CODE_RELEASED)
         inotify_add_candidate(fs, i);
     else if (fs->options->dirwatch || i->n_open == 0)

@@ -24,7 +24,7 @@
 #include "fs/watch/inotify_thread.h"
 
 #define INOTIFY_AGE_MS   50u
-#define INOTIFY_PROBE_MS 10000u /* Interval between probes of a followed file. */
+#define INOTIFY_PROBE_MS 10000u /* Interval between checks that a file is still watched. */
 
 struct inotify_state;
 
@@ -49,7 +49,7 @@ void inotify_on_own_event(struct fs *fs, const Hf__Event *event);
 void inotify_unlinked(struct fs *fs, uint64_t number);
 void inotify_replayed(struct fs *fs, uint64_t number);
 
-/* Callback for a notice that the inotify thread has processed. */
+/* Callback for each change or probe that the inotify thread has processed. */
 void inotify_on_done(void *fs, const struct notice *n);
 
 /* Return true if the kernel has already seen the removal of this notice's file. */

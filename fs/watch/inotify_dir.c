@@ -94,7 +94,7 @@ static void tracked_query(struct fs *fs, struct tracked_path *c)
     free(l);
 }
 
-/* Has the kernel seen this file? */
+/* Return true if the kernel has already looked up this file at `path`. */
 static bool is_known(const struct fs *fs, const char *path, const Hf__File *file)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);

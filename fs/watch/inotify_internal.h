@@ -8,7 +8,7 @@
 #include "fs/watch/inotify.h"
 
 #define GONE_MAX   8192u /* Number of removed files to remember. */
-#define GONE_SAVED 64u   /* Number of those saved for a restarted daemon, whose events may lag. */
+#define GONE_SAVED 64u   /* Removed files saved for a restarted daemon, whose events may lag. */
 
 struct candidate; /* inotify.c */
 struct watched;
@@ -25,7 +25,7 @@ struct inotify_state {
     struct fs *fs;
     bool closed;
     uv_timer_t timer;
-    uint64_t swept_ms;                  /* Loop time. */
+    uint64_t swept_ms;                  /* Loop time of the last check of all watched files. */
     struct candidate_list candidates;   /* Oldest first. */
     struct watched *watched;            /* Hash table by inode number. */
     struct subscriber all;              /* With dirwatch: the subscription to all paths. */

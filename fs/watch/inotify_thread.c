@@ -104,8 +104,9 @@ struct mount_root {
     bool is_clone; /* `fd` is a detached bind mount, which does not make the mount busy. */
 };
 
-/* umount(2) fails with EBUSY while a descriptor refers to the mount, so use a detached bind mount.
- * Creating one requires CAP_SYS_ADMIN; without it, open the mount point itself.
+/* Open the root directory of the mount. umount(2) fails with EBUSY while a descriptor refers to the
+ * mount, so use a detached bind mount. Creating one requires CAP_SYS_ADMIN; without it, open the
+ * mount point itself.
  *
  * Return: 0 or a positive errno. */
 static int mount_root_open(struct mount_root *root, const char *dir)
@@ -154,7 +155,8 @@ static void forget_last(struct inotify_thread *t, struct notice *n)
         HASH_DEL(t->last_of_path, n);
 }
 
-/* Return: the next notice; NULL if the thread must stop, or if none is queued and !wait. */
+/* Dequeue the next notice, blocking for one if `wait` is set.
+ * Return: NULL if the thread must stop, or if none is queued and `wait` is false. */
 static struct notice *take(struct inotify_thread *t, bool wait)
 {
     (void)pthread_mutex_lock(&t->mutex);
@@ -232,8 +234,8 @@ static void sleep_us(uint64_t us)
     (void)nanosleep(&pause, NULL);
 }
 
-/* An open bind mount keeps the file system, and so the daemon, alive after an unmount.  Close it
- * before waiting. */
+/* Return the next notice, or NULL if the thread must stop. Closes `root` before blocking, because
+ * an open bind mount keeps the file system, and so the daemon, alive after an unmount. */
 static struct notice *next_notice(struct inotify_thread *t, struct mount_root *root)
 {
     struct notice *n = take(t, false);

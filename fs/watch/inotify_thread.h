@@ -35,7 +35,7 @@
 #include <uv.h>
 
 #define INOTIFY_THREAD_QUEUE_MAX 4096u /* Queue capacity; further notices are dropped. */
-/* From this queue length, a create and a delete cancel out. */
+/* From this queue length on, a queued creation and the deletion of the same file cancel out. */
 #define INOTIFY_THREAD_COALESCE     256u
 #define INOTIFY_THREAD_BURST        64u /* The thread pauses after this many notices. */
 #define INOTIFY_THREAD_PAUSE_MS     5u

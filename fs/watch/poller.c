@@ -21,10 +21,10 @@ struct poller {
     LIST_ENTRY(poller) link; /* In fs.pollers. */
     struct subscriber subscriber;
     struct fuse_pollhandle *wake; /* NULL until a caller blocks in poll. */
-    uv_timer_t *timer;            /* Detects the lease's jeopardy; NULL without a lease. */
-    bool in_jeopardy;             /* The lease was in jeopardy at the last check. */
+    uv_timer_t *timer;            /* Detects an overdue lease renewal; NULL without a lease. */
+    bool in_jeopardy;             /* The lease's renewal was overdue at the last check. */
     bool in_flight;               /* A query of the lock is in flight. */
-    bool query_again;             /* Send another query when that one completes. */
+    bool query_again;             /* Query the lock again when the query in flight completes. */
     uint64_t query_index;         /* handle.seen_index when the query was sent. */
 };
 
@@ -147,7 +147,7 @@ static void query_lock(struct poller *p)
 
 static void on_news(struct subscriber *f, enum subscriptions_status news, uint64_t index)
 {
-    (void)news; /* In every case, a change may have been missed. */
+    (void)news; /* After any status change, an event may have been missed. */
     (void)index;
     query_lock((struct poller *)((char *)f - offsetof(struct poller, subscriber)));
 }
@@ -218,7 +218,7 @@ void poll_on_slice(struct handle *h, size_t size, off_t off)
 
 static void on_timer(uv_timer_t *timer);
 
-/* Schedule the next check of the lease for jeopardy. */
+/* Schedule the next check of whether the lease's renewal is overdue (POLLPRI). */
 static void set_timer(struct poller *p)
 {
     const struct lease *l = p->handle->lease;
@@ -231,8 +231,8 @@ static void set_timer(struct poller *p)
     }
     uint64_t now = clock_boot_ns(clock_system());
     uint64_t at = client_lease_jeopardy_boot_ns(l->deadline);
-    /* During jeopardy, check often for its end, so that the next jeopardy wakes the caller again.
-     */
+    /* While the renewal is overdue, check often for its recovery, so that the next overdue renewal
+     * wakes the caller again. */
     uint64_t ms = at > now ? (at - now) / NS_PER_MS + 1 : JEOPARDY_CHECK_MS;
     (void)uv_timer_start(p->timer, on_timer, ms, 0);
 }

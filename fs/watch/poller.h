@@ -37,7 +37,8 @@ void poll_on_open(struct handle *h, int flags);
  * this before setting h->has_report. */
 void poll_on_slice(struct handle *h, size_t size, off_t off);
 
-/* Wake the pollers of `h` (may be NULL) after its lock was lost, or entered or left jeopardy. */
+/* Wake the pollers of `h` (may be NULL) after its lock was lost, or after its renewal became
+ * overdue (POLLPRI) or recovered. */
 void poll_wake(struct handle *h);
 
 /* Wake the pollers of all descriptors that hold this lease. */
