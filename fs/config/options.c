@@ -25,7 +25,8 @@ static const char help_tail[] =
     "\n"
     "mount.holdfast(8) has more.\n";
 
-/* Used only for --help.  parse_letters() and parse_long() parse these options. */
+/* The command-line flags as --help lists them.  Parsing does not use this table; see
+ * parse_letters() and parse_long(). */
 static const struct option_row letters[] = {
     {1, "-f, --foreground", NULL, "stay in the foreground, log to standard error"},
     {1, "-v", NULL, "log more, as log_level=debug does"},

@@ -21,8 +21,8 @@
 /* Whether to make the directory underneath the mount immutable (fs/sys/mount_point.h). */
 enum guard_mode {
     GUARD_NONE,
-    GUARD_LASTING,  /* Only if it is a permanent mount point that root owns. */
-    GUARD_ALWAYS,   /* Always try, but mount even if that fails. */
+    GUARD_LASTING,  /* Make it immutable only if root owns it and no ancestor is world-writable. */
+    GUARD_ALWAYS,   /* Always try to make it immutable, but mount even if that fails. */
     GUARD_REQUIRED, /* Refuse to mount unless the directory is immutable. */
 };
 
@@ -45,24 +45,27 @@ struct options {
     bool persist;       /* Names exist until they are removed; implies `files`. */
     bool release_async; /* unlink(2) returns without waiting for the release to commit. */
     bool take_over;     /* Take over a running mount at `dir`, and allow later takeovers. */
-    bool keep;          /* Auto-renew each lease while its creator or a successor process runs. */
-    bool unseen_by_uid; /* The uid alone authorizes access to leases of invisible processes. */
-    uint64_t ttl_ms;    /* TTL of a lease acquired with O_EXCL. */
+    /* Auto-renew each lease while its creator, or an ancestor that inherited it, runs. */
+    bool keep;
+    /* If a lease's process cannot be identified, the uid alone authorizes access to the lease. */
+    bool unseen_by_uid;
+    uint64_t ttl_ms; /* TTL of a lease acquired with O_EXCL. */
     uint64_t session_ttl_ms;
     uint64_t timeout_ms;  /* Timeout of a request to the cluster. */
     uint64_t dircache_ms; /* How long the kernel may cache a directory's attributes. */
     int lost_signal;      /* Signal for a process that loses a lock; 0: none. */
-    bool lost_freeze;     /* Stop such a process instead, and continue it if the session resumes. */
-    uint64_t grace_ms;    /* Delay from the loss of a lock to SIGKILL; 0: no SIGKILL. */
-    char *data;           /* Data directory for SOURCE `local`; NULL: the default. */
-    char *host;           /* Host name that the mount reports; NULL: this machine's name. */
-    char *tls;            /* Certificate directory; NULL: connect in plaintext. */
-    char *log;            /* Log file of a background daemon; NULL: the default. */
-    struct address http;  /* Address of the metrics and health endpoint; empty host: none. */
-    char *otlp;           /* URL of an OTLP trace collector, or NULL. */
-    char *otlp_headers;   /* File of HTTP headers for the collector, or NULL. */
-    double trace_ratio;   /* Fraction of requests to trace; OTLP_RATIO_NONE if unset. */
-    bool http_insecure;   /* Allow `http` on a non-loopback address. */
+    /* Stop a process that loses a lock, and continue it if the session resumes. */
+    bool lost_freeze;
+    uint64_t grace_ms;   /* Delay from the loss of a lock to SIGKILL; 0: no SIGKILL. */
+    char *data;          /* Data directory for SOURCE `local`; NULL: the default. */
+    char *host;          /* Host name that the mount reports; NULL: this machine's name. */
+    char *tls;           /* Certificate directory; NULL: connect in plaintext. */
+    char *log;           /* Log file of a background daemon; NULL: the default. */
+    struct address http; /* Address of the metrics and health endpoint; empty host: none. */
+    char *otlp;          /* URL of an OTLP trace collector, or NULL. */
+    char *otlp_headers;  /* File of HTTP headers for the collector, or NULL. */
+    double trace_ratio;  /* Fraction of requests to trace; OTLP_RATIO_NONE if unset. */
+    bool http_insecure;  /* Allow `http` on a non-loopback address. */
     enum log_level log_level;
     struct buf fuse; /* Comma-separated mount flags for the kernel (ro, noexec, ...). */
     /* Limit on lock requests per uid; a rate of 0 means unlimited. */

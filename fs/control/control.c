@@ -162,7 +162,7 @@ static void on_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         (void)fuse_reply_open(req, fi);
 }
 
-/* Offsets: 1 ".", 2 "..", then the files. */
+/* Handle READDIR.  In `.holdfast`, offsets 1 and 2 are "." and "..", and the files follow. */
 static void
 on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi)
 {
@@ -272,7 +272,7 @@ static void on_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         fs_ops.release(req, ino, fi);
 }
 
-/* Every control file except `events` is always readable. */
+/* Handle POLL.  Every control file except `events` is always readable. */
 static void
 on_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct fuse_pollhandle *poll)
 {

@@ -21,13 +21,14 @@
 /* Control inodes have bit 61 set and bits 62 and 63 clear. They cannot collide with directories,
  * which count up from 1, holds (bit 63) or free locks (bit 62). Bit 60 marks inodes below `locks`.
  */
-#define CONTROL_BIT       (UINT64_C(1) << 61)
-#define CONTROL_VIEW_BIT  (UINT64_C(1) << 60)
-#define CONTROL_NUMBER(f) (CONTROL_BIT + (uint64_t)(f)) /* The directory or an entry. */
+#define CONTROL_BIT      (UINT64_C(1) << 61)
+#define CONTROL_VIEW_BIT (UINT64_C(1) << 60)
+/* FUSE node ID of `.holdfast` or of one of its entries. */
+#define CONTROL_NUMBER(f) (CONTROL_BIT + (uint64_t)(f))
 
-/* The numbers above are FUSE node IDs.  st_ino and d_ino use the last 2^50 numbers below 2^53
- * instead, because JavaScript stores them as doubles.  That range has three parts: the entries of
- * `.holdfast`, the directories below `locks`, and the reports below `locks`. */
+/* The inode numbers reported in st_ino and d_ino.  Unlike FUSE node IDs, they are among the last
+ * 2^50 numbers below 2^53, because JavaScript stores them as doubles.  That range has three parts:
+ * the entries of `.holdfast`, the directories below `locks`, and the reports below `locks`. */
 #define CONTROL_INO_FIRST (UINT64_C(7) << 50)
 #define CONTROL_INO_PART(p, id)                                                                    \
     (CONTROL_INO_FIRST + (UINT64_C(1) << (p)) + (id) % (UINT64_C(1) << (p)))
@@ -62,7 +63,8 @@ struct control_handle {
     struct buf text; /* Content captured by the read at offset 0, and served to later offsets. */
     bool has_text;   /* `text` is valid. */
     uint64_t node;   /* FUSE node ID; 0 if the handle was opened by version 0.2.0. */
-    struct report_snapshot *snapshot; /* NULL unless the handle is one of its readers. */
+    /* The file text shared with other open handles, or NULL if this handle does not use it. */
+    struct report_snapshot *snapshot;
     fuse_req_t open_request; /* Valid only while OPEN waits for report_snapshot_publish(). */
     int open_error; /* errno of the query in OPEN, until read(2) has returned it.  Not saved. */
     struct event_reader reader;   /* CONTROL_EVENTS: the read position. */
@@ -153,7 +155,8 @@ void control_query_text(fuse_req_t req, struct control_handle *h, size_t size, o
 void control_query_for_open(fuse_req_t req, struct control_handle *h);
 
 /* locks.c */
-/* Return the snapshot of FUSE node @node, or NULL if it is a directory, `events` or unknown. */
+/* Return the text that the open handles of FUSE node @node share, or NULL if the node is a
+ * directory, `events` or unknown. */
 struct report_snapshot *control_snapshot(struct control *c, fuse_ino_t node);
 void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void control_locks_forget(struct control *c, fuse_ino_t number, uint64_t n_lookups);

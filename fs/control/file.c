@@ -124,8 +124,8 @@ void control_reply_text(fuse_req_t req, const struct buf *text, size_t size, off
     (void)fuse_reply_buf(req, data, rest < size ? rest : size);
 }
 
-/* The text is captured at offset 0, and later offsets are served from that copy, so a reader with a
- * small buffer sees a consistent state. */
+/* Handle READ of a control file.  The text is captured at offset 0, and later offsets are served
+ * from that copy, so a reader with a small buffer sees a consistent state. */
 void control_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off)
 {
     if (h->open_error != 0) {

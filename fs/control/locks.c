@@ -65,7 +65,7 @@ static void view_free(struct control *c, struct control_view *v)
     HASH_DELETE(hh, c->views, v);
     HASH_DELETE(hh_key, c->views_by_key, v);
     saved_end(&c->fs->saved, &v->saved);
-    /* A handle outlives its view while an interrupted request is in flight. */
+    /* An open handle can outlive this inode while an interrupted request is in flight. */
     for (struct control_handle *h = c->handles; h != NULL && v->snapshot.n_readers > 0;
          h = h->hh.next) {
         if (h->snapshot == &v->snapshot)

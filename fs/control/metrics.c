@@ -30,8 +30,8 @@ static void add_operation(struct prometheus *p, uint32_t opcode, int error, uint
     prometheus_u64(p, n);
 }
 
-/* An operation that has occurred always gets an "ok" sample, even if 0, because rate() needs a
- * starting value. */
+/* Append the counts of FUSE requests by operation and result.  An operation that has occurred
+ * always gets an "ok" sample, even if 0, because rate() needs a starting value. */
 static void add_operations(const struct fuse_stats *t, struct buf *out)
 {
     struct prometheus p = prometheus_begin(out, "holdfast_mount_operations_total", "counter",

@@ -20,7 +20,8 @@ static uint64_t next_deadline_boot_ns(const struct heartbeat *h, uint64_t now_bo
     uint64_t deadline = earlier(lease_deadline_boot_ns(h->fs), grace_next_kill_boot_ns(h->fs));
     if (info.session_id != 0 && !info.session_lost)
         deadline = earlier(deadline, info.session_deadline_boot_ns);
-    /* A client sends a keepalive when a third of its TTL has passed. */
+    /* A proxy client sends a keepalive after a third of its TTL, so its session has at least two
+     * thirds of the TTL left. */
     uint64_t ttl_ms = h->proxy != NULL ? proxy_shortest_ttl_ms(h->proxy) : 0;
     if (ttl_ms != 0)
         deadline = earlier(deadline, now_boot_ns + ttl_ms * 2 / 3 * NS_PER_MS);

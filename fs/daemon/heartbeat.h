@@ -27,14 +27,15 @@ void heartbeat_start(struct heartbeat *h,
                      const struct fs *fs,
                      const struct proxy *proxy);
 
-/* The remaining functions do nothing on a zeroed or closed heartbeat. */
+/* heartbeat_send(), heartbeat_check_leases() and heartbeat_close() do nothing on a zeroed or closed
+ * heartbeat. */
 
 /* Send a heartbeat now, because a session was opened or resumed. */
 void heartbeat_send(struct heartbeat *h);
 
-/* Send a heartbeat if a lease expires before the deadline in the last one.  Cheap enough to call
- * before each response to the kernel, so that the supervisor learns of a lease before its
- * holder. */
+/* Send a heartbeat if a lease expires before the deadline in the last heartbeat.  Cheap enough to
+ * call before each response to the kernel, so that the supervisor knows a lease's deadline before
+ * the holder learns of the grant. */
 void heartbeat_check_leases(struct heartbeat *h);
 
 void heartbeat_close(struct heartbeat *h);

@@ -145,8 +145,8 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
          bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to))))
         return;
     if (event->type == WIRE_EFFECT_ENDED) {
-        /* A provisional directory's lease ends when an entry is created in it.  That is not a loss.
-         */
+        /* The lease that mkdir takes on a directory is released when an entry is created in that
+         * directory.  That is not a loss. */
         bool entered = h->is_provisional_dir && event->code == WIRE_CODE_RELEASED;
         h->left = h->left || event->left;
         bool lost = h->state == LEASE_LIVE && !entered &&

@@ -13,11 +13,14 @@
 #define DIAL_MS         1000u
 #define USER_TIMEOUT_MS 10000u
 #define HELLO_BYTES_MAX 4096u
-#define BACKLOG_BYTES   (256u * 1024u) /* Per client; above it, reading from the node pauses. */
-/* For all clients; above it, a slow client is disconnected. */
-#define BACKLOG_ALL  (64u * 1024u * 1024u)
-#define TTL_MIN_MS   1000u /* A user cannot make the watchdog stricter than this TTL does. */
-#define REQUESTS_MAX 64u   /* Queued requests per client; at this limit, reading pauses. */
+/* Unsent output per client above which reading from the node pauses. */
+#define BACKLOG_BYTES (256u * 1024u)
+/* Total unsent output of all clients above which a slow client is disconnected. */
+#define BACKLOG_ALL (64u * 1024u * 1024u)
+/* Lower bound on a client's session TTL as used by the daemon's watchdog, so that a user cannot
+ * shorten the watchdog's timeout further. */
+#define TTL_MIN_MS   1000u
+#define REQUESTS_MAX 64u /* Queued requests per client; at this limit, reading pauses. */
 
 static const struct stream_ops near_ops, far_ops;
 

@@ -229,7 +229,8 @@ static bool authorize_hold(const struct proxy_facts *facts, Hf__Command *c, cons
             return false;
         }
     }
-    /* Match no hold: the result is "not held", or the cached result of a retried command. */
+    /* No hold was found, so replace the owner with one that cannot match a later hold.  The result
+     * is then "not held", or the cached result of a retried command. */
     if (none) {
         c->owner = pack_binary(bytes_of(no_owner, sizeof no_owner - 1));
         c->flags |= c->token != 0 ? WIRE_F_OWNER : 0;
@@ -237,8 +238,9 @@ static bool authorize_hold(const struct proxy_facts *facts, Hf__Command *c, cons
     return true;
 }
 
-/* File modes are checked along the path, so an ordinary user must name every target by a path in
- * the tree.  That excludes identities, and the locks of removed files ("/removed/ID"). */
+/* Return true if `path` starts with "/", which marks a target that has no path in the tree: a file
+ * identity, or the lock of a removed file ("/removed/ID").  Unprivileged users may not name such
+ * targets, because file modes are checked along the path. */
 static bool is_outside_tree(ProtobufCBinaryData path)
 {
     return path.len > 0 && path.data[0] == '/';

@@ -42,7 +42,8 @@ enum proxy_lookup_type {
     PROXY_LOOKUP_HOLD,  /* Look up which user has the hold with this token. */
 };
 
-/* For each path of a command: its ancestors, the path itself, and its owner. */
+/* Maximum number of lookups for one command.  Each of its paths needs one for every ancestor, one
+ * for the path itself, and one for the lock's owner. */
 #define PROXY_FACTS_MAX (WIRE_POOL_MAX * 18u)
 
 struct proxy_lookup {
@@ -69,7 +70,7 @@ struct proxy_fact {
     enum proxy_lookup_type question;
     int status;    /* The lookup's client_reply.status. */
     uint32_t type; /* PROXY_LOOKUP_PATH: enum wire_node_type. */
-    bool stands;   /* PROXY_LOOKUP_PATH: a small file or a hold exists. */
+    bool stands;   /* PROXY_LOOKUP_PATH: a stored file or a held lock exists at the path. */
     uint32_t uid, gid, perm;
     bool is_there; /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */
     bool is_own;   /* All matching holds and waiters belong to the requesting user. */
@@ -91,7 +92,8 @@ enum proxy_verdict {
 /* Return true if an unprivileged user may send this kind of command at all. */
 bool proxy_allows_command(const Hf__Command *c, const char **ret_why);
 
-/* May an ordinary user send a SHOW or LIST query of this form?  It must name its target by path. */
+/* Return true if an unprivileged user may send this SHOW or LIST query, which must name its target
+ * by path. */
 bool proxy_allows_query(const Hf__Query *q);
 
 /* Authorize a command, given the results of the lookups from proxy_lookups_for_command().

@@ -28,7 +28,8 @@ struct proxy_config {
     const char *path;        /* The socket's path; must outlive the proxy. */
     const char *host;        /* The host that the mount represents; must outlive the proxy. */
     struct tls_context *tls; /* For connections to nodes; NULL: plaintext. */
-    void (*on_session)(void *arg); /* proxy_shortest_ttl_ms() may have decreased. */
+    /* Called when the result of proxy_shortest_ttl_ms() may have decreased. */
+    void (*on_session)(void *arg);
     void *arg;
 };
 
@@ -41,7 +42,7 @@ struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config);
 /* Return: the shortest session TTL among the connected clients; 0 if none has a session. */
 uint64_t proxy_shortest_ttl_ms(const struct proxy *r);
 
-/* New connections to nodes use these certificates from now on.  NULL is accepted for `r`. */
+/* Use these certificates for new connections to nodes.  Does nothing if `r` is NULL. */
 void proxy_set_tls(struct proxy *r, struct tls_context *tls);
 
 /* Close all connections. Call this before closing the mount's client. NULL is ignored. */

@@ -117,7 +117,8 @@ void proxy_connection_pace(struct proxy_connection *l);
 
 /* ---- legacy_clients.c ----------------------------------------------------------------------- */
 
-/* Whether this client may continue without the socket's key. */
+/* Return true if the client may connect without the socket's key, as a version 0.2.0 client does
+ * after a live upgrade of the mount. */
 bool proxy_legacy_admits(const struct proxy_connection *l, const Hf__ClientHello *hello);
 
 /* ---- request.c ---------------------------------------------------------------------- */

@@ -208,8 +208,8 @@ static void open_session(struct proxy_connection *l, Hf__ClientFrame *frame, Hf_
     forward_command(l, frame, c);
 }
 
-/* A client that has reconnected does not repeat its session's TTL, but the node's response has
- * it. */
+/* Forward a keepalive.  If the session's TTL is unknown, intercept the node's response to learn it,
+ * because a client that has reconnected does not send the TTL again. */
 static void keep_session(struct proxy_connection *l, Hf__ClientFrame *frame, const Hf__Command *c)
 {
     uint64_t id = l->session_ttl_ms == 0 ? proxy_await(l, frame->id, PROXY_KEEPALIVE, 0) : 0;

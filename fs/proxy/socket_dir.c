@@ -17,7 +17,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define TRIES_MAX  100 /* Mounts in different containers can share a path and this directory. */
+/* Directory names to try.  Mounts in different containers can have the same path, and so compete
+ * for the same name. */
+#define TRIES_MAX  100
 #define NAME_BYTES 32
 
 /* Return the parent of the user's socket directories: the runtime directory, or else one in the
@@ -140,8 +142,8 @@ static bool adopt(struct socket_dir *p, const char *prefix, mode_t mode)
     return lock_directory(p, address.sun_path, mode) == 0 && is_listening(p->socket);
 }
 
-/* The socket gets its name last, so a client never finds it with the wrong mode or not
- * listening. */
+/* Create the listening socket under a temporary name and then rename it, so that a client never
+ * finds it with the wrong mode or not yet listening. */
 static int create_socket(struct socket_dir *p, mode_t mode)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};

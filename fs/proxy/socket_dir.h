@@ -32,7 +32,8 @@ int socket_dir_acquire(struct socket_dir *p,
                        bool allow_other,
                        char **ret_message);
 
-/* Unlock the directory for a successor.  The socket stays open. */
+/* Unlock the directory so that the program that takes over the mount can lock it.  The socket stays
+ * open. */
 void socket_dir_unlock(struct socket_dir *p);
 
 /* Close the socket.  If the directory is still locked, remove it. */

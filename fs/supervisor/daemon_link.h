@@ -27,7 +27,7 @@ struct daemon_link_message {
 /* The daemon's end of the link. */
 struct daemon_link {
     int fd;              /* The socket.  The supervisor detects the daemon's death by its EOF. */
-    int stat_fd;         /* From daemon_link_stat(). */
+    int stat_fd;         /* The supervisor's /proc/self/stat, which shows whether it is stopped. */
     uint64_t event_ms;   /* Time of the last call to daemon_link_follow(). */
     uint64_t checked_ms; /* Time at which the supervisor's state was last read. */
 };

@@ -73,7 +73,8 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
         m->n_heir_pids);
 }
 
-/* Kills arrive almost in order, so the search for the position starts at the end. */
+/* Insert a SIGKILL for `process` into the list, which is sorted by time.  Kills are scheduled
+ * almost in order, so the search for the position starts at the end. */
 static void schedule_kill(struct holders *h, struct process_id process, uint64_t due_boot_ns)
 {
     if (h->n_kills == h->n_kills_alloc) {
@@ -92,7 +93,8 @@ static void add_pending_kill(struct holders *h, const Saved__PendingKill *m)
         schedule_kill(h, saved_process_id(m->process), m->end_boot_ns);
 }
 
-/* By deadline, and then by process, so that the session locks of one process are adjacent. */
+/* Order holders by deadline and then by process, so that the session locks of one process are
+ * adjacent. */
 static int compare(const void *a, const void *b)
 {
     const struct holder *x = a, *y = b;
@@ -138,7 +140,8 @@ void lost_signal_clear(struct holders *h)
     *h = (struct holders){0};
 }
 
-/* Signal the holder or its nearest running successor, as the daemon does (fs/loss/lock_lost.h). */
+/* Signal a lock's holder or, if it has exited, the nearest running ancestor that inherits the lock,
+ * as the daemon does (fs/loss/lock_lost.h). */
 static void signal_holder(struct holders *h, size_t index, bool mount_ends, uint64_t now_boot_ns)
 {
     const struct holder *holder = &h->list[index];

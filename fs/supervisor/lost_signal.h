@@ -21,10 +21,12 @@ struct holders {
     size_t n_killed; /* Number of leading `kills` entries already handled. */
 };
 
-/* Whether the mount has the option `lost=`.  Without it, the list stays empty. */
+/* Return whether the mount has the option `lost=`.  Without it, no holders are loaded or signaled.
+ */
 bool lost_signal_is_enabled(const struct options *o);
 
-/* Replace the list with the holders in records that no daemon is writing. */
+/* Replace the list of lock holders with those in the mount's saved state.  No daemon may be writing
+ * to `records`. */
 void lost_signal_load(struct holders *h, const struct options *o, const struct records *records);
 void lost_signal_clear(struct holders *h);
 

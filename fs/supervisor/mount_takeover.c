@@ -82,7 +82,7 @@ int mount_takeover_offer(void)
 
 void mount_takeover_offer_socket(int offer_fd, int socket_fd)
 {
-    /* Without the offer, the successor creates a socket at the same path. */
+    /* If the socket cannot be offered, the new program creates one at the same path. */
     if (offer_fd >= 0 && dup3(socket_fd, MOUNT_TAKEOVER_SOCKET_FD, O_CLOEXEC) < 0)
         (void)close(MOUNT_TAKEOVER_SOCKET_FD);
 }

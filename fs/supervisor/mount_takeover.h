@@ -19,7 +19,8 @@
 #include "fs/supervisor/live_upgrade.h"
 
 #define MOUNT_TAKEOVER_FD 200 /* Higher than any descriptor that a supervisor opens. */
-/* A copy of the listening socket.  It is not part of the protocol, which version 0.2.0 shares. */
+/* Descriptor at which the supervisor keeps a copy of its listening socket for the new program.  The
+ * socket is not sent in the takeover messages, which must stay compatible with version 0.2.0. */
 #define MOUNT_TAKEOVER_SOCKET_FD 201
 
 /* ---- The old program ---- */
@@ -28,7 +29,7 @@
  * Return: a descriptor that becomes readable when a request arrives; -1 on failure. */
 int mount_takeover_offer(void);
 
-/* Offer this listening socket instead of the previous one.  @socket_fd: -1: none. */
+/* Make `socket_fd` the listening socket that a new program inherits in a takeover; -1 for none. */
 void mount_takeover_offer_socket(int offer_fd, int socket_fd);
 
 /* Close the takeover descriptors in a forked daemon, which does not use them. */

@@ -48,15 +48,15 @@ struct supervisor {
     enum watchdog_verdict stall; /* WATCHDOG_OK unless the watchdog killed this daemon. */
     struct holders holders;      /* Empty while a daemon is ready. */
     pid_t pid;
-    int end_signal;         /* The termination signal received, or 0. */
-    bool foreign;           /* Another program wrote the records. */
-    bool reported;          /* config->on_ready() was called. */
-    bool mounted;           /* A mount exists that a new daemon can resume. */
-    bool ready;             /* The current daemon is serving. */
-    bool over;              /* The mount is shutting down: start no more daemons. */
-    bool upgrade;           /* SIGUSR2 requested a live upgrade. */
-    bool restart;           /* SIGUSR1 announced a restart by systemd. */
-    bool left;              /* That restart's SIGTERM arrived; systemd holds the descriptors. */
+    int end_signal; /* The termination signal received, or 0. */
+    bool foreign;   /* The saved state comes from another program, perhaps of another version. */
+    bool reported;  /* config->on_ready() was called. */
+    bool mounted;   /* A mount exists that a new daemon can resume. */
+    bool ready;     /* The current daemon is serving. */
+    bool over;      /* The mount is shutting down: start no more daemons. */
+    bool upgrade;   /* SIGUSR2 requested a live upgrade. */
+    bool restart;   /* SIGUSR1 announced a restart by systemd. */
+    bool left;      /* SIGTERM arrived for a restart by systemd, which holds the descriptors. */
     uint64_t ready_boot_ns; /* When the current daemon became ready. */
     uint64_t until_boot_ns; /* Deadline for the next daemon to become ready. */
     unsigned n_deaths;      /* Consecutive early deaths of daemons. */
@@ -319,10 +319,11 @@ static void on_takeover_request(struct supervisor *k)
     }
 }
 
-/* Read the holders, and set the time limit for the next daemon: the deadline of the mount's
- * session. The watchdog may kill a daemon just before that deadline, which must not end the mount.
- *
- * Return: 0, or a negative errno if the records cannot be read. */
+/* Load the lock holders from the saved state, and set the time by which the next daemon must be
+ * ready: the deadline of the mount's session.  If that has passed, or the watchdog killed the
+ * daemon, allow at least SUPERVISOR_PATIENCE_MS: a kill just before the deadline must not end the
+ * mount.
+ * Return: 0, or a negative errno if the saved state cannot be read. */
 static int set_limit(struct supervisor *k)
 {
     struct records *r = NULL;
@@ -343,8 +344,9 @@ static int set_limit(struct supervisor *k)
     return 0;
 }
 
-/* A killed daemon exits only when it leaves the kernel, and no successor can start before that.  It
- * no longer writes to the records, so its holders can be signaled in the meantime. */
+/* Kill a daemon that makes no progress.  It exits only when it leaves the kernel, and the next
+ * daemon cannot start before that.  It no longer writes to the saved state, so if it is slow to
+ * exit, the lock holders are loaded now and can be signaled in the meantime. */
 static void kill_stalled(struct supervisor *k)
 {
     struct pollfd p = {.fd = k->link_fd};
@@ -357,7 +359,8 @@ static void kill_stalled(struct supervisor *k)
         (void)set_limit(k);
 }
 
-/* Without records there can be no successor, so a stalled daemon is left alone. */
+/* Kill the daemon if the watchdog finds it stalled.  Without saved state no other daemon could
+ * resume the mount, so a stalled daemon is then left alone. */
 static void check_progress(struct supervisor *k)
 {
     enum watchdog_verdict verdict = watchdog_check(&k->watchdog, now());
@@ -481,7 +484,8 @@ static int end(struct supervisor *k, bool reaped, int status)
     return EXIT_FAILED;
 }
 
-/* SIGKILL counts as a crash only if the daemon was stuck, which a request may have caused. */
+/* Update the count of consecutive daemon crashes.  SIGKILL counts as a crash only if the daemon was
+ * stuck, which a request may have caused. */
 static void count_crash(struct supervisor *k, int status)
 {
     k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;
@@ -517,7 +521,8 @@ static void upgrade(struct supervisor *k)
     LOG_ERROR("live upgrade failed: cannot execute the installed program", "error=%d", -error);
 }
 
-/* Like start(), but retry until the deadline if a mount exists. */
+/* Fork a daemon.  If a mount exists, retry failures until the restart deadline.  Return: as
+ * start(). */
 static int start_in_time(struct supervisor *k, int *ret_status)
 {
     int r = start(k, ret_status);

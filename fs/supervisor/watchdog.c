@@ -96,7 +96,8 @@ static enum watchdog_verdict check_runnable(const struct watchdog *w, uint64_t c
     uint64_t used_ms = cpu_ms - w->missed_cpu_ms;
     if (used_ms >= w->timeout_ms && used_ms >= WATCHDOG_CPU_MIN_MS && used_ms >= w->restore_cpu_ms)
         return WATCHDOG_STUCK;
-    /* A successor gets two intervals to start and to renew the locks. */
+    /* Replace a CPU-starved daemon early enough that the next daemon has two check intervals to
+     * start and to renew the locks. */
     bool is_last_chance = w->check_boot_ns + interval_ns(w) >= w->deadline_boot_ns;
     return w->lost_signal_is_enabled && is_last_chance ? WATCHDOG_STARVED : WATCHDOG_OK;
 }

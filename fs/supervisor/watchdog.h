@@ -43,7 +43,8 @@ struct watchdog {
     uint64_t restore_cpu_ms;   /* The daemon's CPU time at its first heartbeat. */
 };
 
-/* Return the heartbeat timeout for a deadline: half the remaining time, within the limits above. */
+/* Return the heartbeat timeout for a deadline: half the remaining time, clamped between
+ * WATCHDOG_TIMEOUT_MIN_MS and WATCHDOG_TIMEOUT_MAX_MS. */
 uint64_t watchdog_timeout_ms(uint64_t deadline_boot_ns, uint64_t now_boot_ns);
 
 /* Watch a new daemon, a child of the caller.

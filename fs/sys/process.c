@@ -41,12 +41,12 @@ struct process_entry {
     struct process_id id;     /* Key is id.pid. */
     struct process_id parent; /* `start` is 0 until read.  Changes only when the parent exits. */
     uint32_t session;         /* Session ID. */
-    bool reaper;              /* Its name is that of a known subreaper. */
-    bool init;                /* PID 1 of a PID namespace, such as a container's. */
-    int pidfd;                /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
-    bool is_finished;         /* The process has exited, and the pidfd is closed. */
-    enum process_end end;     /* Valid if `is_finished`. */
-    unsigned n_refs;          /* Includes the table's reference. */
+    bool reaper;          /* The process has the name of a known subreaper, which adopts orphans. */
+    bool init;            /* PID 1 of a PID namespace, such as a container's. */
+    int pidfd;            /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
+    bool is_finished;     /* The process has exited, and the pidfd is closed. */
+    enum process_end end; /* Valid if `is_finished`. */
+    unsigned n_refs;      /* Includes the table's reference. */
     UT_hash_handle hh;
 };
 
@@ -143,7 +143,7 @@ static void process_trim(struct process_table *t)
         process_drop_all(t);
 }
 
-/* Return: the number of bytes read, or a negative errno. */
+/* Read up to `size` bytes of a file.  Return: the number of bytes read, or a negative errno. */
 static ssize_t read_file(const char *path, char *out, size_t size)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -277,10 +277,10 @@ static bool is_reaper(const char *name)
     return false;
 }
 
-/* What /proc/PID/status reports. */
+/* The fields of /proc/PID/status that the mount uses. */
 struct status_lines {
     uint32_t leader; /* Tgid: the process that the thread belongs to. */
-    bool is_init;    /* Its pid in the innermost namespace is 1. */
+    bool is_init;    /* The process is PID 1 of its innermost PID namespace. */
 };
 
 /* Parse /proc/TID/status.  Return: as read_proc(). */
@@ -383,7 +383,8 @@ static int process_get(struct process_table *t, uint32_t pid, struct process_ent
     return process_read(t, pid, ret);
 }
 
-/* Like process_get(), but -ESRCH also if another process has reused the pid. */
+/* Find the running process with this pid and start time.
+ * Return: 0; -ESRCH if it has exited or its pid was reused; another negative errno. */
 static int process_find(struct process_table *t, struct process_id id, struct process_entry **ret)
 {
     process_trim(t);
@@ -391,7 +392,8 @@ static int process_find(struct process_table *t, struct process_id id, struct pr
     return r == 0 && !process_equal((*ret)->id, id) ? -ESRCH : r;
 }
 
-/* Return: 0; -ESRCH if /proc is missing or belongs to another PID namespace; another negative
+/* Check that /proc shows the daemon's own PID namespace.
+ * Return: 0; -ESRCH if /proc is missing or belongs to another PID namespace; another negative
  * errno. */
 static int check_proc(struct process_table *t)
 {
@@ -405,7 +407,9 @@ static int check_proc(struct process_table *t)
     return t->proc_is_ours ? 0 : -ESRCH;
 }
 
-/* Return: as read_running(); -ESRCH also for a thread outside the daemon's PID namespace. */
+/* Find the running process that thread `tid` belongs to.
+ * Return: 0; -ESRCH if it has exited or is outside the daemon's PID namespace; another negative
+ * errno. */
 static int find_thread(struct process_table *t, uint32_t tid, struct process_entry **ret)
 {
     struct status_lines status;
@@ -457,8 +461,8 @@ process_parent(struct process_table *t, struct process_entry **p, struct process
     return -ESRCH;
 }
 
-/* Guess whether `parent` adopted `p` as an orphan.  An adoptive parent is not a successor process.
- */
+/* Guess whether `parent` adopted `p` as an orphan.  An adoptive parent did not start the process,
+ * so it must not inherit the process's locks. */
 static bool is_adopted(const struct process_entry *p, const struct process_entry *parent)
 {
     if (parent->reaper)
@@ -479,10 +483,9 @@ static struct process_entry *process_cached(const struct process_table *t, struc
     return p != NULL && process_equal(p->id, id) ? p : NULL;
 }
 
-/* Build a lineage from the cache, and verify with a single poll(2) that all its processes still
- * run.
- *
- * Return: false if the lineage must be read from /proc. */
+/* Fill `l` with a process and its ancestors from the cache, and verify with a single poll(2) that
+ * they all still run.
+ * Return: false if they must be read from /proc instead. */
 static bool cached_lineage(const struct process_table *t, struct process_id id, struct lineage *l)
 {
     struct pollfd all[LINEAGE_MAX];

@@ -77,8 +77,7 @@ struct process_id process_of_thread(struct process_table *t, uint32_t tid);
  * Return: false, with n = 0, if the process has exited or /proc cannot be read. */
 bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage);
 
-/* Read the lineage of the process that a thread belongs to, and report why that fails.
- *
+/* Read the process that thread `tid` belongs to, and its ancestors.
  * Return: 0, with n = 0 if the thread has exited or is outside the daemon's PID namespace; -EACCES
  * if /proc hides the thread; another negative errno if /proc cannot be read. */
 int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage);
@@ -102,10 +101,10 @@ bool successors_authorize(struct process_table *t,
 struct process_id
 successors_first_alive(struct process_table *t, const struct process_id *successors, unsigned n);
 
-/* Return whether an ancestor inherits the leases of a process that has exited.  Nothing is
- * inherited from a process killed by a signal.  Otherwise a script inherits from a helper in its
- * process group regardless of the exit status, and a shell inherits from a command in its session
- * after status 0. */
+/* Return whether the ancestor `successor` inherits the leases of the exited process `ended`.
+ * Nothing is inherited from a process killed by a signal.  Otherwise a script inherits from a
+ * helper in its process group regardless of the exit status, and a shell inherits from a command in
+ * its session after status 0. */
 bool process_inherits(struct process_job successor, struct process_job ended, enum process_end end);
 
 /* Return the current process group and session of a running process. */
@@ -132,7 +131,8 @@ enum process_end process_entry_end(const struct process_entry *p);
 /* After the exit: record how the process ended, and close the pidfd. */
 void process_entry_finish(struct process_entry *p);
 
-/* Like process_entry_end() for a process without an entry.  Accurate only until it is reaped. */
+/* Return how an exited process ended, without using a cache entry.  The result is accurate only
+ * until the parent reaps the process. */
 enum process_end process_end_of(struct process_id id);
 
 /* Send a signal.  Return: 0; -ESRCH if the process has exited; -EPERM or -EACCES if the daemon may

@@ -7,7 +7,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Watches without a pidfd are checked in turns, so that they never stall the event loop. */
+/* Processes that have no pidfd are polled in /proc, a limited number per interval, so that polling
+ * never stalls the event loop. */
 #define CHECK_INTERVAL_MS   100u
 #define CHECKS_PER_INTERVAL 64u
 
@@ -102,10 +103,9 @@ static void start_periodic(struct process_watch *w)
     (void)uv_timer_start(all->timer, on_timer, CHECK_INTERVAL_MS, 0);
 }
 
-/* Try to switch to a pidfd.  The watch is unchanged on failure.
- *
- * Return: 0, also if the watch now has the exit status instead; -ESRCH if the process has exited;
- * another negative errno if it may still be running. */
+/* Try to watch the process through a pidfd.  The watch is unchanged on failure.
+ * Return: 0, also if the process has exited and the watch now has its exit status; -ESRCH if it has
+ * exited otherwise; another negative errno if it may still be running. */
 static int start_pidfd(struct process_watch *w)
 {
     struct process_watches *all = w->all;

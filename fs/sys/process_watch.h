@@ -29,10 +29,12 @@ struct process_watch {
     uid_t uid;
     unsigned n_refs;
     enum { WATCH_PIDFD, WATCH_PERIODIC, WATCH_EXITED } state;
-    struct process_entry *entry;         /* WATCH_PIDFD: with a reference. */
-    uv_poll_t *poll;                     /* WATCH_PIDFD. */
-    TAILQ_ENTRY(process_watch) periodic; /* WATCH_PERIODIC. */
-    enum process_end end;                /* WATCH_EXITED. */
+    /* In state WATCH_PIDFD: a reference to the process's cache entry. */
+    struct process_entry *entry;
+    uv_poll_t *poll; /* In state WATCH_PIDFD: polls the pidfd. */
+    /* In state WATCH_PERIODIC: link in process_watches.periodic. */
+    TAILQ_ENTRY(process_watch) periodic;
+    enum process_end end; /* In state WATCH_EXITED: how the process ended. */
     UT_hash_handle hh;
 };
 
@@ -44,7 +46,8 @@ struct process_watches {
     struct process_watch *by_process; /* uthash. */
     struct watch_user *users;         /* uthash: the users that hold pidfds. */
     unsigned n_pidfds;
-    TAILQ_HEAD(, process_watch) periodic; /* In the order of their next check. */
+    /* Watches without a pidfd, in the order of their next check. */
+    TAILQ_HEAD(, process_watch) periodic;
     unsigned n_periodic;
     uv_timer_t *timer; /* NULL while `periodic` is empty. */
 };

@@ -90,5 +90,5 @@ void boot_timer_stop(struct boot_timers *ts, struct boot_timer *t)
         return;
     RB_REMOVE(boot_timer_tree, &ts->tree, t);
     t->armed = false;
-    /* next_ns may now be too early, which costs only one clock read. */
+    /* next_ns is not updated.  If it is now too early, that costs only one clock read. */
 }

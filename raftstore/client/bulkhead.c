@@ -2,8 +2,9 @@
 
 #include <assert.h>
 
-/* A full read or write queue drains in about a second. Waits cost the cluster only memory, so more
- * are allowed. The upkeep limit is twice the holds that a session can have (131072). */
+/* Limits on outstanding requests per class.  A full read or write queue drains in about a second.
+ * Waiting commands cost the cluster only memory, so more are allowed.  The limit on renewals,
+ * releases and cancels (UPKEEP_MAX) is twice the holds that a session can have (131072). */
 #define READS_FLIGHT 4096u
 #define READS_MAX    16384u
 #define WRITES_MAX   16384u

@@ -30,8 +30,8 @@ struct bulkhead {
     uint64_t n_refused[CLIENT_CLASSES];
 };
 
-/* Allow `flight_max` writes in flight, and half as many (at least one) waits and upkeep commands.
- */
+/* Initialize the limits: `flight_max` writes may be in flight, and half as many (at least one)
+ * commands each of the classes CLIENT_WAIT and CLIENT_UPKEEP. */
 void bulkhead_init(struct bulkhead *b, unsigned flight_max);
 
 /* Count a new unsent request. Return: false if the class is full, which counts as a refusal. */

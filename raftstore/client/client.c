@@ -86,8 +86,8 @@ size_t client_put_field(uint8_t *p, unsigned field, uint64_t value)
     return 1 + client_put_varint(p + 1, value);
 }
 
-/* Protobuf fields may appear in any order, so the fields that change with each send are appended to
- * a body that is packed only once. */
+/* Append a command frame to `out`.  Protobuf fields may appear in any order, so the fields that
+ * change with each send are appended to a body that is packed only once. */
 void client_add_command(struct buf *out,
                         uint64_t id,
                         struct bytes body,
@@ -216,7 +216,7 @@ int client_new(const struct client_config *config, struct client **ret_client)
     c->host = host_name(config->host);
     c->random.state = config->seed != 0 ? config->seed : random_system();
     c->id_next = 1;
-    c->n_refs = 1; /* Held by the timers. */
+    c->n_refs = 1; /* The timer set holds the initial reference. */
     c->close_timer.cb = on_close_timer;
     c->close_timer.arg = c;
     arena_init(&c->arena);

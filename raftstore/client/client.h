@@ -48,11 +48,12 @@ struct records;
 enum client_session_event {
     CLIENT_SESSION_OPENED = 1, /* A new session is open; holds of earlier sessions are lost. */
     CLIENT_SESSION_JEOPARDY,   /* No keepalive acknowledged for half the session's ttl. */
-    CLIENT_SESSION_SAFE,       /* A keepalive was acknowledged after jeopardy. */
+    CLIENT_SESSION_SAFE,       /* A keepalive was acknowledged after CLIENT_SESSION_JEOPARDY. */
     /* The local deadline has passed: treat all session holds as lost. Reported before the cluster
      * can grant them to another client. */
     CLIENT_SESSION_LOST,
-    CLIENT_SESSION_RESUMED, /* After LOST: the cluster kept the session and all its holds. */
+    /* The session was reported lost, but the cluster kept it and all its holds. */
+    CLIENT_SESSION_RESUMED,
     /* The cluster ended the session, after LOST or because it was broken. The client opens a new
      * one. */
     CLIENT_SESSION_ENDED,
@@ -60,13 +61,14 @@ enum client_session_event {
 
 struct client_config {
     uv_loop_t *loop;
-    const struct clock *clock;   /* NULL = clock_system(). */
-    uint64_t seed;               /* Seed for jitter; 0 = random. */
-    const char *addresses;       /* Comma list: "host:port", "[v6]:port", "unix:/path". */
-    const char *agent;           /* Program and version, for the node's log. */
-    const char *host;            /* Host name for the session; NULL = gethostname(). */
-    uint64_t session_ttl_ms;     /* 0 = no session: only queries and admin requests. */
-    uint64_t grace_ms;           /* Grace period; at most CLIENT_GRACE_MS_MAX. */
+    const struct clock *clock; /* NULL = clock_system(). */
+    uint64_t seed;             /* Seed for jitter; 0 = random. */
+    const char *addresses;     /* Comma list: "host:port", "[v6]:port", "unix:/path". */
+    const char *agent;         /* Program and version, for the node's log. */
+    const char *host;          /* Host name for the session; NULL = gethostname(). */
+    uint64_t session_ttl_ms;   /* 0 = no session: only queries and admin requests. */
+    /* Time that a holder has to stop after a loss; at most CLIENT_GRACE_MS_MAX. */
+    uint64_t grace_ms;
     uint64_t connect_timeout_ms; /* 0 = 1000. */
     /* TLS context for TCP connections; a reference is taken. NULL = plaintext. */
     struct tls_context *tls;
@@ -74,8 +76,8 @@ struct client_config {
      * NULL = none. */
     const char *relay;
     const char *relay_key; /* The mount's key for `relay`. Must outlive the client. */
-    /* Maximum writes in flight; waits and upkeep commands each get half as many. The rest are
-     * queued. 0 = 2048. */
+    /* Maximum writes in flight.  The classes CLIENT_WAIT and CLIENT_UPKEEP each get half as many.
+     * Further commands are queued.  0 = 2048. */
     unsigned inflight_max;
     struct spans *spans; /* Receives request spans; NULL = no spans. */
     /* Default trace context for requests; copied; may be NULL. */
@@ -158,7 +160,8 @@ int client_command(struct client *c,
                    void *arg,
                    uint64_t *ret_handle);
 
-/* Like client_command(), within a trace. The command's span is the parent of the nodes' spans.
+/* Send a command as client_command() does, and record it in a trace.  The command's span is the
+ * parent of the nodes' spans.
  * @trace: copied; NULL = config.trace. */
 int client_command_traced(struct client *c,
                           const Hf__Command *command,
@@ -168,8 +171,9 @@ int client_command_traced(struct client *c,
                           void *arg,
                           uint64_t *ret_handle);
 
-/* Like client_command(), but in class CLIENT_UPKEEP regardless of the op. For acquires that release
- * something, such as shrinking or downgrading a lock. */
+/* Send a command as client_command() does, but with the priority and limits of a renewal or release
+ * (class CLIENT_UPKEEP).  For acquires that release something, such as shrinking or downgrading a
+ * lock. */
 int client_upkeep(struct client *c,
                   const Hf__Command *command,
                   uint64_t timeout_ms,
@@ -211,7 +215,8 @@ int client_query(struct client *c,
                  client_reply_cb cb,
                  void *arg);
 
-/* Like client_query(), within a trace. See client_command_traced(). */
+/* Send a linearizable read as client_query() does, and record it in a trace.
+ * @trace: copied; NULL = config.trace. */
 int client_query_traced(struct client *c,
                         const Hf__Query *query,
                         const struct trace_context *trace,

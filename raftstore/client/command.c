@@ -38,7 +38,8 @@
 #define QUEUED_POLL_MS      30000 /* Poll interval while queued, in case an event is lost. */
 #define CANCEL_POLL_MS      200   /* Poll delay after a cancel, in case an event is lost. */
 #define DENIED_MS           500   /* Delay when the retry budget is exhausted. */
-#define PARK_WINDOW         1024u /* Park a waiter after this many later commands. */
+/* Acknowledge a waiting command's sequence number after this many later commands. */
+#define PARK_WINDOW 1024u
 
 static void on_timer(struct boot_timer *t);
 static void send_command(struct client *c, struct command *k, uint64_t now);
@@ -91,7 +92,7 @@ static void set_timer(struct client *c, struct command *k, uint64_t again_ns)
 
 /* ---- Creation and completion ---- */
 
-/* A hash collision only delays a command. */
+/* Return the hash of a command's lock owner.  A collision only delays a command. */
 static uint64_t hash_owner(const Hf__Command *command)
 {
     return bytes_hash(BYTES_HASH_BEGIN, pack_bytes(command->owner));
@@ -362,8 +363,8 @@ void commands_pump(struct client *c)
         send_queue_pump(c, now_boot(c));
 }
 
-/* The retry budget does not limit upkeep, commands without a caller, or the rare polls of queued
- * commands. */
+/* Return true if the retry budget does not apply to the command: a renewal, release or cancel, a
+ * command without a caller, or the rare poll of a queued command. */
 static bool is_exempt(const struct command *k)
 {
     return k->class == CLIENT_UPKEEP || k->internal || k->orphan || k->state == COMMAND_QUEUED;
@@ -512,7 +513,8 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
             commands_set_state(c, k, COMMAND_PAUSED);
         session_verify(c); /* Leads to commands_on_session_kept() or _ended(). */
     } else if (r->code == WIRE_CODE_STALE_SEQ && k->parked) {
-        /* The response is to a retry sent before the command was parked. */
+        /* The response is to a retry sent before the client acknowledged the command's sequence
+         * number. */
         commands_resubmit(c, k);
         commands_pump(c);
     } else {
@@ -615,8 +617,8 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
 
 /* ---- Timeouts ---- */
 
-/* Fail a command whose timeout has expired. It becomes an orphan if it may still create or shorten
- * a hold. */
+/* Fail a command whose timeout has expired.  If it may still create or shorten a hold, it is kept
+ * without a caller (as an orphan) until its outcome is known. */
 static void time_out(struct client *c, struct command *k)
 {
     bool undone = k->was_busy && k->n_unresolved == 0;
@@ -670,7 +672,8 @@ static void on_timer(struct boot_timer *t)
 
 /* ---- Session changes and shutdown ---- */
 
-/* Leases outlive the session, and releasing one by token is idempotent. */
+/* Return true if the command can move to the next session: a release by token that has no callback.
+ * Leases outlive the session, and such a release is idempotent. */
 static bool outlives_session(const struct command *k)
 {
     return k->op == WIRE_OP_RELEASE && k->by_token && k->cb == NULL && k->state != COMMAND_ANSWERED;
@@ -817,7 +820,8 @@ static int command_submit(struct client *c,
     return 0;
 }
 
-/* Claim a matching command of the previous process, or else submit a new one. */
+/* Submit a command.  If an identical command is pending from the process that this client resumed,
+ * attach the callback to that command instead. */
 static int claim_or_submit(struct client *c,
                            const Hf__Command *command,
                            const struct trace_context *trace,

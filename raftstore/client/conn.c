@@ -132,8 +132,8 @@ static void on_stream_closed(uv_handle_t *handle)
     conn_unref(k);
 }
 
-/* An address that accepts the connection but sends nothing may not be the node, so the next address
- * is tried. */
+/* Return true if a failed connection should move on to the host's next address.  An address that
+ * accepts the connection but sends nothing may not be the node. */
 static bool may_leave_address(const struct client_conn *k)
 {
     return k->stream_open && !k->heard && k->reach != NULL && connector_has_next(k->reach);

@@ -5,7 +5,8 @@
 
 #include <stdint.h>
 
-/* A local send time and the cluster time of a response to a request first sent then or later. */
+/* A reference point between the two clocks: a local time, and the cluster time in the response to a
+ * request that was first sent at or after that local time. */
 struct deadline_pair {
     uint64_t sent_boot_ns;
     uint64_t stamp_ns; /* 0 = no pair yet. */

@@ -66,11 +66,13 @@ struct route {
     unsigned n_peers;
     /* The connected leader, which receives commands; NULL while searching. */
     struct client_peer *primary;
-    struct boot_timer tick;      /* Periodic check of all connections. */
-    uint64_t seek_mono_ns;       /* Start of the search for a leader; 0 = not searching. */
-    bool idle;                   /* `tick` uses the long idle interval. */
-    uint32_t level;              /* Highest feature level reported. */
-    uint64_t era;                /* Highest takeover era reported (NodeHello); 0 = none. */
+    struct boot_timer tick; /* Periodic check of all connections. */
+    uint64_t seek_mono_ns;  /* Start of the search for a leader; 0 = not searching. */
+    bool idle;              /* `tick` uses the long idle interval. */
+    uint32_t level;         /* Highest feature level reported. */
+    /* Highest era (NodeHello) reported; it grows when a new cluster supersedes an old one.  0 =
+     * none. */
+    uint64_t era;
     uint64_t leader_id;          /* Last reported leader; 0 = unknown. */
     uint64_t n_connections;      /* Connections created; the source of client_peer.serial. */
     uint64_t prefetched_mono_ns; /* Time of the last DNS prefetch; 0 = none. */
@@ -108,16 +110,17 @@ enum session_state {
 
 struct client_session {
     enum session_state state;
-    uint64_t ttl_ms;           /* Requested ttl; 0 = no session. */
-    uint64_t id;               /* 0 = none. */
-    uint64_t seq_next;         /* Next sequence number. */
-    uint64_t seq_end;          /* A successor process treats all lower sequence numbers as used. */
+    uint64_t ttl_ms;   /* Requested ttl; 0 = no session. */
+    uint64_t id;       /* 0 = none. */
+    uint64_t seq_next; /* Next sequence number. */
+    /* End of the reserved sequence numbers.  A process that resumes the session starts here. */
+    uint64_t seq_end;
     uint64_t granted_ttl_ms;   /* As granted, without the grace period. */
     uint64_t grace_ms;         /* An inherited session's grace period may differ from the config. */
     uint64_t acked_boot_ns;    /* When the last acknowledged keepalive was sent. */
     uint64_t deadline_boot_ns; /* Local deadline. */
     bool lost;                 /* The local deadline has passed. */
-    bool loss_reported;        /* LOST was reported, but not yet RESUMED or ENDED. */
+    bool loss_reported;        /* CLIENT_SESSION_LOST was reported, but not yet RESUMED or ENDED. */
     bool over;                 /* An inherited session had ended, which is still to be reported. */
     uint64_t ending_id;        /* Session whose end is being reported; otherwise 0. */
     bool jeopardy;
@@ -131,7 +134,7 @@ struct client_session {
     uint64_t stamp_ns;           /* Latest cluster time received in any session. */
     unsigned failures;           /* Consecutive failures to open a session. */
     struct boot_timer keepalive; /* Next open or keepalive. */
-    struct boot_timer watch;     /* Fires at jeopardy, then at the local deadline. */
+    struct boot_timer watch;     /* Fires when half the ttl is left, then at the local deadline. */
 };
 
 void session_init(struct client *c, uint64_t ttl_ms);
@@ -160,11 +163,12 @@ bool session_close(struct client *c);
 /* ---- command.c -------------------------------------------------------------------------- */
 
 enum command_state {
-    COMMAND_UNSENT,   /* In the send queue, without a sequence number. */
-    COMMAND_SENT,     /* In flight. */
-    COMMAND_PAUSED,   /* Numbered; resent when `timer` fires or the leader changes. */
-    COMMAND_QUEUED,   /* Waiting in the cluster's queue. */
-    COMMAND_ANSWERED, /* Completed but unclaimed; resent when it is claimed. */
+    COMMAND_UNSENT, /* In the send queue, without a sequence number. */
+    COMMAND_SENT,   /* In flight. */
+    COMMAND_PAUSED, /* Has a sequence number; resent when `timer` fires or the leader changes. */
+    COMMAND_QUEUED, /* Waiting in the cluster's queue. */
+    /* Inherited from the previous process and completed; resent if a caller claims it. */
+    COMMAND_ANSWERED,
 };
 
 struct command {
@@ -178,7 +182,8 @@ struct command {
     bool waits;       /* May be queued (wait_ms). */
     bool canceled;    /* client_cancel() was called. */
     bool cancel_sent; /* A cancel was sent for the current seq. */
-    bool parked;      /* In commands.parked. */
+    /* Still waiting in the cluster, with its sequence number acknowledged; in commands.parked. */
+    bool parked;
     /* Queued, and being resent until a response reports its state, because its event may be missing
      * or incomplete. */
     bool polling;
@@ -186,7 +191,8 @@ struct command {
     bool orphan;     /* The caller gave up. Kept until the outcome is known; a grant is undone. */
     bool internal;   /* Has no caller: issued by the library, or inherited and never claimed. */
     bool unclaimed;  /* Inherited from the previous process and not yet claimed. */
-    bool matches;    /* Submitting an identical command claims this one. */
+    /* Inherited from the previous process; submitting an identical command claims it. */
+    bool matches;
     bool bars_owner; /* Blocks other acquires of the same owner. */
     bool shortens;   /* A renewal with its own ttl, which may shorten the lease. */
     bool by_token;   /* Identifies a hold by its fencing token. */
@@ -205,7 +211,7 @@ struct command {
     uint64_t last_boot_ns;  /* Time of the last send. */
     uint64_t owner_key;     /* Hash of the lock owner, for an acquire, release or undo. */
     uint64_t order_key;     /* Commands with equal keys are sent in order; 0 = unordered. */
-    bool undo;              /* Releases a hold granted to an orphan. */
+    bool undo;              /* Releases a hold that was granted after its caller gave up. */
     uint64_t token_before;  /* Highest fencing token seen before the first send. */
     uint64_t deadline_ns;   /* Boot time; UINT64_MAX = none. */
     uint64_t granted_token; /* In COMMAND_ANSWERED, the granted fencing token; 0 = none. */
@@ -225,7 +231,8 @@ struct command {
 };
 TAILQ_HEAD(command_list, command);
 
-/* A lock owner whose acquires are blocked by a pending orphan or undo. */
+/* A lock owner whose acquires must wait until an abandoned command completes and any hold granted
+ * to it is released. */
 struct busy_owner {
     uint64_t key;
     unsigned n;
@@ -246,9 +253,9 @@ struct commands {
     struct command_list queues[SEND_QUEUES]; /* One FIFO per class, and one for cancels. */
     struct send_queue_key *queue_keys;       /* Hash table by order_key. */
     unsigned n_unsent;                       /* Total in all send queues. */
-    bool waits_next;                         /* Waits precede writes in the next pass. */
-    struct command_list assigned;            /* Numbered commands, ordered by seq. */
-    struct command_list parked; /* Long waiters whose seq is acknowledged; see command.c. */
+    bool waits_next; /* The next pass sends the CLIENT_WAIT queue before the CLIENT_WRITE queue. */
+    struct command_list assigned; /* Numbered commands, ordered by seq. */
+    struct command_list parked;   /* Long waiters whose seq is acknowledged; see command.c. */
     struct command *by_id;
     struct busy_owner *busy_owners; /* Hash table by owner_key. */
     struct command *by_seq;         /* Numbered commands that may wait, for matching events. */
@@ -265,10 +272,10 @@ void commands_init(struct client *c);
 struct command *
 commands_new(struct client *c, const Hf__Command *command, struct client_trace *trace);
 
-/* Allocate a command without a caller and count it in the bulkhead as unsent. */
+/* Allocate a command that has no caller, and count it as unsent in its class's limits. */
 struct command *commands_new_internal(struct client *c, const Hf__Command *command);
 
-/* Send or queue a command that the bulkhead already counts as unsent. */
+/* Send or queue a new command.  It must already be counted as unsent in its class's limits. */
 void commands_enroll(struct client *c, struct command *k);
 
 /* Adopt a command of the previous process. A numbered command is resent to the next leader. Adopt
@@ -282,8 +289,9 @@ uint64_t commands_order_key(const Hf__Command *command);
 uint64_t commands_hold_key(uint64_t token);
 bool command_makes_hold(const struct command *k);
 
-/* Cancel and resubmit a parked command whose event may have been missed. If it was already granted,
- * its owner receives the same hold again. */
+/* Cancel and resubmit a waiting command whose result can arrive only as an event, when that event
+ * may have been missed.  If the lock was already granted, its owner receives the same hold again.
+ */
 void commands_resubmit(struct client *c, struct command *k);
 
 /* Attach a callback and a timeout to an inherited command. */
@@ -293,7 +301,8 @@ void commands_claim(
 /* Free a command that has no callback. */
 void commands_drop(struct client *c, struct command *k);
 
-/* Like client_command(), but never claims an inherited command, so it executes after this call. */
+/* Send a command as client_command() does, but never reuse an identical command of the previous
+ * process, so that it certainly executes after this call. */
 int commands_submit_new(struct client *c,
                         const Hf__Command *command,
                         uint64_t timeout_ms,
@@ -322,15 +331,18 @@ uint64_t commands_ack_seq(const struct client *c);
 /* Number and send a command that is not in a send queue. */
 void commands_start(struct client *c, struct command *k, uint64_t now);
 
-/* Park long waiters so that they do not block the acknowledgment of later results. */
+/* Acknowledge the sequence numbers of long-waiting commands ("park" them), so that they do not
+ * block the acknowledgment of later results. */
 void commands_park_old(struct client *c);
 
 /* ---- orphan.c ----------------------------------------------------------------------------- */
 
-/* Return true if a pending orphan or undo blocks this owner's acquires. */
+/* Return true if this owner's acquires must wait for an abandoned command, or for the release of a
+ * hold that was granted to one. */
 bool commands_owner_busy(const struct client *c, uint64_t owner_key);
 
-/* Block the acquires of the command's owner until the command completes or is unbarred. */
+/* Block the acquires of the command's owner until the command completes or commands_unbar_owner()
+ * is called. */
 void commands_bar_owner(struct client *c, struct command *k);
 void commands_unbar_owner(struct client *c, struct command *k);
 
@@ -352,7 +364,7 @@ void send_queue_remove(struct client *c, struct command *k);
 /* Return true if the command can be sent immediately without being queued. */
 bool send_queue_may_bypass(struct client *c, const struct command *k);
 
-/* Send all eligible queued commands, cancels and upkeep first. */
+/* Send all eligible queued commands.  Cancels, renewals and releases go first. */
 void send_queue_pump(struct client *c, uint64_t now);
 
 /* ---- request.c -------------------------------------------------------------------------- */
@@ -431,8 +443,8 @@ struct watch {
     bool events_wanted;        /* The application receives session events. */
     struct prefix_set *wanted; /* Holds a reference. */
     uint64_t notified_version; /* Highest version passed to config.on_watch. */
-    /* Last acknowledged subscription, to which the position refers. Its connection may be closed.
-     * NULL = none. */
+    /* The last acknowledged subscription, to which `index` and `n_at_index` refer.  Its connection
+     * may be closed.  NULL = none. */
     struct subscription *acked;
     struct subscription_list sent; /* Unacknowledged on this connection, in send order. */
     uint64_t acked_serial;         /* Connection on which `acked` is active; 0 = none. */
@@ -443,10 +455,13 @@ struct watch {
     uint64_t skip;       /* Duplicate events at `index` still to skip. */
     uint64_t delivered_index;      /* `index` before the event being delivered. */
     uint64_t n_delivered_at_index; /* `n_at_index` before the event being delivered. */
-    bool gap_pending;              /* The position was discarded: report a gap with the next one. */
-    bool checking;          /* A query is verifying that the leader's log reaches the position. */
-    uint64_t checked_index; /* `index` when that query was sent. */
-    uint64_t checked_stamp_ns; /* `stamp_ns` when that query was sent. */
+    /* The event position was discarded: report a gap when the next subscription is acknowledged. */
+    bool gap_pending;
+    bool checking; /* A query is verifying that the leader's log reaches the position. */
+    /* Value of `index` when the query that verifies the leader's log was sent. */
+    uint64_t checked_index;
+    /* Value of `stamp_ns` when the query that verifies the leader's log was sent. */
+    uint64_t checked_stamp_ns;
 };
 
 void watch_init(struct client *c, const struct client_config *config);
@@ -498,14 +513,13 @@ struct client_trace *client_trace_new(struct client *c,
                                       const char *name,
                                       const struct trace_context *parent,
                                       struct bytes path);
-/* Return the bytes to append to each frame of the request. This function and the next three accept
- * a NULL `t`. */
+/* Return the packed trace context to append to each frame of the request.  `t` may be NULL. */
 struct bytes client_trace_packed(const struct client_trace *t);
-/* Add a span event for a send or retry. */
+/* Add a span event for a send or retry.  `t` may be NULL. */
 void client_trace_sent(struct client_trace *t, const struct client_peer *p);
-/* End the span. A negative `status` marks an error; `r` may be NULL. */
+/* End the request's span.  A negative `status` marks an error.  `t` and `r` may be NULL. */
 void client_trace_end(struct client_trace *t, int status, const Hf__Result *r);
-/* Free the trace state, ending the span if it is still open. */
+/* Free the trace state, ending the span if it is still open.  `t` may be NULL. */
 void client_trace_free(struct client_trace *t);
 
 /* Return the name of the request type, such as "SHOW" or "MEMBER_ADD". */
@@ -533,7 +547,8 @@ void client_record_end(struct client *c, struct command *k);
 
 /* ---- resume.c --------------------------------------------------------------------------- */
 
-/* Unclaimed commands on the same owner, hold or path, in submission order. */
+/* The previous process's commands on one owner, hold or path that no caller has claimed yet, in
+ * submission order. */
 struct match_list {
     uint64_t key;
     struct command_list list;
@@ -552,18 +567,19 @@ struct client_resume {
 void resume_init(struct client *c);
 void resume_deinit(struct client *c);
 
-/* Find an unclaimed command with the same content. If there is none, unclaimed commands on the same
- * owner, hold or path stop matching, so that they are not mistaken for later commands.
+/* Find a command of the previous process that is identical to `command` and not yet claimed.  If
+ * there is none, the unclaimed commands on the same owner, hold or path stop matching, so that they
+ * are not mistaken for later commands.
  * Return: the handle, or 0. */
 uint64_t resume_match(struct client *c, const Hf__Command *command);
 
-/* Handle the final response to an unclaimed command. */
+/* Handle the final response to a command of the previous process that no caller has claimed yet. */
 void resume_on_answer(struct client *c, struct command *k, uint64_t granted_token);
 
 /* Return true if an inherited renewal of this lease may still take effect. */
 bool resume_renews(struct client *c, uint64_t token);
 
-/* Remove a command from the unclaimed set, if it is in it. */
+/* Remove a command from the set of inherited commands that await a caller, if it is in that set. */
 void resume_unclaim(struct client *c, struct command *k);
 
 /* ---- client.c --------------------------------------------------------------------------- */

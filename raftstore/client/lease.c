@@ -17,10 +17,12 @@ struct client_lease {
     uint64_t until_boot_ns;    /* Deadline according to the latest grant or renewal. */
     uint64_t stamp_ns;         /* Cluster time of the latest renewal; 0 = none. */
     uint64_t n_clusters;       /* client.n_clusters when stamp_ns was set. */
-    uint64_t cap_boot_ns;      /* Earliest expiry that an announced renewal may cause; 0 = none. */
-    unsigned n_announced;      /* Announced renewals in flight. */
-    bool later;     /* The only announced renewal was sent while resolves_uncertainty() held. */
-    bool uncertain; /* An announced renewal has an unknown outcome. */
+    /* Earliest expiry that a renewal announced by client_lease_shorten() may cause; 0 = none. */
+    uint64_t cap_boot_ns;
+    unsigned n_announced; /* Renewals in flight that client_lease_shorten() announced. */
+    /* The only announced renewal in flight executes after all renewals with an unknown outcome. */
+    bool later;
+    bool uncertain;       /* A renewal that may shorten the lease has an unknown outcome. */
     uint64_t n_uncertain; /* Number of unknown outcomes so far. */
     bool keep;
     struct lease_renewal *renewal; /* Auto-renewal in flight; NULL = none. */
@@ -37,7 +39,8 @@ struct lease_renewal {
     struct client_lease *lease; /* NULL once the lease is freed or lost. */
     struct client *client;
     bool resolves_uncertainty; /* Success clears client_lease.uncertain. */
-    uint64_t n_uncertain;      /* The lease's count at send time; a change voids the flag above. */
+    /* client_lease.n_uncertain at send time.  If it changes, `resolves_uncertainty` is void. */
+    uint64_t n_uncertain;
     uint64_t token;
     uint8_t *path; /* Owned copy, set when the lease is lost; otherwise NULL. */
     size_t path_bytes;
@@ -53,7 +56,8 @@ static int lease_compare(struct client_lease *a, struct client_lease *b)
 RB_PROTOTYPE(lease_tree, client_lease, by_deadline, lease_compare);
 RB_GENERATE(lease_tree, client_lease, by_deadline, lease_compare)
 
-/* The only place that changes these two fields, which determine the position in client.leases. */
+/* Set the lease's deadline and auto-renewal flag, and move it in the client.leases trees, which are
+ * keyed by them.  No other function may change these two fields. */
 static void reorder(struct client_lease *l, uint64_t deadline_boot_ns, bool keep)
 {
     if (l->deadline_boot_ns != 0)
@@ -190,7 +194,8 @@ static bool resolves_uncertainty(const struct client_lease *l)
     return !l->uncertain || l->client->commands.n_lost_renewals == 0;
 }
 
-/* Remove the deadline cap: the latest result postdates all announced renewals. */
+/* Remove the cap on the deadline, unless a renewal that may shorten the lease is in flight.  Call
+ * when the latest result is known to postdate all earlier such renewals. */
 static void uncap(struct client_lease *l)
 {
     l->uncertain = false;
@@ -252,7 +257,8 @@ static void on_renew(struct boot_timer *t)
     n->resolves_uncertainty = resolves_uncertainty(l);
     n->n_uncertain = l->n_uncertain;
     n->token = l->token;
-    /* A third of the ttl is left when two renewals have failed. */
+    /* Renewal starts after a third of the ttl and times out after another third, which leaves time
+     * for a second attempt. */
     uint64_t timeout_ms = l->ttl_ms / 3 > RENEW_RETRY_MIN_MS ? l->ttl_ms / 3 : RENEW_RETRY_MIN_MS;
     if (commands_submit_new(l->client, &command, timeout_ms, on_renewed, n) < 0) {
         renewal_free(n);

@@ -38,11 +38,11 @@ void client_lease_reserve_grace(struct client_lease *l);
  * @grace_ms: the reserved grace period, or the lease's lock-delay. */
 uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t grace_ms);
 
-/* The state that a successor process needs to resume tracking a lease. */
+/* The state that a restarted process needs to resume tracking a lease. */
 struct client_lease_state {
     uint64_t ttl_ms;
     uint64_t until_boot_ns; /* Local deadline according to the latest grant or renewal. */
-    uint64_t stamp_ns;      /* client_lease_stamp_ns() */
+    uint64_t stamp_ns;      /* Cluster time of the latest renewal; 0 = none. */
     uint64_t cap_boot_ns;   /* Earliest expiry that a pending renewal may cause; 0 = none. */
     uint64_t n_clusters;    /* Times cluster time had gone backwards when stamp_ns was set. */
 };
@@ -81,8 +81,8 @@ enum client_lease_outcome {
     CLIENT_LEASE_UNKNOWN,     /* The renewal may have executed or may still execute. */
 };
 
-/* Report the outcome of an announced renewal. After an unknown outcome, the cap stays until a
- * renewal succeeds that certainly executed later. */
+/* Report the outcome of a renewal announced with client_lease_shorten().  After an unknown outcome,
+ * the deadline stays capped until a renewal succeeds that certainly executed later. */
 void client_lease_shortened(struct client_lease *l, enum client_lease_outcome outcome);
 
 /* Update the path after the lock was renamed. */
@@ -94,7 +94,7 @@ uint64_t client_lease_stamp_ns(const struct client_lease *l);
 /* Mark the lease as lost after an ENDED event with its token. */
 void client_lease_ended(struct client_lease *l, uint32_t reason);
 
-/* Return the time at which the lease enters jeopardy: half its ttl before the local deadline. */
+/* Return the time from which the lease is at risk: half its ttl before the local deadline. */
 uint64_t client_lease_jeopardy_boot_ns(const struct client_lease *l);
 
 /* Return the local deadline; 0 once the lease is lost. */

@@ -79,8 +79,9 @@ void client_record_subscription(struct client *c)
     free(prefixes);
 }
 
-/* A command that was never sent needs no record, because its caller submits it again. Upkeep and
- * commands without a caller are the exception: nothing would resubmit them. */
+/* Return true if the command needs a crash-recovery record.  One that was never sent does not,
+ * because its caller submits it again.  Renewals, releases, cancels and commands without a caller
+ * always do, because nothing would resubmit them. */
 static bool is_needed(const struct command *k)
 {
     return k->sent_boot_ns != 0 || k->class == CLIENT_UPKEEP || k->internal || k->orphan;

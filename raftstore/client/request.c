@@ -57,7 +57,7 @@ static void dequeue(struct client_request *q)
     q->is_unsent = false;
 }
 
-/* Set the node that has the request (NULL = none) and update the bulkhead. */
+/* Set the node that has the request (NULL = none), and update the count of reads in flight. */
 static void set_peer(struct client_request *q, struct client_peer *p)
 {
     struct bulkhead *b = &q->client->bulkhead;
@@ -385,7 +385,7 @@ static int request_add(struct client *c,
     return 0;
 }
 
-/* Like request_add(), but ends and frees the trace state on failure. */
+/* Submit a query or admin request with request_add().  On failure, end and free its trace state. */
 static int request_add_traced(struct client *c,
                               Hf__ClientFrame *frame,
                               uint64_t timeout_ms,

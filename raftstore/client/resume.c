@@ -8,7 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define NEEDS_KNOWN 0u /* Highest supported Session.needs. */
+/* Highest value of Session.needs (resume.proto) that this version can resume from. */
+#define NEEDS_KNOWN 0u
 
 /* ---- Reading the records --------------------------------------------------------------- */
 
@@ -24,7 +25,8 @@ static const ProtobufCMessageDescriptor *descriptor_of(uint32_t kind)
     case RECORD_COMMAND:
         return &resume__command__descriptor;
     default:
-        /* A record of the mount or an unknown kind. Session.needs covers required kinds. */
+        /* The record belongs to the mount or has an unknown kind.  Skipping it is safe, because a
+         * kind that readers must understand raises the format version in Session.needs. */
         return NULL;
     }
 }

@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SEEK_TICK_MS      25  /* Initial tick while searching for a leader. */
+#define SEEK_TICK_MS      25  /* Initial timer interval while searching for a leader. */
 #define SEEK_TICK_SLOW_MS 150 /* Tick after SEEK_FAST_MS of searching. */
 #define SEEK_FAST_MS      5000
 #define BUSY_TICK_MS      50   /* Tick while a response is expected. */
@@ -57,7 +57,7 @@ static struct client_peer *peer_by_text(struct client *c, const char *text)
     return NULL;
 }
 
-/* A node may be known under two addresses; the connected one is preferred. */
+/* Find a node by its id.  If it is known under two addresses, prefer the connected one. */
 static struct client_peer *peer_by_id(struct client *c, uint64_t node_id)
 {
     struct client_peer *found = NULL;
@@ -181,7 +181,8 @@ static void demote(struct client *c, struct client_peer *p)
     boot_timer_set(&c->timers, &c->route.tick, 0);
 }
 
-/* Return true if the primary is slow enough that another node's leadership claim is accepted. */
+/* Return true if the current leader `p` responds so slowly that another node's claim to leadership
+ * should be accepted. */
 static bool suspect(const struct client *c, const struct client_peer *p, uint64_t now)
 {
     if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > SUSPECT_MS * NS_PER_MS)
@@ -372,8 +373,8 @@ static bool is_relay(const struct client_peer *p)
     return relay != NULL && p->address.is_unix && strcmp(p->address.host, relay) == 0;
 }
 
-/* The proxy's quota is exhausted. Idle connections to followers could otherwise keep this client
- * from ever reaching the leader. */
+/* Close the connections to followers.  Called when the proxy's connection quota is exhausted,
+ * because they could otherwise keep this client from ever reaching the leader. */
 static void drop_followers(struct client *c)
 {
     for (unsigned i = 0; i < c->route.n_peers; i++) {
@@ -499,7 +500,7 @@ static bool something_due(const struct client *c)
     return c->commands.n_wire > 0 || c->requests.n > 0 || c->session.frame_id != 0;
 }
 
-/* Ping a silent primary, and drop it if it stays silent. */
+/* Ping the leader if it has been silent, and close its connection if it stays silent. */
 static void watch_primary(struct client *c, uint64_t now)
 {
     struct client_peer *p = c->route.primary;

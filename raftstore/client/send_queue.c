@@ -9,7 +9,8 @@
 #include <stdlib.h>
 
 #define RESULTS_WINDOW 4096u /* LOCK_RESULTS_MAX: results cached per session. */
-#define UPKEEP_WINDOW  512u  /* Part of that window reserved for upkeep. */
+/* Part of RESULTS_WINDOW reserved for renewals, releases and cancels. */
+#define UPKEEP_WINDOW 512u
 
 void send_queue_init(struct client *c)
 {
@@ -95,10 +96,11 @@ static bool has_room(const struct client *c, const struct command *k)
     return k->op == WIRE_OP_CANCEL || bulkhead_has_room(&c->bulkhead, k->class);
 }
 
-/* Return true if the command is an acquire whose owner is blocked by a pending orphan or undo. */
+/* Return true if the command is an acquire that must wait until an abandoned command of the same
+ * owner has been cleaned up. */
 static bool held_back(const struct client *c, const struct command *k)
 {
-    /* A resubmitted orphan must not block itself. */
+    /* An abandoned command that is resubmitted must not block itself. */
     return k->op == WIRE_OP_ACQUIRE && !k->bars_owner && commands_owner_busy(c, k->owner_key);
 }
 

@@ -124,7 +124,8 @@ static void on_keepalive(struct boot_timer *t)
         send_open(c);
 }
 
-/* Timer callback: report jeopardy at half the ttl and loss at the local deadline. */
+/* Timer callback: report CLIENT_SESSION_JEOPARDY when half the ttl is left, and CLIENT_SESSION_LOST
+ * at the local deadline. */
 static void on_watch(struct boot_timer *t)
 {
     struct client *c = t->arg;
@@ -299,8 +300,8 @@ bool client_session_jeopardy(const struct client *c)
 
 void session_verify(struct client *c)
 {
-    /* A keepalive in flight was sent after the command, or its response would have arrived first.
-     */
+    /* A keepalive in flight is enough to verify the session: it was sent after the failed command,
+     * or its response would have arrived first. */
     if (c->session.state == SESSION_OPEN && c->session.frame_id == 0 && c->route.primary != NULL)
         send_keepalive(c);
 }

@@ -196,7 +196,8 @@ void watch_on_session_opened(struct client *c, uint64_t index)
         give_up_position(c);
 }
 
-/* Discard the position unless the leader confirms it. A failed query also counts as a gap. */
+/* Handle the response to check_log(): discard the event position unless the leader's log reaches
+ * it.  A failed query also counts as missed events. */
 static void on_counts(void *arg, const struct client_reply *reply)
 {
     struct client *c = arg;
@@ -210,8 +211,8 @@ static void on_counts(void *arg, const struct client_reply *reply)
     watch_update(c);
 }
 
-/* Verify that the leader's log reaches the position. COUNTS is linearizable and needs no
- * permission. */
+/* Query the leader to verify that its log reaches the index of the last event seen.  The COUNTS
+ * query is used because it is linearizable and needs no permission. */
 static void check_log(struct client *c)
 {
     struct watch *w = &c->watch;
@@ -323,7 +324,8 @@ void watch_on_events(struct client *c, const Hf__Events *events)
     for (size_t i = 0; i < events->n_events && !c->stopped; i++) {
         const Hf__Event *e = events->events[i];
         bool ours = e->session_id != 0 && e->session_id == c->session.id;
-        /* A holder probe (see client_config.on_event) has no log position. */
+        /* The leader's probe of whether a hold is in use (see client_config.on_event) is not a log
+         * entry, so it has no position. */
         bool is_probe = e->type == WIRE_EFFECT_WANTED && e->code == WIRE_CODE_CONFLICT;
         if (!is_probe && !is_new(w, e))
             continue;

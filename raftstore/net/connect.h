@@ -30,10 +30,10 @@ struct connector *connector_start(uv_loop_t *loop,
                                   void (*cb)(void *arg, int status, int fd),
                                   void *arg);
 
-/* Is the host name still being resolved? */
+/* Return true while the host name is being resolved. */
 bool connector_is_resolving(const struct connector *r);
 
-/* Is there an address left to try? */
+/* Return true if an address is left to try. */
 bool connector_has_next(const struct connector *r);
 
 /* Reject the connection that the callback received, and try the remaining addresses.

@@ -38,7 +38,7 @@ static bool is_loopback(const struct sockaddr *sa)
     return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)sa)->sin6_addr);
 }
 
-/* Is a process listening on the Unix socket?  If not, the socket file is stale. */
+/* Return true if a process listens on the Unix socket.  Otherwise the socket file is stale. */
 static bool unix_is_live(const char *path)
 {
     struct sockaddr_un sun = {.sun_family = AF_UNIX};

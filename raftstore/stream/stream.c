@@ -160,9 +160,9 @@ static size_t frame_missing(const struct stream *s)
     return total > s->in.size ? total - s->in.size : FRAME_HEADER_BYTES;
 }
 
-/* May the stream read now, given the limit on TLS handshakes?  Incoming handshakes are expensive
- * and unauthenticated, so each loop iteration runs only a few steps and queues the rest.  Otherwise
- * a few hundred simultaneous clients would delay a leader's heartbeats. */
+/* Return true if the limit on TLS handshakes lets the stream read now.  Incoming handshakes are
+ * expensive and unauthenticated, so each loop iteration runs only a few steps and queues the rest.
+ * Otherwise a few hundred simultaneous clients would delay a leader's heartbeats. */
 static bool may_handshake(struct stream *s)
 {
     struct stream_hub *hub = s->hub;

@@ -31,7 +31,8 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#define STREAM_TURN_BYTES   (192u * 1024u) /* A few thousand requests, or about 10 ms of work. */
+/* Read budget per loop iteration: a few thousand requests, or about 10 ms of work. */
+#define STREAM_TURN_BYTES   (192u * 1024u)
 #define STREAM_TURN_WAITERS 192u
 
 struct audit;
@@ -47,13 +48,13 @@ struct stream_hub {
     uint64_t tls_suppressed;      /* TLS failures suppressed since the last audit record. */
     uint64_t tls_logged_ms;       /* When a TLS failure was last logged. */
     struct stream_list dirty;     /* Streams with output to flush. */
-    struct stream_list throttled; /* Streams that yielded until the next turn. */
+    struct stream_list throttled; /* Streams that stopped reading until the next loop iteration. */
     struct stream_list waiting;   /* Throttled streams that share the read budget. */
     struct stream_list queued;    /* Streams whose TLS handshake is deferred. */
     LIST_HEAD(, stream) streams;
-    unsigned n_handshakes;      /* Handshake steps in this turn. */
+    unsigned n_handshakes;      /* TLS handshake steps in this loop iteration. */
     uint64_t turn;              /* Counts the iterations of the event loop. */
-    size_t turn_bytes;          /* Shared read budget used or reserved in this turn. */
+    size_t turn_bytes;          /* Shared read budget used or reserved in this loop iteration. */
     uint64_t n_rests;           /* Total reads deferred for lack of budget. */
     unsigned n_streams;         /* Streams not yet freed. */
     void (*emptied)(void *arg); /* Called when n_streams drops to 0; may be NULL. */
@@ -117,7 +118,7 @@ struct buf *stream_out(struct stream *s);
 /* Return the bytes of output that the kernel has not accepted yet. */
 size_t stream_pending_bytes(const struct stream *s);
 
-/* Did the kernel take only part of the last output? */
+/* Return true if the kernel accepted only part of the last output. */
 bool stream_is_stuck(const struct stream *s);
 
 /* Pause or resume the delivery of frames, for flow control.  `ops->frame` may pause its stream. */

@@ -28,8 +28,11 @@ struct stream {
     TAILQ_ENTRY(stream) dirty_link;
     TAILQ_ENTRY(stream) throttled_link;
     TAILQ_ENTRY(stream) queued_link;
-    uint64_t allowance_turn; /* The hub's turn for which `allowance` was reserved. */
-    size_t allowance;        /* Bytes that a sharing stream may still read in that turn. */
+    /* The loop iteration (stream_hub.turn) for which `allowance` was reserved. */
+    uint64_t allowance_turn;
+    /* Bytes of the shared read budget that the stream may still read in iteration `allowance_turn`.
+     */
+    size_t allowance;
     enum tls_role role;
     bool secure; /* The stream requires TLS. */
     bool is_unix;
@@ -39,7 +42,7 @@ struct stream {
     bool queued;        /* The TLS handshake is deferred. */
     bool turn;          /* The next read may advance the handshake. */
     bool shares;        /* Uses the shared read budget (stream_share()). */
-    bool read_deferred; /* Has no allowance left in this turn. */
+    bool read_deferred; /* The stream has used up its read budget for this loop iteration. */
     bool paused;
     bool in_frames; /* Inside ops->frame; prevents recursion. */
     bool closing;
@@ -54,7 +57,7 @@ void stream_final_write(struct stream *s);
 /* Restart reading after throttling or a pause. */
 void stream_restart_reading(struct stream *s);
 
-/* Does the stream have output that can be written to the socket now? */
+/* Return true if the stream has output that can be written to the socket now. */
 bool stream_has_wire(const struct stream *s);
 
 #endif
