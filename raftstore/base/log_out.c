@@ -26,11 +26,11 @@ static ssize_t put_nonblocking(const void *data, size_t size)
     struct pollfd p = {.fd = STDERR_FILENO, .events = POLLOUT};
     if (poll(&p, 1, 0) != 1 || (p.revents & POLLOUT) == 0)
         return 0;
-    /* POLLOUT guarantees PIPE_BUF. */
+    /* After POLLOUT, only a write of up to PIPE_BUF bytes is certain not to block. */
     return write(STDERR_FILENO, data, size < PIPE_BUF ? size : PIPE_BUF);
 }
 
-/* Return: how many bytes were written. */
+/* Write to stderr without waiting for its reader. Return: the number of bytes written. */
 static size_t put(const void *data, size_t size)
 {
     struct stat st;

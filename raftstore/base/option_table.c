@@ -166,7 +166,7 @@ int option_log_level(const char *word)
     enum log_level level;
     if (log_level_parse(word, &level) < 0)
         return option_refuse("--log-level %s: must be error, warn, info or debug", word);
-    if (!option_is_checking()) /* A check must not suppress warnings. */
+    if (!option_is_checking()) /* --check ignores the log level, so that it shows all warnings. */
         log_set_level(level);
     return -1;
 }

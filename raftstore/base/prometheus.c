@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The sample writers avoid printf(), because scrapes run on busy event loops. */
+/* Append a string. This avoids printf(), because scrapes run on busy event loops. */
 static void add_text(struct buf *out, const char *text)
 {
     buf_add(out, text, strlen(text));

@@ -147,7 +147,7 @@ static void fail(struct records *r)
     atomic_store_explicit(&r->head->failed, 1, memory_order_release);
 }
 
-/* Return: false: there is no memory for another chunk. */
+/* Add a chunk of free slots of a size class. Return: false if out of memory. */
 static bool add_chunk(struct records *r, unsigned class)
 {
     uint64_t size = CHUNK_HEAD + class_bytes(class), at = r->head->size;

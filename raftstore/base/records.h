@@ -63,8 +63,8 @@ bool records_next(const struct records *r, uint64_t at, struct record *ret_recor
 /* Return the record at a nonzero offset. It is valid until the record changes. */
 struct record records_at(const struct records *r, uint64_t place);
 
-/* Return the landing area: RECORDS_LANDING_BYTES of page-aligned, initially zero memory. It
- * survives a crash but is not transactional. */
+/* Return a scratch area of RECORDS_LANDING_BYTES, page-aligned and initially zero. Its contents
+ * survive a crash of the writer but are not transactional. */
 void *records_landing(const struct records *r);
 
 /* Return the bytes allocated for records, including freed slots. */

@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #define MEMBERS_MAX       32u
-#define MEMBER_LONG_BYTES 128u /* Longer members are truncated first. */
+#define MEMBER_LONG_BYTES 128u /* Longer members are dropped first. */
 #define KEY_BYTES_MAX     256u
 #define VALUE_BYTES_MAX   256u
 #define TENANT_BYTES_MAX  241u
@@ -86,7 +86,7 @@ static bool key_part_valid(struct bytes part, size_t size_max, bool digit_first)
     return (p[0] >= 'a' && p[0] <= 'z') || (digit_first && p[0] >= '0' && p[0] <= '9');
 }
 
-/* "vendor" or "tenant@vendor". */
+/* Return true for a valid tracestate key: "vendor" or "tenant@vendor". */
 static bool key_valid(struct bytes key)
 {
     const char *p = key.data;

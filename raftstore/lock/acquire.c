@@ -29,8 +29,8 @@ bool limit_valid(
                           !kind_is_posix(kind) && start == 0 && end == LOCK_RANGE_END);
 }
 
-/* Does `path` rule out `other` in the same command?  It does if it is equal, an ancestor, or a tree
- * lock that covers `other`. */
+/* Return true if one command cannot lock both paths: `path` equals `other`, is its ancestor, or is
+ * a tree lock that covers it. */
 bool path_excludes(struct bytes path, struct bytes other)
 {
     if (bytes_equal(path, other) || path_is_below(other, path))
@@ -147,7 +147,9 @@ priority_flags(const struct op *o, const struct acquisition *r, const struct pla
 {
     const struct lock_table *t = o->t;
     const struct hold *named_hold = o->c->token != 0 ? tokens_find(&t->tokens, o->c->token) : NULL;
-    /* A request that can wait needs no guess about what else its caller holds: see overtake.c. */
+    /* Guess which other locks the caller holds only if the request cannot wait. From
+     * LOCK_LEVEL_FAIRNESS on, a waiting request eventually overtakes blocked waiters (overtake.c).
+     */
     bool may_guess = o->c->wait_ms == 0 || !table_is_fair(t);
     uint32_t flags = 0;
     for (unsigned i = 0; i < r->n_paths; i++) {
@@ -327,9 +329,9 @@ static bool any_tree_awaited(const struct acquisition *r, const struct place *pl
     return any;
 }
 
-/* Queue a request.  If its queue position would close a cycle, move it ahead: first of the waiters
- * for a tree lock, then of all waiters.  By the rules of fcntl(2), only holds may cause a deadlock.
- * From LOCK_LEVEL_FAIRNESS on, queue positions cannot close a cycle. */
+/* Queue a request. If its queue position would cause a deadlock, retry ahead of the waiters for a
+ * tree lock, and then ahead of all waiters, because under fcntl(2) only holds may cause a deadlock.
+ * From LOCK_LEVEL_FAIRNESS on, a queue position cannot cause one. */
 static enum lock_code enqueue_or_overtake(struct op *o,
                                           struct acquisition *r,
                                           const struct place *places,
@@ -384,8 +386,8 @@ static enum lock_code lock_made_file(struct op *o,
 
 static enum lock_code acquire(struct op *o);
 
-/* Ending a lapsed session can remove names from an abandoned lock directory, so the paths that
- * were resolved before it may no longer lead to the file. */
+/* Resolve the command's paths again and retry the ACQUIRE. Ending an expired session can unlink
+ * files in the directory of an ended mkdir lease, so paths resolved earlier may be stale. */
 static enum lock_code resolve_and_acquire(const struct op *o)
 {
     struct lock_resolved storage;

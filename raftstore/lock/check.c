@@ -330,7 +330,8 @@ static const char *check(const struct lock_table *t, bool thorough)
         y.n_directories != t->n_directories || n_sessions != t->n_sessions ||
         n_lapsed != t->n_lapsed || t->tokens.n != t->n_holds)
         return "the totals are wrong";
-    /* A snapshot does not record that its last entry left a backlog of deadlines. */
+    /* From LOCK_LEVEL_FAIRNESS on, a log entry may leave expired deadlines for later entries.
+     * Snapshots do not record whether it did, so this check applies only to older levels. */
     if (!table_is_fair(t) && lock_next_deadline_ns(t) <= t->stamp_ns)
         return "an expired deadline was not processed";
     if (thorough && !t->mute && digest_sum(t) != t->digest)

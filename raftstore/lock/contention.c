@@ -68,7 +68,8 @@ void contention_add_link(struct path_node *n, struct link *l)
     bool front = (l->waiter->flags & WAITER_F_FRONT) != 0;
     struct link_list *list = front ? &c->front : &c->queue;
     struct link *ahead = TAILQ_LAST(list, link_list);
-    /* A waiter that arrives with a renamed file keeps its turn. */
+    /* Insert by queue number, so that a waiter that moves here with a renamed file keeps its order.
+     */
     while (ahead != NULL && ahead->waiter->queue_number > l->waiter->queue_number)
         ahead = TAILQ_PREV(ahead, link_list, entry);
     if (ahead != NULL)

@@ -49,7 +49,8 @@ struct wait_search {
     bool choice;                /* The search passed a semaphore wait. */
 };
 
-/* With overtaking (overtake.c) a place in a queue delays a request but cannot block it for good. */
+/* Return true if the search must treat earlier waiters as blockers. From LOCK_LEVEL_FAIRNESS on
+ * they only delay a request, because it eventually overtakes them (overtake.c). */
 static bool follows_queues(const struct wait_search *s)
 {
     return !table_is_fair(s->t);
@@ -88,8 +89,8 @@ static bool reach(struct wait_search *s, struct agent *a)
     return true;
 }
 
-/* Follow an edge to a waiter that is ahead in a queue.  A waiter without an agent also passes on
- * its own dependencies. */
+/* Follow an edge to a waiter that is ahead in a queue. If it has no agent (client thread), add the
+ * waiter itself to the search. Return: false to stop the search. */
 static bool reach_waiter(struct wait_search *s, struct waiter *w)
 {
     if (w->agent != NULL)

@@ -77,7 +77,8 @@ static void mix_place(struct mix *m, const struct path_node *n)
     mix_bytes(m, node_name(n));
 }
 
-/* Objects of older levels have no account, and their digest must not change. */
+/* Add the quota account's name to the hash. Objects from older feature levels have no account, and
+ * their digest must not change. */
 static void mix_account(struct mix *m, const struct account *a)
 {
     if (a != NULL)
@@ -147,7 +148,8 @@ void digest_session(struct lock_table *t, const struct session *s, bool add)
     mix_add(t, &m, add);
 }
 
-/* ack_seq is hashed separately from the session because nearly every command changes it. */
+/* Add a session's ack_seq to the digest, or subtract it. It is hashed separately from the session
+ * because nearly every command changes it. */
 void digest_ack(struct lock_table *t, const struct session *s, bool add)
 {
     if (t->mute)
@@ -182,8 +184,8 @@ void digest_directory(struct lock_table *t, const struct path_node *n, bool add)
     mix_add(t, &m, add);
 }
 
-/* A directory's timestamps are hashed separately because every added or removed entry changes them.
- */
+/* Add a directory's timestamps to the digest, or subtract them. They are hashed separately from the
+ * directory because every added or removed entry changes them. */
 void digest_changed(struct lock_table *t, const struct path_node *n, bool add)
 {
     if (t->mute)
@@ -255,7 +257,8 @@ static void sum_lock(struct lock_table *sum, const struct path_node *n)
         digest_delay(sum, n, true);
 }
 
-/* The recursion depth is bounded as in free_tree(). */
+/* Add the objects of a subtree to the digest in `sum`. The recursion depth is at most the AVL
+ * height times LOCK_COMPONENTS_MAX. */
 static void sum_nodes(struct lock_table *sum, const struct path_node *n)
 {
     if (n == NULL)

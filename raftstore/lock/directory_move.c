@@ -29,7 +29,7 @@ static void look_at_lock(struct survey *s, const struct path_node *n)
     for (const struct hold *h = n->holds; h != NULL && !s->is_busy; h = h->next) {
         struct session *session = hold_session(h);
         if (session == NULL && h->kind == LOCK_KIND_API && table_has_identity(t))
-            s->is_busy = true; /* Its holder knows only the name. */
+            s->is_busy = true; /* The holder finds this lock only by its path. */
         else if (session == NULL)
             s->n_leases++;
         else if (!session->lapsed)
@@ -39,7 +39,8 @@ static void look_at_lock(struct survey *s, const struct path_node *n)
     }
 }
 
-/* @size, @depth: length and components of the directory's path, relative to the surveyed one. */
+/* Add a directory's contents to the survey, recursively.
+ * @size, @depth: length and component count of its path, relative to the directory being moved. */
 static void
 look_into(struct survey *s, const struct path_node *directory, size_t size, unsigned depth)
 {

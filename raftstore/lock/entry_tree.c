@@ -31,7 +31,8 @@ static void rotate(struct path_node **top, int side)
     *top = up;
 }
 
-/* Return: true if the subtree's height is unchanged, so that its ancestors need no update. */
+/* Restore the AVL balance of a subtree.
+ * Return: true if its height is unchanged, so that its ancestors need no update. */
 static bool rebalance(struct path_node **top)
 {
     struct path_node *n = *top;

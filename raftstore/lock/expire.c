@@ -71,8 +71,9 @@ static bool is_overdue(const struct lock_table *t, const struct hold *h)
     return h != NULL && h->ttl_ms != 0 && hold_deadline(h) <= t->stamp_ns;
 }
 
-/* A command must not renew, or be refused by, a lease that only the backlog has kept.  Of a shared
- * lock only the first hold is checked, to keep the cost constant. */
+/* Expire the overdue leases that a command refers to. A log entry processes a limited number of
+ * deadlines, and the command must not renew, or conflict with, a lease that is still in the
+ * backlog. Only the first hold of a shared lock is checked, to keep the cost constant. */
 static void expire_named(struct lock_table *t, const struct lock_command *c)
 {
     struct hold *h = c->token != 0 ? tokens_find(&t->tokens, c->token) : NULL;
@@ -89,8 +90,9 @@ static void expire_named(struct lock_table *t, const struct lock_command *c)
     }
 }
 
-/* A burst of deadlines is spread over log entries so that it cannot stall the node.  A late expiry
- * is safe: the holder has stopped relying on the lock, and no other client is granted it yet. */
+/* Process the deadlines that have passed. A burst is spread over log entries so that it cannot
+ * stall the node. A late expiry is safe: the holder has stopped relying on the lock, and no other
+ * client is granted it yet. */
 bool expire_due(struct lock_table *t, const struct lock_command *c)
 {
     bool any = heap_is_due(t);

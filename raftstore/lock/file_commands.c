@@ -120,8 +120,9 @@ static enum lock_code find_place_for_lease(struct op *o, struct place *ret)
     }
 }
 
-/* One more name for an ordinary file.  The name shares the file's lock, so tree locks above it must
- * admit the file's holders, and their tokens must exceed those of the name's earlier holders. */
+/* Add a hard link to a file that is not a lease. The new name shares the file's lock, so tree locks
+ * above it must not conflict with the file's holders, and the holders need fencing tokens above
+ * those of the name's earlier holders. */
 static enum lock_code link_ordinary(struct op *o)
 {
     struct lock_table *t = o->t;
@@ -177,7 +178,8 @@ static bool lease_would_conflict(const struct op *o, const struct file_target *a
            around_holds_conflict(&x, &claim);
 }
 
-/* A command without identities also gets a lease on the new name, which older mounts expect. */
+/* Execute LINK for a small file. A command without file and directory ids also gets a lease on the
+ * new name, because older mounts expect one. */
 enum lock_code link_file(struct op *o)
 {
     struct lock_table *t = o->t;

@@ -10,8 +10,9 @@ struct small_file *node_linked_file(const struct lock_table *t, const struct pat
     return name != NULL && name->file->n_names > 1 && table_has_identity(t) ? name->file : NULL;
 }
 
-/* The name of a file, other than `except`, that is held, or else one that is awaited.  Several
- * names are in use only if each is a lease of its own, or if they were locked at an older level. */
+/* Return the node of a name of `f`, other than `except`, that has holds, or else one that has
+ * waiters. Several names are in use only if each is a separate lease, or if they were locked at an
+ * older feature level. */
 static struct path_node *busiest_name(struct small_file *f, const struct path_node *except)
 {
     struct path_node *awaited = NULL;
@@ -76,7 +77,8 @@ static const struct link *next_link(const struct link *l)
     return TAILQ_NEXT(l, entry);
 }
 
-/* An owner's waiters go where its holds go. */
+/* Return true if the waiter moves with the file when this name is unlinked. If its owner has holds
+ * here, the waiter moves only if they do. */
 static bool follows_removal(const struct link *l)
 {
     struct owner_cursor own = owner_holds(l->node, waiter_owner(l->waiter));
@@ -189,7 +191,8 @@ static bool accepts_removed_file(const struct link *l)
     return (l->waiter->flags & WAITER_F_REMOVED) != 0 || owner_next(&own) != NULL;
 }
 
-/* The waiter stays with its owner's hold on the name, even if it asked for the file. */
+/* Bind a waiter to the path instead of the file, so that it stays with its owner's hold when the
+ * file is unlinked. */
 static void waiter_keep_at_name(struct lock_table *t, struct waiter *w)
 {
     digest_waiter(t, w, false);

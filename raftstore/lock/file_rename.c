@@ -57,7 +57,8 @@ check_source(const struct op *o, const struct file_target *at, struct session **
     return check_holders(o, at, ret_lapsed);
 }
 
-/* The caller's own lease on the new name, which outlives the file that is replaced; or NULL. */
+/* Return the caller's own lease on the rename's destination, or NULL. That lease remains when the
+ * file there is replaced. */
 static struct hold *replaced_lease(const struct op *o, const struct path_node *n)
 {
     struct hold *h = o->c->replaced_token != 0 && n != NULL ? node_only_lease(n) : NULL;
@@ -113,7 +114,8 @@ check_new_lock(const struct place *p, const struct path_node *from, struct sessi
     return LOCK_OK;
 }
 
-/* Does a lock come along with the file: its holds, its waiters, or those under another name? */
+/* Return true if the rename moves a lock along with the file: holds or waiters at the source, or
+ * those under another name of the file. */
 static bool
 brings_lock(const struct op *o, const struct file_target *at, const struct path_node *to)
 {
@@ -125,8 +127,9 @@ brings_lock(const struct op *o, const struct file_target *at, const struct path_
            (node_has_moving_waiters(n) && replaced_lease(o, to) == NULL);
 }
 
-/* Would the users that stay at the new name come to lock the file under its other names too?  Their
- * tokens and the tree locks above those names do not allow that. */
+/* Return true if holds or waiters that stay at the destination would, after the rename, also lock
+ * the file under its other hard links. That is not allowed, because their fencing tokens and tree
+ * lock checks apply only to the destination. */
 static bool
 extends_lock(const struct op *o, const struct file_target *at, const struct path_node *to)
 {
@@ -185,7 +188,8 @@ static enum lock_code rename_to_itself(const struct op *o,
                                        const struct place *to,
                                        struct session **ret_lapsed)
 {
-    /* A mount with identities finds its locks under either name. */
+    /* Move holds only for older mounts. A mount that sends file ids finds them under either name.
+     */
     bool moves = !command_has_identity(o->c) && holds_something(o, at->lock);
     enum lock_code code = moves ? check_new_lock(to, at->lock, ret_lapsed) : LOCK_OK;
     if (code != LOCK_OK || *ret_lapsed != NULL)
@@ -267,7 +271,8 @@ rename_directory(const struct op *o, const struct file_target *at, struct sessio
     return LOCK_OK;
 }
 
-/* A lapsed session must not pin a name, because nothing else would ever end it. */
+/* End the expired sessions whose holds prevent the removal of a hard link at `path`, because
+ * nothing else would end them. Return: true if there were any. */
 static bool unpin(struct lock_table *t, struct bytes path)
 {
     const struct path_node *n = node_find(t, path);

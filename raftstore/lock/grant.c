@@ -69,7 +69,8 @@ static bool is_last_piece(const struct hold *h)
            (is_first || h->prev->token != h->token);
 }
 
-/* Another lease on the same file: one in the ring, or one that an older mount got by a link. */
+/* Return another lease on the same file as `h`, or NULL: a hard-linked lease, or one that an older
+ * mount received when it linked the file. */
 static struct hold *linked_lease(const struct lock_table *t, const struct hold *h)
 {
     if (hold_twin(h) != 0)
@@ -81,7 +82,8 @@ static struct hold *linked_lease(const struct lock_table *t, const struct hold *
     return name != NULL ? name->node->holds : NULL;
 }
 
-/* A file is ordinary under all of its names or none: a second lease would be a second lock. */
+/* Release the other leases on the file of `h`, but keep their names. When a lease becomes an
+ * ordinary file, a lease left on another name would be a second lock on that file. */
 static void linked_leases_leave(struct lock_table *t, const struct hold *h)
 {
     struct hold *twin;
@@ -216,7 +218,7 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
         d->token = take_tokens(t, 1);
         d->since_ns = t->stamp_ns;
     }
-    d->since_ns += d->since_ns == d->renewed_ns; /* Defeats LOCK_F_UNTOUCHED. */
+    d->since_ns += d->since_ns == d->renewed_ns; /* Make LOCK_F_UNTOUCHED fail. */
     hold_replace(t, h, d);
     file_renumber(t, d, token);
     file_hold_renumbered(t, d, token);

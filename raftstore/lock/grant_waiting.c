@@ -68,8 +68,8 @@ static bool path_was_created(const struct waiter *w)
     return any;
 }
 
-/* The waiter of a pool leaves the queues of the locks that it does not get.  The effects carry no
- * request number, so that the client does not take them for the outcome. */
+/* Report that a waiter for any one of several locks leaves the queues of all but the chosen one.
+ * The effects carry no sequence number, so that the client does not mistake them for the result. */
 static void leave_other_queues(struct lock_table *t, const struct waiter *w, unsigned chosen)
 {
     for (unsigned i = 0; i < w->n_paths; i++) {

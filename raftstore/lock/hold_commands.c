@@ -154,8 +154,9 @@ static bool removes_full_directory(const struct op *o)
     return i < t->n_own;
 }
 
-/* An older mount gets a lease when it links an ordinary file, and implements unlink(2) by releasing
- * that lease.  The name outlives every other end of the lease. */
+/* Bind the file name to the lease being released, so that the release unlinks it. An older mount
+ * gets a lease when it links an ordinary file, and implements unlink(2) by releasing that lease. If
+ * the lease ends in any other way, the name remains. */
 static void unlink_leased_link(const struct op *o, const struct hold *h)
 {
     struct file_name *name = node_name_of_file(h->node);

@@ -23,7 +23,8 @@ static inline bool table_has_identity(const struct lock_table *t)
     return t->level >= LOCK_LEVEL_IDENTITY;
 }
 
-/* Commands of older mounts, gateways and the command line name their target by path alone. */
+/* Return true if the command names its target by file and directory ids. Older mounts, gateways and
+ * the CLI use the path alone. */
 static inline bool command_has_identity(const struct lock_command *c)
 {
     return c->parent_id != 0;
@@ -73,13 +74,15 @@ bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *
  * path may have used any of the file's names, so all of them stay while it holds or waits. */
 bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n);
 
-/* Does anything stay at the node when the file's name is removed? */
+/* Return true if `n` has a lock-delay, or a hold or waiter that belongs to the name instead of the
+ * file. These stay at `n` when the file is unlinked. */
 bool node_keeps_users(const struct path_node *n);
 
 /* Does any waiter move with the file when it is renamed? */
 bool node_has_moving_waiters(const struct path_node *n);
 
-/* Is a mount waiting here that cannot follow the file to another name? */
+/* Return true if `n` has a flock or fcntl waiter from an older mount, which cannot follow a renamed
+ * file. */
 bool node_has_old_waiters(const struct path_node *n);
 
 /* Move a hold to another lock and report it.  Return: the hold at its new address. */
@@ -92,8 +95,9 @@ void file_waiters_move(struct lock_table *t, struct path_node *from, struct path
  * the hidden directory. */
 void file_lock_vacate(struct lock_table *t, const struct file_name *name);
 
-/* End the lapsed sessions that hold the file at `n`.  Return: true if there were any; the table has
- * then been settled, so the caller must look its nodes up again. */
+/* End the lapsed (expired but resumable) sessions that hold the file at `n`.
+ * Return: true if there were any. settle() has then run and may have freed nodes, so the caller
+ * must look them up again. */
 bool file_evict_lapsed(struct lock_table *t, const struct path_node *n);
 
 /* ---- linked_trees.c: holds at, and tree locks above, the other names of a file ---- */
@@ -132,7 +136,7 @@ void removed_remember(struct lock_table *t, const struct file_name *name);
 
 /* ---- fencing.c ---- */
 
-/* The token under which the table stores the hold that `token` names. */
+/* Map a reissued fencing token to the hold's first token, under which the table stores the hold. */
 uint64_t token_canonical(const struct lock_table *t, uint64_t token);
 
 /* The newest token of a hold; 0 if it still has only its first one. */

@@ -55,7 +55,7 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
             digest_file(t, f, true);
         }
     }
-    /* Only a lease that created the name takes the file along when it ends. */
+    /* The name is unlinked at the end of the lease only if the lease created it. */
     bool is_bound = !table_has_identity(t) || kind_makes((enum lock_kind)h->kind);
     const struct hold *at = h;
     do {
@@ -99,7 +99,8 @@ void file_hold_renumbered(struct lock_table *t, const struct hold *h, uint64_t t
 void file_hold_moved(struct lock_table *t, const struct path_node *from, const struct hold *h)
 {
     struct file_name *name = node_name_of_file(from);
-    /* The second case is the link of an ordinary file by an older mount. */
+    /* Move the name if it is bound to this hold. Also move it for an O_EXCL lease, which an older
+     * mount gets, with an unbound name, when it links an ordinary file. */
     if (name == NULL ||
         (name->hold_token != h->token && !(table_has_identity(t) && h->kind == LOCK_KIND_EXCL)))
         return;

@@ -72,8 +72,8 @@
 /* Highest epoch that is exact in JSON (year 2255). */
 #define LOCK_TOKEN_EPOCH_LIMIT (UINT64_C(1) << 53)
 
-/* The id of a directory that was made by a mkdir lease is this bit and the lease's token, so the id
- * is known before the first entry turns the lease into a directory. */
+/* Flag in directory ids. A directory that replaces a mkdir lease has the id (flag | lease token),
+ * so clients know the id before the first entry turns the lease into a real directory. */
 #define LOCK_LEASE_DIRECTORY (UINT64_C(1) << 59)
 
 /* The operation of a command.  The numbers are part of the wire protocol and never change. */
@@ -177,8 +177,9 @@ enum lock_code {
  * replace an existing file or empty directory. */
 #define LOCK_F_MAKE    UINT32_C(512)
 #define LOCK_F_REPLACE UINT32_C(1024)
-/* With file_id: the lock belongs to the name.  It stays there when the file is removed, and the
- * name is locked if the file is already gone.  WRITE: LOCK_CONFLICT while the name is leased. */
+/* For a command with file_id: lock the path instead of the file. The lock stays at the path when
+ * the file is unlinked, and can be acquired if the file is already gone. A WRITE with this flag
+ * fails with LOCK_CONFLICT while the path is leased. */
 #define LOCK_F_OR_NAME UINT32_C(2048)
 /* ACQUIRE with file_id: lock the file even if it has been removed (else LOCK_NOT_FOUND). */
 #define LOCK_F_REMOVED UINT32_C(4096)
@@ -294,7 +295,8 @@ struct lock_command {
     /* TERM_START: lower bound for new tokens; ignored above LOCK_TOKEN_EPOCH_LIMIT. */
     uint64_t epoch;
     uint32_t level; /* LEVEL: the new feature level; the level never decreases. */
-    /* Identities (resolve.h); 0 means that the path alone counts. */
+    /* File and directory ids that identify the target even after a rename (resolve.h). If they are
+     * 0, the target is found by path alone. */
     uint64_t parent_id;      /* The directory of paths[0]; with an empty path, the target itself. */
     uint64_t parent2_id;     /* LINK, RENAME: the directory of paths[1]. */
     uint64_t file_id;        /* The file that a descriptor refers to, whatever its names are now. */
@@ -377,7 +379,7 @@ struct lock_effect {
     struct bytes path2;
     uint64_t file_id;       /* GRANTED, RENAMED: the file that is locked, or 0. */
     uint64_t fencing_token; /* The newest token of a renamed hold; 0: it is `token`. */
-    bool left; /* ENDED: the lease became an ordinary file together with a linked one. */
+    bool left; /* ENDED: the lease ended with a hard-linked lease, but its file remains. */
     struct bytes owner;
     uint32_t pid;
     uint32_t uid;
@@ -418,8 +420,8 @@ uint64_t lock_next_deadline_ns(const struct lock_table *t);
 /* Return the cluster's feature level (wire/level.h): the newest that every node supports. */
 uint32_t lock_level(const struct lock_table *t);
 
-/* 128 bits over the whole replicated state, kept up to date with every change: equal on all
- * nodes that applied the same index. O(1). */
+/* A 128-bit checksum of the replicated state. It is equal on all nodes that applied the same log
+ * index. Every change updates it, so lock_digest() is O(1). */
 struct lock_digest {
     uint64_t lo;
     uint64_t hi;

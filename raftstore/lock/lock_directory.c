@@ -165,12 +165,12 @@ static void abandon(struct lock_table *t, struct path_node *directory)
          n = next) {
         struct file_name *name = node_name_of_file(n);
         next = entry_tree_from(directory, node_name(n), true);
-        /* A locked file stays until it is unlocked, and keeps the next holder out that long. */
+        /* A locked file stays until it is unlocked. Until then, the next mkdir lease is blocked. */
         if (name != NULL && name->hold_token == 0 &&
             !(table_has_identity(t) && file_is_in_use(t, n)))
             file_name_drop(t, name);
         if (!n->is_directory || lock_has_mkdir_lease(directory_lock(n)))
-            continue; /* Another lease's files are its own. */
+            continue; /* Skip locks, and directories of other mkdir leases. */
         abandon(t, n);
         if (n->directory->n_entries == 0)
             node_remove(t, n);

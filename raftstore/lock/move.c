@@ -31,7 +31,9 @@ static enum lock_code find_new_place(struct op *o, struct hold **io_hold, struct
         if (file_is_held_elsewhere(o->t, (*io_hold)->node))
             return LOCK_CONFLICT; /* That holder would get the name with its old token. */
         struct claim c = hold_claim(*io_hold);
-        /* Another owner may hold a tree above a provisional hold, and must not get a link to it. */
+        /* The lease of a plain empty directory does not block tree locks, so another owner may hold
+         * one above it. A link must therefore be checked against all tree locks, like a new hold.
+         */
         bool may_be_covered =
             o->c->op == LOCK_OP_LINK && hold_is_provisional(*io_hold) && table_is_fair(o->t);
         code = place_admits(ret_place, may_be_covered ? NULL : (*io_hold)->node, &c, &lapsed);

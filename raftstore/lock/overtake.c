@@ -1,22 +1,21 @@
 /* The rule that keeps queueing from causing deadlocks, from LOCK_LEVEL_FAIRNESS on.
  *
- * A request normally queues behind earlier waiters that it conflicts with.  That deadlocks if a
- * holder whom those waiters need is itself waiting for the request, for example as its parent
- * process.  The table cannot see such a dependency, so it relies on time:
+ * A request normally queues behind earlier waiters that it conflicts with. That deadlocks if a
+ * holder that blocks those waiters is itself waiting for the request, for example as its parent
+ * process. The table cannot see such a dependency, so each waiter has a timeout, its patience:
  *
- *     A waiter that one and the same hold has blocked for its whole patience yields until that
- *     hold ends.  Later requests may overtake a waiter that yields.  Its patience then doubles.
+ *     A waiter that a single hold has blocked for its whole patience yields until that hold ends:
+ *     later requests may overtake it.  Its patience then doubles.
  *
- * No deadlock: if no hold is ever released, every waiter that a hold blocks yields for good, so
- * every request that conflicts with no holder is granted.  No starvation: once the patience exceeds
-  * the time for which locks are held, the waiter stops yielding and the holders drain.
+ * No deadlock: if no hold is ever released, every waiter that a hold blocks yields permanently, so
+ * every request that conflicts with no holder is granted. No starvation: once the patience exceeds
+ * the time for which locks are held, the waiter stops yielding and the holders drain.
  *
- * Holders that keep making nested requests never drain, and each patience period stalls them.  A
- * yield therefore also lasts at least as long as the patience has grown.  Such holders then run for
- * about half of the time, and not for one step in each period.
-
+ * Holders that keep making nested requests never drain, and each patience period stalls them. A
+ * yield therefore has a minimum duration, which grows with the patience. Such holders then run for
+ * about half of the time, instead of one step in each period.
  *
- * The waiters are reviewed together, REVIEW_MS after a change and when a patience runs out.  An
+ * All waiters are reviewed together, REVIEW_MS after a change and when a patience expires. An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/tree_lock.h"
@@ -25,7 +24,8 @@
 #define PATIENCE_MS   UINT64_C(1500)
 #define DOUBLINGS_MAX 20u
 
-/* waiter.blocker if the blocking hold was not found: the waiter yields until the next review. */
+/* Value of waiter.blocker if the blocking hold was not found. Later requests may then overtake the
+ * waiter until the next review. */
 #define BLOCKER_UNKNOWN UINT64_MAX
 
 static bool is_in_minimum_yield(const struct lock_table *t, const struct waiter *w)
@@ -172,6 +172,7 @@ void waiters_adopt_overtaking(struct lock_table *t)
         digest_waiter(t, w, false);
         w->flags &= ~WAITER_F_INSIDE;
         digest_waiter(t, w, true);
-        waiter_touch(t, w); /* Provisional directories stop blocking tree locks. */
+        /* From this level on, leases of plain empty directories do not block tree locks. */
+        waiter_touch(t, w);
     }
 }

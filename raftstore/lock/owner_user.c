@@ -12,8 +12,9 @@ static bool is_same_user(void *arg, struct hold *h)
     return h->uid == r->uid || (h->pid == 0 && r->pid == 0);
 }
 
-/* An owner's holds may have different uids, and their order changes when a snapshot is loaded, so
- * every hold in the range is checked. */
+/* Return true if another user holds the requested range under the same owner name. Every hold is
+ * checked, because an owner's holds may have different uids, and their order changes when a
+ * snapshot is loaded. */
 static bool is_held_by_other_user(const struct path_node *lock, const struct acquisition *r)
 {
     return lock != NULL && !own_visit(lock, r->claim.owner, r->claim.start, r->claim.end,

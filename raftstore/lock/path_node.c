@@ -108,7 +108,8 @@ static enum lock_code pass_lock(struct path_node *lock, bool parents, struct pla
     return parents || ret->n_missing == 1 ? LOCK_OK : LOCK_NO_PARENT;
 }
 
-/* An import adds names in order, so comparing with the last entry usually replaces a search. */
+/* Look up a directory entry by name. An import adds names in order, so comparing with the last
+ * entry usually avoids a search. */
 static struct path_node *
 find_entry(const struct lock_table *t, const struct path_node *directory, struct bytes name)
 {
@@ -274,7 +275,7 @@ void node_prune(struct lock_table *t, struct path_node *n)
     }
 }
 
-/* A directory's own lock has the path of that directory. */
+/* Return the node that provides the path of `n`: the directory for its own lock, otherwise `n`. */
 static const struct path_node *named_node(const struct path_node *n)
 {
     return n->name_size == 0 && n->parent != NULL ? n->parent : n;
@@ -287,7 +288,7 @@ const struct lock_table *node_table(const struct path_node *n)
     return n->directory->table;
 }
 
-/* The root is the only node on the way up without a name. */
+/* Return true if the node contributes a component to a path, which the unnamed root does not. */
 static bool is_component(const struct path_node *n)
 {
     return n != NULL && n->name_size > 0;

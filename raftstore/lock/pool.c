@@ -58,7 +58,8 @@ static enum lock_code acquire_one(const struct op *o, unsigned i, uint64_t wait_
     return op_acquire(&single);
 }
 
-/* One waiter cannot queue twice on a lock, or on both a tree lock and a lock in that tree. */
+/* Add a path to `busy` unless it overlaps one that is already there. One waiter cannot queue twice
+ * on a lock, or on both a tree lock and a lock in that tree. */
 static void add_if_independent(struct lock_command *busy, struct bytes path)
 {
     for (unsigned i = 0; i < busy->n_paths; i++) {
@@ -134,7 +135,8 @@ enum lock_code op_acquire_any(struct op *o)
     return code;
 }
 
-/* Is `a` more useful to a caller that wants to know when to try again? */
+/* Return true if conflict `a` is a better retry hint than `b`: its holder expires sooner or, if
+ * neither expiry is known, only `a` names a holder. */
 static bool ends_sooner(const struct lock_result *a, const struct lock_result *b)
 {
     if (a->holder_deadline_ns == 0)
@@ -182,7 +184,7 @@ enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, u
     struct acquisition r = waiter_request(w);
     struct hold *lease;
     r.n_paths = 1;
-    /* A hold that gives less than this request needs cannot be upgraded without waiting again. */
+    /* Fail if the owner's existing hold is weaker than the request: an upgrade would wait again. */
     return !is_owned || own_all_exact(&r, &locks[i]) ||
                    own_lease(locks[i], &r, &lease) == OWN_LEASE_COVERS
                ? LOCK_OK

@@ -79,7 +79,7 @@ struct account *account_of_command(const struct op *o)
     if (c->subject.size > 0) {
         p = prepend(prepend(p, c->subject), bytes_str(SUBJECT_PREFIX));
     } else {
-        /* The default owner of a new file is also 0. */
+        /* UINT32_MAX means "unchanged". Charge uid 0, the default owner of a new file. */
         uint32_t uid = c->uid == UINT32_MAX ? 0 : c->uid;
         do {
             *--p = (char)('0' + uid % 10);
@@ -152,7 +152,8 @@ uint64_t quota_total(const struct lock_table *t, enum lock_resource resource)
     uint64_t quota = quota_of_user(&t->limits, resource);
     if (!table_is_fair(t))
         return quota;
-    /* Holds get a smaller factor: they dominate memory, and a session ends in a single step. */
+    /* The total is a multiple of the quota. The factor is smaller for holds, because they dominate
+     * memory and all holds of a session are released in a single step. */
     bool is_hold = resource == LOCK_RESOURCE_HOLDS || resource == LOCK_RESOURCE_SESSION_HOLDS;
     const struct lock_limits defaults = lock_limits_default();
     uint64_t base = quota_of_user(&defaults, resource);
@@ -166,7 +167,8 @@ static bool fits(const struct lock_table *t, uint64_t amount, uint64_t limit, bo
            (for_lock && table_is_fair(t) && amount - limit <= limit / RESERVE_SHARE);
 }
 
-/* @used: in the whole cluster, or in the session for LOCK_RESOURCE_SESSION_HOLDS. */
+/* Return true if `n` more units of a resource fit the account's quota and the total.
+ * @used: current usage of the cluster, or of the session for LOCK_RESOURCE_SESSION_HOLDS. */
 static bool has_room(struct lock_table *t,
                      const struct account *a,
                      enum lock_resource resource,
@@ -175,8 +177,8 @@ static bool has_room(struct lock_table *t,
                      bool for_lock)
 {
     uint64_t quota = quota_of_user(&t->limits, resource);
-    /* An account's session holds are summed over all its sessions, and each session may have a
-     * full quota of them.  Below the quota there is therefore always room. */
+    /* Allow the request if `used` alone stays within one quota. For session holds, this gives each
+     * session a full quota, although the account sums the holds of all its sessions. */
     if (fits(t, used + n, quota, for_lock))
         return true;
     if (a != NULL && !fits(t, a->used[resource] + n, quota, for_lock)) {
@@ -251,7 +253,8 @@ struct lock_quota_view lock_quota(const struct lock_table *t, enum lock_resource
 
 /* ---- Consistency ---- */
 
-/* `sum` is an otherwise empty table whose accounts collect the usage that the objects imply. */
+/* Add `n` to the recomputed usage of account `a`, for the consistency check.
+ * @sum: an otherwise empty table whose accounts collect the recomputed usage. */
 static void
 recount(struct lock_table *sum, const struct account *a, enum lock_resource resource, uint64_t n)
 {

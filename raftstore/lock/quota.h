@@ -46,7 +46,8 @@ uint64_t quota_total(const struct lock_table *t, enum lock_resource resource);
  * @for_lock: the resource is needed by a lock, so the request may use the reserve above the quota
  *            and above the total. */
 
-/* @s: the session that the holds are bound to or wait on; NULL for leases. */
+/* Return true if the quotas allow `n` more holds.
+ * @s: the session that the holds are bound to or wait on; NULL for leases. */
 bool room_for_holds(struct lock_table *t,
                     const struct account *a,
                     const struct session *s,
@@ -55,7 +56,7 @@ bool room_for_files(struct lock_table *t, const struct account *a, uint64_t n, b
 bool room_for_file_bytes(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
 bool room_for_directories(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
 
-/* Can the current command create `n` directories on the way to a place? */
+/* Return true if the quotas allow the current command to create `n` parent directories for `p`. */
 bool room_for_parents(struct lock_table *t, const struct place *p, uint64_t n, bool for_lock);
 
 #endif

@@ -19,8 +19,8 @@ static const char *last_slash(struct bytes path)
     return size > 0 ? text + size - 1 : NULL;
 }
 
-/* The last component of `path` in the directory with this id.  An empty path names the directory
- * itself. */
+/* Build the current path of the last component of `path` in the directory `parent_id`. An empty
+ * path names the directory itself. */
 static enum lock_code locate_name(const struct lock_table *t,
                                   struct bytes path,
                                   uint64_t parent_id,
@@ -77,8 +77,8 @@ static enum lock_code locate(const struct lock_table *t,
     const struct path_node *named = code == LOCK_OK ? node_find(t, *ret_path) : NULL;
     if (named != NULL && !named->is_directory && node_file_id(named) == target->file_id)
         return LOCK_OK;
-    /* Holds that belong to the name stay there when the file is removed, so their owner's requests
-     * do too. */
+    /* A hold on the path stays there when the file is unlinked, so resolve its owner's requests to
+     * that path too. */
     if (owner_is_at(named, target->owner)) {
         *ret_location = AT_FORMER_NAME;
         return LOCK_OK;
@@ -115,7 +115,8 @@ struct resolver {
     struct lock_resolved *storage;
 };
 
-/* Most commands need no change, so they are not copied. */
+/* Return a modifiable copy of the command. It is made on first use, because most commands need no
+ * change. */
 static struct lock_command *writable(struct resolver *r)
 {
     if (r->c != &r->storage->command) {
@@ -200,8 +201,9 @@ static enum lock_code resolve_link(struct resolver *r, unsigned i)
     const struct path_node *home = lock_of_link(r, n);
     if (home == n)
         return LOCK_OK;
-    /* An older mount recognizes its locks by path, and a lease takes its name along when it ends,
-     * which would strand a waiter that knows only another name. */
+    /* Refuse to redirect a path-only ACQUIRE to another hard link in two cases. An older mount
+     * recognizes its flock and fcntl locks by path. A lease that created its name unlinks it when
+     * it ends, which would strand a waiter that knows only another name. */
     if (c->op == LOCK_OP_ACQUIRE && !command_has_identity(c) &&
         (kind_is_advisory(c->kind) || node_is_created_lease(home))) {
         if (command_is_pool(c))

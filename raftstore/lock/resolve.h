@@ -33,7 +33,7 @@ struct lock_target {
     uint64_t parent_id;
     uint64_t file_id;
     struct bytes owner;
-    bool or_name; /* LOCK_F_OR_NAME. */
+    bool or_name; /* Look up the path if the file is gone, as with LOCK_F_OR_NAME. */
 };
 
 /* Find the current path of a target.  For a removed file this is the path of its lock, which

@@ -118,8 +118,8 @@ bool lease_file_has_room(struct lock_table *t, const struct hold *h);
  * @text: contents of a new file; dropped if they exceed a limit. */
 void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes text);
 
-/* The file with this id was removed from a node whose leases stay.  A file that they write later
- * needs a new id, because descriptors may still refer to the removed one. */
+/* Record that file `id` was unlinked from `n` while leases remain there. If those leases later
+ * write a file, it gets a new id, because descriptors may still refer to the unlinked one. */
 void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id);
 
 /* Update the file name bound to a hold after the hold ended, got a new token, or moved. */
@@ -155,7 +155,8 @@ bool target_is_directory(const struct op *o, const struct file_target *at);
 /* Does the target belong to a lease that the command does not name? */
 bool target_is_leased(const struct file_target *at);
 
-/* Is the target locked, or an entry of a lock directory?  Then it may use the reserve. */
+/* Return true if the target is locked or is inside a mkdir lease's directory. Such a file may use
+ * the reserve above the quota. */
 bool target_is_locked(const struct file_target *at);
 
 /* The account that pays for the target's file, which need not exist yet. */

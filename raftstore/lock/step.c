@@ -34,7 +34,8 @@ void lock_table_mute(struct lock_table *t, bool mute)
         t->digest = digest_sum(t);
 }
 
-/* Depth first; a path is at most LOCK_COMPONENTS_MAX deep, a directory's tree is balanced. */
+/* Free a subtree recursively. The depth is bounded, because a path has at most LOCK_COMPONENTS_MAX
+ * components and each directory's tree is balanced. */
 static void free_tree(struct path_node *n)
 {
     if (n == NULL)
@@ -172,7 +173,7 @@ static bool has_ended(const struct op *o, const struct kept *k)
 {
     const struct lock_command *c = o->c;
     unsigned n = c->op == LOCK_OP_ACQUIRE ? c->n_paths : 1;
-    /* A WRITE returns a file id. */
+    /* The token in a WRITE's result is a file id, so there is no hold to check. */
     if (k->code != LOCK_OK || k->token == 0 || c->op == LOCK_OP_WRITE)
         return false;
     for (unsigned i = 0; i < n; i++) {

@@ -55,7 +55,7 @@ static inline uint64_t session_count(uint64_t session_id)
 #define WAITER_F_OF_FILE  (WAITER_F_IDENTITY | WAITER_F_FOLLOWS | WAITER_F_REMOVED)
 
 #define WAITER_F_ANY    UINT32_C(0x02000000) /* Needs only one of its paths (pool.c). */
-#define WAITER_F_YIELDS UINT32_C(0x01000000) /* Set while waiting; see waiter_yields(). */
+#define WAITER_F_YIELDS UINT32_C(0x01000000) /* May be overtaken; see waiter_yields(). */
 
 #define LOCK_REMOVED_DIRECTORY_ID UINT64_C(0) /* Parent of the locks of removed files. */
 
@@ -137,7 +137,7 @@ struct path_node {
 struct covered {
     size_t n_holds;
     size_t n_exclusive;   /* Exclusive holds, including semaphore slots. */
-    size_t n_lapsed;      /* Holds of lapsed sessions. */
+    size_t n_lapsed;      /* Holds of expired but resumable sessions. */
     size_t n_provisional; /* Holds for which hold_is_provisional() is true. */
     size_t n_provisional_exclusive;
     size_t n_delays;
@@ -155,7 +155,7 @@ LIST_HEAD(awaited_list, awaited);
 struct directory {
     RB_ENTRY(directory) entry; /* By id. */
     struct path_node *node;
-    uint64_t mtime_ns; /* Wall clock, as set by utimes(2); 0: changed_ns counts. */
+    uint64_t mtime_ns; /* Wall clock time set by utimes(2); 0 = use changed_ns. */
     uint64_t id;
     uint64_t changed_ns;
     size_t n_entries;
@@ -250,8 +250,10 @@ struct waiter {
     uint64_t end;
     uint64_t convert_token; /* Token of the hold to convert; 0 for an ACQUIRE. */
     uint64_t mark;          /* Last deadlock search that visited it; unused with an agent. */
-    uint64_t blocker;       /* The token of the hold that its patience is measured against, or 0. */
-    uint64_t yield_ns;      /* When that patience, or else the minimum yield, ends. */
+    uint64_t blocker; /* Token of the hold whose blocking time is measured (overtake.c), or 0. */
+    /* When later requests may start to overtake this waiter; if they already may, the earliest time
+     * at which that stops. */
+    uint64_t yield_ns;
     struct account *account; /* Quota account, or NULL. */
     struct session *session;
     struct agent *agent;               /* For deadlock detection; may be NULL. */
@@ -270,7 +272,7 @@ struct waiter {
     uint32_t gid;
     uint32_t perm;
     uint32_t n_paths;
-    uint32_t n_yields; /* How often its patience has doubled. */
+    uint32_t n_yields; /* How often the delay before it can be overtaken has doubled. */
     uint16_t note_size;
     uint8_t owner_size;
     bool exclusive;
@@ -656,7 +658,7 @@ static inline bool kind_is_posix(enum lock_kind kind)
 {
     return kind == LOCK_KIND_POSIX || kind == LOCK_KIND_OFD;
 }
-/* flock(2) and fcntl(2), as opposed to leases and the API. */
+/* Return true for flock(2) and fcntl(2) locks. */
 static inline bool kind_is_advisory(enum lock_kind kind)
 {
     return kind == LOCK_KIND_FLOCK || kind_is_posix(kind);
@@ -666,8 +668,9 @@ static inline bool kind_is_directory(enum lock_kind kind)
 {
     return kind == LOCK_KIND_MKDIR || kind == LOCK_KIND_DIRECTORY;
 }
-/* The lease of an empty directory that mkdir(2) created under an ordinary name.  Such a directory
- * is rarely meant as a lock, so from LOCK_LEVEL_FAIRNESS on it does not block tree locks. */
+/* Return true for the lease of an empty directory that mkdir(2) created under a name that is not a
+ * lock name. Such a directory is rarely meant as a lock, so from LOCK_LEVEL_FAIRNESS on it does not
+ * block tree locks. */
 static inline bool hold_is_provisional(const struct hold *h)
 {
     return h->kind == LOCK_KIND_DIRECTORY;
@@ -826,16 +829,18 @@ bool claim_wants(const struct claim *c, const struct hold *h);
 
 /* May later requests overtake this waiter? */
 bool waiter_yields(const struct waiter *w);
-/* Stop yielding to a hold that still exists but no longer blocks the waiter. */
+/* Stop letting later requests overtake a waiter if the hold that caused this still exists but no
+ * longer blocks the waiter. */
 void waiter_recheck_yield(struct lock_table *t, struct waiter *w);
-void waiters_review_soon(struct lock_table *t);      /* Holds or waiters may have changed. */
-void waiters_review(struct lock_table *t);           /* t->review_ns has passed. */
+void waiters_review_soon(struct lock_table *t);      /* Schedule waiters_review(). */
+void waiters_review(struct lock_table *t);           /* Update which waiters may be overtaken. */
 void waiters_adopt_overtaking(struct lock_table *t); /* The level rose to LOCK_LEVEL_FAIRNESS. */
 bool waiter_patience_valid(const struct waiter *w);
 
 /* owner_user.c */
 
-/* Does another user hold the lock at this place, or a tree above it, under the request's owner? */
+/* Return true if another user holds the lock at `p`, or a tree lock above it, under the same owner
+ * name as the request. */
 bool owner_is_other_user(const struct lock_table *t,
                          const struct place *p,
                          const struct acquisition *r);

@@ -9,8 +9,9 @@
 #define SEGMENT        512 /* Buckets per allocation. */
 #define TOGETHER_SHIFT 3   /* Runs of 2^3 consecutive tokens use adjacent buckets. */
 
-/* Tokens are sequential, so adjacent buckets save cache misses.  The runs are short so that a
- * client that keeps every n-th lock does not cause long chains. */
+/* Return a token's bucket index. Tokens are sequential, so runs of them use adjacent buckets to
+ * save cache misses. The runs are short so that a client that keeps every n-th lock does not cause
+ * long chains. */
 static size_t bucket_of(const struct token_index *x, uint64_t token)
 {
     uint64_t hash = digest_fold(token >> TOGETHER_SHIFT, UINT64_C(0x9e3779b97f4a7c15));
@@ -62,7 +63,8 @@ static void grow(struct token_index *x)
         x->base *= 2;
 }
 
-/* Splitting empty buckets is cheap.  Splitting full ones costs a cache miss for each hold. */
+/* Grow the index in advance for `n_holds` holds. Splitting empty buckets is cheap, whereas
+ * splitting full ones costs a cache miss for each hold. */
 void tokens_reserve(struct token_index *x, size_t n_holds)
 {
     while (2 * x->n_buckets < n_holds)

@@ -37,10 +37,11 @@ static inline struct path_node *node_covering(const struct path_node *lock)
 
 /* The position of an existing or future lock relative to tree locks and hard links. */
 struct around {
-    const struct path_node *above;  /* node_covering() */
+    const struct path_node *above;  /* Nearest directory whose tree lock would cover the lock. */
     const struct path_node *below;  /* For a tree lock, its directory; else NULL. */
     const struct path_node *linked; /* The lock, if its file has other names; else NULL. */
-    bool skips_leases;              /* The request ends or joins the leases on those names. */
+    /* Ignore leases on the file's other names: the request ends or joins them. */
+    bool skips_leases;
 };
 struct around node_around(const struct path_node *lock);
 struct around place_around(const struct place *p);
@@ -120,12 +121,12 @@ RB_PROTOTYPE(grant_candidate_tree, waiter, candidate_entry, numbers_order)
 void awaited_enter(struct path_node *lock);
 void awaited_leave(struct path_node *lock);
 
-/* WAITER_F_KNOWN if the request's owner holds or awaits a tree above the place, else 0. */
+/* Return WAITER_F_KNOWN if the request's owner holds or waits for a tree lock above `p`, else 0. */
 uint32_t around_priority_flags(const struct place *p, const struct acquisition *r);
 
-/* Does the caller appear to hold another lock in an awaited tree above the place?
- *
- * @own: a hold that the client names as the caller's; NULL: none. */
+/* Return true if a tree lock above `p` has waiters and the requester appears to hold another lock
+ * in that tree.
+ * @own: a hold that the client reports as the requester's, or NULL. */
 bool around_is_inside(const struct place *p, const struct acquisition *r, const struct hold *own);
 
 /* Does a tree lock above this position have waiters? */
@@ -155,7 +156,8 @@ struct obstacles {
 /* Visit what blocks a waiter.  Return: false if a callback or the limit stopped the walk. */
 bool obstacles_visit(const struct obstacles *o, const struct waiter *w, const struct around *x);
 
-/* Does a waiter above or below need this hold of an expired session? */
+/* Return true if a waiter above or below the lock of `h`, a hold of an expired session, needs `h`
+ * to be released. */
 bool around_awaits(const struct hold *h);
 
 /* Mark the waiters above and below a changed lock for a recheck by settle(). */

@@ -44,8 +44,8 @@ static struct lock_hold_view view_hold(const struct lock_table *t, const struct 
     };
 }
 
-/* The node whose holds and waiters are shown at `n`.  All names of a file show its one lock, but a
- * lease is shown only at the name that it created. */
+/* Return the node whose holds and waiters are reported for `n`. All hard links of a file show its
+ * one lock, but a lease is shown only at the name that it created. */
 static const struct path_node *shown_lock(const struct path_node *n)
 {
     const struct file_name *name = n != NULL ? node_name_of_file(n) : NULL;

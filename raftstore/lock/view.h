@@ -80,13 +80,13 @@ struct lock_node_view {
     bool implicit;            /* DIRECTORY: from LOCK_F_PARENTS; removed with its last entry. */
     uint32_t uid, gid, perm;  /* DIRECTORY. */
     uint64_t changed_ns; /* DIRECTORY: cluster time of its last change of entries or attributes. */
-    uint64_t mtime_ns;   /* DIRECTORY: wall clock, as set by utimes(2); 0: changed_ns counts. */
+    uint64_t mtime_ns;   /* DIRECTORY: wall clock time set by utimes(2); 0 = use changed_ns. */
     size_t n_children;   /* DIRECTORY. */
     size_t n_holds;      /* Holds of the lock, or of a directory's own lock. */
     size_t n_waiters;    /* Waiters of the lock, or of a directory's own lock. */
     struct lock_file_view file; /* LOCK: the small file, which may exist without holds. */
     uint64_t delay_until_ns;    /* End of a lock-delay, or 0. */
-    const void *opaque;         /* For lock_node_hold() and lock_node_waiter(). */
+    const void *opaque;         /* For lock_node_hold() and lock_node_waiters(). */
 };
 
 /* Look a path up; the empty path is the root directory.  An invalid path is NONE. */
@@ -134,11 +134,12 @@ void lock_holds_around(const struct lock_table *t,
                                      const struct lock_hold_view *h), /* false: stop. */
                        void *arg);
 
-/* Find the path that a command with LOCK_F_ANYWHERE uses for a small file that is not at the
- * command's own path.  Return: false if no file has this id. */
+/* Find a current path of a small file by its id. A command with LOCK_F_ANYWHERE acts on this path
+ * if the file is not at the path in the command.
+ * Return: false if no file has this id. */
 bool lock_find_file(const struct lock_table *t, uint64_t file_id, struct bytes *ret_path);
 
-/* Is this the path that lock_locate() gives for a removed file? */
+/* Return true for "/removed/ID", the path that lock_locate() returns for an unlinked file. */
 bool lock_path_is_removed(struct bytes path);
 
 /* The last contents and path of a file that was removed recently.  Each node remembers only the
@@ -181,7 +182,7 @@ struct lock_session_view {
     struct bytes host;
 };
 
-/* Return: false when there is no such session. */
+/* Look up a session by id. Return: false if there is no such session. */
 bool lock_find_session(const struct lock_table *t,
                        uint64_t session_id,
                        struct lock_session_view *ret);
@@ -221,7 +222,8 @@ struct lock_counts {
 };
 struct lock_counts lock_counts(const struct lock_table *t);
 
-/* The limits as they were configured: from LOCK_LEVEL_FAIRNESS on, with the quotas of a user. */
+/* Return the limits as configured. From LOCK_LEVEL_FAIRNESS on, those that correspond to a
+ * lock_resource are per-user quotas instead of cluster totals. */
 struct lock_limits lock_configured_limits(const struct lock_table *t);
 
 #define LOCK_TOP_USERS 3u

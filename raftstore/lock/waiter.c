@@ -194,7 +194,7 @@ void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code)
         e->waited = true;
     }
     digest_waiter(t, w, false);
-    /* A waiter that yields has kept no other waiter back, so the queue needs no scan. */
+    /* A waiter that may be overtaken blocks no other waiter, so its removal needs no queue scan. */
     bool yields = waiter_yields(w);
     waiter_dequeue(t, w);
     for (unsigned i = 0; i < w->n_paths; i++)
