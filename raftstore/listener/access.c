@@ -103,8 +103,9 @@ static enum access_decision authorize_open(const struct access *a,
     return a->identity->kind == IDENTITY_MOUNT ? ACCESS_YES : ACCESS_YES_HOST;
 }
 
-/* Check that the command's session belongs to the client. A ready leader has applied every session
- * that a client can know of; a leader that is not ready defers the decision. */
+/* Check that the command's session belongs to the client. A new leader defers the decision until it
+ * has applied all entries of earlier terms, because only then does it have every session that a
+ * client can know of. */
 static enum access_decision authorize_session(struct access *a,
                                               const struct access_state *state,
                                               const struct lock_command *c,
@@ -152,8 +153,8 @@ static bool own_visit(void *arg, const struct lock_hold_view *h)
     return !s->foreign;
 }
 
-/* Does a command name only holds of the client's own sessions?  A client may release those even if
- * the policy has changed, because they would otherwise block other clients. */
+/* Return true if a command names only holds of the client's own sessions. A client may release
+ * those even if the policy has changed, because they would otherwise block other clients. */
 static bool names_own_hold(struct access *a,
                            const struct access_state *state,
                            const struct lock_command *c,
@@ -193,7 +194,8 @@ static enum access_decision authorize_hold(struct access *a,
         yes = ACCESS_YES_BOUND;
     }
     path = access_rule_path(state->table, path, hint);
-    /* No rule can name a removed file whose last path is unknown, so its holder keeps control. */
+    /* Owning the hold is sufficient for a release. It is also sufficient for a removed file whose
+     * last path is unknown, because no policy rule can name that file. */
     bool own_suffices =
         c->op == LOCK_OP_RELEASE || (c->op != LOCK_OP_BREAK && lock_path_is_removed(path));
     if (!allows(a, verb, path) &&
@@ -206,8 +208,9 @@ static enum access_decision authorize_hold(struct access *a,
     return rest == ACCESS_YES ? yes : rest;
 }
 
-/* Authorize a command on a small file. A file named by id is checked at its current path. If the id
- * is also a lease's token, the hold takes precedence, as it does in the lock table. */
+/* Authorize a command on a small file (a file with stored contents rather than a lock). A file
+ * named by id is checked at its current path. If the id is also a lease's token, the hold takes
+ * precedence, as it does in the lock table. */
 static enum access_decision authorize_file(struct access *a,
                                            const struct access_state *state,
                                            const struct lock_command *c,
@@ -276,8 +279,9 @@ static enum access_decision authorize_resolved(struct access *a,
     }
 }
 
-/* Resolution sends an acquire of a hard link to the name at which the file is locked now.  That
- * name can change before the command is applied, so the requested name must be allowed too.
+/* Authorize the names that an acquire requested, in addition to those it resolves to. An acquire of
+ * a hard link resolves to the name at which the file is currently locked. That name can change
+ * before the command is applied, so the requested name must be allowed too.
  *
  * @buffer: LOCK_PATH_BYTES_MAX bytes, into which the denial may point. */
 static enum access_decision authorize_requested_names(const struct access *a,
@@ -297,8 +301,9 @@ static enum access_decision authorize_requested_names(const struct access *a,
     return no(ret_denial, POLICY_ACQUIRE, path);
 }
 
-/* A command whose identities do not resolve must not enter the log.  Ids can be guessed, and an
- * entry ahead of the command could create the target in a place that was never checked. */
+/* Reject a command whose file or directory ids do not resolve, with result `code`. Such a command
+ * must not enter the log: ids can be guessed, and an entry ahead of the command could create the
+ * target at a path that was never checked. */
 static enum access_decision unresolved(enum lock_code code, struct access_denial *ret_denial)
 {
     *ret_denial = (struct access_denial){.code = code};
@@ -325,7 +330,8 @@ static enum access_decision resolve_and_authorize(struct access *a,
         access_denial_resolved(ret_denial, c->paths, c->n_paths);
     if (decision != ACCESS_YES_BOUND || c->parent_id == 0)
         return decision;
-    struct lock_command bound = *c; /* Without the flag, the parent must exist. */
+    /* Without LOCK_F_ANYWHERE, the parent directory must exist, so resolve the command again. */
+    struct lock_command bound = *c;
     bound.flags &= ~LOCK_F_ANYWHERE;
     code = lock_resolve(state->table, &bound, &storage, &resolved);
     return code == LOCK_OK ? decision : unresolved(code, ret_denial);
@@ -341,8 +347,9 @@ static enum access_decision by_policy(struct access *a,
     enum access_decision decision = authorize_session(a, state, c, ret_denial);
     if (decision != ACCESS_YES)
         return decision;
-    /* The first attempt was authorized. Denying the retry would hide its result: a waiter could be
-     * granted a lock after receiving a denial. */
+    /* Allow a retry of a command that was already applied, because its first attempt was
+     * authorized. Denying the retry would hide its result: a waiter could be granted a lock after
+     * receiving a denial. */
     if (lock_is_repeated(state->table, c->session_id, c->seq))
         return ACCESS_YES;
     if (c->op == LOCK_OP_SESSION_KEEPALIVE || c->op == LOCK_OP_SESSION_CLOSE ||

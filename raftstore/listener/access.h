@@ -65,8 +65,8 @@
 
 /* Authorization state of one client connection. */
 struct access {
-    /* NULL allows everything: plaintext TCP, or a Unix socket that only the node's user can open.
-     */
+    /* The client's certificate. NULL allows everything: the client uses plaintext TCP, or a Unix
+     * socket that only the node's user can open. */
     const struct identity *identity;
     struct access_rights *rights; /* NULL if no policy is configured. */
     uint64_t session_id;          /* Cached id of a session that the client owns; 0 = none. */
@@ -91,7 +91,9 @@ struct access_denial {
     enum policy_verb verb; /* The denied operation. */
     struct bytes path;     /* The denied path; borrowed from the request or the lock table. */
     bool is_secret;        /* `path` was found by token and must not be revealed to the client. */
-    bool is_resolved; /* `path` was resolved from an identity or link and must not be revealed. */
+    /* `path` was resolved from a file id, directory id or hard link, and must not be revealed to
+     * the client. */
+    bool is_resolved;
     enum lock_code code;                    /* With ACCESS_UNRESOLVED: the result to send. */
     char path_storage[LOCK_PATH_BYTES_MAX]; /* Holds `path` if is_resolved. */
 };
@@ -108,13 +110,14 @@ enum access_decision {
     ACCESS_UNRESOLVED, /* The target does not exist: respond with ret_denial->code. */
 };
 
-/* The path that the rules apply to.  This is `path` itself, except for the lock of a removed file:
- * then it is the file's last path if this node remembers it, or else `hint` unless that is empty.
- * The result is valid until the table changes. */
+/* Return the path against which policy rules are checked. This is `path` itself, except for the
+ * lock of a removed file: then it is the file's last path if this node remembers it, or else `hint`
+ * unless that is empty. The result is valid until the table changes. */
 struct bytes access_rule_path(const struct lock_table *table, struct bytes path, struct bytes hint);
 
-/* Complete a denial whose path may be a temporary result of resolution.  Unless it is one of the
- * `n` paths that the client gave, copy it into the denial and hide it from the client. */
+/* Protect the path of a denial if the node derived it from an id or link. Unless it is one of the
+ * `n` paths in `given`, which the client sent, copy it into the denial (it may be in temporary
+ * storage) and hide it from the client. */
 void access_denial_resolved(struct access_denial *denial, const struct bytes *given, unsigned n);
 
 /* Authorize a command. With a policy, a node that is not the leader allows every command, because
@@ -142,9 +145,9 @@ bool access_sees(const struct access *a, struct bytes path, bool is_directory);
 /* Return true if the client may read `path`, including a directory's entry count. */
 bool access_reads(const struct access *a, struct bytes path);
 
-/* Like lock_list() and lock_list_prefix(), with the same cursors, but limited to what the client
- * may see. The cost depends on the visible entries and the policy's paths, not on the hidden
- * entries. The visitor of access_list() must call access_sees() itself. */
+/* List a directory or a path prefix, limited to what the client may see. Cursors work as in
+ * lock_list() and lock_list_prefix(). The cost depends on the visible entries and the policy's
+ * paths, not on the hidden entries. The visitor of access_list() must call access_sees() itself. */
 enum lock_code access_list(const struct access *a,
                            const struct lock_table *table,
                            struct bytes directory,

@@ -90,7 +90,8 @@ static enum access_decision authorize_target(const struct access *a,
     struct lock_target target = {hint, q->parent_id, q->file_id, pack_bytes(q->owner), q->or_name};
     char buffer[LOCK_PATH_BYTES_MAX];
     if (q->parent_id != 0 || q->file_id != 0 || lock_path_is_removed(hint)) {
-        /* Without a table the query is rechecked later; without a target it reveals nothing. */
+        /* Allow the query if there is no table yet, because it is checked again after the read, or
+         * if its target does not exist, because the response then reveals nothing. */
         if (table == NULL || lock_locate(table, &target, buffer, &path) != LOCK_OK)
             return ACCESS_YES;
         path = access_rule_path(table, path, hint);

@@ -1,10 +1,11 @@
-/* The path by which the policy checks a request that names its target by identity. */
+/* Determine the path that the access policy checks when a request names its target by file or
+ * directory id. */
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/resolve.h"
 
 #include <string.h>
 
-/* The file id is the last component of the path of a removed file's lock. */
+/* Return the file id from the lock path of a removed file. The id is the last component. */
 static uint64_t removed_file_id(struct bytes path)
 {
     const char *end = (const char *)path.data + path.size;

@@ -161,7 +161,7 @@ ring_add(struct events *e, uint64_t index, uint64_t stamp_ns, const struct lock_
     e->n_records++;
 }
 
-/* The effect of a record, with pointers into the record. */
+/* Return the effect stored in a record, with its paths and owner pointing into the record. */
 static struct lock_effect record_effect(const struct event_record *r)
 {
     struct lock_effect f = r->effect;

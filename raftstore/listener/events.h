@@ -23,7 +23,7 @@ struct events;
 
 /* A subscriber to events. The caller allocates it and zeroes it before first use. */
 struct events_sub {
-    uint64_t session_id;    /* 0 = none. */
+    uint64_t session_id;    /* Session whose events are delivered; 0 = none. */
     struct bytes *prefixes; /* The array and each prefix are owned. */
     unsigned n_prefixes;
     uint64_t after_index; /* Only events after this log index are delivered. */

@@ -2,7 +2,8 @@
 
 #include <string.h>
 
-/* Values below 8 have a bucket each; above, eight buckets for each power of two. */
+/* Return the bucket index for a value. Values below 8 have a bucket each; above that, each power of
+ * two has eight buckets. */
 static unsigned bucket_of(uint64_t value)
 {
     if (value < 8)

@@ -9,7 +9,8 @@
 #define LOOKS_MAX 64u   /* Maximum number of holds examined for one try-lock. */
 #define TRIES_MAX 4096u /* Limit on deferred try-locks; further ones are submitted directly. */
 
-/* A non-blocking acquire that is deferred until a probe completes. */
+/* A non-blocking acquire that is deferred while the leader asks the conflicting holder whether it
+ * still uses the lock. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
     uint64_t request_id;
@@ -72,7 +73,8 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
     return visit_hold_at(arg, s->command->paths[0], h);
 }
 
-/* Return the connection to probe about a hold, or NULL if the lock table alone decides. */
+/* Return the connection of the client to ask whether it still uses hold `h`, or NULL if the lock
+ * table alone decides. */
 static struct conn *holder_of(const struct listener *l,
                               const struct lock_hold_view *h,
                               const struct lock_command *command)
@@ -118,7 +120,8 @@ static struct bytes keep(struct bytes b)
     return bytes_of(xmemdup(b.data, b.size), b.size);
 }
 
-/* Find or create the probe for a path and owner. Return NULL if the client has HOLDER_PROBE_MAX. */
+/* Find or create the probe for a path and owner. Return NULL if the client already has
+ * HOLDER_PROBE_MAX probes in flight. */
 static struct holder_probe *
 probe_get(struct conn *holder, struct bytes path, const struct lock_hold_view *h)
 {
@@ -144,7 +147,7 @@ probe_get(struct conn *holder, struct bytes path, const struct lock_hold_view *h
     return q;
 }
 
-/* Unlink and free a probe. The caller must already have taken its try-locks. */
+/* Unlink and free a probe. The caller must already have removed the acquires that wait for it. */
 static void probe_free(struct holder_probe *q)
 {
     TAILQ_REMOVE(&q->holder->listener->probes, q, link);

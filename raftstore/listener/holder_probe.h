@@ -45,7 +45,8 @@ struct holder_probe;
 LIST_HEAD(holder_probe_list, holder_probe);   /* Probes to one client. */
 TAILQ_HEAD(holder_probe_queue, holder_probe); /* All probes, oldest first. */
 
-/* Defer an authorized command if it is a try-lock whose conflicting holder must be probed.
+/* Defer an authorized non-blocking acquire if the conflicting holder must first be asked whether it
+ * still uses the lock.
  *
  * @packed: the encoded command; copied.
  * Return: true if the command was deferred and will be submitted later. */
@@ -54,8 +55,8 @@ bool holder_probe_defer(struct listener *l,
                         const struct lock_command *command,
                         struct bytes packed);
 
-/* Handle a RENEW that responds to a probe. If this returns true, the caller must not submit the
- * command. */
+/* Handle a RENEW with which a holder confirms that it still uses a probed lock. Return true if
+ * `command` is such a response; the caller must then not submit it. */
 bool holder_probe_confirmed(struct conn *c, const struct lock_command *command);
 
 /* Resume the deferred try-locks if `command`, which was just submitted, releases a probed hold. */

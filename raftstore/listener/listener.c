@@ -20,7 +20,8 @@ static void requests_orphan(struct conn *c)
     }
 }
 
-/* The client retries these requests, like those that are still in the socket. */
+/* Discard the queued requests of a closing connection. The client retries them, as it does the
+ * requests that were still in the socket. */
 static void discard_queued(struct conn *c)
 {
     struct scheduled *q;
@@ -80,7 +81,7 @@ static bool conn_is_slow(struct conn *c)
 
 struct buf *conn_out(struct conn *c)
 {
-    /* Schedules the flush, which closes a doomed connection. */
+    /* stream_out() also schedules a flush, which closes the connection if it is marked `doomed`. */
     struct buf *out = stream_out(c->stream);
     if (c->doomed)
         return NULL;

@@ -30,13 +30,15 @@
 #define LISTENER_REQUESTS_MAX    16384u               /* In flight per connection and kind. */
 #define LISTENER_OUTPUT_MAX      (16u * 1024 * 1024)  /* Unread output per client. */
 #define LISTENER_OUTPUT_TOTAL    (256u * 1024 * 1024) /* Unread output of all clients. */
-/* Limit for a stalled client once LISTENER_OUTPUT_TOTAL is exceeded. */
+/* Limit on one client's unread output once the total exceeds LISTENER_OUTPUT_TOTAL. */
 #define LISTENER_OUTPUT_FAIR (64u * 1024)
-#define LISTENER_WINDOW      1024u /* Commands in the replica; the same number of reads. */
-#define LISTENER_HELLO_MS    UINT64_C(5000)
+/* Limit on commands in flight in the replica. Reads have a separate limit of the same size. */
+#define LISTENER_WINDOW   1024u
+#define LISTENER_HELLO_MS UINT64_C(5000)
 
-/* How long a request may wait for room in the window.  The limit for commands is short because it
- * also bounds the delay of a renewal or release behind them.  Reads must outlast an election. */
+/* How long a request may be queued before it is passed to the replica. The limit for commands is
+ * short because it also bounds the delay of a renewal or release behind them. The limit for reads
+ * must outlast an election. */
 #define LISTENER_COMMAND_WAIT_NS (100 * NS_PER_MS)
 #define LISTENER_READ_WAIT_NS    (5 * NS_PER_S)
 
@@ -184,7 +186,8 @@ struct listener_stats {
 };
 struct listener_stats listener_stats(const struct listener *l);
 
-/* Like listener_stats(), but cheaper because it omits the percentiles. */
+/* Return the listener's statistics without the latency percentiles, which are expensive to compute.
+ */
 struct listener_stats listener_basic_stats(const struct listener *l);
 
 unsigned listener_connections_max(const struct listener *l);

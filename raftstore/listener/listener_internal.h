@@ -45,7 +45,7 @@ struct conn {
     struct buf events;      /* Encoded events for the next Events frame. */
     uint64_t chunk_request; /* Request whose snapshot chunk is being sent; 0 = none. */
     size_t counted;         /* This connection's share of listener.output_bytes. */
-    bool is_old_mount;      /* A mount that does not know LOCK_LEVEL_IDENTITY. */
+    bool is_old_mount;      /* The client is a mount that predates LOCK_LEVEL_IDENTITY. */
     char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* Host name from the old mount's hello. */
 };
 
@@ -74,7 +74,7 @@ struct listener {
     struct conn_list fresh; /* Connections without a hello, oldest first. */
     struct conn_list conns;
     struct holder_probe_queue probes;
-    unsigned n_tries; /* Try-locks that are deferred for holder probes. */
+    unsigned n_tries; /* Number of non-blocking acquires deferred by holder_probe_defer(). */
     unsigned n_conns;
     size_t output_bytes; /* Unread output of all clients, as last measured. */
     bool draining;
@@ -122,8 +122,9 @@ enum old_mount_verdict { OLD_MOUNT_ALLOW, OLD_MOUNT_REFUSE, OLD_MOUNT_RETRY };
 
 void old_mount_note_hello(struct conn *c, const Hf__ClientHello *hello);
 
-/* Check whether a command would rename a directory that an older mount may be using.  The caller's
- * session_id must be that of the command.  A refusal is logged. */
+/* Check whether a command would rename a directory that a mount older than LOCK_LEVEL_IDENTITY may
+ * be using. Such a mount would keep using the old path. caller->session_id must be that of the
+ * command. A refusal is logged. */
 enum old_mount_verdict old_mount_check(struct conn *caller, const struct lock_command *command);
 
 /* listener_trace.c ------------------------------------------------------------------------- */

@@ -133,8 +133,8 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
     return 0;
 }
 
-/* Keepalives and session closes are exempt from the in-flight limit, because a client sends few at
- * a time. */
+/* Return true for a session keepalive or close. These are exempt from the in-flight limit, because
+ * a client sends few at a time. */
 static bool is_keepalive(unsigned what)
 {
     return what == LOCK_OP_SESSION_KEEPALIVE || what == LOCK_OP_SESSION_CLOSE;
@@ -191,9 +191,9 @@ static enum replica_urgency urgency_of(unsigned op)
     }
 }
 
-/* Return true if the request in the current frame may proceed.  Otherwise it is now queued, or it
- * had to leave its queue and was rejected.  A command that keeps or ends a hold proceeds instead,
- * because load must not cost a holder its lock. */
+/* Return true if the request in the current frame may proceed. Otherwise it has been queued, or
+ * rejected because it timed out in the queue or was evicted. A command that renews or releases a
+ * hold proceeds instead of being rejected, because load must not cost a holder its lock. */
 static bool admit(struct conn *c, uint64_t frame_id, enum lane lane, enum replica_urgency urgency)
 {
     struct listener *l = c->listener;
@@ -242,13 +242,15 @@ may_command(struct conn *c, uint64_t frame_id, const struct lock_command *k, str
     return decision == ACCESS_YES;
 }
 
-/* Return: false if the command was refused and the client has its response. */
+/* Return true unless the command may rename a directory that a mount of an older release is using.
+ * On false, the client has been sent an error. */
 static bool is_safe_for_old_mounts(struct conn *c, uint64_t frame_id, const struct lock_command *k)
 {
     enum old_mount_verdict verdict = old_mount_check(c, k);
     if (verdict == OLD_MOUNT_RETRY)
         fail_status(c, frame_id, REPLICA_BUSY, NULL);
-    else if (verdict == OLD_MOUNT_REFUSE) /* Clients of all releases since 0.2.0 give EOPNOTSUPP. */
+    /* Clients of all releases since 0.2.0 report this result as EOPNOTSUPP. */
+    else if (verdict == OLD_MOUNT_REFUSE)
         fail(c, frame_id, HF__FAILURE__CODE__VERSION,
              "cannot rename a directory while a mount older than Holdfast 0.3.0 is connected: "
              "upgrade the host that the leader's log names");

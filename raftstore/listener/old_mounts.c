@@ -21,7 +21,8 @@ void old_mount_note_hello(struct conn *c, const Hf__ClientHello *hello)
         (void)snprintf(c->old_mount_host, sizeof c->old_mount_host, "%s", hello->host);
 }
 
-/* A caller that has just reconnected may still have its previous connection in the list. */
+/* Return the connection of a mount older than LOCK_LEVEL_IDENTITY other than the caller, or NULL. A
+ * caller that has just reconnected may still have its previous connection in the list. */
 static const struct conn *find_other_old_mount(const struct conn *caller)
 {
     const struct conn *c;
@@ -33,7 +34,9 @@ static const struct conn *find_other_old_mount(const struct conn *caller)
     return NULL;
 }
 
-/* @ret_path: the current path of the source; it may point into `storage`. */
+/* Return true if `command` renames a directory.
+ *
+ * @ret_path: the current path of the source; it may point into `storage`. */
 static bool renames_directory(const struct lock_table *table,
                               const struct lock_command *command,
                               struct lock_resolved *storage,
@@ -45,7 +48,8 @@ static bool renames_directory(const struct lock_table *table,
     bool by_token = command->token != 0 && (command->flags & LOCK_F_ANYWHERE) != 0;
     if (!by_token || !lock_find_token(table, command->token, &hold, ret_path))
         *ret_path = command->paths[0];
-    /* An empty mkdir lease is a lock, and older mounts follow the rename of a lock. */
+    /* A lease taken with mkdir and still empty counts as a lock, not a directory. Older mounts
+     * handle the rename of a lock correctly. */
     return lock_lookup(table, *ret_path).type == LOCK_NODE_DIRECTORY;
 }
 

@@ -5,7 +5,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* A request costs one unit, and one more for each KiB, so the window also bounds the log's size. */
+/* A request costs one unit, plus one for each COST_BYTES of its size, so that the limit on cost in
+ * flight also bounds the bytes added to the log. */
 #define COST_BYTES 1024u
 
 void scheduler_init(struct scheduler *s, unsigned window, uint64_t wait_ns)

@@ -35,7 +35,7 @@ struct flow {
     TAILQ_ENTRY(flow) link; /* In scheduler.round while `queue` is not empty. */
     STAILQ_HEAD(, scheduled) queue;
     size_t queued_bytes;
-    unsigned in_flight; /* Sum of costs. */
+    unsigned in_flight; /* Total cost of this flow's requests in flight. */
     void *owner;
 };
 
@@ -45,13 +45,14 @@ struct scheduler {
     unsigned n_round;
     unsigned window;
     uint64_t wait_ns;
-    unsigned in_flight; /* Sum of costs, including those of flows that no longer exist. */
+    /* Total cost of all requests in flight, including those of flows that no longer exist. */
+    unsigned in_flight;
 };
 
 void scheduler_init(struct scheduler *s, unsigned window, uint64_t wait_ns);
 void flow_init(struct flow *f, void *owner);
 
-/* Return true if a new request of this flow may start without being queued. */
+/* Return true if a new request of flow `f` (a connection) may start without being queued. */
 bool scheduler_admits(const struct scheduler *s, const struct flow *f);
 
 /* Count a request of `size_bytes` as in flight.  Return its cost, for scheduler_finish(). */
@@ -66,13 +67,16 @@ void scheduler_enqueue(struct scheduler *s, struct flow *f, uint64_t now_ns, str
 /* Each scheduler_take*() function removes a request from the front of its flow's queue, or returns
  * NULL. */
 
-/* The next request in round-robin order, if the window has room. */
+/* Dequeue the next request in round-robin order. Return NULL if there is none or the limit on
+ * requests in flight is reached. */
 struct scheduled *scheduler_take_next(struct scheduler *s);
-/* A request that has waited for `wait_ns`. */
+/* Dequeue a request that has waited for `wait_ns`, or return NULL. */
 struct scheduled *scheduler_take_late(struct scheduler *s, uint64_t now_ns);
-/* The flow's oldest request, if its queue exceeds its share of the memory. */
+/* Dequeue the flow's oldest request if its queue exceeds its share of SCHEDULER_BYTES_MAX;
+ * otherwise return NULL. */
 struct scheduled *scheduler_take_excess(struct scheduler *s, struct flow *f);
-/* The flow's oldest request.  The caller must empty a flow before it frees it. */
+/* Dequeue the flow's oldest request, or return NULL. The caller must empty a flow before it frees
+ * it. */
 struct scheduled *scheduler_take(struct scheduler *s, struct flow *f);
 
 /* Return the time from which scheduler_take_next() or scheduler_take_late() returns a request:

@@ -1,9 +1,9 @@
 /* Administrative requests to a node: membership, compaction, snapshots and the feature level.
  *
- * A SNAPSHOT request first runs a linearizable read, so that the state is current. The shadow table
- * is then written to a file in the data directory. The worker pool reads each chunk after the
- * client has consumed the previous one, and the file is deleted at the end. Only one export runs at
- * a time. */
+ * A SNAPSHOT request first runs a linearizable read, so that the state is current. The snapshot
+ * thread (store/snapshot_shadow.h) then writes its copy of the lock table to a file in the data
+ * directory. The worker pool reads each chunk after the client has consumed the previous one, and
+ * the file is deleted at the end. Only one export runs at a time. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/clock.h"

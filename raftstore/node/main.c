@@ -72,7 +72,8 @@ static void on_signal(uv_signal_t *signal, int number)
         reload(d);
         return;
     }
-    if (d->stopping) { /* Second signal. Raft and the leases recover as after a crash. */
+    /* A second signal exits immediately. Raft and the leases recover as after a crash. */
+    if (d->stopping) {
         LOG_WARN("stopping immediately", "signal=%d", number);
         _exit(d->exit_code);
     }
@@ -151,7 +152,7 @@ static int telemetry_open(struct daemon *d,
 }
 
 /* Set the OTLP instance id. Node ids and addresses repeat across clusters, so the id includes the
- * incarnation of the data directory. */
+ * random id of the data directory. */
 static void name_instance(struct daemon *d, uint64_t id)
 {
     char text[48];
@@ -191,7 +192,8 @@ int main(int argc, char **argv)
     config.loop = &d.loop;
     config.on_failed = on_failed;
     config.arg = &d;
-    config.exits_after_stop = !SANITIZED_ADDRESS; /* LeakSanitizer would report the tables. */
+    /* LeakSanitizer would report the unfreed lock tables as leaks. */
+    config.exits_after_stop = !SANITIZED_ADDRESS;
     signals_start(&d);
     pem_warn_if_bad_ca_bundle(telemetry.otlp_ca);
     rv = telemetry_open(&d, &telemetry, &config, &message);

@@ -101,8 +101,8 @@ static bool is_drained(struct node *n)
     return !n->transferring && v.n_queued == 0 && v.n_inflight == 0;
 }
 
-/* Flush the Raft log. While the leader waits for a follower, the follower may write on the loop
- * thread and avoid waking its writer thread. */
+/* Start the queued writes to the Raft log. If the leader has a quorum without this node, the write
+ * may run on the event loop thread, which saves waking the store's writer thread. */
 static void write_log(struct node *n)
 {
     if (!store_flush(n->store, node_is_alive(n) && replica_may_stall(n->replica)))
@@ -137,8 +137,9 @@ static void on_prepare(uv_prepare_t *prepare)
     stall_poll_begins(prepare->data, clock_mono_ns(clock_system()));
 }
 
-/* Building the shadow's table costs as much as building the node's.  It waits until the node has
- * replayed its log and serves again, because sessions expire while the cluster is down. */
+/* Start building the shadow table, the copy of the lock table for snapshots, once the node has
+ * replayed its log and knows a leader. Building it costs as much as building the main table. Doing
+ * so earlier would prolong an outage, during which sessions expire. */
 static void resume_shadow(struct node *n)
 {
     struct replica_view v = replica_view(n->replica);
@@ -210,9 +211,9 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .snapshot_log_bytes = n->config.snapshot_log_bytes,
                                     .snapshot_log_entries = n->config.snapshot_log_entries,
                                     .limits = n->config.limits,
-                                    /* Microseconds exceed every token of an earlier copy of this
-                                     * cluster, because no cluster issues a million tokens per
-                                     * second. */
+                                    /* Start fencing tokens at the wall time in microseconds. That
+                                     * exceeds every token of an earlier copy of this cluster,
+                                     * because no cluster issues a million tokens per second. */
                                     .epoch = clock_wall_ns(clock_system()) / 1000,
                                     .level_newest = LEVEL_NEWEST,
                                     .level_wait_ms = n->config.level_wait_ms,
@@ -278,8 +279,9 @@ static int listen_all(struct node *n,
     return rv;
 }
 
-/* Bind the sockets before writing anything: a node with a wrong address must not bootstrap a
- * cluster that records that address permanently. No connection is accepted until the loop runs. */
+/* Open the node's sockets and storage, and start its components. The sockets are bound before
+ * anything is written: a node with a wrong address must not bootstrap a cluster that records that
+ * address permanently. No connection is accepted until the loop runs. */
 static int start_parts(struct node *n, const struct node_member *own, char **ret_message)
 {
     const struct store_loaded *loaded;

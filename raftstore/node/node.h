@@ -52,11 +52,11 @@ struct node_config {
     struct audit *audit; /* Audit log, or NULL. The caller closes it after node_stop() completes. */
     struct audit_position audit_last; /* Last position in the audit log, from audit_open(). */
     struct spans *spans; /* Span queue, or NULL. The caller frees it after node_stop() completes. */
-    unsigned election_timeout_ms;  /* 0 = default. */
-    unsigned heartbeat_ms;         /* 0 = default. */
-    size_t snapshot_log_bytes;     /* 0 = default. */
-    unsigned snapshot_log_entries; /* 0 = default. */
-    struct lock_limits limits;     /* All zero = defaults. */
+    unsigned election_timeout_ms;  /* Raft election timeout; 0 = default. */
+    unsigned heartbeat_ms;         /* Interval between heartbeats; 0 = default. */
+    size_t snapshot_log_bytes;     /* Log bytes between snapshots; 0 = default. */
+    unsigned snapshot_log_entries; /* Log entries between snapshots; 0 = default. */
+    struct lock_limits limits;     /* Quotas; all zero = defaults. */
     /* How long all members must support a newer feature level (wire/level.h) before the cluster
      * adopts it; 0 = immediately. */
     uint64_t level_wait_ms;

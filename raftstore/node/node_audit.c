@@ -96,8 +96,8 @@ static int hex_digit(uint8_t c)
 }
 
 /* Add the HTTP subject from a gateway's owner string, http/SUBJECT/OWNER_ID with percent-encoded
- * parts (tools/gateway/owner.h). The subject is trusted only from a gateway or from a connection
- * without a certificate. */
+ * parts (tools/gateway/codec/owner_id.h). The subject is trusted only from a gateway or from a
+ * connection without a certificate. */
 static void
 add_subject(struct buf *line, struct bytes owner, const struct listener_requester *requester)
 {
@@ -217,8 +217,8 @@ on_effect(struct node_audit *na, const struct lock_command *command, const struc
         waiting_remove(na, w);
 }
 
-/* Record an attempt to act on another owner's hold. Commands with LOCK_F_UNTOUCHED are skipped: the
- * client library sends them on its own to undo a grant. */
+/* Write an audit record for a refused attempt to act on another owner's hold. Commands with
+ * LOCK_F_UNTOUCHED are skipped: the client library sends them automatically to undo a grant. */
 static void on_refused(struct node_audit *na,
                        const struct lock_table *table,
                        const struct lock_command *command)

@@ -43,7 +43,7 @@ struct node_audit {
     uint64_t term;      /* Term of the entries being applied. */
     uint64_t index;     /* Index of the entry being applied. */
     uint64_t n;         /* Number of auditable events in this entry so far. */
-    /* Last position that this node recorded; earlier ones are skipped. */
+    /* Log position of the last audit record that this node wrote; earlier events are skipped. */
     struct audit_position recorded;
     bool has_requester; /* `requester` describes the command being applied. */
     struct listener_requester requester;
@@ -73,7 +73,8 @@ void node_audit_effects(struct node_audit *na,
                         const struct lock_command *command,
                         const struct lock_effects *effects);
 
-/* Write a record that carries the current position, so that a new or rotated file contains it.
+/* Write an audit record that carries the current log position, so that a restart finds the position
+ * even in a new or rotated audit file.
  *
  * @event: "start", "open" or "stop". */
 void node_audit_mark(struct node_audit *na, const char *event);

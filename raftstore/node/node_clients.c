@@ -32,8 +32,8 @@ static enum replica_status clients_submit(void *arg,
     struct node *n = arg;
     if (!node_is_alive(n))
         return REPLICA_STOPPED;
-    /* Apply backpressure while the shadow table lags, for example during a large snapshot, because
-     * its backlog is kept in memory. */
+    /* Apply backpressure while the snapshot thread's copy of the lock table lags, for example
+     * during a large snapshot, because the entries that it has not applied are kept in memory. */
     if (urgency == REPLICA_ORDINARY && shadow_backlog_bytes(n->shadow) > NODE_BACKLOG_BYTES_MAX)
         return REPLICA_BUSY;
     return replica_submit(n->replica, now_ns, request_id, urgency, command);

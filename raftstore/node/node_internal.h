@@ -21,10 +21,12 @@
 #define NODE_COMPACT_MS    UINT64_C(120000)     /* Timeout of a COMPACT request. */
 #define NODE_ADDRESS_BYTES 640                  /* Buffer size for a "RAFT,CLIENT" string. */
 #define NODE_COMPACTS_MAX  16
-#define NODE_BACKLOG_BYTES_MAX                                                                     \
-    (64u * 1024 * 1024)         /* Shadow backlog above which ordinary commands are rejected. */
-#define NODE_FILES_RESERVED 400 /* Descriptors reserved for peers (256), the store and snapshots. */
-/* Request id of the leadership transfer at shutdown. No client request has generation 0. */
+/* Ordinary commands are rejected while the snapshot thread has more unapplied bytes than this. */
+#define NODE_BACKLOG_BYTES_MAX (64u * 1024 * 1024)
+/* Descriptors reserved for peers (256), the store and snapshots. */
+#define NODE_FILES_RESERVED 400
+/* Request id of the leadership transfer at shutdown. It cannot collide with a client request, whose
+ * id always contains a nonzero generation (listener/requests.h). */
 #define NODE_STOP_REQUEST UINT64_C(0xffffffff)
 
 /* Statistics on how long the event loop is busy between two polls. For iterations that follow a
@@ -64,7 +66,7 @@ struct node_install {
 /* A snapshot that is being streamed to a client as a backup. */
 struct node_export {
     bool active;
-    bool writing; /* The shadow is writing the file. */
+    bool writing; /* The snapshot thread is writing the file. */
     bool reading; /* The worker pool is reading a chunk. */
     uint64_t request_id;
     uint64_t index;
@@ -148,10 +150,10 @@ struct node {
     uint64_t n_snapshots_sent, n_snapshot_sends_failed, n_snapshots_installed;
     enum raft_state state;
     bool votes;            /* This node is a voter in the current configuration. */
-    bool level_held;       /* An operator has put the feature level on hold. */
+    bool level_held;       /* An operator has pinned the feature level on this node. */
     bool clock_off;        /* A clock skew warning was logged and still applies. */
     bool options_compared; /* --member options were compared with the Raft configuration. */
-    enum node_readiness_kind reason_kind; /* Readiness as of the last sweep. */
+    enum node_readiness_kind reason_kind; /* Readiness at the last once-a-second check. */
     uint64_t
         candidate_since_ms; /* uv_now() when this node became a candidate; 0 if it is not one. */
     struct node_readiness reason_logged; /* Last readiness reason that was logged. */
@@ -290,8 +292,8 @@ void admin_chunk_taken(void *arg, uint64_t request_id, bool gone);
 /* Complete the read that a SNAPSHOT request started. Return false if `request_id` belongs to
  * another request. */
 bool admin_read_done(struct node *n, uint64_t request_id, enum replica_status status);
-/* Start streaming an export file that the shadow has written. Return false if `path` is not the
- * export file. */
+/* Start streaming an export file that the snapshot thread has written. Return false if `path` is
+ * not the export file. */
 bool admin_snapshot_written(struct node *n, const char *path, int status, const char *message);
 void admin_compacted(struct node *n, uint64_t index);
 void admin_sweep(struct node *n);
@@ -320,11 +322,13 @@ int node_mark_set(const struct node *n, const char *name, bool on); /* Return: 0
 
 /* node_take_over.c: takeover by another cluster (node_restore.h). */
 
-/* Return the era of this node's cluster (replica_era()). */
+/* Return the era of this node's cluster: the number of takeovers in its history (replica_era()). */
 uint64_t node_era(const struct node *n);
-/* Stop this node permanently, because member `by` belongs to a later era. */
+/* Stop this node permanently, because member `by` now belongs to a restored cluster that has taken
+ * over from this one. */
 void node_taken_over(void *arg, uint64_t by);
-/* Check for a recorded takeover. Return: 0, or -EBADMSG with a malloc()ed *ret_message. */
+/* Check whether the data directory records that another cluster has taken over. Return: 0 if not,
+ * otherwise -EBADMSG with a malloc()ed *ret_message. */
 int node_check_taken_over(const struct node *n, char **ret_message);
 
 /* node_standby.c */

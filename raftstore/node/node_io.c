@@ -60,7 +60,8 @@ void node_deliver_deferred(struct node *n)
         if (d.ended) {
             replica_peer_exited(n->replica, now(), d.peer);
         } else if (d.index == 0) {
-            node_level_report(n); /* Let a new cluster adopt its feature level before the sweep. */
+            /* Let a new cluster adopt its feature level without waiting for the periodic check. */
+            node_level_report(n);
             replica_peer_connected(n->replica, now(), d.peer, d.good);
         } else {
             replica_snapshot_sent(n->replica, now(), d.peer, d.index, d.good);
@@ -169,7 +170,8 @@ static void peer_cluster_learnt(void *arg, uint64_t cluster_id)
     n->cluster_id = cluster_id;
 }
 
-/* Return true if the log has at most the bootstrap entry. Only such a node can have been wiped. */
+/* Return true if the log has at most the bootstrap entry, as it does after the data directory was
+ * erased. */
 static bool node_is_blank(const struct node *n)
 {
     struct replica_view v = replica_view(n->replica);
@@ -185,10 +187,11 @@ static bool node_is_member(const struct node *n, uint64_t id)
     return c->n == 0; /* A joining node has no members yet and accepts any peer as one. */
 }
 
-/* Handle a peer's report that this node's incarnation has changed. One member's report stops a
- * blank node, which has forgotten its votes and has no data to lose. A node with a log was not
- * wiped: either the peer is stale (removed, or from an earlier cluster), or the directory was
- * swapped. The connection is rejected in both cases, so continuing is safe. */
+/* Handle a report from peer `by` that the random id of this node's data directory (its incarnation)
+ * has changed. If this node has no log, one member's report stops it: it was wiped, has forgotten
+ * its votes and has no data to lose. A node with a log was not wiped: either the peer is stale
+ * (removed, or from an earlier cluster), or the directory was swapped. The connection is rejected
+ * in both cases, so continuing is safe. */
 static void peer_wiped(void *arg, uint64_t by)
 {
     struct node *n = arg;
@@ -367,10 +370,12 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
     LOG_INFO("snapshot installed", "index=%llu", (unsigned long long)index);
     events_lost(n->events, index);
     install_clear(n);
-    /* The replica forgets a local snapshot with an unreported failure. */
+    /* Installing makes the replica abandon any local snapshot, so a pending failure of one must not
+     * be reported. */
     n->snapshot.active = false;
     replica_snapshot_installed(n->replica, now(), table);
-    /* Subscribers learn of the missed events on resuming. */
+    /* The snapshot skips events. Disconnect the subscribers, so that they learn of the gap when
+     * they resubscribe. */
     listener_drop_subscribers(n->listener);
     listener_notify_level(n->listener); /* The snapshot may have raised the feature level. */
 }

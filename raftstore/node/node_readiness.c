@@ -12,7 +12,8 @@
 
 #define LOG_AGAIN_MS 60000 /* Minimum interval between log lines that differ only in detail. */
 #define CLOCK_OFF_MS 10000
-/* Added to 8 election timeouts; a live voter responds within that time. */
+/* An election must last this long, plus 8 election timeouts, before a silent voter is reported as
+ * stalled. */
 #define SILENCE_MS 3000
 
 static const struct raft_server *server_of(const struct node *n, uint64_t id)

@@ -210,8 +210,9 @@ static int bootstrap(const struct node_config *config,
     return rv;
 }
 
-/* Lock the new data directory before waiting, so that no other process bootstraps a cluster in it.
- */
+/* Create the new data directory from the recovered state, waiting `wait_ms` for old leases to
+ * expire. The directory is locked before the wait, so that no other process bootstraps a cluster in
+ * it. */
 static int restore(uv_loop_t *loop,
                    const struct node_config *config,
                    const struct recovered *r,

@@ -138,8 +138,9 @@ static void link_failed(struct outlink *l, const char *what, const char *why, bo
                        slow ? "a certificate is refused: see the log" : why);
     l->has_rejection = false;
     l->refused = slow;
-    /* Redial a stable peer immediately and then rapidly, to detect that it exited: an exiting
-     * process may close its port after its connections. A flapping link gets the normal backoff. */
+    /* If the link had been stable, redial immediately and then rapidly. A refused connection shows
+     * that the peer exited, but an exiting process may close its port after its connections. A
+     * flapping link gets the normal backoff. */
     uint64_t now_ms = uv_now(l->timer.loop);
     bool steady = l->up && now_ms - l->up_ms >= STEADY_MS;
     l->lost_ms = steady ? now_ms : l->lost_ms;
@@ -395,7 +396,7 @@ static void inlink_free(struct inlink *in)
     free(in);
     struct outlink *l = id != 0 && !image_stream ? peers_link(p, id) : NULL;
     if (l != NULL && !l->member && inlink_of(p, id) == NULL)
-        link_free(l); /* The link existed only to respond to this non-member. */
+        link_free(l); /* The outgoing link existed only to respond to this non-member. */
 }
 
 void peers_inlink_close(struct inlink *in)
@@ -469,8 +470,8 @@ static void store_peer_level(struct peers *p, uint64_t id, const Hf__Level *m)
     l->level_held = m->level_held;
 }
 
-/* Clear the peer's report that this node is not a member. A leader sends entries only to members.
- */
+/* Clear the peer's earlier report that this node is not a member. The peer is now sending entries,
+ * which a leader sends only to members. */
 static void member_again(struct peers *p, uint64_t id)
 {
     struct outlink *l = peers_link(p, id);

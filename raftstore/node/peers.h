@@ -52,9 +52,10 @@ struct peers_config {
 
     /* Return the cluster's feature level. Peers that do not support it are rejected. */
     uint32_t (*level)(void *arg);
-    /* The cluster's era (replica_era()). */
+    /* Return the number of takeovers in the cluster's history (replica_era()). */
     uint64_t (*era)(void *arg);
-    /* Return the incarnation first seen for node `id`, or 0 if there is none. */
+    /* Return the incarnation (random id of the data directory) first seen for node `id`, or 0 if
+     * there is none. */
     uint64_t (*incarnation_known)(void *arg, uint64_t id);
     void (*incarnation_seen)(void *arg, uint64_t id, uint64_t incarnation);
     void (*cluster_learnt)(void *arg, uint64_t cluster_id);
@@ -65,11 +66,12 @@ struct peers_config {
     /* A member's process has exited: its port refuses connections and no connection from it
      * remains. Called again after each failed dial. */
     void (*ended)(void *arg, uint64_t id);
-    /* Node `by` of this cluster rejected this node because its incarnation has changed. The callee
-     * decides whether to trust that report. May be called repeatedly. */
+    /* Node `by` of this cluster rejected this node because the random id of its data directory has
+     * changed, which suggests that it was wiped. The callee decides whether to trust that report.
+     * May be called repeatedly. */
     void (*wiped)(void *arg, uint64_t by);
-    /* Member `by` now belongs to a cluster of a later era, which has taken over. May be called
-     * repeatedly. */
+    /* Member `by` now belongs to a restored cluster that has taken over from this one. May be
+     * called repeatedly. */
     void (*taken_over)(void *arg, uint64_t by);
 
     /* Return true to accept a snapshot, and set `ret_path` to the file that receives it. */
@@ -103,8 +105,8 @@ struct peers_member {
 };
 void peers_set(struct peers *p, const struct peers_member *members, unsigned n);
 
-/* Queue a frame until the hub's next flush. The frame is dropped if the link is down or its queue
- * is full; Raft retransmits. */
+/* Queue a frame for node `to`; it is sent when the streams are next flushed. The frame is dropped
+ * if the link is down or its queue is full; Raft retransmits. */
 void peers_send(struct peers *p, uint64_t to, const Hf__PeerFrame *frame);
 
 /* Stream a snapshot file to a peer. The snapshot_sent callback runs later from the loop.
@@ -121,15 +123,15 @@ int peers_send_snapshot(struct peers *p,
 /* The version and feature level that a peer advertises. */
 struct peers_level {
     uint32_t newest;     /* Highest feature level that the peer supports (wire/level.h). */
-    bool held;           /* An operator has put the feature level on hold at the peer. */
+    bool held;           /* An operator has pinned the feature level on the peer. */
     const char *version; /* For display; valid until the peer's connection closes. */
 };
 
 /* Get a peer's version and feature level. Return false if the peer is not connected. */
 bool peers_level(const struct peers *p, uint64_t id, struct peers_level *ret);
 
-/* Set the feature level and hold flag that this node advertises. The default is LEVEL_NEWEST, not
- * held. */
+/* Set the highest feature level that this node advertises, and whether an operator has pinned the
+ * level. The default is LEVEL_NEWEST, not pinned. */
 void peers_set_level(struct peers *p, uint32_t newest, bool held);
 
 /* Return true if the outgoing connection to node `id` is established. */

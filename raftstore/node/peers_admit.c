@@ -37,7 +37,7 @@ void peers_hello_send(const struct peers *p,
     hello.refused_code = refused_code;
     hello.refused = (char *)(uintptr_t)refused;
     hello.stranger =
-        /* A node that knows no members yet cannot call its peer a non-member. */
+        /* A node that knows no members yet must not report its peer as a non-member. */
         peers_n_nonmembers_linked(p) < p->n_links && !peers_is_member(p, to);
     frame.body_case = HF__PEER_FRAME__BODY_HELLO;
     frame.hello = &hello;
@@ -128,7 +128,8 @@ bool peers_logged_recently(struct peers *p, uint64_t id, uint32_t code)
     return false;
 }
 
-/* Only a node of the same cluster can know that this node was wiped. */
+/* Handle a hello in which peer `id` rejects this node. A report that this node was wiped counts
+ * only if it comes from the same cluster, because no other node can know that. */
 void peers_refused_by(struct peers *p, const struct stream *s, uint64_t id, const Hf__PeerHello *h)
 {
     const struct identity *identity = stream_identity(s);

@@ -12,7 +12,8 @@
 #define PEERS_HELLO_MS        2000u
 #define PEERS_USER_TIMEOUT_MS 5000u
 #define PEERS_HELLO_BYTES_MAX 4096u
-/* Limit on non-members, whose incarnations are stored permanently. */
+/* Limit on non-members that may connect, because the data directory id of each is stored
+ * permanently. */
 #define PEERS_NONMEMBERS_MAX  256u
 #define PEERS_NONMEMBER_LINKS 8u /* Limit on links to non-members, to leave room for members. */
 #define PEERS_LOGGED          16u
@@ -33,7 +34,7 @@ struct outlink {
     bool closing;    /* The timer is being closed. */
     bool logged;     /* The current outage has been logged. */
     bool full;       /* The full send queue has been logged. */
-    bool level_held; /* The peer's hold on the feature level; valid while `up`. */
+    bool level_held; /* An operator has pinned the peer's feature level; valid while `up`. */
     uint32_t level;
     uint64_t up_ms;   /* uv_now() when the handshake completed. */
     uint64_t lost_ms; /* uv_now() when a stable link was last lost; 0 = never. */
@@ -58,8 +59,8 @@ struct inlink {
     uint64_t heard_ms; /* uv_now() of the last message. */
     bool image_stream;
     bool
-        /* The peer was removed. The sweep closes the connection, so that the peer learns of its
-         * removal when it reconnects. */
+        /* The peer was removed from the cluster. The periodic timer closes the connection, so that
+         * the peer learns of its removal when it reconnects. */
         removed;
     struct snapshot_in *in; /* Snapshot being received, or NULL. */
 };
@@ -115,7 +116,8 @@ void peers_hello_send(const struct peers *p,
 uint32_t peers_hello_validate(
     const struct peers *p, const struct stream *s, const Hf__PeerHello *h, char *out, size_t size);
 
-/* Record the incarnation of an accepted peer, and adopt its cluster id if this node has none. */
+/* Record the data directory id of an accepted peer, and adopt its cluster id if this node has none.
+ */
 void peers_hello_accept(struct peers *p, const Hf__PeerHello *h);
 
 /* Return true if this rejection was logged recently. Otherwise record it as logged now. */
@@ -140,8 +142,8 @@ void peers_unref(struct peers *p);
 /* Snapshot transfer. */
 int peers_snapshot_chunk(struct inlink *in, const Hf__ImageChunk *chunk);
 void peers_snapshot_in_ended(struct inlink *in); /* The connection has closed. */
-bool peers_snapshot_in_stuck(const struct inlink *in,
-                             uint64_t now_ms); /* True after ten seconds without a chunk. */
+/* Return true if the incoming snapshot has had no chunk for ten seconds. */
+bool peers_snapshot_in_stuck(const struct inlink *in, uint64_t now_ms);
 void peers_inlink_close(struct inlink *in);
 void peers_snapshots_close(struct peers *p);
 void peers_snapshot_out_cancel(struct peers *p, uint64_t id);

@@ -9,7 +9,7 @@
 #include "raftstore/wire/pack.h"
 
 #define ENTRIES_MAX 1024u /* Limit on each list in a response. */
-/* Leaves room in the frame for one more entry. */
+/* Size limit of a response. It leaves room in the frame for one more entry. */
 #define BYTES_MAX (FRAME_NODE_BYTES_MAX - 1048576u)
 
 /* State for building one query response. */
@@ -441,7 +441,7 @@ respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryRepl
     switch (q->what) {
     case HF__QUERY__WHAT__STATUS:
         reply->status = status_make(n, g->arena);
-        /* The names of users are as private as the sessions of other clients. */
+        /* Only a client that may see other clients' sessions may see the names of users. */
         status_add_quotas(g->table, g->arena,
                           g->access == NULL ||
                               access_sees_session(g->access, &(struct lock_session_view){0}),

@@ -227,7 +227,8 @@ static int replica_start(struct replica *r, const struct replica_stored *s)
     if (term == 0 && s->n_entries > 0)
         term = 1; /* Term of the bootstrap entry. */
     if (stored_sole_voter(r) && replica_rule(r, RULE_SOLE_TERM)) {
-        /* libraft makes a sole voter leader immediately, without starting a new term. */
+        /* libraft makes a sole voter leader immediately, without starting a new term, so start the
+         * new term here. */
         term++;
         voted_for = 0;
     }
@@ -365,7 +366,9 @@ static void receive_append(struct replica *r, const struct raft_message *m)
         receive_entries(r, m, from, i);
         if (r->stopped || r->rebuild_wanted || r->installing ||
             log_last(&r->log) < all->prev_log_index + i)
-            return; /* This part was rejected, so the rest would be too. */
+            /* libraft rejected this part of the batch, so it would reject the remaining entries
+             * too. */
+            return;
         from = i;
     }
     receive_entries(r, m, from, all->n_entries);
@@ -494,7 +497,8 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
     if (up)
         p->commit_sent = 0;
     else
-        /* The peer may have crashed while loading the snapshot; stop waiting. */
+        /* The peer may have crashed while loading the snapshot, so stop waiting for its
+         * acknowledgement. */
         p->inflight_snapshot_index = 0;
 }
 

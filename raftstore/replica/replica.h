@@ -47,7 +47,8 @@ struct replica_entry {
     uint64_t term;
     uint32_t type; /* enum raft_entry_type. */
     struct bytes
-        /* Valid at least until the write is reported durable, even if the entry is truncated. */
+        /* Entry contents. They remain valid at least until the write is reported durable, even if
+         * the entry is truncated from the log. */
         data;
 };
 
@@ -86,7 +87,8 @@ struct replica_io {
     /* Install the snapshot last passed to replica_receive_snapshot(): atomically store it and drop
      * the whole log, load it, then call replica_snapshot_installed(). */
     void (*install_received_snapshot)(void *arg, const struct replica_snapshot_info *snapshot);
-    /* The outcome of a submitted command. `result` is NULL unless status is REPLICA_OK. */
+    /* Report the outcome of a command passed to replica_submit(). `result` is NULL unless status is
+     * REPLICA_OK. */
     void (*command_done)(void *arg,
                          uint64_t request_id,
                          enum replica_status status,
@@ -94,13 +96,13 @@ struct replica_io {
                          uint64_t index);
     /* A read has finished. On success, serve it from replica_table() during this callback. */
     void (*read_done)(void *arg, uint64_t read_id, enum replica_status status);
-    /* The outcome of a membership change or transfer. */
+    /* Report the outcome of a membership change or leadership transfer. */
     void (*admin_done)(void *arg,
                        uint64_t request_id,
                        enum replica_status status,
                        const char *text);
-    /* Called in order for every applied RAFT_COMMAND entry, with the packed LogEntry, to feed the
-     * shadow table. */
+    /* Called in order for every applied RAFT_COMMAND entry, with the packed LogEntry. The node
+     * applies it to a second lock table, from which snapshots are written. */
     void (*entry_applied)(void *arg, uint64_t index, uint64_t term, struct bytes data);
     /* Report the effects of one applied command. Called in order on every node, after command_done.
      */
@@ -108,8 +110,8 @@ struct replica_io {
                     uint64_t index,
                     const struct lock_command *command,
                     const struct lock_effects *effects);
-    /* Return true if a subscriber needs effects without delay; otherwise a follower applies entries
-     * in batches. NULL means always true. */
+    /* Return true if an event subscriber needs the effects of commands without delay; otherwise a
+     * follower applies entries in batches. NULL means always true. */
     bool (*is_watched)(void *arg);
     /* Role, term or leader changed. */
     void (*state_changed)(void *arg);
@@ -123,9 +125,9 @@ struct replica_io {
     void (*log)(void *arg, int level, const char *msg, const char *fields);
 };
 
-/* A cluster that takes over from one that may come back (node/node_restore.h) advances its log
- * index by this much. The index thus encodes the era: the number of takeovers. An ordinary restore
- * skips a hundredth of this gap. */
+/* Amount by which a restored cluster advances its log index when it takes over from an unreachable
+ * cluster that may return (node/node_restore.h). Dividing an index by this value gives its era: the
+ * number of takeovers so far. An ordinary restore skips a hundredth of this gap. */
 #define REPLICA_ERA_GAP UINT64_C(100000000000000)
 
 static inline uint64_t replica_era(uint64_t index)
@@ -137,13 +139,13 @@ struct replica_config {
     uint64_t id;
     const char *address; /* This node's "RAFT,CLIENT" addresses in the Raft configuration. */
     uint64_t seed;       /* Random seed for election jitter. */
-    unsigned election_timeout_ms;  /* 0 = 250. */
-    unsigned heartbeat_ms;         /* 0 = 10. */
+    unsigned election_timeout_ms;  /* Raft election timeout; 0 = 250. */
+    unsigned heartbeat_ms;         /* Interval between heartbeats; 0 = 10. */
     size_t entry_bytes_max;        /* Size limit of a batched entry; 0 = ENTRY_BYTES_MAX. */
     unsigned entries_inflight_max; /* Limit on proposed, uncommitted entries; 0 = 2. */
     /* Limit on queued command bytes, beyond which submits get BUSY; 0 = 16 MiB. */
     size_t queue_bytes_max;
-    unsigned queue_commands_max; /* 0 = 65536. */
+    unsigned queue_commands_max; /* Limit on queued commands; 0 = 65536. */
     unsigned queue_ms_max; /* Queue delay above which queue_commands_late applies; 0 = 100 ms. */
     /* Queue length limit while the oldest command is older than queue_ms_max; 0 = 1024. */
     unsigned queue_commands_late;
@@ -153,8 +155,8 @@ struct replica_config {
     unsigned snapshot_log_entries;
     unsigned trailing_entries; /* Entries kept before a snapshot for slow followers; 0 = 10 000. */
     struct lock_limits limits; /* Quotas; all zero = the defaults. */
-    /* Microseconds since 1970. As leader, the node issues no fencing token below this value plus
-     * one year per era. 0 = continue from the last token. */
+    /* Wall time in microseconds since 1970. As leader, the node issues no fencing token below this
+     * value plus one year for each takeover (replica_era()). 0 = continue from the last token. */
     uint64_t epoch;
     uint32_t level_newest; /* Highest feature level this program supports (wire/level.h). */
     /* How long all members must support a higher feature level before it is enabled. */
@@ -169,10 +171,11 @@ struct replica_config {
 struct replica_stored {
     uint64_t term;
     uint64_t voted_for;
-    struct replica_snapshot_info image; /* index 0 = none. */
+    struct replica_snapshot_info image; /* Stored snapshot; index 0 = none. */
     struct lock_table
         *table; /* Restored from the snapshot, or empty. The replica takes ownership on success. */
-    /* Contiguous, starting at or below the snapshot index + 1; copied. */
+    /* Stored log entries, which replica_new() copies. They are contiguous and start at or below the
+     * snapshot index + 1. */
     const struct replica_entry *entries;
     unsigned n_entries;
 };
@@ -201,12 +204,12 @@ int replica_bootstrap(const struct raft_configuration *members, struct bytes *re
  * dropped. */
 void replica_receive(struct replica *r, uint64_t now_ns, uint64_t from, const Hf__PeerFrame *frame);
 
-/* All writes up to this ticket are durable. */
+/* Report that all writes up to `ticket` (replica_write.ticket) are durable. */
 void replica_persisted(struct replica *r, uint64_t now_ns, uint64_t ticket);
 
-/* Report that the driver has received a complete snapshot. If libraft accepts it,
+/* Report that a complete snapshot has arrived from the leader. If libraft accepts it,
  * io->install_received_snapshot is called.
- * Return: true if the snapshot is being installed; otherwise the driver may discard it. */
+ * Return: true if the snapshot is being installed; otherwise the caller may discard it. */
 bool replica_receive_snapshot(struct replica *r,
                               uint64_t now_ns,
                               uint64_t from,
@@ -221,7 +224,8 @@ void replica_snapshot_sent(
 /* Report that the snapshot requested by io->take_snapshot is durable, or failed (`ok` false). */
 void replica_snapshot_taken(struct replica *r, uint64_t now_ns, uint64_t index, bool ok);
 
-/* A connection to this node came up or went down: hints for retransmission and transfer. */
+/* Report that the connection to peer `id` came up or went down. The replica uses this as a hint for
+ * retransmission and transfers. */
 void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, bool up);
 
 /* Report that the process of peer `id` has certainly exited. If it was the leader, an election
@@ -267,8 +271,8 @@ enum replica_status replica_submit(struct replica *r,
 enum replica_status
 replica_read(struct replica *r, uint64_t now_ns, uint64_t read_id, uint64_t deadline_ns);
 
-/* Membership changes and leadership transfer. io->admin_done is called only if these functions
- * return REPLICA_OK. */
+/* Start a membership change or leadership transfer. io->admin_done is called only if these
+ * functions return REPLICA_OK. */
 enum replica_status replica_member_add(
     struct replica *r, uint64_t now_ns, uint64_t request_id, uint64_t id, const char *address);
 enum replica_status replica_member_role(
@@ -298,11 +302,11 @@ bool replica_may_stall(const struct replica *r);
 
 /* Views. ----------------------------------------------------------------------------------- */
 
-const struct lock_table *
-replica_table(const struct replica *r); /* The applied state; any input can change it. */
-uint64_t replica_cluster_now_ns(const struct replica *r,
-                                /* Cluster time: exact on the leader, estimated elsewhere. */
-                                uint64_t now_ns);
+/* Return the applied lock table. Any input to the replica can change it. */
+const struct lock_table *replica_table(const struct replica *r);
+/* Return the cluster time, the replicated clock for lease deadlines. It is exact on the leader and
+ * estimated on other nodes. */
+uint64_t replica_cluster_now_ns(const struct replica *r, uint64_t now_ns);
 const struct raft_configuration *replica_members(const struct replica *r);
 
 /* List the initial members that bootstrap still waits for (config.bootstrap_needs_all): those that
@@ -312,7 +316,7 @@ unsigned replica_bootstrap_missing(const struct replica *r, uint64_t *ret_ids, u
 
 struct replica_view {
     enum raft_state state;
-    bool ready; /* Leader that has applied an entry of its own term. */
+    bool ready; /* This node is the leader and has applied an entry of its own term. */
     uint64_t term, leader_id, commit_index, applied_index, last_index, first_index, snapshot_index;
     /* Term of the last log entry; the log with the higher term is more up to date. */
     uint64_t last_term;

@@ -38,8 +38,8 @@ static void apply_each(void *arg,
                       command->level, r->config.level_newest, level_version(command->level));
 }
 
-/* Return false if this version cannot apply the entry; continuing would make the replicas diverge.
- */
+/* Apply the commands of a committed entry to the lock table. Return false if this version cannot
+ * apply the entry; continuing would make the replicas diverge. */
 static bool apply_commands(struct replica *r, uint64_t index, const struct log_entry *e)
 {
     struct inflight_entry *f = propose_inflight_front(r, index, e->term);
@@ -124,8 +124,10 @@ static bool has_change_waiting(const struct replica *r)
     return r->change_committed > r->applied;
 }
 
-/* A node that replays its log or catches up spreads the work over several turns, so that it keeps
- * sending and answering heartbeats.  A ready leader has only its in-flight entries to apply. */
+/* Return true if this event loop iteration has applied as much as it may. A node that replays its
+ * log or catches up spreads the work over several iterations, so that it keeps sending and
+ * responding to heartbeats. A leader that already serves requests is exempt, because it has only
+ * its in-flight entries to apply. */
 static bool is_turn_spent(const struct replica *r)
 {
     return r->apply_work >= REPLICA_APPLY_WORK && !r->ready && !has_change_waiting(r);
@@ -172,7 +174,9 @@ void apply_committed(struct replica *r)
     r->apply_due_ns = r->applied < r->commit ? r->now_ns : 0;
     if (r->applied == before)
         return;
-    r->applied_at_ns = r->commit_at_ns; /* The applied timestamps date from the commit. */
+    /* Pair the applied cluster time with the local time of the commit, because applying may have
+     * been delayed. */
+    r->applied_at_ns = r->commit_at_ns;
     if (!r->stopped)
         read_applied(r);
 }

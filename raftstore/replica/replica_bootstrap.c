@@ -2,9 +2,10 @@
  *
  * A quorum suffices for Raft, but does not prove that the cluster is new: two of three nodes that
  * lost their disks look like nodes that never started, and would bootstrap an empty cluster despite
- * the third node's data. So a blank node votes for a blank candidate, and counts votes, only after
- * every initial member has requested a vote with a blank log. A candidate with a longer log proves
- * that the cluster exists, and normal voting applies. */
+ * the third node's data. A node or log is called blank if it has only the bootstrap entry. A blank
+ * node votes for a blank candidate, and counts votes, only after every initial member has requested
+ * a vote with a blank log. A candidate with a longer log proves that the cluster exists, and normal
+ * voting applies. */
 #include "raftstore/replica/replica_impl.h"
 
 /* Return true if this node has only the bootstrap entry and has never voted in a later term. */
@@ -36,7 +37,8 @@ bool bootstrap_is_waiting(const struct replica *r)
 
 bool bootstrap_on_vote_request(struct replica *r, uint64_t from, const struct raft_request_vote *m)
 {
-    /* A candidate that has already been elected or voted requests a term above 2. */
+    /* Vote normally if either node shows that the cluster already exists. A candidate that has been
+     * elected or has voted before requests a term above 2. */
     if (!bootstrap_is_blank(r) || m->last_log_index > 1 || m->term > 2)
         return true;
     struct peer *p = replica_member(r, from) != NULL ? replica_peer(r, from) : NULL;

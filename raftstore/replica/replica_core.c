@@ -171,7 +171,8 @@ static void core_update(struct replica *r, const struct raft_update *u, struct l
     }
     if (members && !r->rebuild_wanted)
         core_members_check(r);
-    /* libraft's commit index can decrease, but a committed entry stays committed. */
+    /* Keep the highest commit index seen. libraft's can decrease, but a committed entry stays
+     * committed. */
     uint64_t commit = raft_commit_index(&r->core);
     if (commit > log_last(&r->log))
         commit = log_last(&r->log);
@@ -276,7 +277,8 @@ void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
         replica_fatal(r, "cannot restart the Raft state machine");
         return;
     }
-    /* The restarted core does not know which configuration has been applied. */
+    /* After its restart, libraft does not know which configuration has been applied, so report that
+     * configuration again. */
     if (r->conf_applied_index > r->core.configuration_committed_index &&
         r->conf_applied_index == r->core.configuration_uncommitted_index) {
         event.configuration.index = r->conf_applied_index;
@@ -289,7 +291,7 @@ void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
 
 /* ---- Fast failover after the leader exits ------------------------------------------------ */
 
-/* Return the number of voters that campaign before this node. */
+/* Return the number of voters that start an election before this node when `leader` exits. */
 static unsigned core_rank(const struct replica *r, uint64_t leader)
 {
     unsigned rank = 0;
@@ -312,7 +314,8 @@ void core_leader_exited(struct replica *r, uint64_t id)
     r->core.follower_state.current_leader.address = NULL;
     uint64_t stand_ms = r->now_ns / 1000000 + ENDED_FIRST_MS + core_rank(r, id) * ENDED_STEP_MS;
     uint64_t timeout_ms = r->core.follower_state.randomized_election_timeout;
-    /* Move the timer's start, not its length, which would persist if the leader came back. */
+    /* Move the start of the election timer instead of changing the timeout, because a changed
+     * timeout would stay in effect if the leader came back. */
     if (stand_ms > timeout_ms && stand_ms - timeout_ms < r->core.election_timer_start)
         r->core.election_timer_start = stand_ms - timeout_ms;
     core_state_check(r);
@@ -320,10 +323,11 @@ void core_leader_exited(struct replica *r, uint64_t id)
 
 /* ---- Timeouts ---------------------------------------------------------------------------- */
 
-/* libraft treats a follower that has not responded since the last tick as lost and sends it only
- * one message per heartbeat, which delays the next write. One slow disk write can cause this. So
- * inject an empty response for each follower that responded within a quarter of the election
- * timeout, excluding time in which this node was not reading input. */
+/* Keep libraft from treating a briefly silent follower as lost. libraft does so if the follower has
+ * not responded since the last tick, and then sends it only one message per heartbeat, which delays
+ * the next write. One slow disk write can cause this. So inject an empty response for each follower
+ * that responded within a quarter of the election timeout, excluding time in which this node was
+ * not reading input. */
 static void core_keep_contact(struct replica *r)
 {
     uint64_t fresh_ns = (uint64_t)replica_election_ms(r) * 1000000 / 4;
@@ -350,7 +354,8 @@ static void core_timeout(struct replica *r)
     r->timeout_fired_ns = r->now_ns;
     if (r->core.state == RAFT_FOLLOWER && replica_is_sole_voter(r) &&
         replica_rule(r, RULE_SOLE_TIMEOUT)) {
-        /* libraft would become leader without starting a new term. */
+        /* On a timeout, libraft would make this sole voter leader without starting a new term.
+         * Restart libraft in the next term instead. */
         if (r->n_writes == 0 && !r->installing)
             core_rebuild(r, r->core.current_term + 1, 0);
         return;
@@ -372,8 +377,9 @@ uint64_t core_timeout_ns(const struct replica *r)
     return at;
 }
 
-/* Fire libraft's timeout if due. Only non-leaders wait for pending input first; a leader's timeout
- * just sends heartbeats. */
+/* Fire libraft's timeout if it is due. A non-leader first waits until pending input has been read,
+ * because that may contain a heartbeat. A leader need not wait: its timeout only sends heartbeats.
+ */
 void core_timeouts(struct replica *r)
 {
     uint64_t due_ns = core_timeout_ns(r);

@@ -12,7 +12,8 @@ static bool digest_equal(struct lock_digest a, struct lock_digest b)
     return a.lo == b.lo && a.hi == b.hi;
 }
 
-/* Return the local digest at `index`, or NULL if it is not computed yet or was overwritten. */
+/* Return the digest of the local lock table at log index `index`, or NULL if it is not computed yet
+ * or was overwritten by a newer one. */
 static const struct digest_mark *digest_own(const struct replica *r, uint64_t index)
 {
     const struct digest_mark *own = &r->digests[index / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS];
@@ -126,8 +127,9 @@ static bool digest_leader_differs(const struct replica *r)
     return false;
 }
 
-/* Rebroadcast or time out an unresolved mismatch. On timeout the leader, which has a quorum,
- * continues, and a follower that differs from it stops. */
+/* Handle an unresolved mismatch between the local lock table's digest and a peer's: rebroadcast the
+ * local digest, or time out. On timeout the leader continues, because it has a quorum, and a
+ * follower that differs from the leader stops. */
 static void dispute_flush(struct replica *r)
 {
     const struct digest_mark *own = digest_own(r, r->dispute.index);

@@ -15,9 +15,9 @@ static uint64_t guard_term_of(const struct replica *r, uint64_t index)
     return index == r->snapshot_index ? r->snapshot_term : 0;
 }
 
-/* Reject a message from an old term. libraft would respond with an uninitialized last index and,
- * for snapshots, with success. If the sender is leader again by then, it could count that as a
- * match. */
+/* Reject an AppendEntries from an old term without passing it to libraft. libraft would respond
+ * with an uninitialized last index and, for snapshots, with success. If the sender is leader again
+ * when that response arrives, it could count the entries as replicated. */
 static enum guard_verdict guard_stale(struct replica *r,
                                       const struct raft_append_entries *m,
                                       struct raft_append_entries_result *ret_response)
@@ -81,8 +81,8 @@ static void guard_follow(struct replica *r, uint64_t from, uint64_t term)
     r->followed_id = from;
 }
 
-/* Like guard_term_of(), except that once libraft has accepted a snapshot for installation, it knows
- * only that snapshot's term. */
+/* Return the term of the entry at `index` as libraft knows it, or 0 if unknown. Once libraft has
+ * accepted a snapshot for installation, it knows only that snapshot's term. */
 static uint64_t guard_committed_term_of(const struct replica *r, uint64_t index)
 {
     if (!r->installing)
@@ -190,7 +190,8 @@ enum guard_verdict guard_message(struct replica *r,
     case RAFT_APPEND_ENTRIES_RESULT:
         return guard_append_result(r, m->server_id, &m->append_entries_result, ret_why);
     case RAFT_REQUEST_VOTE_RESULT:
-        /* libraft reads the candidate member of its state union even in other states. */
+        /* Only a candidate may receive a vote result: libraft reads the candidate member of its
+         * state union even in other states. */
         if (bootstrap_is_waiting(r) ||
             (r->core.state != RAFT_CANDIDATE && replica_rule(r, RULE_VOTE_RESULT)))
             return GUARD_DROP;
@@ -201,7 +202,8 @@ enum guard_verdict guard_message(struct replica *r,
         }
         return GUARD_PASS;
     case RAFT_TIMEOUT_NOW:
-        /* A sole voter would become leader without starting a new term. */
+        /* Drop TimeoutNow on a sole voter, which libraft would make leader without starting a new
+         * term. */
         if (replica_is_sole_voter(r) && replica_rule(r, RULE_SOLE_TIMEOUT_NOW))
             return GUARD_DROP;
         return GUARD_PASS;
@@ -258,8 +260,8 @@ enum guard_verdict guard_snapshot(struct replica *r,
     return GUARD_PASS;
 }
 
-/* Check libraft's configuration against the newest one in the log. If two configuration entries are
- * uncommitted and one is truncated, libraft rolls back too far. */
+/* Return true if libraft's configuration matches the newest one in the log. They can differ because
+ * libraft rolls back too far if two configuration entries are uncommitted and one is truncated. */
 bool guard_configuration(struct replica *r)
 {
     struct buf now = BUF_INIT;

@@ -37,32 +37,34 @@
 #define REPLICA_ENTRY_COMMANDS 8192u               /* Commands per entry. */
 #define REPLICA_DIGEST_EVERY   256u                /* Entries between two digests. */
 #define REPLICA_DIGESTS        64u                 /* Recent digests kept. */
-/* Longest batching delay for an acquire that must wait anyway. */
-#define REPLICA_DEFER_NS         UINT64_C(1000000)
-#define REPLICA_APPLY_NS         (10u * UINT64_C(1000000)) /* Longest apply delay on a follower. */
-#define REPLICA_APPLY_ENTRIES    64u   /* Backlog at which a follower stops delaying. */
-#define REPLICA_APPLY_WORK       4096u /* Commands plus effects in one turn; see is_turn_spent(). */
+/* Longest batching delay for a blocking acquire of a lock that is already held. */
+#define REPLICA_DEFER_NS      UINT64_C(1000000)
+#define REPLICA_APPLY_NS      (10u * UINT64_C(1000000)) /* Longest apply delay on a follower. */
+#define REPLICA_APPLY_ENTRIES 64u /* Backlog at which a follower stops delaying. */
+/* Limit on commands plus effects applied in one loop iteration while catching up. */
+#define REPLICA_APPLY_WORK       4096u
 #define REPLICA_DIGEST_NS        (500u * UINT64_C(1000000))
 #define REPLICA_DISPUTE_NS       (3 * UINT64_C(1000000000))
 #define REPLICA_SNAPSHOT_SEND_NS (300 * UINT64_C(1000000000)) /* Timeout for sending a snapshot. */
 /* Timeout for installing a delivered snapshot. */
 #define REPLICA_SNAPSHOT_LOAD_NS (10 * UINT64_C(1000000000))
-/* Rejections are ignored this long after delivery. */
+/* After a snapshot is delivered, the follower's AppendEntries rejections are ignored for this long.
+ */
 #define REPLICA_SNAPSHOT_GRACE_NS (1 * UINT64_C(1000000000))
-/* Retry delay after a failed transfer. */
+/* Delay before a failed snapshot transfer is retried. */
 #define REPLICA_SNAPSHOT_RESEND_NS (200 * UINT64_C(1000000))
 /* Timeout for a new voter to acknowledge its promotion. */
 #define REPLICA_INFORM_NS         (10 * UINT64_C(1000000000))
 #define REPLICA_SNAPSHOT_RETRY_NS (1000 * UINT64_C(1000000))
 
-/* A write that was passed to the driver and is not yet durable. */
+/* A write that was passed to io->persist and is not yet durable. */
 struct pending_write {
     uint64_t ticket;
     uint64_t report_index;   /* Last index to report to libraft as persisted; 0 = none. */
     struct log_chunk *chunk; /* Keeps the entry data alive; may be NULL. */
 };
 
-/* A frame that must not leave before `ticket` is durable. */
+/* A frame that is held back until the write with id `ticket` is durable. */
 struct outbox_frame {
     uint64_t ticket;
     uint64_t to;
@@ -73,9 +75,10 @@ struct outbox_frame {
 struct queued_command {
     uint64_t request_id;
     uint64_t stamp_ns; /* Cluster time of its arrival. */
-    size_t size_bytes; /* Size of the command's data in queue_bytes, which has the same order. */
-    bool own;          /* Internal command, such as a tick; no result is reported. */
-    bool deferrable;   /* An acquire that will wait for the lock anyway, so it can be delayed. */
+    /* Size of the command's data in replica.queue_bytes, which stores the data in queue order. */
+    size_t size_bytes;
+    bool own;        /* Internal command, such as a tick; no result is reported. */
+    bool deferrable; /* An acquire that will wait for the lock anyway, so it can be delayed. */
 };
 
 /* An entry that was proposed and is not yet applied. */
@@ -83,15 +86,15 @@ struct inflight_entry {
     uint64_t index;
     uint64_t term;
     uint64_t *request_ids; /* Owned; one per command. */
-    bool *own;             /* Owned (same allocation). */
+    bool *own; /* For each command, true if it is internal. Shares the allocation of request_ids. */
     unsigned n;
     bool term_start;
     uint64_t proposed_ns; /* Time of the proposal. */
 };
 
 struct read {
-    uint64_t id;          /* The driver's read id, or a follower's nonce. */
-    uint64_t from;        /* Requesting follower; 0 = the local driver. */
+    uint64_t id;          /* Id passed to replica_read(), or the nonce of a follower's request. */
+    uint64_t from;        /* Requesting follower; 0 = a read on this node. */
     uint64_t deadline_ns; /* Same clock as now_ns. */
     uint64_t index;       /* Index that must be applied before the read is served. */
 };
@@ -131,7 +134,7 @@ struct peer {
     struct digest_mark digest;        /* Last digest the peer reported; index 0 = none. */
     bool connected;
     bool is_blank;    /* The peer requested a vote with only the bootstrap entry in its log. */
-    bool level_known; /* The peer is connected and has reported level_held and level. */
+    bool level_known; /* The peer is connected and has reported its feature level. */
     bool level_held;
     uint32_t level;
 };
@@ -167,7 +170,7 @@ struct replica {
     struct replica_log log;
     uint64_t ticket;         /* Last write ticket issued. */
     uint64_t ticket_durable; /* Highest ticket reported durable. */
-    uint64_t ticket_vote;    /* Ticket of the last write with term or vote. */
+    uint64_t ticket_vote;    /* Ticket of the last write that stores the term or vote. */
     struct pending_write *writes;
     size_t n_writes, n_writes_alloc;
     /* libraft's configuration is wrong; restart it once all writes are durable. */
@@ -197,7 +200,7 @@ struct replica {
     uint64_t timeout_fired_ns;
     uint64_t listened_ns; /* All input that arrived before this time has been delivered. */
     uint64_t followed_term, followed_id; /* Last term followed and its leader; 0 = none yet. */
-    struct buf conf_seen;                /* Encoded configuration last reported to the driver. */
+    struct buf conf_seen; /* Encoded configuration last passed to io->members_changed. */
 
     /* Applying. */
     struct lock_table *table;
@@ -218,13 +221,13 @@ struct replica {
     /* Cluster time and proposing (leader). */
     uint64_t base_stamp_ns, elected_at_ns;
     uint64_t last_stamp_ns; /* Highest timestamp assigned to a command. */
-    bool tick_pending;      /* A tick is queued or in flight. */
+    bool tick_pending;      /* A TICK command, which expires deadlines, is queued or in flight. */
     struct queued_command *queue;
     size_t queue_head, n_queue, n_queue_alloc; /* Ring buffer indexes for `queue`. */
     struct buf queue_bytes;
     size_t queue_bytes_head;
     size_t n_deferrable;     /* Number of queued commands that can be delayed. */
-    uint64_t defer_until_ns; /* End of the batching delay for those commands. */
+    uint64_t defer_until_ns; /* Time at which delayed acquires in the queue must be proposed. */
     struct inflight_entry *inflight;
     size_t inflight_head, n_inflight, n_inflight_alloc; /* Ring buffer indexes for `inflight`. */
 
@@ -232,16 +235,18 @@ struct replica {
     struct read_list reads_new, reads_waiting, reads_forwarded;
     struct read_round rounds[2];
     uint64_t forward_nonce, forward_leader,
-        forward_sent_ns;       /* ReadIndex request in flight; nonce 0 = none. */
-    uint64_t forward_first_ns; /* Time of the request's first transmission. */
+        forward_sent_ns; /* ReadIndex request in flight; nonce 0 = none. */
+    /* When the ReadIndex request in flight was first sent to the leader. */
+    uint64_t forward_first_ns;
     uint64_t forward_retry_ns;
 
     /* Membership. */
     struct admin admin;
 
     /* Feature level. */
-    bool level_held;     /* An operator has pinned the feature level on this node. */
-    bool quotas_checked; /* This leader has compared its quotas with the table's. */
+    bool level_held; /* An operator has pinned the feature level on this node. */
+    /* This leader has compared its configured quotas with those in the lock table. */
+    bool quotas_checked;
     bool level_proposed; /* Leader: a higher feature level has been proposed. */
     /* Leader: time since which all members support a higher level; 0 = they do not. */
     uint64_t level_since_ns;
@@ -261,8 +266,9 @@ struct replica {
 
     /* Digests. */
     struct digest_mark digests[REPLICA_DIGESTS];
-    struct digest_mark dispute; /* A peer's digest that differs from the local one. */
-    /* Start of the mismatch (0 = none), and its last broadcast. */
+    struct digest_mark dispute; /* A peer's lock table digest that differs from the local one. */
+    /* When the unresolved digest mismatch began (0 = none), and when the local digest was last
+     * broadcast. */
     uint64_t dispute_since_ns, dispute_sent_ns;
     uint64_t digest_newest, digest_sent, digest_sent_ns;
 
@@ -298,13 +304,14 @@ void replica_log_line(const struct replica *r, int level, const char *msg, const
 bool replica_may_log_drop(struct replica *r);
 void replica_fatal(struct replica *r, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* Finds or adds the peer; NULL if the array is full. */
+/* Return the state kept for node `id`, creating it if needed, or NULL if the peer array is full. */
 struct peer *replica_peer(struct replica *r, uint64_t id);
 const struct raft_server *replica_member(const struct replica *r, uint64_t id);
 unsigned replica_voters(const struct replica *r);
 bool replica_is_sole_voter(const struct replica *r);
 void replica_enter(struct replica *r, uint64_t now_ns);
-/* replica_new() with rules switched off (bits of enum replica_rule; only under REPLICA_TEST). */
+/* Create a replica as replica_new() does, with the safety rules in `rules_off` disabled (bits of
+ * enum replica_rule; only under REPLICA_TEST). */
 int replica_create(const struct replica_config *config,
                    const struct replica_stored *stored,
                    uint64_t now_ns,
@@ -332,10 +339,12 @@ void write_persist(struct replica *r,
                    struct replica_write *w,
                    uint64_t report_index,
                    struct log_chunk *chunk);
-/* Limit what writes in flight report as persisted to `index`. */
+/* After a log truncation, keep the writes in flight from reporting any index above `index` as
+ * persisted. */
 void write_cap(struct replica *r, uint64_t index);
-uint64_t write_complete(struct replica *r,
-                        uint64_t ticket); /* Return: highest index to report, or 0. */
+/* Remove the pending writes up to `ticket`, which are now durable. Return the highest log index to
+ * report to libraft as persisted, or 0. */
+uint64_t write_complete(struct replica *r, uint64_t ticket);
 void write_free(struct replica *r);
 
 /* replica_codec.c */
@@ -355,8 +364,9 @@ bool codec_parse(struct replica *r,
                  struct raft_message *ret,
                  const char **ret_why);
 
-/* Return true if `term` is plausible for a peer. Terms never decrease, so one bogus message must
- * not exhaust them and prevent all future elections. A node in term 0 accepts any jump. */
+/* Return true if a peer's `term` is not implausibly far above the local term. Terms never decrease,
+ * so one bogus message with a huge term could exhaust them and prevent all future elections. A node
+ * in term 0 accepts any jump. */
 bool codec_term_valid(const struct replica *r, uint64_t term);
 
 /* Send a libraft message, filling in entry data and splitting large batches. */
@@ -425,7 +435,8 @@ void member_role_changed(struct replica *r);
 
 /* replica_bootstrap.c */
 
-/* Return true if this node is blank and still waits for other initial members. */
+/* Return true if this node has only the bootstrap entry and still waits for other initial members.
+ */
 bool bootstrap_is_waiting(const struct replica *r);
 
 /* Record a vote request during bootstrap. Return: false if the vote must be withheld for now. */

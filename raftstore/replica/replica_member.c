@@ -21,7 +21,7 @@ static enum replica_status refuse(struct replica *r, uint64_t request_id, const 
     return REPLICA_OK;
 }
 
-/* Return the reason why no change can start now, or NULL if one can. */
+/* Return the reason why no membership change can start now, or NULL if one can. */
 static const char *admin_obstacle(const struct replica *r)
 {
     if (!r->ready)
@@ -81,10 +81,11 @@ static bool members_are_healthy(const struct replica *r, uint64_t without)
     return live > voters / 2;
 }
 
-/* Return true if the live voters alone form a quorum of the enlarged configuration. Otherwise,
- * losing the leader while only it has the new entry could block all elections: it would deny its
- * vote to nodes without the entry, and the new voter, unaware of its promotion, would deny every
- * vote. A sole voter is exempt, as it could never grow. */
+/* Return true if the live voters alone would form a quorum after one more voter is added.
+ * Otherwise, losing the leader while only it has the new configuration entry could block all
+ * elections: it would deny its vote to nodes without the entry, and the new voter, unaware of its
+ * promotion, would deny every vote. A sole voter is exempt, because its cluster could otherwise
+ * never grow. */
 static bool members_suffice_for_one_more(const struct replica *r)
 {
     unsigned voters, live;

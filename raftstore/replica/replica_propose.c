@@ -14,8 +14,9 @@
 
 /* ---- Cluster time ------------------------------------------------------------------------ */
 
-/* Cluster time is the newest timestamp in the leader's log at its election, plus the time elapsed
- * since. It never runs faster than real time, and pauses while there is no leader. */
+/* Return the cluster time, the replicated clock for lease deadlines. It is the newest timestamp in
+ * the leader's log at its election, plus the time elapsed since. It never runs faster than real
+ * time, and pauses while there is no leader. */
 uint64_t propose_cluster_now_ns(const struct replica *r, uint64_t now_ns)
 {
     if (r->state == RAFT_LEADER) {
@@ -284,8 +285,9 @@ static bool propose_own(struct replica *r, const Hf__Command *command, uint64_t 
     return propose_chunk(r, chunk, f);
 }
 
-/* Return the lowest fencing token for this term. After a takeover, the old cluster may keep running
- * and start later terms; one year per era keeps this cluster's tokens above the old cluster's. */
+/* Return the lowest fencing token for this term. If this cluster took over from an unreachable one,
+ * the old cluster may keep running and start later terms. Adding one year for each takeover keeps
+ * this cluster's tokens above the old cluster's. */
 static uint64_t first_token(const struct replica *r)
 {
     uint64_t era = replica_era(log_last(&r->log));
@@ -317,11 +319,13 @@ static bool propose_first_level(struct replica *r)
     return command.level == 0 || propose_own(r, &command, r->base_stamp_ns);
 }
 
-/* Return the cluster time at which the next tick is needed, or LOCK_DEADLINE_NEVER.
+/* Return the cluster time at which the next TICK command is needed to expire a deadline, or
+ * LOCK_DEADLINE_NEVER.
  *
- * A command that is stamped after a deadline expires it, so no tick is needed while such a command
- * is in flight.  But the table may leave deadlines due after an entry.  Ticks expire those, one
- * tick at a time, so that the commands of clients are applied between them. */
+ * Any command with a timestamp after a deadline expires that deadline, so no tick is needed while
+ * such a command is in flight. However, the lock table may leave some due deadlines unprocessed
+ * after an entry. Ticks expire those, one tick at a time, so that client commands are applied
+ * between them. */
 static uint64_t tick_due_ns(const struct replica *r)
 {
     uint64_t deadline_ns = lock_next_deadline_ns(r->table);
@@ -344,8 +348,9 @@ void propose_add_own(struct replica *r, struct bytes command)
     queue_add(r, 0, command, /* own= */ true);
 }
 
-/* Return true if all queued commands can be delayed. Proposing them now could occupy the disks just
- * as the holder releases the lock, and the handoff would wait for two writes. */
+/* Return true if all queued commands are acquires that must wait for their lock anyway, and may
+ * still be delayed. Proposing them now could occupy the disks just as the holder releases the lock,
+ * and the handoff would wait for two writes. */
 static bool may_defer(const struct replica *r)
 {
     return r->n_queue > 0 && r->n_deferrable == r->n_queue && r->now_ns < r->defer_until_ns;

@@ -10,12 +10,12 @@
 #include <stdint.h>
 
 enum replica_rule {
-    RULE_VOTE_FIRST,         /* No message is sent before its term and vote are durable. */
-    RULE_READ_ROUND,         /* A read waits until a quorum confirms the leader. */
-    RULE_OWN_STAMP,          /* Each command carries its own arrival time, not that of its entry. */
-    RULE_STALE_TERM,         /* Entries and snapshots from an old term never reach libraft. */
-    RULE_RESULT_BOUND,       /* Results beyond the leader's own log are dropped. */
-    RULE_SOLE_TERM,          /* A sole voter starts in a new term. */
+    RULE_VOTE_FIRST,   /* No message is sent before its term and vote are durable. */
+    RULE_READ_ROUND,   /* A read waits until a quorum confirms the leader. */
+    RULE_OWN_STAMP,    /* Each command carries its own arrival time, not that of its entry. */
+    RULE_STALE_TERM,   /* Entries and snapshots from an old term never reach libraft. */
+    RULE_RESULT_BOUND, /* AppendEntries results beyond the end of the leader's log are dropped. */
+    RULE_SOLE_TERM,    /* A sole voter starts in a new term. */
     RULE_SOLE_TIMEOUT_NOW,   /* A sole voter ignores TimeoutNow. */
     RULE_SOLE_TIMEOUT,       /* A sole voter that lost leadership restarts in a new term. */
     RULE_PREV_COMPACTED,     /* Received entries that the local snapshot covers are stripped. */
@@ -26,7 +26,7 @@ enum replica_rule {
     RULE_SNAPSHOT_REJECTION, /* Heartbeats that overtake a snapshot do not abort it. */
     RULE_INSTALLING,         /* A second snapshot is dropped while one is being installed. */
     RULE_HEARTBEAT_RATE,     /* A leader's timeout fires at most once per heartbeat. */
-    RULE_SAME_TERM_LEADER,   /* A leader drops what another leader of its term sends. */
+    RULE_SAME_TERM_LEADER,   /* A leader drops messages from another leader of the same term. */
     RULE_CONF_ROLLBACK,      /* After a truncation, libraft's configuration matches the log. */
     RULE_CAP_WRITES,         /* A write in flight does not report truncated entries as persisted. */
     RULE_COMMIT_MAX,         /* The commit index never decreases. */

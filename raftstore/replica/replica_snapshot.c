@@ -11,8 +11,8 @@
 
 /* ---- Taking ------------------------------------------------------------------------------ */
 
-/* Return true if enough log has accumulated. A snapshot of a million locks takes seconds of CPU
- * time, so the thresholds grow with the table. */
+/* Return true if enough log has accumulated to take a snapshot. A snapshot of a million locks takes
+ * seconds of CPU time, so the thresholds grow with the table. */
 static bool has_log_for_snapshot(const struct replica *r)
 {
     uint64_t holds = r->snapshot_scales ? lock_counts(r->table).holds : 0;
@@ -174,7 +174,8 @@ void replica_snapshot_sent(
         return;
     }
     if (index != 0)
-        p->inflight_snapshot_index = index; /* The driver may have sent a newer snapshot. */
+        /* io->send_snapshot may have sent a newer snapshot than requested. */
+        p->inflight_snapshot_index = index;
     p->snapshot_deadline_ns = r->now_ns + REPLICA_SNAPSHOT_LOAD_NS;
     p->snapshot_delivered_ns = r->now_ns;
 }
@@ -264,7 +265,8 @@ bool replica_receive_snapshot(struct replica *r,
     m.install_snapshot.last_index = snapshot->index;
     m.install_snapshot.last_term = snapshot->term;
     m.install_snapshot.conf_index = snapshot->conf_index;
-    m.install_snapshot.data.base = raft_malloc(1); /* Placeholder; the driver holds the data. */
+    /* Placeholder; the snapshot data stays outside the replica. */
+    m.install_snapshot.data.base = raft_malloc(1);
     m.install_snapshot.data.len = 1;
     (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     return r->installing;

@@ -24,7 +24,8 @@ void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret);
  * unknown field. */
 int translate_parse(struct arena *a, struct bytes in, struct lock_command *ret);
 
-/* Fast path of translate_parse(), for commands with only known scalar and byte fields.
+/* Parse a packed Command that has only known scalar and byte fields. This is the fast path of
+ * translate_parse().
  * Return: false if protobuf-c must parse the bytes; `ret` is then undefined. */
 bool translate_parse_plain(struct bytes in, struct lock_command *ret);
 

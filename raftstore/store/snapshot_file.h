@@ -52,8 +52,8 @@ int snapshot_file_check(const char *path,
                         const struct replica_snapshot_info *expected,
                         char **ret_message);
 
-/* In-memory variants of snapshot_file_write() and snapshot_file_read(). The caller frees the
- * results. */
+/* Serialize a lock table to a snapshot in memory, or parse one from memory. The format is that of a
+ * snapshot file. The caller frees the results. */
 int snapshot_file_write_bytes(const struct lock_table *table,
                               const struct replica_snapshot_info *snapshot,
                               struct bytes *ret_bytes);

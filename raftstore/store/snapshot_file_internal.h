@@ -31,10 +31,11 @@ unsigned snapshot_meta_values(struct snapshot_meta *m,
                               int version,
                               struct snapshot_meta_value ret[SNAPSHOT_META_VALUES_MAX]);
 
-/* Checksum over all values and the configuration. */
+/* Return the checksum of the meta table's values and the Raft configuration. */
 uint64_t snapshot_meta_sum(struct snapshot_meta *m, int version);
 
-/* Like snapshot_file_write(), but fails with -ECANCELED once *stop is true. `stop` may be NULL. */
+/* Write a snapshot file as snapshot_file_write() does, but fail with -ECANCELED once *stop is true.
+ * `stop` may be NULL. */
 int snapshot_file_write_until(const char *path,
                               const struct lock_table *table,
                               const struct replica_snapshot_info *snapshot,
@@ -42,7 +43,8 @@ int snapshot_file_write_until(const char *path,
                               const atomic_bool *stop,
                               char **ret_message);
 
-/* snapshot_file_read_bytes() that fails with -ECANCELED when *stop becomes true; NULL = never. */
+/* Parse a snapshot from memory as snapshot_file_read_bytes() does, but fail with -ECANCELED once
+ * *stop is true. `stop` may be NULL. */
 int snapshot_file_read_bytes_until(struct bytes in,
                                    const atomic_bool *stop,
                                    struct lock_table **ret_table,

@@ -22,15 +22,15 @@ struct snapshot_cursor {
     uint64_t n_rows;
     uint32_t sum;
     struct buf values; /* Values of the current row, for the checksum. */
-    struct buf paths;  /* Writing: scratch. */
+    struct buf paths;  /* Scratch buffer for joining a waiter's paths when writing. */
 };
 
 struct snapshot_table {
     enum lock_row_type type;
     const char *name;
     const char *columns;                    /* For CREATE TABLE. */
-    const char *columns_6;                  /* Appended in version 6. */
-    const char *columns_7;                  /* Appended in version 7. */
+    const char *columns_6;                  /* Columns appended in format version 6. */
+    const char *columns_7;                  /* Columns appended in format version 7. */
     int n_columns[SNAPSHOT_FORMAT_VERSION]; /* Column count in each format version. */
     void (*describe)(struct snapshot_cursor *c, struct lock_row *row);
 };

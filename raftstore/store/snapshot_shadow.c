@@ -20,7 +20,8 @@
 
 enum shadow_job_type { JOB_APPLY, JOB_SNAPSHOT, JOB_LOAD };
 
-/* A job for the shadow thread. A finished SNAPSHOT or LOAD job carries its result back to the loop.
+/* A job for the thread that maintains the shadow table, the copy of the lock table from which
+ * snapshots are written. A finished SNAPSHOT or LOAD job carries its result back to the event loop.
  */
 struct job {
     STAILQ_ENTRY(job) link;
@@ -29,12 +30,12 @@ struct job {
     size_t size;                           /* APPLY: size of `data`. */
     size_t backlog_bytes;                  /* This job's share of shadow.backlog_bytes. */
     struct replica_snapshot_info snapshot; /* SNAPSHOT; conf.data is owned. */
-    struct lock_digest expected;           /* SNAPSHOT. */
-    int64_t wall_offset_ns;                /* SNAPSHOT. */
+    struct lock_digest expected;           /* SNAPSHOT: digest that the table must have. */
+    int64_t wall_offset_ns;                /* SNAPSHOT: wall clock minus cluster time. */
     char *path;                            /* SNAPSHOT, LOAD; owned. */
     int status;
-    char *message;            /* Owned. */
-    struct lock_table *table; /* LOAD: the copy for the loop. */
+    char *message;            /* Error message; owned. */
+    struct lock_table *table; /* LOAD: the table for the event loop. */
     uint8_t data[];           /* APPLY: the entry. */
 };
 STAILQ_HEAD(jobs, job);
@@ -43,7 +44,9 @@ struct shadow {
     struct shadow_config config;
     struct wakeup *wakeup; /* Lets the shadow thread wake the event loop. */
     pthread_t thread;
-    struct lock_table *table; /* Shadow thread only. Muted except while a snapshot is taken. */
+    /* Shadow thread only. It computes no effects or digest (lock_table_mute()) except while a
+     * snapshot is taken. */
+    struct lock_table *table;
     struct bytes
         snapshot;       /* Shadow thread only: a mapped snapshot file that will replace `table`. */
     bool paused;        /* Event loop only. */
@@ -53,8 +56,8 @@ struct shadow {
     _Atomic uint64_t backlog_bytes;
     pthread_mutex_t mutex; /* Protects the fields below. */
     pthread_cond_t wake;
-    /* The thread should run. Its state is needed only for snapshots, so entries accumulate and one
-     * wake-up handles many. */
+    /* The thread has been asked to process its queue. Its table is needed only for snapshots, so
+     * entries accumulate and one wake-up handles many. */
     bool wanted;
     struct jobs jobs, results;
 };
@@ -150,8 +153,9 @@ static void unmap_snapshot(struct shadow *s)
     s->snapshot = bytes_of(NULL, 0);
 }
 
-/* Read the loop's table from a file, and make the file the source of the shadow's table.  The
- * mapping keeps the contents available if a newer snapshot replaces the file. */
+/* Read the event loop's lock table from a snapshot file, and map the file so that the shadow thread
+ * can read its own copy later. The mapping keeps the contents available if a newer snapshot
+ * replaces the file. */
 static int open_snapshot(struct shadow *s,
                          const char *path,
                          struct lock_table **ret_table,

@@ -27,11 +27,12 @@ struct shadow_config {
     void *arg;
 };
 
-/* Start the thread with an empty table, or with one read from `snapshot_path`.  This blocks while
- * it reads the caller's table.  The thread reads its own table later, even if the file is removed.
+/* Start the shadow thread, which keeps a copy of the lock table for writing snapshots. The table
+ * starts empty or is read from `snapshot_path`. This call blocks while it reads the caller's table.
+ * The thread reads its own copy later, even if the file is removed.
  *
- * @ret_table: a second table of the same state, for the loop; owned by the caller.
- * Return: 0; -EBADMSG, -EIO, ... with *ret_message malloc()ed. */
+ * @ret_table: a second table with the same state, for the event loop; owned by the caller.
+ * Return: 0, or a negative errno such as -EBADMSG or -EIO with a malloc()ed *ret_message. */
 int shadow_start(const struct shadow_config *config,
                  const char *snapshot_path,
                  struct shadow **ret_shadow,
@@ -39,13 +40,15 @@ int shadow_start(const struct shadow_config *config,
                  struct replica_snapshot_info *ret_snapshot,
                  char **ret_message);
 
-/* End the pause that shadow_config.paused began.  Further calls have no effect. */
+/* Let a shadow thread that was started with shadow_config.paused begin its work. Further calls have
+ * no effect. */
 void shadow_resume(struct shadow *s);
 
 /* Queue a copy of an applied LogEntry. */
 void shadow_apply(struct shadow *s, uint64_t index, struct bytes entry);
 
-/* Queue a snapshot of the state after everything queued before. */
+/* Ask the shadow thread to write a snapshot to `path` after it has applied all entries queued so
+ * far. */
 void shadow_snapshot(struct shadow *s,
                      const struct replica_snapshot_info *snapshot,
                      const char *path,
@@ -56,14 +59,16 @@ void shadow_snapshot(struct shadow *s,
  */
 void shadow_load(struct shadow *s, const char *snapshot_path);
 
-/* Bytes queued and not yet applied (backpressure and statistics).  Entries that were queued during
- * the pause do not count: replaying the stored log must not cause backpressure. */
+/* Return the bytes of log entries that the shadow thread has not applied yet, for backpressure and
+ * statistics. Entries that were queued while the thread was paused do not count: replaying the
+ * stored log must not cause backpressure. */
 uint64_t shadow_backlog_bytes(const struct shadow *s);
 
 /* Stop the thread, cancel any snapshot in progress and free the shadow. NULL is accepted. */
 void shadow_stop(struct shadow *s);
 
-/* Like shadow_stop(), but does not free the table. For a process that is about to exit. */
+/* Stop the shadow thread as shadow_stop() does, but do not free its lock table. This saves time in
+ * a process that is about to exit. */
 void shadow_abandon(struct shadow *s);
 
 #endif

@@ -210,7 +210,8 @@ bool store_flush(struct store *s, bool may_block)
     bool wake = !here && !s->writer_busy && !STAILQ_EMPTY(&s->items);
     s->writer_busy |= here;
     pthread_mutex_unlock(&s->mutex);
-    if (wake) /* Signal outside the mutex, or the writer would wake only to block on it. */
+    /* Signal after unlocking the mutex, or the writer thread would wake only to block on it. */
+    if (wake)
         pthread_cond_signal(&s->writer_wake);
     if (!here)
         return false;
@@ -361,7 +362,8 @@ void store_metrics(struct store *s, struct store_metrics *ret)
     pthread_mutex_unlock(&s->mutex);
 }
 
-/* Drain and join both threads. The writer goes first, because it queues maintenance jobs. */
+/* Let both threads finish their queues, and join them. The writer thread goes first, because it
+ * queues jobs for the maintenance thread. */
 static void stop_threads(struct store *s)
 {
     pthread_mutex_lock(&s->mutex);
@@ -404,8 +406,8 @@ int store_bootstrap_from_snapshot(struct store *s,
         error = files_sync(s->directory, ret_message);
     if (error != 0)
         return error;
-    /* One transaction: until it commits, the directory is fresh and the snapshot file is garbage.
-     */
+    /* Store the ids and the snapshot in one transaction. Until it commits, the directory counts as
+     * uninitialized and the snapshot file as a leftover. */
     meta_set_snapshot(&s->meta, snapshot);
     s->meta.base_term = snapshot->term;
     s->meta.node_id = node_id;
@@ -434,7 +436,8 @@ int store_initialise(struct store *s,
             error = log_commit(f, ret_message);
         s->next_index = f->last_index + 1;
     }
-    /* Set the node id last, so that after an earlier crash the directory is still fresh. */
+    /* Set the node id last, so that the directory still counts as uninitialized after an earlier
+     * crash. */
     s->meta.node_id = s->loaded.node_id = node_id;
     s->meta.cluster_id = s->loaded.cluster_id = cluster_id;
     if (error == 0)
@@ -450,7 +453,8 @@ void store_close(struct store *s)
         return;
     if (s->threads_run)
         stop_threads(s);
-    /* Seal the log file, so that later corruption cannot be mistaken for a torn write. */
+    /* Seal the log file (checkpoint it and remove its WAL), so that later corruption cannot be
+     * mistaken for a torn write. */
     if (s->failure == NULL && s->current != NULL && s->current->head.first_index != 0) {
         struct log_file *f = s->current;
         char *message = NULL;

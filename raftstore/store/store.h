@@ -47,10 +47,10 @@ struct store_loaded {
     bool fresh;           /* An empty directory: bootstrap or join is needed. */
     uint64_t incarnation; /* Random id generated when the directory was created. */
     uint64_t cluster_id;  /* 0 = not known yet. */
-    uint64_t node_id;     /* 0 = fresh. */
+    uint64_t node_id;     /* 0 = the directory is not initialized. */
     uint64_t term;
     uint64_t voted_for;
-    struct replica_snapshot_info image; /* index 0 = none. */
+    struct replica_snapshot_info image; /* Stored snapshot; index 0 = none. */
     const char *snapshot_path;          /* Path of the snapshot file; NULL = none. */
     const struct replica_entry *entries;
     unsigned n_entries;
@@ -89,7 +89,8 @@ int store_bootstrap_from_snapshot(struct store *s,
 /* Store the cluster id that a joining node learns. Ordered with the writes; no callback follows. */
 void store_set_cluster_id(struct store *s, uint64_t cluster_id);
 
-/* Get or set a peer's recorded incarnation; 0 = never seen. Updates are ordered with the writes. */
+/* Get or set the recorded incarnation of a peer, which is the random id of its data directory; 0 =
+ * never seen. Updates are ordered with the writes. */
 uint64_t store_peer_incarnation(const struct store *s, uint64_t node_id);
 void store_set_peer_incarnation(struct store *s, uint64_t node_id, uint64_t incarnation);
 
@@ -131,14 +132,16 @@ bool store_snapshot(const struct store *s,
 
 struct store_stats {
     uint64_t transactions, writes, bytes;
-    uint64_t commit_p50_us, commit_p99_us, commit_max_us; /* Recent transactions. */
+    /* Commit latency of recent transactions. */
+    uint64_t commit_p50_us, commit_p99_us, commit_max_us;
     uint64_t free_bytes, size_bytes; /* Free and total space of the file system. */
 };
 struct store_stats store_stats(struct store *s);
 
 /* Counters since the store was opened. Reading them needs no disk access. */
 struct store_metrics {
-    struct buckets commit; /* One transaction: BEGIN, INSERT, COMMIT with its fdatasync. */
+    /* Latency of one transaction: BEGIN, INSERT, and COMMIT with its fdatasync. */
+    struct buckets commit;
     uint64_t writes, bytes;
     uint64_t by_loop; /* Transactions that store_flush() committed synchronously. */
 };

@@ -30,7 +30,8 @@ char *files_snapshot_path(const char *directory, uint64_t index)
     return xasprintf("%s/snapshot-%" PRIu64 ".db", directory, index);
 }
 
-/* A missing parent is a mistake in the path, so the remedy for disk errors does not apply. */
+/* Report that the data directory cannot be created. A missing parent is a mistake in the path, so
+ * its message omits the remedy for disk errors. */
 static int fail_mkdir(int error, const char *directory, char **ret_message)
 {
     if (error != -ENOENT && error != -ENOTDIR)

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* DIRECTORY/NAME, malloc()ed. */
+/* Return the malloc()ed path DIRECTORY/NAME. */
 char *files_path(const char *directory, const char *name);
 char *files_log_path(const char *directory, uint64_t seq);
 char *files_snapshot_path(const char *directory, uint64_t index);

@@ -47,11 +47,12 @@ STAILQ_HEAD(store_items, store_item);
 /* Types of work queued for the maintenance thread. */
 enum job_type {
     JOB_PREPARE,  /* Prepare the next log file. */
-    JOB_SEAL,     /* Seal `file`, which the job owns. */
+    JOB_SEAL,     /* Checkpoint and close `file`, which the job owns. */
     JOB_DROP,     /* Remove files whose entries are at or below `number`. */
     JOB_SNAPSHOT, /* Make a snapshot file current. */
-    /* Like JOB_SNAPSHOT, but also drop log files before seq `number`. The log writer thread blocks
-     * until this job is complete. */
+    /* Make a snapshot from the leader current, and drop the log files with a sequence number below
+     * `number`. The log writer thread blocks until this job is complete, so that it does not append
+     * to the replaced log. */
     JOB_INSTALL,
     JOB_CLUSTER,
     JOB_PEER,
@@ -64,8 +65,10 @@ struct store_job {
     struct log_file *file;
     struct snapshot_request *snapshot;
     uint64_t number, value;
-    bool current_begun; /* JOB_DROP: the current, unsealed file already holds term and vote. */
-    uint64_t term, voted_for; /* JOB_INSTALL: the new base term and vote. */
+    bool current_begun; /* JOB_DROP: the log file being written already holds term and vote. */
+    /* JOB_INSTALL: term and vote to store in meta.db, because the log files that held them are
+     * dropped. */
+    uint64_t term, voted_for;
 };
 STAILQ_HEAD(store_jobs, store_job);
 
@@ -98,7 +101,7 @@ struct store {
     unsigned n_peers;
     uint64_t ticket_reported;
     bool posted;  /* Items were queued since the last store_flush(). */
-    bool by_loop; /* The loop is committing a write itself and needs no wake-up. */
+    bool by_loop; /* The event loop is committing a write itself and needs no wake-up. */
     bool failure_reported;
 
     /* Writer thread only. */
@@ -119,15 +122,16 @@ struct store {
     pthread_cond_t writer_reply; /* Signaled when `prepared`, `installed` or `failure` is set. */
     bool threads_run;
     bool writer_stop, maintenance_stop;
-    bool writer_busy;       /* The writer thread or the loop is processing items. */
-    unsigned n_quick;       /* Number of consecutive fast commits. */
-    uint64_t quick_from_ns; /* The loop does not commit before this time. */
-    uint64_t n_by_loop;     /* Transactions committed by the loop. */
+    bool writer_busy; /* The writer thread or the loop is processing items. */
+    unsigned n_quick; /* Number of consecutive fast commits. */
+    /* The event loop commits no write itself before this time, because the disk was slow. */
+    uint64_t quick_from_ns;
+    uint64_t n_by_loop; /* Transactions committed by the loop. */
     struct store_items items;
     struct store_jobs jobs;
     struct store_dones dones;
     struct log_file *prepared; /* The next log file, once it is ready. */
-    bool installed;            /* The JOB_INSTALL that the writer waits for is done. */
+    bool installed; /* The JOB_INSTALL for which the log writer thread waits is complete. */
     uint64_t ticket_durable;
     char *failure; /* First error message, or NULL; owned. */
     uint64_t n_transactions, n_writes, n_bytes;
@@ -135,8 +139,8 @@ struct store {
     uint32_t commit_us[STORE_SAMPLES]; /* Ring buffer of recent commit latencies. */
 };
 
-/* Record a fatal error and wake the writer and the loop. Takes ownership of the message; only the
- * first error is kept. */
+/* Record a fatal error, and wake the log writer thread and the event loop. Takes ownership of the
+ * message; only the first error is kept. */
 void store_fail(struct store *s, char *message);
 
 void store_item_free(struct store_item *item);
@@ -145,7 +149,7 @@ void snapshot_request_free(struct snapshot_request *r);
 /* Return true if the queued write is small and the disk fast enough for the loop to commit it. The
  * caller holds the mutex. */
 bool writer_is_quick(const struct store *s);
-/* Process all queued items. The caller sets `writer_busy` first. */
+/* Process all items queued for the log writer. The caller sets `writer_busy` first. */
 void writer_turn(struct store *s);
 
 void *store_writer_run(void *arg); /* Thread entry points; `arg` is the store. */

@@ -18,7 +18,7 @@ struct load {
     unsigned n, n_alloc;
     char **ret_message;
     bool any_ours;      /* A log or snapshot file exists. */
-    char foreign[64];   /* Name of one such file, for the error message. */
+    char foreign[64];   /* Name of one log or snapshot file, for the error message. */
     struct buf garbage; /* NUL-terminated names of files to remove. */
 };
 
@@ -100,8 +100,8 @@ static int load_file(struct load *l, struct log_file *f, const struct meta_file 
     return error;
 }
 
-/* Read all log files, oldest first, and seal the unsealed ones. Files that were never begun are
- * removed later. */
+/* Read all log files, oldest first, and checkpoint those that still have a WAL. Files that were
+ * prepared but never used are removed later. */
 static int load_log(struct load *l)
 {
     struct store *s = l->s;
@@ -147,8 +147,8 @@ static int check_log(struct load *l)
     return 0;
 }
 
-/* Check a log file that meta.db does not list yet. It can only be a file that was being prepared;
- * if it has been begun, meta.db is stale. */
+/* Check a log file that meta.db does not list yet. Only a file that was being prepared at a crash
+ * can be unlisted; if the file has been used for the log, meta.db is stale. */
 static int check_unknown(struct load *l, uint64_t seq)
 {
     struct store *s = l->s;
@@ -203,9 +203,9 @@ static int remove_garbage(struct load *l)
     return error;
 }
 
-/* Remove the files that were never begun from the list in s->meta.
+/* Remove the log files that were prepared but never used from the list in s->meta.
  *
- * @all: remove every file instead, and keep term and vote as the base values. */
+ * @all: remove every file instead, and keep term and vote in s->meta. */
 static void forget_files(struct store *s, bool all)
 {
     if (all) {

@@ -110,7 +110,7 @@ static int open_for_writing(struct log_file *f, char **ret_message)
     (void)sqlite3_db_config(f->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
     (void)sqlite3_wal_hook(f->db, on_wal, f);
     /* Exclusive mode avoids the shared memory file. With cache_spill off, frames are written only
-     * by COMMIT, which the WAL audit relies on. */
+     * by COMMIT, which the corruption check in wal_audit() relies on. */
     return sql_exec(f->db, f->path,
                     "PRAGMA locking_mode=EXCLUSIVE; PRAGMA synchronous=FULL;"
                     "PRAGMA cache_size=-256; PRAGMA cache_spill=OFF; PRAGMA temp_store=MEMORY;",
@@ -135,7 +135,8 @@ static int prepare_statements(struct log_file *f, char **ret_message)
     return error;
 }
 
-/* Commit the file's first transaction: a header with first_index 0 (not begun). */
+/* Commit the file's first transaction: a header with first_index 0, which marks the file as unused.
+ */
 static int write_initial_head(struct log_file *f, char **ret_message)
 {
     f->head_dirty = true;
@@ -275,7 +276,7 @@ static int read_head(struct log_file *f, char **ret_message)
     return 0;
 }
 
-/* Check that SQLite recovered as many WAL frames as the audit found. */
+/* Check that SQLite recovered as many WAL frames as wal_audit() found. */
 static int compare_with_audit(struct log_file *f, const struct wal_audit *a, char **ret_message)
 {
     int n_frames = -1, n_done = -1;

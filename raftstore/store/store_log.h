@@ -30,7 +30,7 @@
 struct log_head {
     uint64_t seq;         /* Sequence number; detects a renamed file. */
     uint64_t incarnation; /* Detects a file from another data directory. */
-    uint64_t first_index; /* 0 = not begun. */
+    uint64_t first_index; /* Index of the first entry; 0 = the file is still unused. */
     uint64_t term;
     uint64_t voted_for;
 };
@@ -38,7 +38,7 @@ struct log_head {
 struct log_file {
     sqlite3 *db;
     char *path;               /* Owned. */
-    struct log_head head;     /* The header as of the next commit. */
+    struct log_head head;     /* The header that the next commit leaves in the file. */
     bool head_dirty;          /* The next commit must write the header. */
     uint64_t last_index;      /* Index of the last entry; head.first_index - 1 if there is none. */
     uint64_t wal_bytes;       /* Preallocated size of the WAL. */
@@ -47,8 +47,8 @@ struct log_file {
     sqlite3_stmt *begin, *commit, *insert, *truncate, *write_head;
 };
 
-/* Durably create DIRECTORY/log-SEQ.db in the prepared state, replacing any leftover. Blocks for
- * tens of milliseconds.
+/* Durably create the empty log file DIRECTORY/log-SEQ.db with a preallocated WAL, replacing any
+ * leftover. Blocks for tens of milliseconds.
  *
  * @spare: path of an old WAL to reuse, or NULL. */
 int log_prepare(const char *directory,
@@ -77,8 +77,8 @@ int log_checkpoint(struct log_file *f, char **ret_message);
 /* Close without a checkpoint; NULL is accepted. */
 void log_close(struct log_file *f);
 
-/* Open an unsealed file from an earlier run: audit the WAL, let SQLite recover it, and compare the
- * results. */
+/* Open a log file that an earlier run left with a WAL: check the WAL with wal_audit(), let SQLite
+ * recover it, and compare the results. */
 int log_recover(const char *directory,
                 uint64_t seq,
                 uint64_t incarnation,
@@ -86,7 +86,7 @@ int log_recover(const char *directory,
                 struct log_file **ret_file,
                 char **ret_message);
 
-/* Open a sealed file read-only. */
+/* Open a sealed log file (fully checkpointed, without a WAL) read-only. */
 int log_open_sealed(const char *directory,
                     uint64_t seq,
                     uint64_t incarnation,

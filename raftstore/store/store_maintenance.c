@@ -81,7 +81,8 @@ static int do_drop(struct store *s, const struct store_job *job, char **ret_mess
     unsigned n_sealed = 0;
     while (n_sealed < s->meta.n_files && s->meta.files[n_sealed].sealed)
         n_sealed++;
-    /* Keep the newest begun file, which holds term and vote. */
+    /* Keep the newest file that has been used for the log, because its header holds term and vote.
+     */
     unsigned n_may = job->current_begun || n_sealed == 0 ? n_sealed : n_sealed - 1;
     /* Never drop entries beyond the durable snapshot. */
     uint64_t to = job->number < s->meta.image.index ? job->number : s->meta.image.index;
@@ -141,8 +142,9 @@ static int do_snapshot(struct store *s, struct store_job *job, char **ret_messag
     job->snapshot = NULL;
     pthread_mutex_lock(&s->mutex);
     STAILQ_INSERT_TAIL(&s->dones, done, link);
-    /* Only JOB_INSTALL may wake the writer. It may already be waiting for an install queued after
-     * this snapshot; resuming early would append to the log that the install replaces. */
+    /* Only JOB_INSTALL may wake the log writer thread. During an ordinary snapshot job, that thread
+     * may already be waiting for a later JOB_INSTALL. If it resumed early, it would append to the
+     * log that JOB_INSTALL replaces. */
     if (job->type == JOB_INSTALL) {
         s->installed = true;
         pthread_cond_broadcast(&s->writer_reply);

@@ -33,10 +33,11 @@ struct meta {
     uint64_t incarnation;
     uint64_t cluster_id;
     uint64_t node_id;
-    uint64_t base_term; /* Term and vote to use if no log file has been begun. */
+    uint64_t base_term; /* Term and vote to use if no log file holds them. */
     uint64_t base_voted_for;
-    uint64_t next_seq; /* Number of the next log file; no file at or above it was ever begun. */
-    struct replica_snapshot_info image; /* index 0 = none; conf.data is owned. */
+    /* Number of the next log file; no file at or above it was ever used for the log. */
+    uint64_t next_seq;
+    struct replica_snapshot_info image; /* Current snapshot; index 0 = none. conf.data is owned. */
     struct meta_file *files;            /* Owned. */
     unsigned n_files;
     struct meta_peer *peers; /* Owned. */

@@ -24,8 +24,8 @@ int fail_damaged(char **ret_message, const char *path, const char *format, ...)
 /* Set *ret_message for a SQLite call that failed with `rc`, and return a negative errno. */
 int sql_fail(sqlite3 *db, int rc, const char *path, const char *what, char **ret_message);
 
-/* Turn off SQLite's global memory statistics (a mutex on every allocation); once, before any
- * connection is opened. */
+/* Turn off SQLite's global memory statistics, which take a mutex on every allocation. Call this
+ * before any connection is opened. */
 void sql_configure(void);
 
 /* Open a database with SQLITE_OPEN_* flags. SQLite's mutex is disabled, so the caller must
@@ -42,7 +42,7 @@ int sql_prepare(
 /* Run a statement that returns no rows (rows are skipped), and reset it. */
 int sql_run(sqlite3_stmt *stmt, const char *path, const char *what, char **ret_message);
 
-/* The first column of the first row of a query, as a number. */
+/* Run a query and store the first column of its first row in *ret_value. */
 int sql_query_int(
     sqlite3 *db, const char *path, const char *sql, int64_t *ret_value, char **ret_message);
 

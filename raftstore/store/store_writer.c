@@ -13,7 +13,8 @@
 
 /* The event loop may commit a write of up to QUICK_FRAMES itself after QUICK_COMMITS consecutive
  * commits within QUICK_US each. If such a commit exceeds QUICK_LONG_NS, the loop leaves commits to
- * the writer for QUICK_REST_NS, so a disk that hangs occasionally rarely blocks it. */
+ * the writer thread for QUICK_REST_NS, so that a disk that hangs occasionally rarely blocks the
+ * loop. */
 #define QUICK_US      500u
 #define QUICK_COMMITS 100u
 #define QUICK_FRAMES  8u
@@ -54,7 +55,7 @@ static bool make_room(struct store *s, unsigned frames)
     return true;
 }
 
-/* Set first index, term and vote in the current file's header, unless it is already begun. */
+/* Set first index, term and vote in the current log file's header, unless they are already set. */
 static void begin_file(struct store *s)
 {
     struct log_file *f = s->current;
@@ -183,9 +184,8 @@ static bool commit_some(struct store *s, struct store_items *items)
 }
 
 /* Replace the log with a received snapshot. Switch to a new file, then wait while the maintenance
- * thread commits the snapshot, file list and base term in one meta.db transaction. Before that
- * commit the old log is valid and the new file is not begun; after it the old files are
- * unreferenced. */
+ * thread commits the snapshot, file list and term in one meta.db transaction. Before that commit
+ * the old log is valid and the new file is unused; after it the old files are unreferenced. */
 static bool install(struct store *s, struct snapshot_request *r)
 {
     struct log_file *old = NULL;
@@ -238,8 +238,9 @@ static bool disk_is_quick(const struct store *s)
            (s->n_quick >= QUICK_COMMITS && clock_mono_ns(clock_system()) >= s->quick_from_ns);
 }
 
-/* Truncations are excluded because they may delete many rows, and so are writes that would wait for
- * a new log file. */
+/* Return true if the event loop may commit the queued write itself: it is the only item, it is
+ * small, and the disk has been fast. Truncations are excluded because they may delete many rows,
+ * and so are writes that would wait for a new log file. */
 bool writer_is_quick(const struct store *s)
 {
     const struct store_item *item = STAILQ_FIRST(&s->items);
