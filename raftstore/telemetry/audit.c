@@ -126,7 +126,7 @@ static void open_again(struct audit *a)
     a->torn = false;
 }
 
-/* Return: how many bytes were written. */
+/* Write `data` to `fd`, stopping at the first error. Return: the number of bytes written. */
 static size_t put(int fd, const uint8_t *data, size_t size)
 {
     size_t done = 0;
@@ -262,8 +262,8 @@ static bool take_pair(struct bytes *rest, struct bytes *ret_key, struct bytes *r
     return true;
 }
 
-/* Parse the position in an audit line. Quoted values are skipped, so that client-supplied text
- * cannot forge a position. */
+/* Parse the Raft log position (index= and n=) in an audit line. Return false if it has none. Quoted
+ * values are skipped, so that client-supplied text cannot forge a position. */
 static bool position_of(struct bytes line, struct audit_position *ret)
 {
     struct audit_position found = {0};
@@ -282,7 +282,7 @@ static bool position_of(struct bytes line, struct audit_position *ret)
     return n == 2;
 }
 
-/* Find the last complete line with a position in the final TAIL_BYTES of the file. A line that a
+/* Find the last Raft log position recorded in the final TAIL_BYTES of the audit file. A line that a
  * crash truncated is ignored and reported in *ret_torn. */
 static int find_last(const char *file, struct audit_position *ret_last, bool *ret_torn)
 {

@@ -106,7 +106,8 @@ static void on_connection(void *cls,
         TAILQ_REMOVE(&e->conns, c, link);
         e->n_conns--;
         free(c);
-        http_loop_due(&e->http); /* At its connection limit, MHD resumes accepting only when run. */
+        /* At its connection limit, libmicrohttpd accepts again only after another MHD_run(). */
+        http_loop_due(&e->http);
     }
 }
 
@@ -121,7 +122,9 @@ static void on_sweep(uv_timer_t *timer)
             break;
         shut(c);
     }
-    http_loop_due(&e->http); /* After running out of descriptors, MHD accepts only when run. */
+    /* After running out of descriptors, libmicrohttpd accepts again only after another MHD_run().
+     */
+    http_loop_due(&e->http);
 }
 
 /* ---- Responses ------------------------------------------------------------------------- */

@@ -13,7 +13,8 @@
 
 #define BACKLOG  1024
 #define RUNS_MAX 3u /* MHD_run() calls per loop iteration, so that other work is not starved. */
-/* Iterations without progress before a pause; long headers need half as many. */
+/* Loop iterations without progress after which libmicrohttpd is paused for REST_MS. A request with
+ * long headers needs half as many. */
 #define SPINS_MAX 64u
 #define REST_MS   50
 #define HANDLES   4u

@@ -25,9 +25,10 @@ struct http_loop {
     uv_timer_t rest;  /* Pauses MHD when it reports work but makes no progress. */
     bool due;         /* MHD has work. */
     unsigned n_spins; /* Loop iterations since the last event. */
-    /* Optional, for TLS: the caller's count of connections with a request in progress. MHD reports
-     * work while it waits for a handshake message, so the loop pauses when this count is 0. If
-     * NULL, the loop never pauses. */
+    /* Optional, for TLS: points to the caller's count of connections with a request in progress.
+     * libmicrohttpd reports pending work while it only waits for a handshake message, which would
+     * make the loop spin. It is therefore paused briefly while this count is 0. NULL = never pause.
+     */
     const unsigned *n_busy;
     /* Optional callback, set by the caller, that runs after each MHD_run(). */
     void (*on_ran)(void *arg);

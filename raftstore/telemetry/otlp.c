@@ -139,7 +139,8 @@ static void *run(void *arg)
     o->http = otlp_http_new(&o->settings, &o->stop_mono_ns);
     for (;;) {
         struct span_list batch;
-        /* Read before the queue, so that spans that ended before the stop are sent. */
+        /* Check for shutdown before reading the queue, so that every span that ended before
+         * otlp_stop() is sent. */
         bool last = atomic_load(&o->stop_mono_ns) != 0;
         unsigned n = spans_take(o->spans, &batch, BATCH_MAX, last ? 1 : BATCH_ENOUGH,
                                 last ? 0 : now_ns() + INTERVAL_NS);

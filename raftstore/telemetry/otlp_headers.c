@@ -8,7 +8,7 @@
 
 #define FILE_BYTES_MAX ((size_t)65536)
 
-/* RFC 9110, 5.1 and 5.5. */
+/* Return true if `text` is a valid HTTP header name (RFC 9110, 5.1; for values, see 5.5). */
 static bool is_name(const char *text)
 {
     static const char allowed[] = "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz"

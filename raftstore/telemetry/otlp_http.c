@@ -27,7 +27,7 @@ struct otlp_http {
     struct buf packed;  /* The gzip-compressed request body. */
     unsigned at;        /* Index of the current URL in settings->urls. */
     bool binary;        /* Send binary protobuf instead of JSON. */
-    bool found;         /* The current URL has accepted spans, so the other is no longer tried. */
+    bool found;         /* The current URL has accepted spans, so no other URL is tried. */
     bool bad;           /* The last request failed, and the error was logged. */
     char *last_warning; /* The collector's last logged partial success message. */
     uint64_t retry_after_ns;
@@ -169,7 +169,8 @@ static bool has_secret(const struct otlp_http *h, const char *text)
         const char *value = strchr(l->data, ' ');
         if (value == NULL || value[1] == '\0' || strncasecmp(l->data, "Content-", 8) == 0)
             continue;
-        const char *last = strrchr(value, ' '); /* "Basic ...", "Bearer ..." */
+        /* The secret is the last word, as in "Bearer SECRET". */
+        const char *last = strrchr(value, ' ');
         if (strstr(text, last + 1) != NULL)
             return true;
     }

@@ -7,9 +7,10 @@
 #define OTLP_URLS_MAX 2
 
 enum otlp_url_kind {
-    /* A URL from an option, which may be a base or exact. Without a path, it is a base. Otherwise
-     * it is tried unchanged and then, unless it ends in /v1/traces, as a base, because hosted
-     * collectors publish base URLs such as ".../otlp". */
+    /* A URL from a command-line option, which may be a base URL (to which "/v1/traces" is appended)
+     * or the exact endpoint. Without a path, it is a base. Otherwise it is tried unchanged and
+     * then, unless it ends in /v1/traces, as a base, because hosted collectors publish base URLs
+     * such as ".../otlp". */
     OTLP_URL_ANY,
     OTLP_URL_BASE,  /* "/v1/traces" is appended to the path. */
     OTLP_URL_EXACT, /* The URL is used unchanged. */

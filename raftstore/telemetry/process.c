@@ -39,7 +39,8 @@ static uint64_t count_fds(void)
     return n > 0 ? n - 1 : 0; /* Exclude the descriptor of opendir(). */
 }
 
-/* Field 22 of /proc/self/stat (proc(5)): ticks from boot to the start of the process. */
+/* Return the clock ticks from boot to the start of this process (field 22 of /proc/self/stat), or 0
+ * if unknown. */
 static uint64_t start_ticks(void)
 {
     char text[1024];

@@ -70,7 +70,8 @@ void spans_free(struct spans *s)
 /* ---- Time ------------------------------------------------------------------------------ */
 
 #define MEASURE_NS NS_PER_S
-/* A larger change means that the wall clock was set or has drifted. */
+/* A change in the offset between the wall clock and the monotonic clock that exceeds this means
+ * that the wall clock was set or has drifted. */
 #define SET_NS (NS_PER_MS)
 
 static uint64_t mono_now_ns(void)

@@ -333,7 +333,8 @@ static int issue(struct work *w,
     if (rv == 0)
         rv = put_key(w, w->key);
     if (rv == 0)
-        /* Written first, so that EEXIST precedes any other write. */
+        /* Write the key first, so that an existing key causes EEXIST before any other file is
+         * written. */
         rv = file_write(w, out, "tls.key", 0600);
     if (rv == 0)
         rv = put_crt(w, w->crt);

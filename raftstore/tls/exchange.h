@@ -12,7 +12,8 @@
 
 #include "raftstore/base/buf.h"
 
-/* Prefix of a SHA-256 digest, long enough to resist forgery. */
+/* Length of a CA fingerprint: a prefix of the certificate's SHA-256 digest, long enough to resist
+ * forgery. */
 #define FINGERPRINT_BYTES           16u
 #define EXCHANGE_REQUEST_BYTES_MAX  65536u
 #define EXCHANGE_RESPONSE_BYTES_MAX (4u * 1024u * 1024u)
@@ -23,7 +24,7 @@ int exchange_fingerprint(const char *path,
                          uint8_t ret_fingerprint[FINGERPRINT_BYTES],
                          char **ret_message);
 
-/* SHA-256. */
+/* Compute the SHA-256 digest of `data`. */
 void exchange_digest(struct bytes data, uint8_t ret_digest[32]);
 
 /* Send a request and receive the response. The response and the CA certificate (PEM) are appended

@@ -37,7 +37,7 @@ struct identity {
  * Return: 0; -ENOENT if the scheme is not "holdfast:"; -EINVAL if the kind or name is invalid. */
 int identity_parse(struct bytes uri, struct identity *ret);
 
-/* The URI as a string in `out`, which has room for IDENTITY_URI_BYTES_MAX + 1.
+/* Format an identity as a URI in `out`, which has room for IDENTITY_URI_BYTES_MAX + 1 bytes.
  *
  * Return: out. */
 char *identity_format(const struct identity *identity, char *out);
@@ -45,7 +45,7 @@ char *identity_format(const struct identity *identity, char *out);
 /* Return true if a mount with this identity may use `host` as its host name. */
 bool identity_speaks_for(const struct identity *mount, struct bytes host);
 
-/* "node", "mount", ...; "none". */
+/* Return the name of an identity kind, such as "node" or "mount"; "none" for IDENTITY_NONE. */
 const char *identity_kind_name(enum identity_kind kind);
 
 #endif

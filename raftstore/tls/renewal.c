@@ -14,7 +14,8 @@
 
 static const char *const names[N_NAMES] = {"ca.crt", "ca.crl", "tls.crt", "tls.key"};
 
-/* One poll of the files. It can outlive its owner, so it has its own copies of the paths. */
+/* One check of the certificate files, run on a worker thread. It can outlive the struct renewal
+ * that started it, so it has its own copies of the paths. */
 struct renewal_poll {
     uv_work_t work;
     struct renewal *owner; /* NULL after renewal_deinit(). */

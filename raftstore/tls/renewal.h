@@ -34,7 +34,7 @@ struct renewal {
 
 void renewal_begin(struct renewal *r);
 void renewal_end(struct renewal *r);
-/* Does nothing while a poll is in progress. */
+/* Start a background check for changed files, unless one is already in progress. */
 void renewal_poll(struct renewal *r, uv_loop_t *loop);
 
 /* Stop all callbacks. The loop must keep running until any poll in progress has finished. */

@@ -10,8 +10,8 @@
 
 #define FILE_NAME "ca.crl"
 
-/* CRL verification failures, ignoring time: a CRL from a host whose clock is slightly ahead is
- * valid. */
+/* Mask of the GnuTLS status bits that make a CRL invalid. Time-related bits are excluded, so that a
+ * CRL from a host whose clock is slightly ahead is accepted. */
 #define BAD_STATUS                                                                                 \
     ~(unsigned)(GNUTLS_CERT_INVALID | GNUTLS_CERT_REVOCATION_DATA_ISSUED_IN_FUTURE |               \
                 GNUTLS_CERT_REVOCATION_DATA_SUPERSEDED)

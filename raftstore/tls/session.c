@@ -46,7 +46,7 @@ static ssize_t pull(gnutls_transport_ptr_t ptr, void *to, size_t size)
         return -1;
     }
     if (!s->open && (s->n_handshake_bytes += n) > HANDSHAKE_BYTES_MAX) {
-        /* GnuTLS would buffer up to 16 MiB. */
+        /* Limit the handshake size here, because GnuTLS would buffer up to 16 MiB. */
         note(s, "the peer's TLS handshake is too large", "");
         gnutls_transport_set_errno(s->gnutls, EMSGSIZE);
         return -1;

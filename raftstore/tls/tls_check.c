@@ -9,8 +9,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define CHAIN_MAX        8
-#define EXPIRY_WARNING_S (14 * 86400) /* Same expiry warning period as in the running programs. */
+#define CHAIN_MAX 8
+/* Warn this long before a certificate expires, as the daemons do. */
+#define EXPIRY_WARNING_S (14 * 86400)
 
 static int64_t wall_s(void)
 {

@@ -41,7 +41,8 @@ static int set_busy_status(struct cli_options *options)
     return EXIT_DONE;
 }
 
-/* --wait belongs to two groups, and options are parsed before the subcommand is known. */
+/* Parse --wait into both the lock options and the setup options, because the subcommand is not yet
+ * known.  Return: an exit code. */
 static int set_wait(struct cli_options *options)
 {
     int code = set_duration("wait", optarg, 0, &options->lock.wait_ms);

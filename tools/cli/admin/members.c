@@ -19,7 +19,8 @@
 #define HEARD_TRIES   100
 #define SILENT_MS     3000 /* `replace` treats a node that is silent this long as dead. */
 #define MOMENT_MS     200  /* A node that is silent this long may be dead. */
-/* Consecutive polls that prove a node alive; spans more than MOMENT_MS. */
+/* Consecutive polls with a recent contact after which a node counts as alive. Together they take
+ * longer than MOMENT_MS. */
 #define ALIVE_POLLS       4
 #define MEMBER_TIMEOUT_MS 60000 /* Long enough for a new node to catch up. */
 

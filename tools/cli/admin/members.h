@@ -22,8 +22,8 @@ struct members {
 /* Fetch the member list.  Return: as cli_query(). */
 int members_get(struct cli *cli, struct members *ret_members);
 
-/* These functions request a change and wait for it.  They return an exit code and print any error.
- */
+/* members_add(), members_promote() and members_transfer_leader() request a change and wait for it.
+ * They return an exit code and print any error. */
 int members_add(struct cli *cli, const struct member *m); /* Adds the node as a standby. */
 int members_promote(struct cli *cli, uint64_t id);
 int members_transfer_leader(struct cli *cli,

@@ -73,7 +73,9 @@ struct cli {
     uv_signal_t signals[2];
 
     /* Connection settings, which a subcommand may change before cli_connect(). */
-    uint64_t grace_ms;         /* Grace period to request from the cluster; 0 except for `run`. */
+    /* Time for the cluster to keep expired locks from other clients, so that the command of `run`
+     * can stop; otherwise 0. */
+    uint64_t grace_ms;
     bool own_signals;          /* The subcommand handles signals itself. */
     uint64_t session_ttl_ms;   /* 0 = CLI_SESSION_TTL_MS. */
     struct sigaction old_pipe; /* Disposition of SIGPIPE at program start. */
@@ -167,7 +169,7 @@ struct cli_result {
     uint32_t code;
     uint64_t token;
     uint64_t ttl_ms;
-    uint64_t remaining_ms; /* Time until the granted deadline; 0 = none. */
+    uint64_t remaining_ms; /* Time until the granted lock's local deadline; 0 = none. */
     char holder[1280];     /* For WIRE_CODE_CONFLICT: printable description of the holder. */
     char text[300];        /* Error message from the cluster, or "". */
 };
@@ -281,9 +283,9 @@ void json_add_line(json_t *value, struct buf *out);
 
 /* ---- walk.c ---------------------------------------------------------------------------------- */
 
-/* Callback of cli_walk(), which visits the entries below a prefix in order, one directory at a
- * time. cli_walk() returns the status of cli_query(); -EACCES means that the first directory is
- * unreadable. */
+/* Callback of cli_walk(), called for each lock, file or directory below a prefix, in order.
+ * cli_walk() lists one directory at a time and returns the status of cli_query(); -EACCES means
+ * that the first directory is unreadable. */
 typedef void (*cli_node_fn)(void *arg, const Hf__Node *node);
 int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg);
 
@@ -298,7 +300,8 @@ json_t *event_json(const Hf__Event *event);
 
 /* ---- locks/file_info.c ----------------------------------------------------------------------- */
 
-/* Return true if the entry is a small file without holders or waiters. */
+/* Return true if the entry is a small file (data stored in the cluster) that no client holds or
+ * waits to lock. */
 bool node_is_file(const Hf__Node *node);
 /* Return a small file's metadata as JSON.  @with_text: include its contents. */
 json_t *file_json(const Hf__File *file, bool with_text);

@@ -185,7 +185,8 @@ int cli_connect(struct cli *cli, bool with_session)
         config.session_ttl_ms = cli->session_ttl_ms != 0 ? cli->session_ttl_ms : CLI_SESSION_TTL_MS;
     config.grace_ms = cli->grace_ms;
     config.events_session = with_session && cli->on_event != NULL;
-    /* A mount's socket refuses WIRE_F_SAME_TIME from ordinary users. */
+    /* Let lease renewals update the modification time.  A mount's proxy socket refuses ordinary
+     * users the flag that preserves it (WIRE_F_SAME_TIME). */
     config.renewals_touch = true;
     config.on_session = cli->on_session;
     config.on_event = cli->on_event;

@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define SETTLE_MS      5000 /* Longer than the client library's 3 s retry interval. */
+/* Time limit of cli_settle(); longer than the client library's 3 s retry interval. */
+#define SETTLE_MS      5000
 #define SETTLE_POLL_MS 10
 
 /* Write the "HOST:PID:" prefix of an owner ID.  Return: its length. */
@@ -130,7 +131,8 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
         return;
     }
     ret_result->status = finish_call(cli, call, NULL, 0);
-    /* A session-bound hold is released with the session, but a lease would stay held unnoticed. */
+    /* Cancel an interrupted request for a lease, and release the lease if it is granted anyway.
+     * Unlike a lock bound to the session, it would stay held after this process exits. */
     if (ret_result->status == -EINTR && command->op == WIRE_OP_ACQUIRE && command->ttl_ms != 0) {
         buf_add(&call->lease, command->paths[0].data, command->paths[0].len);
         client_cancel(cli->client, handle);

@@ -5,8 +5,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define POLL_MS    10
-#define REFUSED_MS 3000 /* Treat this long a silence from a connected mount as a denial. */
+#define POLL_MS 10
+/* A mount that has not confirmed a subscription after this long is assumed to have denied it. */
+#define REFUSED_MS 3000
 #define NOTICE_MS  1000
 
 /* ---- Events ---------------------------------------------------------------------------------- */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define CLOCK_MS   10000 /* A larger offset means that a clock is not synchronized. */
+#define CLOCK_MS   10000 /* A larger difference between two hosts' clocks is reported. */
 #define SETTLED_MS 5000  /* Uptime after which nodes should be connected to each other. */
 
 /* Return the HOST part of HOST:PORT.  The caller frees it. */

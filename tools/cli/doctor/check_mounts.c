@@ -291,7 +291,8 @@ void doctor_next_start(struct doctor *d, const struct nodes_report *s)
     size_t i;
     json_t *m;
     bool is_theirs =
-        /* Otherwise a mount may belong to another cluster. */
+        /* Assume that a mount belongs to this cluster only if it is the only one configured and the
+         * user named no cluster or mount. */
         !d->is_named && json_array_size(d->starts) == 1;
     for (unsigned k = 0; k < s->n; k++)
         buf_printf(&all, "%s%s", k > 0 ? "," : "", s->nodes[k].address);

@@ -90,7 +90,7 @@ struct exit_row {
     const char *status;     /* NULL ends the table; rows with equal status must be adjacent. */
     const char *command;    /* A command such as "policy check", or an EXIT_OF_* class. */
 #define EXIT_OF_ALL    "*"  /* All commands except those with own_exits. */
-#define EXIT_OF_ONLINE "**" /* Like EXIT_OF_ALL, but without offline commands. */
+#define EXIT_OF_ONLINE "**" /* All commands that contact a cluster, except those with own_exits. */
     const char *text;
 };
 extern const struct exit_row command_exits[];
@@ -125,7 +125,7 @@ struct suggestions {
     unsigned distance; /* Edit distance of the candidates in `list`. */
 };
 
-/* Consider one candidate.
+/* Add a candidate to the suggestions if it is among the closest to the mistyped word.
  *
  * @known: the word to compare with s->typed.
  * @shown: the text to suggest if it is close enough. */

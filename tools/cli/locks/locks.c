@@ -185,7 +185,8 @@ int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **
     command.op = WIRE_OP_RENEW;
     command.ttl_ms = opt->ttl_ms;
     code = run_command(cli, "renew", words[0], &command, &r, &path);
-    /* A result carries the first token of a renamed hold; the caller may know a newer one. */
+    /* The response carries the token that a lock had before it was renamed, so prefer a newer one
+     * from --token. */
     if (code == EXIT_DONE && opt->token > r.token)
         r.token = opt->token;
     if (code == EXIT_DONE)

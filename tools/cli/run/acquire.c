@@ -149,8 +149,9 @@ static void request_all(struct run *r, uint64_t begin_ns)
     await(r);
 }
 
-/* Try the locks one at a time, then wait for all.  Concurrent tries could all be granted, and
- * another client would briefly find no free lock. */
+/* Acquire any one lock by trying each in turn and then, if all are busy, waiting for each.  The
+ * tries are sequential because concurrent ones could all be granted, and another client would
+ * briefly find no free lock. */
 static void request_each(struct run *r, uint64_t begin_ns)
 {
     for (unsigned i = 0; i < r->n_words; i++) {
@@ -172,8 +173,9 @@ static void request_each(struct run *r, uint64_t begin_ns)
     await(r);
 }
 
-/* The cluster, or the mount through which the request goes, may be too old for a pool.  A policy
- * may also allow only some of the locks. */
+/* Acquire any one of the locks (--any) with a single request, falling back to one request per lock.
+ * The cluster or the mount may be too old for the single request, or a policy may allow only some
+ * of the locks. */
 static void request_any(struct run *r, uint64_t begin_ns)
 {
     request_all(r, begin_ns);
@@ -254,9 +256,9 @@ static int acquire_them(struct run *r)
         unsigned n_ended = r->n_ended;
         r->first = 0;
         r->n = r->n_words;
-        /* An owner that requests a lock it already holds gets the same hold.  That is right for a
-         * lease whose grant was not received, but not for a hold that is bound to a lost session.
-         */
+        /* Use a new owner ID for each attempt, except with leases.  An owner that requests a lock
+         * it already holds gets the same grant again.  That recovers a lease whose response was
+         * lost, but would return a lock that is still bound to a lost session. */
         if (r->owner[0] == '\0' || !run_uses_leases(r))
             cli_make_owner(r->owner);
         cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
@@ -264,7 +266,7 @@ static int acquire_them(struct run *r)
             request_any(r, begin_ns);
         else
             request_all(r, begin_ns);
-        /* A lost session takes its queued requests and its grants with it. */
+        /* Losing the session cancels its queued requests and releases its locks. */
         bool ended = r->outcome.status == 0 && (client_is_session_loss(r->outcome.code) ||
                                                 (!run_uses_leases(r) && n_ended != r->n_ended));
         if (!ended && !is_granted(&r->outcome))
@@ -297,7 +299,8 @@ int run_acquire(struct run *r)
     int code = acquire_them(r);
     (void)uv_timer_stop(&r->patience);
     r->waits = false;
-    /* A session-bound hold is released with the session, but a lease would stay held unnoticed. */
+    /* Wait until unwanted leases are released.  Unlike locks bound to the session, they would stay
+     * held after this process exits. */
     if (!r->held && run_uses_leases(r))
         (void)cli_settle(r->cli);
     return code;

@@ -65,7 +65,8 @@ static void reap(struct child *c)
         }
     }
     c->over = c->ended && (c->command_only || !descendants_are_left(&c->descendants));
-    if (obeyed && c->ended && !c->over) /* Signal orphaned or newly forked processes. */
+    /* The termination signal ended a child: also send it to orphaned or newly forked processes. */
+    if (obeyed && c->ended && !c->over)
         descendants_signal(&c->descendants, c->ending, 0);
 }
 

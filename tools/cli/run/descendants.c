@@ -133,7 +133,7 @@ char *ancestor_getenv(const char *name)
     return value;
 }
 
-/* Does this errno mean that a process has exited or is hidden (hidepid=)? */
+/* Return true if this errno from /proc means that a process has exited or is hidden (hidepid=). */
 static bool is_absent(int error)
 {
     return error == ENOENT || error == ESRCH || error == EACCES || error == EPERM;
@@ -210,8 +210,9 @@ static void pids_remove(struct pids *pids, pid_t pid)
 
 enum selection {
     SELECT_ALL,
-    SELECT_DIRECT,     /* Skip the children of a nested run, which forwards signals itself. */
-    SELECT_UNSIGNALED, /* As SELECT_DIRECT; also skip the subtrees of signaled processes. */
+    SELECT_DIRECT, /* Skip the children of a nested run, which forwards signals itself. */
+    /* Skip the children of a nested run, and the subtrees of processes already signaled. */
+    SELECT_UNSIGNALED,
 };
 
 static void add_children(const struct descendants *d,
@@ -245,8 +246,8 @@ static bool is_run(pid_t pid)
            own.st_dev == other.st_dev && own.st_ino == other.st_ino;
 }
 
-/* List descendants with parents first: a shell whose child is killed first starts its next command.
- */
+/* List the descendants, parents before children.  Signals must be sent in this order, because a
+ * shell whose child is killed first would start its next command. */
 static struct processes list_tree(const struct descendants *d, enum selection selection)
 {
     struct processes all = list_all();
@@ -259,7 +260,8 @@ static struct processes list_tree(const struct descendants *d, enum selection se
     return tree;
 }
 
-/* For signals, which are sent only once: retry an incomplete scan for up to half a second. */
+/* List the descendants, retrying an incomplete scan of /proc for up to half a second.  Used before
+ * sending a signal, because a process that the scan misses would never receive it. */
 static struct processes list_tree_retrying(const struct descendants *d, enum selection selection)
 {
     struct processes tree = list_tree(d, selection);
@@ -288,7 +290,8 @@ void descendants_init(struct descendants *d)
     *d = (struct descendants){0};
     if (spare_fd < 0)
         spare_fd = eventfd(0, EFD_CLOEXEC);
-    /* Without the timer, earlier children count as descendants and the locks outlast them. */
+    /* Exclude children that predate the command only if the rescan timer can be created.  Otherwise
+     * they count as descendants, and the locks stay held until they exit. */
     d->has_rescan = have_children() && timer_create(CLOCK_MONOTONIC, &event, &d->rescan) == 0;
     if (!d->has_rescan)
         return;
@@ -354,7 +357,8 @@ void descendants_begin_signal(struct descendants *d, pid_t group)
 
 void descendants_signal(struct descendants *d, int number, pid_t command)
 {
-    /* List before cleanup processes start. */
+    /* List the descendants before signaling, so that processes started for cleanup are not
+     * signaled. */
     struct processes tree = list_tree_retrying(d, SELECT_UNSIGNALED);
     if (command != 0)
         (void)kill(command, number);

@@ -54,8 +54,8 @@ static bool is_no_mount(int error)
            error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG;
 }
 
-/* Build the place for `rest`, relative to `root` on a mount.  Takes ownership of `root` and
- * `cluster`. */
+/* Build the struct place (mount and lock name) for the path `rest`, relative to the directory
+ * `root` on a mount.  Takes ownership of `root` and `cluster`. */
 static struct place place_on_mount(char *root, const char *rest, char *cluster)
 {
     struct place p = {.root = root, .cluster = cluster};
@@ -180,8 +180,8 @@ static bool opens(const char *file)
            faccessat(AT_FDCWD, file, W_OK, AT_EACCESS) == 0;
 }
 
-/* Return true for another user's sticky directory, like /tmp.  A tree lock on it is denied, because
- * it would block other users' files. */
+/* Return true for another user's sticky directory, like /tmp.  Locking such a directory's whole
+ * tree is denied, because that would block other users' files. */
 static bool is_sticky_for_us(const char *directory)
 {
     struct stat st;

@@ -23,7 +23,7 @@
 #define TOKENS_MAX 64u /* Only this many of the newest tokens are kept. */
 #define RETRY_MS   50  /* Delay before retrying a query that failed with EBUSY. */
 
-/* How much of one lock the ancestors leave available to this run. */
+/* Whether locks held by ancestor processes leave one requested lock available to this run. */
 struct rest {
     bool none; /* The lock cannot be acquired until the ancestors exit. */
 
@@ -105,8 +105,11 @@ void run_export_held(const struct run *r)
 
 /* ---- Locks held by ancestors ----------------------------------------------------------------- */
 
-/* Account for an ancestor's hold.  @same: the hold is on the requested lock itself, not one that
- * overlaps it through a tree lock. */
+/* Update `rest`, the availability of a requested lock, for a lock `h` that an ancestor process
+ * holds.
+ *
+ * @same: `h` is on the requested path itself, rather than overlapping it through a lock on a
+ * directory tree. */
 static void take(struct rest *rest, const struct run *r, const Hf__Hold *h, bool same)
 {
     if (h->mode == WIRE_MODE_SHARED && r->lock->shared)
@@ -142,7 +145,10 @@ static void on_hold(void *arg, const struct client_reply *reply)
         struct bytes wanted = bytes_str(r->places[i].path);
         bool same = bytes_equal(held, wanted);
         size_t common = lock_name_common(held, wanted);
-        if (common > a->common) { /* Waiters for the shared directory already wait for this run. */
+        /* Remember the ancestor's lock that is closest to a requested path.  Clients that wait to
+         * lock the common directory already wait for that ancestor, so this run must not queue
+         * behind them. */
+        if (common > a->common) {
             a->common = common;
             r->related_token = h->token;
         }

@@ -195,8 +195,8 @@ static int find_places(struct run *r)
     return EXIT_DONE;
 }
 
-/* Reject a glob pattern that the shell left unexpanded.  Only names with wildcards are checked,
- * because each stat() takes the mount's full timeout while the cluster is unreachable. */
+/* With --any, reject a glob pattern that the shell left unexpanded.  Only names with wildcards are
+ * checked, because each stat() takes the mount's full timeout while the cluster is unreachable. */
 static int check_pool(const struct run *r)
 {
     struct stat st;

@@ -72,7 +72,7 @@ struct descendants {
     struct pids inherited; /* Children that existed before the command started. */
     struct pids signaled;  /* Processes that have received the latest termination signal. */
     timer_t rescan;        /* Raises SIGCHLD to repeat a failed scan of /proc. */
-    bool has_rescan;       /* True whenever earlier children are listed. */
+    bool has_rescan;       /* `rescan` was created; always true if `inherited` is not empty. */
 };
 
 /* Record the existing children.  Call this before starting the command. */
@@ -81,8 +81,8 @@ void descendants_deinit(struct descendants *d);
 /* Forget a child that has been reaped. */
 void descendants_reaped(struct descendants *d, pid_t pid);
 
-/* Is any descendant left?  Call after reaping.  If /proc cannot be read, the result is true, and
- * SIGCHLD is raised shortly afterwards so that the caller checks again. */
+/* Return true if any descendant is left.  Call after reaping.  If /proc cannot be read, the result
+ * is true, and SIGCHLD is raised shortly afterwards so that the caller checks again. */
 bool descendants_are_left(const struct descendants *d);
 
 /* Describe the descendants for a message, for example "process 12345 (sleep)".
@@ -202,9 +202,10 @@ struct run {
     /* Range of `places` that is held or requested; at most WIRE_PATHS_MAX are held. */
     unsigned first, n;
     struct child child;
-    uint64_t token;      /* Token of the first held lock, or 0; the other tokens are consecutive. */
-    uv_timer_t retry;    /* Retries the query that checks whether the locks are still held. */
-    uv_timer_t patience; /* Runs while a process is expected to exit. */
+    uint64_t token;   /* Token of the first held lock, or 0; the other tokens are consecutive. */
+    uv_timer_t retry; /* Retries the query that checks whether the locks are still held. */
+    /* Delays messages about a busy lock or about processes that have not exited. */
+    uv_timer_t patience;
     struct boot_timer grace; /* Fires when the grace period ends. */
     bool held;               /* The locks were granted, so the command may run. */
     unsigned n_ended;        /* Number of sessions that the cluster has closed. */
@@ -215,9 +216,10 @@ struct run {
     struct run_requests requests; /* Acquire requests in flight. */
     struct cli_result outcome;    /* The deciding result of the latest round of requests. */
     bool decided;
-    bool waits;             /* The run is waiting and prints which holder blocks it. */
-    uint64_t shown_token;   /* Token of the last holder printed. */
-    uint64_t related_token; /* Token of an ancestor's lock in the same subtree; 0 = none. */
+    bool waits;           /* The run is waiting and prints which holder blocks it. */
+    uint64_t shown_token; /* Token of the last holder printed. */
+    /* Token of the closest lock that an ancestor process holds in the same subtree; 0 = none. */
+    uint64_t related_token;
 
     char owner[CLI_OWNER_BYTES];
     /* Used by hold.c. */

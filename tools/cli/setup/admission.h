@@ -22,8 +22,8 @@ struct admission {
     /* Returns the members as [{"id", "raft", "client"}], owned by the caller, or NULL with
      * *ret_message set. */
     json_t *(*members)(void *arg, char **ret_message);
-    /* Returns the shared files' contents as {"policy", "revoked"}, owned by the caller, or NULL
-     * with *ret_message set. */
+    /* Returns the policy and the certificate revocation list as {"policy", "revoked"}, owned by the
+     * caller, or NULL with *ret_message set. */
     json_t *(*shared)(void *arg, char **ret_message);
     /* Returns true if `host` resolves on the inviting host. */
     bool (*resolves)(void *arg, const char *host);

@@ -134,9 +134,9 @@ int host_bootstrap(uint64_t id, const char *member);
  * @ret_aside: receives the path of the subdirectory, which the caller frees. */
 int host_data_move_aside(char **ret_aside);
 
-/* The three steps of a take-over, in order, starting with the node stopped: create the new
- * cluster's data from the current data, which includes waiting for old locks to expire; move it
- * into place; remove the old data.
+/* The three steps of `cluster take-over`, called in order with the node stopped.  host_data_make()
+ * creates the new cluster's data from the current data, which includes waiting for old locks to
+ * expire.  host_data_swap() moves it into place, and host_data_remove_old() deletes the old data.
  *
  * @wait: value for --restore-wait; NULL = wait as long as leases last. */
 int host_data_make(const struct host_node *node, const char *wait);
@@ -146,8 +146,8 @@ int host_data_remove_old(void);
 /* Abort a take-over by removing the new data. */
 int host_data_abort(void);
 
-/* These detect an interrupted take-over: the first is true once the new data is complete, the
- * second once it is also in place. */
+/* Detect an interrupted `cluster take-over`.  host_data_swap_begun() returns true once the new data
+ * is complete, and host_data_swap_done() once it is also in place. */
 bool host_data_swap_begun(void);
 bool host_data_swap_done(void);
 

@@ -12,7 +12,8 @@
 
 #include <jansson.h>
 
-#define ENDED_S 86400 /* Retention of expired invitations, for a precise error message. */
+/* Expired join tokens stay on record this long, so that a late join is reported as expired. */
+#define ENDED_S 86400
 
 int invitation_lock(const char *dir)
 {

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #define FOR_MS     3600000u
-#define USES_NODE  2u /* Makes three nodes, including the first. */
+#define USES_NODE  2u /* Default uses of a node's join token: enough for a three-node cluster. */
 #define USES_MOUNT 100u
 
 static int64_t now_s(void)

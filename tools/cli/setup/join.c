@@ -312,7 +312,8 @@ static int write_node(const json_t *response,
 
 /* ---- Membership ------------------------------------------------------------------------------ */
 
-/* Return true if the standby accepts automatic promotion.  Those in another region may opt out. */
+/* Return true if the standby (non-voting) node accepts automatic promotion to voter.  A standby in
+ * another region may be configured to decline. */
 static bool wants_vote(struct cli *cli, const struct member *m)
 {
     struct nodes_report *s = query_nodes_at(cli, m->client);
@@ -341,9 +342,9 @@ static unsigned find_standbys(struct cli *cli,
     return n;
 }
 
-/* Promote standbys so that the number of voters is odd: two at a time, or one after an interrupted
- * attempt.  If this node was promoted, make it the leader.  Running mounts do not know it yet, and
- * so they fetch the full member list. */
+/* Promote standby nodes so that the number of voters is odd: two at a time, or one after an
+ * interrupted attempt.  If this node was promoted, make it the leader: running mounts do not know
+ * it yet, and an unknown leader makes them fetch the full member list. */
 static int promote_standbys(struct cli *cli, uint64_t own_id)
 {
     struct members all;
@@ -388,9 +389,9 @@ static int find_own(struct cli *cli, const struct host_node *node, struct member
     return status == 0 ? EXIT_DONE : cli_fail_status(cli, status, "cluster join", NULL);
 }
 
-/* Wait until an existing member has applied a log entry.  A node that lost its data is rejected by
- * its peers and exits soon after starting, but until then it responds, and the leader's last
- * contact with it may be recent. */
+/* Wait until this host's node, already a member, has applied a log entry, which proves that its
+ * peers accept it.  A response or a recent contact with the leader is not proof: a node that lost
+ * its data shows both until it is rejected and exits. */
 static int wait_until_applied(struct cli *cli, const struct host_node *node)
 {
     uint64_t end_ns = clock_mono_ns(clock_system()) + PART_MS * NS_PER_MS;

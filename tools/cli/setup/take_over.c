@@ -167,8 +167,8 @@ static char *find_listeners(const char *addresses)
     return (char *)found.data;
 }
 
-/* Fail if a standby has stopped since the first query.  Only one standby may take over, and
- * stopping its node is how each one starts. */
+/* Fail if another standby has stopped responding since the first query.  It may be taking over too,
+ * because a take-over begins by stopping the node, and only one standby may take over. */
 static int need_standbys(const struct take_over *t, const struct nodes_report *now)
 {
     for (unsigned i = 0; t->report != NULL && i < t->report->n; i++) {
@@ -272,8 +272,9 @@ static int prepare(struct take_over *t)
     return code;
 }
 
-/* Resume an attempt that was interrupted after the new data was complete.  If the node already runs
- * with it, it may have granted locks.  Otherwise, check that the old cluster has not come back. */
+/* Resume a take-over that was interrupted after the new cluster's data was complete.  If the node
+ * already runs with that data, it may have granted locks, so the take-over must continue.
+ * Otherwise, check that the old cluster has not come back. */
 static int resume(struct take_over *t)
 {
     if (host_data_swap_done() && join_node_runs(&t->node))

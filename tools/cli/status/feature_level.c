@@ -1,5 +1,6 @@
-/* `holdfast cluster level`: shows the cluster's feature level (raftstore/wire/level.h), and holds
- * or releases it.  Each node stores the hold separately. */
+/* `holdfast cluster level`: shows the cluster's feature level (raftstore/wire/level.h).  --hold
+ * keeps the level from rising, and --release lets it rise again.  Each node stores that setting
+ * separately. */
 #include "tools/cli/status/query_nodes.h"
 
 #include <errno.h>
@@ -88,7 +89,8 @@ static const struct node_report *print_responses(const struct cli *cli,
     return failed;
 }
 
-/* Send --hold or --release to all nodes.  A hold needs one node to succeed; a release needs all. */
+/* Send --hold (keep the feature level from rising) or --release to all nodes.  --hold takes effect
+ * if one node applies it; --release only if all do. */
 static int set_hold(struct cli *cli, const struct cli_status_options *opt, struct nodes_report *s)
 {
     const char *what = opt->hold ? "cluster level --hold" : "cluster level --release";

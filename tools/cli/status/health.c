@@ -6,8 +6,9 @@
 #include <stdio.h>
 
 /* These thresholds match the alert rules in packaging/prometheus. */
-#define DAY_S             INT64_C(86400)
-#define VERSIONS_MS       ((uint64_t)DAY_S * 1000) /* Longer than any rolling upgrade. */
+#define DAY_S INT64_C(86400)
+/* Report mixed versions after this long, which exceeds any rolling upgrade. */
+#define VERSIONS_MS       ((uint64_t)DAY_S * 1000)
 #define DISK_FREE_BYTES   UINT64_C(1000000000)
 #define DISK_FREE_PERCENT 10
 #define LAG_ENTRIES       4096

@@ -75,8 +75,9 @@ bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
  * happen. */
 bool health_tables_differ(const struct nodes_report *s);
 
-/* These return the cluster's feature level, the highest level that any node supports, and a JSON
- * array of reasons why the cluster is below that level. */
+/* health_level() returns the cluster's feature level, and health_level_newest() the highest level
+ * that any node supports.  health_level_kept_by() returns a JSON array of reasons why the cluster
+ * is below the highest level. */
 uint32_t health_level(const struct nodes_report *s);
 uint32_t health_level_newest(const struct nodes_report *s);
 json_t *health_level_kept_by(const struct nodes_report *s);

@@ -4,10 +4,10 @@
 
 #include "tools/cli/core/cli.h"
 
-/* An array with one object per quota; empty for a cluster below feature level 5. */
+/* Return a JSON array with one object per quota; empty for a cluster below feature level 5. */
 json_t *status_quotas_json(const Hf__Counts *counts);
 
-/* Print one line for each quota of which anything is used. */
+/* Print one line for each quota with non-zero usage. */
 void status_quotas_print(const Hf__Counts *counts);
 
 #endif

@@ -185,8 +185,8 @@ static bool is_shown(const struct top_model *b, struct bytes path)
            memcmp(path.data, b->prefix.data, b->prefix.size) == 0;
 }
 
-/* A hold has moved to another name.  Waiters may have followed it without an event of their own, so
- * both locks are queried again if there were any. */
+/* Apply an event that moves a held lock to another name.  Waiters may have moved with it without an
+ * event of their own, so both names are queried again if there were any. */
 static void on_renamed(struct top_model *b, const Hf__Event *e, uint64_t now_ms)
 {
     struct top_lock *from = lock_find(b, pack_bytes(e->path));
@@ -205,7 +205,8 @@ static void on_renamed(struct top_model *b, const Hf__Event *e, uint64_t now_ms)
         set_stale(b, to, true);
 }
 
-/* Invalidate a lock's cached notes after a write to a note or to the file that supplies one. */
+/* Invalidate a lock's cached notes (the holders' descriptive text) after a write to a note or to
+ * the file that supplies one. */
 static void on_noted(struct top_model *b, const Hf__Event *e)
 {
     struct top_lock *l = lock_find(b, pack_bytes(e->path));

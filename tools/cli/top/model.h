@@ -29,8 +29,8 @@
 #define TOP_MODEL_SLOTS   12u /* Number of grant counters that cover one minute. */
 #define TOP_MODEL_SLOT_MS 5000u
 
-/* Minimum age of a hold before its note is fetched.  This spares the cluster queries about locks
- * that change hands faster than a user can read. */
+/* Minimum time that a lock must be held before the holder's note is fetched.  This avoids queries
+ * about locks that change holders faster than a user can read. */
 #define TOP_MODEL_NOTE_MS 1000u
 
 /* A holder or waiter of a lock. */
@@ -60,7 +60,7 @@ struct top_lock {
     uint64_t more_waiters;
     uint32_t taken[TOP_MODEL_SLOTS]; /* Grants in each slot of the last minute. */
     uint32_t n_taken;                /* Sum of `taken` at the last top_model_refresh(). */
-    uint64_t slot;                   /* Number of the latest slot. */
+    uint64_t slot;                   /* Latest time slot counted, as now_ms / TOP_MODEL_SLOT_MS. */
     bool is_stale;
     TAILQ_ENTRY(top_lock) stale; /* Link in the list of stale locks. */
     UT_hash_handle hh;
@@ -99,7 +99,8 @@ void top_model_apply_event(struct top_model *b,
  * events received since the request was sent. */
 void top_model_set_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms);
 
-/* Mark a lock stale if a hold older than TOP_MODEL_NOTE_MS has an unknown note.
+/* Schedule a query for a lock, by marking it stale, if the note of a holder is unknown and it has
+ * held the lock for TOP_MODEL_NOTE_MS.
  *
  * Return: true if this call marked the lock. */
 bool top_model_want_notes(struct top_model *b, struct top_lock *l, uint64_t now_ms);

@@ -9,8 +9,9 @@
 #define REVERSED "\x1b[7m"
 #define PLAIN    "\x1b[m"
 
-#define PARTIES_MAX 3u  /* Holders, and waiters, shown per lock when several locks are listed. */
-#define NOTED_MIN   40u /* Width that names need before notes get a third of it. */
+#define PARTIES_MAX 3u /* Holders, and waiters, shown per lock when several locks are listed. */
+/* Minimum width for names at which the NOTE column gets a third of that width. */
+#define NOTED_MIN 40u
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
