@@ -19,7 +19,8 @@
 #define FAILED_MAX   65536 /* Buckets for failed logins, by address. */
 #define LOGINS_MAX   16384 /* Buckets for successful logins. */
 #define RETRY_MAX_S  30
-#define PASSWORD_S   3600 /* Lifetime of a stream authenticated by password. */
+/* Seconds until an event stream that was authenticated by password is closed. */
+#define PASSWORD_S 3600
 
 static const struct rate_limit once_a_week = {
     .number = 1, .period_ns = 7 * 86400 * NS_PER_S, .burst = 1};
@@ -40,15 +41,16 @@ struct authenticator {
     struct token_cache *tokens;
     struct passwords *passwords; /* NULL = none. */
     struct policy *policy;
-    struct rate_table *subjects; /* NULL = no limit. */
-    struct rate_table *owners;   /* NULL = no limit. */
-    struct rate_table *failed;   /* NULL = no limit. */
-    struct rate_table *logins;   /* Recent logins by address and name; see accept_password(). */
+    struct rate_table *subjects; /* Rate limit buckets per subject; NULL = no limit. */
+    struct rate_table *owners;   /* Rate limit buckets per subject and owner_id; NULL = no limit. */
+    /* Rate limit buckets for failed logins per client address; NULL = no limit. */
+    struct rate_table *failed;
+    struct rate_table *logins; /* Recent logins by address and name; see accept_password(). */
     struct authenticator_counts counts;
     struct buf key; /* Scratch buffer for rate limit keys. */
     uv_work_t work; /* Reloads the policy and the passwords. */
     bool reloading;
-    bool reload_pending; /* Another reload was requested meanwhile. */
+    bool reload_pending; /* Reload again when the running reload finishes. */
     bool closing;
     bool keys_closed;
     struct policy *read; /* Set by the worker: the new policy, or NULL. */
@@ -264,7 +266,9 @@ void authenticator_explain(const struct authenticator *auth, struct buf *out)
         jwks_source_explain(auth->keys, out);
 }
 
-/* The delay is capped because another gateway behind the same address may have keys. */
+/* Return the Retry-After seconds for a request that fails for lack of verification keys: the time
+ * until the next key fetch. It is capped because a retry may reach another gateway that has keys.
+ */
 uint64_t authenticator_retry_after_s(const struct authenticator *auth)
 {
     uint64_t s = auth->keys != NULL ? jwks_source_next_s(auth->keys) : 1;
@@ -456,7 +460,8 @@ static int check_token(struct authenticator *a,
     struct rate_state failed = {0};
     if (a->failed != NULL && peer.size > 0)
         (void)rate_take(a->failed, peer, clock_mono_ns(a->config.clock), &failed);
-    /* The token may have a valid new key. Respond 503 so that the client keeps the token. */
+    /* The token may be signed with a new key that could not be fetched. Respond with 503 instead of
+     * 401, so that the client keeps the token. */
     if (result == JWT_NO_KEY && jwks_source_is_failing(a->keys))
         return refuse_without_keys(
             a, "no known key signed this token, and the keys cannot be refreshed", r);
@@ -479,9 +484,11 @@ refuse_password(struct authenticator *a, struct bytes peer, struct authenticator
     return rv;
 }
 
-/* Accept a correct password. A throttled address is still refused, so that guessing reveals
- * nothing, unless this user logged in from it recently. That keeps an attacker at the same address
- * from locking the user out. */
+/* Complete a login whose password is correct. Return: 0, or 1 if the login is rejected.
+ *
+ * An address with too many failed logins is rejected even now, so that the response does not reveal
+ * a correct guess. A user who recently logged in from that address is exempt, so that an attacker
+ * at the same address cannot lock the user out. */
 static int accept_password(struct authenticator *a,
                            struct bytes name,
                            struct bytes peer,
@@ -596,7 +603,8 @@ bool authenticator_allows(struct authenticator *auth,
     if (decide(auth, caller, verb, path, NULL))
         return true;
     struct buf why = BUF_INIT;
-    (void)decide(auth, caller, verb, path, &why); /* Repeat to get the explanation. */
+    /* Evaluate the policy again, this time to get the reason for the denial. */
+    (void)decide(auth, caller, verb, path, &why);
     LOG_INFO("denied", "subject=%s verb=%s path=%s why=%s",
              log_quote(bytes_str(authenticator_caller_subject(caller))), policy_verb_name(verb),
              log_quote(path), log_quote(bytes_of(why.data, why.size)));

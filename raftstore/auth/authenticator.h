@@ -31,18 +31,20 @@
 struct authenticator;
 
 struct authenticator_config {
-    const char *jwks;            /* File or URL; NULL: no tokens. */
-    const char *passwords;       /* File; NULL: none. */
-    const char *jwks_ca;         /* PEM CA certificates for the URL; NULL = system CAs. */
-    const char *jwks_token_file; /* As jwks_place.token_file; NULL = none. */
-    /* See struct jwt_rules. */
+    const char *jwks;      /* File or URL; NULL: no tokens. */
+    const char *passwords; /* File; NULL: none. */
+    const char *jwks_ca;   /* PEM CA certificates for the URL; NULL = system CAs. */
+    /* File with a bearer token to send to the key server; NULL = none. */
+    const char *jwks_token_file;
+    /* Required "iss" claim of a token; see struct jwt_rules. */
     const char *issuer;
     const char *const *audiences;
-    const char *scope;         /* Required scope; NULL = none. */
-    const char *roles_claim;   /* As in jwt.h; NULL = roles come from the policy's bindings only. */
-    bool strict_typ;           /* As in jwt.h. */
-    uint32_t leeway_s;         /* As in jwt.h. */
-    uint64_t jwks_refresh_ms;  /* 0 = as in jwks_source.h. */
+    const char *scope; /* Required scope; NULL = none. */
+    /* Token claim that lists roles (syntax in jwt.h); NULL = only the policy assigns roles. */
+    const char *roles_claim;
+    bool strict_typ;           /* Accept only tokens of type "at+jwt". */
+    uint32_t leeway_s;         /* Clock skew allowed when checking a token's validity period. */
+    uint64_t jwks_refresh_ms;  /* Interval between key fetches; 0 = the default in jwks_source.h. */
     const char *policy;        /* Policy file; ignored without tokens and passwords. */
     struct rate_limit subject; /* Per subject; number 0 = no limit. */
     struct rate_limit owner;   /* Per subject and owner_id; number 0 = no limit. */
@@ -57,7 +59,7 @@ struct authenticator_config {
 /* An authenticated caller. Reference-counted, so that it can outlive its request. */
 struct authenticator_caller;
 
-/* "" if authentication is disabled. */
+/* Return the caller's subject (token subject or user name), or "" if authentication is disabled. */
 const char *authenticator_caller_subject(const struct authenticator_caller *caller);
 
 /* Return the Unix time at which the caller's streams must be closed: the token's expiry plus
@@ -69,11 +71,13 @@ void authenticator_caller_unref(struct authenticator_caller *caller); /* Accepts
 
 /* The data for the HTTP error response to a rejected request. */
 struct authenticator_refusal {
-    unsigned status;          /* 401, 403, 429 or 503. */
-    const char *detail;       /* Static error message without a final period. */
-    char challenge[256];      /* WWW-Authenticate (401 and 403; else ""). */
-    uint64_t retry_after_s;   /* Retry-After (429 and 503; else 0). */
-    struct rate_state failed; /* The address's failure limit; limit 0 = not counted. */
+    unsigned status;        /* 401, 403, 429 or 503. */
+    const char *detail;     /* Static error message without a final period. */
+    char challenge[256];    /* WWW-Authenticate (401 and 403; else ""). */
+    uint64_t retry_after_s; /* Retry-After (429 and 503; else 0). */
+    /* State of the client address's limit on failed logins; limit 0 = this failure was not counted.
+     */
+    struct rate_state failed;
     char reason[200]; /* The policy's explanation, for the audit log only; "" = use `detail`. */
 };
 
@@ -95,8 +99,9 @@ void authenticator_reload(struct authenticator *auth);
 /* Return true if keys for verifying tokens are available or not needed. */
 bool authenticator_is_ready(const struct authenticator *auth);
 
-/* When no keys are available: append the reason, and return the seconds (at least 1) until a retry.
- */
+/* Describe why and for how long no verification keys are available. authenticator_explain() appends
+ * the reason to `out`; authenticator_retry_after_s() returns the seconds (at least 1) after which a
+ * client should retry. */
 void authenticator_explain(const struct authenticator *auth, struct buf *out);
 uint64_t authenticator_retry_after_s(const struct authenticator *auth);
 
@@ -160,9 +165,11 @@ bool authenticator_take_owner(struct authenticator *auth,
                               struct rate_state *state,
                               struct authenticator_refusal *ret_refusal);
 
-/* Charge an admitted but expensive request `times` more against the subject and owner limits. Never
- * rejects: later requests wait for the deficit. @subject, owner: overwritten with the new rate
- * limit states. */
+/* Charge an admitted but expensive request as `times` additional requests against the subject and
+ * owner rate limits. The request is never rejected; later requests are, until the buckets have
+ * refilled.
+ * @subject: receives the new state of the subject's limit.
+ * @owner: receives the new state of the owner's limit. */
 void authenticator_charge(struct authenticator *auth,
                           const struct authenticator_caller *caller,
                           struct bytes owner_id,
@@ -172,10 +179,10 @@ void authenticator_charge(struct authenticator *auth,
 
 /* Counters of rejected requests, for metrics. */
 struct authenticator_counts {
-    uint64_t unauthenticated; /* 401. */
+    uint64_t unauthenticated; /* Responses with status 401: missing or invalid credentials. */
     uint64_t denied;          /* 403 by policy or scope. */
-    uint64_t rate_limited;    /* 429. */
-    uint64_t no_keys;         /* 503. */
+    uint64_t rate_limited;    /* Responses with status 429 for exceeding a rate limit. */
+    uint64_t no_keys;         /* Responses with status 503 for lack of verification keys. */
     uint64_t throttled;       /* 429 for too many failed logins from an address. */
 };
 struct authenticator_counts authenticator_counts(const struct authenticator *auth);
@@ -183,7 +190,7 @@ struct authenticator_counts authenticator_counts(const struct authenticator *aut
 /* State of the verification keys, for metrics. All 0 without tokens. */
 struct authenticator_keys {
     size_t n_usable;
-    uint64_t age_ns; /* As jwks_source_age_ns(). */
+    uint64_t age_ns; /* Time since the last successful key fetch, or since the first attempt. */
 };
 struct authenticator_keys authenticator_keys(const struct authenticator *auth);
 

@@ -105,7 +105,7 @@ static size_t find_token(struct bytes text, const json_error_t *e)
     const char *near = strstr(e->text, "near '");
     at = at < text.size ? at : text.size;
     if (strstr(e->text, "invalid escape") != NULL)
-        return at > 2 ? at - 2 : 0; /* The backslash. */
+        return at > 2 ? at - 2 : 0; /* Point at the backslash that starts the escape. */
     size_t n = near != NULL ? strlen(near + 6) - 1 : at > 0 ? 1 : 0;
     return n <= at ? at - n : 0;
 }

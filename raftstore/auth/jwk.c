@@ -113,7 +113,7 @@ static const char *import_rsa(struct jwk *key, const struct buf *n, const struct
     return NULL;
 }
 
-/* RFC 7518, 6.3.1. */
+/* Read an RSA public key (RFC 7518, 6.3.1). Return: NULL, or an error message. */
 static const char *read_rsa(const json_t *object, struct jwk *key)
 {
     struct buf n = BUF_INIT;

@@ -12,7 +12,7 @@
 struct jwks {
     struct jwk keys[JWKS_KEYS_MAX];
     size_t n_keys;
-    struct jwks_skipped skipped[JWKS_KEYS_MAX]; /* Names owned. */
+    struct jwks_skipped skipped[JWKS_KEYS_MAX]; /* Unusable keys; their names are owned. */
     size_t n_skipped;
 };
 

@@ -37,7 +37,7 @@ size_t jwks_n_usable(const struct jwks *keys);
 size_t jwks_n_skipped(const struct jwks *keys);
 const struct jwks_skipped *jwks_skipped(const struct jwks *keys,
                                         size_t i); /* Points into the set. */
-/* Compares the usable keys, in order. */
+/* Return true if both sets have the same usable keys in the same order. */
 bool jwks_equal(const struct jwks *a, const struct jwks *b);
 
 enum jwks_result {

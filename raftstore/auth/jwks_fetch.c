@@ -140,7 +140,9 @@ static void set_up(CURL *curl, struct transfer *t, const struct jwks_place *plac
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
     if (host_is_loopback(url))
-        curl_easy_setopt(curl, CURLOPT_PROXY, ""); /* A proxy would reach its own loopback. */
+        /* Bypass proxies, which would connect to their own loopback address instead of this host's.
+         */
+        curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_url_cleanup(url);
     curl_easy_setopt(curl, CURLOPT_USERAGENT, version_agent("holdfast", agent));
     /* Some servers always compress. on_data() limits the decompressed size. */
@@ -249,7 +251,8 @@ static int fetch_url(struct transfer *t,
         buf_printf(message, "the document is longer than 256 KiB");
         result = -EFBIG;
     } else if (code != CURLE_OK) {
-        /* libcurl's message may quote a proxy URL with its password. */
+        /* Use the generic error text if libcurl's detailed message might quote a proxy URL with its
+         * password. */
         bool quiet = words[0] == '\0' || strchr(words, '@') != NULL;
         buf_printf(message, "%s", quiet ? curl_easy_strerror(code) : words);
         result = -EIO;

@@ -49,7 +49,8 @@ static bool follow_configuration(struct keys_reading *r)
     if (result < 0)
         return fail(r, message);
     const struct jwks_place place = {.location = url, .ca_file = r->place->ca_file};
-    /* A server must not redirect to a local file, or from https to http. */
+    /* The discovered key location must be a URL, so that a server cannot name a local file, and
+     * must use https if the configured URL does. */
     bool secure = jwks_location_is_https(url) ||
                   (jwks_location_is_url(url) && !jwks_location_is_https(r->place->location));
     r->named = url_without_secrets(url);

@@ -6,9 +6,11 @@
 
 #include <stdbool.h>
 
-#define JWKS_BACKOFF_MAX_MS    60000
-#define JWKS_BACKOFF_EMPTY_MS  20000 /* Maximum without any keys, when all tokens fail. */
-#define JWKS_RETRY_AFTER_MAX_S 3600  /* Well below the one-day lifetime of cached keys. */
+#define JWKS_BACKOFF_MAX_MS 60000
+/* Maximum backoff while no keys are cached; shorter because every token then fails. */
+#define JWKS_BACKOFF_EMPTY_MS 20000
+/* Longest Retry-After that is honored; well below the one-day lifetime of cached keys. */
+#define JWKS_RETRY_AFTER_MAX_S 3600
 #define JWKS_JITTER_MAX_MS     60000
 
 /* Return the delay in milliseconds before the next fetch.

@@ -32,13 +32,13 @@ struct jwks_source {
     uv_timer_t timer; /* The next fetch. */
     uint64_t next_ns; /* When `timer` fires. */
     uv_work_t work;
-    bool fetching;      /* `work` is running and owns the fetch state below. */
-    bool fetch_pending; /* Another fetch was requested meanwhile. */
+    bool fetching; /* A fetch is running in the thread pool and owns the fields for its result. */
+    bool fetch_pending; /* Fetch again when the running fetch finishes. */
     bool closing;
     bool timer_closed;
     void (*closed)(void *arg);
     void *closed_arg;
-    /* State of the current fetch. */
+    /* Start time of the current fetch. */
     uint64_t began_ns;
     atomic_bool cancel;
     struct jwks *fetched;        /* NULL if the fetch failed. */
@@ -50,7 +50,8 @@ static uint64_t now_ns(const struct jwks_source *s)
     return clock_mono_ns(s->config.clock);
 }
 
-/* Runs in the thread pool, or before the loop starts. */
+/* Fetch the keys into s->fetched, or set s->failure. Blocks, so it runs in the thread pool or
+ * before the loop starts. */
 static void fetch(struct jwks_source *s)
 {
     s->fetched = jwks_read(&s->config.place, s->config.issuer, s->config.timeout_ms, &s->cancel,
@@ -366,7 +367,8 @@ bool jwks_source_may_refetch(const struct jwks_source *source)
 {
     uint64_t interval_ns = source->config.refetch_min_ms * NS_PER_MS;
     bool due = !source->requested || now_ns(source) - source->requested_ns >= interval_ns;
-    if (source->n_failures > 0) /* Unknown keys must not bypass the backoff. */
+    /* A token with an unknown key must not trigger a fetch during the backoff. */
+    if (source->n_failures > 0)
         due = now_ns(source) >= source->next_ns;
     return !source->closing && (source->fetching || due);
 }

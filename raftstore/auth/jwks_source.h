@@ -29,10 +29,12 @@ struct jwks_source_config {
     struct jwks_place place; /* Copied. */
     /* Enables OpenID discovery for this issuer; NULL = the URL serves keys. Copied. */
     const char *issuer;
-    uint64_t refresh_ms;     /* 0 = 5 min for a URL, 10 s for a file. */
-    uint64_t refetch_min_ms; /* 0 = 10 s for a URL, 1 s for a file. */
-    uint64_t stale_max_ms;   /* 0 = 24 h. */
-    uint64_t timeout_ms;     /* Per document; 0 = 10 s. */
+    uint64_t refresh_ms; /* Interval between fetches; 0 = 5 min for a URL, 10 s for a file. */
+    /* Minimum interval between fetches triggered by unknown keys; 0 = 10 s for a URL, 1 s for a
+     * file. */
+    uint64_t refetch_min_ms;
+    uint64_t stale_max_ms; /* Age at which cached keys are no longer used; 0 = 24 h. */
+    uint64_t timeout_ms;   /* Per document; 0 = 10 s. */
     const struct clock *clock;
 };
 

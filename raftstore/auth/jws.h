@@ -11,8 +11,8 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
 
-/* Providers issue tokens of up to 12 kB (Entra ID with 200 groups). The gateway accepts 24 kB of
- * headers. */
+/* Maximum size of a token. Providers issue tokens of up to 12 kB (Entra ID with 200 groups), and
+ * the gateway accepts 24 kB of headers. */
 #define JWS_BYTES_MAX 20480
 #define JWS_TOO_LONG  "the token is longer than 20 KiB: let it name fewer groups or roles"
 

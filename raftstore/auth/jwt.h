@@ -17,7 +17,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Kubernetes needs 339 bytes; CI tokens with long project and branch names need more. */
+/* Maximum length of a token's subject. Kubernetes needs 339 bytes; CI tokens with long project and
+ * branch names need more. */
 #define JWT_SUBJECT_BYTES_MAX 1024
 #define JWT_LEEWAY_S_DEFAULT  30
 #define JWT_LEEWAY_S_MAX      300

@@ -129,7 +129,8 @@ int passwords_load(const char *path, struct passwords **ret_passwords, char **re
 
 /* ---- Requests ---------------------------------------------------------------------------- */
 
-/* Scans all entries, so that the timing reveals nothing about a password. */
+/* Return true if `password` is valid for `name`. The loop never stops early, so that its timing
+ * reveals nothing about a password. */
 bool passwords_match(const struct passwords *passwords, struct bytes name, struct bytes password)
 {
     uint8_t digest[DIGEST_BYTES];

@@ -28,8 +28,8 @@
 
 enum policy_verb {
     POLICY_READ,    /* Show, list and watch locks. */
-    POLICY_ACQUIRE, /* Acquire, renew and release the subject's own holds. */
-    POLICY_BREAK,   /* Break another owner's hold. */
+    POLICY_ACQUIRE, /* Acquire locks, and renew and release those that the subject holds. */
+    POLICY_BREAK,   /* Forcibly release a lock that another owner holds. */
     POLICY_ADMIN,   /* Manage members, snapshots and leadership; checked on the path "". */
     POLICY_N_VERBS,
 };
@@ -58,9 +58,8 @@ bool policy_certificate_valid(const char *name);
  * Return: 0, and the caller owns *ret_policy; -EINVAL. */
 int policy_parse(struct bytes text, struct policy **ret_policy, char **ret_message);
 
-/* Read and parse a file.  Blocks (for a worker thread, or before the loop runs).
- *
- * Return: as policy_parse(); a negative errno of reading. */
+/* Read and parse a policy file. Blocks, so call it from a worker thread or before the loop runs.
+ * Return: as policy_parse(), or a negative errno if the file cannot be read. */
 int policy_load(const char *path, struct policy **ret_policy, char **ret_message);
 
 /* Validate a policy file for --check (raftstore/base/option_check.h).
@@ -91,7 +90,7 @@ bool policy_allows(const struct policy *policy,
                    struct bytes path,
                    struct buf *explanation);
 
-/* "read", "acquire", "break", "admin".  Return: 0; -EINVAL. */
+/* Parse a verb: "read", "acquire", "break" or "admin". Return: 0; -EINVAL for any other word. */
 int policy_verb_parse(const char *word, enum policy_verb *ret_verb);
 const char *policy_verb_name(enum policy_verb verb);
 

@@ -21,7 +21,9 @@ static bool is_quote(ucs4_t c)
            (c >= 0x2018 && c <= 0x201f);
 }
 
-/* Joiners and variation selectors are legitimate in some scripts and emoji, but not after ASCII. */
+/* Return true if `c` is an invisible character that is probably a mistake. Joiners and variation
+ * selectors after a non-ASCII character (`before`) are accepted, because some scripts and emoji
+ * need them. */
 static bool is_invisible(ucs4_t c, ucs4_t before)
 {
     bool joins = c == 0x200c || c == 0x200d || (c >= 0xfe00 && c <= 0xfe0f);

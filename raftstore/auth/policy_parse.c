@@ -12,7 +12,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define DEPTH_MAX 8u /* Deep enough for the JSON path of a rule's path. */
+/* Maximum depth of a JSON position; enough to reach an element of a rule's path list. */
+#define DEPTH_MAX 8u
 
 /* Parser state. Only the first error is kept, because later ones usually follow from it. */
 struct parser {

@@ -37,8 +37,9 @@ size_t policy_rights_paths(const struct policy_rights *rights,
                            enum policy_verb verb,
                            const struct bytes **ret);
 
-/* Return true if an allowed path is not ASCII. Other spellings of it are then also allowed, so a
- * search of the lock table must check every name instead of looking up the paths. */
+/* Return true if a path on which `verb` is allowed is not ASCII. Equivalent Unicode spellings of it
+ * are then also allowed, so a search of the lock table must check every name instead of looking up
+ * the allowed paths. */
 bool policy_rights_paths_vary(const struct policy_rights *rights, enum policy_verb verb);
 
 #endif

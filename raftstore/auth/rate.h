@@ -34,7 +34,8 @@ struct rate_state {
     uint64_t remaining;     /* RateLimit-Remaining: requests that would pass now. */
     uint64_t reset_s;       /* RateLimit-Reset: seconds until the bucket is full, rounded up. */
     uint64_t retry_after_s; /* Retry-After of a refusal, rounded up, 1 or more; 0 when granted. */
-    /* RateLimit's t: seconds until the next token, rounded up; 0 if the bucket is full. */
+    /* Parameter "t" of the RateLimit header: seconds until the bucket gains a token, rounded up; 0
+     * if it is full. */
     uint64_t next_s;
 };
 

@@ -9,7 +9,8 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
-#define ROLES_BYTES 8192 /* Average budget per token: 180 Entra ID groups. */
+/* Average bytes of role names allowed per cached token; fits 180 Entra ID groups. */
+#define ROLES_BYTES 8192
 
 struct cache_entry {
     uint8_t digest[32];              /* SHA-256 of the token. */
@@ -105,7 +106,8 @@ static int use_cached(struct token_cache *cache,
     return 0;
 }
 
-/* Return: as token_cache_find(); @ret_digest is filled if it is -ENOENT. */
+/* Look up a token, first clearing the cache if the keys have changed (a new `generation`).
+ * Return: as jwt_verify(); -ENOENT if the token is not cached, with its SHA-256 in `ret_digest`. */
 static int find(struct token_cache *cache,
                 uint64_t generation,
                 const struct jwt_rules *rules,

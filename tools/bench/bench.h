@@ -25,7 +25,7 @@ enum bench_mode {
     BENCH_CONTEND,  /* All clients acquire one lock and release it immediately. */
     BENCH_RENEW,    /* Renew a held lock. */
     BENCH_FILL,     /* Acquire `locks` leases without releasing them. */
-    BENCH_BASELINE, /* Bare libraft. */
+    BENCH_BASELINE, /* Measure plain libraft, without Holdfast. */
 };
 
 enum bench_op {
@@ -34,7 +34,7 @@ enum bench_op {
     BENCH_OP_READ,
     BENCH_OP_RENEW,
     BENCH_OP_HANDOFF, /* Time from the holder's release request to the next waiter's grant. */
-    BENCH_OP_COMMIT,  /* Baseline: one entry of 64 bytes. */
+    BENCH_OP_COMMIT,  /* Time for plain libraft to commit one 64-byte entry. */
     BENCH_OP_REFUSED, /* Native: time until an overload rejection (BUSY); not an error. */
     BENCH_OP_N,
 };

@@ -4,7 +4,8 @@
 
 #define SUB (1u << HISTOGRAM_SUB_BITS)
 
-/* Values below 2 * SUB have a bucket each; above, each power of two has SUB of them. */
+/* Return the bucket index for a value. Values below 2 * SUB have a bucket each; above that, each
+ * power of two is divided into SUB buckets. */
 static unsigned bucket_of(uint64_t value_ns)
 {
     if (value_ns < SUB)

@@ -37,7 +37,7 @@ struct slot {
     uint64_t sent_ns;
     uint64_t token; /* Fencing token of the held lock; 0 = not held. */
     enum bench_op op;
-    bool done;           /* The slot sends no more requests. */
+    bool done;           /* This request sequence has finished and sends no more requests. */
     uint64_t refused_ns; /* Time of the last overload rejection. */
 };
 TAILQ_HEAD(slot_list, slot);
@@ -64,7 +64,7 @@ struct native {
     uv_timer_t pause;         /* Retry timer for the first rejected slot. */
     struct slot *last_holder;
     uint64_t released_ns; /* CONTEND: when the last holder sent its release. */
-    bool gave_up;         /* The guard fired. */
+    bool gave_up;         /* The overall timeout expired with requests outstanding. */
 };
 
 static uint64_t now_ns(void)
@@ -94,7 +94,7 @@ static void on_pause(uv_timer_t *timer)
     uint64_t now = now_ns(), pause_ns = REFUSED_PAUSE_MS * NS_PER_MS;
     struct slot *s;
 
-    /* A slot rejected again is appended with a later time, which ends the loop. */
+    /* A slot that is rejected again is appended with a later time, so this loop terminates. */
     while ((s = TAILQ_FIRST(&n->refused)) != NULL && now - s->refused_ns >= pause_ns) {
         TAILQ_REMOVE(&n->refused, s, link);
         slot_next(s);

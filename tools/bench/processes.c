@@ -52,7 +52,8 @@ uint64_t bench_cpu_ns(const pid_t *pids, unsigned n_pids)
         size_t n = fread(text, 1, sizeof text - 1, f);
         text[n] = '\0';
         (void)fclose(f);
-        /* Read fields 14 and 15, skipping the command name, which can contain any character. */
+        /* Read user and system CPU time (fields 14 and 15 of /proc/PID/stat). Start after the
+         * command name, which can contain any character. */
         const char *p = strrchr(text, ')');
         if (p != NULL &&
             sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %" SCNu64 " %" SCNu64,

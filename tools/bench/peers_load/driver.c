@@ -308,7 +308,8 @@ static void report(const struct load_options *o, struct load_shared *sh, uint64_
         if (sum->error[0] == '\0')
             memcpy(sum->error, f->error, sizeof sum->error);
     }
-    /* A gap that is still open at the end of the window is a lower bound. */
+    /* If no grant arrived before the window ended, the time since the last grant is only a lower
+     * bound on that gap. */
     uint64_t open_ns = atomic_load(&sh->end_ns) - atomic_load(&sh->granted_ns);
     bool over = open_ns > INT64_MAX || open_ns < atomic_load(&sh->gap_ns);
     printf("{\"cycles_per_s\":%.1f,\"reads_per_s\":%.1f,\"handovers_per_s\":%.1f,"

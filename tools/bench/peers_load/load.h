@@ -18,9 +18,10 @@
 
 enum load_mode {
     LOAD_CYCLE,   /* Each client takes and releases a lock of its own. */
-    LOAD_HANDOFF, /* All clients take the one lock and release it at once. */
+    LOAD_HANDOFF, /* All clients compete for one lock and release it immediately. */
     LOAD_READ,    /* Each client queries a lock that it holds. */
-    /* Like LOAD_CYCLE, while a server is killed; measures the longest time without a grant. */
+    /* Each client acquires and releases its own lock while a server is killed; measures the longest
+     * time without a grant. */
     LOAD_GAP,
     LOAD_DISK, /* No service; measures syncing two of three logs on one disk. */
 };
@@ -76,7 +77,7 @@ int load_disk_run(const struct load_options *o);
  * Return: a blocking socket or a negative errno. */
 int load_connect(const char *address, unsigned timeout_ms);
 
-/* The target that a client's `attempt`-th session begins with. */
+/* Return the server or directory that a client tries first in its `attempt`-th session. */
 static inline const char *
 load_target(const struct load_options *o, unsigned client, unsigned attempt)
 {

@@ -94,7 +94,7 @@ static int files_read(void *session, const char *lock)
 
     if (fd < 0)
         return fd;
-    /* On other file systems the lock file is empty. */
+    /* Accept an empty read: on file systems other than Holdfast, a lock file has no content. */
     int r = read(fd, text, sizeof text) >= 0 ? 0 : -errno;
     (void)close(fd);
     return r;

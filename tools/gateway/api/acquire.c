@@ -48,9 +48,12 @@ struct acquire {
     uint64_t handle;           /* Identifies the command for client_cancel(). */
     uint64_t wait_end_ns;      /* 0 if the request does not wait. */
     struct buf owner, note;
-    struct acquire_params params; /* terms.note points into `note`. */
-    acquire_error_cb refuse;      /* NULL for the standard API error response. */
-    bool renews;                  /* Renew instead: the owner holds the lock with another limit. */
+    struct acquire_params params; /* params.note points into `note`. */
+    /* Sends a protocol-specific error response; NULL for the standard API response. */
+    acquire_error_cb refuse;
+    /* Send a renewal instead of an acquire, because the owner already holds the lock with a
+     * different semaphore limit. */
+    bool renews;
     unsigned n_attempts;
     bool is_pool;    /* The request is acquire-any, and its response names the lock. */
     unsigned chosen; /* Index of the path that the last result refers to. */
@@ -254,7 +257,9 @@ bool acquire_check(struct http_request *request, const struct request_body *f)
     return false;
 }
 
-/* The request could not be sent, or got no result.  The caller frees `a`. */
+/* Handle a command that could not be sent or got no result.  If the cluster cannot choose among
+ * several locks in one command, continue with acquire_any_fallback(); otherwise send an error
+ * response.  The caller frees `a`. */
 static void fail(struct acquire *a, int status)
 {
     struct http_request *request = detach_request(a);
@@ -349,7 +354,8 @@ static void respond_granted(struct acquire *a, const struct client_result *r)
         return;
     }
     buf_deinit(&o);
-    /* The lease may last longer in the cluster than the local deadline. */
+    /* The lease may have expired, so the client gets an error.  Release the lock anyway, because
+     * the cluster's deadline can be later than the local one. */
     undo(a, r->result->token);
     respond_lease_expired(detach_request(a));
 }
@@ -469,9 +475,10 @@ void acquire_respond_code(struct http_request *request,
     }
 }
 
-/* Switch between acquiring and renewing, and return true if the command must be resent.  A lock
- * that the owner holds with another limit is renewed.  If that hold has ended, or a shared hold
- * ended while waiting to become exclusive, the lock is acquired normally. */
+/* Given the result `code`, switch between acquiring and renewing, and return true if the command
+ * must be resent.  For acquire_begin(), a lock that the owner already holds with a different
+ * semaphore limit is renewed.  If that hold has ended, or a shared hold ended while waiting to
+ * become exclusive, the lock is acquired normally. */
 static bool switch_operation(struct acquire *a, uint32_t code)
 {
     bool exists = !a->renews && code == WIRE_CODE_EXISTS && a->refuse != NULL;
@@ -501,7 +508,9 @@ static void on_result(void *arg, const struct client_result *r)
     }
     boot_timer_stop(&a->gw->timers, &a->overdue);
     if (r->status == 0 && r->result->code == WIRE_CODE_TIMEOUT && a->n_paths > 1) {
-        a->gw->metrics->waiting--; /* One last attempt finds the lock that expires first. */
+        /* The wait for several locks timed out.  Try once more without waiting, so that the result
+         * names the lock that expires first. */
+        a->gw->metrics->waiting--;
         a->wait_end_ns = 0;
         int rv = send_command(a);
         if (rv == 0)

@@ -33,9 +33,10 @@ typedef void (*acquire_error_cb)(struct http_request *request,
                                  const Hf__Hold *holder,
                                  const char *why);
 
-/* Acquire a lock without waiting, and respond with 200 and the fencing token, through `refuse`, or
- * with a problem document.  The caller must have authorized the request.  If the owner already
- * holds the lock with another limit, the hold keeps that limit and its lease is renewed. */
+/* Acquire a lock without waiting.  On success, respond with 200 and the fencing token.  If the lock
+ * is unavailable, `refuse` sends the response; other errors get a problem document (RFC 9457).  The
+ * caller must have authorized the request.  If the owner already holds the lock with a different
+ * semaphore limit, it keeps that limit and its lease is renewed. */
 void acquire_begin(struct http_request *request,
                    struct bytes lock_id,
                    struct bytes owner_id,
@@ -46,9 +47,10 @@ void acquire_begin(struct http_request *request,
  */
 void acquire_pool_begin(struct http_request *request, const struct request_body *f);
 
-/* Acquire one lock of a pool with a separate command per lock, for clusters below feature level 5.
+/* Acquire any one of the `n` locks in `pool` with a separate command per lock, for clusters below
+ * feature level 5, which cannot choose a lock in one command.
  *
- * @wait_end_ns: 0 if the request does not wait. */
+ * @wait_end_ns: deadline of the wait; 0 if the request does not wait. */
 void acquire_any_fallback(struct http_request *request,
                           const struct buf *pool,
                           unsigned n,

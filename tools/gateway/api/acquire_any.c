@@ -7,8 +7,8 @@
 #include "tools/gateway/api/request_body.h"
 #include "tools/gateway/http/auth.h"
 
-/* Authorize the request for every lock in the pool, because the client does not choose which one it
- * gets.  Returns false after sending an error response. */
+/* Authorize the request for every lock that it lists, because the client does not choose which one
+ * it gets.  Returns false after sending an error response. */
 static bool authorize_pool(struct http_request *request, const struct request_body *f)
 {
     if (!auth_require_change(request, f->lock_ids[0], f->owner_id))

@@ -36,7 +36,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Maximum checks for an older hold.  The check repeats if that hold ends meanwhile. */
+/* Maximum number of checks, after a grant, for another lock of the pool that the same owner
+ * acquired earlier.  The check repeats if the owner loses that lock meanwhile. */
 #define CHECKED_MAX 3u
 #define SHORT_LEASE_MS                                                                             \
     UINT64_C(10000) /* Lease for queued commands: long enough to choose a lock. */
@@ -61,14 +62,15 @@ struct acquire_any {
     struct http_request *request; /* NULL once abandoned or responded to. */
     TAILQ_ENTRY(acquire_any) link;
     struct boot_timer overdue; /* Fires if the cluster's response is overdue. */
-    uint64_t wait_end_ns;      /* 0 if the request does not wait. */
+    uint64_t wait_end_ns;      /* Deadline of the wait; 0 if the request does not wait. */
     struct buf owner;
     struct acquire_params params;
-    struct buf note; /* Storage for terms.note. */
+    struct buf note; /* Storage for params.note. */
     enum any_phase phase;
-    bool has_waited;      /* The wait is over; do not queue again. */
-    unsigned n_attempts;  /* Number of times the operation has started. */
-    unsigned n_checked;   /* Number of checks for older holds. */
+    bool has_waited;     /* The wait is over; do not queue again. */
+    unsigned n_attempts; /* Number of times the operation has started. */
+    /* Number of checks for another lock of the pool that the owner acquired earlier. */
+    unsigned n_checked;
     unsigned n_in_flight; /* Queries or commands in flight. */
     unsigned next;        /* Index of the next candidate to try. */
     /* The grant that has not yet been reported to the client. */
@@ -76,7 +78,9 @@ struct acquire_any {
     uint64_t token, deadline_boot_ns;
     bool has_short_lease; /* The grant has a short lease, to be extended before responding. */
     unsigned
-        n_eligible; /* Eligible candidates: only the first if the owner holds it, otherwise all. */
+        /* Number of candidates that may be acquired: 1 if the owner already holds the first,
+         * otherwise all. */
+        n_eligible;
     unsigned n;
     struct candidate candidates[];
 };
@@ -179,8 +183,8 @@ static void respond_granted(struct acquire_any *a)
     abandon(a);
 }
 
-/* Finish when the check for an older hold cannot be completed: report a grant with a full lease,
- * otherwise fail. */
+/* Finish a request that cannot check whether its owner already holds another lock of the pool.
+ * Report the grant if it has the requested lease duration; otherwise fail with `status`. */
 static void end_unchecked(struct acquire_any *a, int status)
 {
     if (a->granted != NULL && !a->has_short_lease)
@@ -350,7 +354,9 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
         if (a->token == token)
             respond_granted(a);
         else
-            check(a); /* The short lease expired, so this is a new hold. */
+            /* The provisional short lease expired and the renewal acquired the lock again, so
+             * repeat the check for an older hold. */
+            check(a);
     }
 }
 

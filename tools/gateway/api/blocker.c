@@ -9,8 +9,9 @@
 
 #include <stdlib.h>
 
-/* Return true if `blocker` is a tree lock that contains `lock_id`.  Its name then follows from
- * `lock_id` and is no secret. */
+/* Return true if `blocker`, which conflicts with `lock_id`, is a tree lock (a lock on a whole
+ * directory) that contains `lock_id`.  The client can derive such a name from `lock_id`, so
+ * reporting it reveals nothing. */
 static bool is_above(struct bytes blocker, struct bytes lock_id)
 {
     return !lock_name_is_tree(lock_id) ||

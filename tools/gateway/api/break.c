@@ -106,7 +106,8 @@ static void refuse(struct break_op *b, const struct problem *p, const char *why)
 static void respond_failure(struct break_op *b)
 {
     if (b->status == -EBUSY && b->n_broken > 0)
-        b->status = -ETIMEDOUT; /* -EBUSY would wrongly report that nothing was done. */
+        /* Some holds are already broken, and -EBUSY would tell the client that nothing was done. */
+        b->status = -ETIMEDOUT;
     if (b->status == -EPERM)
         problem_respond(
             b->request, &PROBLEM_FORBIDDEN,
@@ -185,7 +186,7 @@ static void send_batch(struct break_op *b)
            b->n_sent - b->n_completed < IN_FLIGHT_MAX) {
         int rv = send_break(&b->targets[b->n_sent]);
         if (rv == -EBUSY && b->n_sent > b->n_completed)
-            return; /* Retry when the next result frees a slot. */
+            return; /* Too many commands are in flight; retry when one completes. */
         b->status = rv;
         b->n_sent += rv == 0;
     }

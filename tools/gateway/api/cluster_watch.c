@@ -130,7 +130,8 @@ static void on_leader(void *arg, const struct client_reply *reply)
     if (w == NULL)
         return;
     if (reply->status != 0 || q->status == NULL || q->status->counts == NULL || !has_quorum(q)) {
-        send_query(w, false); /* Ask any node which members are unreachable. */
+        /* No status with a quorum is available, so ask any node which members are unreachable. */
+        send_query(w, false);
         return;
     }
     const Hf__Counts *c = q->status->counts;

@@ -30,7 +30,7 @@ const char *event_name(const Hf__Event *e)
         return "written";
     case WIRE_EFFECT_REMOVED:
         return "removed";
-    default: /* Session and directory events. */
+    default: /* The API does not expose session and directory events. */
         return NULL;
     }
 }

@@ -425,8 +425,9 @@ static bool is_above(const char *p, size_t n, struct bytes path)
            (n == path.size || ((const char *)path.data)[n] == '/');
 }
 
-/* Send an event to the streams that watch `path` or an ancestor, except those that already received
- * it through `notified`. */
+/* Send an event to the streams that watch `path` or one of its ancestors.
+ * @notified: the other path of a rename, whose streams already have the event and are skipped;
+ * otherwise empty. */
 static void publish(struct streams *ss,
                     struct bytes path,
                     struct bytes notified,
@@ -451,8 +452,8 @@ static void on_event(void *arg, const Hf__Event *e)
     const char *name = event_name(e);
     struct formatted_event n = {
         pack_bytes(e->path), pack_bytes(e->path2), e->index, BUF_INIT, BUF_INIT, BUF_INIT};
-    /* A removed file has no lock_id, so the last event of its hold is a rename without a new name.
-     */
+    /* A lock file that was removed while held has no lock_id.  Report the removal as a rename
+     * without a new name, and drop later events for that file. */
     if (name == NULL || event_path_is_removed(n.path))
         return;
     if (event_path_is_removed(n.path2))

@@ -9,7 +9,9 @@
 
 #include <stdlib.h>
 
-#define PAGES_MAX 16u /* Maximum cluster queries for one response, unless it is still empty. */
+/* Maximum cluster queries for one response.  Queries continue beyond this until the first entry is
+ * found or the request times out. */
+#define PAGES_MAX 16u
 
 struct list {
     struct gateway *gw;
@@ -21,7 +23,8 @@ struct list {
      * may not read. */
     struct buf shown;
     uint64_t end_ns; /* Deadline for finding the first entry. */
-    bool hides;      /* Entries were filtered out, so request full pages. */
+    /* Some entries were filtered out, so query the cluster with the maximum page size. */
+    bool hides;
     unsigned n_pages;
 };
 

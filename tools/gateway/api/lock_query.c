@@ -51,7 +51,8 @@ bool add_validity(struct buf *o, const struct http_request *request, uint64_t de
         return false;
     uint64_t left = deadline_boot_ns - now;
     uint64_t passed = now - request->boot_ns;
-    /* Subtract a margin because the client's clock may run slower than the gateway's. */
+    /* Compute the validity from the arrival of the request.  Subtract 1/128 of the elapsed time,
+     * because the client's clock may run slower than the gateway's. */
     uint64_t from_request = left + passed - passed / 128;
     json_add_deadline(o, "expires_at", now + left);
     json_add_u64(o, "expires_in_ms", left / NS_PER_MS);

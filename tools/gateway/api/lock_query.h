@@ -41,7 +41,8 @@ int query_lock(const struct http_request *request,
                client_reply_cb cb,
                void *arg);
 
-/* Like query_lock(), but the reply lists only this owner's holds. */
+/* Query the state of one lock for a request, listing only the holds of `owner`.  Returns the result
+ * of client_query(). */
 int query_own(const struct http_request *request,
               struct bytes path,
               struct bytes owner,

@@ -31,8 +31,9 @@ struct hold_op {
     struct buf path, owner;
     uint64_t token; /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
-    release_error_cb refuse; /* NULL for the standard API error response. */
-    bool any;                /* No owner_id was given: release any hold of the subject. */
+    /* Sends a protocol-specific error response; NULL for the standard API response. */
+    release_error_cb refuse;
+    bool any; /* No owner_id was given: release any hold of the subject. */
     bool renew;
     bool token_cached; /* The token comes from the grant cache and may be stale. */
     bool denied;       /* A node denied the command and has audited the denial. */
@@ -74,7 +75,9 @@ static int send_command(struct hold_op *x)
     c.op = x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
     c.flags = x->token != 0 ? WIRE_F_OWNER : 0;
     c.flags |=
-        x->token_cached ? WIRE_F_UNTOUCHED : 0; /* A failure with this flag is not audited. */
+        /* A cached token may be stale, and the nodes do not audit a failed release that has this
+         * flag. */
+        x->token_cached ? WIRE_F_UNTOUCHED : 0;
     c.flags |= x->renew ? WIRE_F_NO_LESS : 0;
     c.paths = &path;
     c.n_paths = 1;
@@ -208,7 +211,8 @@ static void respond_done(struct hold_op *x, const struct client_result *r)
     struct buf o = json_begin();
     json_add_bool(&o, x->renew ? "renewed" : "released", true);
     if (x->renew) {
-        /* A result carries the first token of a renamed hold; the client may know a newer one. */
+        /* After a lock is renamed, the result still carries its original fencing token.  Report the
+         * client's token if that is newer. */
         json_add_u64(&o, "token", x->token > r->result->token ? x->token : r->result->token);
         if (!add_validity(&o, x->request, r->deadline_boot_ns)) {
             buf_deinit(&o);
@@ -223,7 +227,8 @@ static void respond_done(struct hold_op *x, const struct client_result *r)
 static void respond_code(struct hold_op *x, uint32_t code)
 {
     switch (code) {
-    case WIRE_CODE_INVALID: /* The gateway has ruled out every other cause. */
+    /* The gateway validates the request, so the only remaining cause is a hold without a lease. */
+    case WIRE_CODE_INVALID:
         problem_respond(x->request, &PROBLEM_NOT_HELD,
                         "cannot renew this hold: it is bound to a session and has no lease");
         break;

@@ -15,8 +15,9 @@ typedef void (*release_error_cb)(struct http_request *request,
                                  const Hf__Hold *holder,
                                  const char *why);
 
-/* Release the client's lock, and respond with 200, through `refuse`, or with a problem document.
- * The caller must have authorized the request.
+/* Release the client's lock and respond with 200.  If there is nothing to release, `refuse` sends
+ * the response; other errors get a problem document (RFC 9457).  The caller must have authorized
+ * the request.
  *
  * @owner_id: if empty, release any hold of the client's subject whose owner_id is untruncated (up
  * to 78 encoded bytes; see codec/owner_id.h). */

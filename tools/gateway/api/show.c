@@ -100,8 +100,8 @@ static void on_gone(struct http_request *request)
     v->request = NULL;
 }
 
-/* Respond with 404 for a free lock, even if a small file exists at its path, because clients
- * interpret 200 as held.
+/* Respond with 404 for a free lock.  This applies even if an unlocked file with content exists at
+ * its path, because clients interpret 200 as held.
  *
  * @blocker: another held lock that conflicts with this one, or empty. */
 static void respond_free(const struct show *s, struct http_request *request, struct bytes blocker)

@@ -4,7 +4,7 @@
 
 #include "raftstore/base/buf.h"
 
-/* The result is valid until the buffer changes. */
+/* Return a view of the buffer's contents, valid until the buffer changes. */
 static inline struct bytes buf_bytes(const struct buf *b)
 {
     return bytes_of(b->data, b->size);

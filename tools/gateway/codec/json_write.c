@@ -5,7 +5,8 @@
 #include "raftstore/base/utf8.h"
 #include "tools/gateway/codec/owner_id.h"
 
-#define ROOM 1000u /* Fits most responses and is still a small block for malloc(). */
+/* Initial buffer size: fits most responses and is still a small block for malloc(). */
+#define ROOM 1000u
 
 /* Write the separating comma, unless the value is the first in its object or array, and then the
  * member name. */

@@ -18,7 +18,7 @@ static void check_addresses(const struct options *o)
 {
     if (o->listen.host[0] != '\0') {
         option_reader_locate("listen", 0);
-        /* options_parse() checks the loopback rule. */
+        /* options_parse() has already checked whether a non-loopback address is allowed. */
         option_check_listen("--listen", &o->listen, NULL);
     }
     if (o->cluster != NULL) {

@@ -16,8 +16,8 @@
 
 #define TIMEOUT_MS  5000
 #define WAIT_MAX_MS 3600000
-#define IDLE_TIMEOUT_MS                                                                            \
-    7200000 /* Envoy keeps idle connections for an hour, AWS for up to 4000 s. */
+/* Longer than proxies keep idle connections: one hour for Envoy, up to 4000 s for AWS. */
+#define IDLE_TIMEOUT_MS 7200000
 #define CONNECTIONS_MAX 16384
 #define LEASE_MS_MIN    UINT64_C(60000)
 #define LEASE_MS        UINT64_C(86400000) /* Default lease for clients that cannot renew. */
@@ -296,7 +296,7 @@ static int one_option(int option, const char *value, struct options *o)
         return -1;
     case OPT_LOG_LEVEL:
         return option_log_level(value);
-    case OPT_CONFIG: /* The option reader handles these two options. */
+    case OPT_CONFIG: /* The option reader handles --config and --check itself. */
     case OPT_CHECK:
         return -1;
     case OPT_VERSION:

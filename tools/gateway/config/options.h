@@ -34,7 +34,7 @@ struct options {
     uint32_t leeway_s;           /* Allowed clock skew of the token issuer. */
     struct rate_limit rate_subject; /* Requests per subject; number 0 means no limit. */
     struct rate_limit rate_owner;   /* Changes per subject and owner_id; number 0 means no limit. */
-    /* Rejected tokens per client address; number 0 means no limit. */
+    /* Failed logins per client address; number 0 means no limit. */
     struct rate_limit rate_failed;
     bool strict_typ;          /* Accept only tokens of type at+jwt. */
     const char *tls_cert;     /* PEM certificate chain; NULL for plaintext HTTP. */

@@ -2,8 +2,9 @@
  * release request has no token.
  *
  * An entry is only a hint: it is stale if the hold has since ended or been renewed by another
- * route.  The release is therefore conditional on the owner and on WIRE_F_UNTOUCHED, and falls back
- * to querying the token.  On a hash collision the newer entry replaces the older one. */
+ * route.  The release therefore succeeds only if the owner matches and the hold was not renewed or
+ * reacquired (WIRE_F_UNTOUCHED); otherwise the gateway queries the token.  On a hash collision the
+ * newer entry replaces the older one. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_GRANT_CACHE_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_GRANT_CACHE_H
 

@@ -48,8 +48,8 @@ bool auth_permits(const struct http_request *request, enum policy_verb verb, str
  * false after sending an error response. */
 bool auth_require_change(struct http_request *request, struct bytes lock_id, struct bytes owner_id);
 
-/* Charge the subject's and owner_id's rate limits `times` more, for a request that costs as much as
- * several.  This request is not rejected; any deficit delays later requests. */
+/* Charge an expensive request as `times` additional requests against the subject's and owner_id's
+ * rate limits.  This request is not rejected; later ones are, until the limits recover. */
 void auth_charge(struct http_request *request, struct bytes owner_id, unsigned times);
 
 /* Return true if the client may see that this lock is held.  Sends no response. */

@@ -12,7 +12,8 @@
 
 #define DRAIN_QUIET_MS 1000
 #define PARK_IDLE_MS   500
-#define PARKED_MAX     512u /* libmicrohttpd scans all suspended connections to resume one. */
+/* Limit on parked (suspended) connections: libmicrohttpd scans all of them to resume one. */
+#define PARKED_MAX 512u
 
 void conns_init(
     struct conns *cs, uv_loop_t *loop, struct metrics *metrics, unsigned n_max, uint64_t idle_ms)
@@ -153,8 +154,8 @@ void conn_phase(struct conn *c, enum phase phase)
         conn_shut(c);
 }
 
-/* libmicrohttpd closes the connection when it reads EOF.  A suspended connection handles the
- * shutdown as a client disconnect. */
+/* Shut down the socket.  libmicrohttpd then reads EOF and closes the connection.  For a suspended
+ * connection, the shutdown is handled as a client disconnect. */
 void conn_shut(struct conn *c)
 {
     if (c->shut)
@@ -175,8 +176,8 @@ void conns_drain(struct conns *cs)
     }
 }
 
-/* Return connections parked idle for PARK_IDLE_MS to libmicrohttpd, to make room under
- * PARKED_MAX. */
+/* Resume idle connections that have been parked (suspended in libmicrohttpd) for PARK_IDLE_MS, so
+ * that busier ones can be parked within PARKED_MAX. */
 static void wake_old(struct conns *cs, uint64_t now)
 {
     struct conn *c, *next;
@@ -264,7 +265,8 @@ static void park(struct conn *c)
     c->conns->n_parked++;
     MHD_suspend_connection(c->mhd);
     if (c->events == 0)
-        /* On failure, a disconnect is detected when the response is sent. */
+        /* If the socket cannot be polled, a disconnect is detected only when the response is sent.
+         */
         (void)watch(c, UV_DISCONNECT);
 }
 

@@ -19,7 +19,8 @@ struct conn {
     struct conns *conns;
     struct MHD_Connection *mhd;
     struct http_request *request; /* The current request; NULL between requests. */
-    uv_poll_t poll; /* Watches the socket while it is parked; initialized on first use. */
+    /* Watches the socket while libmicrohttpd has it suspended; initialized on first use. */
+    uv_poll_t poll;
     int fd;
     uint8_t peer[16]; /* The client's IPv4 address or IPv6 /64 prefix, for rate limiting. */
     enum phase phase;
@@ -28,10 +29,10 @@ struct conn {
     int events;        /* Events that `poll` waits for; 0 if it is stopped. */
     bool suspended;    /* The current request is waiting. */
     bool park_pending; /* Suspension is deferred until the current MHD_run() returns. */
-    bool idle_parked;  /* Parked between requests; see conns_ran(). */
-    bool answered;     /* Has just sent a response and can be parked. */
+    bool idle_parked;  /* Suspended in libmicrohttpd between requests; see conns_ran(). */
+    bool answered;     /* Has just sent a response and can be suspended until its next request. */
     bool shut;
-    bool spared; /* Timed out, but reprieved once because it had unread data. */
+    bool spared; /* The timeout was already ignored once because the socket had unread data. */
 };
 TAILQ_HEAD(conn_list, conn);
 
@@ -82,7 +83,8 @@ void conn_wait(struct conn *c);
  * This reduces the system calls per request from five to two. */
 void conns_ran(struct conns *cs);
 
-/* Resume a parked idle connection, because it is readable or must be closed. */
+/* Resume an idle connection that conns_ran() suspended, because it is readable or must be closed.
+ */
 void conn_wake(struct conn *c);
 
 /* Shut down connections that have timed out.  Call about once a second. */

@@ -47,7 +47,8 @@ static int load_cluster_tls(struct gateway *gw, char **ret_message)
     if (rv < 0)
         return rv;
     rv = tls_context_check_time(tls, (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S),
-                                /* Nodes reject a certificate outside its validity period. */
+                                /* Fail now, because the nodes would reject a certificate outside
+                                 * its validity period. */
                                 ret_message);
     if (rv < 0) {
         tls_context_unref(tls);
@@ -94,7 +95,8 @@ static int open_telemetry(struct gateway *gw, char **ret_message)
         .insecure = o->insecure,
         .ratio = o->trace_ratio,
         .service = "holdfast-gateway",
-        /* Port 0 does not identify an instance. */
+        /* Name the instance by its listening address, unless the kernel chooses the port (port 0).
+         */
         .instance =
             o->listen.port != 0 ? address_format(&o->listen, address, sizeof address) : NULL,
     };

@@ -61,7 +61,8 @@ static const char ui[] = "/ui/";
 /* Path prefix of Terraform states.  /terraform/prod uses the lock terraform/prod. */
 static const char states[] = "/terraform/";
 
-/* POST endpoints.  With GET, these paths name locks. */
+/* Paths of the POST endpoints.  A GET request for one of these paths queries the lock of that name
+ * instead. */
 static const struct {
     const char *path;
     enum endpoint_kind kind;
@@ -71,7 +72,7 @@ static const struct {
     {"/locks/break", ENDPOINT_BREAK},
 };
 
-/* Set call->query and return the path of the request target, without the scheme and authority of
+/* Set request->query and return the path of the request target, without the scheme and authority of
  * the absolute form (RFC 9112, section 3.2.2). */
 static struct bytes split_target(struct http_request *request)
 {

@@ -19,7 +19,8 @@
 
 #define SWEEP_MS       500
 #define DRAIN_SWEEP_MS 50
-/* Maximum runs to empty the backlog at shutdown; each accepts several connections. */
+/* Maximum MHD_run() calls to empty the listen backlog at shutdown; each accepts several
+ * connections. */
 #define ACCEPT_TURNS_MAX 1024u
 /* Memory per open connection for request and response headers.  Fits a 20 KiB access token plus the
  * headers that browsers and proxies add. */
