@@ -19,6 +19,7 @@ import os, sys
 names, *fds = sys.argv[1].split(" ")
 for to, fd in enumerate(map(int, fds), 3):
     os.dup2(fd, to)
+    os.close(fd)  # A second descriptor of /dev/fuse would keep the connection alive during the unmount.
 os.environ.update(LISTEN_PID=str(os.getpid()), LISTEN_FDS=str(len(fds)), LISTEN_FDNAMES=names)
 os.execv(sys.argv[2], sys.argv[2:])
 """
