@@ -86,8 +86,16 @@ def use_mount(t, c):
     unmount(directory)
 
 
+def mistyped_option(t):
+    done = subprocess.run([t.program("holdfastd"), "--data-dir", "x"], capture_output=True, text=True, timeout=60,
+                          check=False)
+    equal(done.returncode, 2, "exit status for an unknown option")
+    check("'--data'" in done.stderr, f"no suggestion for a mistyped option: {done.stderr}")
+
+
 def main(t):
     t.need_fuse()
+    mistyped_option(t)
     c = t.cluster(1, tls=True)
     start_node(t, c)
     use_gateway(t, c)
