@@ -35,7 +35,7 @@ def of_machine(path):
 
 def of_process(pid):
     """What a process uses now; None when it is gone.  Not counted are pidfds, with which a mount
-    remembers up to 256 processes (fs/sys/process.c)."""
+    remembers up to 256 processes (fs/process.c)."""
     try:
         directory = f"/proc/{pid}/fd/"
         links = []

@@ -141,7 +141,7 @@ class Search:
 
     def hides(self, h, op):
         """A mount does not show what its own processes have given up, although the cluster may not
-        know of it yet and other mounts still see it (fs/view/attr.c, attr_hold())."""
+        know of it yet and other mounts still see it (fs/attr.c, attr_hold())."""
         grant = self.by_id[h.grant]
         return "at" in op.keys and op.keys["at"] == grant.keys.get("at") and self.now >= min(
             self.given_up.get((grant.client, grant.n), FOREVER), self.ends.get(grant.client, FOREVER))

@@ -178,7 +178,7 @@ def test_without_standard_files():
         assert subprocess.run(run, timeout=60, check=False).returncode == 0
         ask = ["curl", "-sf", "-o", "/dev/null", "http://%s/readyz" % http]
         wait_until(lambda: subprocess.run(ask, timeout=60, check=False).returncode == 0)
-        # Lazily, because the daemon can keep the mount busy for an instant (fs/watch/inotify_thread.h).  It exits only
+        # Lazily, because the daemon can keep the mount busy for an instant (fs/notifier.h).  It exits only
         # when the last reference is gone, which proves that `run` has left nothing open.
         subprocess.run(["umount", "-l", d], check=True)
         wait_until(lambda: not processes_with(base + "/log"))

@@ -165,7 +165,7 @@ def death(locker, a, b):
         waiter.wait(f"{locker.name}: the waiter after kill -9 of the holder")
         print(f"{locker.name}: kill -9 -> next holder: {(waiter.locked_ns - killed_ns) / 1e6:.1f} ms")
         waiter.release()
-        # A waiter that dies leaves no place in the queue behind (after a moment: fs/flock/request.h).
+        # A waiter that dies leaves no place in the queue behind (after a moment: fs/locking.h).
         holder = Holder(locker.hold(first.path(path))).wait(f"{locker.name}: the holder")
         waiter = Holder(locker.hold(second.path(path)))
         waits(locker, waiter, first, path)
