@@ -61,7 +61,7 @@ struct lock_owner {
     struct handle *handle;     /* The handle of the first lock; NULL once detached. */
     struct handle *latest;     /* Another handle used since (holds a reference), or NULL. */
     char *text;                /* Owner text in the cluster. Owned. */
-    struct byte_ranges ranges; /* The ranges that the program was told it holds. */
+    struct byte_ranges ranges; /* The ranges that were granted to the program. */
     uint64_t token;            /* Token of the latest grant. */
     /* The O_EXCL lease that backs this owner's locks (holds a reference), or NULL. */
     struct lease *adopted;

@@ -84,7 +84,7 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
 /* Complete a request that the cluster has granted. */
 void lock_request_granted(struct lock_request *r);
 
-/* Roll the cluster's hold back to the ranges that the program was told it holds. */
+/* Roll the cluster's hold back to the ranges that were granted to the program. */
 void lock_request_undo(struct lock_request *r);
 
 /* ---- interrupt_timeout.c ---- */

@@ -96,7 +96,7 @@ uint64_t node_removed_by(const struct node *n)
     uint64_t leader_id = replica_view(n->replica).leader_id;
     for (unsigned i = 0; i < c->n && n->peers != NULL; i++) {
         uint64_t id = c->servers[i].id;
-        if ((leader_id == 0 || leader_id == id) && peers_diagnosis(n->peers, id).stranger)
+        if ((leader_id == 0 || leader_id == id) && peers_diagnosis(n->peers, id).not_member)
             return id;
     }
     return 0;

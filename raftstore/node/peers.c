@@ -172,10 +172,10 @@ static int link_frame(void *arg, struct bytes body)
     struct outlink *l = arg;
     struct peers *p = l->peers;
     int rv = -EPROTO;
-    bool stranger = false;
+    bool not_member = false;
     const Hf__PeerFrame *f = frame_read(p, l->id, body);
     if (f != NULL && f->body_case == HF__PEER_FRAME__BODY_HELLO && !l->up) {
-        stranger = f->hello->stranger;
+        not_member = f->hello->stranger;
         l->level = f->hello->level;
         l->level_held = f->hello->level_held;
         l->wall_ms = peer_wall_offset(f->hello->wall_ms);
@@ -186,7 +186,7 @@ static int link_frame(void *arg, struct bytes body)
     if (p->closing || rv < 0) /* The `wiped` callback closed the link, or the caller will. */
         return rv < 0 ? rv : -ECANCELED;
     (void)uv_timer_stop(&l->timer);
-    if (stranger && !peers_logged_recently(p, l->id, 0))
+    if (not_member && !peers_logged_recently(p, l->id, 0))
         LOG_WARN("this node is not a member of the cluster",
                  "known_by=%llu node=%llu "
                  "remedy=\"stop it if it was removed\"",
@@ -194,7 +194,7 @@ static int link_frame(void *arg, struct bytes body)
     l->up = true;
     l->up_ms = uv_now(p->config.hub->loop);
     l->logged = false;
-    l->stranger = stranger;
+    l->not_member = not_member;
     l->why[0] = '\0';
     LOG_INFO("peer connected", "peer=%llu", (unsigned long long)l->id);
     p->config.link_changed(p->config.arg, l->id, true);
@@ -327,7 +327,7 @@ struct peers_diagnosis peers_diagnosis(const struct peers *p, uint64_t id)
     return (struct peers_diagnosis){
         .ahead_ms = l == NULL || !l->up || l->wall_ms == 0 ? 0 : l->wall_ms - ours_ms,
         .why = l == NULL || l->up ? "" : l->why,
-        .stranger = l != NULL && l->up && l->stranger,
+        .not_member = l != NULL && l->up && l->not_member,
         .refused = l != NULL && !l->up && l->refused,
         .silent = in == NULL,
         .heard_ms = in != NULL ? in->heard_ms : 0};
@@ -476,7 +476,7 @@ static void member_again(struct peers *p, uint64_t id)
 {
     struct outlink *l = peers_link(p, id);
     if (l != NULL)
-        l->stranger = false;
+        l->not_member = false;
 }
 
 static int inlink_message(struct inlink *in, const Hf__PeerFrame *f)

@@ -140,7 +140,7 @@ bool peers_is_up(const struct peers *p, uint64_t id);
 /* Diagnostics for the connections between this node and one peer. */
 struct peers_diagnosis {
     const char *why;   /* Why the outgoing link is down; "" if it is up or has not failed yet. */
-    bool stranger;     /* The peer reports that this node is not a member. */
+    bool not_member;   /* The peer reports that this node is not a member. */
     bool refused;      /* `why` describes a rejected handshake, by either side. */
     bool silent;       /* There is no incoming connection from the peer. */
     uint64_t heard_ms; /* uv_now() of the peer's last message; 0 if `silent`. */

@@ -40,7 +40,7 @@ struct outlink {
     uint64_t lost_ms; /* uv_now() when a stable link was last lost; 0 = never. */
     int64_t wall_ms;  /* Peer's wall clock minus the local boot clock; 0 = unknown. */
     char version[64];
-    bool stranger;      /* The peer reports that this node is not a member. */
+    bool not_member;    /* The peer reports that this node is not a member. */
     bool has_rejection; /* `why` contains a handshake rejection, by either side. */
     bool refused;       /* The last failure was a rejected handshake. */
     char why[256];      /* Why the link is down; "" if it has not failed. */

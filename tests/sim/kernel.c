@@ -147,7 +147,7 @@ int kernel_pidfd(uint32_t pid)
     return (int)(UINT32_C(1) << 30 | pid);
 }
 
-/* ---- fs/watch/inotify_thread.h: nobody watches ------------------------------------------------------- */
+/* ---- fs/watch/inotify_thread.h: no watchers ---------------------------------------------------------- */
 
 struct inotify_thread {
     void *nothing;

@@ -1,5 +1,5 @@
-/* Tests which locks `holdfast run` requests and releases.  A stub with three locks and a script of
- * events replaces the cluster. */
+/* Tests which locks `holdfast run` requests and releases.  A fake cluster has three locks and
+ * follows a script of events. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -18,7 +18,7 @@ static void test_answers(void **state)
 {
     struct fuse_stats t = {0};
     (void)state;
-    fuse_stats_reply(&t, 2, 0, 50000); /* Nobody knows it. */
+    fuse_stats_reply(&t, 2, 0, 50000); /* An unknown request. */
     fuse_stats_begin(&t, FUSE_LOOKUP, 4, 1000);
     fuse_stats_reply(&t, 4, ENOENT, 50000);
     fuse_stats_end(&t);

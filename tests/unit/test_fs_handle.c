@@ -151,7 +151,7 @@ static void what_refers_to_nothing_is_stale(void **state)
     records_remove(fs->saved.records, &gone->saved.place);
     records_commit(fs->saved.records);
     fs = go_on(fs, false);
-    assert_true(ask(fs, 10)->lost); /* Nobody knows what became of its lease. */
+    assert_true(ask(fs, 10)->lost); /* The record of its lease is missing. */
     assert_null(ask(fs, 12));
     assert_int_equal(replied, ESTALE);
     end(fs);

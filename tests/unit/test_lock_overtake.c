@@ -127,7 +127,7 @@ static void test_hard_link(void **state)
            {"@2500 s1 acquire d/e by=late X", "conflict"});
 }
 
-/* Only holds close a cycle: a place in a queue is no reason for EDEADLK. */
+/* Only holds close a cycle: a queue position never causes EDEADLK. */
 static void test_no_false_deadlock(void **state)
 {
     (void)state;

@@ -50,7 +50,7 @@ static Hf__Command acquire(ProtobufCBinaryData *path, const char *name, const ch
 }
 
 static enum proxy_verdict
-judge(const char *name, uint64_t ttl_ms, struct proxy_fact directory, struct proxy_fact file)
+verdict_for(const char *name, uint64_t ttl_ms, struct proxy_fact directory, struct proxy_fact file)
 {
     struct proxy_fact list[] = {root_fact, directory, file};
     const struct proxy_facts facts = {list, 3};
@@ -68,32 +68,32 @@ static void who_can_make_the_file_can_lock_it(void **state)
     const struct proxy_fact secret = {.path = "d/x", .stands = true, .perm = 0600};
     struct proxy_fact unknown = DIRECTORY("d", 1000, 0755);
     (void)state;
-    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
                      PROXY_ALLOW);
-    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), nothing),
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), nothing),
                      PROXY_DENY);
-    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0766), nothing),
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0766), nothing),
                      PROXY_DENY);
     /* One that is there may be opened; but a lease is always a new file. */
-    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
                      PROXY_ALLOW);
-    assert_int_equal(judge("d/x", 5000, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
+    assert_int_equal(verdict_for("d/x", 5000, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
                      PROXY_DENY);
-    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), secret),
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), secret),
                      PROXY_DENY);
-    assert_int_equal(judge("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0700), readable),
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0700), readable),
                      PROXY_DENY);
     /* Missing directories are made where the last one lets him. */
-    assert_int_equal(judge("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755),
-                           (struct proxy_fact){.path = "d/e"}),
+    assert_int_equal(verdict_for("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755),
+                                 (struct proxy_fact){.path = "d/e"}),
                      PROXY_DENY);
-    assert_int_equal(judge("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777),
-                           (struct proxy_fact){.path = "d/e"}),
+    assert_int_equal(verdict_for("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777),
+                                 (struct proxy_fact){.path = "d/e"}),
                      PROXY_ALLOW);
     unknown.status = -ETIMEDOUT;
-    assert_int_equal(judge("d/x", 0, unknown, nothing), PROXY_UNKNOWN);
+    assert_int_equal(verdict_for("d/x", 0, unknown, nothing), PROXY_UNKNOWN);
     unknown.status = -EACCES;
-    assert_int_equal(judge("d/x", 0, unknown, nothing), PROXY_DENY);
+    assert_int_equal(verdict_for("d/x", 0, unknown, nothing), PROXY_DENY);
 }
 
 /* It keeps others from what is theirs: where they can't take each other's files, nobody but the owner may. */
@@ -103,16 +103,20 @@ static void who_rules_a_directory_can_lock_its_tree(void **state)
     const struct proxy_fact held = {.path = "d/.holdfast", .stands = true, .perm = 0666};
     (void)state;
     assert_int_equal(
-        judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 01777), nothing),
+        verdict_for("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 01777), nothing),
         PROXY_ALLOW);
-    assert_int_equal(judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777), nothing),
-                     PROXY_ALLOW);
-    assert_int_equal(judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 01777), nothing),
-                     PROXY_DENY);
-    assert_int_equal(judge("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), held),
-                     PROXY_DENY);
-    assert_int_equal(judge(".holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
-                     PROXY_DENY);
+    assert_int_equal(
+        verdict_for("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777), nothing),
+        PROXY_ALLOW);
+    assert_int_equal(
+        verdict_for("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 01777), nothing),
+        PROXY_DENY);
+    assert_int_equal(
+        verdict_for("d/.holdfast", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), held),
+        PROXY_DENY);
+    assert_int_equal(
+        verdict_for(".holdfast", 0, (struct proxy_fact)DIRECTORY("d", 1000, 0755), nothing),
+        PROXY_DENY);
 }
 
 static void an_owners_name_is_his(void **state)
