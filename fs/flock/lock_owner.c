@@ -436,7 +436,9 @@ void lock_owners_bind(struct fs *fs,
     lock_file_ref(f);
     LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
     {
-        if (l->handle->inode != inode && !(f->is_moving && lock_owner_holds(l)))
+        /* An owner that covers another keeps its hold in the cluster after it has unlocked. */
+        bool has_hold = lock_owner_holds(l) || l->covers != NULL;
+        if (l->handle->inode != inode && !(f->is_moving && has_hold))
             continue;
         if (l->handle->inode->file_id == 0) /* The owner's holds moved with the file. */
             inode_bind(&fs->inodes, l->handle->inode, file->file_id);

@@ -240,3 +240,19 @@ def test_lock_of_a_name_follows_a_file_that_passes_through(m):
     with open(final, encoding="ascii") as f:
         fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
     os.unlink(final)
+
+
+def test_fcntl_lock_under_a_released_flock_follows_a_rename(m):
+    """The cluster knows only the flock, whose hold remains for the fcntl lock after LOCK_UN."""
+    name, passing, final = (m.path("covered-" + x) for x in ("name", "file", "final"))
+    fd = os.open(name, os.O_CREAT | os.O_RDWR)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    fcntl.lockf(fd, fcntl.LOCK_EX, 10)
+    fcntl.flock(fd, fcntl.LOCK_UN)
+    write(passing, b"text")
+    os.rename(passing, name)
+    os.rename(name, final)
+    assert shell("flock -n '%s' true" % final).returncode == 1
+    os.close(fd)
+    assert shell("flock -n '%s' true" % final).returncode == 0
+    os.unlink(final)
