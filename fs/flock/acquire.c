@@ -352,7 +352,12 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
         return;
     }
     if (reply->status == 0 && !is_elsewhere) {
-        lock_request_granted(r);
+        /* The hold may have been broken, or have ended with its session, during the query.  No
+         * program held it yet, so nothing noticed.  Acquire again to confirm the hold. */
+        if (r->orphan || r->lock_owner->lost || lock_request_fs(r)->closed)
+            lock_request_granted(r); /* Does not report success in these cases. */
+        else
+            lock_request_send_step(r, STEP_ACQUIRE);
         return;
     }
     fuse_request_reply_errno(&r->request, is_elsewhere ? ESTALE : errno_of_status(reply->status));
@@ -368,6 +373,7 @@ static void check_file(struct lock_request *r)
     query.what = HF__QUERY__WHAT__TOKEN;
     query.token = r->handle->inode->file_id;
     query.brief = true;
+    r->checked_session_id = client_info(fs->client).session_id;
     r->sent = true;
     int error =
         client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_checked, r);
@@ -426,7 +432,8 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     l->token = result->token;
     lock_owner_changed(l);
     invalidate_attributes(r);
-    if (inode->file_id != 0 && !fs_has_identity(fs) && !fs->closed)
+    if (inode->file_id != 0 && !fs_has_identity(fs) && !fs->closed &&
+        r->checked_session_id != client_info(fs->client).session_id)
         check_file(r);
     else
         lock_request_granted(r);

@@ -39,6 +39,8 @@ struct lock_request {
     bool by_name;  /* The last command addressed a name; the result identifies the locked file. */
     /* File ID of a grant that was released because the file may have been renamed. */
     uint64_t doubted_file_id;
+    /* Below feature level 4: the session in which a grant's file was checked, or 0. */
+    uint64_t checked_session_id;
     struct lock_file *retry_file; /* STEP_RETRY: the file whose `retry` list has the request. */
     unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* For client_cancel(). */
