@@ -179,9 +179,15 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event)
 static void on_renamed(struct fs *fs, const Hf__Event *event)
 {
     struct bytes owner = pack_bytes(event->owner);
-    if (!owner_is_of(&fs->namer, owner) || event->deadline_ns != 0 ||
-        (event->file_id != 0 && lock_owner_with_text(fs, owner) != NULL))
+    if (!owner_is_of(&fs->namer, owner) || event->deadline_ns != 0)
         return;
+    struct lock_owner *l = event->file_id != 0 ? lock_owner_with_text(fs, owner) : NULL;
+    if (l != NULL) {
+        /* A hold on a name joins any file that takes the name, which may not be the owner's. */
+        if (lock_owner_holds(l) || l->covers != NULL)
+            lock_owner_granted_on(l, event->file_id);
+        return;
+    }
     char *path = pack_text(event->path2);
     cluster_release(fs, path, event->token);
     free(path);

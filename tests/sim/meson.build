@@ -86,7 +86,7 @@ test(
 )
 
 # These seeds rename a file under a holder or waiter that asked for its name.
-foreach seed : ['150', '253']
+foreach seed : ['150', '253', '570']
   test('sim-mounts-' + seed, sim_exe, args: ['--seeds', seed + '-' + seed, '--mounts'], suite: 'sim', timeout: 180)
 endforeach
 
