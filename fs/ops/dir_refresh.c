@@ -82,9 +82,11 @@ static uint64_t due_mono_ns(const struct tracked_dir *d, uint64_t now)
         return UINT64_MAX;
     uint64_t period = period_ns(d), span = d->last_use_mono_ns - d->first_use_mono_ns;
     uint64_t lead = 2 * r->latency_ns + TIMER_SLACK_NS;
+    if (span < period || lead > period)
+        return UINT64_MAX;
     const struct inode *inode = inode_get(&r->fs->inodes, d->number);
     /* After a local change, a background read could overtake the command and cache the old times. */
-    if (span < period || lead > period || inode == NULL || inode->asked_mono_ns == 0)
+    if (inode == NULL || inode->asked_mono_ns == 0)
         return UINT64_MAX;
     /* A quarter of the period absorbs a delay that the average does not predict. */
     uint64_t interval = max_of(period - max_of(lead, period / 4), period / 4);
