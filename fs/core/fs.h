@@ -6,6 +6,7 @@
 #define FUSE_USE_VERSION 312
 
 #include "fs/config/options.h"
+#include "fs/core/cached_size.h"
 #include "fs/core/call_table.h"
 #include "fs/core/fuse_stats.h"
 #include "fs/core/grace_period.h"
@@ -149,6 +150,7 @@ struct fs {
     struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct call_table calls;
+    struct size_queue sizes;
     struct loss_hooks loss;
     struct frozen_list frozen;
     struct grace grace;

@@ -43,7 +43,7 @@ static void invalidate_attributes(const struct fs *fs, uint64_t node)
 }
 
 void report_snapshot_publish(const struct report_snapshot *s,
-                             const struct fs *fs,
+                             struct fs *fs,
                              uint64_t node,
                              void (*done)(void *arg),
                              void *arg)

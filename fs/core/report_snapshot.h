@@ -54,7 +54,7 @@ struct bytes report_snapshot_text(const struct report_snapshot *s);
 /* Give the kernel the length of @s as the size of FUSE node @node, then call @done(@arg), which
  * must respond to OPEN.  @done may be called before the function returns. */
 void report_snapshot_publish(const struct report_snapshot *s,
-                             const struct fs *fs,
+                             struct fs *fs,
                              uint64_t node,
                              void (*done)(void *arg),
                              void *arg);

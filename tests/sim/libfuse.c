@@ -215,7 +215,7 @@ void fuse_pollhandle_destroy(struct fuse_pollhandle *h)
 
 /* The simulated kernel has no page cache. */
 void cached_size_raise(
-    const struct fs *fs, uint64_t node, struct bytes text, void (*done)(void *arg), void *arg)
+    struct fs *fs, uint64_t node, struct bytes text, void (*done)(void *arg), void *arg)
 {
     (void)fs;
     (void)node;
