@@ -37,6 +37,7 @@ struct tracked_dir {
 struct dir_refresh {
     struct fs *fs;
     uv_timer_t timer;
+    uint64_t wake_mono_ns; /* When the timer fires; UINT64_MAX while it is stopped. */
     uint64_t latency_ns; /* Moving average over all reads. */
     /* The rate limit: each read advances this time by READ_COST_NS, and it may be ahead of the
      * clock by the cost of one read per slot. */
@@ -115,11 +116,13 @@ static struct tracked_dir *find_next(struct dir_refresh *r, uint64_t now, uint64
     return next;
 }
 
-static void schedule(struct dir_refresh *r)
+/* Make the timer fire at `due` or earlier.  UINT64_MAX means never. */
+static void wake_by(struct dir_refresh *r, uint64_t due, uint64_t now)
 {
-    uint64_t now = clock_mono_ns(clock_system()), due;
-    if (find_next(r, now, &due) != NULL)
-        (void)uv_timer_start(&r->timer, on_timer, (due - now + NS_PER_MS - 1) / NS_PER_MS, 0);
+    if (due >= r->wake_mono_ns)
+        return;
+    r->wake_mono_ns = due;
+    (void)uv_timer_start(&r->timer, on_timer, (due - now + NS_PER_MS - 1) / NS_PER_MS, 0);
 }
 
 static void update_inode(const struct tracked_dir *d, struct inode *inode, const Hf__Node *node)
@@ -166,7 +169,8 @@ static void on_response(void *arg, const struct client_reply *reply)
     } else {
         d->number = 0;
     }
-    schedule(r);
+    uint64_t now = clock_mono_ns(clock_system());
+    wake_by(r, due_mono_ns(d, now), now);
 }
 
 static void send_refresh(struct tracked_dir *d, uint64_t now)
@@ -200,9 +204,10 @@ static void on_timer(uv_timer_t *timer)
     struct dir_refresh *r = timer->data;
     uint64_t now = clock_mono_ns(clock_system()), due;
     struct tracked_dir *d;
+    r->wake_mono_ns = UINT64_MAX;
     while ((d = find_next(r, now, &due)) != NULL && due <= now)
         send_refresh(d, now);
-    schedule(r);
+    wake_by(r, due, now);
 }
 
 /* Return the slot of a directory, or else a reusable one, or NULL. */
@@ -231,9 +236,7 @@ void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory)
     if (d->last_use_mono_ns == 0 || is_idle(d, now))
         d->first_use_mono_ns = now;
     d->last_use_mono_ns = now;
-    uint64_t due = due_mono_ns(d, now);
-    if (due != UINT64_MAX && (due == now || !uv_is_active((uv_handle_t *)&r->timer)))
-        schedule(r);
+    wake_by(r, due_mono_ns(d, now), now);
 }
 
 void dir_refresh_on_read(struct dir_refresh *r, uint64_t asked_mono_ns)
@@ -295,6 +298,7 @@ struct dir_refresh *dir_refresh_new(struct fs *fs)
 {
     struct dir_refresh *r = xcalloc(1, sizeof *r);
     r->fs = fs;
+    r->wake_mono_ns = UINT64_MAX;
     (void)uv_timer_init(fs->loop, &r->timer);
     r->timer.data = r;
     return r;
