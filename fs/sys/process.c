@@ -24,8 +24,8 @@
 #define TABLE_MAX     256u
 #define TABLE_DIVISOR 8u
 
-/* exec(2) changes a process's name without notice, so a cached name expires.  It is valid for an
- * eighth of the time for which it has not changed, within these bounds. */
+/* exec(2) changes a process's name without notice, so a cached name expires.  It is valid for
+ * half of the time for which it has not changed, within these bounds. */
 #define NAME_VALID_MIN_NS (20 * NS_PER_MS)
 #define NAME_VALID_MAX_NS NS_PER_S
 
@@ -422,7 +422,7 @@ const char *process_name(struct process_table *t, struct process_id id)
     uint64_t now = clock_mono_ns(clock_system());
     uint64_t age_ns = now - p->named_ns;
     bool is_expired = age_ns >= NAME_VALID_MAX_NS ||
-                      (age_ns >= NAME_VALID_MIN_NS && age_ns >= (p->named_ns - p->renamed_ns) / 8);
+                      (age_ns >= NAME_VALID_MIN_NS && age_ns >= (p->named_ns - p->renamed_ns) / 2);
     if (is_expired && read_stat(id.pid, &s) == 0 && s.start == id.start) {
         if (strcmp(p->name, s.name) != 0)
             p->renamed_ns = now;
