@@ -132,16 +132,17 @@ static bool queue_behind(struct detach *d,
     return true;
 }
 
-static bool is_crowded(const struct fs *fs, const struct inode *directory)
+/* Return how long the command of a new call in `directory` may wait for other commands. */
+static uint64_t gather_ms(const struct fs *fs, const struct inode *directory)
 {
     const struct name_call *c;
     unsigned n = 0;
     LIST_FOREACH(c, &fs->calls.named, link)
     {
-        if (c->directory == directory && ++n == DETACH_CROWD)
-            return true;
+        if (c->directory == directory && ++n == DETACH_GATHER_MS_MAX * DETACH_CALLS_PER_MS)
+            break;
     }
-    return false;
+    return n >= DETACH_CROWD ? n / DETACH_CALLS_PER_MS : 0;
 }
 
 /* Queue or track the first attempt of a call that changes `name`.  Return: true if it is queued. */
@@ -168,8 +169,7 @@ static bool begin_call(struct detach *d, const struct fuse_in_header *request, c
         return true;
     if (new_name != NULL || (has_subject && subject == NULL))
         return false;
-    if (is_crowded(fs, directory))
-        client_gather(fs->client, DETACH_GATHER_MS); /* Until detach_consider(). */
+    client_gather(fs->client, gather_ms(fs, directory)); /* Until detach_consider(). */
     struct name_call *c = call_add(fs, request->pid);
     call_set_name(fs, c, request->unique, directory, name);
     c->opcode = opcode;

@@ -43,9 +43,11 @@
 /* Time for the retry to collect the reply.  It may wait long for the directory's lock. */
 #define DETACH_COLLECT_MS 30000u
 /* With this many detached calls in a directory, callers wait longer for its lock than for the
- * cluster.  Their commands then wait up to DETACH_GATHER_MS for each other, which saves commits. */
-#define DETACH_CROWD     6u
-#define DETACH_GATHER_MS 2u
+ * cluster.  Their commands then wait for each other, which saves commits: 1 ms for every
+ * DETACH_CALLS_PER_MS calls, up to DETACH_GATHER_MS_MAX. */
+#define DETACH_CROWD         6u
+#define DETACH_CALLS_PER_MS  3u
+#define DETACH_GATHER_MS_MAX 8u
 /* Further calls wait under the directory's lock. */
 #define DETACH_CALLS_MAX 4096u
 
