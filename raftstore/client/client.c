@@ -128,7 +128,6 @@ void client_on_primary_lost(struct client *c)
 {
     session_on_primary_lost(c);
     watch_on_primary_lost(c);
-    commands_on_primary_lost(c);
 }
 
 static void on_failure(struct client *c, struct client_peer *p, const Hf__NodeFrame *frame)

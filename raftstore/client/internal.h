@@ -4,7 +4,7 @@
  *     warm.c        idle connections to the nodes that do not lead
  *     session.c     opening the session, keepalives, the local deadline
  *     open_acquire.c  sending the first acquire with the request that opens the session
- *     command.c     sequence numbers, retries, waits
+ *     command*.c    commands: submission, sequence numbers, retries, responses, waits
  *     send_queue.c  ordering of unsent commands
  *     orphan.c      cleanup of commands whose caller has given up
  *     request.c     queries and admin requests
@@ -243,7 +243,7 @@ void open_acquire_on_opened(struct client *c, const Hf__Result *r);
 /* Complete the acquire if the response to SESSION_OPEN reports its grant. */
 void open_acquire_finish(struct client *c, const Hf__Result *r);
 
-/* ---- command.c -------------------------------------------------------------------------- */
+/* ---- command*.c ------------------------------------------------------------------------- */
 
 enum command_state {
     COMMAND_UNSENT, /* In the send queue, without a sequence number. */
@@ -426,7 +426,6 @@ int commands_submit_new(struct client *c,
                         void *arg);
 void commands_pump(struct client *c);
 void commands_on_primary(struct client *c);
-void commands_on_primary_lost(struct client *c);
 bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r);
 bool commands_on_failure(struct client *c,
                          struct client_peer *p,

@@ -578,7 +578,7 @@ inline learn(x)
     fi
 }
 
-/* command.c, finish(): the better of the request's own instant and the best pair. */
+/* command.c, command_finish_with(): the better of the request's own instant and the best pair. */
 inline rely(x)
 {
 #ifdef MUT_FROM_REPLY
