@@ -1,11 +1,11 @@
 """A mount with `-o files`: what programs do that know only files, and no locks."""
+import contextlib
 import fcntl
 import os
 import subprocess
 import tempfile
-import time
 
-from mountlib import NOBODY, Mount, Node, acquire, fails, in_child
+from mountlib import NOBODY, Mount, Node, acquire, fails, in_child, wait_until
 
 OPTIONS = "files"
 
@@ -42,44 +42,49 @@ def test_working_directory(m):
     os.rmdir(p)
 
 
+@contextlib.contextmanager
+def two_mounts():
+    """Yield two mounts of one node.  The block may make one of their directories the working directory."""
+    with tempfile.TemporaryDirectory() as base, contextlib.closing(Node(base)) as node:
+        node.wait_ready()
+        with Mount(OPTIONS, node.address) as a, Mount(OPTIONS, node.address) as b:
+            try:
+                yield a, b
+            finally:
+                os.chdir("/")
+
+
 def test_working_directory_of_another_mount(_):
-    with tempfile.TemporaryDirectory() as base:
-        node = Node(base)
-        try:
-            node.wait_ready()
-            with Mount(OPTIONS, node.address) as a, Mount(OPTIONS, node.address) as b:
-                os.mkdir(a.path("work"))
-                try:
-                    os.chdir(b.path("work"))
-                    with open(a.path("work", "first"), "w", encoding="utf-8") as f:
-                        f.write("text")
-                    assert os.listdir(".") == ["first"]
-                    os.unlink("first")
-                    work_in(b.path("work"))
-                finally:
-                    os.chdir("/")
-                os.rmdir(b.path("work"))
-        finally:
-            node.close()
+    with two_mounts() as (a, b):
+        os.mkdir(a.path("work"))
+        os.chdir(b.path("work"))
+        with open(a.path("work", "first"), "w", encoding="utf-8") as f:
+            f.write("text")
+        assert os.listdir(".") == ["first"]
+        os.unlink("first")
+        work_in(b.path("work"))
+        os.chdir("/")
+        os.rmdir(b.path("work"))
+
+
+def wait_evicted(path):
+    """Look up a lock file, and wait until the mount has evicted its name from the kernel's cache."""
+    fd = os.open(path, os.O_PATH)
+    try:
+        wait_until(lambda: os.readlink(f"/proc/self/fd/{fd}").endswith(" (deleted)"))
+    finally:
+        os.close(fd)
 
 
 def test_working_directory_is_a_lock_of_another_mount(_):
     """The mount's search for inotify watches must not evict the name of a working directory."""
-    with tempfile.TemporaryDirectory() as base:
-        node = Node(base)
-        try:
-            node.wait_ready()
-            with Mount(OPTIONS, node.address) as a, Mount(OPTIONS, node.address) as b:
-                for name in ("work", "job.lock"):
-                    os.mkdir(a.path(name))
-                    try:
-                        os.chdir(b.path(name))
-                        time.sleep(0.5)  # Ten times the delay of that search.
-                        assert os.getcwd() == b.path(name)
-                    finally:
-                        os.chdir("/")
-        finally:
-            node.close()
+    with two_mounts() as (a, b):
+        for name in ("work", "job.lock"):
+            os.mkdir(a.path(name))
+            os.close(os.open(a.path(f"after-{name}"), os.O_CREAT | os.O_EXCL))
+            os.chdir(b.path(name))
+            wait_evicted(b.path(f"after-{name}"))  # The search visits names in the order of their lookups.
+            assert os.getcwd() == b.path(name)
 
 
 def test_made_and_still_open(m):
