@@ -25,7 +25,7 @@ struct lease;
 /* The values are saved and must never change. */
 enum name_call_state {
     CALL_ATTACHED, /* The operation runs while the kernel holds the directory's lock. */
-    CALL_DETACHED, /* The operation runs, and the kernel has been told to retry the call. */
+    CALL_DETACHED, /* The operation runs, and the kernel retries the call after ESTALE. */
     CALL_FINISHED, /* The operation's reply waits for the retry. */
     CALL_RETRIED,  /* No operation runs, but another ESTALE would reach the program. */
 };

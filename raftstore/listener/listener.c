@@ -9,8 +9,8 @@
 
 /* A connection younger than this is never closed to make room for a new one. */
 #define GRACE_MS 500
-/* A connection over the limit stays open until its hello, so that the client can be told why it is
- * refused. These are the limits on the number of such connections and on their age. */
+/* A connection over the limit stays open until its hello, so that the refusal can state its
+ * reason. These are the limits on the number of such connections and on their age. */
 #define SURPLUS_MAX 32u
 #define SURPLUS_MS  1000
 /* Batched events are sent as a frame once they exceed this size. */

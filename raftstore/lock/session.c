@@ -197,8 +197,8 @@ struct lock_command lock_opening_acquire(const struct lock_command *open)
 }
 
 /* Return the session in which an earlier attempt of this SESSION_OPEN acquired its locks, or NULL.
- * The id is no proof, because two clients can expect the same number and draw the same 23 random
- * bits.  The owner is unique. */
+ * The id alone is ambiguous, because two clients can expect the same number and draw the same 23
+ * random bits.  The owner is unique. */
 static struct session *find_earlier_attempt(const struct lock_table *t,
                                             const struct lock_command *c)
 {

@@ -314,16 +314,16 @@ const struct command_row commands[] = {
         .group = CLUSTER,
         .arguments = "[-- CMD [ARG]...]",
         .summary = "run a temporary cluster for development and tests",
-        .text =
-            "Start a temporary node and gateway on free loopback ports, and a mount if FUSE is "
-            "usable.  No privileges or configuration are needed.  There is no authentication, so "
-            "every local user can reach the cluster.  Its data is deleted when it stops.\n"
-            "Without CMD, print the address of the web UI and the shell commands that export "
-            "'HOLDFAST_CLUSTER', 'HOLDFAST_URL' and, with a mount, 'HOLDFAST_MOUNT'.  Then run "
-            "until SIGINT, SIGTERM or SIGHUP arrives.\n"
-            "With CMD, run it with these variables, forward signals to it, and exit with its "
-            "status.  If CMD leaves processes behind, or if the cluster fails, its processes "
-            "receive SIGTERM, and SIGKILL five seconds later.",
+        .text = "Start a temporary node and gateway on free loopback ports, and a mount if FUSE is "
+                "usable.  No privileges or configuration are needed.  Clients are not "
+                "authenticated, so "
+                "every local user can reach the cluster.  Its data is deleted when it stops.\n"
+                "Without CMD, print the address of the web UI and the shell commands that export "
+                "'HOLDFAST_CLUSTER', 'HOLDFAST_URL' and, with a mount, 'HOLDFAST_MOUNT'.  Then run "
+                "until SIGINT, SIGTERM or SIGHUP arrives.\n"
+                "With CMD, run it with these variables, forward signals to it, and exit with its "
+                "status.  If CMD leaves processes behind, or if the cluster fails, its processes "
+                "receive SIGTERM, and SIGKILL five seconds later.",
         .instead = " demo sandbox playground local up ",
         .options = dev_options,
         .refused = NO_CLUSTER | NO_JSON,
