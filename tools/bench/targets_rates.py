@@ -25,6 +25,7 @@ ROWS = {
     "reopen-64": Row("open, `flock`, close, 64 clients", "reopen", "cycle", 64),
     "flock-1": Row("`flock` on an open file, 1 client", "flock", "cycle", 1, default=False),
     "flock-64": Row("`flock` on an open file, 64 clients", "flock", "cycle", 64),
+    "report-64": Row("open, read, close of a held lock, 64 clients", "flock", "read", 64),
     "excl-subdir": Row("`O_EXCL`, 64 clients, one subdirectory", "excl", "cycle", 64, directories=1, default=False),
     "excl-dirs": Row("`O_EXCL`, 64 clients, 64 directories", "excl", "cycle", 64, directories=64),
     "native-1": Row("native cycles, 1 client", "native", "cycle", 1, default=False),
