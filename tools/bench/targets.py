@@ -5,7 +5,7 @@
 
 Each build runs its own three nodes and a mount, and the measurements alternate between the builds.  Prints Markdown
 tables: the throughput on each network, and the round trips and syncs of common commands.  Needs root and takes
-about three minutes.  Both builds must have the same optimization level; docs/internals/benchmarking.md shows how
+about four minutes.  Both builds must have the same optimization level; docs/internals/benchmarking.md shows how
 to build a release.
 
 Exit: 0 done; 1 a measurement failed; 2 usage error.
