@@ -90,9 +90,7 @@ struct route {
     uint64_t n_connections;      /* Connections created; the source of client_peer.serial. */
     uint64_t prefetched_mono_ns; /* Time of the last DNS prefetch; 0 = none. */
     uint64_t warm_mono_ns;       /* When warm connections begin; 0 = no session yet. */
-    /* NodeHello.next_session_number of the current connection. */
-    uint64_t next_session_number;
-    char error[320]; /* Why the last connection attempt failed. */
+    char error[320];             /* Why the last connection attempt failed. */
 };
 
 int route_init(struct client *c, const char *addresses);

@@ -426,7 +426,6 @@ respond_query(struct conn *c, uint64_t frame_id, const Hf__Query *q, Hf__ClientF
     size_t mark = out->size;
     c->access.name_grant_ms = name_grant_issue(c, q);
     l->config.answer(l->config.arg, &c->access, frame_id, q, &l->response_arena, out);
-
     c->access.name_grant_ms = 0;
     if (mode != HF__CLIENT_FRAME__READ_MODE__PLAIN)
         listener_add_quorum(l, out, mark, mode == HF__CLIENT_FRAME__READ_MODE__UNCONFIRMED);

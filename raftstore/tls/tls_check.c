@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #define CHAIN_MAX 8
-/* Warn this long before a certificate expires, as the daemons do. */
+/* Warn this long before a certificate expires, whatever its lifetime. */
 #define EXPIRY_WARNING_S (14 * 86400)
 
 static int64_t wall_s(void)

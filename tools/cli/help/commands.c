@@ -316,8 +316,8 @@ const struct command_row commands[] = {
         .summary = "run a temporary cluster for development and tests",
         .text = "Start a temporary node and gateway on free loopback ports, and a mount if FUSE is "
                 "usable.  No privileges or configuration are needed.  Clients are not "
-                "authenticated, so "
-                "every local user can reach the cluster.  Its data is deleted when it stops.\n"
+                "authenticated, so every local user can reach the cluster.  Its data is deleted "
+                "when it stops.\n"
                 "Without CMD, print the address of the web UI and the shell commands that export "
                 "'HOLDFAST_CLUSTER', 'HOLDFAST_URL' and, with a mount, 'HOLDFAST_MOUNT'.  Then run "
                 "until SIGINT, SIGTERM or SIGHUP arrives.\n"
