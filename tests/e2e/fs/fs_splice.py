@@ -151,6 +151,22 @@ def test_concurrent_readers(m):
     at_once(check, range(1000))
 
 
+def test_concurrent_readers_of_different_locks(m):
+    """Size notifications that are sent together reach the right files."""
+    expected = {}
+    for i in range(16):
+        path = m.path(f"batch-{i}")
+        with open(path, "x", encoding="ascii") as f:
+            f.write("n" * (10 * i + 1))  # The note gives each report its own length.
+        expected[path] = check_report(path)
+
+    def check(path):
+        report = without_times(fetch(path, by_sendfile))
+        assert report == expected[path], (path, report)
+
+    at_once(check, list(expected) * 20)
+
+
 def test_control_files(m):
     def keys(text):
         assert text.endswith(b"\n") and b"\0" not in text, text
