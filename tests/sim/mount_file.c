@@ -13,7 +13,14 @@ static const int change_errors[] = {ENOENT, EPERM, ESTALE, EISDIR, EEXIST, EBUSY
 
 /* ---- With an open file --------------------------------------------------------------------- */
 
-/* Who holds the name by a lease, and no file stands beside that; 0: nobody else, as far as can be told. */
+/* Return the id of the file that a write through `h` goes to, or 0.  A lease that is renamed into an
+ * ordinary file keeps its token as the file's id, even if this mount has not seen the rename. */
+static uint64_t written_file_id(const struct handle *h)
+{
+    return h->inode->file_id == 0 && inode_is_lease(h->inode) ? h->inode->id : h->inode->file_id;
+}
+
+/* Return the token of another owner's lease that must block the process's write, or 0. */
 static uint64_t lessee(const struct process *p)
 {
     const struct app_belief all = app_belief_whole(1, LOCK_EXCLUSIVE, 0);
@@ -21,7 +28,7 @@ static uint64_t lessee(const struct process *p)
     const struct handle *h = process_handle(p, &p->files[0].fi);
     char name[16];
     if (process_is_moved(p) || process_has_locks(p) ||
-        (h != NULL && world_has_file_number(w, h->inode->file_id)) ||
+        (h != NULL && world_has_file_number(w, written_file_id(h))) ||
         world_has_file(w, process_path_name(p, name)))
         return 0;
     uint64_t token = world_rival(w, p->mount->site.number + p->slot, p->path, &all);
