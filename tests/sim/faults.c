@@ -128,8 +128,8 @@ static void fault_transfer(struct world *w)
     node_turn(n);
 }
 
-/* The leader transfers leadership, but its incoming messages are dropped, so it keeps serving
- * beside its successor. */
+/* The leader transfers leadership, but its incoming messages are dropped, so two nodes serve
+ * requests as leaders. */
 static void fault_deposed_unawares(struct world *w)
 {
     const struct node *leader = leader_node(w);
