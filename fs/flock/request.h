@@ -65,6 +65,9 @@ void holder_probe_respond(struct fs *fs, const Hf__Event *event);
 /* Start the requests on `f` (may be NULL) that waited for a rename to finish. */
 void flock_resume_after_rename(struct lock_file *f);
 
+/* Return true if a request of this lock owner has already sent a command. */
+bool flock_has_sent_command(const struct lock_owner *l);
+
 /* Return true if an unlock of this owner is in flight. The cluster may have applied it already. */
 bool flock_is_unlocking(const struct lock_owner *l);
 

@@ -110,9 +110,6 @@ void lock_request_undo(struct lock_request *r);
  * has timed out gets no second reply. */
 void lock_request_finish(struct lock_request *r, int error);
 
-/* Return true if a request of this lock owner has already sent a command. */
-bool flock_has_sent_command(const struct lock_owner *l);
-
 /* Return true if the lock owner may start a request. It must wait while the cluster has not
  * responded to one of its interrupted or timed-out requests. It must also wait while its file is
  * being renamed, because the name to use is unknown, unless it has already sent a command under the

@@ -173,6 +173,27 @@ void lock_lost(struct fs *fs, struct lock_owner *l)
     grace_begin(fs, process, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }
 
+void lock_lost_by_rename(struct fs *fs, const struct target *name)
+{
+    struct lock_file *f = lock_file_find(fs, name);
+    struct lock_owner *l, *next;
+    if (f == NULL)
+        return;
+    lock_file_ref(f);
+    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
+    {
+        if (!lock_owner_holds(l) && !flock_has_sent_command(l))
+            continue;
+        if (!l->lost) {
+            lock_lost(fs, l);
+            continue;
+        }
+        l->loss_reported = true; /* A resumed session must not make the lock valid again. */
+        lock_owner_changed(l);
+    }
+    lock_file_unref(f);
+}
+
 /* Check with the cluster whether a flock or fcntl lock is still held, after an event reports its
  * release. The release came either from a local unlock that has already completed, or from a client
  * that knows the token. */

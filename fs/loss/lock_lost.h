@@ -13,6 +13,7 @@
 #define HOLDFAST_FS_LOSS_LOCK_LOST_H
 
 #include "fs/core/fs.h"
+#include "fs/core/target.h"
 
 void lock_lost_session(struct fs *fs, enum client_session_event event);
 
@@ -26,6 +27,11 @@ void lock_lost_grace_ended(struct fs *fs);
 
 /* Handle the loss of one lock while the session is still alive. May free `l`. */
 void lock_lost(struct fs *fs, struct lock_owner *l);
+
+/* Give up the locks on a name at which no file is stored, because its rename has an unknown outcome.
+ * The locks may have moved to the renamed file, and further requests by name would then be granted
+ * without excluding that file's holders. */
+void lock_lost_by_rename(struct fs *fs, const struct target *name);
 
 /* Handle an event that reports a lock of this mount as broken, renamed or released. */
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event);

@@ -13,6 +13,7 @@
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/request.h"
+#include "fs/loss/lock_lost.h"
 #include "fs/ops/dir_refresh.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"
@@ -132,6 +133,8 @@ static void on_file_renamed(struct file_change *c, int error)
     if (name != NULL && error == 0 && c->file_id != 0)
         lock_owners_bind(fs, &c->target,
                          &(struct target){c->to.path, c->to.parent_id, c->file_id, false}, NULL);
+    if (error == ETIMEDOUT)
+        lock_lost_by_rename(fs, &c->target);
     if (name != NULL) {
         name->is_moving = false;
         flock_resume_after_rename(name);

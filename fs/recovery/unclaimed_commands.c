@@ -43,6 +43,8 @@ static void settle(struct fs *fs, const Hf__Command *command)
     if (command->op == WIRE_OP_RENEW)
         return; /* A renewal does not change what a lock owner holds. */
     char *path = pack_text(command->paths[0]);
+    if (command->op == WIRE_OP_RENAME && (command->flags & WIRE_F_FILE) != 0)
+        lock_lost_by_rename(fs, &(struct target){path, command->parent_id, 0, false});
     if (pending_commands_is_lock(command) && command->owner.len > 0)
         settle_lock(fs, path, command);
     else if (command->token != 0)

@@ -12,7 +12,7 @@ from fs_survives_locks import Call, is_free, lock_in_time, make, open_lock, wait
 from mountlib import Mount, Node, fails, free_ports, wait_until
 from proxy import LateAnswers
 
-# seconds: 11
+# seconds: 17
 OPTIONS = None
 PATHS = 6  # Command.paths of holdfast.proto.
 SHOWN_AT_ONCE = 1024
@@ -86,6 +86,45 @@ def test_locked_meanwhile():
         Call(fcntl.lockf, theirs, fcntl.LOCK_EX, 10, 100).returned()
         with fails("EAGAIN"):
             fcntl.flock(open_lock(other, "shared-new"), fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+
+def check_upgrade_fails(fd, other, answers):
+    """The shared lock of `fd` has moved to "new" without its mount's knowledge."""
+    theirs = open_lock(other, "new")
+    fcntl.flock(theirs, fcntl.LOCK_SH)
+    upgrade = Call(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    wait_until(lambda: not upgrade.is_alive() or waits(upgrade))
+    answers.let_go()
+    with fails("ESTALE"):
+        upgrade.returned()
+    Call(fcntl.flock, theirs, fcntl.LOCK_EX).returned()  # The lost lock is released under its new name.
+
+
+def test_rename_times_out():
+    """A lock on a name is lost if the outcome of its rename is unknown, because the old name would lock nothing."""
+    with mounted("timeout=5s,session_ttl=60s") as (m, other, answers):
+        fd = open_lock(m, "old")
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        with fails("ETIMEDOUT"):
+            rename(m, answers, "old", "new").returned()
+        check_upgrade_fails(fd, other, answers)
+
+
+def test_rename_is_interrupted_before_a_crash():
+    """The next daemon has no request that could claim the result of the rename."""
+    with mounted("session_ttl=60s") as (m, other, answers):
+        fd = open_lock(m, "old")
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        before = signal.signal(signal.SIGUSR1, lambda number, frame: None)
+        try:
+            call = rename(m, answers, "old", "new")
+            signal.pthread_kill(call.ident, signal.SIGUSR1)
+            with fails("EINTR"):
+                call.returned()
+        finally:
+            signal.signal(signal.SIGUSR1, before)
+        kill(m)
+        check_upgrade_fails(fd, other, answers)
 
 
 def unlock_meanwhile(dies):
