@@ -140,6 +140,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
 struct lock_request *lock_request_new(struct fs *fs)
 {
     struct lock_request *r = xcalloc(1, sizeof *r);
+    r->may_hold = fs->pending_commands != NULL; /* The request is restored or replayed. */
     LIST_INSERT_HEAD(&fs->lock_requests, r, in_fs);
     return r;
 }
@@ -297,6 +298,15 @@ static void request_conflict(struct lock_request *r)
     }
 }
 
+/* Fail a request whose command was canceled or rejected, and roll back any earlier grant. */
+static void fail_and_undo(struct lock_request *r, int error)
+{
+    fuse_request_reply_errno(&r->request, error);
+    r->lock_owner->n_orphans += !r->orphan;
+    r->orphan = true;
+    lock_request_undo(r);
+}
+
 static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
 {
     if (code != WIRE_CODE_CONFLICT && code != WIRE_CODE_DELAYED) {
@@ -444,6 +454,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
         inode->is_leased = false;
         inode_changed(inode);
     }
+    r->may_hold = true;
     l->token = result->token;
     lock_owner_changed(l);
     invalidate_attributes(r);
@@ -472,6 +483,8 @@ static void on_response(void *arg, const struct client_result *result)
         if (locks && code == WIRE_CODE_OK)
             flock_send_release(r->lock_owner, r->want.start, r->want.end);
         lock_request_restart(r);
+    } else if (locks && r->may_hold && (result->status != 0 || code == WIRE_CODE_CANCELED)) {
+        fail_and_undo(r, result->status != 0 ? errno_of_status(result->status) : EINTR);
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
     } else if (client_is_session_loss(code)) {

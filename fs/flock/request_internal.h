@@ -46,6 +46,8 @@ struct lock_request {
     bool restart;
     /* The request was already retried after a conflict (STEP_RETRY), which happens only once. */
     bool retried;
+    /* An earlier command of this request may have been granted, possibly to the previous daemon. */
+    bool may_hold;
     bool by_name; /* The last command addressed a name; the result identifies the locked file. */
     /* File ID of a grant that was released because the file may have been renamed. */
     uint64_t doubted_file_id;
