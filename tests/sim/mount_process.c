@@ -84,19 +84,22 @@ static uint64_t locks_token(const struct process *p)
  * two locks, so it relies on neither. */
 static bool locks_are_apart(const struct process *p)
 {
-    const struct handle *h = process_handle(p, &p->files[0].fi);
+    const struct handle *first = process_handle(p, &p->files[0].fi);
     const struct lock_owner *l;
     const struct world *w = p->mount->site.world;
-    if (h == NULL)
-        return false;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
-        if (l->ranges.n == 0 || !world_tokens_are_apart(w, l->token, locks_token(p)))
+    for (unsigned i = 0; i < FILES && first != NULL; i++) {
+        const struct handle *h = process_handle(p, &p->files[i].fi);
+        if (h == NULL)
             continue;
-        /* A lock that was taken by name before the level rose stays with that name. */
-        if (!h->is_of_file || world_token_is_of_name(w, l->token) ||
-            world_token_is_of_name(w, locks_token(p)))
-            return true;
+        LIST_FOREACH(l, &h->lock_owners, in_handle)
+        {
+            if (l->ranges.n == 0 || !world_tokens_are_apart(w, l->token, locks_token(p)))
+                continue;
+            /* A lock that was taken by name before the level rose stays with that name. */
+            if (!first->is_of_file || !h->is_of_file || world_token_is_of_name(w, l->token) ||
+                world_token_is_of_name(w, locks_token(p)))
+                return true;
+        }
     }
     return false;
 }
