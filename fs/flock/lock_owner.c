@@ -93,7 +93,6 @@ lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kern
     struct lock_owner *l;
     LIST_FOREACH(l, &h->lock_owners, in_handle)
     {
-
         if (l->kind == kind && (kind == LOCK_OWNER_FLOCK || l->kernel_owner == kernel_owner))
             return l;
     }
@@ -430,25 +429,30 @@ static void follow(struct lock_owner *l, const struct target *target)
     lock_file_unref(old);
 }
 
-void lock_owners_bind(struct fs *fs,
-                      const struct target *name,
-                      const struct target *file,
-                      const struct inode *inode)
+/* Return true if the owner's holds move with the file that this mount is renaming. An owner whose
+ * hold another owner shares keeps that hold in the cluster after unlocking. */
+static bool moves_with_rename(const struct lock_owner *l)
+{
+    return l->file->is_moving && (lock_owner_holds(l) || l->covers != NULL);
+}
+
+void lock_owners_bind(struct fs *fs, const struct target *name, const struct target *file)
 {
     struct lock_file *f = lock_file_find(fs, name);
     struct lock_owner *l, *next;
     if (f == NULL)
         return;
     lock_file_ref(f);
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        if (moves_with_rename(l) && l->handle->inode->file_id == 0)
+            inode_bind(&fs->inodes, l->handle->inode, file->file_id);
+    }
+    /* All owners on a bound inode follow, so that a process keeps one fcntl owner per file. */
     LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
     {
-        /* An owner whose hold another owner shares keeps that hold in the cluster after
-         * unlocking. */
-        bool has_hold = lock_owner_holds(l) || l->covers != NULL;
-        if (l->handle->inode != inode && !(f->is_moving && has_hold))
+        if (l->handle->inode->file_id != file->file_id && !moves_with_rename(l))
             continue;
-        if (l->handle->inode->file_id == 0) /* The owner's holds moved with the file. */
-            inode_bind(&fs->inodes, l->handle->inode, file->file_id);
         follow(l, file);
         if (l->covered_by != NULL && l->covered_by->handle == NULL)
             follow(l->covered_by, file);
@@ -519,5 +523,5 @@ void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id)
     struct target name = target_of_inode(inode);
     inode_bind(&fs->inodes, inode, file_id);
     struct target file = target_of_inode(inode);
-    lock_owners_bind(fs, &name, &file, inode);
+    lock_owners_bind(fs, &name, &file);
 }

@@ -126,12 +126,9 @@ bool lock_file_may_move(const struct lock_file *f);
 bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
 
 /* Move lock owners from the entry for `name` to the entry for `file`. This applies to the owners
- * that use `inode` (may be NULL), which has just been bound to the file, and, if this mount is
- * renaming the name, to all owners that hold a lock. */
-void lock_owners_bind(struct fs *fs,
-                      const struct target *name,
-                      const struct target *file,
-                      const struct inode *inode);
+ * whose inode is bound to the file. If this mount is renaming the name, the inodes of all owners
+ * that hold a lock are bound first. */
+void lock_owners_bind(struct fs *fs, const struct target *name, const struct target *file);
 
 /* Return the file or name that a lock owner's commands address. */
 struct target lock_owner_target(const struct lock_owner *l);

@@ -132,7 +132,7 @@ static void on_file_renamed(struct file_change *c, int error)
     /* The name may also be locked through an inode from before this file had the name. */
     if (name != NULL && error == 0 && c->file_id != 0)
         lock_owners_bind(fs, &c->target,
-                         &(struct target){c->to.path, c->to.parent_id, c->file_id, false}, NULL);
+                         &(struct target){c->to.path, c->to.parent_id, c->file_id, false});
     if (error == ETIMEDOUT)
         lock_lost_by_rename(fs, &c->target);
     if (name != NULL) {

@@ -95,7 +95,9 @@ test(
 )
 
 # These seeds rename a file under a holder or waiter that asked for its name.
-foreach seed : ['150', '253', '570']
+# The long ones found faults in renames with an unknown outcome, in the rollback of a grant after a
+# restart, and in the binding of idle lock owners.
+foreach seed : ['150', '253', '570', '7342100236', '7342100362', '7342100865']
   test('sim-mounts-' + seed, sim_exe, args: ['--seeds', seed + '-' + seed, '--mounts'], suite: 'sim', timeout: 180)
 endforeach
 

@@ -157,6 +157,24 @@ def test_unlocked_before_the_end():
     unlock_meanwhile(True)
 
 
+def test_idle_owner_follows_the_file():
+    """A process has one set of fcntl locks on a renamed file, even if it tried one descriptor before the rename."""
+    with mounted() as (m, other, _):
+        os.close(os.open(other.path("old"), os.O_CREAT | os.O_EXCL))
+        tried, locking, holder = (open_lock(m, "old") for _ in range(3))
+        with fails("EAGAIN", "EACCES"):
+            fcntl.lockf(tried, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        os.unlink(other.path("old"))
+        fcntl.flock(holder, fcntl.LOCK_SH)
+        open_lock(m, "old")  # A name without a file can be renamed only while it is open.
+        os.rename(m.path("old"), m.path("new"))
+        fcntl.flock(holder, fcntl.LOCK_UN)
+        fcntl.lockf(locking, fcntl.LOCK_EX)
+        assert not is_free(other, "new")
+        fcntl.lockf(tried, fcntl.LOCK_UN)
+        assert is_free(other, "new")
+
+
 def test_locked_again():
     """A file is locked by the name that it has, also through a descriptor that has locked it by another one."""
     with mounted() as (m, other, _):
