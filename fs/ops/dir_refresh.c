@@ -38,7 +38,7 @@ struct dir_refresh {
     struct fs *fs;
     uv_timer_t timer;
     uint64_t wake_mono_ns; /* When the timer fires; UINT64_MAX while it is stopped. */
-    uint64_t latency_ns; /* Moving average over all reads. */
+    uint64_t latency_ns;   /* Moving average over all reads. */
     /* The rate limit: each read advances this time by READ_COST_NS, and it may be ahead of the
      * clock by the cost of one read per slot. */
     uint64_t paid_mono_ns;
