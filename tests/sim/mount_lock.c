@@ -104,7 +104,8 @@ bool process_is_moved(const struct process *p)
             return true;
         LIST_FOREACH(l, &h->lock_owners, in_handle)
         {
-            if (l->file->is_moving)
+            /* A waiter for a name follows the file that is renamed from there. */
+            if (l->file->is_moving || (l->granted_file_id != 0 && l->granted_file_id != file_id))
                 return true;
         }
     }
