@@ -120,6 +120,9 @@ static void carry(struct op *o, struct hold *h, struct path_node *to)
     file_hold_moved(t, from, d);
     waiters_refuse_converts(t, from, d->token, 0);
     result_of_hold(d, o->r);
+    /* If the lease's file stays at the old name, a later write must not link it to the new one. */
+    if (node_name_of_file(to) == NULL && small_file_find(t, file_token(d)) != NULL)
+        file_id_retire(t, to, file_token(d));
 }
 
 /* Rename a mkdir lease whose directory has entries. */

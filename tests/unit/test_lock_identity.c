@@ -161,6 +161,17 @@ static void test_text_of_api_lease(void **state)
            {"see a", "lock file#2 0:0 0000 'y' times=0,0"});
 }
 
+/* The file stays at the old name, so the lease must not become a second name of it. */
+static void test_renamed_api_lease_gets_new_file(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+           {"s1 acquire a by=api X ttl=100", "ok #1 d100 | granted a api X#1"},
+           {"s1 write a token=1 text=old", "ok #1 | file a#1"},
+           {"s1 rename a,b token=1", "ok #1 d100 | renamed a->b api X#1^2"},
+           {"s1 write b token=1 text=new", "ok #3 | file b#3"});
+}
+
 /* A locked file outlives the lease of its directory, which takes no new files. */
 static void test_abandoned_directory(void **state)
 {
@@ -218,6 +229,7 @@ int main(void)
         cmocka_unit_test(test_holder_by_name),
         cmocka_unit_test(test_waiter_by_name),
         cmocka_unit_test(test_text_of_api_lease),
+        cmocka_unit_test(test_renamed_api_lease_gets_new_file),
         cmocka_unit_test(test_abandoned_directory),
         cmocka_unit_test(test_eviction_removes_file),
         cmocka_unit_test(test_too_big),
