@@ -26,6 +26,8 @@ static void on_created(struct process *p, const struct answer *a)
     p->keeps = m->options.keep;
     p->giving_up = p->killed;
     world_trace(m->site.world, "process %u.%u has job%u", m->site.number, p->slot, p->path);
+    if (!m->kernel.is_down) /* A later response can lower the deadline without being saved. */
+        process_freeze(p);
     process_believes(p);
 }
 
