@@ -307,7 +307,10 @@ void process_expects(struct process *p, const char *what, int error, const int *
     bool is_too_new = error == EOPNOTSUPP && p->level < LOCK_LEVEL_IDENTITY;
     /* It may have been at hand each time. */
     bool is_deadly = error == EIO && p->n_deaths >= INFLIGHT_KILLS_MAX;
-    if (error != *expected && error != ETIMEDOUT && error != EINTR && !is_too_new && !is_deadly)
+    /* A leader under faults can respond "busy" until the call times out. */
+    bool is_busy = error == EBUSY && !world_is_healed(p->mount->site.world);
+    if (error != *expected && error != ETIMEDOUT && error != EINTR && !is_too_new && !is_deadly &&
+        !is_busy)
         world_fail(p->mount->site.world, "process %u.%u: %s: %s", p->mount->site.number, p->slot,
                    what, strerror(error));
 }
