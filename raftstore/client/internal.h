@@ -59,6 +59,7 @@ struct client_peer {
     struct read_probe probe;
     bool greeted;     /* The hello has arrived on this connection. */
     bool timed_out;   /* The last connection ended with a timeout. */
+    bool over_quota;  /* The mount's proxy refused the last connection as busy. */
     bool was_primary; /* This connection is or has been the primary. */
     bool refused;     /* The last connection failed with a permanent error. */
     /* The current or next connection goes directly to the node instead of through the mount's

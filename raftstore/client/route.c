@@ -356,7 +356,7 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
     read_quorum_on_hello(p, hello);
     on_level(p, hello->level);
     p->greeted = true;
-    p->refused = false;
+    p->refused = p->over_quota = false;
     p->why[0] = '\0';
     breaker_succeed(&p->breaker);
     drop_duplicates(c, p);
@@ -365,6 +365,21 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
     struct client_peer *leader =
         c->config.pinned ? NULL : learn(c, hello->leader_id, hello->leader_client_address);
     on_leader_report(c, p, hello->leader_id, leader);
+}
+
+/* Close the connections to the followers and pause them, so that the next attempt goes to `leader`.
+ * The mount's proxy has refused that connection, and the others may fill the user's quota. */
+static void make_room_for(struct client *c, struct client_peer *leader)
+{
+    for (unsigned i = 0; i < c->route.n_peers; i++) {
+        struct client_peer *p = c->route.peers[i];
+        if (p == leader)
+            continue;
+        peer_drop_conn(p);
+        (void)breaker_trip(&p->breaker, &rule, now_mono(c), random_next(&c->random));
+    }
+    leader->over_quota = false;
+    breaker_succeed(&leader->breaker);
 }
 
 static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
@@ -387,6 +402,8 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
     if (leader == NULL && is_news && !c->config.pinned)
         peer_drop_conn(p);
     read_quorum_on_pong(p, frame);
+    if (c->route.primary == NULL && leader != NULL && leader != p && leader->over_quota)
+        make_room_for(c, leader);
 }
 
 /* Return true if the peer's address is the mount's proxy socket itself, which forwards to a node of
@@ -458,6 +475,7 @@ static void peer_on_lost(void *arg, int error, const char *text)
         (void)breaker_fail(&p->breaker, &rule, now, random);
     set_error(p, text);
     p->timed_out = error == UV_ETIMEDOUT;
+    p->over_quota = error == UV_EBUSY && c->has_relay && !was_direct;
     warm_on_closed(p, now);
     c->n_reconnects += was_ready;
     requests_on_lost(c, p);

@@ -149,7 +149,8 @@ def restart_a_local_mount(t, c, cli):
 
 def fill_the_socket(t, c, cli):
     """A user at the quota is refused, other users are not, and all jobs fit again after a restart."""
-    m = c.mount("small", options=OPTIONS)
+    leader = c.wait_leader()  # Listed last, so that a job's connection to a follower takes the last free slot.
+    m = c.mount("small", sorted(c.nodes, key=lambda i: c.nodes[i] is leader), OPTIONS)
     resource.prlimit(m.process.pid, resource.RLIMIT_NOFILE, (128, 128))
     replace_daemon(m, m.kill_daemon)
     queue = Queue(t, cli, m, USER, "busy", 128 // 8 - 1)
