@@ -184,7 +184,8 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name)
     {
         if (!lock_owner_holds(l) && !flock_has_sent_command(l))
             continue;
-        if (!l->lost) {
+        /* A frozen process has not been notified, so it must not continue without its lock. */
+        if (!l->lost || fs->options->lost_freeze) {
             lock_lost(fs, l);
             continue;
         }

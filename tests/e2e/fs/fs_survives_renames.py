@@ -4,6 +4,8 @@ import contextlib
 import fcntl
 import os
 import signal
+import subprocess
+import sys
 import tempfile
 import time
 
@@ -12,7 +14,7 @@ from fs_survives_locks import Call, is_free, lock_in_time, make, open_lock, wait
 from mountlib import Mount, Node, fails, free_ports, wait_until
 from proxy import LateAnswers
 
-# seconds: 17
+# seconds: 23
 OPTIONS = None
 PATHS = 6  # Command.paths of holdfast.proto.
 SHOWN_AT_ONCE = 1024
@@ -108,6 +110,19 @@ def test_rename_times_out():
         with fails("ETIMEDOUT"):
             rename(m, answers, "old", "new").returned()
         check_upgrade_fails(fd, other, answers)
+
+
+def test_rename_times_out_while_frozen():
+    """With lost=freeze the holder is killed, because a resumed session would continue it without its lock."""
+    program = ("import fcntl, os, signal, sys; fcntl.flock(os.open(sys.argv[1], os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)"
+               "\ntry: os.rename(*sys.argv[1:])\nfinally: signal.pause()")
+    with mounted("lost=freeze,session_ttl=3s,timeout=6s") as (m, _, answers):
+        answers.keep_behind("old", "new")
+        with subprocess.Popen([sys.executable, "-c", program, m.path("old"), m.path("new")]) as holder:
+            try:
+                assert holder.wait(60) == -signal.SIGKILL
+            finally:
+                holder.kill()
 
 
 def test_rename_is_interrupted_before_a_crash():
