@@ -10,7 +10,7 @@ import tarfile
 import zipfile
 from pathlib import Path
 
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 STEM = f"holdfast-{VERSION}"
 METADATA = f"""Metadata-Version: 2.1
 Name: holdfast
