@@ -1,21 +1,13 @@
 #include "fs/ops/dir_refresh.h"
 
 #include "fs/core/cluster_rpc.h"
-#include "fs/core/path.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/client/deadline.h"
 #include "raftstore/wire/codes.h"
-#include "raftstore/wire/pack.h"
 
-#include <limits.h>
-#include <stdio.h>
-#include <string.h>
 
 #define TIMER_SLACK_NS (2 * NS_PER_MS) /* A libuv timer has a resolution of 1 ms. */
 #define READ_COST_NS   (NS_PER_S / DIR_REFRESH_PER_S)
-/* A grant is this much longer than the period, to cover the allowance for clock drift. */
-#define DRIFT_MS 7u
 
 struct tracked_dir {
     struct dir_refresh *refresh;
@@ -25,13 +17,6 @@ struct tracked_dir {
     uint64_t asked_mono_ns; /* When the last refresh was sent. */
     uint64_t changed_ns;    /* The inode's ctime at that time. */
     bool is_in_flight;
-    /* The request for a name grant in the last refresh. */
-    uint64_t asked_boot_ns, asked_epoch;
-    uint64_t asked_parent_id; /* 0 if the refresh did not ask for a grant. */
-    /* The grant: the directory is the entry with this name in `parent_id`. */
-    uint64_t granted_until_boot_ns;
-    uint64_t parent_id;
-    char name[NAME_MAX + 1];
 };
 
 struct dir_refresh {
@@ -42,7 +27,6 @@ struct dir_refresh {
     /* The rate limit: each read advances this time by READ_COST_NS, and it may be ahead of the
      * clock by the cost of one read per slot. */
     uint64_t paid_mono_ns;
-    uint64_t epoch; /* Query.name_epoch. */
     struct tracked_dir dirs[DIR_REFRESH_MAX];
 };
 
@@ -58,16 +42,9 @@ static uint64_t max_of(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-static bool wants_grant(const struct tracked_dir *d)
-{
-    return d->number != INODE_ROOT &&
-           client_level(d->refresh->fs->client) >= WIRE_LEVEL_NAME_GRANTS;
-}
-
 static uint64_t period_ns(const struct tracked_dir *d)
 {
-    uint64_t ms = d->refresh->fs->options->dircache_ms;
-    return (wants_grant(d) ? min_of(ms, WIRE_NAME_GRANT_MS_MAX - DRIFT_MS) : ms) * NS_PER_MS;
+    return d->refresh->fs->options->dircache_ms * NS_PER_MS;
 }
 
 static bool is_idle(const struct tracked_dir *d, uint64_t now)
@@ -138,21 +115,6 @@ static void update_inode(const struct tracked_dir *d, struct inode *inode, const
     }
 }
 
-static void
-accept_grant(struct tracked_dir *d, const struct inode *inode, const Hf__QueryReply *reply)
-{
-    /* If the paths differ, an ancestor was renamed, and an ordinary LOOKUP must update the inodes. */
-    if (reply->name_grant_ms == 0 || d->asked_parent_id == 0 ||
-        d->asked_epoch != d->refresh->epoch ||
-        !bytes_equal(pack_bytes(reply->nodes[0]->path), bytes_str(inode->path)))
-        return;
-    /* Only the duration matters, so any cluster time other than 0 serves as the origin. */
-    struct deadline_pair origin = {.sent_boot_ns = d->asked_boot_ns, .stamp_ns = 1};
-    d->granted_until_boot_ns = deadline_boot_ns(&origin, 1 + reply->name_grant_ms * NS_PER_MS);
-    d->parent_id = d->asked_parent_id;
-    (void)snprintf(d->name, sizeof d->name, "%s", path_name(inode->path));
-}
-
 static void on_response(void *arg, const struct client_reply *reply)
 {
     struct tracked_dir *d = arg;
@@ -165,7 +127,6 @@ static void on_response(void *arg, const struct client_reply *reply)
         node->directory_id == inode->id) {
         dir_refresh_on_read(r, d->asked_mono_ns);
         update_inode(d, inode, node);
-        accept_grant(d, inode, reply->query);
     } else {
         d->number = 0;
     }
@@ -181,13 +142,6 @@ static void send_refresh(struct tracked_dir *d, uint64_t now)
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     query.brief = true;
-    d->asked_parent_id = wants_grant(d) ? inode_directory_id(inode->parent) : 0;
-    if (d->asked_parent_id != 0) {
-        target = target_of_name(inode->parent, inode->path);
-        query.name_grant_ms = (uint32_t)(period_ns(d) / NS_PER_MS) + DRIFT_MS;
-        query.name_epoch = d->asked_epoch = r->epoch;
-        d->asked_boot_ns = clock_boot_ns(clock_system());
-    }
     target_query(r->fs, &target, &query);
     r->paid_mono_ns = max_of(r->paid_mono_ns, now) + READ_COST_NS;
     d->asked_mono_ns = now;
@@ -245,53 +199,6 @@ void dir_refresh_on_read(struct dir_refresh *r, uint64_t asked_mono_ns)
     uint64_t sample = min_of(clock_mono_ns(clock_system()) - asked_mono_ns,
                              r->fs->options->dircache_ms * NS_PER_MS);
     r->latency_ns = r->latency_ns == 0 ? sample : (7 * r->latency_ns + sample) / 8;
-}
-
-struct inode *dir_refresh_find(struct dir_refresh *r, const struct inode *parent, const char *path)
-{
-    struct fs *fs = r->fs;
-    struct inode *inode = inode_directory_at(&fs->inodes, path);
-    if (inode == NULL || inode->parent != parent || fs->root_stale || fs->failed ||
-        attr_directory_fresh_s(fs, inode) == 0)
-        return NULL;
-    const struct tracked_dir *d = find_slot(r, inode->number, clock_mono_ns(clock_system()));
-    bool is_granted = d != NULL && d->number == inode->number &&
-                      d->parent_id == inode_directory_id(parent) &&
-                      strcmp(d->name, path_name(path)) == 0 &&
-                      clock_boot_ns(clock_system()) < d->granted_until_boot_ns;
-    return is_granted ? inode : NULL;
-}
-
-static void ignore_response(void *arg, const struct client_reply *reply)
-{
-    (void)arg;
-    (void)reply;
-}
-
-void dir_refresh_on_removal(struct dir_refresh *r, const char *path)
-{
-    size_t size = strlen(path);
-    bool has_grant = false;
-    if (inode_directory_at(&r->fs->inodes, path) == NULL)
-        return;
-    for (struct tracked_dir *d = r->dirs; d < r->dirs + DIR_REFRESH_MAX; d++) {
-        const struct inode *inode = d->number != 0 ? inode_get(&r->fs->inodes, d->number) : NULL;
-        if (inode != NULL && strncmp(inode->path, path, size) == 0 &&
-            (inode->path[size] == '\0' || inode->path[size] == '/')) {
-            has_grant |= d->asked_parent_id != 0;
-            d->number = 0;
-        }
-    }
-    if (!has_grant)
-        return;
-    r->epoch++;
-    for (struct tracked_dir *d = r->dirs; d < r->dirs + DIR_REFRESH_MAX; d++)
-        d->granted_until_boot_ns = 0;
-    Hf__Query query = HF__QUERY__INIT;
-    query.what = HF__QUERY__WHAT__SHOW;
-    query.brief = true;
-    query.name_epoch = r->epoch;
-    (void)client_query(r->fs->client, &query, CLIENT_NO_TIMEOUT, false, ignore_response, NULL);
 }
 
 struct dir_refresh *dir_refresh_new(struct fs *fs)

@@ -1,12 +1,9 @@
 /* Queries busy directories in the background, so that a path walk finds their attributes cached.
  *
  * Each LOOKUP in a directory counts as a use, because the kernel's cache hides other uses.  A
- * directory is busy once its uses span one period, which is the lifetime of a response.  It stays
+ * directory is busy once its uses span one period, which is dircache=.  It stays
  * busy for twice that span after its last use, and for at most DIR_REFRESH_IDLE_PERIODS.  An
  * isolated short operation therefore causes no refresh, and an idle mount sends none.
- *
- * A refresh also asks for a name grant (raftstore/listener/name_grant.h), with which a LOOKUP of the
- * directory needs no read.  The period is dircache=, but no longer than such a grant can last.
  *
  * Refreshing stops during an outage, and while a read takes half a period or more.  Nothing here is
  * saved for a restarted daemon. */
@@ -28,13 +25,5 @@ void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory);
 
 /* Update the latency estimate after the response to a read that was sent at `asked_mono_ns`. */
 void dir_refresh_on_read(struct dir_refresh *r, uint64_t asked_mono_ns);
-
-/* Return the directory at `path` in `parent` if the leader has promised that it is still there and its
- * attributes are fresh; otherwise NULL.  Takes no reference. */
-struct inode *dir_refresh_find(struct dir_refresh *r, const struct inode *parent, const char *path);
-
-/* Give up the name grants if any covers `path`, which this mount is about to remove, rename or
- * replace.  This only saves time: the leader would otherwise wait for the grants to expire. */
-void dir_refresh_on_removal(struct dir_refresh *r, const char *path);
 
 #endif

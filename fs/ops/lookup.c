@@ -50,17 +50,13 @@ static void reply_found(fuse_req_t req,
         inotify_add_candidate(fs, inode);
 }
 
-/* Reply from memory if the name is a cached directory or the caller's own lease.
- * Return: whether it is. */
+/* Reply from memory if the name is the caller's own lease.  Return: whether it is. */
 static bool reply_cached(fuse_req_t req, struct inode *directory, const char *path)
 {
-    struct fs *fs = fuse_request_fs(req);
-    struct inode *cached = dir_refresh_find(fs->dir_refresh, directory, path);
-    struct inode *inode = cached != NULL ? cached : own_lookup_find(req, directory, path);
+    struct inode *inode = own_lookup_find(req, directory, path);
     if (inode == NULL)
         return false;
-    struct fuse_entry_param entry = {
-        .ino = inode->number, .attr_timeout = cached != NULL ? attr_timeout_s(fs, inode) : 0};
+    struct fuse_entry_param entry = {.ino = inode->number};
     attr_inode(inode, &entry.attr);
     reply_found(req, directory, inode, &entry);
     return true;

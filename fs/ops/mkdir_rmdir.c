@@ -10,7 +10,6 @@
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
 #include "fs/file/permission.h"
-#include "fs/ops/dir_refresh.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
@@ -203,7 +202,6 @@ static void rmdir_directory(fuse_req_t req, const struct target *name)
 {
     Hf__Command command = HF__COMMAND__INIT;
     command.op = WIRE_OP_RMDIR;
-    dir_refresh_on_removal(fuse_request_fs(req)->dir_refresh, name->path);
     dir_start(req, name, &command, ERRNO_RMDIR, 0);
 }
 

@@ -14,7 +14,6 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
-#include "fs/ops/dir_refresh.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/small_file_change.h"
@@ -253,8 +252,6 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     if (name != NULL)
         name->is_moving = true;
     file_change_check_overwrite(inode_free_lock_at(&fs->inodes, n->to.path));
-    dir_refresh_on_removal(fs->dir_refresh, n->from.path);
-    dir_refresh_on_removal(fs->dir_refresh, n->to.path);
     file_change_send(c, &command);
 }
 

@@ -72,7 +72,6 @@ struct access {
     uint64_t session_id;          /* Cached id of a session that the client owns; 0 = none. */
     /* Highest feature level (wire/level.h) that the client supports. */
     uint32_t level;
-    uint32_t name_grant_ms; /* The grant (name_grant.h) for the response that is being built. */
 };
 
 /* Set the client's identity and refresh its rights. Cheap if the policy is unchanged. `policy` may

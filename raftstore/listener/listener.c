@@ -298,10 +298,8 @@ uint64_t listener_flush(struct listener *l, uint64_t now_ns)
 {
     for (unsigned lane = 0; lane < LANES; lane++)
         admit_queued(&l->schedulers[lane], now_ns);
-    uint64_t grant_ns = name_grant_flush(l, now_ns);
     uint64_t probe_ns = holder_probe_flush(l, now_ns), queued_ns = schedulers_due_ns(l);
-    uint64_t due_ns = probe_ns < queued_ns ? probe_ns : queued_ns;
-    return grant_ns < due_ns ? grant_ns : due_ns;
+    return probe_ns < queued_ns ? probe_ns : queued_ns;
 }
 
 bool listener_can_admit(const struct listener *l)
@@ -353,7 +351,6 @@ struct listener *listener_new(const struct listener_config *config)
     TAILQ_INIT(&l->conns);
     TAILQ_INIT(&l->surplus);
     TAILQ_INIT(&l->probes);
-    name_grants_init(&l->grants);
     arena_init(&l->arena);
     arena_init(&l->response_arena);
     return l;
@@ -415,7 +412,6 @@ static void listener_unref(void *arg)
         return;
     void (*closed)(void *arg) = l->closed;
     void *closed_arg = l->closed_arg;
-    name_grants_deinit(&l->grants);
     requests_deinit(&l->requests);
     access_policy_unref(l->policy);
     buf_deinit(&l->changed);

@@ -5,7 +5,6 @@
 #include "raftstore/listener/histogram.h"
 #include "raftstore/listener/holder_probe.h"
 #include "raftstore/listener/listener.h"
-#include "raftstore/listener/name_grant.h"
 #include "raftstore/listener/request_stats.h"
 #include "raftstore/listener/requests.h"
 #include "raftstore/listener/scheduler.h"
@@ -53,7 +52,6 @@ struct conn {
      * (LOCK_LEVEL_IDENTITY). */
     bool is_old_mount;
     char old_mount_host[LOCK_HOST_BYTES_MAX + 1]; /* Host name from the old mount's hello. */
-    struct name_client names;
 };
 
 TAILQ_HEAD(conn_list, conn);
@@ -90,7 +88,6 @@ struct listener {
     /* Connections over the limit that wait for their refusal, oldest first. Not in `n_conns`. */
     struct conn_list surplus;
     unsigned n_surplus;
-    struct name_grants grants;
     struct holder_probe_queue probes;
     unsigned n_tries; /* Number of non-blocking acquires deferred by holder_probe_defer(). */
     unsigned n_conns;
@@ -186,9 +183,6 @@ void conn_event(void *arg, struct bytes field);
  * Return: false if the command was not submitted. The request is then freed, and a connected client
  * has received an error. */
 bool request_submit(struct listener *l, struct request *r, struct bytes command);
-
-/* Fail a command of a connected client with BUSY, and free the request. */
-void request_reject_busy(struct listener *l, struct request *r);
 
 /* Account for a new read. Return true if it is to be served now, for the client to confirm. */
 bool conn_read_unconfirmed(struct conn *c, const Hf__Query *q, Hf__ClientFrame__ReadMode mode);

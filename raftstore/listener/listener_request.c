@@ -333,12 +333,6 @@ bool request_submit(struct listener *l, struct request *r, struct bytes command)
     return false;
 }
 
-void request_reject_busy(struct listener *l, struct request *r)
-{
-    fail_request(r->owner, r, REPLICA_BUSY, NULL);
-    end(l, r);
-}
-
 static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
 {
     struct listener *l = c->listener;
@@ -377,8 +371,6 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
                                      (checked.flags & LOCK_F_OR_NAME) != 0};
         trace_target(c, r, wire_op_name(checked.op), &target);
     }
-    if (name_grant_defer(l, r, &checked, bytes))
-        return;
     if (holder_probe_defer(l, r, &checked, bytes) || !request_submit(l, r, bytes))
         return;
     l->stats.keepalives += checked.op == LOCK_OP_SESSION_KEEPALIVE;
@@ -424,9 +416,7 @@ respond_query(struct conn *c, uint64_t frame_id, const Hf__Query *q, Hf__ClientF
     if (out == NULL)
         return true;
     size_t mark = out->size;
-    c->access.name_grant_ms = name_grant_issue(c, q);
     l->config.answer(l->config.arg, &c->access, frame_id, q, &l->response_arena, out);
-    c->access.name_grant_ms = 0;
     if (mode != HF__CLIENT_FRAME__READ_MODE__PLAIN)
         listener_add_quorum(l, out, mark, mode == HF__CLIENT_FRAME__READ_MODE__UNCONFIRMED);
     arena_reset(&l->response_arena);
@@ -457,7 +447,6 @@ on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q, Hf__ClientFrame_
 {
     struct listener *l = c->listener;
     struct buf message = BUF_INIT;
-    name_grant_on_query(c, q);
     unsigned what = (unsigned)q->what; /* Untrusted: the client can send any value. */
     l->what = what <= HF__QUERY__WHAT__TOKEN ? REQUEST_WHAT_QUERY + what : REQUEST_WHAT_OTHER;
     if (q->what == HF__QUERY__WHAT__STATUS) {

@@ -12,7 +12,6 @@ listener_sources = files(
   'listener_read.c',
   'listener_request.c',
   'listener_trace.c',
-  'name_grant.c',
   'old_mounts.c',
   'request_stats.c',
   'requests.c',

@@ -466,7 +466,6 @@ respond_body(struct node *n, struct gather *g, const Hf__Query *q, Hf__QueryRepl
         break;
     case HF__QUERY__WHAT__SHOW:
         respond_show(g, q, reply);
-        reply->name_grant_ms = g->access != NULL ? g->access->name_grant_ms : 0;
         reply->break_denied = !q->brief && !access_breaks(g->access, path);
         break;
     case HF__QUERY__WHAT__LIST:

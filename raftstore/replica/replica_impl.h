@@ -471,6 +471,10 @@ uint32_t level_first(struct replica *r);
 void level_flush(struct replica *r);
 uint64_t level_wake_ns(const struct replica *r);
 
+/* Return the time by which all name grants of earlier leaders have expired, or 0 if the feature
+ * level rules them out.  Until then, the leader must not remove or rename a directory. */
+uint64_t level_name_grants_end_ns(const struct replica *r);
+
 /* replica_snapshot.c */
 void snapshot_send(struct replica *r, const struct raft_message *m);
 void snapshot_accepted(struct replica *r, const struct raft_update *u);

@@ -10,6 +10,19 @@
 #include "raftstore/replica/translate.h"
 #include "raftstore/wire/codes.h"
 
+/* At this feature level, a leader of version 0.3.0 issues name grants: it promises a mount that a
+ * directory keeps its name for up to NAME_GRANT_NS. */
+#define LEVEL_NAME_GRANTS 6u
+#define NAME_GRANT_NS     UINT64_C(250000000)
+
+uint64_t level_name_grants_end_ns(const struct replica *r)
+{
+    uint32_t level = lock_level(r->table);
+    /* Until the leader is ready, its log may contain a higher level than its table. */
+    bool may_exist = r->ready ? level == LEVEL_NAME_GRANTS : level <= LEVEL_NAME_GRANTS;
+    return may_exist ? r->elected_at_ns + NAME_GRANT_NS : 0;
+}
+
 /* Return the highest feature level that all members support, or the current level if a member is
  * disconnected or an operator has put the level on hold. */
 static uint32_t level_common(const struct replica *r)
@@ -61,7 +74,9 @@ static uint64_t level_rises_at_ns(const struct replica *r)
 {
     if (r->level_since_ns == 0 || r->level_proposed)
         return UINT64_MAX;
-    return r->level_since_ns + level_wait_ns(r);
+    /* A leader at the next level does not wait for name grants, so they must expire first. */
+    uint64_t at_ns = r->level_since_ns + level_wait_ns(r), end_ns = level_name_grants_end_ns(r);
+    return at_ns > end_ns ? at_ns : end_ns;
 }
 
 static void log_rise(const struct replica *r, uint32_t level)
@@ -73,7 +88,8 @@ static void log_rise(const struct replica *r, uint32_t level)
 uint32_t level_first(struct replica *r)
 {
     uint32_t common = level_common(r);
-    if (common <= lock_level(r->table) || level_wait_ns(r) > 0)
+    if (common <= lock_level(r->table) || level_wait_ns(r) > 0 ||
+        lock_level(r->table) == LEVEL_NAME_GRANTS)
         return 0;
     r->level_since_ns = r->now_ns;
     r->level_proposed = true;

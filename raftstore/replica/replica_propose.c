@@ -169,6 +169,15 @@ static bool queue_is_full(const struct replica *r, enum replica_urgency urgency,
                (uint64_t)c->queue_ms_max * 1000000;
 }
 
+/* Return true if the command could remove or move a directory that a mount of version 0.3.0 still
+ * resolves from memory. */
+static bool may_break_name_grant(const struct replica *r, struct bytes command)
+{
+    struct lock_command c;
+    return r->now_ns < level_name_grants_end_ns(r) && translate_parse_plain(command, &c) &&
+           (c.op == LOCK_OP_RMDIR || c.op == LOCK_OP_RENAME);
+}
+
 enum replica_status replica_submit(struct replica *r,
                                    uint64_t now_ns,
                                    uint64_t request_id,
@@ -186,7 +195,7 @@ enum replica_status replica_submit(struct replica *r,
         return r->ready ? REPLICA_TOO_NEW
                         /* The feature level may still rise before the leader is ready. */
                         : REPLICA_BUSY;
-    if (queue_is_full(r, urgency, command.size))
+    if (queue_is_full(r, urgency, command.size) || may_break_name_grant(r, command))
         return REPLICA_BUSY;
     queue_add(r, request_id, command, /* own= */ false);
     return REPLICA_OK;

@@ -154,10 +154,6 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 #define WIRE_LEVEL_NAMES 6u
 /* Feature level from which WIRE_F_NO_LESS also applies to an all-or-none acquire. */
 #define WIRE_LEVEL_LEASE_SETS 6u
-/* The first feature level at which every leader honors name grants (listener/name_grant.h). */
-#define WIRE_LEVEL_NAME_GRANTS 6u
-/* The longest name grant.  A new leader waits this long, so raising it needs a new feature level. */
-#define WIRE_NAME_GRANT_MS_MAX 250u
 /* Feature level that adds Command.session_number and WIRE_F_RELEASE. */
 #define WIRE_LEVEL_SHORT_SESSIONS 6u
 /* Flag in directory ids: a directory that mkdir(2) created as a lease has the id (flag + lease

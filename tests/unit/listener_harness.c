@@ -56,13 +56,13 @@ static void fake_answer(void *arg,
     (void)arena;
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__QueryReply reply = HF__QUERY_REPLY__INIT;
+    (void)access;
     (void)snprintf(t->asked, sizeof t->asked, "%.*s|%.*s|%.*s", (int)query->path.len,
                    (const char *)query->path.data, (int)query->after.len,
                    (const char *)query->after.data, (int)query->owner.len,
                    (const char *)query->owner.data);
     reply.index = query->path.len; /* Shows that the query was kept. */
     reply.code = (uint32_t)query->what;
-    reply.name_grant_ms = access->name_grant_ms;
     frame.id = frame_id;
     frame.body_case = HF__NODE_FRAME__BODY_QUERY;
     frame.query = &reply;

@@ -254,7 +254,6 @@ foreach name : [
   'holder_probe',
   'listener',
   'listener_request',
-  'name_grant',
   'node',
   'old_mounts',
   'peers',

@@ -1,75 +1,53 @@
-"""The name of a busy directory is resolved from memory, but never to a directory that has lost it."""
+"""The name of a busy directory never resolves to a directory that has lost it."""
 import os
 
 from fs_dir_refresh import keep_using, queries_during, use
-from fs_survives import kill
 from gate import gated
-from mountlib import fails, wait_until
+from mountlib import fails
 
 OPTIONS = None
 DIRCACHE = "dircache=1h"
-
-
-def cache(m, gate, *directory):
-    """Use a directory until a path walk queries only the last component."""
-    def is_cached():
-        keep_using(m, 0.1, *directory)
-        return queries_during(gate, lambda: use(m, *directory)) == ["/".join((*directory, "absent"))]
-
-    wait_until(is_cached)
 
 
 def inode(m, *names):
     return os.stat(m.path(*names)).st_ino
 
 
-def test_remote_changes():
-    with gated(DIRCACHE) as (m, other, gate):
+def test_changes_on_another_host_are_visible():
+    with gated(DIRCACHE) as (m, other, _):
         os.makedirs(other.path("a", "b"))
-        cache(m, gate, "a", "b")
+        keep_using(m, 0.3, "a", "b")
         os.rmdir(other.path("a", "b"))
         with fails("ENOENT"):
             inode(m, "a", "b")
 
-        cache(m, gate, "a")
+        keep_using(m, 0.3, "a")
         os.rename(other.path("a"), other.path("moved"))
         with fails("ENOENT"):
             inode(m, "a")
 
         os.mkdir(other.path("new"))
         replacement = inode(other, "new")
-        cache(m, gate, "moved")
+        keep_using(m, 0.3, "moved")
         os.rename(other.path("new"), other.path("moved"))
         assert inode(m, "moved") == replacement
 
 
-def test_local_changes():
-    with gated(DIRCACHE) as (m, _other, gate):
+def test_changes_on_this_host_are_visible():
+    with gated(DIRCACHE) as (m, _, _):
         os.makedirs(m.path("a", "b"))
-        cache(m, gate, "a", "b")
+        keep_using(m, 0.3, "a", "b")
         os.rename(m.path("a"), m.path("moved"))
         with fails("ENOENT"):
             inode(m, "a")
-        cache(m, gate, "moved", "b")
+        keep_using(m, 0.3, "moved", "b")
         os.rmdir(m.path("moved", "b"))
         with fails("ENOENT"):
             inode(m, "moved", "b")
 
 
-def test_lock_directory_is_not_cached():
+def test_each_component_is_looked_up_in_the_cluster():
     with gated(DIRCACHE) as (m, other, gate):
-        os.makedirs(other.path("x.lock", "d"))
-        keep_using(m, 0.6, "x.lock", "d")
-        assert {"x.lock", "x.lock/d"} <= set(queries_during(gate, lambda: use(m, "x.lock", "d")))
-
-
-def test_daemon_restart():
-    with gated(DIRCACHE) as (m, other, gate):
-        os.mkdir(other.path("d"))
-        cache(m, gate, "d")
-        kill(m)
-        cache(m, gate, "d")
-        kill(m)
-        os.rmdir(other.path("d"))
-        with fails("ENOENT"):
-            inode(m, "d")
+        os.makedirs(other.path("a", "b"))
+        keep_using(m, 0.6, "a", "b")
+        assert {"a", "a/b"} <= set(queries_during(gate, lambda: use(m, "a", "b")))
