@@ -7,7 +7,6 @@
 
 #include "fs/config/options.h"
 #include "fs/core/cached_size.h"
-#include "fs/core/call_table.h"
 #include "fs/core/fuse_stats.h"
 #include "fs/core/grace_period.h"
 #include "fs/core/inode.h"
@@ -33,6 +32,7 @@ struct inflight;
 struct control;
 struct handle;
 struct dir_handle;
+struct detached_call;
 struct dir_refresh;
 LIST_HEAD(handle_list, handle);
 struct lock_owner;
@@ -70,8 +70,10 @@ struct current_request {
 
 /* A LOOKUP that was answered from memory (fs/ops/own_lookup.h). */
 struct unconfirmed_lookup {
-    uint32_t thread;   /* 0: the slot is empty. */
-    uint64_t inode;    /* Node number. */
+    uint32_t thread; /* 0: the slot is empty. */
+    /* The thread has had ESTALE, so the kernel does not retry its system call again. */
+    bool is_retry;
+    uint64_t inode;    /* Node number; 0 if `is_retry` is set. */
     uint64_t since_ms; /* Loop time. */
 };
 #define FS_UNCONFIRMED_LOOKUPS 1024u
@@ -149,7 +151,7 @@ struct fs {
     struct lookup_repeat lookup_repeat;
     struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
-    struct call_table calls;
+    struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
     struct size_queue sizes;
     struct loss_hooks loss;
     struct frozen_list frozen;

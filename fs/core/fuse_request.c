@@ -95,9 +95,6 @@ void fuse_request_reply_errno(struct fuse_request *r, int error)
 void fuse_request_set_grant(const struct fuse_request *r, struct reply_grant grant)
 {
     assert(r->req == NULL);
-    struct name_call *detached = call_of_request(r->fs, r->unique);
-    if (detached != NULL)
-        call_set_lease(r->fs, detached, grant.lease);
     r->fs->set_reply_grant(r->fs->inflight, r->unique, grant);
 }
 

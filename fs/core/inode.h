@@ -83,12 +83,6 @@ struct inode {
     /* A LOOKUP of the name has timed out since the last successful one, so an older kernel no longer
      * caches the name (fs/core/lookup_repeat.h).  Not saved. */
     bool name_dropped;
-    /* The next five fields are for directories and are not saved.  fs/detach/detach.h uses them. */
-    uint32_t last_thread;   /* The thread that last looked up a name here. */
-    uint64_t contended_ms;  /* Loop time at which `last_thread` last changed, or 0. */
-    uint64_t found;         /* Node number of the entry that a LOOKUP here found last. */
-    uint32_t found_by;      /* The thread that sent that LOOKUP. */
-    unsigned n_returning;   /* Retried calls that must send a GETATTR for this directory. */
     unsigned n_refs;        /* References from handles, requests and child inodes. */
     UT_hash_handle hh;      /* By number. */
     bool by_path;           /* The inode is in one of the by-path tables. */

@@ -72,8 +72,10 @@ int fs_reply_err(fuse_req_t req, int error)
 {
     struct fs *fs = fuse_req_userdata(req);
     uint64_t unique = take_unique(fs, req);
+    uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
     if (error == ESTALE)
-        call_note_estale(fs, (uint32_t)fuse_req_ctx(req)->pid);
+        fs->unconfirmed[thread % FS_UNCONFIRMED_LOOKUPS] =
+            (struct unconfirmed_lookup){thread, true, 0, uv_now(fs->loop)};
     if (unique != 0)
         return send_direct(req, unique, error, NULL, 0);
     return forward(fs, fuse_reply_err(req, error), NO_PAYLOAD);

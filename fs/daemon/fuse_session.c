@@ -5,6 +5,7 @@
 #include "fs/daemon/heartbeat.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/rate_limit.h"
+#include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
 #include "fs/sys/host.h"
@@ -87,7 +88,7 @@ static ssize_t send_message(const struct fs *fs, struct iovec *parts, int n)
         heartbeat_check_leases(c->heartbeat);
     adjust_init_reply(c->fs, &parts[0]);
     fuse_stats_reply(c->stats, head->unique, (uint32_t)-head->error, now());
-    detach_on_reply(&c->detach, parts, n);
+    detached_call_on_reply(c->fs, parts, n);
     return inflight_reply(c->inflight, parts, n);
 }
 
@@ -108,8 +109,7 @@ static void dispatch(struct fuse_channel *c, struct bytes message)
 
 static void process(struct fuse_channel *c, struct bytes message)
 {
-    /* The kernel sends whole messages, and the buffer is writable. */
-    struct fuse_in_header *head = (struct fuse_in_header *)(uintptr_t)message.data;
+    const struct fuse_in_header *head = message.data; /* The kernel sends whole messages. */
     uint64_t unique = head->unique;
     bool is_init = head->opcode == FUSE_INIT;
     if (is_init) {
@@ -117,14 +117,14 @@ static void process(struct fuse_channel *c, struct bytes message)
         mount_record_set_init(c->fs, message);
     }
     if (head->opcode != FUSE_GETATTR)
-        own_lookup_forget(c->fs, head->pid);
-    if (!detach_intercept(&c->detach, head)) {
+        own_lookup_forget(c->fs, head->pid,
+                          head->opcode == FUSE_LOOKUP || head->opcode == FUSE_READLINK);
+    if (!detached_call_on_request(c->fs, head)) {
         fuse_stats_begin(c->stats, head->opcode, unique, now());
         dispatch(c, message);
         fuse_stats_end(c->stats);
     }
     inflight_done(c->inflight);
-    detach_consider(&c->detach, unique);
     if (is_init)
         c->fs->on_init(c->fs->arg);
 }
@@ -180,7 +180,6 @@ static void before_wait(uv_prepare_t *handle)
 {
     struct fuse_channel *c = handle->data;
     c->n_turns++;
-    detach_flush(&c->detach);
     fuse_channel_settle(c);
 }
 
@@ -231,7 +230,6 @@ static int watch_device(struct fuse_channel *c)
     (void)uv_prepare_init(c->loop, &c->before_wait); /* These calls never fail. */
     (void)uv_prepare_start(&c->before_wait, before_wait);
     (void)uv_timer_init(c->loop, &c->trial);
-    detach_init(&c->detach, c->fs);
     return 0;
 }
 
@@ -376,7 +374,6 @@ static void replay_requests(struct fuse_channel *c)
             return;
         }
     }
-    detach_replay_end(&c->detach);
     fs_restored(c->fs);
     (void)start_reading(c); /* Fails only for a closed handle. */
 }
@@ -410,7 +407,6 @@ int fuse_channel_adopt(struct fuse_channel *c,
     dispatch(c, bytes_of(fs->life.init.data, fs->life.init.size));
     c->greeting = false;
     fs->on_init(fs->arg);
-    detach_replay_begin(&c->detach);
     replay_requests(c);
     return 0;
 }
@@ -436,7 +432,6 @@ void fuse_channel_close(struct fuse_channel *c)
     uv_close((uv_handle_t *)&c->poll, NULL);
     uv_close((uv_handle_t *)&c->before_wait, NULL);
     uv_close((uv_handle_t *)&c->trial, NULL);
-    detach_close(&c->detach);
     if (c->mounter == NULL)
         fuse_channel_unmount(c->fd, c->fs->dir);
     else

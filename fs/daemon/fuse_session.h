@@ -6,7 +6,6 @@
 #define HOLDFAST_FS_DAEMON_FUSE_SESSION_H
 
 #include "fs/core/fs.h"
-#include "fs/detach/detach.h"
 
 struct inflight;
 
@@ -21,7 +20,6 @@ struct fuse_channel {
     struct inflight *inflight; /* Owned; NULL before mounting. */
     int fd;                    /* /dev/fuse, opened by libfuse or inherited. */
     struct fuse_stats *stats;  /* Counts requests and replies. */
-    struct detach detach;
     uv_poll_t poll;
     uv_prepare_t before_wait; /* Commits state and writes replies before the loop blocks. */
     uint64_t n_turns;         /* Number of loop iterations. */

@@ -15,6 +15,7 @@
 #include "fs/loss/revalidate.h"
 #include "fs/ops/dir_refresh.h"
 #include "fs/ops/rate_limit.h"
+#include "fs/recovery/detached_calls.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/buf.h"
@@ -110,7 +111,7 @@ static void handle_free_all(struct fs *fs)
 
 void fs_deinit(struct fs *fs)
 {
-    calls_free(fs);
+    detached_calls_free(fs);
     handle_free_all(fs);
     user_rate_free(fs->rate);
     freeze_clear(fs);

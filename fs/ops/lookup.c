@@ -34,14 +34,9 @@ static void lookup_done(struct lookup *l, int error)
     free(l);
 }
 
-static void reply_found(fuse_req_t req,
-                        struct inode *directory,
-                        struct inode *inode,
-                        struct fuse_entry_param *entry)
+static void reply_found(fuse_req_t req, struct inode *inode, struct fuse_entry_param *entry)
 {
     struct fs *fs = fuse_request_fs(req);
-    directory->found = inode->number;
-    directory->found_by = (uint32_t)fuse_req_ctx(req)->pid;
     inode_looked_up(inode);
     report_snapshot_on_lookup(&inode->snapshot, entry);
     if (fs_reply_entry(req, entry) < 0)
@@ -58,15 +53,8 @@ static bool reply_cached(fuse_req_t req, struct inode *directory, const char *pa
         return false;
     struct fuse_entry_param entry = {.ino = inode->number};
     attr_inode(inode, &entry.attr);
-    reply_found(req, directory, inode, &entry);
+    reply_found(req, inode, &entry);
     return true;
-}
-
-static void note_contention(const struct fs *fs, struct inode *directory, uint32_t thread)
-{
-    if (directory->last_thread != 0 && directory->last_thread != thread)
-        directory->contended_ms = uv_now(fs->loop);
-    directory->last_thread = thread;
 }
 
 static void on_lookup(void *arg, const struct client_reply *reply)
@@ -93,7 +81,7 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     }
     request = fuse_request_take(&l->request);
     if (request != NULL)
-        reply_found(request, l->directory, inode, &entry);
+        reply_found(request, inode, &entry);
     inode_unref(&fs->inodes, inode);
     lookup_done(l, 0);
 }
@@ -136,7 +124,6 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         (void)fs_reply_err(req, r == -EPERM ? ENOENT : -r);
         return;
     }
-    note_contention(fs, directory, (uint32_t)fuse_req_ctx(req)->pid);
     dir_refresh_on_use(fs->dir_refresh, directory);
     if (reply_cached(req, directory, path)) {
         free(path);

@@ -20,9 +20,8 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
     uint32_t thread = (uint32_t)caller->pid;
     struct unconfirmed_lookup *slot = slot_of(fs, thread);
     struct lineage lineage;
-    /* A thread with a call in the table may have had ESTALE, which the kernel retries only once. */
-    if (thread == 0 || call_of_thread(fs, thread) != NULL || fs->root_stale ||
-        (slot->thread != thread && is_recent(fs, slot)) || !client_in_touch(fs->client))
+    bool may_use_slot = slot->thread == thread ? !slot->is_retry : !is_recent(fs, slot);
+    if (thread == 0 || !may_use_slot || fs->root_stale || !client_in_touch(fs->client))
         return NULL;
     const struct lease *lease = leases_find_live(&fs->leases, path);
     if (lease == NULL || lease->is_provisional_dir || lease->moves_to != NULL)
@@ -32,7 +31,7 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
         strcmp(inode->path, path) != 0 || process_identify(fs->processes, thread, &lineage) < 0 ||
         !leases_authorised(&fs->leases, lease, caller->uid, &lineage))
         return NULL;
-    *slot = (struct unconfirmed_lookup){thread, inode->number, uv_now(fs->loop)};
+    *slot = (struct unconfirmed_lookup){thread, false, inode->number, uv_now(fs->loop)};
     return inode;
 }
 
@@ -47,9 +46,9 @@ bool own_lookup_must_confirm(fuse_req_t req, const struct inode *inode)
     return inode->parent != NULL;
 }
 
-void own_lookup_forget(struct fs *fs, uint32_t thread)
+void own_lookup_forget(struct fs *fs, uint32_t thread, bool is_path_walk)
 {
     struct unconfirmed_lookup *slot = slot_of(fs, thread);
-    if (slot->thread == thread)
+    if (slot->thread == thread && !(slot->is_retry && is_path_walk))
         slot->thread = 0;
 }

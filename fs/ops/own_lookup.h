@@ -17,7 +17,8 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
 /* Return whether this GETATTR must confirm the result of own_lookup_find(). */
 bool own_lookup_must_confirm(fuse_req_t req, const struct inode *inode);
 
-/* Call for a thread's requests other than GETATTR, which show that no confirmation follows. */
-void own_lookup_forget(struct fs *fs, uint32_t thread);
+/* Call for a thread's requests other than GETATTR, which show that no confirmation follows.
+ * @is_path_walk: the request is a LOOKUP or READLINK, which does not complete a retried call. */
+void own_lookup_forget(struct fs *fs, uint32_t thread, bool is_path_walk);
 
 #endif

@@ -1,6 +1,7 @@
 #include "fs/recovery/inflight.h"
 
 #include "fs/core/request_progress.h"
+#include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight_slots.h"
 #include "fs/recovery/reply_replay.h"
 #include "fs/recovery/restore.h"
@@ -323,7 +324,7 @@ static bool is_awaited(const struct inflight *in, uint64_t unique, int error)
 /* Return whether a request must be replayed: the kernel or a detached call awaits its reply. */
 static bool is_needed(const struct inflight *in, uint64_t unique)
 {
-    return call_is_detached(in->fs, unique) || is_awaited(in, unique, 0);
+    return detached_call_needs(in->fs, unique) || is_awaited(in, unique, 0);
 }
 
 static bool is_message(const struct fuse_in_header *head, size_t size)

@@ -49,17 +49,13 @@ void reply_replay_undo(struct fs *fs, const struct reply_grant *grant)
      * lock that no process holds. */
     if (l != NULL)
         (void)lock_owner_check(l);
-    if (grant->lease != 0)
-        reply_undo_references(fs, find_acquiring_handle(fs, grant->lease),
-                              inode_hold_number(grant->lease));
-}
-
-void reply_undo_references(struct fs *fs, struct handle *h, uint64_t node)
-{
+    if (grant->lease == 0)
+        return;
+    struct handle *h = find_acquiring_handle(fs, grant->lease);
     if (h != NULL) {
         flock_release_handle(h);
         handle_closed(h);
         handle_unref(fs, h);
     }
-    inode_forget(&fs->inodes, node, 1);
+    inode_forget(&fs->inodes, inode_hold_number(grant->lease), 1);
 }

@@ -15,10 +15,4 @@ int reply_replay_error(struct fs *fs, const struct reply_grant *grant);
 /* Undo a saved reply that is replaced by an error. */
 void reply_replay_undo(struct fs *fs, const struct reply_grant *grant);
 
-/* Release the open file and the inode of a reply that the kernel never receives.
- *
- * @h: may be NULL.
- * @node: the inode's node number, or 0. */
-void reply_undo_references(struct fs *fs, struct handle *h, uint64_t node);
-
 #endif

@@ -8,6 +8,7 @@
 #include "fs/file/handle.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/revalidate.h"
+#include "fs/recovery/detached_calls.h"
 #include "fs/recovery/restore_leases.h"
 #include "fs/recovery/restore_locks.h"
 #include "fs/recovery/unclaimed_commands.h"
@@ -34,10 +35,10 @@ int fs_restore(struct fs *fs)
 {
     /* Order matters: each step may reference objects that earlier steps restore, and
      * `.holdfast/events` must exist before lost locks are reported there. */
-    static int (*const parts[])(struct fs *fs) = {
-        mount_record_restore, request_progress_restore, grace_restore,   control_restore,
-        inodes_restore,       leases_restore,           handles_restore, dir_handles_restore,
-        lockers_restore,      inotify_restore,          calls_restore,
+    static int (*const parts[])(struct fs * fs) = {
+        mount_record_restore, request_progress_restore, grace_restore,          control_restore,
+        inodes_restore,       leases_restore,           handles_restore,        dir_handles_restore,
+        lockers_restore,      inotify_restore,          detached_calls_restore,
     };
     int r = 0;
     for (size_t i = 0; r == 0 && i < sizeof parts / sizeof parts[0]; i++)

@@ -50,7 +50,6 @@ struct process_entry {
     uint32_t session;     /* Session ID. */
     bool reaper;          /* The process has the name of a known subreaper, which adopts orphans. */
     bool init;            /* PID 1 of a PID namespace, such as a container's. */
-    bool is_kernel;       /* A kernel thread. */
     int pidfd;            /* Readable after the exit.  Negative: the errno of pidfd_open(2). */
     bool is_finished;     /* The process has exited, and the pidfd is closed. */
     enum process_end end; /* Valid if `is_finished`. */
@@ -200,18 +199,14 @@ struct stat_line {
     uint32_t parent;   /* PID of the parent. */
     uint32_t session;  /* Session ID. */
     uint64_t start;    /* Start time in clock ticks since boot. */
-    int flags;         /* The kernel's PF_* flags. */
     int n_threads;     /* num_threads, which includes a main thread that has exited. */
     int exit_code;     /* exit_code: the wait status of a zombie. */
     char name[16 + 1]; /* Command name (comm). */
 };
 
 /* Field numbers as in proc(5); the name is field 2. */
-#define STAT_FLAGS     9u
 #define STAT_N_THREADS 20u
 #define STAT_EXIT_CODE 52u
-
-#define FLAG_KERNEL_THREAD 0x00200000 /* PF_KTHREAD */
 
 /* Return a numeric field of /proc/PID/stat, given the text after the name; 0 if it is missing. */
 static int stat_number(const char *after_name, unsigned field)
@@ -242,7 +237,6 @@ static int read_stat(uint32_t pid, struct stat_line *ret)
                &s.state, &s.parent, &s.session, &start) != 4)
         return -EIO;
     s.start = start;
-    s.flags = stat_number(end + 1, STAT_FLAGS);
     s.exit_code = stat_number(end + 1, STAT_EXIT_CODE);
     s.n_threads = stat_number(end + 1, STAT_N_THREADS);
     *ret = s;
@@ -381,7 +375,6 @@ static int process_read(struct process_table *t, uint32_t pid, struct process_en
     memcpy(p->name, s.name, sizeof p->name);
     p->named_ns = p->renamed_ns = clock_mono_ns(clock_system());
     p->init = status.is_init;
-    p->is_kernel = (s.flags & FLAG_KERNEL_THREAD) != 0;
     p->pidfd = fd;
     p->n_refs = 1;
     HASH_ADD(hh, t->by_pid, id.pid, sizeof p->id.pid, p);
@@ -470,18 +463,6 @@ struct process_id process_of_thread(struct process_table *t, uint32_t tid)
 {
     struct process_entry *p;
     return find_thread(t, tid, &p) == 0 ? p->id : (struct process_id){0, 0};
-}
-
-bool thread_is_of_program(struct process_table *t, uint32_t tid)
-{
-    struct process_entry *p;
-    return find_thread(t, tid, &p) == 0 && !p->is_kernel;
-}
-
-bool thread_has_exited(struct process_table *t, uint32_t tid)
-{
-    struct process_entry *p;
-    return find_thread(t, tid, &p) == -ESRCH;
 }
 
 /* Find the parent of `*p`.  A cached parent is valid while it runs, because the kernel reparents a

@@ -72,12 +72,6 @@ unsigned process_descriptor_limit(void);
  * Return: {0, 0} if the thread has exited, is hidden, or is outside the daemon's PID namespace. */
 struct process_id process_of_thread(struct process_table *t, uint32_t tid);
 
-/* Return whether the thread is known to belong to a program, as opposed to the kernel. */
-bool thread_is_of_program(struct process_table *t, uint32_t tid);
-
-/* Return true if the thread is known to have exited, or is outside the daemon's PID namespace. */
-bool thread_has_exited(struct process_table *t, uint32_t tid);
-
 /* Return the name (comm) of a process, or "" if it is unknown.  The
  * string is valid until the next call on the table. */
 const char *process_name(struct process_table *t, struct process_id id);

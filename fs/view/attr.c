@@ -143,8 +143,6 @@ double attr_directory_fresh_s(const struct fs *fs, const struct inode *inode)
 
 double attr_timeout_s(const struct fs *fs, const struct inode *inode)
 {
-    if (inode->n_returning > 0)
-        return 0;
     if (inode->kind == INODE_DIRECTORY)
         return attr_directory_fresh_s(fs, inode);
     if (inode->kind == INODE_FREE && inode->file_id == 0 && fs->options->files)

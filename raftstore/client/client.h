@@ -204,10 +204,6 @@ int client_upkeep(struct client *c,
                   void *arg,
                   uint64_t *ret_handle);
 
-/* Let the commands that are submitted from now on wait up to `ms` for each other, so that they share
- * one commit.  A command that is submitted while `ms` is 0 is sent immediately, with those that wait. */
-void client_gather(struct client *c, uint64_t ms);
-
 /* Cancel a command that may be waiting. Its callback still runs once, with LOCK_CANCELED or with an
  * outcome that came first; the caller must release a grant that wins the race. Handles of completed
  * commands are ignored. */

@@ -53,7 +53,6 @@ static int command_submit(struct client *c,
         k->deadline_ns = client_after_ms(c, timeout_ms);
     if (ret_handle != NULL)
         *ret_handle = k->id;
-    send_queue_on_submit(c);
     commands_enroll(c, k);
     if (k->state == COMMAND_UNSENT)
         command_set_timer(c, k, UINT64_MAX);

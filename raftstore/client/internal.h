@@ -359,9 +359,6 @@ struct commands {
     /* The next send_queue_pump() sends commands that may wait for a lock before those that never
      * wait.  It alternates, so that neither class starves. */
     bool waits_next;
-    /* New commands may wait this long for others (client_gather()); 0 = not at all. */
-    uint64_t gather_ms;
-    struct boot_timer gather;     /* While armed, no command is sent. */
     struct command_list assigned; /* Commands that have a sequence number, in that order. */
     /* Commands that have waited for a lock so long that their sequence numbers were acknowledged;
      * see command.c. */
@@ -478,9 +475,6 @@ void send_queue_init(struct client *c);
 void send_queue_add(struct client *c, struct command *k);
 void send_queue_add_front(struct client *c, struct command *k);
 void send_queue_remove(struct client *c, struct command *k);
-
-/* Call before a caller's command is queued or sent.  Starts or ends the gathering of commands. */
-void send_queue_on_submit(struct client *c);
 
 /* Return true if the command can be sent immediately without being queued. */
 bool send_queue_may_bypass(struct client *c, const struct command *k);

@@ -13,14 +13,8 @@
 /* Part of RESULTS_WINDOW reserved for renewals, releases and cancels. */
 #define UPKEEP_WINDOW 512u
 
-static void on_gathered(struct boot_timer *t)
-{
-    commands_pump(t->arg);
-}
-
 void send_queue_init(struct client *c)
 {
-    c->commands.gather = (struct boot_timer){.cb = on_gathered, .arg = c};
     for (unsigned i = 0; i < SEND_QUEUES; i++)
         TAILQ_INIT(&c->commands.queues[i]);
 }
@@ -114,24 +108,7 @@ static bool held_back(const struct client *c, const struct command *k)
 
 static bool can_send(const struct client *c)
 {
-    return c->route.primary != NULL && c->session.state == SESSION_OPEN && !c->stopped &&
-           !c->commands.gather.armed;
-}
-
-void client_gather(struct client *c, uint64_t ms)
-{
-    c->commands.gather_ms = ms;
-}
-
-void send_queue_on_submit(struct client *c)
-{
-    struct commands *all = &c->commands;
-    if (all->gather_ms != 0 && !all->gather.armed) {
-        boot_timer_set(&c->timers, &all->gather, client_after_ms(c, all->gather_ms));
-    } else if (all->gather_ms == 0 && all->gather.armed) {
-        boot_timer_stop(&c->timers, &all->gather);
-        commands_pump(c);
-    }
+    return c->route.primary != NULL && c->session.state == SESSION_OPEN && !c->stopped;
 }
 
 bool send_queue_may_bypass(struct client *c, const struct command *k)

@@ -37,11 +37,6 @@ void process_table_free(struct process_table *t)
     free(t);
 }
 
-bool thread_has_exited(struct process_table *t, uint32_t tid)
-{
-    return process_of_thread(t, tid).pid == 0;
-}
-
 const char *process_name(struct process_table *t, struct process_id id)
 {
     return process_alive(t, id) ? "app" : "";

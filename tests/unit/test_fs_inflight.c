@@ -1,6 +1,7 @@
 /* Tests that a FUSE request fails if it crashes daemons, but not if it was merely in flight when
  * they were killed. */
 #include "fs/core/request_progress.h"
+#include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/reply_replay.h"
 #include "fs/recovery/restore.h"
@@ -53,7 +54,7 @@ void reply_replay_undo(struct fs *fs, const struct reply_grant *gives)
     n_undone++;
 }
 
-bool call_is_detached(const struct fs *fs, uint64_t unique)
+bool detached_call_needs(const struct fs *fs, uint64_t unique)
 {
     (void)fs;
     (void)unique;
