@@ -4,9 +4,11 @@
 Its flocks, byte-range locks, leases, waiters and open files survive, both with a node of that release and with
 the source `local`.  Mounts of 0.1.0 have no live upgrade.
 
-With TLS, jobs under `holdfast run` survive too: all of the current version, and the holders of the release.
+With TLS, jobs under `holdfast run` survive too: holders and waiters, except the waiters of 0.2.0.
+
+Calls that a 0.3.0 mount has detached complete after the upgrade, and take effect once.
 """
-# seconds: 15
+# seconds: 30
 # released: yes
 import errno
 import fcntl
@@ -15,11 +17,14 @@ import shutil
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "lib"), os.path.join(HERE, "fs")]
 import released  # noqa: E402
 from cluster import Mount, Process, check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from gate import Gate  # noqa: E402
 from jobs import (OTHER_USER, USER, Queue, as_user, install, public_copy, replace_daemon,  # noqa: E402
                   wait_for_keepalives)
 from leader import STABLE_LEADER  # noqa: E402
@@ -150,8 +155,10 @@ def upgrade_under_jobs(t, old, version):
     m, program = mount_release(t, c, old, f"tls-{version}", c.addresses(), f"{OPTIONS},tls={c.tls('mount/a')}")
     new_cli = public_copy(t, t.program("holdfast"), "holdfast")
     old_cli = public_copy(t, os.path.join(old, "holdfast"), f"holdfast-{version}")
-    queues = [Queue(t, new_cli, m, USER, "current", 2), Queue(t, old_cli, m, USER, "release", 0),
-              Queue(t, old_cli, m, 0, "release-root", 0)]
+    n_old_waiters = 0 if version == "0.2.0" else 2
+    queues = [Queue(t, new_cli, m, USER, f"current-{version}", 2),
+              Queue(t, old_cli, m, USER, f"release-{version}", n_old_waiters),
+              Queue(t, old_cli, m, 0, f"release-root-{version}", n_old_waiters)]
     install(t.program("mount.holdfast"), program)
     replace_daemon(m, lambda: m.process.signal(signal.SIGUSR2))
     wait_for_keepalives(c)
@@ -166,6 +173,45 @@ def upgrade_under_jobs(t, old, version):
         shutil.rmtree(node.data)
 
 
+def upgrade_under_detached_calls(t, old):
+    """A 0.3.0 mount detaches a slow call: it replies ESTALE, and answers the kernel's retry with the result.
+
+    The next daemon inherits such calls after the cluster has executed them but before their results arrive."""
+    c = t.cluster(1)
+    node, gate, port = c.nodes[1], Gate(), t.free_port("127.0.0.1")
+    gate.listen(node.client_port, port)
+    released.start_node(released.with_programs(c, old), node, ["--listen", f"{node.raft_address},127.0.0.1:{port}"])
+    c.wait_leader()
+    released.wait_newest_level(c)
+    m, program = mount_release(t, c, old, "detached", c.addresses(), OPTIONS)
+    os.makedirs(m.path("d/old-directory"))
+    os.close(m.acquire("d/old-lease"))
+    install(t.program("mount.holdfast"), program)
+
+    def create(path):
+        os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY))
+
+    calls = {"lease": create, "old-lease": os.unlink, "new.lock": os.mkdir, "old-directory": os.rmdir,
+             "symlink": lambda path: os.symlink("text", path), "last": create}
+    futures = {}
+    with ThreadPoolExecutor(len(calls)) as pool:
+        try:
+            gate.close()
+            for name, call in calls.items():  # A call gets the directory's lock once the previous one is detached.
+                futures[name] = pool.submit(call, m.path("d/" + name))
+                wait_for(f"the node to execute the call on {name}", 60, lambda: len(gate.withheld) >= len(futures))
+            replace_daemon(m, lambda: m.process.signal(signal.SIGUSR2))
+        finally:
+            gate.open()
+        errors = {name: error for name, future in futures.items() if (error := future.exception(90))}
+    equal(errors, {}, "errors of the calls that were in progress during the upgrade")
+    equal(m.read(".holdfast/status")["version"], version_of(program), "the version after the upgrade")
+    equal(sorted(os.listdir(m.path("d"))), ["last", "lease", "new.lock", "symlink"], "names after the upgrade")
+    for name in ("last", "lease", "symlink"):  # Only the holder may remove a lease.
+        os.unlink(m.path("d/" + name))
+    equal(m.unmount(), 0, "exit status of the mount")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -174,12 +220,13 @@ def main(t):
         old = released.programs(commit)
         node = released.start_node(released.with_programs(c, old), c.nodes[1])
         c.wait_leader()
-        c.wait_files()
+        released.wait_newest_level(c)
         upgrade(t, c, old, f"cluster-{version}", c.addresses(), OPTIONS)
         equal(node.process.end(), 0, "exit status of the node")
         shutil.rmtree(node.data)
         upgrade(t, c, old, f"local-{version}", "local", f"{OPTIONS},data={t.directory}/local-{version}")
         upgrade_under_jobs(t, old, version)
+    upgrade_under_detached_calls(t, released.programs(released.RELEASES["0.3.0"]))
 
 
 if __name__ == "__main__":

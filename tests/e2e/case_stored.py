@@ -33,15 +33,19 @@ CHANGES = ("remaining_ms", "expires", "since", "session", "lapsed", "host")  # A
 class Contents:
     """Facts about an archive that its ls.json and files.txt do not record."""
     lease: str  # The path of one exclusive lease.
-    semaphore: str  # The path of a semaphore with a limit of 3 and two holders.
-    local_token: int  # The local store's lock lN has this token plus N.
-    local_notes: list[str]  # Of l1, l2 and so on.
+    semaphore: str | None  # The path of a semaphore with a limit of 3 and two holders, if there is one.
+    local_token: int  # The local store's lock number N has this token plus N.
+    local_notes: list[str]  # Of the locks 1, 2 and so on.
     local_files: dict[str, bytes] = field(default_factory=dict)
+    local_directories: list[str] = field(default_factory=list)
+    local_prefix: str = "l"  # The name of a local lock is this prefix and its number.
 
 
 ARCHIVES = {
     "c93f7a8": Contents("jobs/nightly/1", "pool/gpu", 1797630922682307, [f"local {i}" for i in range(1, 6)]),
     "b36d88d": Contents("jobs/j1", "sem", 1798223918769607, [f"n{i}" for i in range(1, 5)], {"file": b"text\n"}),
+    "18e359e8": Contents("jobs/renamed/job1", None, 1798302312657249, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
 }
 
 
@@ -121,27 +125,33 @@ def use(c, contents, wanted, listing):
     c.cli("renew", contents.lease, "--token", token, *PATIENT)
     c.cli("release", contents.lease, "--token", token, *PATIENT)
     os.close(m.acquire(contents.lease))
-    c.cli("acquire", contents.semaphore, "--limit", 3, "--owner", "c", "--ttl", "10m", *PATIENT)
-    equal(c.cli("acquire", contents.semaphore, "--limit", 3, "--owner", "d", *PATIENT, ok=False).returncode, 1,
-          "exit of a fourth acquire of a semaphore of three")
+    if contents.semaphore:
+        c.cli("acquire", contents.semaphore, "--limit", 3, "--owner", "c", "--ttl", "10m", *PATIENT)
+        equal(c.cli("acquire", contents.semaphore, "--limit", 3, "--owner", "d", *PATIENT, ok=False).returncode, 1,
+              "exit of a fourth acquire of a semaphore of three")
     m.unmount()
 
 
 def use_local(c, contents, data):
     local = Mount(c, "local", [SimpleNamespace(client_address="local")], f"{MOUNT_OPTIONS},data={data}")
-    locks = {f"l{i}": (contents.local_token + i, note) for i, note in enumerate(contents.local_notes, 1)}
-    equal(sorted(os.listdir(local.dir)), sorted([*locks, *contents.local_files]), "names in the local store")
+    locks = {f"{contents.local_prefix}{i}": (contents.local_token + i, note)
+             for i, note in enumerate(contents.local_notes, 1)}
+    first = f"{contents.local_prefix}1"
+    equal(sorted(os.listdir(local.dir)), sorted([*locks, *contents.local_files, *contents.local_directories]),
+          "names in the local store")
+    for name in contents.local_directories:
+        check(os.path.isdir(local.path(name)), f"{name} of the local store is not a directory")
     for name, wanted in locks.items():
         fields = local.read(name)
         equal((int(fields["token"]), fields["note"]), wanted, f"{name} of the local store")
     for name, content in contents.local_files.items():
         equal(read(local.path(name)), content, f"{name} of the local store")
-    check(local.try_acquire("l1") is None, "a lock that is held locally was granted again")
+    check(local.try_acquire(first) is None, "a lock that is held locally was granted again")
     os.close(local.acquire("new"))
     highest = contents.local_token + len(locks)
     check(local.token("new") > highest, f"{local.token('new')} came after {highest}")
-    c.cli("release", "l1", "--token", locks["l1"][0], *PATIENT, cluster=f"unix:{data}/client.sock")
-    os.close(local.acquire("l1"))
+    c.cli("release", first, "--token", locks[first][0], *PATIENT, cluster=f"unix:{data}/client.sock")
+    os.close(local.acquire(first))
 
 
 def main(t):

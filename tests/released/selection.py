@@ -17,6 +17,13 @@ SHORT = {
         "nodes": "by_token cli http state_locks trees",
         "clients": "by_token cli http state_locks trees",
     },
+    "0.3.0": {
+        None: "fs_acquire fs_authority fs_commands fs_files fs_idioms fs_only_files fs_option_files fs_own_lookup "
+              "fs_refused fs_trees grant_visibility identity_contents identity_directories identity_leases "
+              "identity_locks level_under_flock persist",
+        "nodes": "grant_visibility identity_contents identity_directories identity_leases identity_locks",
+        "clients": "grant_visibility identity_contents identity_directories identity_leases identity_locks",
+    },
 }
 
 # Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.
@@ -32,12 +39,18 @@ MIXED = "flock run"
 # Tests that run only when they are named.  The current version of each runs in its own tier.
 EXCLUDED = {
     "they test the manual or the SQL files of the release's checkout":
-        "balancers fencing pages postgresql s3 scheduled_cron snippets "
+        "balancers fencing manual_cluster pages postgresql restore_lost_hosts s3 scheduled_cron snippets "
         "works_with_jobs works_with_libraries works_with_limits works_with_services",
     "they install the release's own build with meson":
-        "create join mount_restart mount_unit power_cut region region_back region_lost scheduled_timer services",
+        "cert_renewal create join mount_restart mount_unit power_cut region region_back region_lost scheduled_timer "
+        "services setup",
+    "they test the dependency installer of the release's checkout":
+        "deps",
     "they are the release's own compatibility tests":
-        "mount_old_node mount_packaged stored tree_file_level upgrade",
+        "identity_versions mixed_mounts mount_live_upgrade mount_old_node mount_packaged stored tree_file_level "
+        "upgrade",
+    "they test name grants and detached calls, two speed mechanisms that 0.4.0 removed":
+        "dir_names fs_detach fs_dir_names",
     "they test the release's benchmark and chaos tools, or measure the machine":
         "bench chaos_notices handoff http_load peers stall",
     "they depend on the markup of the web UI, which is not a stable interface":

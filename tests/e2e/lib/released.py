@@ -3,11 +3,17 @@ import copy
 import os
 import subprocess
 
-from cluster import Failed, Skip
+from cluster import Failed, Skip, wait_for
 
 BUILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released", "build")
 # Oldest first.  A new release also needs an archive of its data and entries in tests/released/selection.py.
-RELEASES = {"0.1.0": "c93f7a8", "0.2.0": "b36d88d"}
+RELEASES = {"0.1.0": "c93f7a8", "0.2.0": "b36d88d", "0.3.0": "18e359e8"}
+
+
+def is_at_least(commit, version):
+    """Return whether the commit is that release or a later one.  A commit that is not a release counts as later."""
+    commits = list(RELEASES.values())
+    return commit not in commits[:commits.index(RELEASES[version])]
 
 
 def programs(commit):
@@ -47,3 +53,11 @@ def hold_level(cluster):
 def release_level(cluster):
     """Let the level rise as soon as all nodes know the next one."""
     cluster.cli("cluster", "level", "--release")
+
+
+def wait_newest_level(cluster):
+    """Wait until the cluster has the highest feature level that any of its nodes supports."""
+    def is_newest():
+        status = cluster.cli_json("status", ok=False)
+        return status["level"] == status["level_newest"] > 0
+    wait_for("the newest feature level", 60, is_newest, 0.1)
