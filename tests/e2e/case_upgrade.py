@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A cluster is upgraded one node at a time, taken back, and upgraded for good, under load from programs of
-both versions.
+both versions.  The feature level then rises under the same load.
 
     case_upgrade.py BUILDDIR OLD [NEW]
 
@@ -27,7 +27,7 @@ import safety  # noqa: E402
 import seed  # noqa: E402
 from cluster import Failed, Process, check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
-from released import hold_level, programs, release_level, start_node, with_programs  # noqa: E402
+from released import hold_level, programs, release_level, start_node, wait_newest_level, with_programs  # noqa: E402
 from restored import flock, told  # noqa: E402
 
 TTL_MS = 3000
@@ -179,7 +179,8 @@ class Steps:
         last = max(other.wait_ready()["last_index"] for other in others)
         wait_for("logs that begin later than the node's", 60,
                  lambda: all(other.wait_ready()["first_index"] > last + 1 for other in others))
-        start_node(self.versions[word], node, ["--http", self.metrics_address[number]])
+        level_wait = ["--level-wait", "100ms"] if word == "new" else []  # 0.1.0 does not have this option.
+        start_node(self.versions[word], node, ["--http", self.metrics_address[number], *level_wait])
         self.word[number] = word
 
         def follows():
@@ -251,7 +252,10 @@ def main(t):
         steps.all_to("new", (1, 3, 2))
         ended = time.monotonic_ns()
         release_level(c)
-        steps.verify("at the end")
+        wait_newest_level(versions["new"])
+        steps.verify("after the feature level rose")
+        steps.replace(1, "new")  # The node installs a snapshot of the new level.
+        steps.lead(1)
         load.finish()
     except BaseException:
         load.kill()
