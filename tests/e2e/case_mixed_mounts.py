@@ -3,7 +3,7 @@
 
     case_mixed_mounts.py BUILDDIR COMMIT
 """
-# seconds: 4
+# seconds: 8
 # released: yes
 # releases: each
 import errno
@@ -12,6 +12,7 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
@@ -88,6 +89,46 @@ def tree_locks(holder, other):
     os.unlink(other.path("tree/job"))
 
 
+def writes_under_flock(holder, other):
+    """The holder of a flock can change its file, and the next holder sees the result."""
+    with open(holder.path("counter"), "wb") as f:
+        f.write(b"initial content")
+    held, following = (os.open(m.path("counter"), os.O_RDWR) for m in (holder, other))
+    fcntl.flock(held, fcntl.LOCK_EX)
+    os.write(held, b"changed")
+    os.ftruncate(held, len(b"changed"))
+    os.fchmod(held, 0o600)
+    expect_errno(errno.EAGAIN, lambda: fcntl.flock(following, fcntl.LOCK_EX | fcntl.LOCK_NB), "flock of a held file")
+    os.close(held)
+    fcntl.flock(following, fcntl.LOCK_EX)
+    fcntl.flock(following, fcntl.LOCK_UN)  # A locked file reads as its lock report.
+    equal((os.pread(following, 100, 0), os.fstat(following).st_mode & 0o777), (b"changed", 0o600),
+          "the content and mode that the next holder sees")
+    os.close(following)
+    os.unlink(other.path("counter"))
+
+
+def renames_under_flock(holder, other):
+    """A file stays locked when it is renamed or linked, and its directory can be renamed only after the unlock."""
+    os.mkdir(holder.path("before"))
+    with open(holder.path("before/new"), "wb") as held:
+        held.write(b"text")
+        held.flush()
+        fcntl.flock(held, fcntl.LOCK_EX)
+        os.rename(holder.path("before/new"), holder.path("before/file"))
+        os.link(holder.path("before/file"), holder.path("before/link"))
+        expect_errno(errno.EBUSY, lambda: os.rename(other.path("before"), other.path("after")),
+                     "rename of a directory that contains a flock")
+        for name in ("before/file", "before/link"):
+            with open(other.path(name), "rb") as f:
+                expect_errno(errno.EAGAIN, lambda: fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB), f"flock of {name}")
+        fcntl.flock(held, fcntl.LOCK_UN)
+    os.rename(other.path("before"), other.path("after"))
+    for name in ("after/file", "after/link"):
+        os.unlink(other.path(name))
+    os.rmdir(other.path("after"))
+
+
 def run_as_user(t, mount):
     """An old mount's socket denies an unprivileged user's commands if they have fields that it does not know."""
     os.chmod(t.directory, 0o755)
@@ -97,22 +138,53 @@ def run_as_user(t, mount):
     equal((done.returncode, done.stderr), (0, ""), "`holdfast run` through the socket of the old mount")
 
 
+def removed_directory_is_not_cached(t, programs):
+    """A 0.3.0 mount resolves a busy directory from memory while it has a name grant from a 0.3.0 leader.
+
+    No later leader of either version may remove the directory before that grant has expired."""
+    c = t.cluster(3)
+    old = released.with_programs(c, programs)
+    for number, version in ((1, old), (2, c), (3, old)):
+        released.start_node(version, c.nodes[number])
+    c.wait_leader()
+    wait_for("the level of name grants", 60, lambda: c.cli_json("status", ok=False)["level"] >= 6, 0.1)
+    reader, remover = (version.mount(name, options="session_ttl=10m,timeout=60s,dircache=1h")
+                       for name, version in (("reader", old), ("remover", c)))
+
+    def transfer(number):
+        wait_for(f"node {number} to lead", 60,
+                 lambda: c.cli("leader", "transfer", number, ok=False).returncode == 0, 0.1)
+
+    transfer(1)
+    for leader in (2, 2, 1, 2):  # An upgrade, no change, a rollback and another upgrade.
+        os.mkdir(remover.path("busy"))
+        end = time.monotonic() + 0.3  # The mount requests a grant after a quarter of a second of use.
+        while time.monotonic() < end:
+            os.path.exists(reader.path("busy/absent"))
+            time.sleep(0.005)
+        transfer(leader)
+        os.rmdir(remover.path("busy"))
+        check(not os.path.exists(reader.path("busy")), f"the old mount sees a directory that node {leader} removed")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
     check(t.arguments, "missing argument COMMIT: the release to test with")
     commit = t.arguments[0]
     checks = [leases, flock_handoff, byte_ranges]
-    has_files_and_trees = commit != released.RELEASES["0.1.0"]
+    has_files_and_trees = released.is_at_least(commit, "0.2.0")
     if has_files_and_trees:
         checks += [small_files, tree_locks]
+    if released.is_at_least(commit, "0.3.0"):
+        checks += [writes_under_flock, renames_under_flock]
     c = t.cluster(1)
     versions = {"old": released.with_programs(c, released.programs(commit)), "new": c}
     for nodes in versions.values():
         node = released.start_node(nodes, c.nodes[1])
         c.wait_leader()
         if has_files_and_trees:
-            wait_for("the level of tree locks", 60, lambda: c.cli_json("status")["level"] >= 3, 0.1)
+            released.wait_newest_level(c)
         old, new = (version.mount(name, options=f"{OPTIONS},host={name}") for name, version in versions.items())
         for function in checks:
             function(old, new)
@@ -123,6 +195,8 @@ def main(t):
             equal(mount.unmount(), 0, f"exit status of the {mount.name} mount")
         equal(node.process.end(), 0, "exit status of the node")
         shutil.rmtree(node.data)
+    if commit == released.RELEASES["0.3.0"]:
+        removed_directory_is_not_cached(t, released.programs(commit))
 
 
 if __name__ == "__main__":
