@@ -6,7 +6,7 @@
 
 #include <assert.h>
 
-static_assert(REQUEST_CODES == LOCK_TOO_BIG + 1, "REQUEST_CODES must count all lock result codes");
+static_assert(REQUEST_CODES == LOCK_EARLY + 1, "REQUEST_CODES must count all lock result codes");
 static_assert(REQUEST_FAILURES == HF__FAILURE__CODE__DENIED + 1,
               "REQUEST_FAILURES must count all failure codes");
 static_assert(REQUEST_WHAT_QUERY > LOCK_OP_REMOVE, "query kinds must not overlap command ops");

@@ -154,7 +154,7 @@ void digest_session(struct lock_table *t, const struct session *s, bool add)
     struct mix m = mix_begin(OBJECT_SESSION);
     mix_pair(&m, s->id, s->deadline_ns);
     mix_pair(&m, s->ttl_ms, s->opened_ns);
-    mix_pair(&m, s->lapsed, 0);
+    mix_pair(&m, s->lapsed, s->broken_index);
     mix_bytes(&m, bytes_of(s->host, s->host_size));
     mix_add(t, &m, add);
 }

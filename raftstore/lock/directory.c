@@ -68,14 +68,18 @@ enum lock_code op_mkdir(struct op *o)
     if (c->n_paths < 1 || !lock_path_valid(c->paths[0]) || c->perm > LOCK_PERM_MAX)
         return LOCK_INVALID;
     enum lock_code code = place_free(o, c->paths[0], 1, &p);
+    struct path_node *n;
     if (code == LOCK_EXISTS && p.node->is_directory && p.node->directory->implicit &&
-        directory_lock(p.node) == NULL) {
-        take_attributes(o, p.node);
-        return LOCK_OK;
-    }
-    if (code == LOCK_OK)
-        take_attributes(o, place_make(o->t, &p, true));
-    return code;
+        directory_lock(p.node) == NULL)
+        n = p.node;
+    else if (code == LOCK_OK)
+        n = place_make(o->t, &p, true);
+    else
+        return code;
+    take_attributes(o, n);
+    if (o->t->level >= LOCK_LEVEL_PRECONDITIONS && command_has_identity(c))
+        o->r->file_id = n->directory->id;
+    return LOCK_OK;
 }
 
 enum lock_code op_rmdir(struct op *o)

@@ -59,6 +59,7 @@ static int out_session(struct out *o, const struct session *s)
     row.session.ttl_ms = s->ttl_ms;
     row.session.opened_ns = s->opened_ns;
     row.session.ack_seq = s->ack_seq;
+    row.session.broken_index = s->broken_index;
     row.session.lapsed = s->lapsed;
     row.session.host = bytes_of(s->host, s->host_size);
     return o->visit(o->arg, &row);

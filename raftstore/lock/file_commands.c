@@ -77,23 +77,40 @@ enum lock_code op_write(struct op *o)
     return LOCK_OK;
 }
 
+/* Release all holds of an owner on one name. */
+static void unlock_name(struct lock_table *t, const struct path_node *n, struct bytes owner)
+{
+    own_collect(t, n, owner, 0, LOCK_RANGE_END);
+    for (size_t i = 0; i < t->n_own; i++)
+        hold_end_now(t, t->own[i], LOCK_RELEASED);
+}
+
 enum lock_code op_remove(struct op *o)
 {
+    const struct lock_command *c = o->c;
+    bool unlocks = (c->flags & LOCK_F_UNLOCK) != 0;
     struct file_target at;
-    if (o->c->n_paths < 1 || !lock_path_valid(o->c->paths[0]))
+    if (c->n_paths < 1 || !lock_path_valid(c->paths[0]) || (unlocks && c->held_by.size == 0))
         return LOCK_INVALID;
     enum lock_code code = target_find(o, &at);
     if (code != LOCK_OK)
         return code == LOCK_NO_PARENT ? LOCK_NOT_FOUND : code;
     if (target_is_directory(o, &at))
         return LOCK_IS_DIR;
-    if (at.name == NULL)
+    if (at.node == NULL || (at.name == NULL && !unlocks))
         return LOCK_NOT_FOUND;
-    if (at.name->hold_token != 0)
+    if (at.name != NULL && at.name->hold_token != 0)
         /* A name that is bound to a lease is unlinked only by the lease's release or expiry. */
         return LOCK_NOT_OWNER;
-    if (file_name_is_pinned(o->t, at.node))
+    struct path_node *home = node_home(o->t, at.node);
+    if ((c->flags & LOCK_F_UNLOCKED) != 0 && home->holds != NULL)
+        return LOCK_NOT_OWNER;
+    if (file_name_is_pinned_by_others(o->t, at.node, unlocks ? c->held_by : bytes_of(NULL, 0)))
         return file_evict_lapsed(o->t, at.node) ? op_remove(o) : LOCK_CONFLICT;
+    if (unlocks)
+        unlock_name(o->t, home, c->held_by);
+    if (at.name == NULL)
+        return LOCK_OK;
     uint64_t id = at.name->file->id;
     file_name_drop(o->t, at.name);
     file_id_retire(o->t, at.node, id);
@@ -190,6 +207,10 @@ enum lock_code link_file(struct op *o)
     const struct lock_command *c = o->c;
     struct file_target at;
     struct place to;
+    /* A rename can have given the file the new name since the caller looked it up. */
+    if (t->level >= LOCK_LEVEL_PRECONDITIONS && command_has_identity(c) &&
+        (bytes_equal(c->paths[0], c->paths[1]) || path_is_below(c->paths[0], c->paths[1])))
+        return LOCK_EXISTS;
     if (command_has_identity(c))
         return file_names_valid(c) ? link_ordinary(o) : LOCK_INVALID;
     if (!link_valid(c))

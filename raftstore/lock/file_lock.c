@@ -88,35 +88,43 @@ static bool follows_removal(const struct link *l)
     return h != NULL ? h->follows : (l->waiter->flags & WAITER_F_FOLLOWS) != 0;
 }
 
-static bool has_name_users(const struct path_node *n)
+/* @except: an owner whose holds do not count; may be empty. */
+static bool keeps_users(const struct path_node *n, struct bytes except)
 {
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
-        if (!h->follows)
+        if (!h->follows && !bytes_equal(hold_owner(h), except))
             return true;
     }
     for (const struct link *l = first_link(n); l != NULL; l = next_link(l)) {
         if (!follows_removal(l))
             return true;
     }
-    return false;
+    return n->contention != NULL && n->contention->delay_until_ns != 0;
 }
 
 bool node_keeps_users(const struct path_node *n)
 {
-    return has_name_users(n) || (n->contention != NULL && n->contention->delay_until_ns != 0);
+    return keeps_users(n, bytes_of(NULL, 0));
 }
 
-bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n)
+bool file_name_is_pinned_by_others(const struct lock_table *t,
+                                   const struct path_node *n,
+                                   struct bytes owner)
 {
     struct small_file *f = node_linked_file(t, n);
     if (f == NULL)
         return false;
     const struct path_node *other = busiest_name(f, n);
-    if (node_is_in_use(n) && !node_is_created_lease(n) && (other != NULL || node_keeps_users(n)))
+    if (node_is_in_use(n) && !node_is_created_lease(n) && (other != NULL || keeps_users(n, owner)))
         /* This also covers two names that were locked separately at an older feature level, whose
          * locks cannot be merged. */
         return true;
-    return other != NULL && !node_is_created_lease(other) && node_keeps_users(other);
+    return other != NULL && !node_is_created_lease(other) && keeps_users(other, owner);
+}
+
+bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n)
+{
+    return file_name_is_pinned_by_others(t, n, bytes_of(NULL, 0));
 }
 
 bool node_has_moving_waiters(const struct path_node *n)
@@ -152,14 +160,15 @@ struct hold *hold_move(struct lock_table *t, struct hold *h, struct path_node *t
     return moved;
 }
 
-static void waiter_move(struct lock_table *t, struct waiter *w, struct path_node *to)
+static void waiter_move(struct lock_table *t, struct waiter *w, struct path_node *to, bool follows)
 {
     struct path_node *from = w->links[0].node;
     assert(w->n_paths == 1 && from != to);
     digest_waiter(t, w, false);
     waiter_leave_queue(t, w, 0);
     w->links[0].node = NULL;
-    w->flags |= WAITER_F_FOLLOWS;
+    if (follows)
+        w->flags |= WAITER_F_FOLLOWS;
     waiter_join_queue(t, w, 0, to);
     digest_waiter(t, w, true);
     node_touch(t, from, 0, LOCK_RANGE_END);
@@ -171,7 +180,27 @@ void file_waiters_move(struct lock_table *t, struct path_node *from, struct path
     for (const struct link *l = first_link(from), *next; l != NULL; l = next) {
         next = next_link(l);
         if ((l->waiter->flags & WAITER_F_IDENTITY) != 0)
-            waiter_move(t, l->waiter, to);
+            waiter_move(t, l->waiter, to, true);
+    }
+}
+
+void file_waiters_gather(struct lock_table *t, struct path_node *home)
+{
+    struct small_file *f = node_linked_file(t, home);
+    struct file_name *name;
+    if (f == NULL || t->level < LOCK_LEVEL_PRECONDITIONS)
+        return;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        const struct link *l = name->node->holds == NULL ? first_link(name->node) : NULL;
+        for (const struct link *next; name->node != home && l != NULL; l = next) {
+            struct waiter *w = l->waiter;
+            bool has_identity = (w->flags & WAITER_F_IDENTITY) != 0;
+            next = next_link(l);
+            /* An older mount recognizes its flock and fcntl locks by path. */
+            if (w->n_paths == 1 && (has_identity || !kind_is_advisory(w->kind)))
+                waiter_move(t, w, home, has_identity);
+        }
     }
 }
 
@@ -217,7 +246,7 @@ void file_lock_vacate(struct lock_table *t, const struct file_name *name)
         else if (node_is_removed(to) && !accepts_removed_file(l))
             waiter_refuse(t, l->waiter, LOCK_NOT_FOUND);
         else
-            waiter_move(t, l->waiter, to);
+            waiter_move(t, l->waiter, to, true);
     }
     for (struct hold *h = from->holds, *next; h != NULL; h = next) {
         next = h->next;

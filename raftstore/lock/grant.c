@@ -98,6 +98,7 @@ static void linked_leases_leave(struct lock_table *t, const struct hold *h)
         if (t->n_effects > first)
             t->effects[first].left = true;
     }
+    file_waiters_gather(t, h->node);
 }
 
 /* Release a hold but keep its file or directory, unlocked.

@@ -98,6 +98,8 @@ enum lock_code op_renew(struct op *o)
     }
     h = first;
     effect_hold(o->t, LOCK_EFFECT_RENEWED, h);
+    if ((o->c->flags & LOCK_F_TOUCH) != 0)
+        lease_file_touch(o->t, h, o->c->mtime_ns);
     result_of_hold(h, o->r);
     return LOCK_OK;
 }
@@ -194,6 +196,8 @@ enum lock_code op_release(struct op *o)
         bool all = hold_start(h) >= c->start && hold_end(h) <= c->end;
         const struct file_name *left = NULL;
         unlink_leased_link(o, h);
+        if (hold_session(h) != o->s)
+            preconditions_note_break(t, h);
         if ((c->flags & LOCK_F_LEAVE) != 0 && all)
             left = hold_leave(t, h);
         else
@@ -214,8 +218,10 @@ enum lock_code op_break(struct op *o)
     whole.end = LOCK_RANGE_END;
     all.c = &whole;
     enum lock_code code = collect(&all, false);
-    for (size_t i = 0; i < o->t->n_own && code == LOCK_OK; i++)
+    for (size_t i = 0; i < o->t->n_own && code == LOCK_OK; i++) {
+        preconditions_note_break(o->t, o->t->own[i]);
         hold_end_now(o->t, o->t->own[i], LOCK_BROKEN);
+    }
     return code;
 }
 

@@ -77,6 +77,10 @@ bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *
 /* Return true if the name `n` of a hard-linked file must not be removed.  A client that locks by
  * path may have used any of the file's names, so all of them stay while it holds or waits. */
 bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n);
+/* The same, as if `owner` had released its holds. */
+bool file_name_is_pinned_by_others(const struct lock_table *t,
+                                   const struct path_node *n,
+                                   struct bytes owner);
 
 /* Return true if `n` has a lock-delay (a pause in grants after a lease expired), or a hold or
  * waiter that locks the path instead of the file. These stay at `n` when the file is unlinked. */
@@ -96,6 +100,10 @@ struct hold *hold_move(struct lock_table *t, struct hold *h, struct path_node *t
 
 /* The file at `from` is renamed to `to`: move its waiters.  Call this before moving its holds. */
 void file_waiters_move(struct lock_table *t, struct path_node *from, struct path_node *to);
+
+/* Linked leases have become one ordinary file: merge the queues of its names into that of `home`,
+ * in request order. */
+void file_waiters_gather(struct lock_table *t, struct path_node *home);
 
 /* `name` is about to be removed: move the file's holds and waiters to another of its names, or to
  * the hidden directory that stores the locks of unlinked files. */

@@ -107,10 +107,12 @@ static int in_session(struct lock_table *t, const struct lock_row *row)
         .ttl_ms = row->session.ttl_ms,
         .opened_ns = row->session.opened_ns,
         .ack_seq = row->session.ack_seq,
+        .broken_index = row->session.broken_index,
         .lapsed = row->session.lapsed,
     };
     if (like.id == 0 || session_count(like.id) >= t->next_session_id ||
         session_find(t, like.id) != NULL || !ttl_valid(like.ttl_ms) ||
+        (like.broken_index != 0 && t->level < LOCK_LEVEL_PRECONDITIONS) ||
         like.deadline_ns == LOCK_DEADLINE_NEVER || row->session.host.size > LOCK_HOST_BYTES_MAX)
         return -EINVAL;
     session_add(t, &like, row->session.host);

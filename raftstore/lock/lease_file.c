@@ -66,6 +66,18 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
     } while (at != h);
 }
 
+void lease_file_touch(struct lock_table *t, const struct hold *h, uint64_t mtime_ns)
+{
+    const struct file_name *name = node_name_of_file(h->node);
+    if (name == NULL)
+        return;
+    digest_file(t, name->file, false);
+    name->file->mtime_ns = mtime_ns;
+    name->file->changed_ns = t->stamp_ns;
+    digest_file(t, name->file, true);
+    file_emit_effect(t, LOCK_EFFECT_FILE, name);
+}
+
 void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id)
 {
     uint64_t next_id = 0;

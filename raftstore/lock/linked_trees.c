@@ -4,9 +4,9 @@
  * names covers it.  The per-directory counters of tree_lock.c see only the name that stores the
  * lock; this file checks the other names.
  *
- * Several names can have holds and waiters of their own if the names were linked leases or were
- * locked at an older feature level.  A request is therefore also checked against the holds at every
- * other name.  Only holds exclude across a link: a waiter is queued only under its own name. */
+ * Several names can have holds and waiters of their own while they are linked leases, or if they
+ * were locked at an older feature level.  A request is therefore also checked against the holds at
+ * every other name. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/tree_lock.h"
 

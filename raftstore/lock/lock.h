@@ -67,9 +67,12 @@
 /* Cluster feature level that adds lock_command.session_number and LOCK_F_RELEASE. */
 #define LOCK_LEVEL_SHORT_SESSIONS 6u
 /* Cluster feature level that records struct lock_names with each hold and waiter. */
-#define LOCK_LEVEL_NAMES    6u
-#define LOCK_NAME_BYTES_MAX 32   /* Maximum length of each member of struct lock_names. */
-#define LOCK_FILE_LINKS_MAX 256u /* Most hard links that one small file can have. */
+#define LOCK_LEVEL_NAMES 6u
+/* Cluster feature level that adds the preconditions of struct lock_command, and gives a file one
+ * queue for all its names. */
+#define LOCK_LEVEL_PRECONDITIONS 7u
+#define LOCK_NAME_BYTES_MAX      32   /* Maximum length of each member of struct lock_names. */
+#define LOCK_FILE_LINKS_MAX      256u /* Most hard links that one small file can have. */
 /* A hold gets a new fencing token on each rename. This many of the newest stay valid in
  * commands. */
 #define LOCK_ALIASES_MAX 64u
@@ -174,10 +177,13 @@ enum lock_code {
     /* The session of a queued request ended.  For a retried ACQUIRE also: the lock was granted, but
      * the hold has ended since. */
     LOCK_SESSION_ENDED = 19,
-    LOCK_BROKEN = 20,   /* End reason: an operator broke the hold. */
+    /* End reason: an operator broke the hold.  See also lock_command.known_index. */
+    LOCK_BROKEN = 20,
     LOCK_EXPIRED = 21,  /* End reason: the hold's deadline passed. */
     LOCK_RELEASED = 22, /* End reason: the owner released the hold. */
     LOCK_TOO_BIG = 23,  /* Write: the file would exceed LOCK_FILE_BYTES_MAX. */
+    /* The command `after_seq` has not run yet.  This result is not cached, so a retry can succeed. */
+    LOCK_EARLY = 24,
 };
 
 /* lock_command.flags */
@@ -230,6 +236,12 @@ enum lock_code {
 #define LOCK_F_ANY UINT32_C(32768)
 /* SESSION_CLOSE: the session's holds end with LOCK_RELEASED instead of LOCK_SESSION_ENDED. */
 #define LOCK_F_RELEASE UINT32_C(65536)
+/* REMOVE: fail with LOCK_NOT_OWNER if the file is held under any of its names. */
+#define LOCK_F_UNLOCKED UINT32_C(131072)
+/* REMOVE: also release the holds of `held_by` on the name, which need not have a file. */
+#define LOCK_F_UNLOCK UINT32_C(262144)
+/* RENEW: also store `mtime_ns` in the lease's file, if it has one. */
+#define LOCK_F_TOUCH UINT32_C(524288)
 
 /* Resources with a per-user quota.  The numbers are part of the wire protocol and never change. */
 enum lock_resource {
@@ -381,6 +393,21 @@ struct lock_command {
      * If the session with this number and `agent` exists and has a hold of the same owner, host
      * and uid, the command renews and returns that session, with `repeated` set. */
     uint64_t session_number;
+
+    /* Preconditions, from LOCK_LEVEL_PRECONDITIONS on.  Each applies unless it is 0 or empty, and
+     * a command that violates one has no effect. */
+    /* The session's command with this seq has run or is acknowledged; else LOCK_EARLY. */
+    uint64_t after_seq;
+    /* This owner holds the target's lock, and a hold has this token; else LOCK_NOT_HELD. */
+    struct bytes held_by;
+    uint64_t held_token;
+    /* No other client has ended a session hold of this session after this log index; else
+     * LOCK_BROKEN. */
+    uint64_t known_index;
+    /* paths[0] names the file or directory with this id; else LOCK_NOT_FOUND. */
+    uint64_t entry_id;
+    /* paths[1] names the file or directory with this id, a lease, or nothing; else LOCK_NOT_HELD. */
+    uint64_t entry2_id;
 };
 
 /* The limit that refused a command. */
@@ -417,7 +444,8 @@ struct lock_result {
     uint64_t
         deadline_ns; /* Cluster time at which the lease or session expires; 0 for a session hold. */
     uint64_t ttl_ms; /* TTL of the lease or session. */
-    /* Id of the file that the command acted on, or 0. Set only if the command had a parent_id. */
+    /* Id of the file that the command acted on, or 0. Set only if the command had a parent_id.
+     * From LOCK_LEVEL_PRECONDITIONS on, MKDIR returns the id of the directory. */
     uint64_t file_id;
     /* LOCK_CONFLICT: owner of a conflicting hold; empty if only waiters or a lock-delay block the
      * request.  Valid until the next step.  Not cached: a retry reports the current holder. */

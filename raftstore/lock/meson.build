@@ -39,6 +39,7 @@ lock_lib = static_library(
     'path.c',
     'path_node.c',
     'pool.c',
+    'precondition.c',
     'quota.c',
     'ranges.c',
     'removed.c',

@@ -43,7 +43,7 @@ struct lock_row {
             uint64_t changed_ns, mtime_ns;
         } directory;
         struct {
-            uint64_t session_id, deadline_ns, ttl_ms, opened_ns, ack_seq;
+            uint64_t session_id, deadline_ns, ttl_ms, opened_ns, ack_seq, broken_index;
             bool lapsed;
             struct bytes host;
         } session;

@@ -53,6 +53,7 @@ struct session *session_add(struct lock_table *t, const struct session *like, st
     s->ttl_ms = like->ttl_ms;
     s->opened_ns = like->opened_ns;
     s->ack_seq = like->ack_seq;
+    s->broken_index = like->broken_index;
     s->lapsed = like->lapsed;
     s->host_size = (uint8_t)host.size;
     if (host.size > 0)

@@ -127,6 +127,9 @@ bool lease_file_has_room(struct lock_table *t, const struct hold *h);
  * @text: contents of a new file; dropped if they exceed a limit. */
 void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes text);
 
+/* Set the modification time of a lease's file, if it has one. */
+void lease_file_touch(struct lock_table *t, const struct hold *h, uint64_t mtime_ns);
+
 /* Record that file `id` was unlinked from `n` while leases remain there. If those leases later
  * write a file, it gets a new id, because descriptors may still refer to the unlinked one. */
 void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id);

@@ -155,6 +155,9 @@ static enum lock_code run(struct op *o)
 {
     if (o->c->subject.size > LOCK_SUBJECT_BYTES_MAX || !names_valid(o->t, o->c->names))
         return LOCK_INVALID;
+    enum lock_code code = preconditions_check(o);
+    if (code != LOCK_OK)
+        return code;
     o->t->payer = account_of_command(o);
     switch (o->c->op) {
     case LOCK_OP_ACQUIRE:
@@ -303,6 +306,8 @@ static void run_once(struct op *o, enum lock_code resolved)
     results_ack(o->t, s, c->ack_seq);
     if (c->seq <= s->ack_seq)
         o->r->code = LOCK_STALE_SEQ;
+    else if (c->after_seq > s->ack_seq && result_find(s, c->after_seq) == NULL)
+        o->r->code = LOCK_EARLY;
     else if (s->n_kept >= LOCK_RESULTS_MAX)
         o->r->code = LOCK_LIMIT;
     else {

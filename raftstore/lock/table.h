@@ -357,6 +357,8 @@ struct session {
     uint64_t ttl_ms;
     uint64_t opened_ns;
     uint64_t ack_seq;
+    /* Log index at which another client last ended one of the session's holds, or 0. */
+    uint64_t broken_index;
     /* The holds that last as long as this session, sorted by token and range start. */
     struct hold *holds;
     struct waiter_list waiters;
@@ -1120,6 +1122,10 @@ struct op {
     struct lock_result *r;
     const struct lock_command *unresolved; /* The command as the client sent it. */
 };
+/* Check the command's preconditions other than `after_seq` (precondition.c). */
+enum lock_code preconditions_check(const struct op *o);
+/* Record that another client ends `h`, so that the changes in progress in its session fail. */
+void preconditions_note_break(struct lock_table *t, const struct hold *h);
 enum lock_code op_session_open(struct op *o);
 enum lock_code op_session_keepalive(struct op *o);
 enum lock_code op_session_close(struct op *o);

@@ -77,6 +77,12 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .subject = pack_bytes(command->subject),
         .names = {pack_bytes(command->user), pack_bytes(command->program)},
         .session_number = command->session_number,
+        .after_seq = command->after_seq,
+        .held_by = pack_bytes(command->held_by),
+        .held_token = command->held_token,
+        .known_index = command->known_index,
+        .entry_id = command->entry_id,
+        .entry2_id = command->entry2_id,
     };
     for (size_t i = 0; i < command->n_paths; i++)
         ret->paths[i] = pack_bytes(command->paths[i]);

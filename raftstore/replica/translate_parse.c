@@ -20,7 +20,7 @@ enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PAT
 static const struct command_member {
     uint8_t type;
     uint16_t at; /* Offset in struct lock_command. */
-} members[51] = {
+} members[57] = {
     [1] = MEMBER(U32, op),
     [2] = MEMBER(U32, flags),
     [3] = MEMBER(U64, session_id),
@@ -58,6 +58,12 @@ static const struct command_member {
     [36] = MEMBER(BYTES, names.user),
     [37] = MEMBER(BYTES, names.program),
     [50] = MEMBER(U64, session_number),
+    [51] = MEMBER(U64, after_seq),
+    [52] = MEMBER(U64, known_index),
+    [53] = MEMBER(BYTES, held_by),
+    [54] = MEMBER(U64, held_token),
+    [55] = MEMBER(U64, entry_id),
+    [56] = MEMBER(U64, entry2_id),
 };
 
 _Static_assert(sizeof(enum lock_op) == 4 && sizeof(enum lock_mode) == 4 &&

@@ -181,6 +181,8 @@ static void row_session(struct snapshot_cursor *c, struct lock_row *r)
     u64(c, &r->session.opened_ns);
     u64(c, &r->session.ack_seq);
     flag(c, &r->session.lapsed);
+    if (c->version >= 9)
+        u64(c, &r->session.broken_index);
 }
 
 static void row_result(struct snapshot_cursor *c, struct lock_row *r)
@@ -358,7 +360,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      ", mtime_ns INTEGER, abandoned INTEGER",
      ", user",
      "",
-     {8, 8, 8, 8, 8, 10, 11, 11},
+     "",
+     {8, 8, 8, 8, 8, 10, 11, 11, 11},
      row_directory},
     {LOCK_ROW_SESSION,
      "session",
@@ -367,7 +370,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      "",
      "",
-     {8, 8, 8, 8, 8, 8, 8, 8},
+     ", broken_index INTEGER",
+     {8, 8, 8, 8, 8, 8, 8, 8, 9},
      row_session},
     {LOCK_ROW_RESULT,
      "result",
@@ -376,7 +380,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      ", file_id INTEGER",
      "",
      "",
-     {9, 9, 9, 9, 9, 10, 10, 10},
+     "",
+     {9, 9, 9, 9, 9, 10, 10, 10, 10},
      row_result},
     {LOCK_ROW_HOLD,
      "lock",
@@ -389,7 +394,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      ", follows_file INTEGER",
      ", user",
      ", user_name, program",
-     {24, 25, 28, 28, 28, 29, 30, 32},
+     "",
+     {24, 25, 28, 28, 28, 29, 30, 32, 32},
      row_hold},
     {LOCK_ROW_WAITER,
      "waiter",
@@ -401,7 +407,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      ", user, blocker INTEGER, yield_ns INTEGER, n_yields INTEGER",
      ", user_name, program",
-     {23, 24, 24, 24, 24, 24, 28, 30},
+     "",
+     {23, 24, 24, 24, 24, 24, 28, 30, 30},
      row_waiter},
     {LOCK_ROW_DELAY,
      "delay",
@@ -409,7 +416,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      "",
      "",
-     {3, 3, 3, 3, 3, 3, 3, 3},
+     "",
+     {3, 3, 3, 3, 3, 3, 3, 3, 3},
      row_delay},
     {LOCK_ROW_NODE,
      "node",
@@ -417,7 +425,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      "",
      "",
-     {2, 2, 2, 2, 2, 2, 2, 2},
+     "",
+     {2, 2, 2, 2, 2, 2, 2, 2, 2},
      row_node},
     {LOCK_ROW_FILE,
      "file",
@@ -426,7 +435,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      ", symlink INTEGER",
      ", user",
      "",
-     {0, 0, 0, 0, 11, 12, 13, 13},
+     "",
+     {0, 0, 0, 0, 11, 12, 13, 13, 13},
      row_file},
     {LOCK_ROW_ALIAS,
      "token_alias",
@@ -434,7 +444,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      "",
      "",
-     {0, 0, 0, 0, 0, 2, 2, 2},
+     "",
+     {0, 0, 0, 0, 0, 2, 2, 2, 2},
      row_alias},
 };
 

@@ -32,6 +32,7 @@ struct snapshot_table {
     const char *columns_6;                  /* Columns appended in format version 6. */
     const char *columns_7;                  /* Columns appended in format version 7. */
     const char *columns_8;                  /* Columns appended in format version 8. */
+    const char *columns_9;                  /* Columns appended in format version 9. */
     int n_columns[SNAPSHOT_FORMAT_VERSION]; /* Column count in each format version. */
     void (*describe)(struct snapshot_cursor *c, struct lock_row *row);
 };

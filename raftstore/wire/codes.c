@@ -62,7 +62,8 @@ const char *wire_code_name(uint32_t code)
         [WIRE_CODE_BROKEN] = "broken",
         [WIRE_CODE_EXPIRED] = "expired",
         [WIRE_CODE_RELEASED] = "released",
-        "too_big",
+        [WIRE_CODE_TOO_BIG] = "too_big",
+        [WIRE_CODE_EARLY] = "early",
     };
     return name_of(names, sizeof names / sizeof names[0], code);
 }

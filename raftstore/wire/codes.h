@@ -76,6 +76,7 @@ enum wire_code {
     WIRE_CODE_EXPIRED = 21,
     WIRE_CODE_RELEASED = 22,
     WIRE_CODE_TOO_BIG = 23,
+    WIRE_CODE_EARLY = 24,
 };
 
 /* Types of event (Event.type). The values equal enum lock_effect_type in lock/lock.h. */
@@ -144,7 +145,10 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 #define WIRE_F_SAME_TIME UINT32_C(16384)
 #define WIRE_F_ANY       UINT32_C(32768) /* ACQUIRE: grant any one of the paths, not all. */
 /* SESSION_CLOSE: report the session's holds as released. */
-#define WIRE_F_RELEASE UINT32_C(65536)
+#define WIRE_F_RELEASE  UINT32_C(65536)
+#define WIRE_F_UNLOCKED UINT32_C(131072) /* REMOVE: only if the file has no holder. */
+#define WIRE_F_UNLOCK   UINT32_C(262144) /* REMOVE: also release the holds of `held_by`. */
+#define WIRE_F_TOUCH    UINT32_C(524288) /* RENEW: also set the mtime of the lease's file. */
 /* Cluster feature level that adds per-user quotas, WIRE_F_ANY, and overtaking of waiters that have
  * been blocked for long. */
 #define WIRE_LEVEL_FAIRNESS 5u
@@ -156,6 +160,9 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 #define WIRE_LEVEL_LEASE_SETS 6u
 /* Feature level that adds Command.session_number and WIRE_F_RELEASE. */
 #define WIRE_LEVEL_SHORT_SESSIONS 6u
+/* Feature level from which a command can carry preconditions. */
+#define WIRE_LEVEL_PRECONDITIONS 7u
+#define WIRE_NO_ENTRY            UINT64_MAX /* Command.entry2_id: the rename may replace nothing. */
 /* Flag in directory ids: a directory that mkdir(2) created as a lease has the id (flag + lease
  * token). */
 #define WIRE_LEASE_DIRECTORY (UINT64_C(1) << 59)

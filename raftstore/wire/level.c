@@ -42,6 +42,9 @@ static const uint8_t flag_levels[] = {
     SINCE(4), /* WIRE_F_SAME_TIME: renew without changing the modification time. */
     SINCE(5), /* WIRE_F_ANY: acquire any one of several paths. */
     SINCE(6), /* WIRE_F_RELEASE: closing the session releases its holds. */
+    SINCE(7), /* WIRE_F_UNLOCKED: remove a file only if it has no holder. */
+    SINCE(7), /* WIRE_F_UNLOCK: remove a file and release the caller's lock on its name. */
+    SINCE(7), /* WIRE_F_TOUCH: renew a lease and set the modification time of its file. */
 };
 
 static const uint8_t kind_levels[] = {
@@ -111,6 +114,12 @@ static const uint8_t field_levels[] = {
     [36] = SINCE(6), /* Command.user: name of the requesting user. */
     [37] = SINCE(6), /* Command.program: name of the requesting program. */
     [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
+    [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
+    [52] = SINCE(7), /* Command.known_index: fail if a lock of the session was broken since. */
+    [53] = SINCE(7), /* Command.held_by: the owner that must hold the target. */
+    [54] = SINCE(7), /* Command.held_token: the lease that must exist. */
+    [55] = SINCE(7), /* Command.entry_id: the file or directory that the first path must name. */
+    [56] = SINCE(7), /* Command.entry2_id: the only entry that a rename may replace. */
 };
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)
@@ -227,7 +236,7 @@ static const struct {
     uint32_t clients_min; /* Minimum feature level of clients. */
 } levels[LEVEL_NEWEST + 1] = {
     {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0},
-    {"0.3.0", 0}, {"0.3.0", 0}, {"0.3.0", 0},
+    {"0.3.0", 0}, {"0.3.0", 0}, {"0.3.0", 0}, {"0.4.0", 0},
 };
 
 const char *level_version(uint32_t level)

@@ -49,6 +49,8 @@ static const struct {
     {"replace", LOCK_F_REPLACE},     {"or_name", LOCK_F_OR_NAME},
     {"removed", LOCK_F_REMOVED},     {"create", LOCK_F_CREATE},
     {"same_time", LOCK_F_SAME_TIME}, {"any", LOCK_F_ANY},
+    {"unlocked", LOCK_F_UNLOCKED},   {"unlock", LOCK_F_UNLOCK},
+    {"touch", LOCK_F_TOUCH},
 };
 
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
@@ -117,6 +119,11 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         {"into", &c->parent2_id},
         {"fd", &c->file_id},
         {"replaced", &c->replaced_token},
+        {"after", &c->after_seq},
+        {"known", &c->known_index},
+        {"held_token", &c->held_token},
+        {"entry", &c->entry_id},
+        {"entry2", &c->entry2_id},
         {"holds", &c->limits.holds_max},
         {"waiters", &c->limits.waiters_max},
         {"sessions", &c->limits.sessions_max},
@@ -135,6 +142,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         c->owner = bytes_str(value);
     else if (strcmp(name, "note") == 0 || strcmp(name, "text") == 0)
         c->note = bytes_str(value);
+    else if (strcmp(name, "held_by") == 0)
+        c->held_by = bytes_str(value);
     else if (strcmp(name, "subject") == 0)
         c->subject = bytes_str(value);
     else if (strcmp(name, "host") == 0)

@@ -15,6 +15,9 @@
  *
  * Pools and quotas: any | subject= | files= bytes= (limits).
  *
+ * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |
+ * entry2= | unlocked | unlock | touch.  The nth command of a script has log index n.
+ *
  * "see PATH" is no command: it tells what stands there, "ls PATH" the names in a directory.
  *
  * Each script runs twice: straight, and with the table exported and imported before each line;

@@ -283,6 +283,7 @@ foreach name : [
   'files',
   'identity',
   'links',
+  'preconditions',
   'modes',
   'names',
   'overtake',

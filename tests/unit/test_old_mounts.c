@@ -113,9 +113,6 @@ static void test_old_mount_blocks_only_new_directory_renames(void **state)
     lt_expect_failure(&test, &caller, 7, HF__FAILURE__CODE__BUSY);
     test.level = 3;
     send_rename("d", 0, UNUSED_SEQ);
-    expect_submitted(2); /* Not rejected, but deferred until the leader is ready. */
-    is_ready = true;
-    (void)listener_flush(test.listener, 0);
     expect_submitted(3);
 }
 

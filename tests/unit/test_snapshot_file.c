@@ -289,10 +289,10 @@ static void test_newer_format(void **state)
     assert_int_equal(snapshot_file_write(path, t, &identity, 0, &sentence), 0);
     sqlite3 *db;
     assert_int_equal(sqlite3_open(path, &db), SQLITE_OK);
-    assert_int_equal(sqlite3_exec(db, "PRAGMA user_version=9", NULL, NULL, NULL), SQLITE_OK);
+    assert_int_equal(sqlite3_exec(db, "PRAGMA user_version=99", NULL, NULL, NULL), SQLITE_OK);
     sqlite3_close(db);
     assert_int_equal(snapshot_file_read(path, &back, &out, &sentence), -EBADMSG);
-    assert_non_null(strstr(sentence, "version 9"));
+    assert_non_null(strstr(sentence, "version 99"));
     free(sentence);
     lock_table_free(t);
 }

@@ -1,0 +1,147 @@
+/* The lock table checks a command's preconditions in the step that applies it (feature level 7). */
+#include "tests/unit/lock_script.h"
+
+/* Two sessions and the empty file "a", which has id 1.  These are log entries 1 to 4. */
+#define SETUP                                                                                      \
+    {"@0 level level=7", "ok"}, {"open ttl=9000", "ok s1 d9000"},                                  \
+        {"open ttl=9000", "ok s2 d9000"}, {"s1 write a make create in=1", "ok #1 | file a#1"}
+
+static void test_write_needs_its_lock(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
+           {"s1 write a text=one in=1 fd=1 held_by=o1", "ok #1 | file a#1"},
+           {"s1 release a by=o1 in=1 fd=1", "ok | ended a o1 X#2 released"},
+           {"s2 acquire a by=o2 kind=flock X in=1 fd=1", "ok #3 | granted a o2 X#3"},
+           {"s1 write a text=two in=1 fd=1 held_by=o1", "not_held"},
+           {"see a", "lock o2 X#3 file#1 0:0 0644 'one' times=0,0"});
+}
+
+static void test_lock_covers_writes_through_every_name(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 link a,b file in=1 into=1", "ok | file b#1"},
+           {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
+           {"s1 write b text=one in=1 held_by=o1", "ok #1 | file b#1"},
+           {"s1 write b text=two in=1 held_by=o2", "not_held"});
+}
+
+static void test_write_needs_its_lease(void **state)
+{
+    (void)state;
+    SCRIPT(
+        SETUP, {"s1 acquire a by=o1 X ttl=100", "ok #2 d100 | granted a o1 X#2"},
+        {"s1 write a text=one in=1 fd=1 held_token=2", "ok #1 | file a#1"},
+        {"@100 s1 write a text=two in=1 fd=1 held_token=2", "not_held | ended a o1 X#2 expired"});
+}
+
+static void test_command_does_not_overtake_a_change(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "ok #2 | granted a o1 X#2"},
+           {"s1 release a by=o1 in=1 fd=1 seq=4 after=3", "early"},
+           {"s1 write a text=one in=1 fd=1 held_by=o1 seq=3", "ok #1 | file a#1"},
+           {"s1 release a by=o1 in=1 fd=1 seq=4 after=3", "ok | ended a o1 X#2 released"},
+           {"s1 write a text=two in=1 fd=1 seq=5 after=3 ack=4", "ok #1 | file a#1"});
+}
+
+static void test_revoked_change_never_runs(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 cancel seq=2", "not_found"},
+           {"s1 write a text=late in=1 fd=1 seq=2", "not_found again@0"},
+           {"see a", "lock file#1 0:0 0644 '' times=0,0"});
+}
+
+static void test_break_stops_changes_in_progress(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire l by=o1 kind=flock X", "ok #2 | granted l o1 X#2"},
+           {"s2 break l token=2", "ok | ended l o1 X#2 broken"}, /* Log entry 6. */
+           {"s1 write a text=one in=1 fd=1 known=5", "broken"},
+           {"s2 write a text=two in=1 fd=1 known=5", "ok #1 | file a#1"},
+           {"s1 write a text=new in=1 fd=1 known=6", "ok #1 | file a#1"});
+}
+
+static void test_remove_spares_a_file_that_replaced_its_target(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 remove a in=1 entry=1", "ok | removed a#1"},
+           {"s2 write a make create in=1", "ok #2 | file a#2"},
+           {"s1 remove a in=1 entry=1", "not_found"},
+           {"s1 rename a,b file in=1 into=1 entry=1", "not_found"}, {"ls /", " a"});
+}
+
+static void test_rename_replaces_only_the_checked_entry(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 write b make create in=1", "ok #2 | file b#2"},
+           {"s1 rename a,b file replace in=1 into=1 entry2=9", "not_held"},
+           {"s1 rename a,b file replace in=1 into=1 entry2=2",
+            "ok | removed b#2; removed a#1; file b#1"},
+           {"ls /", " b"});
+}
+
+static void test_remove_spares_a_locked_file(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 acquire a by=o2 kind=flock S in=1 fd=1", "ok #2 | granted a o2 S#2"},
+           {"s1 remove a in=1 unlocked", "not_owner"},
+           {"s2 release a by=o2 in=1 fd=1", "ok | ended a o2 S#2 released"},
+           {"s1 remove a in=1 unlocked", "ok | removed a#1"});
+}
+
+static void test_holder_removes_and_unlocks_in_one_step(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock X", "ok #2 | granted a o1 X#2"},
+           {"s2 acquire a by=o2 kind=flock X wait=inf", "queued | queued a o2 X; wanted a o1 X#2"},
+           {"s1 remove a in=1 unlock held_by=o1",
+            "ok | ended a o1 X#2 released; removed a#1; granted a o2 X#3 s2/1"},
+           {"s2 write a make in=1", "ok #4 | file a#4"},
+           {"s1 remove a in=1 unlock held_by=o1", "not_held"});
+}
+
+static void test_waiters_of_all_names_are_served_in_order(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+           {"open ttl=9000", "ok s2 d9000"},
+           {"s1 acquire a by=o1 X kind=excl ttl=100 make in=1", "ok #1 d100 | granted a o1 X#1"},
+           {"s1 link a,b token=1 kind=excl in=1 into=1", "ok #2 d100 | granted b o1 X#2"},
+           {"s2 acquire a by=o2 X wait=inf", "queued | queued a o2 X; wanted a o1 X#1"},
+           {"s2 acquire b by=o3 X wait=inf", "queued | queued b o3 X; wanted b o1 X#2"},
+           {"s1 release a token=1 leave in=1",
+            "ok | ended b o1 X#2 left released; ended a o1 X#1 released; file a#1; granted a o2 "
+            "X#3 s2/1; wanted a o2 X#3"},
+           {"s2 release a by=o2", "ok | ended a o2 X#3 released; granted a o3 X#4 s2/2"});
+}
+
+static void test_renewal_sets_the_time_of_the_file(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+           {"s1 acquire a by=o1 X kind=excl ttl=100 make in=1", "ok #1 d100 | granted a o1 X#1"},
+           {"s1 write a text=one token=1 in=1", "ok #1 | file a#1"},
+           {"@10 s1 renew a token=1 touch mtime=7", "ok #1 d110 | renewed a o1 X#1; file a#1"},
+           {"see a", "lock o1 X#1 file#1 0:0 0000 'one' times=0,10,m7 with#1"});
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_write_needs_its_lock),
+        cmocka_unit_test(test_lock_covers_writes_through_every_name),
+        cmocka_unit_test(test_write_needs_its_lease),
+        cmocka_unit_test(test_command_does_not_overtake_a_change),
+        cmocka_unit_test(test_revoked_change_never_runs),
+        cmocka_unit_test(test_break_stops_changes_in_progress),
+        cmocka_unit_test(test_remove_spares_a_file_that_replaced_its_target),
+        cmocka_unit_test(test_rename_replaces_only_the_checked_entry),
+        cmocka_unit_test(test_remove_spares_a_locked_file),
+        cmocka_unit_test(test_holder_removes_and_unlocks_in_one_step),
+        cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),
+        cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
