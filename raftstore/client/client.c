@@ -92,6 +92,7 @@ size_t client_put_field(uint8_t *p, unsigned field, uint64_t value)
 void client_add_command(struct buf *out,
                         uint64_t id,
                         struct bytes body,
+                        struct bytes conditions,
                         uint64_t session_id,
                         uint64_t seq,
                         uint64_t ack_seq,
@@ -103,10 +104,11 @@ void client_add_command(struct buf *out,
     n_tail += client_put_field(tail + n_tail, 5, ack_seq);
     size_t n_head = client_put_field(head, 1, id);
     head[n_head++] = 3 << 3 | 2; /* ClientFrame.command, length-delimited. */
-    n_head += client_put_varint(head + n_head, body.size + n_tail);
+    n_head += client_put_varint(head + n_head, body.size + conditions.size + n_tail);
     size_t mark = frame_begin(out);
     buf_add(out, head, n_head);
     buf_add(out, body.data, body.size);
+    buf_add(out, conditions.data, conditions.size);
     buf_add(out, tail, n_tail);
     buf_add(out, trace.data, trace.size);
     frame_end(out, mark);

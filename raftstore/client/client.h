@@ -95,6 +95,9 @@ struct client_config {
      * If the command is canceled or times out, the caller must close the client, because the
      * session may hold the locks. */
     bool open_with_acquire;
+    /* Let no command overtake an earlier change to a file or directory, and revoke a change that
+     * times out (change.c). */
+    bool orders_changes;
     bool renewals_touch; /* Automatic lease renewals update the modification time. */
     bool events_session; /* Subscribe to the events of this client's session. */
     /* NULL-terminated list of path prefixes to subscribe to, or NULL. client_watch() replaces it.
@@ -154,8 +157,12 @@ struct client_result {
     /* 0: `result` is valid. -ETIMEDOUT: the outcome is unknown; the library releases an acquire
      * that is granted later. -ECANCELED: the client was closed. -EINVAL: malformed command. -EPERM:
      * not authorized. -EBUSY: not executed because of overload, and the retry budget is exhausted.
-     */
+     * -EAGAIN: not executed because of client_revoke_changes(). */
     int status;
+    /* After a failure or the end of the session: an attempt may nevertheless have been executed. */
+    bool may_have_run;
+    /* The session has ended before its deadline, as when the cluster was restored from a backup. */
+    bool ended_early;
     const char *text;         /* The cluster's error message, or "". Valid during the callback. */
     const Hf__Result *result; /* Valid during the callback. Its code is an enum lock_code. */
     /* Local CLOCK_BOOTTIME until which the lock is safe to use, converted from result.deadline_ns;
@@ -183,6 +190,17 @@ int client_command(struct client *c,
                    void *arg,
                    uint64_t *ret_handle);
 
+/* Send a command as client_command() does.  If the previous process left a change with the same op
+ * and `call_id` pending, take over that one, even if the caller now addresses its target differently.
+ * @call_id: identifies the caller's operation across restarts; 0 = none. */
+int client_command_for_call(struct client *c,
+                            uint64_t call_id,
+                            const Hf__Command *command,
+                            uint64_t timeout_ms,
+                            client_result_cb cb,
+                            void *arg,
+                            uint64_t *ret_handle);
+
 /* Send a command as client_command() does, and record it in a trace.  The command's span is the
  * parent of the nodes' spans.
  * @trace: copied; NULL = config.trace. */
@@ -203,6 +221,10 @@ int client_upkeep(struct client *c,
                   client_result_cb cb,
                   void *arg,
                   uint64_t *ret_handle);
+
+/* Stop all pending changes (client_config.orders_changes).  Each fails with -EAGAIN if it has
+ * certainly not run, and otherwise with -ETIMEDOUT.  None takes effect after a later command. */
+void client_revoke_changes(struct client *c);
 
 /* Cancel a command that may be waiting. Its callback still runs once, with LOCK_CANCELED or with an
  * outcome that came first; the caller must release a grant that wins the race. Handles of completed

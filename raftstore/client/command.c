@@ -29,7 +29,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define FRAME_EXTRA_BYTES 80u /* Maximum framing overhead of a command. */
+#define FRAME_EXTRA_BYTES 104u /* Maximum framing overhead of a command. */
 /* Once this many later commands have been sent, acknowledge the sequence number of a command that
  * still waits for a lock, so that the cluster can discard the cached results of the later ones. */
 #define PARK_WINDOW 1024u
@@ -134,6 +134,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         .names_bytes = size - bare_size,
     };
     memcpy(k->body, c->packed.data, size);
+    change_init(c, k, command);
     k->level = level_of_command(bytes_of(k->body, bare_size));
     return k;
 }
@@ -156,6 +157,8 @@ void commands_enroll(struct client *c, struct command *k)
 void command_assign(struct client *c, struct command *k)
 {
     TAILQ_INSERT_TAIL(k->parked ? &c->commands.parked : &c->commands.assigned, k, link);
+    if (k->is_change)
+        TAILQ_INSERT_TAIL(&c->commands.changes, k, change_link);
     if (k->waits)
         HASH_ADD(hh_seq, c->commands.by_seq, seq, sizeof k->seq, k);
 }
@@ -179,9 +182,12 @@ void command_unassign(struct client *c, struct command *k)
         TAILQ_REMOVE(&c->commands.parked, k, link);
     else
         TAILQ_REMOVE(&c->commands.assigned, k, link);
+    if (k->is_change)
+        TAILQ_REMOVE(&c->commands.changes, k, change_link);
     if (k->waits)
         HASH_DELETE(hh_seq, c->commands.by_seq, k);
-    k->parked = k->cancel_sent = k->no_session = k->polling = false;
+    k->parked = k->cancel_sent = k->no_session = k->polling = k->is_early = false;
+    k->n_no_session = 0;
     k->seq = 0;
 }
 
@@ -219,8 +225,16 @@ static void remove_command(struct client *c, struct command *k)
 void command_finish_with(
     struct client *c, struct command *k, int status, const Hf__Result *r, const char *text)
 {
-    struct client_result out = {
-        .status = status, .text = text, .result = r, .sent_boot_ns = k->sent_boot_ns};
+    if (k->revoked_status != 0) {
+        status = k->revoked_status;
+        r = NULL;
+    }
+    struct client_result out = {.status = status,
+                                .text = text,
+                                .result = r,
+                                .sent_boot_ns = k->sent_boot_ns,
+                                .may_have_run = command_may_have_run(k),
+                                .ended_early = c->session.ending_id != 0 && c->session.ends_early};
     if (r != NULL && r->deadline_ns != 0) {
         struct deadline_pair own = {k->sent_boot_ns, r->stamp_ns};
         uint64_t by_own = deadline_boot_ns(&own, r->deadline_ns);
@@ -341,6 +355,7 @@ void commands_on_session_kept(struct client *c)
         retry_budget_charge(&c->budget, now);
         command_send(c, k, now);
     }
+    commands_pump(c);
 }
 
 void commands_fail_all(struct client *c)
@@ -358,5 +373,6 @@ void commands_init(struct client *c)
 {
     send_queue_init(c);
     TAILQ_INIT(&c->commands.assigned);
+    TAILQ_INIT(&c->commands.changes);
     TAILQ_INIT(&c->commands.parked);
 }

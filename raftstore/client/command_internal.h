@@ -17,6 +17,29 @@ static inline bool counts_on_wire(const struct command *k)
     return k->state == COMMAND_SENT || k->state == COMMAND_PAUSED;
 }
 
+/* Return true unless every attempt of the command is known to have had no effect. */
+static inline bool command_may_have_run(const struct command *k)
+{
+    return k->n_unresolved > k->n_no_session || k->state == COMMAND_QUEUED;
+}
+
+/* ---- change.c ---- */
+
+#define CHANGE_CONDITIONS_BYTES_MAX 24u
+
+/* Classify a new command. */
+void change_init(struct client *c, struct command *k, const Hf__Command *command);
+
+/* Pack the preconditions of the command's next attempt.  Return: their size. */
+size_t change_pack_conditions(const struct client *c, const struct command *k, uint8_t *out);
+
+/* Resend, in order, the commands that were early, up to the next pending change. */
+void changes_resend_early(struct client *c);
+
+/* Replace a change with a command that has no effect.
+ * @status: what the caller gets if the change has certainly not run; otherwise it gets -ETIMEDOUT. */
+void change_revoke(struct client *c, struct command *k, int status);
+
 /* ---- command.c ---- */
 
 /* Add a command that has a sequence number to its list and, if it may wait, to the table that looks
@@ -43,6 +66,10 @@ void command_poll(struct client *c, struct command *k, uint64_t now);
  * command whose result no caller awaits, or the occasional resend of a command that waits for a
  * lock. */
 bool command_is_exempt(const struct command *k);
+
+/* Fail a command for its caller.  If the cluster may still grant it a lock, shorten a lease or apply
+ * a change, the client keeps tracking it without a callback until its outcome is known. */
+void command_give_up(struct client *c, struct command *k, int status);
 
 /* Postpone a retry that the budget denied. */
 void command_retry_later(struct client *c, struct command *k);

@@ -85,6 +85,16 @@ static void on_final(struct client *c, struct command *k, const Hf__Result *r)
     commands_pump(c);
 }
 
+/* Schedule a retry after an attempt that certainly had no effect. */
+static void on_not_done(struct client *c, struct command *k, uint64_t again_ms)
+{
+    if (k->n_unresolved > 0)
+        k->n_unresolved--;
+    if (k->state != COMMAND_QUEUED)
+        commands_set_state(c, k, COMMAND_PAUSED);
+    command_set_timer(c, k, client_after_ms(c, again_ms));
+}
+
 bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
 {
     struct command *k = commands_find(c, id);
@@ -93,10 +103,16 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
     if (k->seq == 0 || k->state == COMMAND_ANSWERED)
         return true; /* Ignore a stale or duplicate response. */
     deadline_learn(&c->pair, k->sent_boot_ns, r->stamp_ns);
+    commands_learn_index(c, r->index);
     if (r->code == WIRE_CODE_QUEUED) {
         on_queued(c, k);
+    } else if (r->code == WIRE_CODE_EARLY) {
+        on_not_done(c, k, RETRY_TIMEOUT_MS);
+        k->is_early = c->commands.has_early = k->state != COMMAND_QUEUED;
+        commands_pump(c);
     } else if (r->code == WIRE_CODE_NO_SESSION && k->session_id == c->session.id) {
         k->no_session = true;
+        k->n_no_session++;
         if (k->state != COMMAND_QUEUED)
             commands_set_state(c, k, COMMAND_PAUSED);
         /* The keepalive's result leads to commands_on_session_kept() or
@@ -117,6 +133,8 @@ void commands_on_event(struct client *c, const Hf__Event *e)
 {
     struct command *k = NULL;
     bool granted = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_CONVERTED;
+    if (e->session_id == c->session.id)
+        commands_learn_index(c, e->index);
     if (e->seq == 0 || e->session_id != c->session.id || e->session_id == 0 ||
         (!granted && e->type != WIRE_EFFECT_REFUSED) || !e->waited)
         return;
@@ -143,16 +161,6 @@ void commands_on_event(struct client *c, const Hf__Event *e)
     on_final(c, k, &r);
 }
 
-/* Schedule a retry after an attempt that certainly had no effect. */
-static void on_not_done(struct client *c, struct command *k, uint64_t again_ms)
-{
-    if (k->n_unresolved > 0)
-        k->n_unresolved--;
-    if (k->state != COMMAND_QUEUED)
-        commands_set_state(c, k, COMMAND_PAUSED);
-    command_set_timer(c, k, client_after_ms(c, again_ms));
-}
-
 /* Handle an overload response. If the retry budget is exhausted and no attempt can have taken
  * effect, fail immediately: a later attempt would probably be rejected too. */
 static void on_busy(struct client *c, struct command *k)
@@ -171,6 +179,19 @@ static void on_busy(struct client *c, struct command *k)
     }
 }
 
+/* Handle an attempt that a retry would not help.  An earlier attempt of a change may still run. */
+static void on_rejected(struct client *c, struct command *k, int status, const char *text)
+{
+    if (k->n_unresolved > 0)
+        k->n_unresolved--;
+    if (k->is_change && k->op != WIRE_OP_CANCEL && command_may_have_run(k)) {
+        command_give_up(c, k, status);
+        return;
+    }
+    command_finish_with(c, k, status, NULL, text != NULL ? text : "");
+    commands_pump(c);
+}
+
 bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, const Hf__Failure *f)
 {
     struct command *k = commands_find(c, id);
@@ -181,17 +202,14 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
     k->was_busy = f->code == HF__FAILURE__CODE__BUSY;
     switch (f->code) {
     case HF__FAILURE__CODE__BAD_REQUEST:
-        command_finish(c, k, -EINVAL, NULL);
-        commands_pump(c);
+        on_rejected(c, k, -EINVAL, "");
         break;
     case HF__FAILURE__CODE__DENIED:
     case HF__FAILURE__CODE__REFUSED:
-        command_finish_with(c, k, -EPERM, NULL, f->text != NULL ? f->text : "");
-        commands_pump(c);
+        on_rejected(c, k, -EPERM, f->text);
         break;
     case HF__FAILURE__CODE__VERSION:
-        command_finish_with(c, k, -EOPNOTSUPP, NULL, f->text != NULL ? f->text : "");
-        commands_pump(c);
+        on_rejected(c, k, -EOPNOTSUPP, f->text);
         break;
     case HF__FAILURE__CODE__NOT_LEADER:
     case HF__FAILURE__CODE__SHUTTING_DOWN:

@@ -59,8 +59,11 @@ void command_send(struct client *c, struct command *k, uint64_t now)
     k->last_boot_ns = now;
     k->serial = p->serial;
     k->n_unresolved++;
-    client_add_command(client_conn_out(p->conn), k->id, body_for(p, k), k->session_id, k->seq,
-                       commands_ack_seq(c), client_trace_packed(k->trace));
+    k->is_early = false;
+    uint8_t conditions[CHANGE_CONDITIONS_BYTES_MAX];
+    client_add_command(client_conn_out(p->conn), k->id, body_for(p, k),
+                       bytes_of(conditions, change_pack_conditions(c, k, conditions)),
+                       k->session_id, k->seq, commands_ack_seq(c), client_trace_packed(k->trace));
     client_trace_sent(k->trace, p);
     if (k->state != COMMAND_QUEUED) {
         commands_set_state(c, k, COMMAND_SENT);
@@ -91,6 +94,7 @@ void command_poll(struct client *c, struct command *k, uint64_t now)
 
 void commands_pump(struct client *c)
 {
+    changes_resend_early(c);
     if (c->commands.n_unsent > 0)
         send_queue_pump(c, now_boot(c));
 }
@@ -172,16 +176,17 @@ void commands_on_gap(struct client *c)
 
 /* ---- Timeouts ---- */
 
-/* Fail a command whose timeout has expired.  If the cluster may still grant it a lock or shorten a
- * lease with it, the client keeps tracking it without a callback until its outcome is known. */
-static void time_out(struct client *c, struct command *k)
+void command_give_up(struct client *c, struct command *k, int status)
 {
-    bool undone = k->was_busy && k->n_unresolved == 0;
-    struct client_result out = {
-        .status = undone ? -EBUSY : -ETIMEDOUT, .text = "", .sent_boot_ns = k->sent_boot_ns};
+    if (k->is_change)
+        change_revoke(c, k, status);
+    struct client_result out = {.status = k->revoked_status != 0 ? k->revoked_status : status,
+                                .text = "",
+                                .sent_boot_ns = k->sent_boot_ns,
+                                .may_have_run = command_may_have_run(k)};
     client_result_cb cb = k->cb;
-    if ((!command_makes_hold(k) && !k->shortens) || k->n_unresolved == 0) {
-        command_finish(c, k, out.status, NULL);
+    if ((!command_makes_hold(k) && !k->shortens && !k->is_change) || k->n_unresolved == 0) {
+        command_finish(c, k, status, NULL);
         commands_pump(c);
         return;
     }
@@ -189,9 +194,11 @@ static void time_out(struct client *c, struct command *k)
     client_trace_end(k->trace, out.status, NULL);
     k->cb = NULL;
     k->orphan = true;
-    commands_bar_owner(c, k);
+    if (!k->is_change)
+        commands_bar_owner(c, k);
     client_record_command(c, k);
-    command_set_timer(c, k, client_after_ms(c, RETRY_TIMEOUT_MS));
+    /* Later commands wait for a revoked change, so its replacement is sent immediately. */
+    command_set_timer(c, k, client_after_ms(c, k->is_change ? 0 : RETRY_TIMEOUT_MS));
     if (cb != NULL)
         cb(k->arg, &out);
 }
@@ -208,7 +215,7 @@ void command_on_timer(struct boot_timer *t)
                             "some nodes of the cluster are too old for this request; upgrade them");
         commands_pump(c);
     } else if (k->state != COMMAND_QUEUED && !k->orphan && now >= k->deadline_ns) {
-        time_out(c, k);
+        command_give_up(c, k, k->was_busy && k->n_unresolved == 0 ? -EBUSY : -ETIMEDOUT);
     } else if (k->seq != 0 && c->route.primary != NULL &&
                client_conn_backlog_bytes(c->route.primary->conn) < RETRY_BACKLOG_BYTES) {
         /* The connection has little unsent output, so a retry would not just queue behind the

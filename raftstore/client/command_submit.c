@@ -116,6 +116,20 @@ int client_command(struct client *c,
     return claim_or_submit(c, command, NULL, false, timeout_ms, cb, arg, ret_handle);
 }
 
+int client_command_for_call(struct client *c,
+                            uint64_t call_id,
+                            const Hf__Command *command,
+                            uint64_t timeout_ms,
+                            client_result_cb cb,
+                            void *arg,
+                            uint64_t *ret_handle)
+{
+    c->commands.call_id = call_id;
+    int rv = client_command(c, command, timeout_ms, cb, arg, ret_handle);
+    c->commands.call_id = 0;
+    return rv;
+}
+
 int client_command_traced(struct client *c,
                           const Hf__Command *command,
                           const struct trace_context *trace,

@@ -184,7 +184,9 @@ struct client_session {
      * been notified yet. */
     bool over;
     uint64_t ending_id; /* Session whose end is being reported; otherwise 0. */
+    bool ends_early;    /* The deadline of `ending_id` has not passed. */
     bool jeopardy;
+    bool is_confirmed; /* The current leader has acknowledged the session. */
     /* Id of the newest session open, keepalive or close request that has no response yet; 0 =
      * none. */
     uint64_t frame_id;
@@ -257,11 +259,12 @@ enum command_state {
 };
 
 struct command {
-    TAILQ_ENTRY(command) link;     /* In a send queue, commands.assigned or commands.parked. */
-    TAILQ_ENTRY(command) key_link; /* In its send_queue_key while unsent. */
-    UT_hash_handle hh;             /* In commands.by_id. */
-    UT_hash_handle hh_seq;         /* In commands.by_seq, if the command may wait for a lock. */
-    uint64_t id;                   /* Handle and frame id. */
+    TAILQ_ENTRY(command) link;        /* In a send queue, commands.assigned or commands.parked. */
+    TAILQ_ENTRY(command) key_link;    /* In its send_queue_key while unsent. */
+    TAILQ_ENTRY(command) change_link; /* In commands.changes. */
+    UT_hash_handle hh;                /* In commands.by_id. */
+    UT_hash_handle hh_seq;            /* In commands.by_seq, if the command may wait for a lock. */
+    uint64_t id;                      /* Handle and frame id. */
     enum command_state state;
     uint8_t op;
     bool waits;       /* The command may wait for a lock (it has a wait_ms). */
@@ -298,8 +301,16 @@ struct command {
     /* Size of the user and program names at the end of `body`. They are optional, so they do not
      * count toward `level`. */
     size_t names_bytes;
-    bool was_busy; /* The last attempt was rejected for overload. */
-    bool paid;     /* The next retry is already charged to the retry budget. */
+    bool is_change; /* The command is kept in order and can be revoked (change.c). */
+    bool
+        is_early; /* The cluster rejected the last attempt, because an earlier change is missing. */
+    /* The change was revoked, and its caller gets this negative errno whatever the response. */
+    int revoked_status;
+    uint64_t known_index; /* For a change: commands.index_max when it was submitted. */
+    uint64_t call_id;     /* For a change: see client_command_for_call(). */
+    unsigned queue;       /* While unsent: the index in commands.queues. */
+    bool was_busy;        /* The last attempt was rejected for overload. */
+    bool paid;            /* The next retry is already charged to the retry budget. */
     enum client_class class;
     bool counted;           /* The latency is already recorded. */
     uint64_t session_id;    /* The session that `seq` belongs to. */
@@ -323,9 +334,10 @@ struct command {
     uint64_t match_hash;
     TAILQ_ENTRY(command) match_link; /* In a match_list if `matches` is set. */
     unsigned n_unresolved;           /* Sends with unknown outcome; 0 = certainly not executed. */
-    unsigned n_tries;                /* Consecutive retries; each doubles the backoff. */
-    struct boot_timer timer;         /* Fires at the deadline or the next retry. */
-    struct client_trace *trace;      /* Owned; NULL = none. */
+    unsigned n_no_session;      /* Those of them that found no session, and so had no effect. */
+    unsigned n_tries;           /* Consecutive retries; each doubles the backoff. */
+    struct boot_timer timer;    /* Fires at the deadline or the next retry. */
+    struct client_trace *trace; /* Owned; NULL = none. */
     client_result_cb cb;
     void *arg;
     struct client *client;
@@ -359,6 +371,11 @@ struct commands {
     /* The next send_queue_pump() sends commands that may wait for a lock before those that never
      * wait.  It alternates, so that neither class starves. */
     bool waits_next;
+    unsigned n_unsent_changes;
+    struct command_list changes;  /* The changes in `assigned`, in the same order. */
+    bool has_early;               /* A command may have `is_early` set. */
+    uint64_t index_max;           /* The highest log index in a result of the current session. */
+    uint64_t call_id;             /* Set during client_command_for_call(). */
     struct command_list assigned; /* Commands that have a sequence number, in that order. */
     /* Commands that have waited for a lock so long that their sequence numbers were acknowledged;
      * see command.c. */
@@ -475,6 +492,9 @@ void send_queue_init(struct client *c);
 void send_queue_add(struct client *c, struct command *k);
 void send_queue_add_front(struct client *c, struct command *k);
 void send_queue_remove(struct client *c, struct command *k);
+
+/* Record the log index of a result or event, which precedes every later change. */
+void commands_learn_index(struct client *c, uint64_t index);
 
 /* Return true if the command can be sent immediately without being queued. */
 bool send_queue_may_bypass(struct client *c, const struct command *k);
@@ -807,6 +827,7 @@ size_t client_put_field(uint8_t *p, unsigned field, uint64_t value);
 void client_add_command(struct buf *out,
                         uint64_t id,
                         struct bytes body,
+                        struct bytes conditions,
                         uint64_t session_id,
                         uint64_t seq,
                         uint64_t ack_seq,

@@ -29,6 +29,7 @@ client_logic_sources = files(
   'breaker.c',
   'bulkhead.c',
   'client.c',
+  'change.c',
   'command.c',
   'command_response.c',
   'command_send.c',

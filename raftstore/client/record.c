@@ -97,7 +97,7 @@ void client_record_command(struct client *c, struct command *k)
     }
     struct buf *packed = &c->packed;
     packed->size = 0;
-    uint8_t *p = buf_reserve(packed, k->body_bytes + 13 * FIELD_BYTES_MAX);
+    uint8_t *p = buf_reserve(packed, k->body_bytes + 15 * FIELD_BYTES_MAX);
     size_t n = 0;
     p[n++] = 1 << 3 | 2; /* Command.body, length-delimited. */
     n += client_put_varint(p + n, k->body_bytes);
@@ -115,6 +115,8 @@ void client_record_command(struct client *c, struct command *k)
     n += client_put_field(p + n, 11, k->orphan);
     n += client_put_field(p + n, 12, k->internal);
     n += client_put_field(p + n, 13, k->undo);
+    n += client_put_field(p + n, 14, k->known_index);
+    n += client_put_field(p + n, 15, k->call_id);
     records_put(c->config.records, &k->record, RECORD_COMMAND, bytes_of(p, n));
 }
 

@@ -98,13 +98,15 @@ static uint64_t match_key(const Hf__Command *command)
     return key != 0 || command->n_paths == 0 ? key : hash_bytes(pack_bytes(command->paths[0]));
 }
 
-/* Pack the fields that identify a command. mtime_ns and the user and program names are omitted,
- * because they can differ when the caller submits the same command again. */
+/* Pack the fields that identify a command. mtime_ns, the preconditions, and the user and program
+ * names are omitted, because they can differ when the caller submits the same command again. */
 static void pack_content(const Hf__Command *command, struct buf *out)
 {
     Hf__Command bare = *command;
     bare.session_id = bare.seq = bare.ack_seq = bare.mtime_ns = 0;
-    bare.user.len = bare.program.len = 0;
+    bare.user.len = bare.program.len = bare.held_by.len = 0;
+    bare.held_token = bare.entry_id = bare.entry2_id = 0;
+    bare.flags &= ~(WIRE_F_UNLOCKED | WIRE_F_UNLOCK | WIRE_F_TOUCH);
     pack_add(out, &bare.base);
 }
 
@@ -273,9 +275,11 @@ static void take_command(struct client *c, const struct found_command *found)
     k->orphan = m->orphan;
     k->internal = m->internal;
     k->undo = m->undo;
+    k->known_index = m->known_index;
+    k->call_id = m->call_id;
     k->unclaimed = !m->orphan && !m->internal;
     c->resume.n_unclaimed += k->unclaimed;
-    if (k->orphan || k->undo || must_come_first(k))
+    if ((k->orphan && !k->is_change) || k->undo || must_come_first(k))
         commands_bar_owner(c, k);
     if (k->waits && k->seq != 0)
         watch_want_session(c);
@@ -323,6 +327,8 @@ void resume_init(struct client *c)
     }
     if (position != NULL)
         c->commands.token_max = position->token_max;
+    /* Until the first result, assume that no break is known. */
+    c->commands.index_max = position != NULL && position->index != 0 ? position->index : 1;
     if (session != NULL) {
         take_session(c, session);
         take_subscription(c, subscription, position);
@@ -382,13 +388,27 @@ void resume_on_answer(struct client *c, struct command *k, uint64_t granted_toke
     boot_timer_stop(&c->timers, &k->timer);
 }
 
+/* Return the handle of the unclaimed change of the current call (client_command_for_call()), or 0. */
+static uint64_t match_call(const struct client *c, uint32_t op)
+{
+    const struct command *k;
+    if (c->resume.n_unclaimed == 0 || c->commands.call_id == 0)
+        return 0;
+    TAILQ_FOREACH(k, &c->commands.changes, change_link)
+    {
+        if (k->unclaimed && k->call_id == c->commands.call_id && k->op == op)
+            return k->id;
+    }
+    return 0;
+}
+
 uint64_t resume_match(struct client *c, const Hf__Command *command)
 {
     struct match_list *l = NULL;
     struct command *k, *next;
-    uint64_t key = match_key(command), handle = 0;
-    if (c->resume.matches == NULL)
-        return 0;
+    uint64_t key = match_key(command), handle = match_call(c, command->op);
+    if (handle != 0 || c->resume.matches == NULL)
+        return handle;
     HASH_FIND(hh, c->resume.matches, &key, sizeof key, l);
     if (l == NULL)
         return 0;

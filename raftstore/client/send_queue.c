@@ -54,33 +54,46 @@ static void key_remove(struct client *c, struct command *k)
 
 /* ---- Insertion and removal ---- */
 
-static struct command_list *queue_of(struct client *c, const struct command *k)
+/* @follows_change: an earlier change may be unsent.  The command then joins its queue, so that it
+ * gets a higher sequence number. */
+static unsigned queue_of(const struct command *k, bool follows_change)
 {
-    return &c->commands.queues[k->op == WIRE_OP_CANCEL ? SEND_QUEUE_CANCELS : (unsigned)k->class];
+    if (k->op == WIRE_OP_CANCEL && !k->is_change)
+        return SEND_QUEUE_CANCELS;
+    return follows_change && k->op != WIRE_OP_RENEW ? CLIENT_WRITE : (unsigned)k->class;
+}
+
+static struct command_list *enter(struct client *c, struct command *k, bool follows_change)
+{
+    k->queue = queue_of(k, follows_change);
+    c->commands.n_unsent++;
+    c->commands.n_unsent_changes += k->is_change;
+    return &c->commands.queues[k->queue];
 }
 
 void send_queue_add(struct client *c, struct command *k)
 {
-    TAILQ_INSERT_TAIL(queue_of(c, k), k, link);
+    struct command_list *queue = enter(c, k, c->commands.n_unsent_changes > 0);
+    TAILQ_INSERT_TAIL(queue, k, link);
     if (k->order_key != 0)
         TAILQ_INSERT_TAIL(&key_get(c, k->order_key)->list, k, key_link);
-    c->commands.n_unsent++;
 }
 
 void send_queue_add_front(struct client *c, struct command *k)
 {
-    TAILQ_INSERT_HEAD(queue_of(c, k), k, link);
+    struct command_list *queue = enter(c, k, !TAILQ_EMPTY(&c->commands.changes));
+    TAILQ_INSERT_HEAD(queue, k, link);
     if (k->order_key != 0)
         TAILQ_INSERT_HEAD(&key_get(c, k->order_key)->list, k, key_link);
-    c->commands.n_unsent++;
 }
 
 void send_queue_remove(struct client *c, struct command *k)
 {
-    TAILQ_REMOVE(queue_of(c, k), k, link);
+    TAILQ_REMOVE(&c->commands.queues[k->queue], k, link);
     if (k->order_key != 0)
         key_remove(c, k);
     c->commands.n_unsent--;
+    c->commands.n_unsent_changes -= k->is_change;
 }
 
 /* ---- Scheduling ---- */
@@ -108,12 +121,18 @@ static bool held_back(const struct client *c, const struct command *k)
 
 static bool can_send(const struct client *c)
 {
+    /* A change that is sent in a session that has already ended has an unknown outcome, and could
+     * not be sent again in the next one. */
+    if (c->config.orders_changes && !c->session.is_confirmed)
+        return false;
     return c->route.primary != NULL && c->session.state == SESSION_OPEN && !c->stopped;
 }
 
 bool send_queue_may_bypass(struct client *c, const struct command *k)
 {
-    return can_send(c) && TAILQ_EMPTY(queue_of(c, k)) && has_room(c, k) && !held_back(c, k) &&
+    return can_send(c) &&
+           TAILQ_EMPTY(&c->commands.queues[queue_of(k, c->commands.n_unsent_changes > 0)]) &&
+           has_room(c, k) && !held_back(c, k) &&
            (k->order_key == 0 || key_find(c, k->order_key) == NULL);
 }
 
@@ -122,8 +141,10 @@ static void pump(struct client *c, unsigned queue, uint64_t now)
     struct command *k, *next;
     for (k = TAILQ_FIRST(&c->commands.queues[queue]); k != NULL && has_room(c, k); k = next) {
         next = TAILQ_NEXT(k, link);
-        if (held_back(c, k) ||
-            (k->order_key != 0 && TAILQ_FIRST(&key_find(c, k->order_key)->list) != k))
+        bool is_behind = k->order_key != 0 && TAILQ_FIRST(&key_find(c, k->order_key)->list) != k;
+        if (is_behind && k->is_change)
+            return;
+        if (is_behind || held_back(c, k))
             continue;
         send_queue_remove(c, k);
         commands_start(c, k, now);

@@ -55,7 +55,7 @@ static void send_frame(struct client *c, const Hf__Command *command, uint64_t se
     s->frames[s->n_frames++ % SESSION_FRAMES] =
         (struct session_frame){s->frame_id, now, s->stamp_ns};
     client_add_command(client_conn_out(c->route.primary->conn), s->frame_id,
-                       bytes_of(body.data, body.size), s->id, seq,
+                       bytes_of(body.data, body.size), bytes_of(NULL, 0), s->id, seq,
                        ack_seq < seq ? ack_seq : (seq != 0 ? seq - 1 : 0), bytes_of(NULL, 0));
     buf_deinit(&body);
     route_expect(c);
@@ -212,6 +212,8 @@ static void acknowledge(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     struct deadline_pair own = {sent_ns, r->stamp_ns};
     uint64_t deadline = deadline_before_grace(deadline_boot_ns(&own, r->deadline_ns), s->grace_ms);
     deadline_learn(&c->pair, sent_ns, r->stamp_ns);
+    commands_learn_index(c, r->index);
+    s->is_confirmed = true;
     if (deadline > s->deadline_boot_ns)
         s->deadline_boot_ns = deadline;
     if (sent_ns > s->acked_boot_ns)
@@ -237,6 +239,7 @@ static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
     /* Discard the clock reference point: the new session may be on a different cluster with an
      * unrelated cluster time. */
     c->pair = (struct deadline_pair){0, 0};
+    c->commands.index_max = 0;
     acknowledge(c, sent_ns, r);
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
     watch_from(c);
@@ -360,6 +363,7 @@ void session_on_ended(struct client *c, uint64_t id)
     struct client_session *s = &c->session;
     if (id == 0 || id != s->id || s->state == SESSION_CLOSING)
         return;
+    s->ends_early = client_session_live(c);
     s->id = 0;
     s->ending_id = id;
     client_record_session(c);
@@ -380,6 +384,7 @@ void session_on_primary(struct client *c)
     struct client_session *s = &c->session;
     if (s->state == SESSION_OPENING)
         s->state = SESSION_NONE;
+    s->is_confirmed = false;
     if (is_releasing(c))
         send_close(c);
     if (s->ttl_ms == 0 || s->state == SESSION_CLOSING)

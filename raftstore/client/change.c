@@ -1,0 +1,138 @@
+/* Keeps a mount's changes in order, and stops those whose caller has given up.
+ *
+ * A change is a command that modifies a file or directory and cannot be undone.  With
+ * client_config.orders_changes:
+ *
+ * - Each command names the newest earlier change that has no result (Command.after_seq).  The
+ *   cluster rejects it as early until that change has run, and the client then sends it again.
+ *   No command therefore overtakes a change, and none waits unless the two were reordered.
+ * - A change that times out is revoked: a command without an effect replaces it under the same
+ *   sequence number.  The cluster runs only the one that it receives first, so after the response
+ *   no delayed copy of the change can take effect. */
+#include "raftstore/client/command_internal.h"
+
+#include "raftstore/wire/level.h"
+
+#include <assert.h>
+#include <errno.h>
+
+/* The packed replacement of a revoked change: a cancel that names no command. */
+static const uint8_t no_op[] = {1 << 3, WIRE_OP_CANCEL};
+
+static bool is_change(const Hf__Command *command)
+{
+    switch (command->op) {
+    case WIRE_OP_WRITE:
+    case WIRE_OP_REMOVE:
+    case WIRE_OP_RENAME:
+    case WIRE_OP_MKDIR:
+    case WIRE_OP_RMDIR:
+    case WIRE_OP_SETATTR:
+    case WIRE_OP_NOTE:
+        return true;
+    case WIRE_OP_LINK: /* A link of a lease is a grant, which orphan.c can undo. */
+        return (command->flags & WIRE_F_FILE) != 0;
+    case WIRE_OP_CANCEL: /* The replacement of a change that the previous process revoked. */
+        return command->cancel_seq == 0;
+    default:
+        return false;
+    }
+}
+
+void change_init(struct client *c, struct command *k, const Hf__Command *command)
+{
+    k->is_change = c->config.orders_changes && is_change(command);
+    k->known_index = k->is_change ? c->commands.index_max : 0;
+    k->call_id = k->is_change ? c->commands.call_id : 0;
+}
+
+void commands_learn_index(struct client *c, uint64_t index)
+{
+    if (index > c->commands.index_max)
+        c->commands.index_max = index;
+}
+
+/* ---- Order ---- */
+
+/* Renewals and cancels give up nothing, and must not wait for a change that the leader rejects. */
+static bool follows_changes(const struct command *k)
+{
+    return k->is_change || (k->op != WIRE_OP_RENEW && k->op != WIRE_OP_CANCEL);
+}
+
+/* Return the newest pending change with a lower sequence number than `k`, or NULL. */
+static const struct command *change_before(const struct client *c, const struct command *k)
+{
+    const struct command *before = k->is_change ? TAILQ_PREV(k, command_list, change_link)
+                                                : TAILQ_LAST(&c->commands.changes, command_list);
+    while (before != NULL && before->seq > k->seq)
+        before = TAILQ_PREV(before, command_list, change_link);
+    return before;
+}
+
+size_t change_pack_conditions(const struct client *c, const struct command *k, uint8_t *out)
+{
+    if (!c->config.orders_changes || !follows_changes(k) ||
+        client_level(c) < WIRE_LEVEL_PRECONDITIONS)
+        return 0;
+    const struct command *before = change_before(c, k);
+    const uint64_t values[] = {before != NULL ? before->seq : 0, k->known_index};
+    size_t n = 0;
+    for (unsigned i = 0; i < 2; i++) { /* Command.after_seq and Command.known_index. */
+        if (values[i] == 0)
+            continue;
+        n += client_put_varint(out + n, (51u + i) << 3);
+        n += client_put_varint(out + n, values[i]);
+    }
+    return n;
+}
+
+void changes_resend_early(struct client *c)
+{
+    struct command *k;
+    if (!c->commands.has_early || c->route.primary == NULL)
+        return; /* commands_on_primary() resends every command. */
+    TAILQ_FOREACH(k, &c->commands.assigned, link)
+    {
+        if (k->is_early)
+            command_send(c, k, now_boot(c));
+        else if (k->is_change)
+            return; /* Until it has its result, the later commands may be early again. */
+    }
+    c->commands.has_early = false;
+}
+
+/* ---- Revocation ---- */
+
+void change_revoke(struct client *c, struct command *k, int status)
+{
+    if (k->op == WIRE_OP_CANCEL)
+        return;
+    assert(k->is_change && k->body_bytes >= sizeof no_op);
+    k->revoked_status = command_may_have_run(k) ? -ETIMEDOUT : status;
+    k->op = WIRE_OP_CANCEL;
+    k->level = 0;
+    k->known_index = 0;
+    k->names_bytes = 0;
+    k->body_bytes = sizeof no_op;
+    memcpy(k->body, no_op, sizeof no_op);
+    client_record_command(c, k);
+}
+
+static void revoke_now(struct client *c, struct command *k)
+{
+    if (!k->is_change || k->op == WIRE_OP_CANCEL || k->state == COMMAND_ANSWERED)
+        return;
+    change_revoke(c, k, -EAGAIN);
+    k->deadline_ns = 0; /* The timer runs the callback. */
+    command_set_timer(c, k, 0);
+}
+
+void client_revoke_changes(struct client *c)
+{
+    struct command *k, *next;
+    HASH_ITER(hh, c->commands.by_id, k, next)
+    {
+        revoke_now(c, k);
+    }
+}
