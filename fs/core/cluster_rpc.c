@@ -9,14 +9,23 @@
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
+/* How long an interrupted request for a lease waits for its result.  A later grant is released, but
+ * until then the caller's retry finds the name taken. */
+#define ACQUIRE_INTERRUPT_MS 1000u
+
 struct cluster_command {
     struct fs *fs;
+    struct fuse_request *request; /* NULL for a command in the background. */
+    uint32_t op;
+    bool grants_lease;      /* The command can be undone, by releasing that lease. */
     struct buf packed;      /* The serialized command, for retries. */
     uint64_t until_mono_ns; /* Deadline; UINT64_MAX: none. */
+    uint64_t n_losses;      /* fs.n_losses when the operation began. */
     unsigned n_tries;
     bool canceled;
     uint64_t handle; /* For client_cancel(). */
@@ -34,70 +43,151 @@ static uint64_t remaining_ms(const struct cluster_command *c)
     return now < c->until_mono_ns ? (c->until_mono_ns - now) / NS_PER_MS + 1 : 1;
 }
 
-static int send_command(struct cluster_command *c, const Hf__Command *command)
+/* Return true if the command changes a file or directory, as opposed to a hold. */
+static bool is_change(uint32_t op)
 {
-    c->n_tries++;
-    return client_command(c->fs->client, command, remaining_ms(c), on_result, c, &c->handle);
+    return op != WIRE_OP_ACQUIRE && op != WIRE_OP_RENEW && op != WIRE_OP_RELEASE;
 }
 
-/* Retry a command unless it was canceled.  Return: true if it was sent. */
-static bool retry(struct cluster_command *c)
+static int send_command(struct cluster_command *c, const Hf__Command *command)
 {
-    if (c->canceled)
-        return false;
+    /* The caller may have begun the change under a lock that another host now holds. */
+    if (is_change(c->op) && c->n_losses != c->fs->n_losses)
+        return -EAGAIN;
+    c->n_tries++;
+    uint64_t call_id = c->request != NULL ? c->request->unique : 0;
+    return client_command_for_call(c->fs->client, call_id, command, remaining_ms(c), on_result, c,
+                                   &c->handle);
+}
+
+static void ignore_result(void *arg, const struct client_result *r)
+{
+    (void)arg;
+    (void)r;
+}
+
+/* Release the lease that an acquire with an unknown outcome may have got.  Its owner is unique. */
+static void release_by_owner(struct fs *fs, const Hf__Command *acquire)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    command.op = WIRE_OP_RELEASE;
+    command.paths = acquire->paths;
+    command.n_paths = 1;
+    command.parent_id = acquire->parent_id;
+    command.owner = acquire->owner;
+    /* After a failure, the lease expires at its deadline. */
+    (void)cluster_command(fs, &command, CLIENT_NO_TIMEOUT, ignore_result, NULL);
+}
+
+/* Handle the end of a command's session.
+ * Return: 0 if the command was sent again; otherwise the status with which it fails. */
+static int on_session_ended(struct cluster_command *c, const struct client_result *r)
+{
+    /* A second renewal or release is harmless.  But if the response to a release may have been lost
+     * until the session expired, a second one would tell its caller that the lease was lost. */
+    bool is_repeatable = c->op == WIRE_OP_RENEW ||
+                         (c->op == WIRE_OP_RELEASE && (c->request == NULL || r->ended_early));
     Hf__Command *command = hf__command__unpack(NULL, c->packed.size, c->packed.data);
-    if (command == NULL)
-        return false;
-    int r = send_command(c, command);
+    int status = -EAGAIN;
+    assert(command != NULL); /* This module packed it. */
+    if ((!r->may_have_run || is_repeatable) && !c->canceled &&
+        client_should_retry(r->result->code, c->n_tries))
+        status = send_command(c, command);
+    if (status != 0 && r->may_have_run)
+        status = -ETIMEDOUT;
+    if (status == -ETIMEDOUT && c->op == WIRE_OP_ACQUIRE)
+        release_by_owner(c->fs, command);
     hf__command__free_unpacked(command, NULL);
-    return r == 0;
+    return status;
 }
 
 static void on_result(void *arg, const struct client_result *r)
 {
     struct cluster_command *c = arg;
-    if (r->status == 0 && client_should_retry(r->result->code, c->n_tries) && retry(c))
-        return;
-    quota_log(c->fs, r);
+    struct client_result result = *r;
+    if (r->status == 0 && client_is_session_loss(r->result->code)) {
+        result.status = on_session_ended(c, r);
+        result.result = NULL;
+        if (result.status == 0)
+            return;
+    } else if (r->status != 0 && r->may_have_run) {
+        result.status = -ETIMEDOUT;
+    }
+    if (c->request != NULL) {
+        c->request->command = NULL;
+        c->request->try_cancel = NULL;
+        if (result.status != 0 || r->result->code != WIRE_CODE_OK)
+            fuse_request_uncommit(c->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
+    }
+    quota_log(c->fs, &result);
     client_result_cb cb = c->cb;
     void *cb_arg = c->arg;
     buf_deinit(&c->packed);
     free(c);
-    cb(cb_arg, r);
+    cb(cb_arg, &result);
 }
 
-int cluster_command(struct fs *fs,
-                    const Hf__Command *command,
-                    uint64_t timeout_ms,
-                    client_result_cb cb,
-                    void *arg,
-                    struct cluster_command **ret_command)
+/* Send the first attempt.  Return: 0, or a positive errno after freeing `c`. */
+static int start(struct cluster_command *c, const Hf__Command *command)
 {
-    if (fs->failed)
-        return EIO;
-    struct cluster_command *c = xcalloc(1, sizeof *c);
-    c->fs = fs;
-    c->cb = cb;
-    c->arg = arg;
-    c->until_mono_ns = timeout_ms == CLIENT_NO_TIMEOUT
-                           ? UINT64_MAX
-                           : clock_mono_ns(clock_system()) + timeout_ms * NS_PER_MS;
+    c->op = command->op;
+    c->grants_lease =
+        c->op == WIRE_OP_ACQUIRE || (c->op == WIRE_OP_LINK && (command->flags & WIRE_F_FILE) == 0);
     pack_add(&c->packed, &command->base);
-    int r = send_command(c, command);
+    int r = c->fs->failed ? -EIO : send_command(c, command);
     if (r < 0) {
         buf_deinit(&c->packed);
         free(c);
-        return errno_of_status(r);
     }
-    if (ret_command != NULL)
-        *ret_command = c;
-    return 0;
+    return errno_of_status(r);
 }
 
-void cluster_command_cancel(struct cluster_command *c)
+static void try_cancel(struct fuse_request *request)
 {
+    struct cluster_command *c = request->command;
+    if (c->op == WIRE_OP_RELEASE)
+        return; /* The mount has already given up the lock. */
     c->canceled = true;
     client_cancel(c->fs->client, c->handle);
+    if (c->grants_lease)
+        fuse_request_uncommit(request, ACQUIRE_INTERRUPT_MS);
+}
+
+int cluster_request(struct fuse_request *request,
+                    const Hf__Command *command,
+                    client_result_cb cb,
+                    void *arg)
+{
+    struct fs *fs = request->fs;
+    if (!fuse_request_waiting(request))
+        return EINTR;
+    /* The previous daemon may have run this command in a session that no longer has its result. */
+    if (fs->pending_commands != NULL && fs->lost_pending_commands && is_change(command->op))
+        return ETIMEDOUT;
+    struct cluster_command *c = xmalloc(sizeof *c);
+    *c = (struct cluster_command){.fs = fs,
+                                  .request = request,
+                                  .until_mono_ns = request->until_mono_ns,
+                                  .n_losses = request->n_losses,
+                                  .cb = cb,
+                                  .arg = arg};
+    int error = start(c, command);
+    if (error == 0) {
+        request->command = c;
+        fuse_request_commit(request, try_cancel);
+    }
+    return error;
+}
+
+int cluster_command(
+    struct fs *fs, const Hf__Command *command, uint64_t timeout_ms, client_result_cb cb, void *arg)
+{
+    struct cluster_command *c = xmalloc(sizeof *c);
+    *c = (struct cluster_command){
+        .fs = fs, .until_mono_ns = UINT64_MAX, .n_losses = fs->n_losses, .cb = cb, .arg = arg};
+    if (timeout_ms != CLIENT_NO_TIMEOUT)
+        c->until_mono_ns = clock_mono_ns(clock_system()) + timeout_ms * NS_PER_MS;
+    return start(c, command);
 }
 
 struct release {
@@ -139,7 +229,7 @@ static void release_hold(struct fs *fs, const char *path, uint64_t token, uint32
     command.token = token;
     /* Find the hold by its token, because a rename in flight may change its path. */
     command.flags = flags | WIRE_F_ANYWHERE;
-    int error = cluster_command(fs, &command, CLIENT_NO_TIMEOUT, on_released, release, NULL);
+    int error = cluster_command(fs, &command, CLIENT_NO_TIMEOUT, on_released, release);
     if (error != 0) {
         LOG_WARN("cannot send the release of a lease; it stays held until it expires",
                  "path=%s error=%d", log_quote(bytes_str(path)), error);
@@ -163,17 +253,19 @@ void cluster_leave(struct fs *fs, const char *path, uint64_t token)
     release_hold(fs, path, token, WIRE_F_LEAVE);
 }
 
+enum show_detail { SHOW_BRIEF, SHOW_TEXT, SHOW_WAITERS };
+
 static int show(const struct fuse_request *request,
                 const struct target *target,
-                bool with_text,
+                enum show_detail detail,
                 client_reply_cb cb,
                 void *arg)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     target_query(request->fs, target, &query);
-    query.brief = true;
-    query.with_text = with_text;
+    query.brief = detail != SHOW_WAITERS;
+    query.with_text = detail == SHOW_TEXT;
     if (request->fs->failed)
         return EIO;
     int r =
@@ -186,7 +278,7 @@ int cluster_show(const struct fuse_request *request,
                  client_reply_cb cb,
                  void *arg)
 {
-    return show(request, target, false, cb, arg);
+    return show(request, target, SHOW_BRIEF, cb, arg);
 }
 
 int cluster_show_text(const struct fuse_request *request,
@@ -194,7 +286,15 @@ int cluster_show_text(const struct fuse_request *request,
                       client_reply_cb cb,
                       void *arg)
 {
-    return show(request, target, true, cb, arg);
+    return show(request, target, SHOW_TEXT, cb, arg);
+}
+
+int cluster_show_waiters(const struct fuse_request *request,
+                         const struct target *target,
+                         client_reply_cb cb,
+                         void *arg)
+{
+    return show(request, target, SHOW_WAITERS, cb, arg);
 }
 
 bool cluster_event_is_of_file(const Hf__Event *e)

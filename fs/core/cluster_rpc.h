@@ -1,5 +1,8 @@
-/* Sends the mount's commands and path queries to the cluster.  A command is retried if its session
- * ends before it is applied. */
+/* Sends the mount's commands and path queries to the cluster.
+ *
+ * A command whose session ends is sent again in the next session only if it has certainly not run,
+ * or if running it twice is harmless.  Otherwise it fails with -ETIMEDOUT, the only status that
+ * leaves the outcome open. */
 #ifndef HOLDFAST_FS_CORE_CLUSTER_RPC_H
 #define HOLDFAST_FS_CORE_CLUSTER_RPC_H
 
@@ -9,20 +12,20 @@
 struct cluster_command;
 struct fuse_request;
 
-/* Send a command.  `cb` is called exactly once, with the final result.
+/* Send the command of a FUSE request, which from then on waits for the result or its timeout.  A
+ * signal only cancels a command that has certainly not run, with WIRE_CODE_CANCELED.  `cb` is called
+ * exactly once, and `request` must stay valid until then.
  *
  * @command: copied.
- * @ret_command: for cluster_command_cancel(); valid until `cb` is called.  May be NULL.
  * Return: 0, or a positive errno if nothing was sent, in which case `cb` is not called. */
-int cluster_command(struct fs *fs,
+int cluster_request(struct fuse_request *request,
                     const Hf__Command *command,
-                    uint64_t timeout_ms,
                     client_result_cb cb,
-                    void *arg,
-                    struct cluster_command **ret_command);
+                    void *arg);
 
-/* Try to cancel a command.  Its callback is still called. */
-void cluster_command_cancel(struct cluster_command *c);
+/* Send a command for which no FUSE request waits.  Return: as cluster_request(). */
+int cluster_command(
+    struct fs *fs, const Hf__Command *command, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
 /* Release the hold with this token in the background, retrying until the cluster responds. */
 void cluster_release(struct fs *fs, const char *path, uint64_t token);
@@ -46,6 +49,12 @@ int cluster_show_text(const struct fuse_request *request,
                       const struct target *target,
                       client_reply_cb cb,
                       void *arg);
+
+/* Look up a target as cluster_show() does, including the waiters for its lock. */
+int cluster_show_waiters(const struct fuse_request *request,
+                         const struct target *target,
+                         client_reply_cb cb,
+                         void *arg);
 
 /* cluster_event_is_of_file() returns whether an event reports a change to a small file.
  * cluster_did_to_file() returns whether this mount made that change. */

@@ -5,8 +5,7 @@
 #include <errno.h>
 
 /* Rows: enum wire_code.  Columns: enum errno_context.  A 0 marks a code that the operation cannot
- * return.  NO_SESSION and SESSION_ENDED mean that the session ended on every attempt and the
- * command had no effect. */
+ * return. */
 /* clang-format off */
 static const int table[][ERRNO_CONTEXTS] = {
     /*                           ACQUIRE  CHANGE   RELEASE    HANDLE   TOKEN    MKDIR    RMDIR      DIRECTORY  LOCK     RENAME   LINK     FILE */
@@ -24,8 +23,6 @@ static const int table[][ERRNO_CONTEXTS] = {
     [WIRE_CODE_NOT_EMPTY] =     {0,       0,       ENOTEMPTY, 0,       0,       0,       ENOTEMPTY, 0,       0,       ENOTEMPTY, 0,     ENOTEMPTY},
     [WIRE_CODE_NO_PARENT] =     {ENOENT,  ENOENT,  ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT,    ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT},
     [WIRE_CODE_TOO_BIG]       = {0,       0,       0,       0,      0,       0,       0,         0,       0,       0,       0,       EFBIG},
-    [WIRE_CODE_NO_SESSION] =    {EAGAIN,  EAGAIN,  EAGAIN,    EAGAIN,  EAGAIN,  EAGAIN,  EAGAIN,    EAGAIN,    ENOLCK,  EAGAIN,  EAGAIN,  EAGAIN},
-    [WIRE_CODE_SESSION_ENDED] = {EAGAIN,  EAGAIN,  EAGAIN,    EAGAIN,  EAGAIN,  EAGAIN,  EAGAIN,    EAGAIN,    ENOLCK,  EAGAIN,  EAGAIN,  EAGAIN},
 };
 /* clang-format on */
 
@@ -33,6 +30,10 @@ int errno_of_code(enum errno_context context, uint32_t code)
 {
     if (code == WIRE_CODE_OK)
         return 0;
+    if (code == WIRE_CODE_CANCELED)
+        return EINTR;
+    if (code == WIRE_CODE_BROKEN) /* The kernel would retry the call after ESTALE. */
+        return EAGAIN;
     if (code >= sizeof table / sizeof table[0] || table[code][context] == 0)
         return EIO;
     return table[code][context];
@@ -47,6 +48,8 @@ int errno_of_status(int status)
         return ETIMEDOUT;
     case -EBUSY: /* The cluster was overloaded until the deadline. */
         return EBUSY;
+    case -EAGAIN: /* The session or one of its locks was lost. */
+        return EAGAIN;
     case -EPERM:  /* The access policy denied a command. */
     case -EACCES: /* The access policy denied a query. */
         return EACCES;

@@ -66,6 +66,11 @@ struct current_request {
     uint64_t unique;      /* The kernel's request ID. */
     uint64_t poll_number; /* For POLL: the kernel's number for the polled file. */
     bool is_deferred;     /* A handler will reply later (fuse_request_init()). */
+    /* What the request `unique` keeps when another operation continues it
+     * (fuse_request_hand_over()). */
+    struct {
+        uint64_t unique, until_mono_ns, n_losses;
+    } handed_over;
 };
 
 /* A LOOKUP that was answered from memory (fs/ops/own_lookup.h). */
@@ -104,6 +109,7 @@ struct fs {
     /* Cluster commands that the previous daemon left in flight; NULL except during recovery from a
      * restart. */
     struct pending_commands *pending_commands;
+    bool lost_pending_commands;   /* Their session was lost, so their results may be too. */
     struct fuse_session *session; /* libfuse's session, while mounted. */
     struct fuse_channel *channel; /* The event loop's connection to /dev/fuse, while mounted. */
     uint64_t init_unique; /* ID of the FUSE_INIT request until it has a reply; otherwise 0. */
@@ -136,6 +142,7 @@ struct fs {
     /* Number of lock owners that hold a lock in the cluster, counted separately for flock and
      * fcntl. */
     uint64_t n_held[2];
+    uint64_t n_losses; /* How often the session was lost while it had such locks. */
     LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */

@@ -28,6 +28,11 @@ static void stop_grace(struct fuse_request *r)
 static void on_grace_over(uv_timer_t *timer)
 {
     struct fuse_request *r = timer->data;
+    if (r->is_committed) {
+        if (r->try_cancel != NULL)
+            r->try_cancel(r);
+        return;
+    }
     fuse_req_t request = fuse_request_take(r);
     (void)fs_reply_err(request, EINTR); /* Fails only when the mount is gone. */
     if (r->on_interrupt != NULL)
@@ -59,7 +64,25 @@ void fuse_request_init(struct fuse_request *r,
     r->caller = *fuse_req_ctx(request);
     r->on_interrupt = on_interrupt;
     r->until_mono_ns = clock_mono_ns(clock_system()) + r->fs->options->timeout_ms * NS_PER_MS;
+    r->n_losses = r->fs->n_losses;
+    if (r->unique == r->fs->current.handed_over.unique && r->unique != 0) {
+        r->until_mono_ns = r->fs->current.handed_over.until_mono_ns;
+        r->n_losses = r->fs->current.handed_over.n_losses;
+    }
     fuse_req_interrupt_func(request, on_fuse_interrupt, r);
+}
+
+void fuse_request_commit(struct fuse_request *r, void (*try_cancel)(struct fuse_request *r))
+{
+    r->is_committed = true;
+    r->try_cancel = try_cancel;
+}
+
+void fuse_request_uncommit(struct fuse_request *r, uint64_t grace_ms)
+{
+    if (r->is_committed && r->grace != NULL)
+        (void)uv_timer_start(r->grace, on_grace_over, grace_ms, 0);
+    r->is_committed = false;
 }
 
 bool fuse_request_waiting(const struct fuse_request *r)
@@ -81,7 +104,10 @@ fuse_req_t fuse_request_take(struct fuse_request *r)
 
 fuse_req_t fuse_request_hand_over(struct fuse_request *r)
 {
-    r->fs->current.unique = r->unique;
+    struct current_request *current = &r->fs->current;
+    current->unique = current->handed_over.unique = r->unique;
+    current->handed_over.until_mono_ns = r->until_mono_ns;
+    current->handed_over.n_losses = r->n_losses;
     return fuse_request_take(r);
 }
 

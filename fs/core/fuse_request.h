@@ -1,15 +1,12 @@
 /* Tracks a FUSE request that waits for the cluster, and handles its timeout and interruption.
  *
- * A request is WAITING until the kernel has its reply, and REPLIED afterwards.  After an interrupt
- * (any signal, including SIGKILL), the response in flight gets a short grace period, so that a
- * handled signal such as a shell's SIGCHLD does not fail open() with EINTR.  When that period ends,
- * the request fails with EINTR and `on_interrupt` cancels what it can.  The cluster's callback
- * still runs, finds fuse_request_waiting() false, and must release anything that was granted.
+ * After an interrupt (any signal, including SIGKILL), the response in flight gets a short grace
+ * period, so that a handled signal such as a shell's SIGCHLD does not fail open() with EINTR.  When
+ * that period ends, the request fails with EINTR and `on_interrupt` cancels what it can.  The
+ * cluster's callback still runs, finds fuse_request_waiting() false, and must release any grant.
  *
- * | event                   | WAITING                  | REPLIED               |
- * |-------------------------|--------------------------|-----------------------|
- * | cluster's response      | reply -> REPLIED, free   | release a grant, free |
- * | end of the grace period | EINTR, cancel -> REPLIED | cannot happen         | */
+ * EINTR means that the call had no effect, so a request that is *committed* to a command waits for
+ * the result instead. */
 #ifndef HOLDFAST_FS_CORE_FUSE_REQUEST_H
 #define HOLDFAST_FS_CORE_FUSE_REQUEST_H
 
@@ -23,6 +20,11 @@ struct fuse_request {
     uint64_t until_mono_ns; /* Deadline: arrival time plus timeout=. */
     uv_timer_t *grace;      /* Runs after an interrupt; otherwise NULL. */
     void (*on_interrupt)(struct fuse_request *r); /* Cancels the operation; may be NULL. */
+    uint64_t n_losses;                            /* fs.n_losses when the request arrived. */
+    bool is_committed;
+    /* Called instead of `on_interrupt` while the request is committed; may be NULL. */
+    void (*try_cancel)(struct fuse_request *r);
+    struct cluster_command *command; /* The command in flight (cluster_rpc.h), or NULL. */
 };
 
 #define FUSE_REQUEST_INTERRUPT_GRACE_MS 20u
@@ -35,6 +37,13 @@ struct fs *fuse_request_fs(fuse_req_t request);
 void fuse_request_init(struct fuse_request *r,
                        fuse_req_t request,
                        void (*on_interrupt)(struct fuse_request *r));
+
+/* Let no interrupt fail the request, because its command may have an effect that cannot be undone.
+ * @try_cancel: cancels the command if that is still possible, without replying; may be NULL. */
+void fuse_request_commit(struct fuse_request *r, void (*try_cancel)(struct fuse_request *r));
+
+/* Make the request interruptible again.  A pending interrupt takes effect after `grace_ms`. */
+void fuse_request_uncommit(struct fuse_request *r, uint64_t grace_ms);
 
 /* Return whether the kernel is still waiting for the reply. */
 bool fuse_request_waiting(const struct fuse_request *r);

@@ -126,6 +126,8 @@ void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id)
     i->file_id = file_id;
     i->is_wide = i->is_wide || (lease != NULL && lease->is_wide);
     inode_show_file(i, file_id);
+    if (inode_of_file(t, file_id) != NULL) /* stat(2) of the path shows this number. */
+        i->file = inode_hold_number(file_id);
     index_file(t, i);
     inode_changed(i);
 }

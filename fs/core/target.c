@@ -16,6 +16,20 @@ bool fs_has_identity(const struct fs *fs)
     return client_level(fs->client) >= WIRE_LEVEL_IDENTITY;
 }
 
+bool fs_has_preconditions(const struct fs *fs)
+{
+    return client_level(fs->client) >= WIRE_LEVEL_PRECONDITIONS;
+}
+
+uint64_t fs_entry_at(const struct fs *fs, const char *path)
+{
+    const struct inode *directory = inode_directory_at(&fs->inodes, path);
+    const struct inode *file = inode_free_lock_at(&fs->inodes, path);
+    if (directory != NULL)
+        return directory->kind == INODE_DIRECTORY ? directory->id : 0;
+    return file != NULL ? file->file_id : 0;
+}
+
 bool fs_may_have_identity(const struct fs *fs)
 {
     return fs_has_identity(fs) || !fs->had_session;

@@ -18,6 +18,13 @@ struct target {
 /* Return whether the cluster's feature level supports file and directory IDs. */
 bool fs_has_identity(const struct fs *fs);
 
+/* Return whether the cluster's feature level lets a command carry preconditions. */
+bool fs_has_preconditions(const struct fs *fs);
+
+/* Return the ID of the ordinary file or directory that was last seen at `path`, or 0.  During a
+ * removal or rename, that is the entry whose permissions the kernel has checked. */
+uint64_t fs_entry_at(const struct fs *fs, const char *path);
+
 /* Return whether the cluster supports file and directory IDs, or its feature level is still
  * unknown. If it turns out not to support them, it rejects the command that uses them. */
 bool fs_may_have_identity(const struct fs *fs);

@@ -510,6 +510,7 @@ static void start_client(struct daemon *d)
         .spans = d->spans,
         .session_ttl_ms = o->session_ttl_ms,
         .grace_ms = o->grace_ms,
+        .orders_changes = true,
         .events_session = true,
         .on_session = on_session,
         .on_event = on_event,

@@ -91,6 +91,18 @@ uint64_t lock_request_agent(const struct lock_request *r)
     return r->process.start << 32 | thread;
 }
 
+/* Return true if the grant would make an exclusive range shared, which no rollback can undo. */
+static bool is_downgrade(const struct lock_request *r)
+{
+    uint64_t end;
+    for (uint64_t at = r->want.start;; at = end + 1) {
+        if (byte_ranges_piece(&r->lock_owner->ranges, at, r->want.end, &end) > r->want.mode)
+            return true;
+        if (end == r->want.end)
+            return false;
+    }
+}
+
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
 {
     if (r->orphan || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
@@ -103,6 +115,8 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
         return false;
     }
     r->sent = true;
+    if (step == STEP_ACQUIRE && (r->lease != NULL || is_downgrade(r)))
+        fuse_request_commit(&r->request, lock_request_try_cancel);
     return true;
 }
 
@@ -122,7 +136,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.uid = r->request.caller.uid;
         command.gid = r->request.caller.gid;
         command.perm = r->handle->inode->perm & 0777u;
-        r->by_name = command.parent_id != 0 && command.file_id == 0;
+        r->by_name = command.file_id == 0;
         take_lease(r, &command);
         bool may_overtake =
             command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
@@ -243,76 +257,29 @@ void lock_request_granted(struct lock_request *r)
     }
 }
 
-static void on_undone(void *arg, const struct client_result *result)
-{
-    struct lock_request *r = arg;
-    (void)result; /* Nothing more can be done if rolling back the grant fails. */
-    if (--r->n_undo == 0)
-        lock_request_finish(r, 0);
-}
-
-void lock_request_undo(struct lock_request *r)
-{
-    struct lock_owner *l = r->lock_owner;
-    uint64_t at = r->want.start, end;
-    r->step = STEP_UNDO;
-    r->in_place = false; /* A restarted call must not mistake this request for a grant. */
-    lock_owner_changed(l);
-    r->n_undo = 1;
-    for (;; at = end + 1) {
-        enum range_mode mode = byte_ranges_piece(&l->ranges, at, r->want.end, &end);
-        Hf__Command command;
-        ProtobufCBinaryData path;
-        lock_command_fill(&command, &path, l,
-                          mode == RANGE_NONE ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE, at, end);
-        command.mode = (uint32_t)mode;
-        if (mode != RANGE_NONE)
-            cluster_command_set_names(lock_request_fs(r), &command, r->request.caller.uid,
-                                      r->process);
-        if (mode != r->want.mode && mode != RANGE_EXCLUSIVE &&
-            lock_command_send_release(lock_request_fs(r), &command, on_undone, r) == 0)
-            r->n_undo++;
-        if (end == r->want.end)
-            break;
-    }
-    if (--r->n_undo == 0)
-        lock_request_finish(r, 0);
-}
-
 /* ---- Responses ---- */
 
 /* Handle a request that was rejected because of a conflicting hold. */
 static void request_conflict(struct lock_request *r)
 {
     struct lock_file *f = r->lock_owner->file;
-    if (r->orphan) {
-        lock_request_finish(r, 0);
-    } else if (!LIST_EMPTY(&f->releases) && !r->retried) {
+    if (!r->orphan && !LIST_EMPTY(&f->releases) && !r->retried) {
         /* The conflicting hold may belong to a closed file whose release is still in flight. */
         r->retried = true;
         r->step = STEP_RETRY;
         r->retry_file = f;
         TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
     } else {
-        lock_request_finish(r, EAGAIN);
+        lock_request_fail(r, EAGAIN);
     }
-}
-
-/* Fail a request whose command was canceled or rejected, and roll back any earlier grant. */
-static void fail_and_undo(struct lock_request *r, int error)
-{
-    fuse_request_reply_errno(&r->request, error);
-    r->lock_owner->n_orphans += !r->orphan;
-    r->orphan = true;
-    lock_request_undo(r);
 }
 
 static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
 {
     if (code != WIRE_CODE_CONFLICT && code != WIRE_CODE_DELAYED) {
-        lock_request_finish(r, errno_of_code(ERRNO_LOCK, code));
+        lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     } else if (r->orphan) {
-        lock_request_finish(r, 0);
+        lock_request_fail(r, EAGAIN);
     } else { /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_send_step(r, STEP_DROP_SHARED);
@@ -384,10 +351,7 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
             lock_request_send_step(r, STEP_ACQUIRE);
         return;
     }
-    fuse_request_reply_errno(&r->request, is_elsewhere ? ESTALE : errno_of_status(reply->status));
-    r->lock_owner->n_orphans += !r->orphan;
-    r->orphan = true;
-    lock_request_undo(r);
+    lock_request_fail(r, is_elsewhere ? ESTALE : errno_of_status(reply->status));
 }
 
 static void check_file(struct lock_request *r)
@@ -426,26 +390,31 @@ static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
     return false;
 }
 
+/* Return true if a request by name was granted on something that its inode no longer stands for.
+ * While the request is in flight, another descriptor can bind the inode to a file, and the inode of
+ * a lease can follow that lease to another name. */
+static bool is_granted_elsewhere(const struct lock_request *r, uint64_t file_id)
+{
+    const struct fs *fs = lock_request_fs(r);
+    struct target now = target_of_inode(r->handle->inode);
+    if (!r->by_name || !fs_has_identity(fs) || r->lock_owner->ranges.n > 0)
+        return false;
+    if (now.file_id != 0)
+        return file_id != now.file_id;
+    return file_id == 0 && lock_file_find(fs, &now) != r->lock_owner->file;
+}
+
 static void handle_grant(struct lock_request *r, const Hf__Result *result)
 {
     struct fs *fs = lock_request_fs(r);
     struct lock_owner *l = r->lock_owner;
     struct inode *inode = r->handle->inode;
-    /* True if the lock was granted on the wrong file: while the request by name was in flight, the
-     * inode was bound to a file that no longer has that name. */
-    bool has_left = r->by_name && inode->file_id != 0 && result->file_id != inode->file_id &&
-                    !r->orphan && l->ranges.n == 0 &&
-                    (l->is_of_file || strcmp(l->path, inode->path) != 0);
-    bool is_doubted = may_have_moved(r, result->file_id);
-    if (is_doubted && r->orphan) {
-        lock_request_undo(r);
-        return;
-    }
-    if (has_left || is_doubted) {
+    if (is_granted_elsewhere(r, result->file_id) || may_have_moved(r, result->file_id)) {
         r->doubted_file_id = result->file_id;
-        flock_send_release(l, 0, RANGE_END);
-        lock_owner_reset_text(l);
-        lock_request_send_step(r, STEP_ACQUIRE);
+        if (r->orphan)
+            lock_request_undo(r);
+        else
+            flock_release_owner(l); /* Restarts the owner's requests, including `r`. */
         return;
     }
     bind_inode_to_file(fs, inode, result->file_id);
@@ -472,6 +441,8 @@ static void on_response(void *arg, const struct client_result *result)
     bool locks = r->step == STEP_TRY_UPGRADE || r->step == STEP_ACQUIRE;
     quota_log(lock_request_fs(r), result);
     r->sent = false;
+    if (locks)
+        fuse_request_uncommit(&r->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
     /* The lock replaces the caller's O_EXCL lease only if it was granted on the lease's own
      * file. */
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
@@ -483,8 +454,8 @@ static void on_response(void *arg, const struct client_result *result)
         if (locks && code == WIRE_CODE_OK)
             flock_send_release(r->lock_owner, r->want.start, r->want.end);
         lock_request_restart(r);
-    } else if (locks && r->may_hold && (result->status != 0 || code == WIRE_CODE_CANCELED)) {
-        fail_and_undo(r, result->status != 0 ? errno_of_status(result->status) : EINTR);
+    } else if (locks && result->status != 0) {
+        lock_request_fail(r, errno_of_status(result->status));
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
     } else if (client_is_session_loss(code)) {
@@ -502,6 +473,6 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
         request_conflict(r);
     } else {
-        lock_request_finish(r, errno_of_code(ERRNO_LOCK, code));
+        lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     }
 }

@@ -154,6 +154,12 @@ static bool become_orphan(struct lock_request *r)
         lock_owner_changed(r->lock_owner);
         return false;
     }
+    if (r->step == STEP_RETRY && r->may_hold) {
+        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
+        r->step = STEP_UNDO;
+        lock_request_fail(r, EINTR);
+        return false;
+    }
     if (r->step != STEP_SESSION && !r->sent) {
         lock_request_finish(r, 0);
         return false;
@@ -217,6 +223,16 @@ static void on_timer(uv_timer_t *timer)
         lock_request_set_timer(r, r->check_after_ms);
         tree_deadlock_check(&r->request, r->lock_owner->path, r->want.mode == RANGE_EXCLUSIVE,
                             on_tree_deadlock);
+    }
+}
+
+void lock_request_try_cancel(struct fuse_request *request)
+{
+    struct lock_request *r = (struct lock_request *)request;
+    client_cancel(lock_request_fs(r)->client, r->command);
+    if (r->want.sleep) { /* A blocking request has no timeout yet. */
+        r->check_after_ms = 0;
+        lock_request_set_timer(r, lock_request_fs(r)->options->timeout_ms);
     }
 }
 

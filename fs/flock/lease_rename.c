@@ -16,7 +16,7 @@ void lease_renamed(struct fs *fs, uint64_t token, struct bytes to, uint64_t inde
     path[to.size] = '\0';
     char *old = h != NULL ? xstrdup(h->at->path) : NULL;
     if (h == NULL || leases_moved(h, path, index, event)) {
-        if (inode != NULL)
+        if (inode != NULL && !lock_owners_keep_inode(fs, inode, path))
             inode_moved(&fs->inodes, inode, path);
         if (h != NULL)
             LOG_DEBUG("renamed", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(old)),

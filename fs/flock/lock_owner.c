@@ -415,6 +415,30 @@ struct lock_owner *lock_owner_of_handle(const struct handle *h)
     return NULL;
 }
 
+struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
+                                        const struct inode *inode,
+                                        const struct handle *h)
+{
+    struct target target = target_of_inode(inode);
+    struct lock_file *f = lock_file_find(r->fs, &target);
+    struct lock_owner *l = h != NULL ? lock_owner_of_handle(h) : NULL, *lost = NULL;
+    struct lineage caller;
+    if (l != NULL || f == NULL)
+        return l;
+    if (h == NULL)
+        fuse_request_lineage(r, &caller);
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        if ((!lock_owner_holds(l) && !l->lost) ||
+            !(h != NULL ? l->latest == h : lock_owner_authorized(l, r->caller.uid, &caller)))
+            continue;
+        if (lock_owner_holds(l))
+            return l;
+        lost = l;
+    }
+    return lost;
+}
+
 /* Move a lock owner to the lock_file of `target`. A detached owner is in no list. */
 static void follow(struct lock_owner *l, const struct target *target)
 {
@@ -473,6 +497,12 @@ bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode)
             return true;
     }
     return false;
+}
+
+bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, const char *path)
+{
+    return inode != NULL && inode->file_id == 0 && strcmp(inode->path, path) != 0 &&
+           leases_find(&fs->leases, inode->id) == NULL && lock_owners_on_inode(fs, inode);
 }
 
 void lock_owner_retarget(struct lock_owner *l, const struct handle *h)

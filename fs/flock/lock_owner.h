@@ -15,6 +15,7 @@
 #ifndef HOLDFAST_FS_FLOCK_LOCK_OWNER_H
 #define HOLDFAST_FS_FLOCK_LOCK_OWNER_H
 
+#include "fs/core/fuse_request.h"
 #include "fs/core/target.h"
 #include "fs/file/handle.h"
 #include "fs/flock/byte_ranges.h"
@@ -96,7 +97,8 @@ struct lock_owner {
     /* The processes that may act for the lock: `process`, then its ancestors, nearest first.
      * Owned. */
     struct process_id *successors;
-    bool visited; /* `requests` is being iterated. */
+    unsigned n_unlinks; /* Removals in flight that also release the locks. */
+    bool visited;       /* `requests` is being iterated. */
     /* Number of requests that the kernel no longer waits for (EINTR, ETIMEDOUT) but that are still
      * in progress in the cluster. */
     unsigned n_orphans;
@@ -251,8 +253,20 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
  * NULL. */
 struct lock_owner *lock_owner_of_handle(const struct handle *h);
 
+/* Return the lock owner under whose lock a change to `inode` is made, or NULL.  One that holds a
+ * lock takes precedence over one that has lost it.
+ *
+ * @h: the descriptor.  If it is NULL, the owner is one that the request's caller may act for. */
+struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
+                                        const struct inode *inode,
+                                        const struct handle *h);
+
 /* Return true if an open file of this inode holds a flock or fcntl lock. */
 bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode);
+
+/* Return true if a lease has been renamed to `path`, and a descriptor of its inode has since locked
+ * the vacated name.  That inode then stands for the name, and must not follow the lease. */
+bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, const char *path);
 
 /* Return true if a lease or lock acquired through this handle has been lost. For a flock or fcntl
  * lock, this call marks the program as notified, so the caller must report the loss. */

@@ -140,7 +140,7 @@ bool flock_is_unlocking(const struct lock_owner *l)
         if (r->step == STEP_UNLOCK)
             return true;
     }
-    return false;
+    return (l->covered_by != NULL ? l->covered_by : l)->n_unlinks > 0;
 }
 
 /* ---- flock and fcntl owners that share one hold ---- */

@@ -7,7 +7,9 @@
  * | cluster response     | -                      | next state, or reply                         |
  * | interrupt of a wait  | EINTR, free            | EINTR, orphan; cancel after a short delay    |
  * | other interrupt      | EINTR, free            | EINTR, orphan; cancel if it acquires         |
- * | unlock interrupted   | reply; send it later   | orphan, never canceled                       |
+ * | interrupt, downgrade | EINTR, free            | cancel, and wait for the result              |
+ * | interrupt, unlock    | -                      | -                                            |
+ * | unlock timed out     | reply; send it later   | orphan, never canceled                       |
  * | timeout (not waits)  | ETIMEDOUT, free        | ETIMEDOUT, orphan; cancel if it acquires     |
  * | restarted call       | -                      | an orphan still queued takes the new request |
  * | owner's next call    | -                      | cancel orphans; the call waits for them      |
@@ -15,10 +17,12 @@
  * | rename of the name   | wait for the rename    | a holder's rename fails with EBUSY           |
  *
  * A grant to an orphan is rolled back to the owner's `ranges`, which an orphan never extends. The
- * program keeps what it held before, and gains nothing that was not reported to it. */
+ * program keeps what it held before, and gains nothing that was not reported to it. A range that
+ * another thread is requesting stays, and that request rolls it back if it fails. */
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/reply.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -104,6 +108,8 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
     r->want = *want;
     if (want->mode != RANGE_NONE) /* An unlock does not need the process. */
         r->process = fuse_request_process(&r->request);
+    else
+        fuse_request_commit(&r->request, NULL);
     if (r->want.pid == 0)
         r->want.pid = r->process.pid;
     if (l != NULL)
@@ -128,6 +134,36 @@ void flock_resume_after_rename(struct lock_file *f)
         flock_run_queue(l);
     }
     lock_file_unref(f);
+}
+
+static bool is_shown(const struct lock_owner *l, const Hf__Node *node)
+{
+    for (size_t i = 0; node != NULL && i < node->n_holds + node->n_waiters; i++) {
+        ProtobufCBinaryData owner =
+            i < node->n_holds ? node->holds[i]->owner : node->waiters[i - node->n_holds]->owner;
+        if (bytes_equal(pack_bytes(owner), bytes_str(l->text)))
+            return true;
+    }
+    return false;
+}
+
+bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const Hf__Node *node)
+{
+    struct target name = target_of_inode(inode);
+    const struct lock_file *f = inode->file_id == 0 ? lock_file_find(fs, &name) : NULL;
+    const struct lock_owner *l, *oldest = NULL;
+    if (f == NULL || !fs_has_identity(fs))
+        return false;
+    /* Waiters move together, so the oldest has moved if any has.  New owners are at the front. */
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        const struct lock_request *r = TAILQ_FIRST(&l->requests);
+        if (lock_owner_holds(l) && f->is_moving && !is_shown(l, node))
+            return true;
+        if (r != NULL && r->sent && r->want.sleep && r->step == STEP_ACQUIRE)
+            oldest = l;
+    }
+    return oldest != NULL && !is_shown(oldest, node);
 }
 
 /* ---- Session changes and shutdown ---- */
@@ -187,6 +223,19 @@ void flock_session_ended(struct fs *fs)
     visit_all(fs, on_ended);
 }
 
+void flock_restored(struct fs *fs)
+{
+    struct lock_request *r = LIST_FIRST(&fs->lock_requests);
+    while (r != NULL) {
+        if (r->step != STEP_UNDO || r->n_undo > 0) {
+            r = LIST_NEXT(r, in_fs);
+            continue;
+        }
+        lock_request_send_undo(r); /* May free any request of the owner. */
+        r = LIST_FIRST(&fs->lock_requests);
+    }
+}
+
 uint64_t flock_n_waiting(const struct fs *fs)
 {
     const struct lock_request *r;
@@ -198,7 +247,7 @@ uint64_t flock_n_waiting(const struct fs *fs)
 
 static void on_close(struct lock_request *r)
 {
-    if (!r->sent && r->step != STEP_UNDO)
+    if (!r->sent && r->n_undo == 0)
         lock_request_finish(r, EIO);
 }
 

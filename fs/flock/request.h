@@ -9,7 +9,8 @@
  *
  * The kernel gets exactly one reply. A request that is replied to before the cluster responds
  * (EINTR, ETIMEDOUT) becomes an orphan. An orphan is canceled, and any grant that it still receives
- * is released; until then its lock owner sends no other request. An interrupted wait briefly keeps
+ * is released; until then its lock owner sends no other request. A request that gives something up
+ * cannot be rolled back, so it waits for its result after a signal. An interrupted wait briefly keeps
  * its queue position, because the kernel restarts the call after a handled signal. */
 #ifndef HOLDFAST_FS_FLOCK_REQUEST_H
 #define HOLDFAST_FS_FLOCK_REQUEST_H
@@ -70,6 +71,15 @@ bool flock_has_sent_command(const struct lock_owner *l);
 
 /* Return true if an unlock of this owner is in flight. The cluster may have applied it already. */
 bool flock_is_unlocking(const struct lock_owner *l);
+
+/* Return true if a lock on the name that `inode` stands for may have followed a rename, so that it
+ * is not on the file that has the name now.
+ *
+ * @node: that file, for its holders and waiters; may be NULL. */
+bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const Hf__Node *node);
+
+/* In a restarted daemon, continue the rollbacks.  Call once the requests have been replayed. */
+void flock_restored(struct fs *fs);
 
 /* Continue the requests that wait for the session to resume or end. */
 void flock_session_resumed(struct fs *fs);

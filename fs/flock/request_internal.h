@@ -3,6 +3,7 @@
  *     request.c            start, session changes, and the table of events
  *     acquire.c            the state machine
  *     interrupt_timeout.c  completion, timeouts, interrupts and orphans
+ *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
  *     holder_probe.c       responses to the leader's holder probes
  *     request_record.c     saving and restoring requests across a daemon restart */
@@ -46,7 +47,8 @@ struct lock_request {
     bool restart;
     /* The request was already retried after a conflict (STEP_RETRY), which happens only once. */
     bool retried;
-    /* An earlier command of this request may have been granted, possibly to the previous daemon. */
+    /* The owner may hold the range without the program's knowledge: through an earlier command, one
+     * of the previous daemon, or a rollback that has left the range to this request. */
     bool may_hold;
     bool by_name; /* The last command addressed a name; the result identifies the locked file. */
     /* File ID of a grant that was released because the file may have been renamed. */
@@ -102,9 +104,16 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
 /* Complete a request that the cluster has granted. */
 void lock_request_granted(struct lock_request *r);
 
+/* ---- rollback.c ---- */
+
 /* Undo an unwanted grant: reduce the owner's hold in the cluster to the ranges that the program
- * knows it holds. */
+ * holds or is requesting.  A restarted daemon knows these requests only after their replay, and then
+ * calls lock_request_send_undo(). */
 void lock_request_undo(struct lock_request *r);
+void lock_request_send_undo(struct lock_request *r);
+
+/* Reply with a positive errno, and roll back what the request may have been granted earlier. */
+void lock_request_fail(struct lock_request *r, int error);
 
 /* ---- interrupt_timeout.c ---- */
 
@@ -128,6 +137,9 @@ void lock_request_set_timer(struct lock_request *r, uint64_t ms);
 /* Start checking periodically whether a blocking request is deadlocked by a tree lock (a lock on a
  * whole directory) that its own caller holds. */
 void lock_request_watch_tree(struct lock_request *r);
+
+/* Handle an interrupt of a request that is committed to its command. */
+void lock_request_try_cancel(struct fuse_request *request);
 
 /* Handle an interrupt after EINTR has been sent to the kernel. */
 void lock_request_interrupted(struct fuse_request *request);

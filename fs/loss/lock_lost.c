@@ -43,6 +43,7 @@ struct pass {
     struct fs *fs;
     /* The process that last received the signal chosen by the mount option `lost=`. */
     struct process_id signaled;
+    bool has_lost; /* The pass has marked an owner as lost. */
 };
 
 /* Call `visit` for every lock owner that holds a flock or fcntl lock through the mount's session,
@@ -73,6 +74,11 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
     struct process_id process = process_of(l);
     if (l->lost)
         return;
+    if (!pass->has_lost) {
+        pass->has_lost = true;
+        fs->n_losses++;
+        client_revoke_changes(fs->client);
+    }
     l->lost = true;
     lock_owner_changed(l);
     fs->loss.on_lock_lost(fs, l);
@@ -244,6 +250,23 @@ void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
         on_taken_away(fs, event);
     else if (event->type == WIRE_EFFECT_RENAMED)
         on_renamed(fs, event);
+}
+
+bool lock_lost_during(const struct fuse_request *r)
+{
+    struct lineage caller;
+    const struct lock_owner *l;
+    if (r->n_losses == r->fs->n_losses)
+        return false;
+    fuse_request_lineage(r, &caller);
+    for (const struct lock_file *f = r->fs->lock_files; f != NULL; f = f->hh.next) {
+        LIST_FOREACH(l, &f->lock_owners, in_file)
+        {
+            if (l->lost && lock_owner_authorized(l, r->caller.uid, &caller))
+                return true;
+        }
+    }
+    return false;
 }
 
 void lock_lost_gap(struct fs *fs)

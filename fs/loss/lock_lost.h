@@ -12,7 +12,7 @@
 #ifndef HOLDFAST_FS_LOSS_LOCK_LOST_H
 #define HOLDFAST_FS_LOSS_LOCK_LOST_H
 
-#include "fs/core/fs.h"
+#include "fs/core/fuse_request.h"
 #include "fs/core/target.h"
 
 void lock_lost_session(struct fs *fs, enum client_session_event event);
@@ -49,5 +49,9 @@ void lock_lost_close(struct fs *fs);
 
 /* Revalidate all locks and leases after the session has missed events. */
 void fs_on_gap(struct fs *fs);
+
+/* Return true if the caller has lost a flock or fcntl lock with the session since the request
+ * arrived.  A path walk must then fail, because it may lead to a change that relies on the lock. */
+bool lock_lost_during(const struct fuse_request *r);
 
 #endif

@@ -5,7 +5,6 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/wire/codes.h"
 
-
 #define TIMER_SLACK_NS (2 * NS_PER_MS) /* A libuv timer has a resolution of 1 ms. */
 #define READ_COST_NS   (NS_PER_S / DIR_REFRESH_PER_S)
 

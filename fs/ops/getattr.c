@@ -7,6 +7,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/handle.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/loss/lock_lost.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/view/attr.h"
 #include "fs/watch/inotify_replies.h"
@@ -64,8 +65,8 @@ static void on_getattr(void *arg, const struct client_reply *reply)
     struct getattr *g = arg;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    if (node == NULL) {
-        getattr_done(g, error, 0);
+    if (node == NULL || (g->inode->type == S_IFDIR && lock_lost_during(&g->request))) {
+        getattr_done(g, node == NULL ? error : ETIMEDOUT, 0);
         return;
     }
     if (node->type == WIRE_NODE_DIRECTORY && attr_hold(g->request.fs, node) == NULL)

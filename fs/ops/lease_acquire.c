@@ -23,13 +23,6 @@ void lease_acquire_done(struct lease_acquire *a, int error)
     free(a);
 }
 
-static void on_acquire_interrupt(struct fuse_request *request)
-{
-    struct lease_acquire *a = (struct lease_acquire *)request;
-    if (a->command != NULL)
-        cluster_command_cancel(a->command);
-}
-
 struct lease_acquire *
 lease_acquire_new(fuse_req_t req,
                   fuse_ino_t parent,
@@ -54,7 +47,7 @@ lease_acquire_new(fuse_req_t req,
         return NULL;
     }
     struct lease_acquire *a = xcalloc(1, sizeof *a);
-    fuse_request_init(&a->request, req, on_acquire_interrupt);
+    fuse_request_init(&a->request, req, NULL);
     a->path = path;
     a->parent = parent;
     a->parent_id = inode_directory_id(directory);
@@ -124,7 +117,6 @@ static bool is_futile_mkstemp(const struct lease_acquire *a, const Hf__Result *r
 static void on_acquire(void *arg, const struct client_result *r)
 {
     struct lease_acquire *a = arg;
-    a->command = NULL;
     if (r->status != 0)
         lease_acquire_done(a, errno_of_status(r->status));
     else if (a->on_conflict != NULL && r->result->code == WIRE_CODE_CONFLICT &&
@@ -172,8 +164,7 @@ void lease_acquire_start(struct lease_acquire *a)
     command.gid = a->gid;
     command.perm = a->perm;
     cluster_command_set_names(fs, &command, command.uid, process);
-    int error = cluster_command(fs, &command, fuse_request_timeout_ms(&a->request), on_acquire, a,
-                                &a->command);
+    int error = cluster_request(&a->request, &command, on_acquire, a);
     buf_deinit(&owner);
     if (error != 0) {
         lease_acquire_done(a, error);

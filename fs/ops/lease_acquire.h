@@ -8,8 +8,6 @@
 #include "fs/core/fuse_request.h"
 #include "fs/core/target.h"
 
-struct cluster_command;
-
 struct lease_acquire {
     struct fuse_request request;
     char *path; /* Owned. */
@@ -18,11 +16,10 @@ struct lease_acquire {
     uint32_t kind; /* enum wire_kind. */
     uint32_t perm;
     gid_t gid;
-    struct bytes note;               /* Must stay valid until lease_acquire_start() returns. */
-    uint64_t mtime_ns;               /* The file's mtime; 0 means the time of the grant. */
-    struct fuse_file_info fi;        /* CREATE only: the request's file info. */
-    struct lineage lineage;          /* The calling process and its ancestors. */
-    struct cluster_command *command; /* The command in flight, or NULL. */
+    struct bytes note;        /* Must stay valid until lease_acquire_start() returns. */
+    uint64_t mtime_ns;        /* The file's mtime; 0 means the time of the grant. */
+    struct fuse_file_info fi; /* CREATE only: the request's file info. */
+    struct lineage lineage;   /* The calling process and its ancestors. */
     /* Called if the name is already locked, and then owns the request. If NULL, the request fails
      * with EEXIST. */
     void (*on_conflict)(struct lease_acquire *a);

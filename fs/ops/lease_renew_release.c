@@ -8,7 +8,6 @@
 #include "fs/loss/lock_lost.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/log.h"
-#include "raftstore/client/session_retry.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -32,7 +31,7 @@ static void lease_change_done(struct lease_change *a, int error)
     free(a);
 }
 
-/* Return true for RENAME and LINK, which take two paths and are not sent after an interrupt. */
+/* Return true for RENAME and LINK, which take two paths. */
 static bool has_two_paths(const struct lease_change *a)
 {
     return a->command.verb == COMMAND_RENAME || a->command.verb == COMMAND_LINK;
@@ -125,11 +124,9 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
  * valid. */
 static void lease_change_release_failed(struct lease_change *a, const struct client_result *r)
 {
-    uint32_t code = r->status == 0 ? r->result->code : WIRE_CODE_OK;
-    bool unknown = r->status == -ETIMEDOUT || r->status == -EBUSY || client_is_session_loss(code);
     if (a->lease == NULL)
         return;
-    if (unknown)
+    if (r->status == -ETIMEDOUT)
         cluster_release(a->request.fs, a->path, a->token);
     else
         leases_not_released(a->lease);
@@ -139,7 +136,7 @@ static void lease_change_release_failed(struct lease_change *a, const struct cli
 static void lease_change_shortened(struct lease_change *a, const struct client_result *r)
 {
     enum client_lease_outcome outcome = CLIENT_LEASE_NOT_RENEWED;
-    if (r->status != 0 || client_is_session_loss(r->result->code))
+    if (r->status != 0)
         outcome = CLIENT_LEASE_UNKNOWN;
     else if (r->result->code == WIRE_CODE_OK)
         outcome = CLIENT_LEASE_RENEWED;
@@ -158,7 +155,8 @@ static void on_result(void *arg, const struct client_result *r)
         if (is_release)
             lease_change_release_failed(a, r);
         lease_change_shortened(a, r);
-        lease_change_done(a, errno_of_status(r->status));
+        /* The release of a flock or fcntl lock continues in the background. */
+        lease_change_done(a, a->unlocks ? ETIMEDOUT : errno_of_status(r->status));
         return;
     }
     uint32_t code = r->result->code;
@@ -212,12 +210,13 @@ static void lease_change_send(struct lease_change *a)
 
     target_command(fs, &target, &command, paths);
     command.parent2_id = command.parent_id != 0 ? a->command.to_parent_id : 0;
-    if (has_two_paths(a) && !fuse_request_waiting(&a->request)) {
+    if (!fuse_request_waiting(&a->request)) {
         lease_change_done(a, EINTR);
         return;
     }
     if (a->command.only != 0 && a->token != a->command.only) {
-        lease_change_done(a, ENOENT); /* The name now refers to a different lease. */
+        /* The name now refers to a different lease. */
+        lease_change_done(a, a->command.verb == COMMAND_RENEW ? ESTALE : ENOENT);
         return;
     }
     if (has_two_paths(a))
@@ -226,6 +225,7 @@ static void lease_change_send(struct lease_change *a)
     command.n_paths = has_two_paths(a) ? 2 : 1;
     command.kind = a->command.kind;
     command.flags = follows_rename(a) ? WIRE_F_ANYWHERE : 0;
+    command.flags |= a->command.touches_file ? WIRE_F_TOUCH : 0;
     command.token = a->token;
     if (a->lock_owner != NULL && a->token == 0)
         command.owner = pack_binary(bytes_str(a->lock_owner->text));
@@ -248,15 +248,14 @@ static void lease_change_send(struct lease_change *a)
         a->holder = leases_successor(&fs->leases, h);
     if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
         a->shortens = leases_shorten(h, a->command.ttl_ms);
-    int error =
-        cluster_command(fs, &command, fuse_request_timeout_ms(&a->request), on_result, a, NULL);
+    int error = cluster_request(&a->request, &command, on_result, a);
     if (error != 0) {
         if (a->shortens)
             leases_shortened(h, CLIENT_LEASE_NOT_RENEWED);
         a->shortens = false;
-        lease_change_done(a, error);
+        lease_change_done(a, a->unlocks ? ETIMEDOUT : error);
     } else if (h != NULL && a->command.verb == COMMAND_RELEASE) {
-        leases_releasing(h, fuse_request_waiting(&a->request));
+        leases_releasing(h, true);
     } else if (h != NULL && a->command.verb == COMMAND_RENAME) {
         leases_moving(h, a->to);
     }
@@ -327,6 +326,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EPERM : EISDIR);
         return;
     }
+    a->shown_file_id = node->file != NULL ? node->file->id : 0;
     for (size_t i = 0; i < node->n_holds; i++) {
         lease_renamed(a->request.fs, node->holds[i]->token, pack_bytes(node->path),
                       reply->query->index, false);
@@ -420,11 +420,6 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
         lease_change_send(a);
     } else if (a->command.verb != COMMAND_RELEASE) {
         lease_change_done(a, 0);
-    } else if (a->by_name && l->is_of_file && l->file->file_id != 0 &&
-               fs_has_identity(a->request.fs)) {
-        /* The lock is on the file and not on its name, so unlink(2) does not release it. ENOENT
-         * makes the unlink handler remove the file instead. */
-        lease_change_done(a, ENOENT);
     } else {
         lease_change_release_lock_owner(a);
     }
@@ -444,14 +439,13 @@ static bool lease_change_inherit(struct lease_change *a)
                                       : NULL;
     if (old == NULL)
         return false;
-    /* cluster_command() below recognizes the identical command and waits for its result. */
-    old->claimed = true;
+    /* cluster_request() below recognizes the identical command and waits for its result. */
+    old->claimed = a->is_inherited = true;
     a->token = old->command->token;
     a->unlocks = a->command.verb == COMMAND_RELEASE && a->token == 0;
     if (lease_change_hold(a) != NULL && a->command.verb == COMMAND_RELEASE)
         leases_releasing(a->lease, true);
-    int error =
-        cluster_command(fs, old->command, fuse_request_timeout_ms(&a->request), on_result, a, NULL);
+    int error = cluster_request(&a->request, old->command, on_result, a);
     if (error != 0)
         lease_change_done(a, error);
     return true;
@@ -482,20 +476,6 @@ static void lease_change_by_process(struct lease_change *a)
     lease_change_send(a);
 }
 
-static void on_change_interrupt(struct fuse_request *request)
-{
-    struct lease_change *a = (struct lease_change *)request;
-    if (a->lease == NULL)
-        return;
-    if (a->command.verb == COMMAND_RELEASE)
-        leases_for_request(a->lease, false);
-    if (a->command.verb != COMMAND_RENAME || a->lease->state != LEASE_LIVE)
-        return;
-    /* After EINTR the caller cannot know whether the lease still has its old name. */
-    leases_releasing(a->lease, false);
-    a->given_up = true;
-}
-
 void lease_change_start(fuse_req_t req,
                         const struct target *target,
                         const struct handle *handle,
@@ -504,10 +484,9 @@ void lease_change_start(fuse_req_t req,
                         void (*on_done)(struct lease_change *a, int error))
 {
     struct lease_change *a = xcalloc(1, sizeof *a);
-    fuse_request_init(&a->request, req, on_change_interrupt);
+    fuse_request_init(&a->request, req, NULL);
     a->target = target_copy(target);
     a->path = a->target.path;
-    a->by_name = handle == NULL;
     a->to = command->to != NULL ? xstrdup(command->to) : NULL;
     a->command = *command;
     buf_add(&a->note, command->note.data, command->note.size);

@@ -17,7 +17,6 @@ struct lease_change {
     struct fuse_request request;
     struct target target; /* The lock's file or name; an owned copy. */
     const char *path;     /* Alias of target.path. */
-    bool by_name;         /* A path operation such as unlink(2), not one on an open file. */
     struct written_command command;
     struct buf note; /* Copy of the command's note. */
     char *to;        /* Copy of the command's destination path, or NULL. */
@@ -28,13 +27,13 @@ struct lease_change {
     bool by_handle;      /* Authorized by the descriptor that acquired the hold. */
     /* The renewal shortens the TTL, so leases_shortened() must be called with its outcome. */
     bool shortens;
-    bool unlocks; /* RELEASE: the hold is a flock or fcntl lock. */
-    bool others;  /* RELEASE by token: another process holds the lease, and must be notified. */
+    bool unlocks;      /* RELEASE: the hold is a flock or fcntl lock. */
+    bool is_inherited; /* The previous daemon sent the command. */
+    bool others; /* RELEASE by token: another process holds the lease, and must be notified. */
     /* For COMMAND_KEEP: renew the lease automatically while this process lives. The pid is 0 if the
      * process is not known yet. */
     struct process_id holder;
-    /* A signal interrupted a rename, so the lease is unusable until the cluster responds. */
-    bool given_up;
+    uint64_t shown_file_id; /* The file that a query found at the path, or 0. */
     /* The calling process and its ancestors. For COMMAND_KEEP (automatic renewal) of a hold that
      * this daemon does not track, the process that acquired the hold and its ancestors. */
     struct lineage lineage;

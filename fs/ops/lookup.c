@@ -5,6 +5,8 @@
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"
+#include "fs/flock/request.h"
+#include "fs/loss/lock_lost.h"
 #include "fs/ops/dir_refresh.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/root_getattr.h"
@@ -22,6 +24,7 @@ struct lookup {
     char *path;              /* Owned. */
     struct inode *directory; /* Holds a reference. */
     uint64_t asked_mono_ns;
+    bool has_waiters;        /* The query includes the waiters. */
     struct root_cached root; /* The stale root attributes that are being revalidated. */
 };
 
@@ -57,6 +60,17 @@ static bool reply_cached(fuse_req_t req, struct inode *directory, const char *pa
     return true;
 }
 
+static void lookup_query(struct lookup *l);
+
+/* Return true if only the name's waiters show whether its inode stands for the file found. */
+static bool needs_waiters(const struct lookup *l, const Hf__Node *node)
+{
+    const struct fs *fs = l->request.fs;
+    const struct inode *name = inode_free_lock_at(&fs->inodes, l->path);
+    return node->file != NULL && !l->has_waiters && name != NULL &&
+           flock_may_have_left(fs, name, node);
+}
+
 static void on_lookup(void *arg, const struct client_reply *reply)
 {
     struct lookup *l = arg;
@@ -65,8 +79,13 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     struct inode *inode;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    if (node == NULL) {
-        lookup_done(l, error);
+    if (node == NULL || lock_lost_during(&l->request)) {
+        lookup_done(l, node == NULL ? error : ETIMEDOUT);
+        return;
+    }
+    if (needs_waiters(l, node)) {
+        l->has_waiters = true;
+        lookup_query(l);
         return;
     }
     dir_refresh_on_read(fs->dir_refresh, l->asked_mono_ns);
@@ -90,7 +109,8 @@ static void lookup_query(struct lookup *l)
 {
     l->asked_mono_ns = clock_mono_ns(clock_system());
     struct target name = target_of_name(l->directory, l->path);
-    int r = cluster_show(&l->request, &name, on_lookup, l);
+    int r =
+        (l->has_waiters ? cluster_show_waiters : cluster_show)(&l->request, &name, on_lookup, l);
     if (r != 0)
         lookup_done(l, r);
 }

@@ -27,8 +27,10 @@ struct dir_op {
     struct target target; /* The directory or name that is acted on; an owned copy. */
     fuse_ino_t parent;    /* MKDIR: the directory of the new name. */
     enum errno_context context;
-    fuse_ino_t number;      /* SETATTR: the directory's inode number; 0 for other requests. */
-    uint64_t asked_mono_ns; /* When the query for the directory's attributes was sent. */
+    fuse_ino_t number;       /* SETATTR: the directory's inode number; 0 for other requests. */
+    uint64_t asked_mono_ns;  /* When the query for the directory's attributes was sent. */
+    uint32_t uid, gid, perm; /* As in the command. */
+    uint64_t mtime_ns;
 };
 
 /* The second step of a two-step request, saved so that a restarted daemon continues there
@@ -58,6 +60,41 @@ static void dir_reply(struct dir_op *d, const struct fuse_entry_param *entry, st
     }
 }
 
+/* Reply with the attributes that the command has set, and free `d`. */
+static void dir_reply_as_sent(struct dir_op *d, struct inode *inode)
+{
+    struct fuse_entry_param entry = {.ino = inode->number};
+    inode->uid = d->uid != UINT32_MAX ? d->uid : inode->uid;
+    inode->gid = d->gid != UINT32_MAX ? d->gid : inode->gid;
+    inode->perm = d->perm != UINT32_MAX ? d->perm : inode->perm;
+    inode->changed_ns = clock_wall_ns(clock_system());
+    inode->time_ns = d->mtime_ns != 0 ? d->mtime_ns : inode->changed_ns;
+    inode->asked_mono_ns = 0;
+    inode_changed(inode);
+    attr_inode(inode, &entry.attr);
+    dir_reply(d, &entry, inode);
+    dir_done(d, 0);
+}
+
+static void dir_reply_made(struct dir_op *d, uint64_t directory_id)
+{
+    struct inode_table *inodes = &d->request.fs->inodes;
+    struct inode *inode = inode_directory(inodes, directory_id, d->target.path);
+    inode_found(inodes, inode, inode_get(inodes, d->parent), d->target.path);
+    dir_reply_as_sent(d, inode);
+    inode_unref(inodes, inode);
+}
+
+/* Complete a change that has taken effect, although the query after it has failed. */
+static void dir_not_shown(struct dir_op *d)
+{
+    struct inode *inode = inode_get(&d->request.fs->inodes, d->number);
+    if (inode != NULL)
+        dir_reply_as_sent(d, inode);
+    else /* MKDIR below feature level 7 does not return the directory's ID. */
+        dir_done(d, ETIMEDOUT);
+}
+
 /* Reply with the directory's attributes after a successful change. */
 static void on_dir_shown(void *arg, const struct client_reply *reply)
 {
@@ -68,7 +105,7 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node == NULL) {
-        dir_done(d, error);
+        dir_not_shown(d);
         return;
     }
     bool other = node->type != WIRE_NODE_DIRECTORY ||
@@ -76,7 +113,7 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
                   inode_directory_number(node->directory_id) != d->number);
     if (other || attr_entry(fs, inode_get(&fs->inodes, d->parent), reply->query, d->asked_mono_ns,
                             &entry, &inode) < 0) {
-        dir_done(d, ENOENT); /* The directory was removed concurrently. */
+        dir_not_shown(d); /* The directory was removed concurrently. */
         return;
     }
     dir_reply(d, &entry, inode);
@@ -87,9 +124,8 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
 static void dir_show(struct dir_op *d)
 {
     d->asked_mono_ns = clock_mono_ns(clock_system());
-    int error = cluster_show(&d->request, &d->target, on_dir_shown, d);
-    if (error != 0)
-        dir_done(d, error);
+    if (cluster_show(&d->request, &d->target, on_dir_shown, d) != 0)
+        dir_not_shown(d);
 }
 
 static void on_dir_changed(void *arg, const struct client_result *r)
@@ -98,7 +134,11 @@ static void on_dir_changed(void *arg, const struct client_result *r)
     int error = errno_of_status(r->status);
     if (error == 0)
         error = errno_of_code(d->context, r->result->code);
-    if (error == 0 && d->context != ERRNO_RMDIR && fuse_request_waiting(&d->request)) {
+    if (error == 0 && d->context == ERRNO_MKDIR && r->result->file_id != 0) {
+        dir_reply_made(d, r->result->file_id);
+        return;
+    }
+    if (error == 0 && d->context != ERRNO_RMDIR) {
         request_progress_set(d->request.fs, d->request.unique, STEP_SHOW);
         dir_show(d);
         return;
@@ -126,14 +166,18 @@ static void dir_start(fuse_req_t req,
     d->context = context;
     d->number = context == ERRNO_MKDIR ? 0 : number;
     d->parent = context == ERRNO_MKDIR ? number : 0;
+    d->uid = command->uid;
+    d->gid = command->gid;
+    d->perm = command->perm;
+    d->mtime_ns = command->mtime_ns;
     fuse_request_init(&d->request, req, NULL);
     if (request_progress(d->request.fs) == STEP_SHOW) {
+        fuse_request_commit(&d->request, NULL);
         dir_show(d);
         return;
     }
     target_command(d->request.fs, target, command, &path);
-    int error = cluster_command(d->request.fs, command, fuse_request_timeout_ms(&d->request),
-                                on_dir_changed, d, NULL);
+    int error = cluster_request(&d->request, command, on_dir_changed, d);
     if (error != 0)
         dir_done(d, error);
 }
@@ -201,7 +245,9 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
 static void rmdir_directory(fuse_req_t req, const struct target *name)
 {
     Hf__Command command = HF__COMMAND__INIT;
+    const struct fs *fs = fuse_request_fs(req);
     command.op = WIRE_OP_RMDIR;
+    command.entry_id = fs_has_preconditions(fs) ? fs_entry_at(fs, name->path) : 0;
     dir_start(req, name, &command, ERRNO_RMDIR, 0);
 }
 

@@ -1,5 +1,5 @@
 /* FUSE handlers for READ and WRITE. */
-#include "fs/flock/lock_owner.h"
+#include "fs/flock/request.h"
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
@@ -61,7 +61,8 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
     struct inode *inode = h->inode;
     if (file == NULL)
         return;
-    if (inode->kind == INODE_FREE && file->hold_token == 0 && reply->index >= inode->granted_index)
+    if (inode->kind == INODE_FREE && file->hold_token == 0 &&
+        reply->index >= inode->granted_index && !flock_may_have_left(h->fs, inode, reply->nodes[0]))
         bind_inode_to_file(h->fs, inode, file->id);
     inode->report_was_read = !is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
 }
@@ -154,10 +155,7 @@ void ops_write(fuse_req_t req,
     if (handle == NULL)
         return;
     if (is_plain(handle) && fs_has_files(fs)) {
-        if (handle_lost(handle))
-            (void)fs_reply_err(req, ESTALE);
-        else
-            small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
+        small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
         return;
     }
     int r = command_parse(bytes_of(data, size), &command);
@@ -169,7 +167,7 @@ void ops_write(fuse_req_t req,
     bool leased = handle_lease(handle) != NULL || target_lease(fs, &target) != NULL;
     bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
     if (handle->lost || ((r < 0 || is_text) && handle_lost(handle)))
-        (void)fs_reply_err(req, ESTALE);
+        (void)fs_reply_err(req, file_change_lost_errno(fs, handle->inode->path));
     else if (is_text && !leased && fs_has_files_at(fs, handle->inode->path))
         small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
     else if (r < 0)

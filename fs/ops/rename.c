@@ -1,6 +1,6 @@
 /* FUSE handler for RENAME: moves a lease to a free name, or renames a file or directory.
  *
- * A caller that gets EINTR or ETIMEDOUT cannot know which name its lease has, so the lease is
+ * A caller that gets ETIMEDOUT cannot know which name its lease has, so the lease is
  * released. */
 #include "fs/view/attr.h"
 
@@ -24,21 +24,11 @@
 #include <stdlib.h>
 
 /* Return 1 if the rename took effect, 0 if it did not, and -1 if that is unknown. */
-static int outcome(const struct lease_change *a)
+static int outcome(const struct lease_change *a, int error)
 {
-    if (a->result == NULL)
-        return 0; /* The command was not sent. */
-    if (a->result->status != 0)
-        return a->result->status == -ETIMEDOUT || a->result->status == -EBUSY ? -1 : 0;
-    switch (a->result->result->code) {
-    case WIRE_CODE_OK:
-        return 1;
-    case WIRE_CODE_NO_SESSION:
-    case WIRE_CODE_SESSION_ENDED:
+    if (error == ETIMEDOUT)
         return -1;
-    default:
-        return 0;
-    }
+    return a->result != NULL && a->result->status == 0 && a->result->result->code == WIRE_CODE_OK;
 }
 
 /* Return true if the renamed lease is certainly still held. If it may have expired, the rename must
@@ -52,7 +42,7 @@ static bool is_held(const struct lease_change *a)
 static void on_renamed(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
-    int done = outcome(a);
+    int done = outcome(a, error);
     struct inode *inode = inode_get(&fs->inodes, inode_hold_number(a->token));
     if (done > 0)
         lease_renamed(fs, a->token, bytes_str(a->to), a->result->result->index, false);
@@ -63,13 +53,13 @@ static void on_renamed(struct lease_change *a, int error)
         a->lease->is_published = fs_has_files(fs);
         lease_changed(a->lease);
     }
-    bool late = done > 0 && !is_held(a);
-    if (done < 0 || late || (done > 0 && !fuse_request_waiting(&a->request)))
+    /* A retry of a rename that has run fails if the lease has ended since. */
+    bool late = done > 0 ? !is_held(a)
+                         : error == ENOENT && a->result != NULL && a->result->result->repeated_;
+    if ((done < 0 && a->token != 0) || late)
         cluster_release(fs, a->path, a->token); /* Releases the lease under either name. */
-    else if (done == 0 && a->given_up)
-        leases_not_released(a->lease);
     if (late)
-        error = ESTALE;
+        error = ETIMEDOUT;
     fuse_request_reply_errno(&a->request, error);
 }
 
@@ -212,6 +202,20 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
 }
 
+/* Make a rename conditional on the entries whose permissions the kernel has checked. */
+static void require_entries(fuse_req_t req, const struct names *n, Hf__Command *command)
+{
+    struct fs *fs = fuse_request_fs(req);
+    const struct inode *to = inode_get(&fs->inodes, n->new_parent);
+    uid_t uid = fuse_req_ctx(req)->uid;
+    command->entry_id = command->token == 0 ? fs_entry_at(fs, n->from.path) : 0;
+    /* Only in a sticky directory does the permission depend on which entry is replaced. */
+    if (n->replaces && (to->perm & S_ISVTX) != 0 && uid != 0 && uid != to->uid) {
+        uint64_t replaced = fs_entry_at(fs, n->to.path);
+        command->entry2_id = replaced != 0 ? replaced : WIRE_NO_ENTRY;
+    }
+}
+
 /* Rename an ordinary file or directory, as opposed to a lease.
  * @old: the command that the previous daemon sent for this request, or NULL. */
 static void
@@ -244,6 +248,8 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
         command.gid = source->gid;
         command.perm = source->perm;
     }
+    if (fs_has_preconditions(fs))
+        require_entries(req, n, &command);
     if (old != NULL)
         command = *old;
     c->context = command.token;

@@ -17,6 +17,13 @@ static void reply_attr(fuse_req_t req, const struct inode *inode)
     (void)fs_reply_attr(req, &st, 0);
 }
 
+/* Return true if stat(2) of a lease shows the mtime of its file instead of the lease's. */
+static bool has_own_mtime(const struct fs *fs, const struct inode *inode)
+{
+    return fs->options->files && inode->kind == INODE_HOLD && inode->type == S_IFREG &&
+           fs_has_files_at(fs, inode->path);
+}
+
 static void on_touched(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
@@ -25,14 +32,14 @@ static void on_touched(struct lease_change *a, int error)
         return;
     struct inode *inode = inode_get(&fs->inodes, a->context);
     if (inode == NULL || (inode->kind == INODE_HOLD && inode->id != a->token)) {
-        (void)fs_reply_err(request, ESTALE); /* The renewed hold is not the touched file. */
+        /* The lease has ended, and the caller holds the name. */
+        (void)fs_reply_err(request, ESTALE);
         return;
     }
     inode->changed_ns = clock_wall_ns(clock_system()); /* An estimate until the next query. */
     inode->time_ns = a->command.mtime_ns != 0 ? a->command.mtime_ns : inode->changed_ns;
     inode_changed(inode);
-    if (fs->options->files && inode->kind == INODE_HOLD && inode->type == S_IFREG &&
-        fs_has_files_at(fs, inode->path))
+    if (has_own_mtime(fs, inode) && !a->command.touches_file)
         small_file_ops_touch(request, inode);
     else
         reply_attr(request, inode);
@@ -112,6 +119,9 @@ void ops_setattr(
         error = truncate_error(req, inode, handle);
     else if ((to_set & times) != 0) {
         renew.mtime_ns = mtime_of(inode, attr, to_set, fs_has_identity(fuse_request_fs(req)));
+        renew.touches_file = has_own_mtime(fuse_request_fs(req), inode) &&
+                             fs_has_preconditions(fuse_request_fs(req));
+        renew.only = inode->kind == INODE_HOLD ? inode->id : 0;
         struct target target = target_of_inode(inode);
         lease_change_start(req, &target, handle, &renew, ino, on_touched);
         return;

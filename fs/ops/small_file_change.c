@@ -2,15 +2,18 @@
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
+#include "fs/core/pending_commands.h"
 #include "fs/file/handle.h"
+#include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
-#include "fs/flock/lock_owner.h"
+#include "fs/flock/request.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 bool fs_has_files_at(const struct fs *fs, const char *path)
@@ -42,6 +45,8 @@ void file_change_end(struct file_change *c, int error)
     struct fs *fs = c->request.fs;
     c->on_done(c, error);
     fuse_request_reply_errno(&c->request, error); /* No effect if on_done() has replied. */
+    if (c->holder != NULL)
+        lock_owner_unref(c->holder);
     if (c->handle != NULL)
         handle_unref(fs, c->handle);
     if (c->inode != NULL) {
@@ -63,7 +68,48 @@ static void on_response(void *arg, const struct client_result *r)
         c->file_id = r->result->file_id != 0 ? r->result->file_id : r->result->token;
         error = errno_of_code(ERRNO_FILE, c->code);
     }
+    /* The kernel would retry a removal or rename after ESTALE. */
+    if (error == EAGAIN && c->is_fenced && !lock_owner_check(c->holder))
+        error = ESTALE;
     file_change_end(c, error);
+}
+
+/* Return the lease under which the change is made, or NULL.  The kernel does not say which
+ * descriptor fchmod(2) or futimens(2) uses, so the caller's own lease counts. */
+static struct lease *lease_of_change(const struct file_change *c)
+{
+    const struct inode *i = c->inode;
+    if (c->handle != NULL)
+        return handle_lease(c->handle);
+    struct lease *lease = i->kind == INODE_HOLD ? leases_find(&c->request.fs->leases, i->id) : NULL;
+    bool applies = lease != NULL && !lease->left && (lease->state == LEASE_LIVE || lease->lost);
+    return applies && permission_for_lease(c->request.req, lease) ? lease : NULL;
+}
+
+int file_change_fence(struct file_change *c, Hf__Command *command)
+{
+    struct fs *fs = c->request.fs;
+    struct lock_owner *l = lock_owner_of_change(&c->request, c->inode, c->handle);
+    struct lease *lease = l == NULL ? lease_of_change(c) : NULL;
+    if ((c->handle != NULL && handle_lost(c->handle)) || (l != NULL && !lock_owner_check(l)) ||
+        (lease != NULL && !lease_is_live(lease)))
+        return file_change_lost_errno(fs, c->target.path);
+    /* A change that is concurrent with an unlock counts as coming after it. */
+    if (l != NULL && !flock_is_unlocking(l)) {
+        c->holder = l;
+        c->is_fenced = true;
+        lock_owner_ref(l);
+    }
+    if (c->holder != NULL && fs_has_preconditions(fs))
+        command->held_by = pack_binary(bytes_str(c->holder->text));
+    if (lease != NULL && fs_has_preconditions(fs))
+        command->held_token = lease->token;
+    return 0;
+}
+
+int file_change_lost_errno(struct fs *fs, const char *path)
+{
+    return pending_commands_find(fs, WIRE_OP_WRITE, path, NULL) != NULL ? ETIMEDOUT : ESTALE;
 }
 
 void file_change_fill(struct file_change *c, Hf__Command *command)
@@ -135,8 +181,7 @@ void file_change_send(struct file_change *c, Hf__Command *command)
     }
     if (c->text.size > 0)
         command->note = pack_binary(bytes_of(c->text.data, c->text.size));
-    int error =
-        cluster_command(fs, command, fuse_request_timeout_ms(&c->request), on_response, c, NULL);
+    int error = cluster_request(&c->request, command, on_response, c);
     if (error != 0)
         file_change_end(c, error);
 }

@@ -11,6 +11,7 @@
 #include "raftstore/base/buf.h"
 
 struct handle;
+struct lock_owner;
 
 struct file_change {
     struct fuse_request request;
@@ -23,10 +24,15 @@ struct file_change {
     fuse_ino_t new_parent;   /* RENAME: the destination directory. */
     uint64_t replaced_token; /* RENAME: token of the caller's lease on the new name, or 0. */
     struct fuse_file_info fi; /* OPEN: the file info for the reply. */
-    /* For a removal: the errno to reply if no file exists at the name; 0 replies success. */
-    int without;
-    uint32_t code;    /* The response's enum wire_code. */
-    uint64_t file_id; /* The file's ID, if the response has one. */
+    /* The owner of the lock under which the change is made (holds a reference), or NULL. */
+    struct lock_owner *holder;
+    bool unlocks;      /* The change is a REMOVE that releases the lock of `holder`. */
+    bool is_fenced;    /* The change is a WRITE under the lock of `holder`. */
+    struct stat attr;  /* SETATTR: the new attributes. */
+    uint64_t mtime_ns; /* SETATTR: the new mtime, or 0. */
+    int to_set;        /* SETATTR: the FUSE_SET_ATTR_* bits of those that change. */
+    uint32_t code;     /* The response's enum wire_code. */
+    uint64_t file_id;  /* The file's ID, if the response has one. */
     /* Completion callback, called with 0 or a positive errno. If it sends no FUSE reply, `error` is
      * sent as the reply. */
     void (*on_done)(struct file_change *c, int error);
@@ -54,6 +60,14 @@ void file_change_end(struct file_change *c, int error);
 /* Fill in the common part of a WRITE command: which file it addresses, and whether it may create
  * it. */
 void file_change_fill(struct file_change *c, Hf__Command *command);
+
+/* Make a WRITE conditional on the lock or lease under which the caller changes the file, if any.
+ * Return: 0, or a positive errno if that hold is known to have ended. */
+int file_change_fence(struct file_change *c, Hf__Command *command);
+
+/* Return the errno of a write to `path` whose lock is lost: ESTALE, or ETIMEDOUT if the previous
+ * daemon may have run it. */
+int file_change_lost_errno(struct fs *fs, const char *path);
 
 /* Log a warning if a lock holder is overwriting a file after its read returned the lock's status
  * report instead of the contents. */

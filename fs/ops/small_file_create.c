@@ -4,6 +4,7 @@
 #include "fs/core/errno_table.h"
 #include "fs/core/fuse_request.h"
 #include "fs/core/reply.h"
+#include "fs/core/request_progress.h"
 #include "fs/core/target.h"
 #include "fs/core/user_access.h"
 #include "fs/file/handle.h"
@@ -101,8 +102,8 @@ static void truncate_existing(struct creation *c)
     command.token = command.file_id == 0 ? file.file_id : 0;
     command.uid = command.gid = command.perm = UINT32_MAX;
     command.mtime_ns = c->mtime_ns;
-    int error = cluster_command(c->request.fs, &command, fuse_request_timeout_ms(&c->request),
-                                on_truncated, c, NULL);
+    request_progress_set(c->request.fs, c->request.unique, 1);
+    int error = cluster_request(&c->request, &command, on_truncated, c);
     if (error != 0)
         finish(c, error);
 }
@@ -152,7 +153,7 @@ static void created(struct creation *c, const Hf__Result *result)
 {
     struct fs *fs = c->request.fs;
     struct inode *inode =
-        attr_file_inode(fs, c->directory, c->name.path, result->token, result->index);
+        attr_file_inode(fs, c->directory, c->name.path, result->token, result->index, NULL);
     inode->type = c->link_text != NULL ? S_IFLNK : S_IFREG;
     inode->size = c->link_text != NULL ? (off_t)strlen(c->link_text) : 0;
     inode->n_links = 1;
@@ -201,9 +202,7 @@ static void send_create(struct creation *c)
     command.perm = c->perm;
     command.mtime_ns = c->mtime_ns;
     bool is_late = clock_mono_ns(clock_system()) >= c->request.until_mono_ns;
-    int error = is_late ? ETIMEDOUT
-                        : cluster_command(fs, &command, fuse_request_timeout_ms(&c->request),
-                                          on_created, c, NULL);
+    int error = is_late ? ETIMEDOUT : cluster_request(&c->request, &command, on_created, c);
     if (error != 0)
         finish(c, error);
 }
@@ -238,7 +237,10 @@ void small_file_create_regular(
     if (c == NULL)
         return;
     c->fi = *fi;
-    send_create(c);
+    if (request_progress(c->request.fs) != 0) /* The previous daemon may have truncated the file. */
+        finish(c, ETIMEDOUT);
+    else
+        send_create(c);
 }
 
 void small_file_create_symlink(fuse_req_t req,

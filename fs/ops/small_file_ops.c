@@ -80,9 +80,12 @@ void small_file_ops_write(
     struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_written);
     c->context = text.size;
     buf_add(&c->text, text.data, text.size);
-    if (handle->inode->kind == INODE_FREE && handle->inode->file_id == 0 &&
-        caller_lost_lease(&c->request, c->target.path)) {
-        file_change_end(c, ESTALE);
+    int error = file_change_fence(c, &command);
+    if (error == 0 && handle->inode->kind == INODE_FREE && handle->inode->file_id == 0 &&
+        caller_lost_lease(&c->request, c->target.path))
+        error = ESTALE;
+    if (error != 0) {
+        file_change_end(c, error);
         return;
     }
     file_change_fill(c, &command);
@@ -109,23 +112,15 @@ static void on_emptied(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     fuse_req_t request = fuse_request_take(&c->request);
-    if (request != NULL && error == 0) {
+    /* If the file was removed since the lookup, the open counts as preceding the removal. */
+    if (error == 0 || c->code == WIRE_CODE_NOT_FOUND) {
         c->inode->size = 0;
         if (fs_reply_open(request, &c->fi) == 0)
             return;
-    } else if (request != NULL) {
-        /* ESTALE makes the kernel look the name up again. */
-        (void)fs_reply_err(request, c->code == WIRE_CODE_NOT_FOUND ? ESTALE : error);
+    } else {
+        (void)fs_reply_err(request, error);
     }
     handle_unref(fs, c->handle); /* No RELEASE follows a failed OPEN. */
-}
-
-/* The open has failed with EINTR, so a restarted daemon must not restore the handle. */
-static void on_empty_interrupted(struct fuse_request *request)
-{
-    /* `request` is the first member of the struct. */
-    const struct file_change *c = (const struct file_change *)request;
-    handle_closed(c->handle);
 }
 
 bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
@@ -137,7 +132,6 @@ bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct
         return false;
     struct target target = target_of_inode(i);
     struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_emptied);
-    c->request.on_interrupt = on_empty_interrupted;
     c->fi = *fi;
     file_change_fill(c, &command);
     command.flags |= WIRE_F_CUT;
@@ -157,6 +151,23 @@ static void reply_attr(struct file_change *c)
     (void)fs_reply_attr(request, &st, 0);
 }
 
+/* Copy the attributes that the cluster has stored into the inode, for the reply. */
+static void apply_attributes(const struct file_change *c)
+{
+    struct inode *i = c->inode;
+    if ((c->to_set & FUSE_SET_ATTR_MODE) != 0)
+        i->perm = c->attr.st_mode & 0777u;
+    if ((c->to_set & FUSE_SET_ATTR_UID) != 0)
+        i->uid = c->attr.st_uid;
+    if ((c->to_set & FUSE_SET_ATTR_GID) != 0)
+        i->gid = c->attr.st_gid;
+    if ((c->to_set & FUSE_SET_ATTR_SIZE) != 0)
+        i->size = c->attr.st_size;
+    if (c->mtime_ns != 0)
+        i->time_ns = c->mtime_ns;
+    i->changed_ns = clock_wall_ns(clock_system());
+}
+
 static void on_changed(struct file_change *c, int error)
 {
     struct lease *left = leases_find(&c->request.fs->leases, c->context);
@@ -170,6 +181,7 @@ static void on_changed(struct file_change *c, int error)
             fuse_request_reply_errno(&c->request, ESTALE);
         return;
     }
+    apply_attributes(c);
     if (was_lease) {
         leases_ended(left, false);
         bind_inode_to_file(c->request.fs, c->inode, c->file_id);
@@ -213,32 +225,26 @@ static uint64_t mtime_of(const struct stat *attr, int to_set)
     return ns > 0 ? ns : 1;
 }
 
-/* Copy the requested attributes into the command and, for the reply, into the inode. */
 static void
 fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__Command *command)
 {
-    struct inode *i = c->inode;
     if ((to_set & FUSE_SET_ATTR_MODE) != 0)
-        command->perm = i->perm = attr->st_mode & 0777u;
+        command->perm = attr->st_mode & 0777u;
     if ((to_set & FUSE_SET_ATTR_UID) != 0)
-        command->uid = i->uid = attr->st_uid;
+        command->uid = attr->st_uid;
     if ((to_set & FUSE_SET_ATTR_GID) != 0)
-        command->gid = i->gid = attr->st_gid;
+        command->gid = attr->st_gid;
     if ((to_set & FUSE_SET_ATTR_SIZE) != 0) {
         command->start = (uint64_t)attr->st_size;
         command->flags |= WIRE_F_CUT;
-        i->size = attr->st_size;
     }
-    command->mtime_ns = mtime_of(attr, to_set);
-    i->changed_ns = clock_wall_ns(clock_system());
-    if (command->mtime_ns != 0)
-        i->time_ns = command->mtime_ns;
-    inode_changed(i);
+    c->attr = *attr;
+    c->to_set = to_set;
+    c->mtime_ns = command->mtime_ns = mtime_of(attr, to_set);
 }
 
 /* Return true if a SETATTR request changes nothing, which any user may do. Requests replayed after
- * a daemon restart are excluded, because the previous daemon may have updated the inode without
- * updating the cluster. */
+ * a daemon restart are excluded, because an older daemon updates the inode before the cluster. */
 static bool
 is_no_op(const struct fs *fs, const struct inode *i, const struct stat *attr, int to_set)
 {
@@ -279,8 +285,12 @@ bool small_file_ops_setattr(
     }
     struct target target = target_of_inode(inode);
     struct file_change *c = file_change_new(req, &target, inode, handle, on_changed);
-    if (is_file && inode->file_id == 0 && caller_lost_lease(&c->request, c->target.path)) {
-        file_change_end(c, ESTALE);
+    int error = file_change_fence(c, &command);
+    if (error == 0 && is_file && inode->file_id == 0 &&
+        caller_lost_lease(&c->request, c->target.path))
+        error = ESTALE;
+    if (error != 0) {
+        file_change_end(c, error);
         return true;
     }
     file_change_fill(c, &command);
@@ -303,50 +313,21 @@ bool small_file_ops_setattr(
     return true;
 }
 
+static void on_touched(struct file_change *c, int error)
+{
+    if (error != 0) /* The renewal has taken effect. */
+        fuse_request_reply_errno(&c->request, error == ENOENT ? ESTALE : ETIMEDOUT);
+    else
+        on_changed(c, 0);
+}
+
 void small_file_ops_touch(fuse_req_t req, struct inode *inode)
 {
     Hf__Command command = HF__COMMAND__INIT;
     struct target target = target_of_inode(inode);
-    struct file_change *c = file_change_new(req, &target, inode, NULL, on_changed);
+    struct file_change *c = file_change_new(req, &target, inode, NULL, on_touched);
     file_change_fill(c, &command);
     command.mtime_ns = inode->time_ns;
-    file_change_send(c, &command);
-}
-
-/* ---- UNLINK ------------------------------------------------------------------------------- */
-
-static void on_removed(struct file_change *c, int error)
-{
-    struct fs *fs = c->request.fs;
-    struct inode *i = c->inode;
-    if (error == ENOENT || (error == EPERM && c->without != ENOENT))
-        error = c->without;
-    fuse_request_reply_errno(&c->request, error);
-    if (error != 0)
-        return;
-    inode_entries_changed(&fs->inodes, c->context);
-    if (i != NULL && i->file_id != 0 && i->n_links > 1)
-        i->n_links--; /* The next GETATTR finds the file's remaining name. */
-    else if (i != NULL)
-        i->n_links = 0;
-}
-
-void small_file_ops_remove(fuse_req_t req,
-                           const struct target *name,
-                           fuse_ino_t parent,
-                           int without)
-{
-    struct fs *fs = fuse_request_fs(req);
-    Hf__Command command = HF__COMMAND__INIT;
-    if (without != 0 && !permission_to_remove_in(req, inode_get(&fs->inodes, parent))) {
-        (void)fs_reply_err(req, EPERM);
-        return;
-    }
-    struct file_change *c =
-        file_change_new(req, name, inode_free_lock_at(&fs->inodes, name->path), NULL, on_removed);
-    c->context = parent;
-    c->without = without;
-    command.op = WIRE_OP_REMOVE;
     file_change_send(c, &command);
 }
 
@@ -422,6 +403,6 @@ void small_file_ops_release(const struct handle *handle)
     command.uid = i->uid;
     command.gid = i->gid;
     command.perm = i->perm;
-    (void)cluster_command(handle->fs, &command, handle->fs->options->timeout_ms, on_made_late, NULL,
+    (void)cluster_command(handle->fs, &command, handle->fs->options->timeout_ms, on_made_late,
                           NULL);
 }

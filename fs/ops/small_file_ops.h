@@ -1,4 +1,4 @@
-/* Implements write, truncate, chmod, touch and unlink for small files (files whose content is
+/* Implements write, truncate, chmod and touch for small files (files whose content is
  * stored in the cluster), and their creation on close. */
 #ifndef HOLDFAST_FS_OPS_SMALL_FILE_OPS_H
 #define HOLDFAST_FS_OPS_SMALL_FILE_OPS_H
@@ -30,18 +30,9 @@ bool small_file_ops_setattr(fuse_req_t req,
                             const struct stat *attr,
                             int to_set);
 
-/* After SETATTR has renewed a lease, store inode->time_ns as the mtime of the lease's file, and
+/* Below feature level 7, after SETATTR has renewed a lease: store inode->time_ns as the mtime of the lease's file, and
  * reply. */
 void small_file_ops_touch(fuse_req_t req, struct inode *inode);
-
-/* Handle UNLINK of a file stored in the cluster.
- *
- * @parent: inode number of its directory.
- * @without: the errno to reply if no file exists at the name; 0 replies success. */
-void small_file_ops_remove(fuse_req_t req,
-                           const struct target *name,
-                           fuse_ino_t parent,
-                           int without);
 
 /* Handle FLUSH: store an empty file in the cluster if the open created the name and never locked
  * it.

@@ -1,46 +1,141 @@
-/* FUSE handler for UNLINK, which releases a lock or removes a small file. */
+/* FUSE handler for UNLINK, which releases a lease or a lock without contents, or removes a file. */
 #include "fs/ops/ops.h"
 
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
+#include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/request.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
-#include "fs/ops/small_file_ops.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-static void on_unlinked(struct lease_change *a, int error)
+/* The saved progress of a request whose REMOVE has been sent (fs/core/request_progress.h). */
+#define STEP_REMOVE (ENOENT + 1) /* Version 0.3.0 reads the value as an errno plus 1. */
+
+/* Return a lock owner of the calling process that holds the file or its name, or NULL. */
+static struct lock_owner *find_holder(fuse_req_t req, const struct target *name)
 {
-    /* A small file (data stored in the cluster) may remain at the path if the lock was free or has
-     * just been unlocked. With the mount option `files`, a file that another owner has locked is
-     * removed too. */
-    bool may_be_file = error == ENOENT || (error == 0 && a->unlocks) ||
-                       (error == EPERM && a->request.fs->options->files);
-    const struct inode *i = inode_free_lock_at(&a->request.fs->inodes, a->path);
-    if (error == 0 && i != NULL && i->file_id == 0) /* The preceding lookup found no small file. */
-        may_be_file = false;
-    if (may_be_file && fs_has_files_at(a->request.fs, a->path) &&
-        fuse_request_waiting(&a->request)) {
-        request_progress_set(a->request.fs, a->request.unique, (uint64_t)error + 1);
-        small_file_ops_remove(fuse_request_hand_over(&a->request), &a->target, a->context, error);
+    struct fs *fs = fuse_request_fs(req);
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    const struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
+    struct target file = i != NULL ? target_of_inode(i) : *name;
+    struct lineage caller;
+    if (fs->lock_files == NULL)
+        return NULL;
+    struct process_id process = process_of_thread(fs->processes, (uint32_t)ctx->pid);
+    (void)process_lineage(fs->processes, process, &caller); /* On failure, caller.n is 0. */
+    struct lock_owner *l = lock_owner_find_authorized(fs, &file, ctx->uid, &caller);
+    if (l == NULL)
+        l = lock_owner_find_authorized(fs, name, ctx->uid, &caller);
+    return l != NULL && l->covered_by != NULL ? l->covered_by : l;
+}
+
+/* Return true if the owner's lock is on the name, so that the unlink must release it.  A lock on the
+ * file stays with the removed file. */
+static bool is_on_name(const struct lock_owner *l)
+{
+    return !l->is_of_file || l->file->file_id == 0 || !fs_has_identity(l->file->fs);
+}
+
+static void on_removed(struct file_change *c, int error)
+{
+    struct inode *i = c->inode;
+    if (c->code == WIRE_CODE_NOT_HELD) /* The kernel would retry the call after ESTALE. */
+        error = EPERM;
+    if (c->unlocks)
+        c->holder->n_unlinks--;
+    if (c->unlocks && (error == 0 || error == ETIMEDOUT)) {
+        for (struct lock_owner *l = c->holder; l != NULL;
+             l = find_holder(c->request.req, &c->target))
+            flock_release_owner(l);
+    }
+    fuse_request_reply_errno(&c->request, error);
+    if (error != 0)
+        return;
+    inode_entries_changed(&c->request.fs->inodes, c->context);
+    if (i != NULL && i->file_id != 0 && i->n_links > 1)
+        i->n_links--; /* The next GETATTR finds the file's remaining name. */
+    else if (i != NULL)
+        i->n_links = 0;
+}
+
+/* Remove the file `file_id` from its name.  On a default mount, the caller must hold the file, or
+ * else the file must be unlocked. */
+static void
+remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64_t file_id)
+{
+    struct fs *fs = fuse_request_fs(req);
+    Hf__Command command = HF__COMMAND__INIT;
+    struct file_change *c =
+        file_change_new(req, name, inode_free_lock_at(&fs->inodes, name->path), NULL, on_removed);
+    struct lock_owner *holder = find_holder(req, name);
+    bool unlocks = holder != NULL && is_on_name(holder);
+    c->context = parent;
+    if (holder != NULL && !lock_owner_check(holder)) {
+        file_change_end(c, fs->pending_commands != NULL ? ETIMEDOUT : ESTALE);
         return;
     }
-    if (error == 0) {
-        inode_entries_changed(&a->request.fs->inodes, a->context);
-        if (fuse_request_waiting(&a->request)) /* After EINTR the kernel assumes failure. */
-            inotify_unlinked(a->request.fs, inode_hold_number(a->token));
+    if (!unlocks && !permission_to_remove_in(req, inode_get(&fs->inodes, parent))) {
+        file_change_end(c, EPERM);
+        return;
     }
-    fuse_request_reply_errno(&a->request, error);
+    if (unlocks) {
+        c->unlocks = true;
+        c->holder = holder;
+        lock_owner_ref(holder);
+        holder->n_unlinks++;
+    }
+    command.op = WIRE_OP_REMOVE;
+    if (fs_has_preconditions(fs)) {
+        command.entry_id = unlocks ? 0 : file_id;
+        command.flags = unlocks                                 ? WIRE_F_UNLOCK
+                        : holder == NULL && !fs->options->files ? WIRE_F_UNLOCKED
+                                                                : 0;
+        if (unlocks || (holder != NULL && !fs->options->files))
+            command.held_by = pack_binary(bytes_str(holder->text));
+    }
+    request_progress_set(fs, c->request.unique, STEP_REMOVE);
+    file_change_send(c, &command);
+}
+
+/* Return the ID of the file that an unlink must still remove after it has tried a release, or 0. */
+static uint64_t file_to_remove(const struct lease_change *a, int error)
+{
+    const struct fs *fs = a->request.fs;
+    uint64_t seen = fs_entry_at(fs, a->path);
+    if (error == 0) /* A daemon of version 0.3.0 releases a lock before it removes the file. */
+        return a->unlocks && a->is_inherited ? seen : 0;
+    /* With `-o files`, a file is removed even if another owner holds it. */
+    if (error != ENOENT && (error != EPERM || !fs->options->files))
+        return 0;
+    if (seen != 0 || a->shown_file_id != 0)
+        return seen != 0 ? seen : a->shown_file_id;
+    return a->lease != NULL ? a->lease->file_id : 0; /* The lease may have become a file. */
+}
+
+static void on_released(struct lease_change *a, int error)
+{
+    struct fs *fs = a->request.fs;
+    uint64_t file_id = fs_has_files_at(fs, a->path) ? file_to_remove(a, error) : 0;
+    if (file_id != 0 && fuse_request_waiting(&a->request)) {
+        remove_file(fuse_request_hand_over(&a->request), &a->target, a->context, file_id);
+    } else if (error == 0) {
+        inode_entries_changed(&fs->inodes, a->context);
+        inotify_unlinked(fs, inode_hold_number(a->token));
+    }
 }
 
 void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    struct written_command command = {.verb = COMMAND_RELEASE};
+    struct written_command release = {.verb = COMMAND_RELEASE};
     struct inode *directory;
     char *path;
     if (inotify_is_replay_request(req)) {
@@ -53,9 +148,10 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
         return;
     }
     struct target target = target_of_name(directory, path);
-    if (request_progress(fs) != 0)
-        small_file_ops_remove(req, &target, parent, (int)request_progress(fs) - 1);
+    uint64_t file_id = fs_entry_at(fs, path);
+    if (request_progress(fs) != 0 || (file_id != 0 && find_holder(req, &target) != NULL))
+        remove_file(req, &target, parent, file_id);
     else
-        lease_change_start(req, &target, NULL, &command, parent, on_unlinked);
+        lease_change_start(req, &target, NULL, &release, parent, on_released);
     free(path);
 }

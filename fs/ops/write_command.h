@@ -30,7 +30,8 @@ struct written_command {
     uint64_t to_parent_id; /* ID of the directory of `to`. */
     const char *to;        /* RENAME, LINK: the destination path. */
     uint32_t kind;         /* LINK: the new hold's enum wire_kind. */
-    uint64_t only;         /* LINK: the source must have this token; 0 accepts any. */
+    uint64_t only;         /* The hold must have this token; 0 accepts any. */
+    bool touches_file;     /* RENEW: also set the mtime of the lease's file. */
 };
 
 /* Parse the data of one write, ignoring one trailing newline.

@@ -253,7 +253,8 @@ static bool names_only_paths(const Hf__Command *c)
         if (is_outside_tree(c->paths[i]))
             return false;
     }
-    return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token) == 0;
+    return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token | c->held_by.len |
+            c->held_token | c->entry_id | c->entry2_id) == 0;
 }
 
 bool proxy_allows_query(const Hf__Query *q)

@@ -6,6 +6,7 @@
 #include "fs/core/request_progress.h"
 #include "fs/file/dir_handle.h"
 #include "fs/file/handle.h"
+#include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/revalidate.h"
 #include "fs/recovery/detached_calls.h"
@@ -35,7 +36,7 @@ int fs_restore(struct fs *fs)
 {
     /* Order matters: each step may reference objects that earlier steps restore, and
      * `.holdfast/events` must exist before lost locks are reported there. */
-    static int (*const parts[])(struct fs * fs) = {
+    static int (*const parts[])(struct fs *fs) = {
         mount_record_restore, request_progress_restore, grace_restore,          control_restore,
         inodes_restore,       leases_restore,           handles_restore,        dir_handles_restore,
         lockers_restore,      inotify_restore,          detached_calls_restore,
@@ -54,7 +55,9 @@ void fs_restored(struct fs *fs)
     control_restored(fs);
     inotify_restored(fs);
     subscriptions_restored(&fs->subscriptions);
+    flock_restored(fs);
     unclaimed_commands_settle(fs);
-    fs_on_gap(fs); /* Revalidate all locks, and notify the holders of lost ones. */
+    flock_restored(fs); /* Settling can add rollbacks. */
+    fs_on_gap(fs);      /* Revalidate all locks, and notify the holders of lost ones. */
     revalidate_session(fs);
 }

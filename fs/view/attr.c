@@ -1,6 +1,6 @@
 #include "fs/view/attr.h"
 
-#include "fs/flock/lock_owner.h"
+#include "fs/flock/request.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
@@ -71,7 +71,7 @@ static bool is_held(const Hf__Node *node, uint64_t token)
 void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
 {
     const Hf__File *f = node->file;
-    if (f == NULL)
+    if (f == NULL || flock_may_have_left(fs, inode, node))
         return;
     bool is_leased = inode->kind == INODE_HOLD && is_held(node, inode->id);
     /* Without `-o files`, a lease locks the name and its contents end with it, so its inode is not
@@ -151,8 +151,12 @@ double attr_timeout_s(const struct fs *fs, const struct inode *inode)
     return inode->file_id != 0 && inode->n_open > 0 ? 0 : ATTR_LOCK_TIMEOUT_S;
 }
 
-struct inode *attr_file_inode(
-    struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index)
+struct inode *attr_file_inode(struct fs *fs,
+                              struct inode *directory,
+                              const char *path,
+                              uint64_t file_id,
+                              uint64_t index,
+                              const Hf__Node *node)
 {
     struct inode *inode = inode_of_file(&fs->inodes, file_id);
     if (inode != NULL) {
@@ -161,7 +165,9 @@ struct inode *attr_file_inode(
         return inode;
     }
     inode = inode_name(&fs->inodes, directory, path);
-    if (index < inode->granted_index) { /* The file left the name before the name was locked. */
+    /* The name's inode must not become a file that left the name before the name was locked, or
+     * that took the name after its lock had moved. */
+    if (index < inode->granted_index || flock_may_have_left(fs, inode, node)) {
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);
     }
@@ -171,11 +177,14 @@ struct inode *attr_file_inode(
 
 /* Return true if the name resolves to the lease's inode, and false if the lease is held on a file
  * that has its own inode. */
-static bool is_shown_as_lease(struct fs *fs, const Hf__Hold *hold, const Hf__File *file)
+static bool
+is_shown_as_lease(struct fs *fs, const char *path, const Hf__Hold *hold, const Hf__File *file)
 {
     const struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
     uint64_t file_id = file != NULL ? file->id : 0;
-    if (hold->session_bound || (known != NULL && known->file_id != 0 && known->file_id != file_id))
+    if (hold->session_bound ||
+        (known != NULL && known->file_id != 0 && known->file_id != file_id) ||
+        lock_owners_keep_inode(fs, known, path))
         return false;
     return file == NULL || !fs->options->files ||
            inode_hold_number(file_id) == attr_file_number(hold);
@@ -226,10 +235,10 @@ int attr_entry(struct fs *fs,
         inode = inode_directory(&fs->inodes, node->directory_id, path);
         inode_found(&fs->inodes, inode, directory, path);
         attr_update_directory(inode, node, asked_mono_ns);
-    } else if (hold != NULL && is_shown_as_lease(fs, hold, node->file)) {
+    } else if (hold != NULL && is_shown_as_lease(fs, path, hold, node->file)) {
         inode = lease_inode(fs, directory, path, hold);
     } else if (node->file != NULL) {
-        inode = attr_file_inode(fs, directory, path, node->file->id, reply->index);
+        inode = attr_file_inode(fs, directory, path, node->file->id, reply->index, node);
     } else if (hold != NULL) {
         inode = inode_name(&fs->inodes, directory, path);
     } else {

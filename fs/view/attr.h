@@ -18,9 +18,15 @@
 const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node);
 
 /* Find or create the inode of the file that had the name `path` at log index `index`. The caller
- * receives a reference. */
-struct inode *attr_file_inode(
-    struct fs *fs, struct inode *directory, const char *path, uint64_t file_id, uint64_t index);
+ * receives a reference.
+ *
+ * @node: the file as a query has shown it, or NULL. */
+struct inode *attr_file_inode(struct fs *fs,
+                              struct inode *directory,
+                              const char *path,
+                              uint64_t file_id,
+                              uint64_t index,
+                              const Hf__Node *node);
 
 /* Fill in an entry from the response to a SHOW query, and find or create its inode.
  *

@@ -318,14 +318,15 @@ def not_told(a, hasty, trigger):
     wait_pending(a, 2)
     for name in ("i", "j"):
         os.kill(agents[name].process.pid, signal.SIGINT)
-        equal(agents[name].answer(), "EINTR", "the interrupted call")
-    agents["i"].run("os.write(fd, b'renew')", "ESTALE")
+    equal(agents["j"].answer(), "EINTR", "the interrupted link")
     for name in ("q", "l"):
         equal(agents[name].answer(), "ETIMEDOUT", "the call that is not answered")
     agents["q"].run("os.write(fd, b'renew')", "ESTALE")
     agents["q"].run("os.read(fd, 1)", "ESTALE")
     agents["l"].run("os.fsync(fd)")  # By its own clock it is held.
     os.unlink(trigger)
+    equal(agents["i"].answer(), "ok", "the rename that a signal must not interrupt")
+    agents["i"].run(f"os.write(fd, b'renew'); os.unlink({at['i'] + '2'!r})")
     for name in ("q", "q2", "i", "i2", "l2", "j2"):
         wait_for(f"{name} to be free", 60, lambda name=name: free(a, f"{name[0]}d/{name}"))
     for name in ("l", "j"):
@@ -347,7 +348,7 @@ def told_late(a, trigger):
     time.sleep(TTL_S + 0.3)
     os.unlink(trigger)
     got = late.answer()  # ENOENT: another leader met it when the lease was over.
-    check(got in ("ESTALE", "ENOENT"), f"a rename that is told late: {got}")
+    check(got in ("ETIMEDOUT", "ENOENT"), f"a rename that is told late: {got}")
     late.run("os.fsync(fd)", "ESTALE")
     late.close()
     for name in ("rd/r", "rd/r2"):

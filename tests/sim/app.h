@@ -66,6 +66,9 @@ void world_promised(struct world *w, uint64_t token, uint64_t deadline_ns);
 void world_unpromised(struct world *w, uint64_t token);
 /* The log's index at which others took this hold away; 0 = nobody did. */
 uint64_t world_taken(const struct world *w, uint64_t token);
+
+/* Return how many changes the cluster has refused because a lock of their session was broken. */
+uint64_t world_refused_changes(const struct world *w);
 /* Was it granted for a time of its own, which nobody else renews? */
 bool world_is_lease(const struct world *w, uint64_t token);
 /* Was any hold of this owner taken away? */

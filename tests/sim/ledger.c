@@ -32,6 +32,7 @@ struct told {
 struct session_record {
     uint64_t id; /* 0 = there is none of that number. */
     uint64_t deadline_ns;
+    uint64_t broken_index; /* Where another client last ended one of its session holds. */
     struct told *told;
     size_t n_told;
 };
@@ -193,6 +194,11 @@ uint64_t world_taken(const struct world *w, uint64_t token)
     return t != NULL ? t->taken_index : 0;
 }
 
+uint64_t world_refused_changes(const struct world *w)
+{
+    return w->n_refused_changes;
+}
+
 bool world_is_lease(const struct world *w, uint64_t token)
 {
     const struct token_record *t = token_find(w->ledger, token);
@@ -207,6 +213,8 @@ bool world_robbed(const struct world *w, const char *owner)
     return robbed->size > 0 && memmem(robbed->data, robbed->size, line, (size_t)n) != NULL;
 }
 
+static struct session_record *session_at(struct ledger *l, uint64_t session_id);
+
 static void token_ended(struct world *w,
                         const struct lock_command *c,
                         const struct lock_effect *e,
@@ -220,6 +228,14 @@ static void token_ended(struct world *w,
     t->ended_ns = stamp_ns;
     t->expired = e->code == LOCK_EXPIRED;
     if (e->code == LOCK_BROKEN || (e->code == LOCK_RELEASED && c->session_id != e->session_id)) {
+        /* A grant that the command causes can also end a hold, by merging it into the new one. */
+        bool is_named = c->token != 0 ? c->token == e->token || c->token == e->fencing_token
+                                      : bytes_equal(c->owner, e->owner);
+        bool is_break = e->code == LOCK_BROKEN || (c->op == LOCK_OP_RELEASE && is_named);
+        struct session_record *s =
+            is_break && e->deadline_ns == 0 ? session_at(w->ledger, e->session_id) : NULL;
+        if (s != NULL)
+            s->broken_index = w->ledger->index;
         t->taken_index = w->ledger->index;
         buf_add(&w->ledger->robbed, e->owner.data, e->owner.size);
         buf_add(&w->ledger->robbed, "\n", 1);
@@ -293,6 +309,8 @@ static bool is_told_again(struct ledger *l,
                           const struct told *t,
                           const struct lock_result *r)
 {
+    if (c->op == LOCK_OP_CANCEL && c->cancel_seq == 0)
+        return true; /* It revokes a change, and the client ignores its result. */
     /* (A WRITE is told the number of the file, which may have been that of a lease.) */
     const struct token_record *token =
         t->code == LOCK_OK && c->op != LOCK_OP_WRITE ? token_find(l, t->token) : NULL;
@@ -309,7 +327,8 @@ static void
 request_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
 {
     struct told *t = told_at(w->ledger, c->session_id, c->seq);
-    if (t == NULL || r->code == LOCK_STALE_SEQ || r->code == LOCK_NO_SESSION)
+    if (t == NULL || r->code == LOCK_STALE_SEQ || r->code == LOCK_NO_SESSION ||
+        r->code == LOCK_EARLY)
         return; /* Not executed. */
     if (!r->repeated) {
         if (t->executed)
@@ -324,6 +343,18 @@ request_check(struct world *w, const struct lock_command *c, const struct lock_r
                    lock_code_name(t->code), (unsigned long long)t->token, lock_code_name(r->code),
                    (unsigned long long)r->token);
     }
+}
+
+/* A change is refused exactly if a lock of its session was broken after the change began. */
+static void break_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
+{
+    const struct session_record *s = session_at(w->ledger, c->session_id);
+    bool is_late = s != NULL && c->known_index != 0 && c->known_index < s->broken_index;
+    w->n_refused_changes += r->code == LOCK_BROKEN;
+    if (!r->repeated && r->code == (is_late ? LOCK_OK : LOCK_BROKEN))
+        world_fail(w, "change %llu of session %llu: %s, although %s of its locks was broken",
+                   (unsigned long long)c->seq, (unsigned long long)c->session_id,
+                   lock_code_name(r->code), is_late ? "one" : "none");
 }
 
 static void result_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
@@ -610,6 +641,8 @@ void ledger_add(struct world *w,
     for (size_t i = 0; i < effects->n; i++)
         effect_check(w, t, command, &effects->list[i], command->stamp_ns);
     result_check(w, command, &effects->result);
+    if (lock_level(t) >= LOCK_LEVEL_PRECONDITIONS && command->known_index != 0)
+        break_check(w, command, &effects->result);
     closed_blame(w, t, command, &effects->result);
     files_add(w, t, index, command, effects);
 }

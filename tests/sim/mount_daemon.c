@@ -115,6 +115,9 @@ static void on_session(void *arg, enum client_session_event event)
     if (event == CLIENT_SESSION_OPENED && m->had_session)
         fs_on_gap(&m->fs);
     m->had_session = true;
+    for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
+        m->processes[i].lost_session |=
+            event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;
     fs_on_session(&m->fs, event);
     for (unsigned i = 0; i < MOUNT_PROCESSES && event == CLIENT_SESSION_RESUMED; i++)
         process_believes(&m->processes[i]);
@@ -159,6 +162,7 @@ static void start_client(struct mount *m, const char *host)
         .host = host,
         .session_ttl_ms = m->options.session_ttl_ms,
         .connect_timeout_ms = 300,
+        .orders_changes = true,
         .events_session = true,
         .on_session = on_session,
         .on_event = on_event,

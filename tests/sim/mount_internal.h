@@ -86,14 +86,16 @@ struct process {
     char *flushed;   /* Owned: by whose text it had ranges in what it closes; NULL: it had none. */
     uint64_t naming; /* The kernel's name of what it opens. */
     bool closes_all;
-    char looked_at[16];    /* The name that it looks up or reads; "" = none. */
-    bool reads;            /* It reads it. */
-    uint64_t read_file_id; /* The file that it reads; 0 if it reads a name. */
-    uint64_t since_index;  /* What had been acknowledged when it asked. */
-    unsigned n_deaths;     /* Of daemons since then. */
-    uint32_t level;        /* Of the cluster, as the mount knew it then. */
-    char text[48];         /* That it writes. */
-    struct frozen frozen;  /* What it relied on when the daemon was killed. */
+    char looked_at[16];         /* The name that it looks up or reads; "" = none. */
+    bool reads;                 /* It reads it. */
+    uint64_t read_file_id;      /* The file that it reads; 0 if it reads a name. */
+    uint64_t since_index;       /* What had been acknowledged when it asked. */
+    unsigned n_deaths;          /* Of daemons since then. */
+    bool lost_session;          /* The mount has lost its session during the call. */
+    uint64_t n_refused_changes; /* world_refused_changes() when the call began. */
+    uint32_t level;             /* Of the cluster, as the mount knew it then. */
+    char text[48];              /* That it writes. */
+    struct frozen frozen;       /* What it relied on when the daemon was killed. */
 };
 
 struct mount {

@@ -274,6 +274,8 @@ struct kernel_call *process_call(struct process *p,
     p->reads = false;
     p->since_index = world_acked_index(m->site.world);
     p->n_deaths = 0;
+    p->lost_session = false;
+    p->n_refused_changes = world_refused_changes(m->site.world);
     p->level = m->client != NULL ? client_level(m->client) : 0;
     world_trace(m->site.world, "process %u.%u: %s job%u", m->site.number, p->slot, what, p->path);
     return p->call;
@@ -309,8 +311,12 @@ void process_expects(struct process *p, const char *what, int error, const int *
     bool is_deadly = error == EIO && p->n_deaths >= INFLIGHT_KILLS_MAX;
     /* A leader under faults can respond "busy" until the call times out. */
     bool is_busy = error == EBUSY && !world_is_healed(p->mount->site.world);
-    if (error != *expected && error != ETIMEDOUT && error != EINTR && !is_too_new && !is_deadly &&
-        !is_busy)
+    /* A change in progress fails if the mount loses its session or one of the session's locks. */
+    bool is_stopped =
+        error == EAGAIN &&
+        (p->lost_session || p->n_refused_changes != world_refused_changes(p->mount->site.world));
+    if (error != *expected && !is_stopped && error != ETIMEDOUT && error != EINTR && !is_too_new &&
+        !is_deadly && !is_busy)
         world_fail(p->mount->site.world, "process %u.%u: %s: %s", p->mount->site.number, p->slot,
                    what, strerror(error));
 }
@@ -596,7 +602,7 @@ static void think_alone(struct process *p)
         be_killed(p);
     else if (p->files[0].fi.fh != 0 && world_chance(w, 200))
         process_fsync(p);
-    else if (p->state != IDLE && world_chance(w, 100))
+    else if (p->state != IDLE && !p->keeps && world_chance(w, 100))
         process_close_all(p);
 }
 

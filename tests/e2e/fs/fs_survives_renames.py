@@ -125,8 +125,8 @@ def test_rename_times_out_while_frozen():
                 holder.kill()
 
 
-def test_rename_is_interrupted_before_a_crash():
-    """The next daemon has no request that could claim the result of the rename."""
+def test_signalled_rename_completes_after_a_crash():
+    """The next daemon claims the result of the rename, and the lock follows the file."""
     with mounted("session_ttl=60s") as (m, other, answers):
         fd = open_lock(m, "old")
         fcntl.flock(fd, fcntl.LOCK_SH)
@@ -134,12 +134,15 @@ def test_rename_is_interrupted_before_a_crash():
         try:
             call = rename(m, answers, "old", "new")
             signal.pthread_kill(call.ident, signal.SIGUSR1)
-            with fails("EINTR"):
-                call.returned()
+            time.sleep(0.1)  # Longer than the grace period of an interrupt.
+            kill(m)
+            answers.let_go()
+            call.returned()
         finally:
             signal.signal(signal.SIGUSR1, before)
-        kill(m)
-        check_upgrade_fails(fd, other, answers)
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        with fails("EAGAIN"):
+            fcntl.flock(open_lock(other, "new"), fcntl.LOCK_SH | fcntl.LOCK_NB)
 
 
 def unlock_meanwhile(dies):
@@ -152,7 +155,7 @@ def unlock_meanwhile(dies):
             unlock = Call(fcntl.flock, fd, fcntl.LOCK_UN)
             wait_until(lambda: waits(unlock))
             signal.pthread_kill(unlock.ident, signal.SIGUSR1)
-            time.sleep(0.1)  # It is told EINTR, and asks again.
+            time.sleep(0.1)  # Longer than the grace period of an interrupt.
             if dies:
                 kill(m)
             answers.let_go()
@@ -164,7 +167,7 @@ def unlock_meanwhile(dies):
 
 
 def test_unlocked_meanwhile():
-    """By a call that is interrupted: it counts all the same."""
+    """A signal does not interrupt the unlock."""
     unlock_meanwhile(False)
 
 

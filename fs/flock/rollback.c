@@ -1,0 +1,86 @@
+/* Rolls back the grants that no caller receives, because it was interrupted or has failed. */
+#include "fs/flock/request_internal.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "raftstore/wire/codes.h"
+
+static void on_undone(void *arg, const struct client_result *result)
+{
+    struct lock_request *r = arg;
+    (void)result; /* Nothing more can be done if rolling back the grant fails. */
+    if (--r->n_undo == 0)
+        lock_request_finish(r, 0);
+}
+
+/* Return true if the request may still report a grant to its caller. */
+static bool may_be_granted(const struct lock_request *r)
+{
+    return r->want.mode != RANGE_NONE && r->step != STEP_WAIT_FOR_CANCEL &&
+           (!r->orphan || r->in_place);
+}
+
+/* Return the mode in which the owner must keep the bytes from `at` to *ret_end.  The cluster merges
+ * an owner's holds, so a release would also remove a grant to another thread that is in flight. */
+static enum range_mode mode_to_keep(const struct lock_request *r, uint64_t at, uint64_t *ret_end)
+{
+    enum range_mode mode = byte_ranges_piece(&r->lock_owner->ranges, at, r->want.end, ret_end);
+    struct lock_request *other;
+    TAILQ_FOREACH(other, &r->lock_owner->requests, link)
+    {
+        if (!may_be_granted(other) || other->want.end < at || other->want.start > *ret_end)
+            continue;
+        if (other->want.start > at) {
+            *ret_end = other->want.start - 1;
+            continue;
+        }
+        other->may_hold = true;
+        mode = other->want.mode > mode ? other->want.mode : mode;
+        *ret_end = other->want.end < *ret_end ? other->want.end : *ret_end;
+    }
+    return mode;
+}
+
+void lock_request_send_undo(struct lock_request *r)
+{
+    uint64_t at = r->want.start, end;
+    r->n_undo = 1;
+    for (;; at = end + 1) {
+        enum range_mode mode = mode_to_keep(r, at, &end);
+        Hf__Command command;
+        ProtobufCBinaryData path;
+        lock_command_fill(&command, &path, r->lock_owner,
+                          mode == RANGE_NONE ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE, at, end);
+        command.mode = (uint32_t)mode;
+        if (mode != RANGE_NONE)
+            cluster_command_set_names(lock_request_fs(r), &command, r->request.caller.uid,
+                                      r->process);
+        if (mode != RANGE_EXCLUSIVE && mode != r->want.mode &&
+            lock_command_send_release(lock_request_fs(r), &command, on_undone, r) == 0)
+            r->n_undo++;
+        if (end == r->want.end)
+            break;
+    }
+    if (--r->n_undo == 0)
+        lock_request_finish(r, 0);
+}
+
+void lock_request_undo(struct lock_request *r)
+{
+    r->step = STEP_UNDO;
+    r->in_place = false; /* A restarted call must not mistake this request for a grant. */
+    lock_owner_changed(r->lock_owner);
+    if (lock_request_fs(r)->pending_commands == NULL)
+        lock_request_send_undo(r);
+}
+
+void lock_request_fail(struct lock_request *r, int error)
+{
+    if (!r->may_hold) {
+        lock_request_finish(r, error);
+        return;
+    }
+    fuse_request_reply_errno(&r->request, error);
+    r->lock_owner->n_orphans += !r->orphan;
+    r->orphan = true;
+    lock_request_undo(r);
+}
