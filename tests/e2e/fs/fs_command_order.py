@@ -1,0 +1,188 @@
+"""A change runs at most once, and never after the release or the loss of a lock that was held when it was sent."""
+import fcntl
+import itertools
+import os
+
+from fs_survives_locks import Call
+from gate import COMMAND
+from mountlib import wait_until
+from races import CHANGES, SHORT_SESSION, WINDOW_S, check_all, outcome, populate, racing, snapshot
+
+# seconds: 25
+OPTIONS = None
+
+
+def check_lost_responses(meanwhile):
+    """Lose the result of each change until the session has expired.  `meanwhile` acts on the other host."""
+    with racing("persist," + SHORT_SESSION, "persist") as race:
+        hosts = {name: race.hosts() for name in CHANGES}
+        for _, b in hosts.values():
+            populate(b)
+        calls = {name: CHANGES[name](a) for name, (a, _) in hosts.items()}
+        threads = {name: race.gate.start_applied(*call) for name, call in calls.items()}
+        race.expire_session()
+        for _, b in hosts.values():
+            meanwhile(b)
+        expected = {name: snapshot(b) for name, (_, b) in hosts.items()}
+        race.gate.reconnect()
+
+        def check(name):
+            result = outcome(threads[name])
+            race.settle()
+            found = snapshot(hosts[name][1])
+            assert found == expected[name], f"the call returned {result} and changed {expected[name]} to {found}"
+            assert result in ("ok", "ETIMEDOUT"), f"the call took effect but returned {result}"
+
+        check_all(check, itertools.product(CHANGES))
+
+
+def test_change_with_a_lost_response_runs_once():
+    """Another host undoes each change, so that a second execution is visible."""
+    check_lost_responses(populate)
+
+
+def test_change_with_a_lost_response_reports_success_or_a_timeout():
+    check_lost_responses(lambda host: None)
+
+
+# The changes below do not use the locked descriptor.  Each function returns a call that modifies data/state.
+
+def rename_over_state(host):
+    host.write("data/state.new", b"first")
+    return host.rename, "data/state.new", "data/state"
+
+
+def write_to_state(host):
+    return os.pwrite, host.open("data/state"), b"first", 0
+
+
+STATE_CHANGES = (rename_over_state, write_to_state)
+
+
+def hosts_with_state(race):
+    """The state has its own directory, because a rename blocks all other calls in a directory."""
+    a, b = race.hosts()
+    b.mkdir("data")
+    b.write("data/state", b"start")
+    return a, b
+
+
+def lock_and_write(host):
+    fcntl.flock(host.open("lock", os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)
+    host.write("data/state", b"second")
+
+
+def check_state_is_kept(race, host):
+    race.settle()
+    assert host.read("data/state") == b"second", f"the next holder's state became {host.read('data/state')}"
+
+
+def test_change_does_not_land_after_a_lock_has_expired():
+    with racing("files," + SHORT_SESSION, "files") as race:
+        hosts = {change: hosts_with_state(race) for change in STATE_CHANGES}
+        for a, _ in hosts.values():
+            a.flock("lock")
+        calls = {change: change(a) for change, (a, _) in hosts.items()}
+        threads = {change: race.gate.start_held(*call) for change, call in calls.items()}
+        race.expire_session()
+        for _, b in hosts.values():
+            lock_and_write(b)
+        race.gate.reconnect()
+
+        def check(change):
+            result = outcome(threads[change])
+            check_state_is_kept(race, hosts[change][1])
+            assert result != "ok", "the call succeeded without an effect"
+
+        check_all(check, itertools.product(STATE_CHANGES))
+
+
+def test_change_does_not_land_after_a_lock_was_broken():
+    with racing("files") as race:
+        def check(change):
+            a, b = hosts_with_state(race)
+            a.flock("lock")
+            thread = race.gate.start_held(*change(a))
+            race.break_lock(b, "lock")
+            lock_and_write(b)
+            race.gate.deliver()
+            result = outcome(thread)
+            check_state_is_kept(race, b)
+            assert result != "ok", "the call succeeded without an effect"
+
+        check_all(check, itertools.product(STATE_CHANGES))
+
+
+def check_release_waits(acquire):
+    """Hold a change and then release the lock.  acquire(host) takes the lock and returns the call that releases it."""
+    with racing("files") as race:
+        def check(change):
+            a, b = hosts_with_state(race)
+            release = acquire(a)
+            successor = race.queue(lock_and_write, b)
+            changing = race.gate.start_held(*change(a))
+            race.gate.hold()
+            releasing = Call(*release)
+            successor.join(WINDOW_S)
+            race.gate.deliver()
+            outcome(changing)
+            releasing.returned()
+            successor.returned()
+            check_state_is_kept(race, b)
+
+        check_all(check, itertools.product(STATE_CHANGES))
+
+
+def test_close_does_not_overtake_a_change():
+    check_release_waits(lambda host: (host.close, host.flock("lock")))
+
+
+def test_flock_unlock_does_not_overtake_a_change():
+    check_release_waits(lambda host: (fcntl.flock, host.flock("lock"), fcntl.LOCK_UN))
+
+
+def test_fcntl_unlock_does_not_overtake_a_change():
+    def acquire(host):
+        fd = host.open("lock", os.O_CREAT | os.O_RDWR)
+        fcntl.lockf(fd, fcntl.LOCK_EX)
+        return fcntl.lockf, fd, fcntl.LOCK_UN
+
+    check_release_waits(acquire)
+
+
+def test_unlink_of_a_lease_does_not_overtake_a_change():
+    def acquire(host):
+        host.create("lock")
+        return host.unlink, "lock"
+
+    check_release_waits(acquire)
+
+
+HOLDER = """
+fcntl.flock(os.open("lock", os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)
+state = os.open("data/state", os.O_RDWR)
+print("ready", flush=True)
+exec(sys.stdin.readline())
+"""
+
+
+def test_death_of_the_holder_does_not_overtake_its_change():
+    with racing("files") as race:
+        def check(statement):
+            a, b = hosts_with_state(race)
+            b.write("data/state.new", b"first")
+            # Popen blocks the gate's thread until the exec, so the holder enters the gated mount only afterwards.
+            holder = b.start(f"os.chdir({a.path()!r})" + HOLDER)
+            successor = race.queue(lock_and_write, b)
+            race.gate.hold(COMMAND)
+            print(statement, file=holder.stdin, flush=True)
+            wait_until(race.gate.held_requests)
+            race.gate.hold()
+            holder.kill()
+            successor.join(WINDOW_S)
+            race.gate.deliver()
+            holder.wait(60)
+            successor.returned()
+            check_state_is_kept(race, b)
+
+        check_all(check, [("os.rename('data/state.new', 'data/state')",), ("os.write(state, b'first')",)])
