@@ -1,0 +1,122 @@
+"""A waiter's descriptor reaches the file that it locked, and a file has one queue under all of its names."""
+import fcntl
+import itertools
+import os
+
+from fs_survives_locks import Call
+from mountlib import wait_until
+from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing
+
+# seconds: 5
+OPTIONS = None
+CREATE = os.O_CREAT | os.O_RDWR
+
+
+def stat_name(host):
+    os.stat(host.path("job"))
+
+
+def open_name(host):
+    host.close(host.open("job", os.O_RDONLY))
+
+
+def stat_all_names(host):
+    for name in host.names():
+        os.stat(host.path(name))
+
+
+def check_waiter_avoids_the_new_file(options, contents, vacate):
+    """The holder vacates the name `job`, a new holder locks a new `job`, and the waiter's host looks that name up.
+
+    The waiter may get the old file, fail with ESTALE, or wait for the new holder.  It must not share the new file."""
+    with racing(options) as race:
+        def check(lock, look_up):
+            a, b = race.hosts()
+            old = b.flock("job")
+            if contents:
+                os.write(old, contents)
+            fd = a.open("job", CREATE)
+            waiter = race.queue(lock, fd, fcntl.LOCK_EX)
+            vacate(b)
+            new = b.open("job", CREATE)
+            if attempt(fcntl.flock, new, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN":
+                # The removal has passed the lock of the name to the waiter.
+                assert outcome(waiter) == "ok"
+                return
+            os.write(new, b"new holder")
+            look_up(a)
+            b.close(old)
+            waiter.join(WINDOW_S)
+            if not waiter.is_alive() and outcome(waiter) == "ok":
+                attempt(os.pwrite, fd, b"waiter", 0)
+                assert os.fstat(fd).st_ino != os.stat(a.path("job")).st_ino, "two descriptors hold the new file"
+            fcntl.flock(new, fcntl.LOCK_UN)
+            result = outcome(waiter)
+            assert result in ("ok", "ESTALE"), f"the wait returned {result}"
+            attempt(lock, fd, fcntl.LOCK_UN)
+            assert b.read("job") == b"new holder", f"the new file contains {b.read('job')}"
+
+        check_all(check, itertools.product((fcntl.flock, fcntl.lockf), (stat_name, open_name, stat_all_names)))
+
+
+def rename_away(host):
+    host.rename("job", "job.done")
+
+
+def remove(host):
+    host.unlink("job")
+
+
+def test_waiter_for_a_renamed_empty_lock_does_not_reach_the_new_file():
+    check_waiter_avoids_the_new_file("", b"", rename_away)
+
+
+def test_waiter_for_a_renamed_file_does_not_reach_the_new_file():
+    for options in "", "files":
+        check_waiter_avoids_the_new_file(options, b"old holder", rename_away)
+
+
+def test_waiter_for_a_removed_file_does_not_reach_the_new_file():
+    for options, contents in ("", b""), ("", b"old holder"), ("files", b"old holder"):
+        check_waiter_avoids_the_new_file(options, contents, remove)
+
+
+def linked_lease(host):
+    """Create a lease with two names.  The first lock request on the descriptor makes it an ordinary file."""
+    fd = host.open("first", EXCL)
+    host.link("first", "second")
+    return fd
+
+
+def test_waiter_at_a_second_name_is_granted_before_a_later_request():
+    with racing("files") as race:
+        a, b = race.hosts()
+        fd = linked_lease(a)
+        earlier_fd = b.open("second")
+        earlier = race.queue(fcntl.lockf, earlier_fd, fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        later = race.queue(fcntl.flock, a.open("first"), fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        wait_until(lambda: not (earlier.is_alive() and later.is_alive()))
+        assert later.is_alive(), f"the later request returned {outcome(later)} first"
+        earlier.returned()
+        fcntl.lockf(earlier_fd, fcntl.LOCK_UN)
+        later.returned()
+
+
+def test_cycle_through_a_second_name_fails_with_edeadlk():
+    def lock_both(first, second):
+        fcntl.lockf(first, fcntl.LOCK_EX)
+        try:
+            fcntl.lockf(second, fcntl.LOCK_EX)
+        finally:
+            fcntl.lockf(first, fcntl.LOCK_UN)
+
+    with racing("files") as race:
+        a, b = race.hosts()
+        b.write("other", b"text")
+        fd = linked_lease(a)
+        threads = [race.queue(lock_both, b.open("other"), b.open("second")), Call(lock_both, fd, a.open("other"))]
+        wait_until(lambda: not any(thread.is_alive() for thread in threads), 30)
+        results = sorted(map(outcome, threads))
+        assert results in (["EDEADLK", "ok"], ["EDEADLOCK", "ok"]), results  # Python has two names for the errno.
