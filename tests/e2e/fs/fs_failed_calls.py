@@ -4,6 +4,7 @@ import itertools
 import os
 import struct
 import threading
+import time
 
 from fs_survives_locks import Call, waits
 from gate import COMMAND, QUERY
@@ -68,7 +69,9 @@ def test_interrupted_wait_keeps_the_grant_of_another_thread():
         race.settle()
         race.gate.hold(COMMAND)
         interrupt(first)
-        wait_until(lambda: race.gate.held_requests() or not first.is_alive())
+        # The mount delays the cancellation in case the call is restarted, and it need not send one at all.
+        end = time.monotonic() + 8 * WINDOW_S
+        wait_until(lambda: race.gate.held_requests() or time.monotonic() > end)
         fcntl.lockf(held, fcntl.LOCK_UN)
         second.join(WINDOW_S)
         race.gate.deliver()
