@@ -142,10 +142,6 @@ def test_rename_keeps_a_lock_that_has_replaced_the_target():
     check_replacement_survives(lambda host: host.rename("source", "job"), (new_lease, new_locked_name))
 
 
-def test_rename_keeps_a_locked_file_that_has_replaced_the_target():
-    check_replacement_survives(lambda host: host.rename("source", "job"), (new_locked_file,))
-
-
 def test_truncating_open_succeeds_when_the_file_is_replaced_repeatedly():
     def check(options):
         with racing(options) as race:

@@ -3,10 +3,11 @@ import fcntl
 import itertools
 import os
 
+from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND
 from mountlib import wait_until
-from races import CHANGES, SHORT_SESSION, WINDOW_S, check_all, outcome, populate, racing, snapshot
+from races import CHANGES, SHORT_SESSION, WINDOW_S, check_all, handled_signal, outcome, populate, racing, snapshot
 
 # seconds: 25
 OPTIONS = None
@@ -43,6 +44,33 @@ def test_change_with_a_lost_response_runs_once():
 
 def test_change_with_a_lost_response_reports_success_or_a_timeout():
     check_lost_responses(lambda host: None)
+
+
+def check_append_across_a_crash(disturb):
+    """The daemon is killed after the cluster has applied an append.  The next daemon replays the call."""
+    with racing() as race:
+        a, b = race.hosts()
+        fd = a.open("journal", os.O_CREAT | os.O_WRONLY | os.O_APPEND)
+        thread = race.gate.start_applied(os.write, fd, b"one entry")
+        disturb(a, thread)
+        kill(race.mounts[0])
+        race.gate.release()
+        assert outcome(thread) == "ok"
+        assert b.read("journal") == b"one entry"
+
+
+def test_signalled_append_runs_once_across_a_crash():
+    with handled_signal() as interrupt:
+        def disturb(host, thread):
+            interrupt(thread)
+            thread.join(WINDOW_S)
+
+        check_append_across_a_crash(disturb)
+
+
+def test_append_runs_once_across_a_lookup_and_a_crash():
+    """After the lookup, the mount addresses the file by its ID instead of its name."""
+    check_append_across_a_crash(lambda host, thread: os.stat(host.path("journal")))
 
 
 # The changes below do not use the locked descriptor.  Each function returns a call that modifies data/state.

@@ -81,6 +81,26 @@ def test_waiter_for_a_removed_file_does_not_reach_the_new_file():
         check_waiter_avoids_the_new_file(options, contents, remove)
 
 
+def test_holder_of_a_vacated_name_does_not_follow_the_renamed_lease():
+    with racing() as race, race.client() as client:
+        a, b = race.hosts()
+        client.open_session()
+        old, new = a.lock_name("old"), a.lock_name("new")
+        token = client.acquire(old, "client")["token"]
+        fd = a.open("old")
+        waiter = race.queue(fcntl.flock, fd, fcntl.LOCK_EX)
+        assert client.command("rename", [old, new], f8=token)["code"] == "ok"
+        waiter.returned()
+        later = Call(fcntl.flock, a.open("new"), fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert client.release(new, token)["code"] == "ok"
+        later.returned()
+        os.write(fd, b"waiter")
+        a.close(fd)
+        assert b.read("old") == b"waiter"
+
+
 def linked_lease(host):
     """Create a lease with two names.  The first lock request on the descriptor makes it an ordinary file."""
     fd = host.open("first", EXCL)
