@@ -43,14 +43,14 @@ enum lock_code preconditions_check(const struct op *o)
 {
     const struct lock_table *t = o->t;
     const struct lock_command *c = o->c;
+    if (c->entry_id != 0 && entry_id(o, 0) != c->entry_id)
+        return LOCK_NOT_FOUND;
     if (c->held_by.size > 0 && !holds_target(t, node_of_path(o, 0), c->held_by))
         return LOCK_NOT_HELD;
     if (c->held_token != 0 && tokens_find(&t->tokens, token_canonical(t, c->held_token)) == NULL)
         return LOCK_NOT_HELD;
     if (c->known_index != 0 && c->known_index < o->s->broken_index)
         return LOCK_BROKEN;
-    if (c->entry_id != 0 && entry_id(o, 0) != c->entry_id)
-        return LOCK_NOT_FOUND;
     uint64_t replaced = c->entry2_id != 0 ? entry_id(o, 1) : 0;
     if (replaced == 0 || replaced == c->entry2_id)
         return LOCK_OK;

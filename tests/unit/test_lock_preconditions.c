@@ -69,6 +69,7 @@ static void test_remove_spares_a_file_that_replaced_its_target(void **state)
     SCRIPT(SETUP, {"s2 remove a in=1 entry=1", "ok | removed a#1"},
            {"s2 write a make create in=1", "ok #2 | file a#2"},
            {"s1 remove a in=1 entry=1", "not_found"},
+           {"s1 remove a in=1 entry=1 held_by=o1", "not_found"},
            {"s1 rename a,b file in=1 into=1 entry=1", "not_found"}, {"ls /", " a"});
 }
 
