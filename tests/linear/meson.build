@@ -15,4 +15,5 @@ shared_library(
 # Nothing of it is compiled: once is enough.
 if get_option('b_sanitize') == 'none'
   test('linear', find_program('test_linear.py'), suite: 'unit', priority: 10, timeout: 300)
+  test('file_model', find_program('test_file_model.py'), suite: 'unit')
 endif
