@@ -69,6 +69,8 @@ uint64_t world_taken(const struct world *w, uint64_t token);
 
 /* Return how many changes the cluster has refused because a lock of their session was broken. */
 uint64_t world_refused_changes(const struct world *w);
+/* Return the counter of the requests that nodes have rejected as busy. */
+uint64_t *world_busy_responses(struct world *w);
 /* Was it granted for a time of its own, which nobody else renews? */
 bool world_is_lease(const struct world *w, uint64_t token);
 /* Was any hold of this owner taken away? */

@@ -199,6 +199,11 @@ uint64_t world_refused_changes(const struct world *w)
     return w->n_refused_changes;
 }
 
+uint64_t *world_busy_responses(struct world *w)
+{
+    return &w->n_busy_responses;
+}
+
 bool world_is_lease(const struct world *w, uint64_t token)
 {
     const struct token_record *t = token_find(w->ledger, token);

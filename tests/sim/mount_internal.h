@@ -93,6 +93,9 @@ struct process {
     unsigned n_deaths;          /* Of daemons since then. */
     bool lost_session;          /* The mount has lost its session during the call. */
     uint64_t n_refused_changes; /* world_refused_changes() when the call began. */
+    uint64_t n_busy_responses;  /* world_busy_responses() when the call began. */
+    uint64_t called_ns;         /* The mount's clock when the call began. */
+    bool was_signaled;          /* A signal has arrived during the call. */
     uint32_t level;             /* Of the cluster, as the mount knew it then. */
     char text[48];              /* That it writes. */
     struct frozen frozen;       /* What it relied on when the daemon was killed. */

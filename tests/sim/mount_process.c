@@ -274,7 +274,10 @@ struct kernel_call *process_call(struct process *p,
     p->reads = false;
     p->since_index = world_acked_index(m->site.world);
     p->n_deaths = 0;
-    p->lost_session = false;
+    if (!p->was_signaled) /* A restarted call continues the interrupted one. */
+        p->called_ns = mount_now_ns(m);
+    p->lost_session = p->was_signaled = false;
+    p->n_busy_responses = *world_busy_responses(m->site.world);
     p->n_refused_changes = world_refused_changes(m->site.world);
     p->level = m->client != NULL ? client_level(m->client) : 0;
     world_trace(m->site.world, "process %u.%u: %s job%u", m->site.number, p->slot, what, p->path);
@@ -301,22 +304,36 @@ void process_forget(struct process *p, fuse_ino_t ino)
     call_forget(process_nobodys(p), ino);
 }
 
+/* Return true if something that has happened during the call allows any call to fail this way. */
+static bool has_cause(const struct process *p, int error)
+{
+    const struct mount *m = p->mount;
+    struct world *w = m->site.world;
+    uint64_t elapsed_ms = (mount_now_ns(m) - p->called_ns) / NS_PER_MS + 1;
+    switch (error) {
+    case EINTR:
+        return p->was_signaled || p->killed;
+    case ETIMEDOUT: /* The response can also come after the lease that it grants has expired. */
+        return elapsed_ms >= m->options.timeout_ms || p->lost_session ||
+               (elapsed_ms >= m->options.ttl_ms / 2);
+    case EBUSY:
+        return p->n_busy_responses != *world_busy_responses(w);
+    case EAGAIN: /* A change in progress fails if the mount loses its session or one of its locks. */
+        return p->lost_session || p->n_refused_changes != world_refused_changes(w);
+    case EOPNOTSUPP: /* The mount may not know yet that the cluster is an old one. */
+        return p->level < LOCK_LEVEL_IDENTITY;
+    case EIO: /* The request may have caused each crash. */
+        return p->n_deaths >= INFLIGHT_KILLS_MAX;
+    default:
+        return false;
+    }
+}
+
 void process_expects(struct process *p, const char *what, int error, const int *expected)
 {
     while (*expected != 0 && *expected != error)
         expected++;
-    /* What is asked for before the mount knows that the cluster is an old one. */
-    bool is_too_new = error == EOPNOTSUPP && p->level < LOCK_LEVEL_IDENTITY;
-    /* It may have been at hand each time. */
-    bool is_deadly = error == EIO && p->n_deaths >= INFLIGHT_KILLS_MAX;
-    /* A leader under faults can respond "busy" until the call times out. */
-    bool is_busy = error == EBUSY && !world_is_healed(p->mount->site.world);
-    /* A change in progress fails if the mount loses its session or one of the session's locks. */
-    bool is_stopped =
-        error == EAGAIN &&
-        (p->lost_session || p->n_refused_changes != world_refused_changes(p->mount->site.world));
-    if (error != *expected && !is_stopped && error != ETIMEDOUT && error != EINTR && !is_too_new &&
-        !is_deadly && !is_busy)
+    if (error != *expected && !has_cause(p, error))
         world_fail(p->mount->site.world, "process %u.%u: %s: %s", p->mount->site.number, p->slot,
                    what, strerror(error));
 }
@@ -579,6 +596,7 @@ static void disturb(struct process *p)
     struct file *other = &p->files[p->want.file == &p->files[0]];
     if (world_chance(w, 30)) {
         m->counts.interrupts++;
+        p->was_signaled = true;
         expect_return(p);
         kernel_interrupt(p->call);
     } else if (world_chance(w, 15) && !world_is_healed(w)) {

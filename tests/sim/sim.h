@@ -283,7 +283,8 @@ struct world {
     /* What happened. */
     uint64_t n_overtakings;
     uint64_t n_refused_changes; /* Changes that the cluster refused because of a broken lock. */
-    uint64_t n_shared_slots;    /* Beliefs in a slot beside another's. */
+    uint64_t n_busy_responses;
+    uint64_t n_shared_slots; /* Beliefs in a slot beside another's. */
     uint64_t n_events, n_crashes, n_elections, n_images, n_snapshots, n_transfers, n_entries,
         n_changes;
     uint64_t n_torn, n_failed_writes, n_rotten, n_refused, n_refused_images, n_replaced;
