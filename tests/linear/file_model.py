@@ -4,7 +4,7 @@ The model is one directory of regular files with exclusive flock locks, as holdf
 resolves a name takes effect in two steps, the lookup and the change, and other calls can take effect between them.
 
 The search is that of J. Wing and C. Gong (JPDC 17, 1993), with a cache of the states that it has visited.
-linearize.py cannot check these histories, because it judges one lock at a time and a rename involves two."""
+linearize.py cannot check these histories, because it checks one lock at a time and a rename involves two."""
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
