@@ -11,7 +11,8 @@ ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 class Difference(enum.Enum):
     REMOVED = ("Removed files", """
         Through a descriptor of a file that has no name left, write, ftruncate and fchmod fail with ESTALE, and
-        read returns the last contents or fails with ESTALE.""")
+        read returns the last contents or fails with ESTALE.
+        If another mount replaces an entry while unlink, rmdir or rename acts on it, the call fails with ENOENT.""")
     BUSY = ("Renaming locked files", """
         rename fails with EBUSY if the source is a file that is locked with flock or fcntl through another mount,
         or a directory below which such a lock is held or awaited.""")
