@@ -778,5 +778,5 @@ void route_not_leader(struct client *c,
 
 uint32_t client_level(const struct client *c)
 {
-    return c->route.primary != NULL ? c->route.primary->level : c->route.level;
+    return c->route.level;
 }

@@ -240,6 +240,8 @@ static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
      * unrelated cluster time. */
     c->pair = (struct deadline_pair){0, 0};
     c->commands.index_max = 0;
+    if (c->route.primary != NULL) /* It has applied its log, so its level is the cluster's. */
+        c->route.level = c->route.primary->level;
     acknowledge(c, sent_ns, r);
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
     watch_from(c);
