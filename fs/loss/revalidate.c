@@ -185,6 +185,17 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
         revalidation_free(d);
 }
 
+/* Return true if the lease's local deadline is later than `deadline_ns`, and still safe.  Cluster
+ * time converts to an early deadline after an outage, but only a new TTL can shorten a lease. */
+static bool
+is_underestimate(struct fs *fs, const struct lease *h, const Hf__Hold *shown, uint64_t deadline_ns)
+{
+    if (h->state != LEASE_LIVE || shown->session_id != client_info(fs->client).session_id)
+        return false;
+    struct client_lease_state known = client_lease_state(h->deadline);
+    return known.ttl_ms + h->grace_ms == shown->ttl_ms && deadline_ns < known.until_boot_ns;
+}
+
 static void check_lease(const struct revalidation *d, const Hf__QueryReply *reply)
 {
     struct fs *fs = d->fs;
@@ -199,9 +210,9 @@ static void check_lease(const struct revalidation *d, const Hf__QueryReply *repl
     bool news = h->state == LEASE_LIVE &&
                 /* A renewal may be newer than the response. */
                 client_lease_stamp_ns(h->deadline) != d->stamp_ns;
-    if (!news)
-        leases_renewed(h, 0, shown->ttl_ms,
-                       client_deadline_boot_ns(fs->client, shown->deadline_ns));
+    uint64_t deadline_ns = client_deadline_boot_ns(fs->client, shown->deadline_ns);
+    if (!news && !is_underestimate(fs, h, shown, deadline_ns))
+        leases_renewed(h, 0, shown->ttl_ms, deadline_ns);
     lease_renamed(fs, d->token, pack_bytes(reply->nodes[0]->path), reply->index, false);
     adopt(fs, h, shown);
 }
