@@ -287,6 +287,8 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
     r->handle = h;
     fuse_request_init(&r->request, req, lock_request_interrupted);
     r->process = fuse_request_process(&r->request);
+    if (r->want.pid == 0) /* A restarted daemon has restored the request. */
+        r->want.pid = r->process.pid;
     lock_request_watch_tree(r);
     lock_owner_set_process(l, r->request.caller.uid, r->process);
     /* The lock was granted while the call was interrupted, and may since have been broken

@@ -40,6 +40,17 @@ static enum range_mode mode_to_keep(const struct lock_request *r, uint64_t at, u
     return mode;
 }
 
+/* A downgrade replaces the hold, so it must name the holder again. */
+static void describe_holder(const struct lock_request *r, Hf__Command *command)
+{
+    const struct lock_owner *l = r->lock_owner;
+    command->pid = l->process.pid;
+    command->uid = l->uid;
+    command->gid = r->handle->inode->gid;
+    command->perm = r->handle->inode->perm & 0777u;
+    cluster_command_set_names(lock_request_fs(r), command, l->uid, l->process);
+}
+
 void lock_request_send_undo(struct lock_request *r)
 {
     uint64_t at = r->want.start, end;
@@ -52,8 +63,7 @@ void lock_request_send_undo(struct lock_request *r)
                           mode == RANGE_NONE ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE, at, end);
         command.mode = (uint32_t)mode;
         if (mode != RANGE_NONE)
-            cluster_command_set_names(lock_request_fs(r), &command, r->request.caller.uid,
-                                      r->process);
+            describe_holder(r, &command);
         if (mode != RANGE_EXCLUSIVE && mode != r->want.mode &&
             lock_command_send_release(lock_request_fs(r), &command, on_undone, r) == 0)
             r->n_undo++;
