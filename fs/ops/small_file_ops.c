@@ -179,6 +179,8 @@ static void on_changed(struct file_change *c, int error)
         if (c->code == WIRE_CODE_NOT_FOUND)
             /* The file was removed after the open. */
             fuse_request_reply_errno(&c->request, ESTALE);
+        if (c->code == WIRE_CODE_CONFLICT) /* Another process has leased the name since. */
+            fuse_request_reply_errno(&c->request, EPERM);
         return;
     }
     apply_attributes(c);
