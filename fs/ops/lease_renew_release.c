@@ -183,6 +183,8 @@ static void on_result(void *arg, const struct client_result *r)
         leases_ended(h, true);
     }
     lease_change_shortened(a, r);
+    if (gone && a->command.verb == COMMAND_NOTE && r->result->repeated_)
+        error = ETIMEDOUT; /* The first attempt may have run before the hold ended. */
     if (error == ENOENT && a->command.token != 0 && h != NULL && h->lost)
         error = ESTALE; /* The token belongs to a lease that this mount lost. */
     lease_change_done(a, error);

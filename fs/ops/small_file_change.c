@@ -2,7 +2,6 @@
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
-#include "fs/core/pending_commands.h"
 #include "fs/file/handle.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
@@ -93,7 +92,7 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     struct lease *lease = l == NULL ? lease_of_change(c) : NULL;
     if ((c->handle != NULL && handle_lost(c->handle)) || (l != NULL && !lock_owner_check(l)) ||
         (lease != NULL && !lease_is_live(lease)))
-        return file_change_lost_errno(fs, c->target.path);
+        return file_change_lost_errno(fs);
     /* A change that is concurrent with an unlock counts as coming after it. */
     if (l != NULL && !flock_is_unlocking(l)) {
         c->holder = l;
@@ -107,9 +106,9 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     return 0;
 }
 
-int file_change_lost_errno(struct fs *fs, const char *path)
+int file_change_lost_errno(const struct fs *fs)
 {
-    return pending_commands_find(fs, WIRE_OP_WRITE, path, NULL) != NULL ? ETIMEDOUT : ESTALE;
+    return fs->pending_commands != NULL ? ETIMEDOUT : ESTALE;
 }
 
 void file_change_fill(struct file_change *c, Hf__Command *command)

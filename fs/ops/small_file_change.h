@@ -65,9 +65,9 @@ void file_change_fill(struct file_change *c, Hf__Command *command);
  * Return: 0, or a positive errno if that hold is known to have ended. */
 int file_change_fence(struct file_change *c, Hf__Command *command);
 
-/* Return the errno of a write to `path` whose lock is lost: ESTALE, or ETIMEDOUT if the previous
+/* Return the errno of a change whose lock is lost: ESTALE, or ETIMEDOUT if the previous
  * daemon may have run it. */
-int file_change_lost_errno(struct fs *fs, const char *path);
+int file_change_lost_errno(const struct fs *fs);
 
 /* Log a warning if a lock holder is overwriting a file after its read returned the lock's status
  * report instead of the contents. */

@@ -79,7 +79,7 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
     bool unlocks = holder != NULL && is_on_name(holder);
     c->context = parent;
     if (holder != NULL && !lock_owner_check(holder)) {
-        file_change_end(c, fs->pending_commands != NULL ? ETIMEDOUT : ESTALE);
+        file_change_end(c, file_change_lost_errno(fs));
         return;
     }
     if (!unlocks && !permission_to_remove_in(req, inode_get(&fs->inodes, parent))) {

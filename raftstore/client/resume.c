@@ -388,15 +388,14 @@ void resume_on_answer(struct client *c, struct command *k, uint64_t granted_toke
     boot_timer_stop(&c->timers, &k->timer);
 }
 
-/* Return the handle of the unclaimed change of the current call (client_command_for_call()), or 0. */
-static uint64_t match_call(const struct client *c, uint32_t op)
+uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint32_t op)
 {
     const struct command *k;
-    if (c->resume.n_unclaimed == 0 || c->commands.call_id == 0)
+    if (c->resume.n_unclaimed == 0 || call_id == 0)
         return 0;
     TAILQ_FOREACH(k, &c->commands.changes, change_link)
     {
-        if (k->unclaimed && k->call_id == c->commands.call_id && k->op == op)
+        if (k->unclaimed && k->call_id == call_id && k->op == op)
             return k->id;
     }
     return 0;
@@ -406,7 +405,8 @@ uint64_t resume_match(struct client *c, const Hf__Command *command)
 {
     struct match_list *l = NULL;
     struct command *k, *next;
-    uint64_t key = match_key(command), handle = match_call(c, command->op);
+    uint64_t key = match_key(command),
+             handle = client_claimable_of_call(c, c->commands.call_id, command->op);
     if (handle != 0 || c->resume.matches == NULL)
         return handle;
     HASH_FIND(hh, c->resume.matches, &key, sizeof key, l);
