@@ -190,7 +190,7 @@ void flock_drop_covered(struct lock_owner *l)
 static void drop(struct lock_owner *l)
 {
     struct lock_request *r, *next;
-    bool any = l->adopted == NULL && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests));
+    bool any = l->adopted == NULL && (l->ranges.n > 0 || l->lost || !TAILQ_EMPTY(&l->requests));
     lock_owner_ref(l);
     lock_owner_detach(l);
     if (l->ranges.n > 0)

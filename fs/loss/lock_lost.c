@@ -233,6 +233,9 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
          * file that the owner opened. */
         if (lock_owner_holds(l) || l->covers != NULL)
             lock_owner_granted_on(l, event->file_id);
+        else if (l->token == event->token && lock_owner_target(l).file_id == 0)
+            cluster_release(fs, l->path,
+                            event->token); /* Its request will lock the name instead. */
         return;
     }
     char *path = pack_text(event->path2);
