@@ -97,6 +97,7 @@ fs_logic_sources = files(
   'flock/lock_owner_ranges.c',
   'flock/lock_owner_record.c',
   'flock/request.c',
+  'flock/moved_grant.c',
   'flock/rollback.c',
   'flock/holder_probe.c',
   'core/quota_log.c',

@@ -137,6 +137,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.gid = r->request.caller.gid;
         command.perm = r->handle->inode->perm & 0777u;
         r->by_name = command.file_id == 0;
+        r->began_idle = l->ranges.n == 0;
         take_lease(r, &command);
         bool may_overtake =
             command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
@@ -369,54 +370,13 @@ static void check_file(struct lock_request *r)
         on_file_checked(r, &(struct client_reply){.status = error});
 }
 
-/* Return true if the granted file may have been renamed away from the requested name, so that the
- * request must be retried.
- *
- * A waiter for a name follows the file when it is renamed. Other descriptors of the same inode may
- * have locked the vacated name since, and binding the inode to the file would make them holders of
- * a file that they never locked. If the retried request is granted on the same file, that file does
- * have the name, because their holds keep other sessions from renaming it. */
-static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
-{
-    const struct lock_owner *other;
-    if (!r->by_name || !r->want.sleep || r->handle->inode->file_id != 0 || file_id == 0 ||
-        file_id == r->doubted_file_id || r->lock_owner->ranges.n > 0)
-        return false;
-    LIST_FOREACH(other, &r->lock_owner->file->lock_owners, in_file)
-    {
-        if (lock_owner_holds(other))
-            return true;
-    }
-    return false;
-}
-
-/* Return true if a request by name was granted on something that its inode no longer stands for.
- * While the request is in flight, another descriptor can bind the inode to a file, and the inode of
- * a lease can follow that lease to another name. */
-static bool is_granted_elsewhere(const struct lock_request *r, uint64_t file_id)
-{
-    const struct fs *fs = lock_request_fs(r);
-    struct target now = target_of_inode(r->handle->inode);
-    if (!r->by_name || !fs_has_identity(fs) || r->lock_owner->ranges.n > 0)
-        return false;
-    if (now.file_id != 0)
-        return file_id != now.file_id;
-    return file_id == 0 && lock_file_find(fs, &now) != r->lock_owner->file;
-}
-
 static void handle_grant(struct lock_request *r, const Hf__Result *result)
 {
     struct fs *fs = lock_request_fs(r);
     struct lock_owner *l = r->lock_owner;
     struct inode *inode = r->handle->inode;
-    if (is_granted_elsewhere(r, result->file_id) || may_have_moved(r, result->file_id)) {
-        r->doubted_file_id = result->file_id;
-        if (r->orphan)
-            lock_request_undo(r);
-        else
-            flock_release_owner(l); /* Restarts the owner's requests, including `r`. */
+    if (lock_request_doubts_grant(r, result))
         return;
-    }
     bind_inode_to_file(fs, inode, result->file_id);
     inode->granted_index = result->index;
     if (inode->is_leased) {
@@ -448,11 +408,11 @@ static void on_response(void *arg, const struct client_result *result)
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     settle_lease(r, has_left, result->status != 0);
-    if (locks && code == WIRE_CODE_OK)
+    if (locks && code == WIRE_CODE_OK && !lock_request_may_be_apart(r))
         lock_owner_granted_on(r->lock_owner, result->result->file_id);
     if (r->restart) {
         if (locks && code == WIRE_CODE_OK)
-            flock_send_release(r->lock_owner, r->want.start, r->want.end);
+            lock_request_release_grant(r, result->result->token);
         lock_request_restart(r);
     } else if (locks && result->status != 0) {
         lock_request_fail(r, errno_of_status(result->status));

@@ -34,11 +34,27 @@ struct fs *lock_request_fs(const struct lock_request *r)
 
 /* ---- Start ---- */
 
-static struct lock_owner *
-lock_owner_get(struct handle *h, enum lock_owner_kind kind, uint64_t owner)
+/* Return true if the owner only waits, for a name that has got a file since.  A request for that
+ * file would part from the waiter when the file is removed, and the owner would have two locks. */
+static bool waits_by_former_name(const struct lock_owner *l)
 {
-    struct lock_owner *l = lock_owner_find(h, kind, owner);
-    return l != NULL ? l : lock_owner_new(h, kind, owner);
+    const struct lock_request *r;
+    TAILQ_FOREACH(r, &l->requests, link)
+    {
+        if (r->sent && r->by_name && r->want.sleep && !r->orphan && r->step == STEP_ACQUIRE)
+            return l->ranges.n == 0 && l->file->file_id != 0 && fs_has_identity(l->file->fs);
+    }
+    return false;
+}
+
+/* Return the owner for a new request, or NULL if there is none yet. */
+static struct lock_owner *owner_for(struct handle *h, const struct lock_want *want, uint64_t owner)
+{
+    struct lock_owner *l = lock_owner_find(h, want->kind, owner);
+    if (l == NULL || want->mode == RANGE_NONE || !waits_by_former_name(l))
+        return l;
+    flock_release_owner(l); /* Restarts the waiter. */
+    return lock_owner_find(h, want->kind, owner);
 }
 
 void lock_request_restart(struct lock_request *r)
@@ -53,7 +69,9 @@ void lock_request_restart(struct lock_request *r)
     r->step = STEP_WAIT_FOR_CANCEL;
     r->restart = false;
     TAILQ_REMOVE(&old->requests, r, link);
-    lock_request_join(r, lock_owner_get(r->handle, r->want.kind, old->kernel_owner));
+    struct lock_owner *l = owner_for(r->handle, &r->want, old->kernel_owner);
+    lock_request_join(r,
+                      l != NULL ? l : lock_owner_new(r->handle, r->want.kind, old->kernel_owner));
     lock_owner_unref(old);
     if (flock_may_begin(r->lock_owner))
         lock_request_begin(r);
@@ -81,7 +99,7 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         (void)fs_reply_err(req, ESTALE);
         return;
     }
-    struct lock_owner *l = lock_owner_find(h, want->kind, owner);
+    struct lock_owner *l = owner_for(h, want, owner);
     if (l != NULL)
         lock_owner_use_handle(l, h);
     struct lock_request *r = NULL;

@@ -50,9 +50,9 @@ struct lock_request {
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
      * of the previous daemon, or a rollback that has left the range to this request. */
     bool may_hold;
-    bool by_name; /* The last command addressed a name; the result identifies the locked file. */
-    /* File ID of a grant that was released because the file may have been renamed. */
-    uint64_t doubted_file_id;
+    bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
+    bool began_idle; /* The owner held nothing when that command was sent. */
+    uint64_t doubted_token; /* The token of a grant that moved_grant.c is checking. */
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;
@@ -198,5 +198,16 @@ bool lock_request_outlives(const struct lock_request *r);
 /* Return true if the previous daemon had already sent this request's command. Such a request must
  * not queue behind the owner's interrupted requests, because it was started before them. */
 bool lock_request_was_begun(const struct lock_request *r);
+
+/* ---- moved_grant.c ---- */
+
+/* Return true if the request may have waited elsewhere than where its owner has got holds since. */
+bool lock_request_may_be_apart(const struct lock_request *r);
+
+/* Return true if a grant cannot be reported as it is.  The request then continues, or is freed. */
+bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result);
+
+/* Release a grant to a request whose owner has been dropped. */
+void lock_request_release_grant(struct lock_request *r, uint64_t token);
 
 #endif

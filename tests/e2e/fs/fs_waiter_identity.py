@@ -81,6 +81,35 @@ def test_waiter_for_a_removed_file_does_not_reach_the_new_file():
         check_waiter_avoids_the_new_file(options, contents, remove)
 
 
+def test_descriptor_opened_after_a_rename_does_not_follow_a_waiter():
+    with racing() as race:
+        a, b = race.hosts()
+        old = b.flock("job")
+        waiter = race.queue(fcntl.flock, a.open("job", CREATE), fcntl.LOCK_SH)
+        rename_away(b)
+        late = a.open("job", CREATE)
+        b.close(old)
+        assert outcome(waiter) == "ok"
+        fcntl.flock(late, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        assert attempt(fcntl.flock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+
+
+def test_threads_that_lock_before_and_after_a_rename_lock_one_file():
+    with racing() as race:
+        a, b = race.hosts()
+        old = b.flock("job")
+        fd = a.open("job", CREATE)
+        waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX, 1, 0)
+        rename_away(b)
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
+        b.close(old)
+        assert outcome(waiter) == "ok"
+        for byte in 0, 1:
+            result = attempt(fcntl.lockf, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
+            assert result == "EAGAIN", f"another host has locked byte {byte}"
+        fcntl.flock(b.open("job.done"), fcntl.LOCK_EX)
+
+
 def test_holder_of_a_vacated_name_does_not_follow_the_renamed_lease():
     with racing() as race, race.client() as client:
         a, b = race.hosts()
