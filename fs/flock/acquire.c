@@ -342,6 +342,11 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
         lock_request_restart(r);
         return;
     }
+    if (reply->status == -ETIMEDOUT && r->want.sleep && !r->orphan) {
+        r->checked_session_id = 0; /* A blocking call keeps waiting, and checks its next grant. */
+        lock_request_send_step(r, STEP_ACQUIRE);
+        return;
+    }
     if (reply->status == 0 && !is_elsewhere) {
         /* During the query, an operator may have broken the granted lock, or it may have expired
          * with its session. The mount would not have noticed, because no program held the lock yet.
@@ -432,6 +437,9 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
         request_conflict(r);
+    } else if (code == WIRE_CODE_CANCELED && !r->orphan && r->request.grace == NULL) {
+        /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
+        lock_request_send_step(r, STEP_ACQUIRE);
     } else {
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     }
