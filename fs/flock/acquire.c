@@ -404,7 +404,12 @@ static void on_response(void *arg, const struct client_result *result)
     struct lock_request *r = arg;
     uint32_t code = result->status == 0 ? result->result->code : WIRE_CODE_INVALID;
     bool locks = r->step == STEP_TRY_UPGRADE || r->step == STEP_ACQUIRE;
-    quota_log(lock_request_fs(r), result);
+    struct fs *fs = lock_request_fs(r);
+    quota_log(fs, result);
+    /* The conflicting lock may be a local one whose RELEASE is waiting in the kernel. */
+    if (code == WIRE_CODE_CONFLICT && !fs->closed && fs->take_requests != NULL &&
+        owner_is_of(&fs->namer, pack_bytes(result->result->holder)))
+        fs->take_requests(fs->take_arg);
     r->sent = false;
     if (locks)
         fuse_request_uncommit(&r->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
