@@ -59,6 +59,10 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
     r->lease = NULL;
     if (r->orphan)
         lock_owner_changed(r->lock_owner);
+    if (unknown && r->handle->lease == lease) {
+        r->handle->lost = true;
+        handle_changed(r->handle);
+    }
     if (granted || unknown)
         leases_ended(lease, unknown);
     else
@@ -417,7 +421,10 @@ static void on_response(void *arg, const struct client_result *result)
      * file. */
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
-    settle_lease(r, has_left, result->status != 0);
+    /* The lock may have replaced the lease, and then ended with its session. */
+    bool may_have_left = r->lease != NULL && client_is_session_loss(code) &&
+                         (result->may_have_run || code == WIRE_CODE_SESSION_ENDED);
+    settle_lease(r, has_left, result->status != 0 || may_have_left);
     if (locks && code == WIRE_CODE_OK && !lock_request_may_be_apart(r))
         lock_owner_granted_on(r->lock_owner, result->result->file_id);
     if (r->restart) {
@@ -428,6 +435,8 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_fail(r, errno_of_status(result->status));
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
+    } else if (may_have_left) {
+        lock_request_finish(r, ETIMEDOUT);
     } else if (client_is_session_loss(code)) {
         handle_session_loss(r);
     } else if (locks && code == WIRE_CODE_OK) {

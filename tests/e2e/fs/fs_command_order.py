@@ -7,7 +7,8 @@ from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND
 from mountlib import wait_until
-from races import CHANGES, SHORT_SESSION, WINDOW_S, check_all, handled_signal, outcome, populate, racing, snapshot
+from races import (CHANGES, EXCL, SHORT_SESSION, WINDOW_S, attempt, check_all, handled_signal, outcome, populate,
+                   racing, snapshot)
 
 # seconds: 25
 OPTIONS = None
@@ -40,6 +41,18 @@ def check_lost_responses(meanwhile):
 def test_change_with_a_lost_response_runs_once():
     """Another host undoes each change, so that a second execution is visible."""
     check_lost_responses(populate)
+
+
+def test_lease_that_became_a_lock_is_lost_with_the_session():
+    with racing("ttl=10m," + SHORT_SESSION, "") as race:
+        a, b = race.hosts()
+        fd = a.open("job", EXCL)
+        thread = race.gate.start_applied(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        race.expire_session()
+        b.flock("job")
+        race.gate.reconnect()
+        result = outcome(thread)
+        assert attempt(os.fsync, fd) == "ESTALE", f"flock returned {result}, and the lease still seems valid"
 
 
 def test_change_with_a_lost_response_reports_success_or_a_timeout():
