@@ -50,6 +50,13 @@ void operator_step(struct world *w)
     }
 }
 
+/* A promoted node votes only once it has received its promotion. */
+static bool knows_it_votes(const struct node *n)
+{
+    const struct raft_server *self = n->up ? server_of(n, n->number) : NULL;
+    return self != NULL && self->role == RAFT_VOTER;
+}
+
 /* One at a time: the next only when the last one has been replaced, or was written anew. */
 void operator_rot(struct world *w)
 {
@@ -61,7 +68,8 @@ void operator_rot(struct world *w)
         const struct node *other = &w->nodes[i];
         const struct raft_server *heir =
             other->heir != 0 ? server_of(leader, other->heir - 1) : NULL;
-        bool replaced = heir != NULL && heir->role == RAFT_VOTER && server_of(leader, i) == NULL;
+        bool replaced = heir != NULL && heir->role == RAFT_VOTER && server_of(leader, i) == NULL &&
+                        knows_it_votes(&w->nodes[other->heir - 1]);
         if (other->disk.entries != NULL && !disk_is_sound(other) && !replaced)
             return;
     }
