@@ -184,7 +184,7 @@ static void granted(struct op *o, const struct client_result *r)
     h->leaving = false;
     if (o->ttl_ms != 0) {
         char path[16];
-        (void)snprintf(path, sizeof path, PATH_NAME, h->path);
+        (void)snprintf(path, sizeof path, "%s", world_path(h->path));
         h->lease =
             client_lease_new(a->client, bytes_str(path), h->token, o->ttl_ms, r->deadline_boot_ns,
                              world_chance(a->site.world, 400), on_lost, h);
@@ -257,7 +257,7 @@ static void on_result(void *arg, const struct client_result *r)
 static void send_command(struct op *o, Hf__Command *m, uint64_t timeout_ms, uint64_t *ret_handle)
 {
     char path[16];
-    (void)snprintf(path, sizeof path, PATH_NAME, o->hold->path);
+    (void)snprintf(path, sizeof path, "%s", world_path(o->hold->path));
     ProtobufCBinaryData paths[1] = {{strlen(path), (uint8_t *)path}};
     m->op = o->op;
     m->n_paths = 1;
@@ -385,7 +385,7 @@ static void look(struct hold *h)
     char path[16];
     uint64_t timeout_ms = world_lasting(a->site.world, 50, 1500);
     struct op *o = op_begin(h, 0, timeout_ms);
-    (void)snprintf(path, sizeof path, PATH_NAME, h->path);
+    (void)snprintf(path, sizeof path, "%s", world_path(h->path));
     q.what = HF__QUERY__WHAT__SHOW;
     q.path = (ProtobufCBinaryData){strlen(path), (uint8_t *)path};
     o->acked_index = world_acked_index(a->site.world);

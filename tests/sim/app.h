@@ -57,22 +57,12 @@ struct app_counts app_counts(const struct app *a);
 
 /* A belief begins or is prolonged. */
 void world_believed(struct world *w, unsigned number, unsigned path);
-/* Does another one believe in what conflicts with this?  Return: a token; 0: nobody. */
-uint64_t
-world_rival(struct world *w, unsigned number, unsigned path, const struct app_belief *wanted);
 /* The cluster has promised a hold until this cluster time. */
 void world_promised(struct world *w, uint64_t token, uint64_t deadline_ns);
 /* A renewal was sent that may shorten it: the promise is void. */
 void world_unpromised(struct world *w, uint64_t token);
 /* The log's index at which others took this hold away; 0 = nobody did. */
 uint64_t world_taken(const struct world *w, uint64_t token);
-
-/* Return how many changes the cluster has refused because a lock of their session was broken. */
-uint64_t world_refused_changes(const struct world *w);
-/* Return the counter of the requests that nodes have rejected as busy. */
-uint64_t *world_busy_responses(struct world *w);
-/* Was it granted for a time of its own, which nobody else renews? */
-bool world_is_lease(const struct world *w, uint64_t token);
 /* Was any hold of this owner taken away? */
 bool world_robbed(const struct world *w, const char *owner);
 

@@ -30,6 +30,8 @@ void cable_close(struct cable *c, enum cable_end end);
 
 /* Is the way from this end cut? */
 bool world_is_cut(const struct world *w, unsigned app, unsigned node, enum cable_end from);
+/* Hold back the responses of all nodes to an application for some time, or its requests too. */
+void world_cut_off(struct world *w, unsigned app, bool cuts_requests, uint64_t duration_ns);
 /* Until when is it stopped?  0: it runs. */
 uint64_t world_app_asleep_ns(const struct world *w, unsigned app);
 uint64_t world_node_asleep_ns(const struct world *w, unsigned node);

@@ -145,13 +145,13 @@ void check_read(struct node *n, uint64_t acked_index)
 /* What a client relies on now; token 0: nothing. */
 static struct app_belief belief_now(const struct world *w, const struct client *c, unsigned path)
 {
-    const struct belief *b = &c->beliefs[path];
-    if (path == TREE && (c->app != NULL || c->mount != NULL))
-        return app_belief_whole(0, LOCK_SHARED, 0);
+    if (c->mount != NULL && path != TREE)
+        return mount_believes(c->mount, c->process, path);
+    if (path >= (c->app != NULL || c->mount != NULL ? PATHS : LOCKS))
+        return (struct app_belief){0};
     if (c->app != NULL)
         return app_believes(c->app, path);
-    if (c->mount != NULL)
-        return mount_believes(c->mount, c->process, path);
+    const struct belief *b = &c->beliefs[path];
     bool over =
         client_clock_ns(w, c) >= (b->session_bound ? c->session_deadline_ns : b->deadline_ns);
     return app_belief_whole(over ? 0 : b->token, b->mode, b->limit);
@@ -164,15 +164,24 @@ static bool beliefs_meet(const struct app_belief *a, const struct app_belief *b)
            ((a->exclusive & (b->exclusive | b->shared)) | (a->shared & b->exclusive)) != 0;
 }
 
-uint64_t
-world_rival(struct world *w, unsigned number, unsigned path, const struct app_belief *wanted)
+/* A process on a mount learns of a lost lock only when it asks, so a conflict is a violation only if
+ * both clients confirm their locks. */
+static bool both_confirm(const struct client *a, const struct client *b)
 {
-    for (unsigned i = 0; i < w->n_clients; i++) {
-        const struct app_belief b = belief_now(w, &w->clients[i], path);
-        if (i != number && beliefs_meet(wanted, &b) && world_taken(w, b.token) == 0)
-            return b.token;
-    }
-    return 0;
+    return (b->mount == NULL || mount_confirms(b->mount, b->process)) &&
+           (a->mount == NULL || mount_confirms(a->mount, a->process));
+}
+
+struct mount *world_mount_of(const struct world *w, struct bytes text)
+{
+    const char *p = text.data;
+    size_t prefix = strlen(MOUNT_HOST) - strlen("%u"), i = prefix;
+    unsigned number = 0;
+    if (text.size <= prefix || memcmp(p, MOUNT_HOST, prefix) != 0)
+        return NULL;
+    while (i < text.size && p[i] >= '0' && p[i] <= '9')
+        number = number * 10 + (unsigned)(p[i++] - '0');
+    return i > prefix && number < w->n_clients ? w->clients[number].mount : NULL;
 }
 
 void world_believed(struct world *w, unsigned number, unsigned path)
@@ -180,29 +189,23 @@ void world_believed(struct world *w, unsigned number, unsigned path)
     check_belief(w, &w->clients[number], path);
 }
 
-static struct app_belief
-file_belief(const struct world *w, const struct client *c, uint64_t *ret_file_id)
+static struct app_belief file_belief(const struct client *c, uint64_t *ret_file_id)
 {
-    struct app_belief b = {0};
     *ret_file_id = 0;
-    if (c->mount != NULL)
-        b = mount_believes_of_file(c->mount, c->process, ret_file_id);
-    /* A lock that was requested by name stays with the name when its file is removed. */
-    bool is_left = b.token != 0 && !world_has_file_number(w, *ret_file_id) &&
-                   world_token_is_of_name(w, b.token);
-    return !is_left && world_taken(w, b.token) == 0 ? b : (struct app_belief){0};
+    return c->mount != NULL ? mount_believes_of_file(c->mount, c->process, ret_file_id)
+                            : (struct app_belief){0};
 }
 
 /* This check uses no path, so it also covers files that have been removed. */
 void world_believed_of_file(struct world *w, unsigned number)
 {
     uint64_t file_id, other_id;
-    const struct app_belief mine = file_belief(w, &w->clients[number], &file_id);
+    const struct app_belief mine = file_belief(&w->clients[number], &file_id);
     for (unsigned i = 0; i < w->n_clients && mine.token != 0; i++) {
-        const struct app_belief theirs = file_belief(w, &w->clients[i], &other_id);
-        if (i != number && other_id == file_id && beliefs_meet(&mine, &theirs))
-            world_fail(w, "clients %u (token %llu) and %u (token %llu) both hold file %llu", number,
-                       (unsigned long long)mine.token, i, (unsigned long long)theirs.token,
+        const struct app_belief theirs = file_belief(&w->clients[i], &other_id);
+        if (i != number && other_id == file_id && beliefs_meet(&mine, &theirs) &&
+            both_confirm(&w->clients[number], &w->clients[i]))
+            world_fail(w, "clients %u and %u both hold file %llu", number, i,
                        (unsigned long long)file_id);
     }
 }
@@ -213,10 +216,11 @@ static void check_tree(struct world *w, const struct client *c, unsigned path)
     const struct app_belief mine = belief_now(w, c, path);
     for (unsigned i = 0; i < w->n_clients; i++) {
         const struct client *other = &w->clients[i];
-        for (unsigned k = path == TREE ? 0 : TREE; k < (path == TREE ? PATHS : LOCKS); k++) {
+        for (unsigned k = path == TREE ? 0 : TREE; k < (path == TREE ? ALL_PATHS : LOCKS); k++) {
             const struct app_belief theirs = belief_now(w, other, k);
-            if (other == c || theirs.token == 0 || (mine.exclusive | theirs.exclusive) == 0 ||
-                world_taken(w, theirs.token) != 0)
+            if (other == c || k == path || theirs.token == 0 ||
+                (mine.exclusive | theirs.exclusive) == 0 || world_taken(w, theirs.token) != 0 ||
+                !both_confirm(c, other))
                 continue;
             world_fail(w,
                        "client %u (token %llu) holds lock %u, and client %u (token %llu) lock %u",
@@ -249,6 +253,8 @@ void check_belief(struct world *w, const struct client *c, unsigned path)
                            n_slots, path, limit);
             continue;
         }
+        if (!both_confirm(c, other))
+            continue;
         world_fail(w, "clients %u (token %llu) and %u (token %llu) both hold path %u", c->number,
                    (unsigned long long)mine->token, other->number,
                    (unsigned long long)theirs->token, path);
@@ -259,7 +265,9 @@ void check_belief(struct world *w, const struct client *c, unsigned path)
  * he may have to ask for it. */
 void check_heard(struct world *w, struct client *c)
 {
-    uint64_t heard = c->app != NULL ? app_heard(c->app) : 0;
+    if (c->app == NULL)
+        return;
+    uint64_t heard = app_heard(c->app);
     for (unsigned i = 0; i < LOCKS; i++) {
         uint64_t token = belief_now(w, c, i).token;
         uint64_t taken = token != 0 ? world_taken(w, token) : 0;

@@ -18,7 +18,7 @@ uint64_t client_clock_ns(const struct world *w, const struct client *c)
 /* Each mount has MOUNT_PROCESSES clients in a row. */
 static void client_start_mount(struct client *c, struct world *w)
 {
-    c->mount = mount_new(w, c->number, PATHS);
+    c->mount = mount_new(w, c->number);
     for (unsigned i = 1; i < MOUNT_PROCESSES; i++) {
         c[i].mount = c->mount;
         c[i].process = i;
@@ -148,10 +148,7 @@ static void ask_keepalive(struct world *w, struct client *c)
 
 static void path_name(unsigned path, char *out, size_t size)
 {
-    if (path == TREE)
-        snprintf(out, size, "%s", LOCK_COMPONENT_RESERVED);
-    else
-        snprintf(out, size, PATH_NAME, path);
+    snprintf(out, size, "%s", world_path(path));
 }
 
 static void ask_acquire(struct world *w, struct client *c, unsigned path)

@@ -8,38 +8,42 @@
 #include "raftstore/lock/resolve.h"
 #include "raftstore/lock/view.h"
 
-/* An owner of flock or fcntl locks, whose texts are used once. */
-struct closed_owner {
-    char text[LOCK_OWNER_BYTES_MAX + 1];
-    uint64_t closed_ns; /* When it was closed; 0 = not. */
-    uint64_t blamed_ns; /* All that was in the way of its last try was closed by then; 0 = not. */
+/* A process that has closed its locks, or has been refused a lock. */
+struct closed_process {
+    const struct mount *mount;
+    uint32_t pid;
+    uint64_t closed_ns;    /* When it last closed its locks; 0 if it has not. */
+    uint64_t closed_token; /* The newest token at that time. */
+    /* When the last of the holds that refused its latest request was closed; 0 if one is in use. */
+    uint64_t blamed_ns;
 };
 
-static struct closed_owner *find(const struct world *w, struct bytes text)
+static struct closed_process *find(const struct world *w, const struct mount *m, uint32_t pid)
 {
     for (size_t i = w->n_closed; i-- > 0;) {
-        if (bytes_equal(bytes_str(w->closed[i].text), text))
+        if (w->closed[i].mount == m && w->closed[i].pid == pid)
             return &w->closed[i];
     }
     return NULL;
 }
 
-static struct closed_owner *find_or_add(struct world *w, struct bytes text)
+static struct closed_process *find_or_add(struct world *w, const struct mount *m, uint32_t pid)
 {
-    struct closed_owner *o = find(w, text);
-    if (o != NULL || text.size > LOCK_OWNER_BYTES_MAX)
-        return o;
-    w->closed = xrealloc(w->closed, (w->n_closed + 1) * sizeof *o);
-    o = &w->closed[w->n_closed++];
-    *o = (struct closed_owner){0};
-    memcpy(o->text, text.data, text.size);
-    return o;
+    struct closed_process *p = find(w, m, pid);
+    if (p != NULL)
+        return p;
+    w->closed = xrealloc(w->closed, (w->n_closed + 1) * sizeof *p);
+    w->closed[w->n_closed] = (struct closed_process){.mount = m, .pid = pid};
+    return &w->closed[w->n_closed++];
 }
 
-void world_closed(struct world *w, const char *owner)
+void world_closed(struct world *w, const struct mount *m, uint32_t pid)
 {
-    if (w->healed)
-        find_or_add(w, bytes_str(owner))->closed_ns = w->now_ns;
+    if (!w->healed)
+        return;
+    struct closed_process *p = find_or_add(w, m, pid);
+    p->closed_ns = w->now_ns;
+    p->closed_token = world_last_token(w);
 }
 
 static void on_message(struct call *c)
@@ -75,8 +79,8 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
     if (h->start > c->end || c->start > h->end || bytes_equal(h->owner, c->owner) ||
         (h->mode == LOCK_SHARED && c->mode == LOCK_SHARED))
         return true;
-    const struct closed_owner *o = find(b->world, h->owner);
-    b->in_use = o == NULL || o->closed_ns == 0;
+    const struct closed_process *o = find(b->world, world_mount_of(b->world, h->owner), h->pid);
+    b->in_use = o == NULL || h->ttl_ms != 0 || h->token > o->closed_token;
     if (!b->in_use && o->closed_ns > b->closed_ns)
         b->closed_ns = o->closed_ns;
     return !b->in_use;
@@ -99,19 +103,19 @@ void closed_blame(struct world *w,
         return;
     struct lock_node_view node = lock_lookup(t, path);
     lock_node_holds(t, &node, visit_hold, &b);
-    struct closed_owner *o = find_or_add(w, c->owner);
-    if (o != NULL)
-        o->blamed_ns = b.in_use || node.n_waiters > 0 ? 0 : b.closed_ns;
+    const struct mount *m = world_mount_of(w, c->owner);
+    if (m != NULL)
+        find_or_add(w, m, c->pid)->blamed_ns = b.in_use || node.n_waiters > 0 ? 0 : b.closed_ns;
 }
 
-bool world_refused(struct world *w, const char *owner, uint64_t began_ns)
+bool world_refused(struct world *w, const struct mount *m, uint32_t pid, uint64_t began_ns)
 {
-    const struct closed_owner *o = find(w, bytes_str(owner));
+    const struct closed_process *o = find(w, m, pid);
     /* Where there is another leader, or a mount is not connected yet, it may come to that. */
     bool calm = w->healed && began_ns > w->heal_ns + 3000 * MS &&
                 (w->now_ns < w->heal_ns + 5000 * MS || began_ns > w->heal_ns + 9000 * MS);
     if (calm && o != NULL && o->blamed_ns != 0 && o->blamed_ns < began_ns)
-        world_fail(w, "%s is refused a lock that was closed %.1f ms before it tried", owner,
+        world_fail(w, "pid %u is refused a lock that was closed %.1f ms before it tried", pid,
                    (double)(began_ns - o->blamed_ns) / 1e6);
     return calm;
 }

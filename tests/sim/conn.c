@@ -111,8 +111,21 @@ static void on_connected(void *arg)
     pack_add_frame(client_conn_out(k), &frame.base);
 }
 
+/* Record what the checks on a mount's processes need to know of its traffic. */
+static void observe(struct site *s, const Hf__NodeFrame *frame)
+{
+    uint32_t level = frame->body_case == HF__NODE_FRAME__BODY_HELLO  ? frame->hello->level
+                     : frame->body_case == HF__NODE_FRAME__BODY_PONG ? frame->pong->level
+                                                                     : 0;
+    if (level > s->level && !s->is_dead)
+        s->level = level;
+    s->n_busy += frame->body_case == HF__NODE_FRAME__BODY_FAILURE &&
+                 frame->failure->code == HF__FAILURE__CODE__BUSY;
+}
+
 static void take_frame(struct client_conn *k, const Hf__NodeFrame *frame)
 {
+    observe(k->site, frame);
     if (k->ready) {
         k->config.handler->on_frame(k->config.arg, frame);
     } else if (frame->body_case == HF__NODE_FRAME__BODY_HELLO) {

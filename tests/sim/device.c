@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/uio.h>
 #include <unistd.h>
+#include <uthash.h>
 
 #define UNIQUE_STEP   2u
 #define INTERRUPT_BIT UINT64_C(1) /* Of `unique`, in an answer to an INTERRUPT. */
@@ -23,6 +24,7 @@ struct kernel_inode {
     uint64_t ino;
     uint64_t n_lookups;
     mode_t type; /* S_IFMT of its mode. */
+    uint64_t file_id;
     UT_hash_handle hh;
 };
 
@@ -67,6 +69,15 @@ uint64_t kernel_lookups(const struct kernel *k, fuse_ino_t ino)
     return i != NULL ? i->n_lookups : 0;
 }
 
+uint64_t *kernel_file_id(const struct kernel *k, fuse_ino_t ino)
+{
+    uint64_t number = ino;
+    struct kernel_inode *i;
+    HASH_FIND(hh, k->inodes, &number, sizeof number, i);
+    assert(i != NULL);
+    return &i->file_id;
+}
+
 void kernel_visit_inodes(const struct kernel *k,
                          void (*visit)(void *arg, uint64_t ino, uint64_t n_lookups),
                          void *arg)
@@ -102,17 +113,82 @@ static void check_opened(const struct kernel *k, uint64_t ino)
         world_fail(k->site->world, "inode %llx is opened as a file", (unsigned long long)ino);
 }
 
-void kernel_send(struct kernel_call *c)
+/* Return true if `a` has locked a directory that `b` uses. */
+static bool excludes(const struct kernel_call *a, const struct kernel_call *b)
+{
+    fuse_ino_t shared = b->message.head.opcode == FUSE_LOOKUP ? b->message.head.nodeid : 0;
+    for (unsigned i = 0; i < 2; i++) {
+        fuse_ino_t d = a->locked[i];
+        if (d != 0 && (d == b->locked[0] || d == b->locked[1] || d == shared))
+            return true;
+    }
+    return false;
+}
+
+static bool must_queue(const struct kernel_call *c)
+{
+    const struct kernel_call *other;
+    TAILQ_FOREACH(other, &c->kernel->calls, link)
+    {
+        if (other->state != CALL_QUEUED && (excludes(other, c) || excludes(c, other)))
+            return true;
+    }
+    return false;
+}
+
+static void enqueue(struct kernel_call *c)
 {
     struct kernel *k = c->kernel;
     c->message.head.unique = k->last_unique += UNIQUE_STEP;
+    c->sent_ns = clock_boot_ns(&k->site->clock.clock);
+    TAILQ_INSERT_TAIL(&k->calls, c, link);
+    if (c->state == CALL_UNREAD)
+        k->on_readable(k->arg);
+}
+
+void kernel_send(struct kernel_call *c)
+{
+    struct kernel *k = c->kernel;
     if (c->message.head.opcode == FUSE_FORGET)
         inode_forgotten(k, c->message.head.nodeid, (uint64_t)c->message.number);
     if (c->message.head.opcode == FUSE_OPEN)
         check_opened(k, c->message.head.nodeid);
-    TAILQ_INSERT_TAIL(&k->calls, c, link);
-    if (c->state == CALL_UNREAD)
-        k->on_readable(k->arg);
+    if (must_queue(c))
+        c->state = CALL_QUEUED;
+    enqueue(c);
+}
+
+static struct kernel_call *next_to_admit(const struct kernel *k)
+{
+    struct kernel_call *c;
+    TAILQ_FOREACH(c, &k->calls, link)
+    {
+        if (c->state == CALL_QUEUED && !must_queue(c))
+            return c;
+    }
+    return NULL;
+}
+
+static void admit_queued(struct kernel *k)
+{
+    struct kernel_call *c;
+    while ((c = next_to_admit(k)) != NULL) {
+        TAILQ_REMOVE(&k->calls, c, link);
+        c->state = CALL_UNREAD;
+        enqueue(c);
+    }
+}
+
+bool kernel_is_releasing(const struct kernel *k, uint64_t lock_owner)
+{
+    const struct kernel_call *c;
+    TAILQ_FOREACH(c, &k->calls, link)
+    {
+        if (c->message.head.opcode == FUSE_RELEASE && c->state != CALL_ANSWERED &&
+            c->message.fi.lock_owner == lock_owner)
+            return true;
+    }
+    return false;
 }
 
 static void call_free(struct kernel_call *c)
@@ -132,11 +208,13 @@ static void on_return(struct call *call)
     struct answer a = c->answer;
     void (*done)(void *arg, const struct answer *answer) = c->abandoned ? NULL : c->done;
     void *arg = c->arg;
-    struct site *site = c->kernel->site;
+    struct kernel *k = c->kernel;
+    a.sent_ns = c->sent_ns;
     call_free(c);
-    site_enter(site);
+    site_enter(k->site);
     if (done != NULL)
         done(arg, &a);
+    admit_queued(k); /* After `done`, so that a lookup and its change are one critical section. */
     free(a.data);
 }
 
@@ -144,7 +222,11 @@ static void call_return(struct kernel_call *c)
 {
     struct world *w = c->kernel->site->world;
     c->state = CALL_ANSWERED;
-    world_call(w, world_below(w, 50000), on_return, c);
+    /* A caller that is preempted after its lookup lets other hosts change the name first. */
+    bool is_preempted = c->message.head.opcode == FUSE_LOOKUP && c->locked[0] != 0 &&
+                        !world_is_healed(w) && world_chance(w, 100);
+    world_call(w, is_preempted ? world_lasting(w, 0, 200 * NS_PER_MS) : world_below(w, 50000),
+               on_return, c);
 }
 
 void kernel_interrupt(struct kernel_call *c)
@@ -227,6 +309,7 @@ static ssize_t device_read(struct kernel *k, void *data, size_t size)
             continue;
         ssize_t n = give(data, size, &c->message);
         c->state = CALL_READ;
+        c->read_ns = clock_boot_ns(&k->site->clock.clock);
         if (c->message.head.opcode == FUSE_FORGET)
             call_free(c);
         site_step(k->site);
@@ -288,6 +371,7 @@ static ssize_t device_write(struct kernel *k, const void *data, size_t size)
         c->answer.data = rest > 0 ? xmemdup(body + sizeof c->answer, rest) : NULL;
     }
     c->answer.error = -head.error;
+    c->answer.was_immediate = c->read_ns == clock_boot_ns(&k->site->clock.clock);
     if (c->answer.error == 0 && c->message.head.opcode == FUSE_CREATE &&
         !S_ISREG(c->answer.entry.attr.st_mode))
         world_fail(k->site->world, "CREATE gives inode %llx, which is no file",

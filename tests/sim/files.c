@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raftstore/lock/resolve.h"
 #include "raftstore/lock/view.h"
 
 /* What stood at a path from an index on. */
@@ -21,6 +22,7 @@ struct place {
     char path[LOCK_PATH_BYTES_MAX + 1];
     struct version *versions;
     size_t n, n_alloc;
+    uint64_t changed_index; /* Where a file or lease last left the name or moved to it. */
 };
 
 struct text {
@@ -41,12 +43,19 @@ struct files {
     size_t n_texts;
     struct written *written;
     size_t n_written, n_written_alloc;
-    uint64_t index; /* The newest. */
+    uint64_t index;             /* The newest. */
+    uint64_t directories_index; /* Where a subdirectory was last renamed or removed. */
 };
+
+static void know_place(struct files *f, struct bytes path);
 
 struct files *files_new(void)
 {
-    return xcalloc(1, sizeof(struct files));
+    struct files *f = xcalloc(1, sizeof *f);
+    for (unsigned path = SUBDIRECTORY_PATH; path < ALL_PATHS; path++)
+        know_place(
+            f, bytes_str(world_path(path))); /* No effect names the files of a moved directory. */
+    return f;
 }
 
 void files_free(struct files *f)
@@ -165,14 +174,30 @@ static void remember_written(struct files *f, uint64_t index, const struct lock_
 
 /* ---- A command --------------------------------------------------------------------------- */
 
+/* A command finds a name by the ID of its directory, which may have been renamed. */
+static bool has_name(const struct place *p, struct bytes path)
+{
+    const char *slash = strchr(p->path, '/');
+    size_t skipped = slash != NULL ? (size_t)(slash - p->path) : 0;
+    return path.size == strlen(p->path) &&
+           memcmp((const char *)path.data + skipped, p->path + skipped, path.size - skipped) == 0;
+}
+
+static bool is_subdirectory(struct bytes path)
+{
+    return bytes_equal(path, bytes_str(world_directory(0))) ||
+           bytes_equal(path, bytes_str(world_directory(1)));
+}
+
 /* Was this file to be taken away there, or given another name? */
 static bool is_taken(const struct lock_command *c, const struct place *p, uint64_t id)
 {
     bool renames = c->op == LOCK_OP_RENAME && (c->flags & LOCK_F_FILE) != 0;
     if (c->op != LOCK_OP_REMOVE && !renames)
         return false;
-    return c->token == id || bytes_equal(c->paths[0], bytes_str(p->path)) ||
-           (renames && bytes_equal(c->paths[1], bytes_str(p->path)));
+    if (is_subdirectory(c->paths[0]))
+        return renames && strncmp(p->path, c->paths[0].data, c->paths[0].size) == 0;
+    return c->token == id || has_name(p, c->paths[0]) || (renames && has_name(p, c->paths[1]));
 }
 
 static void judge_change(struct world *w,
@@ -220,6 +245,8 @@ static void look(struct world *w,
         return;
     bool is_new = p->versions[p->n - 1].id != now.id;
     judge_change(w, p, &now, c, r);
+    if (is_new && p->versions[p->n - 1].id != 0)
+        p->changed_index = f->index;
     add_version(p, &now);
     if (now.id == 0)
         return;
@@ -277,6 +304,32 @@ static void forget_texts(struct files *f)
     }
 }
 
+static void note_move(struct files *f, struct bytes path)
+{
+    know_place(f, path);
+    find_place(f, path)->changed_index = f->index;
+}
+
+static void
+note_moves(struct files *f, const struct lock_command *c, const struct lock_effects *effects)
+{
+    bool renames = c->op == LOCK_OP_RENAME && effects->result.code == LOCK_OK;
+    if (renames && is_subdirectory(c->paths[0]))
+        f->directories_index = f->index;
+    else if (renames) /* The source may have had no file. */
+        note_move(f, c->paths[0]);
+    for (size_t i = 0; i < effects->n; i++) {
+        const struct lock_effect *e = &effects->list[i];
+        if (e->type == LOCK_EFFECT_RENAMED) {
+            note_move(f, e->path);
+            note_move(f, e->path2);
+        }
+        if ((e->type == LOCK_EFFECT_RMDIR || e->type == LOCK_EFFECT_ENDED) &&
+            is_subdirectory(e->path))
+            f->directories_index = f->index;
+    }
+}
+
 void files_add(struct world *w,
                const struct lock_table *t,
                uint64_t index,
@@ -289,6 +342,7 @@ void files_add(struct world *w,
     f->index = index;
     if (done && (c->op == LOCK_OP_WRITE || c->op == LOCK_OP_NOTE))
         remember_written(f, index, c);
+    note_moves(f, c, effects);
     if (effects->n == 0 || lock_level(t) < LOCK_LEVEL_FILES)
         return;
     for (size_t i = 0; i < effects->n; i++) {
@@ -323,20 +377,6 @@ void files_check(struct world *w, const struct lock_table *t, uint64_t index, un
 }
 
 /* ---- What programs are told --------------------------------------------------------------- */
-
-void world_written(struct world *w, struct bytes text)
-{
-    const struct files *f = w->files;
-    uint64_t sum = line_sum(text);
-    for (size_t i = f->n_written; i-- > 0;) {
-        if (f->written[i].sum == sum) {
-            world_acknowledged(w, f->written[i].index);
-            return;
-        }
-    }
-    world_fail(w, "somebody was told that he has written \"%.*s\", and no file got it",
-               (int)text.size, (const char *)text.data);
-}
 
 /* Did one of these stand at the path at some time since the index? */
 static bool stood(const struct world *w,
@@ -404,10 +444,46 @@ void world_was_missing(struct world *w, const char *path, uint64_t since_index)
                    (unsigned long long)since_index);
 }
 
-bool world_has_file(const struct world *w, const char *path)
+uint64_t world_file_since(const struct world *w, const char *path, uint64_t since_index)
 {
     const struct place *p = find_place(w->files, bytes_str(path));
-    return p != NULL && !is_free(&p->versions[p->n - 1], 0);
+    for (size_t i = p != NULL ? p->n : 0; i-- > 0;) {
+        if (p->versions[i].is_bound || p->versions[i].id != p->versions[p->n - 1].id)
+            return 0;
+        if (p->versions[i].index <= since_index)
+            return p->versions[i].id;
+    }
+    return 0;
+}
+
+bool world_directories_changed(const struct world *w, uint64_t since_index)
+{
+    return w->files->directories_index > since_index;
+}
+
+bool world_name_changed(const struct world *w, const char *path, uint64_t since_index)
+{
+    const struct place *p = find_place(w->files, bytes_str(path));
+    return (p != NULL && p->changed_index > since_index) ||
+           (strchr(path, '/') != NULL && world_directories_changed(w, since_index));
+}
+
+uint64_t world_file_of_lock(const struct lock_table *t, struct bytes path)
+{
+    char text[LOCK_PATH_BYTES_MAX + 1] = "";
+    if (!lock_path_is_removed(path))
+        return lock_lookup(t, path).file.id;
+    memcpy(text, path.data, path.size);
+    return strtoull(strrchr(text, '/') + 1, NULL, 10);
+}
+
+bool world_is_file_held(const struct lock_table *t, struct bytes path, uint64_t file_id)
+{
+    struct lock_target file = {.path = path, .file_id = file_id};
+    char buffer[LOCK_PATH_BYTES_MAX];
+    struct bytes now;
+    return lock_lookup(t, path).n_holds > 0 ||
+           (lock_locate(t, &file, buffer, &now) == LOCK_OK && lock_lookup(t, now).n_holds > 0);
 }
 
 uint64_t world_file_at(const struct world *w, const char *path)

@@ -65,7 +65,7 @@ bool process_alive(struct process_table *t, struct process_id id)
 
 struct process_id process_of_thread(struct process_table *t, uint32_t tid)
 {
-    struct process_id id = {tid, tid};
+    struct process_id id = {tid & ~THREAD_BIT, tid & ~THREAD_BIT};
     return process_alive(t, id) ? id : (struct process_id){0, 0};
 }
 
@@ -295,18 +295,6 @@ int control_restore(struct fs *fs)
 void control_restored(struct fs *fs)
 {
     (void)fs;
-}
-
-void control_session(struct fs *fs, enum client_session_event event)
-{
-    (void)fs;
-    (void)event;
-}
-
-void control_lease_lost(struct fs *fs, const struct lease *h)
-{
-    (void)fs;
-    (void)h;
 }
 
 void control_lock_lost(struct fs *fs, const struct lock_owner *l)

@@ -7,14 +7,17 @@
 #ifndef HOLDFAST_SIM_KERNEL_H
 #define HOLDFAST_SIM_KERNEL_H
 
-#include "fs/core/fs.h"
+#define FUSE_USE_VERSION 312
+
 #include "tests/sim/site.h"
 
 #include <fcntl.h>
+#include <fuse_lowlevel.h>
 #include <linux/fuse.h>
 
 #define CALL_NAME_BYTES 16u
 #define CALL_TEXT_BYTES 64u
+#define THREAD_BIT      (UINT32_C(1) << 24) /* Added to a process ID: its second thread. */
 
 /* What comes of a call. */
 struct answer {
@@ -23,7 +26,9 @@ struct answer {
     struct fuse_file_info fi;
     struct flock lock;
     size_t size;
-    void *data; /* That was read; goes after `done`.  NULL = none. */
+    void *data;         /* That was read; goes after `done`.  NULL = none. */
+    uint64_t sent_ns;   /* kernel_call.sent_ns */
+    bool was_immediate; /* The daemon replied without waiting for the cluster. */
 };
 
 /* A call as the daemon reads it: the kernel's head, and what it needs of the rest. */
@@ -42,6 +47,7 @@ struct message {
 };
 
 enum call_state {
+    CALL_QUEUED, /* It waits in the kernel for the lock of a directory. */
     CALL_LATE,   /* The daemon has not looked yet. */
     CALL_UNREAD, /* It is to be read. */
     CALL_READ,
@@ -54,9 +60,13 @@ struct kernel_call {
     struct kernel *kernel;
     enum call_state state;
     struct message message;
-    bool interrupted;      /* A signal came. */
-    bool interrupt_unread; /* The daemon is to be told of it. */
-    bool abandoned;        /* Nobody is told. */
+    /* The directories that the call locks exclusively; 0 for none.  A creation, removal or rename
+     * locks its own, and any lookup locks its directory shared. */
+    fuse_ino_t locked[2];
+    uint64_t sent_ns, read_ns; /* The host's clock when it got those locks, and when it was read. */
+    bool interrupted;          /* A signal came. */
+    bool interrupt_unread;     /* The daemon has not read the INTERRUPT yet. */
+    bool abandoned;            /* The caller gets no result. */
     struct answer answer;
     /* The moment that the daemon says yes; NULL: nothing is to be looked at. */
     void (*check)(void *arg, const struct answer *a);
@@ -66,6 +76,7 @@ struct kernel_call {
 };
 
 struct kernel_inode;
+struct fs;
 struct inflight;
 
 /* One mount's. */
@@ -102,6 +113,10 @@ void kernel_hurry(struct kernel *k, uint64_t unique);
 void kernel_abort(struct kernel *k);
 /* So often it has been told of an inode, and has not forgotten it. */
 uint64_t kernel_lookups(const struct kernel *k, fuse_ino_t ino);
+/* Return the cluster's ID of the file that lookups have shown behind a referenced inode; 0 if none. */
+uint64_t *kernel_file_id(const struct kernel *k, fuse_ino_t ino);
+/* Return true if the daemon has not yet replied to the RELEASE of an open file with this ID. */
+bool kernel_is_releasing(const struct kernel *k, uint64_t lock_owner);
 void kernel_visit_inodes(const struct kernel *k,
                          void (*visit)(void *arg, uint64_t ino, uint64_t n_lookups),
                          void *arg);
@@ -134,7 +149,11 @@ void call_unlink(struct kernel_call *c, fuse_ino_t parent, const char *name);
 void call_rmdir(struct kernel_call *c, fuse_ino_t parent, const char *name);
 void call_mkdir(struct kernel_call *c, fuse_ino_t parent, const char *name, mode_t mode);
 void call_link(struct kernel_call *c, fuse_ino_t ino, fuse_ino_t parent, const char *name);
-void call_rename(struct kernel_call *c, fuse_ino_t parent, const char *name, const char *to);
+void call_rename(struct kernel_call *c,
+                 fuse_ino_t parent,
+                 const char *name,
+                 fuse_ino_t new_parent,
+                 const char *to);
 void call_setattr(struct kernel_call *c,
                   fuse_ino_t ino,
                   const struct stat *attr,

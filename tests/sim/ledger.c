@@ -32,6 +32,7 @@ struct told {
 struct session_record {
     uint64_t id; /* 0 = there is none of that number. */
     uint64_t deadline_ns;
+    struct mount *mount;   /* NULL if another kind of client has opened it. */
     uint64_t broken_index; /* Where another client last ended one of its session holds. */
     struct told *told;
     size_t n_told;
@@ -45,6 +46,7 @@ struct token_record {
     uint64_t taken_index; /* Where others took it away: a break, or a release by its token. */
     uint64_t owner_sum;   /* check_hash() of its owner. */
     uint64_t path_sum;    /* check_hash() of the path at which its lock stands now. */
+    uint64_t granted_index;
     uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
     bool exclusive;
     bool expired;
@@ -60,8 +62,7 @@ struct ledger {
     size_t n_sessions;
     const struct lock_effect *ended;       /* The last one of the command that is looked at. */
     const struct lock_effect *effects_end; /* Of the current command. */
-    struct buf by_name; /* check_hash() of each owner that has asked for a name, not a file. */
-    struct buf robbed;  /* Owners of what was taken away, a line each. */
+    struct buf robbed;                     /* Owners of what was taken away, a line each. */
 };
 
 struct ledger *ledger_new(void)
@@ -75,7 +76,6 @@ void ledger_free(struct ledger *l)
         free(l->sessions[i].told);
     free(l->sessions);
     free(l->tokens);
-    buf_deinit(&l->by_name);
     buf_deinit(&l->robbed);
     free(l);
 }
@@ -113,6 +113,7 @@ static void token_granted(struct world *w, const struct lock_effect *e)
         .promised_ns = e->deadline_ns,
         .owner_sum = check_hash(e->owner),
         .path_sum = check_hash(e->path),
+        .granted_index = l->index,
         .granted_ns = l->last_stamp_ns,
         .start = e->start,
         .end = e->end,
@@ -133,31 +134,15 @@ static void token_moved(struct world *w, const struct lock_effect *e)
     }
 }
 
-bool world_token_is_elsewhere(const struct world *w, uint64_t token, const char *path)
+uint64_t world_last_token(const struct world *w)
+{
+    return w->ledger->last_token;
+}
+
+uint64_t world_granted_index(const struct world *w, uint64_t token)
 {
     const struct token_record *t = token_find(w->ledger, token);
-    return t != NULL && t->path_sum != check_hash(bytes_str(path));
-}
-
-bool world_tokens_are_apart(const struct world *w, uint64_t a, uint64_t b)
-{
-    const struct token_record *x = token_find(w->ledger, a), *y = token_find(w->ledger, b);
-    return x != NULL && y != NULL && x->path_sum != y->path_sum;
-}
-
-static void note_name_request(struct ledger *l, const struct lock_command *c)
-{
-    uint64_t owner_sum = check_hash(c->owner);
-    if (c->op == LOCK_OP_ACQUIRE && (c->file_id == 0 || (c->flags & LOCK_F_OR_NAME) != 0))
-        buf_add(&l->by_name, &owner_sum, sizeof owner_sum);
-}
-
-bool world_token_is_of_name(const struct world *w, uint64_t token)
-{
-    const struct token_record *t = token_find(w->ledger, token);
-    const struct buf *owners = &w->ledger->by_name;
-    return t != NULL && owners->size > 0 &&
-           memmem(owners->data, owners->size, &t->owner_sum, sizeof t->owner_sum) != NULL;
+    return t != NULL ? t->granted_index : 0;
 }
 
 static void token_judge(struct world *w, const struct token_record *t)
@@ -192,22 +177,6 @@ uint64_t world_taken(const struct world *w, uint64_t token)
 {
     const struct token_record *t = token_find(w->ledger, token);
     return t != NULL ? t->taken_index : 0;
-}
-
-uint64_t world_refused_changes(const struct world *w)
-{
-    return w->n_refused_changes;
-}
-
-uint64_t *world_busy_responses(struct world *w)
-{
-    return &w->n_busy_responses;
-}
-
-bool world_is_lease(const struct world *w, uint64_t token)
-{
-    const struct token_record *t = token_find(w->ledger, token);
-    return t != NULL && t->promised_ns != 0;
 }
 
 bool world_robbed(const struct world *w, const char *owner)
@@ -256,7 +225,8 @@ static struct session_record *session_at(struct ledger *l, uint64_t session_id)
     return i < l->n_sessions && l->sessions[i].id == session_id ? &l->sessions[i] : NULL;
 }
 
-static void session_opened(struct world *w, const struct lock_result *r)
+static void
+session_opened(struct world *w, const struct lock_command *c, const struct lock_result *r)
 {
     struct ledger *l = w->ledger;
     size_t i = (size_t)(r->session_id & SESSION_COUNT_MASK);
@@ -268,7 +238,8 @@ static void session_opened(struct world *w, const struct lock_result *r)
     }
     if (l->sessions[i].id != 0)
         world_fail(w, "two sessions have the number %zu", i);
-    l->sessions[i] = (struct session_record){.id = r->session_id, .deadline_ns = r->deadline_ns};
+    l->sessions[i] = (struct session_record){
+        .id = r->session_id, .deadline_ns = r->deadline_ns, .mount = world_mount_of(w, c->host)};
 }
 
 static void session_over(struct world *w, const struct lock_effect *e, uint64_t stamp_ns)
@@ -355,7 +326,6 @@ static void break_check(struct world *w, const struct lock_command *c, const str
 {
     const struct session_record *s = session_at(w->ledger, c->session_id);
     bool is_late = s != NULL && c->known_index != 0 && c->known_index < s->broken_index;
-    w->n_refused_changes += r->code == LOCK_BROKEN;
     if (!r->repeated && r->code == (is_late ? LOCK_OK : LOCK_BROKEN))
         world_fail(w, "change %llu of session %llu: %s, although %s of its locks was broken",
                    (unsigned long long)c->seq, (unsigned long long)c->session_id,
@@ -371,7 +341,7 @@ static void result_check(struct world *w, const struct lock_command *c, const st
         world_fail(w, "token %llu was asked for %llu ms, and ends earlier",
                    (unsigned long long)r->token, (unsigned long long)c->ttl_ms);
     if (ok && c->op == LOCK_OP_SESSION_OPEN)
-        session_opened(w, r);
+        session_opened(w, c, r);
     else if (ok && c->op == LOCK_OP_SESSION_KEEPALIVE && s != NULL)
         s->deadline_ns = r->deadline_ns;
     else if (c->op != LOCK_OP_SESSION_KEEPALIVE && c->op != LOCK_OP_SESSION_CLOSE)
@@ -466,11 +436,13 @@ static const struct token_record *oldest_blocker(const struct line *l,
 static bool may_overtake(const struct line *l, const struct lock_waiter_view *v, struct told *t)
 {
     const struct token_record *h = oldest_blocker(l, v);
-    if (h == NULL || lock_level(l->table) < LOCK_LEVEL_FAIRNESS)
+    if (lock_level(l->table) < LOCK_LEVEL_FAIRNESS)
         return false;
     l->world->n_overtakings++;
     if (may_be_in_minimum_yield(l, v, t))
         return true;
+    if (h == NULL)
+        return false;
     if (h->token > t->yield_token) { /* The hold that caused the previous yield has ended. */
         t->n_yields++;
         t->yield_token = l->granted->token - 1;
@@ -614,6 +586,25 @@ static void effect_check(struct world *w,
     }
 }
 
+static void tell_mounts(struct world *w,
+                        const struct lock_table *t,
+                        const struct lock_command *c,
+                        const struct lock_effects *effects)
+{
+    const struct session_record *s = session_at(w->ledger, c->session_id);
+    struct mount *sender = s != NULL ? s->mount : NULL;
+    for (const struct lock_effect *e = effects->list; e < w->ledger->effects_end; e++) {
+        struct mount *m = world_mount_of(w, e->owner);
+        bool is_named = c->token != 0 && (c->token == e->token || c->token == e->fencing_token) &&
+                        (e->type != LOCK_EFFECT_ENDED || e->code == LOCK_RELEASED);
+        if (m != NULL)
+            mount_on_effect(m, w->ledger->index, e,
+                            m != sender && (is_named || e->code == LOCK_BROKEN));
+    }
+    if (sender != NULL)
+        mount_on_command(sender, t, w->ledger->index, c, effects);
+}
+
 /* The leaders' clocks drift by 3 000 ppm at most. */
 static void time_check(struct world *w, uint64_t stamp_ns)
 {
@@ -636,7 +627,6 @@ void ledger_add(struct world *w,
     time_check(w, command->stamp_ns);
     w->ledger->ended = NULL;
     w->ledger->effects_end = effects->n > 0 ? effects->list + effects->n : NULL;
-    note_name_request(w->ledger, command);
     if (command->parent_id != 0)
         world_trace(w, "command %u: %.*s file %llu flags %x token %llu %.*s: %s", command->op,
                     (int)command->paths[0].size, (const char *)command->paths[0].data,
@@ -650,4 +640,5 @@ void ledger_add(struct world *w,
         break_check(w, command, &effects->result);
     closed_blame(w, t, command, &effects->result);
     files_add(w, t, index, command, effects);
+    tell_mounts(w, t, command, effects);
 }

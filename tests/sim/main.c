@@ -174,6 +174,10 @@ static void mounts_add(struct mount_counts *t, const struct mount_counts *m)
     t->gone_on += m->gone_on;
     t->given_up += m->given_up;
     t->kept += m->kept;
+    t->threads += m->threads;
+    t->fenced += m->fenced;
+    t->confirmed += m->confirmed;
+    t->directories += m->directories;
 }
 
 static void apps_add(struct app_counts *t, const struct app_counts *a)
@@ -301,6 +305,10 @@ static void totals_print(const struct totals *t)
            (unsigned long long)t->mounts.stale, (unsigned long long)t->mounts.timeouts,
            (unsigned long long)t->mounts.written, (unsigned long long)t->mounts.removed,
            (unsigned long long)t->mounts.taken_over);
+    printf("their processes: %llu second threads, %llu changes under a lock, %llu locks verified, "
+           "%llu directories renamed or removed\n",
+           (unsigned long long)t->mounts.threads, (unsigned long long)t->mounts.fenced,
+           (unsigned long long)t->mounts.confirmed, (unsigned long long)t->mounts.directories);
     printf("their daemons: %llu killed, %llu times another one went on, %llu locks kept, %llu "
            "times the mount ended\n",
            (unsigned long long)t->mounts.killed_daemons, (unsigned long long)t->mounts.gone_on,

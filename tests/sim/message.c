@@ -28,6 +28,8 @@ static void set_name(struct message *m, unsigned i, const char *name)
 static void by_name(struct kernel_call *c, uint32_t opcode, fuse_ino_t parent, const char *name)
 {
     set_name(begin(c, opcode, parent), 0, name);
+    if (opcode != FUSE_LOOKUP)
+        c->locked[0] = parent;
     kernel_send(c);
 }
 
@@ -67,6 +69,7 @@ void call_create(struct kernel_call *c,
     struct message *m = by_file(c, FUSE_CREATE, parent, fi);
     set_name(m, 0, name);
     m->number = (int)mode;
+    c->locked[0] = parent;
     kernel_send(c);
 }
 
@@ -139,8 +142,13 @@ void call_link(struct kernel_call *c, fuse_ino_t ino, fuse_ino_t parent, const c
     by_name(c, FUSE_LINK, parent, name);
 }
 
-void call_rename(struct kernel_call *c, fuse_ino_t parent, const char *name, const char *to)
+void call_rename(struct kernel_call *c,
+                 fuse_ino_t parent,
+                 const char *name,
+                 fuse_ino_t new_parent,
+                 const char *to)
 {
+    c->message.other = c->locked[1] = new_parent;
     set_name(&c->message, 1, to);
     by_name(c, FUSE_RENAME2, parent, name);
 }
@@ -206,7 +214,7 @@ static void process_by_name(fuse_req_t r, struct message *m)
         ops_link(r, m->other, parent, name);
         break;
     case FUSE_RENAME2:
-        ops_rename(r, parent, name, parent, m->names[1], 0);
+        ops_rename(r, parent, name, m->other, m->names[1], 0);
         break;
     case FUSE_CREATE:
         ops_create(r, parent, name, (mode_t)m->number, &m->fi);

@@ -14,6 +14,13 @@ uint64_t mount_now_ns(const struct mount *m)
     return clock_boot_ns(&m->site.clock.clock);
 }
 
+struct incidents mount_incidents(const struct mount *m)
+{
+    struct incidents now = m->incidents;
+    now.n_busy = m->site.n_busy;
+    return now;
+}
+
 static bool is_alive(void *arg, uint32_t pid)
 {
     const struct mount *m = arg;
@@ -40,7 +47,9 @@ void mount_cut_off(struct mount *m)
     m->site.is_dead = true;
     m->kernel.is_down = false;
     m->mounted = false;
-    m->steps_left = 0;
+    m->daemon->steps_left = 0;
+    m->site.level = 0;
+    mount_abandon_changes(m);
     for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
         process_cut_off(&m->processes[i]);
 }
@@ -100,21 +109,22 @@ struct mount_counts mount_counts(const struct mount *m)
     return m->counts;
 }
 
-struct mount *mount_new(struct world *w, unsigned number, unsigned n_paths)
+struct mount *mount_new(struct world *w, unsigned number)
 {
     struct mount *m = xcalloc(1, sizeof *m);
     site_init(&m->site, w, number);
-    m->n_paths = n_paths;
+    m->daemon = xcalloc(1, sizeof *m->daemon);
     m->options.ttl_ms = world_lasting(w, 150, 1500);
     m->options.session_ttl_ms = world_lasting(w, 800, 3000);
     m->options.timeout_ms = world_lasting(w, 300, 3000);
     m->options.dircache_ms = OPTIONS_DIRCACHE_MS;
     m->options.release_async = world_chance(w, 300);
-    m->options.files = world_chance(w, 400);
+    m->options.files = world_chance(w, 500);
+    m->options.persist = m->options.files && world_chance(w, 350);
     m->options.keep = m->options.files || world_chance(w, 300);
     m->kernel = (struct kernel){
         .site = &m->site,
-        .fs = &m->fs,
+        .fs = &m->daemon->fs,
         .on_readable = daemon_read,
         .on_lock = keeper_on_lock,
         .is_alive = is_alive,
@@ -125,7 +135,7 @@ struct mount *mount_new(struct world *w, unsigned number, unsigned n_paths)
     LIST_INIT(&m->kernel.requests);
     for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
         process_init(&m->processes[i], m, i);
-    m->left = -1;
+    m->daemon->left = -1;
     m->site.on_step = keeper_step;
     m->site.step_arg = m;
     site_enter(&m->site);
@@ -135,15 +145,18 @@ struct mount *mount_new(struct world *w, unsigned number, unsigned n_paths)
 
 void mount_stop(struct mount *m)
 {
-    m->ending = true;
+    m->daemon->ending = true;
     m->asleep_ns = 0;
     site_enter(&m->site);
     mount_cut_off(m);
-    if (m->client != NULL)
+    if (m->daemon->client != NULL)
         daemon_free(m);
 }
 
 void mount_free(struct mount *m)
 {
+    mount_free_changes(m);
+    buf_deinit(&m->lost_leases);
+    free(m->daemon);
     free(m);
 }

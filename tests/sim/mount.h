@@ -2,8 +2,8 @@
  * simulated processes.
  *
  * Processes create, renew, read and unlink leases, take flock and fcntl locks, and are interrupted
- * and killed.  The daemon is killed, restarted, stopped and partitioned.  A process counts as
- * relying on a lock if fsync(2) would currently confirm that lock. */
+ * and killed.  The daemon is killed, restarted, stopped and partitioned.  A process relies on a lock
+ * from the successful call until it releases the lock or fsync(2) reports the loss. */
 #ifndef HOLDFAST_SIM_MOUNT_H
 #define HOLDFAST_SIM_MOUNT_H
 
@@ -11,31 +11,50 @@
 #include "tests/sim/app.h"
 
 #define MOUNT_PROCESSES 3u
+#define MOUNT_HOST      "host%u" /* The host name, which also begins each owner of the mount. */
 
 struct mount;
 
-/* @number: of the client that is its first process; the next ones are the others. */
-struct mount *mount_new(struct world *w, unsigned number, unsigned n_paths);
+/* @number: the client that is the mount's first process; the next clients are its other ones. */
+struct mount *mount_new(struct world *w, unsigned number);
 void mount_stop(struct mount *m);
 void mount_free(struct mount *m);
 
-/* Time for one of its processes to do something. */
+/* Let a process take its next step. */
 void mount_think(struct mount *m, unsigned process);
-/* It is told that somebody closed what may have been locked.
- *
- * Return: it tries to lock that path at once, without waiting. */
+/* Ask a process to lock a path that another host has just closed, without waiting.
+ * Return: false if the process is busy or uses another path. */
 bool mount_try(struct mount *m, unsigned process, unsigned path);
-struct app_belief mount_believes(const struct mount *m, unsigned process, unsigned path);
-/* The flock and fcntl locks that a process relies on, if they are locks of a file and not a name. */
-struct app_belief
-mount_believes_of_file(const struct mount *m, unsigned process, uint64_t *ret_file_id);
 uint64_t mount_asleep_ns(const struct mount *m);
 void mount_check_end(struct mount *m, const struct lock_table *t);
+
+/* Return what a process has been granted at a path.  The lock may have been lost since. */
+struct app_belief mount_believes(const struct mount *m, unsigned process, unsigned path);
+/* Likewise for the flock and fcntl locks of a file that can be locked after its removal. */
+struct app_belief
+mount_believes_of_file(const struct mount *m, unsigned process, uint64_t *ret_file_id);
+/* Let the process verify that belief, as a careful program does.  Return: true if it is confirmed. */
+bool mount_confirms(struct mount *m, unsigned process);
+
+/* Report a command of the mount's session.  `t` is the table after the command. */
+void mount_on_command(struct mount *m,
+                      const struct lock_table *t,
+                      uint64_t index,
+                      const struct lock_command *c,
+                      const struct lock_effects *effects);
+/* Report an effect on one of the mount's holds.  @is_foreign: another client's command names it. */
+void mount_on_effect(struct mount *m, uint64_t index, const struct lock_effect *e, bool is_foreign);
+
+/* ---- Implemented by the world ---- */
+
+/* Return the mount whose host name begins `text`, or NULL. */
+struct mount *world_mount_of(const struct world *w, struct bytes text);
 
 struct mount_counts {
     uint64_t calls, leases, renamed, flocks, ranges, refused, deadlocks, waits, renewals,
         interrupts, kills, daemon_kills, stale, timeouts, written, removed, taken_over,
-        done_after_heal, killed_daemons, gone_on, given_up, kept;
+        done_after_heal, killed_daemons, gone_on, given_up, kept, threads, fenced, confirmed,
+        directories;
 };
 struct mount_counts mount_counts(const struct mount *m);
 

@@ -22,7 +22,7 @@ static uint64_t n_on_their_way(const struct kernel *k, uint64_t ino)
 static void check_inode(void *arg, uint64_t ino, uint64_t n_lookups)
 {
     struct mount *m = arg;
-    const struct inode *i = inode_get(&m->fs.inodes, ino);
+    const struct inode *i = inode_get(&m->daemon->fs.inodes, ino);
     uint64_t n = i != NULL ? i->n_lookups : 0;
     if (n != n_lookups + n_on_their_way(&m->kernel, ino))
         world_fail(m->site.world,
@@ -34,7 +34,7 @@ static void check_inode(void *arg, uint64_t ino, uint64_t n_lookups)
 void mount_check_inodes(struct mount *m)
 {
     const struct inode *i;
-    for (i = m->fs.inodes.by_number; i != NULL; i = i->hh.next)
+    for (i = m->daemon->fs.inodes.by_number; i != NULL; i = i->hh.next)
         check_inode(m, i->number, kernel_lookups(&m->kernel, i->number));
     kernel_visit_inodes(&m->kernel, check_inode, m);
 }
@@ -56,7 +56,7 @@ static bool has_locker(const struct mount *m, struct bytes text)
 {
     const struct lock_file *f;
     const struct lock_owner *l;
-    for (f = m->fs.lock_files; f != NULL; f = f->hh.next) {
+    for (f = m->daemon->fs.lock_files; f != NULL; f = f->hh.next) {
         LIST_FOREACH(l, &f->lock_owners, in_file)
         {
             if (bytes_equal(bytes_str(l->text), text))
@@ -71,9 +71,10 @@ static bool has_command(const struct mount *m, uint64_t token, struct bytes owne
 {
     const struct command *k;
     bool found = false;
-    for (k = m->client->commands.by_id; k != NULL && !found; k = k->hh.next) {
+    for (k = m->daemon->client->commands.by_id; k != NULL && !found; k = k->hh.next) {
         Hf__Command *c = hf__command__unpack(NULL, k->body_bytes, k->body);
         found = (token != 0 && c->token == token) || bytes_equal(pack_bytes(c->owner), owner) ||
+                bytes_equal(pack_bytes(c->held_by), owner) ||
                 c->op == WIRE_OP_LINK; /* Which names what is linked to. */
         hf__command__free_unpacked(c, NULL);
     }
@@ -83,11 +84,15 @@ static bool has_command(const struct mount *m, uint64_t token, struct bytes owne
 static bool is_known(const struct hold_check *s, const struct lock_hold_view *h)
 {
     const struct mount *m = s->mount;
+    const struct buf *lost = &m->lost_leases;
+    /* The mount gives up a lease at its local deadline, and leaves it to expire in the cluster. */
+    if (lost->size > 0 && memmem(lost->data, lost->size, &h->token, sizeof h->token) != NULL)
+        return true;
     if (s->nobody)
         return false;
     if (h->session_id != s->session_id)
         return true; /* It goes with that one. */
-    return leases_find(&m->fs.leases, h->token) != NULL || has_locker(m, h->owner) ||
+    return leases_find(&m->daemon->fs.leases, h->token) != NULL || has_locker(m, h->owner) ||
            has_command(m, h->token, h->owner);
 }
 
@@ -95,7 +100,7 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
 {
     struct hold_check *s = arg;
     struct mount *m = s->mount;
-    if (owner_is_of(&m->fs.namer, h->owner) && !is_known(s, h))
+    if (owner_is_of(&m->daemon->fs.namer, h->owner) && !is_known(s, h))
         world_fail(m->site.world, "mount %u: the cluster keeps token %llu of owner %.*s",
                    m->site.number, (unsigned long long)h->token, (int)h->owner.size,
                    (const char *)h->owner.data);
@@ -118,7 +123,7 @@ void mount_check_holds(struct mount *m)
 {
     struct hold_check s = {.mount = m,
                            .table = world_table(m->site.world),
-                           .session_id = client_info(m->client).session_id};
+                           .session_id = client_info(m->daemon->client).session_id};
     if (s.table != NULL)
         check_holds(&s);
 }
@@ -147,7 +152,7 @@ static void check_locker(struct hold_check *s, const struct lock_owner *l)
                                  bytes_str(l->text), !l->is_of_file};
     char buffer[LOCK_PATH_BYTES_MAX];
     struct bytes path = target.path;
-    if (fs_has_identity(&m->fs) && lock_locate(s->table, &target, buffer, &path) != LOCK_OK)
+    if (fs_has_identity(&m->daemon->fs) && lock_locate(s->table, &target, buffer, &path) != LOCK_OK)
         world_fail(m->site.world, "mount %u: the cluster cannot locate the lock of %s",
                    m->site.number, l->text);
     struct lock_node_view node = lock_lookup(s->table, path);
@@ -174,9 +179,9 @@ void mount_check_lockers(struct mount *m)
     const struct lock_file *f;
     const struct lock_owner *l;
     struct hold_check s = {.mount = m, .table = world_table(m->site.world)};
-    if (s.table == NULL || !client_session_live(m->client))
+    if (s.table == NULL || !client_session_live(m->daemon->client))
         return;
-    for (f = m->fs.lock_files; f != NULL; f = f->hh.next) {
+    for (f = m->daemon->fs.lock_files; f != NULL; f = f->hh.next) {
         LIST_FOREACH(l, &f->lock_owners, in_file)
         {
             if (lock_owner_holds(l) && !l->lost && !f->is_moving &&
@@ -197,9 +202,9 @@ void mount_check_end(struct mount *m, const struct lock_table *t)
         const struct process *p = &m->processes[i];
         if (!process_is_idle(p))
             world_fail(m->site.world, "process %u.%u still %s in the end", m->site.number, i,
-                       p->call != NULL ? "waits" : "holds a lock");
+                       process_is_in_call(p) ? "waits" : "holds a lock");
     }
-    if (m->mounted && TAILQ_EMPTY(&m->kernel.calls) && !LIST_EMPTY(&m->fs.handles))
+    if (m->mounted && TAILQ_EMPTY(&m->kernel.calls) && !LIST_EMPTY(&m->daemon->fs.handles))
         world_fail(m->site.world, "mount %u has a file open that was closed", m->site.number);
     if (m->mounted)
         mount_check_inodes(m);

@@ -1,6 +1,7 @@
 /* Starts and frees the daemon of a simulated mount, as fs/daemon/ does for a real one. */
 #include "tests/sim/mount_internal.h"
 
+#include "fs/control/control.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
@@ -17,7 +18,7 @@ static void process(struct mount *m, struct bytes bytes)
     struct message message;
     memcpy(&message, bytes.data, sizeof message);
     if (message.head.opcode == FUSE_INIT)
-        mount_record_set_init(&m->fs, bytes);
+        mount_record_set_init(&m->daemon->fs, bytes);
     libfuse_process(&m->kernel, &message);
     inflight_done(m->kernel.inflight);
 }
@@ -26,7 +27,7 @@ void daemon_read(void *arg)
 {
     struct mount *m = arg;
     struct bytes message;
-    while (m->client != NULL && !m->kernel.is_down &&
+    while (m->daemon->client != NULL && !m->kernel.is_down &&
            inflight_read(m->kernel.inflight, &message) == 0)
         process(m, message);
 }
@@ -43,8 +44,14 @@ static void take_requests(void *arg)
 static void settle(void *arg)
 {
     struct mount *m = arg;
-    if (m->client != NULL)
+    if (m->daemon->client != NULL)
         inflight_settle(m->kernel.inflight);
+}
+
+void daemon_serve(struct mount *m)
+{
+    daemon_read(m);
+    settle(m);
 }
 
 /* struct site.on_turn */
@@ -52,10 +59,34 @@ static void on_turn(void *arg)
 {
     struct mount *m = arg;
     settle(m);
-    if (m->client != NULL && !m->site.is_dead)
-        m->saved_boot_ns = client_info(m->client).session_deadline_boot_ns;
-    if (m->client != NULL && !m->kernel.is_down && m->settled_ns > world_now_ns(m->site.world))
+    if (m->daemon->client != NULL && !m->site.is_dead)
+        m->daemon->saved_boot_ns = client_info(m->daemon->client).session_deadline_boot_ns;
+    if (m->daemon->client != NULL && !m->kernel.is_down &&
+        m->daemon->settled_ns > world_now_ns(m->site.world))
         mount_check_holds(m);
+}
+
+/* ---- The control directory --------------------------------------------------------------- */
+
+uint64_t daemon_session_remaining_ns(const struct mount *m)
+{
+    const struct client *c = m->daemon->client;
+    uint64_t deadline_ns = c != NULL ? client_info(c).session_deadline_boot_ns : 0;
+    return deadline_ns > mount_now_ns(m) ? deadline_ns - mount_now_ns(m) : 0;
+}
+
+void control_session(struct fs *fs, enum client_session_event event)
+{
+    struct mount *m = site_current()->step_arg;
+    (void)fs;
+    m->incidents.n_session_losses += event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;
+}
+
+void control_lease_lost(struct fs *fs, const struct lease *h)
+{
+    struct mount *m = site_current()->step_arg;
+    (void)fs;
+    buf_add(&m->lost_leases, &h->token, sizeof h->token);
 }
 
 /* ---- Its end ----------------------------------------------------------------------------- */
@@ -66,10 +97,10 @@ static void on_freed(struct call *c)
     site_enter(&m->site);
     inflight_free(m->kernel.inflight);
     m->kernel.inflight = NULL;
-    fs_deinit(&m->fs);
+    fs_deinit(&m->daemon->fs);
     libfuse_free(&m->kernel);
-    records_close(m->records);
-    m->records = NULL;
+    records_close(m->daemon->records);
+    m->daemon->records = NULL;
     keeper_next(m);
 }
 
@@ -81,9 +112,9 @@ static void on_client_gone(void *arg)
 
 void daemon_free(struct mount *m)
 {
-    struct client *c = m->client;
-    m->client = NULL;
-    fs_close(&m->fs);
+    struct client *c = m->daemon->client;
+    m->daemon->client = NULL;
+    fs_close(&m->daemon->fs);
     client_abandon(c, on_client_gone, m);
 }
 
@@ -92,13 +123,13 @@ void daemon_free(struct mount *m)
 static void on_root(void *arg, const struct client_reply *reply)
 {
     struct mount *m = arg;
-    if (m->client == NULL)
+    if (m->daemon->client == NULL)
         return;
     if (reply->status != 0 || reply->query->n_nodes == 0) {
         mount_end(m); /* "mount failed"; it is tried again. */
         return;
     }
-    attr_update_directory(inode_get(&m->fs.inodes, INODE_ROOT), reply->query->nodes[0], 0);
+    attr_update_directory(inode_get(&m->daemon->fs.inodes, INODE_ROOT), reply->query->nodes[0], 0);
     m->mounted = true;
     call_init(kernel_call(&m->kernel, 0, NULL, NULL));
 }
@@ -107,41 +138,37 @@ static void on_session(void *arg, enum client_session_event event)
 {
     struct mount *m = arg;
     world_trace(m->site.world, "mount %u session event %d", m->site.number, (int)event);
-    if (m->client == NULL)
+    if (m->daemon->client == NULL)
         return;
     /* A supervisor does not replace a daemon that has not completed the mount. */
-    if (m->had_session && m->fs.life.init.size > 0 && world_chance(m->site.world, 300))
+    if (m->daemon->had_session && m->daemon->fs.life.init.size > 0 &&
+        world_chance(m->site.world, 300))
         keeper_plan(m, STEPS_MAX); /* While not everybody knows what is lost. */
-    if (event == CLIENT_SESSION_OPENED && m->had_session)
-        fs_on_gap(&m->fs);
-    m->had_session = true;
-    for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
-        m->processes[i].lost_session |=
-            event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;
-    fs_on_session(&m->fs, event);
-    for (unsigned i = 0; i < MOUNT_PROCESSES && event == CLIENT_SESSION_RESUMED; i++)
-        process_believes(&m->processes[i]);
+    if (event == CLIENT_SESSION_OPENED && m->daemon->had_session)
+        fs_on_gap(&m->daemon->fs);
+    m->daemon->had_session = true;
+    fs_on_session(&m->daemon->fs, event);
 }
 
 static void on_event(void *arg, const Hf__Event *event)
 {
     struct mount *m = arg;
-    fs_on_event(&m->fs, event);
+    fs_on_event(&m->daemon->fs, event);
 }
 
 static void on_gap(void *arg)
 {
     struct mount *m = arg;
-    if (m->client == NULL)
+    if (m->daemon->client == NULL)
         return;
-    fs_on_gap(&m->fs);
-    subscriptions_on_gap(&m->fs.subscriptions);
+    fs_on_gap(&m->daemon->fs);
+    subscriptions_on_gap(&m->daemon->fs.subscriptions);
 }
 
 static void on_watch(void *arg, uint64_t version, uint64_t index)
 {
     struct mount *m = arg;
-    subscriptions_on_watch(&m->fs.subscriptions, version, index);
+    subscriptions_on_watch(&m->daemon->fs.subscriptions, version, index);
 }
 
 /* ---- Its start --------------------------------------------------------------------------- */
@@ -168,49 +195,53 @@ static void start_client(struct mount *m, const char *host)
         .on_event = on_event,
         .on_gap = on_gap,
         .on_watch = on_watch,
-        .records = m->records,
+        .records = m->daemon->records,
         .on_write = settle,
         .arg = m,
     };
-    if (client_new(&config, &m->client) < 0)
+    if (client_new(&config, &m->daemon->client) < 0)
         world_fail(w, "mount %u can't make a client", m->site.number);
     else
-        fs_set_client(&m->fs, m->client);
+        fs_set_client(&m->daemon->fs, m->daemon->client);
 }
 
 static void begin(struct mount *m, struct records *records)
 {
     char host[16];
-    (void)snprintf(host, sizeof host, "host%u", m->site.number);
-    m->had_session = false;
-    m->records = records;
+    (void)snprintf(host, sizeof host, MOUNT_HOST, m->site.number);
+    m->daemon->had_session = false;
+    m->daemon->records = records;
     m->site.kernel = &m->kernel;
-    fs_init(&m->fs, &m->site.loop, &m->options, "", "/locks", host, records);
-    m->kernel.inflight = inflight_new(&m->fs, DEVICE_FD);
+    fs_init(&m->daemon->fs, &m->site.loop, &m->options, "", "/locks", host, records);
+    m->kernel.inflight = inflight_new(&m->daemon->fs, DEVICE_FD);
     m->site.on_turn = on_turn;
-    m->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);
-    m->fs.take_requests = take_requests;
-    m->fs.take_arg = m;
+    m->daemon->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);
+    m->daemon->fs.take_requests = take_requests;
+    m->daemon->fs.take_arg = m;
     start_client(m, host);
 }
 
 void daemon_start(struct mount *m)
 {
-    world_trace(m->site.world, "mount %u starts%s", m->site.number,
-                m->options.files ? " with -o files" : "");
     struct world *w = m->site.world;
     struct records *records;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     query.brief = true;
-    world_trace(w, "mount %u starts", m->site.number);
+    world_trace(w, "mount %u starts%s%s, ttl %llu, session_ttl %llu, timeout %llu", m->site.number,
+                m->options.files ? " with files" : "", m->options.persist ? ",persist" : "",
+                (unsigned long long)m->options.ttl_ms,
+                (unsigned long long)m->options.session_ttl_ms,
+                (unsigned long long)m->options.timeout_ms);
     m->site.is_dead = false;
+    memset(m->daemon->landing_ends, 0, sizeof m->daemon->landing_ends);
     if (records_new(&records) < 0) {
         world_fail(w, "mount %u can't have records", m->site.number);
         return;
     }
     begin(m, records);
-    if (m->client != NULL && client_query(m->client, &query, 5000, false, on_root, m) < 0)
+    if (m->daemon->client != NULL &&
+        client_query(m->daemon->client, &query, 5000, false, on_root, m) < 0)
         world_fail(w, "mount %u: client_query fails", m->site.number);
 }
 
@@ -219,14 +250,14 @@ int daemon_go_on(struct mount *m, struct records *records)
     struct bytes message;
     world_trace(m->site.world, "mount %u goes on", m->site.number);
     begin(m, records);
-    m->had_session = m->fs.root_stale = true;
-    int error = fs_restore(&m->fs);
+    m->daemon->had_session = m->daemon->fs.root_stale = true;
+    int error = fs_restore(&m->daemon->fs);
     if (error == 0)
         error = inflight_restore(m->kernel.inflight, true);
     if (error < 0)
         return error;
     while (inflight_next(m->kernel.inflight, false, &message))
         process(m, message);
-    fs_restored(&m->fs);
+    fs_restored(&m->daemon->fs);
     return 0;
 }

@@ -1,6 +1,6 @@
-/* Small file operations of simulated processes: write, read, truncate, touch, remove, rename and
- * link.  Each text is unique, so it identifies its writer. */
-#include "tests/sim/mount_internal.h"
+/* Small file operations of simulated processes: write, read, truncate, chmod, touch and remove.
+ * Each text is unique, so it identifies its writer. */
+#include "tests/sim/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,68 +8,97 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Somebody else may have removed it, hold it, or have made a directory there. */
-static const int change_errors[] = {ENOENT, EPERM, ESTALE, EISDIR, EEXIST, EBUSY, 0};
+/* Another process may have removed the file, hold it, or have made a directory at its name. */
+static const int change_errors[] = {ENOENT, EPERM, ESTALE, EISDIR, EEXIST, 0};
 
 /* ---- With an open file --------------------------------------------------------------------- */
 
-/* Return the id of the file that a write through `h` goes to, or 0.  A lease that is renamed into an
- * ordinary file keeps its token as the file's id, even if this mount has not seen the rename. */
-static uint64_t written_file_id(const struct handle *h)
+/* Return the token of another host's lease that must block the process's write, or 0. */
+static uint64_t lessee(struct process *p)
 {
-    return h->inode->file_id == 0 && inode_is_lease(h->inode) ? h->inode->id : h->inode->file_id;
-}
-
-/* Return the token of another owner's lease that must block the process's write, or 0. */
-static uint64_t lessee(const struct process *p)
-{
-    const struct app_belief all = app_belief_whole(1, LOCK_EXCLUSIVE, 0);
-    struct world *w = p->mount->site.world;
-    const struct handle *h = process_handle(p, &p->files[0].fi);
-    char name[16];
-    if (process_is_moved(p) || process_has_locks(p) ||
-        (h != NULL && world_has_file_number(w, written_file_id(h))) ||
-        world_has_file(w, process_path_name(p, name)))
+    const struct want all = {.mode = EXCLUSIVE, .to = APP_PARTS - 1, .file = &p->files[0]};
+    if (p->mount->options.files || p->state != WRITES ||
+        world_file_at(p->mount->site.world, world_path(p->path)) != 0)
         return 0;
-    uint64_t token = world_rival(w, p->mount->site.number + p->slot, p->path, &all);
-    return token != 0 && world_is_lease(w, token) ? token : 0;
+    return process_rival(p, &all, true);
 }
 
 static void on_written(struct process *p, const struct answer *a)
 {
-    if (a->error == 0 && !p->mount->options.files && p->rival != 0 && lessee(p) == p->rival)
-        world_fail(p->mount->site.world, "process %u.%u writes to job%u, which token %llu holds",
-                   p->mount->site.number, p->slot, p->path, (unsigned long long)p->rival);
+    if (a->error == 0 && p->rival != 0 && process_rival(p, &p->want, true) == p->rival)
+        process_fail(p, "it writes to %s, which token %llu holds", world_path(p->path),
+                     (unsigned long long)p->rival);
     process_expects(p, "write", a->error, change_errors);
     p->mount->counts.written += a->error == 0;
-    if (a->error == 0)
-        world_written(p->mount->site.world, bytes_str(p->text));
 }
 
 void process_write(struct process *p)
 {
     struct mount *m = p->mount;
     struct file *f = &p->files[0];
+    enum fence fence = process_fence(p, f);
     (void)snprintf(p->text, sizeof p->text, "%u.%u wrote %llu\n", m->site.number, p->slot,
                    (unsigned long long)++m->n_texts);
+    off_t off = process_chance(p, 800) ? 0 : (off_t)world_below(m->site.world, 60);
+    struct kernel_call *c = process_call(p, "write", on_written);
+    process_changes(p, CHANGE_WRITE, p->text, NULL, true);
+    process_set_fence(p, fence);
+    p->want = (struct want){.mode = EXCLUSIVE, .to = APP_PARTS - 1, .file = f};
     p->rival = lessee(p);
-    off_t off = world_chance(m->site.world, 800) ? 0 : (off_t)world_below(m->site.world, 60);
-    call_write(process_call(p, "write", on_written), f->ino, p->text, off, &f->fi);
+    call_write(c, f->ino, p->text, off, &f->fi);
+}
+
+/* The text must have been the file's at some time during the call. */
+static void on_read(struct process *p, const struct answer *a)
+{
+    static const int expected[] = {ESTALE, 0};
+    struct world *w = p->mount->site.world;
+    struct bytes text = bytes_of(a->data, a->data != NULL ? a->size : 0);
+    bool is_report = text.size > 6 && memcmp(text.data, "owner=", 6) == 0;
+    process_expects(p, "read", a->error, expected);
+    if (a->error != 0 || is_report)
+        return;
+    if (p->rival != 0 && !world_file_had_text(w, p->rival, text, p->call.since_index))
+        process_fail(p, "it reads %zu bytes that are not the contents of file %llu", text.size,
+                     (unsigned long long)p->rival);
+    if (p->rival == 0 && process_file_id(p, &p->files[0]) == 0 &&
+        process_file_is_at(p, &p->files[0], p->path))
+        world_was_read(w, world_path(p->path), text, p->call.since_index);
+}
+
+void process_read(struct process *p)
+{
+    struct file *f = &p->files[0];
+    p->rival = process_file_id(p, f);
+    call_read(process_call(p, "read", on_read), f->ino, 65536, 0, &f->fi);
 }
 
 static void on_changed(struct process *p, const struct answer *a)
 {
     process_expects(p, "truncate, chmod or touch", a->error, change_errors);
+    process_put(p, &p->source);
 }
 
-static void change(struct process *p, fuse_ino_t ino, struct fuse_file_info *fi)
+/* @f: the descriptor of ftruncate(2), or NULL. */
+static void change(struct process *p, fuse_ino_t ino, const struct file *f, int to_set)
 {
     struct world *w = p->mount->site.world;
     struct stat attr = {.st_mode = S_IFREG | (world_chance(w, 500) ? 0644 : 0600),
                         .st_size = (off_t)world_below(w, 40)};
-    static const int sets[] = {FUSE_SET_ATTR_MODE, FUSE_SET_ATTR_SIZE,
-                               FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW};
-    call_setattr(process_call(p, "change", on_changed), ino, &attr, sets[world_below(w, 3)], fi);
+    enum fence fence = process_fence(p, f);
+    struct kernel_call *c = process_call(p, "change the attributes of", on_changed);
+    attr.st_mtim.tv_sec = process_changes_attributes(p);
+    process_set_fence(p, fence);
+    call_setattr(c, ino, &attr, to_set | FUSE_SET_ATTR_MTIME, f != NULL ? &f->fi : NULL);
+}
+
+void process_set_attributes(struct process *p)
+{
+    struct file *f = &p->files[0];
+    if (process_chance(p, 400))
+        change(p, f->ino, f, FUSE_SET_ATTR_SIZE);
+    else
+        change(p, f->ino, NULL, process_chance(p, 500) ? FUSE_SET_ATTR_MODE : 0);
 }
 
 void process_act_file(struct process *p, bool quiet)
@@ -80,98 +109,69 @@ void process_act_file(struct process *p, bool quiet)
     else if (what < 500)
         process_read(p);
     else if (what < 600)
-        change(p, p->files[0].ino, &p->files[0].fi);
+        process_set_attributes(p);
+    else if (what < 650)
+        process_change_name(p);
     else
         process_close_all(p);
 }
 
+/* ---- By name ------------------------------------------------------------------------------- */
+
+/* open(2) succeeds even if another process removes the file after the lookup. */
 static void on_opened(struct process *p, const struct answer *a)
 {
-    process_expects(p, "open to write", a->error, change_errors);
-    if (a->error != 0 && p->made != 0)
-        process_forget(p, p->made);
-    if (a->error == 0) {
-        p->files[0] = (struct file){p->made != 0 ? p->made : a->entry.ino, a->fi};
-        p->state = WRITES;
-    }
-    p->made = 0;
+    static const int expected[] = {EISDIR, 0};
+    process_expects(p, "open to write", a->error, expected);
+    if (a->error != 0)
+        return;
+    if (p->source == 0)
+        process_created(p, a);
+    p->files[0] = process_opened(p, p->source != 0 ? p->source : a->entry.ino, a);
+    p->source = 0;
+    p->state = WRITES;
 }
 
-static int some_flags(struct process *p)
+/* Open `p->source`, or create the name if that is 0. */
+static void open_to_write(struct process *p)
 {
     static const int more[] = {0, O_TRUNC, O_APPEND};
-    return O_RDWR | more[world_below(p->mount->site.world, 3)];
+    int flags = O_RDWR | more[world_below(p->mount->site.world, 3)];
+    struct fuse_file_info fi = process_new_file(p, flags | (p->source == 0 ? O_CREAT : 0));
+    struct kernel_call *c = process_call(p, "open to write", on_opened);
+    if ((flags & O_TRUNC) != 0)
+        process_changes(p, CHANGE_TRUNCATE, NULL, NULL, false);
+    if (p->source != 0)
+        call_open(c, p->source, &fi);
+    else
+        call_create(c, process_parent(p, p->path), world_name(p->path), 0644, &fi);
 }
 
-/* ---- By its name --------------------------------------------------------------------------- */
-
-static void on_changed_by_name(struct process *p, const struct answer *a)
+static void on_removed(struct process *p, const struct answer *a)
 {
-    process_expects(p, "rename or unlink", a->error, change_errors);
+    static const int expected[] = {ENOENT, EPERM, ESTALE, EISDIR, ENOTDIR, EBUSY, 0};
+    process_expects(p, "unlink or rmdir", a->error, expected);
     p->mount->counts.removed += a->error == 0;
 }
 
-static void on_changed_by_number(struct process *p, const struct answer *a)
+static void on_looked_up(struct process *p, const struct answer *a)
 {
-    on_changed(p, a);
-    process_forget(p, p->made);
-    p->made = 0;
-}
-
-static void rename_it(struct process *p)
-{
-    struct mount *m = p->mount;
-    struct process target = {.path = (unsigned)world_below(m->site.world, m->n_paths)};
-    char from[16], to[16];
-    if (target.path != p->path)
-        call_rename(process_call(p, "rename a file", on_changed_by_name), INODE_ROOT,
-                    process_path_name(p, from), process_path_name(&target, to));
-}
-
-static void use_file(struct process *p, fuse_ino_t ino)
-{
-    struct world *w = p->mount->site.world;
-    uint64_t what = world_below(w, 1000);
-    char name[16];
-    if (what >= 500) {
-        struct fuse_file_info fi = process_file(p, some_flags(p)).fi;
-        p->made = ino;
-        call_open(process_call(p, "open to write", on_opened), ino, &fi);
+    uint64_t what = world_below(p->mount->site.world, 1000);
+    if (a->error == 0)
+        p->source = a->entry.ino;
+    if (p->killed || (a->error != 0 && a->error != ENOENT))
         return;
-    }
-    if (what < 100) {
-        struct stat attr = {0};
-        p->made = ino;
-        call_setattr(process_call(p, "touch", on_changed_by_number), ino, &attr,
-                     FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW, NULL);
-        return;
-    }
-    process_forget(p, ino);
-    if (what < 200)
-        rename_it(p);
+    if (a->error == 0 && S_ISDIR(a->entry.attr.st_mode))
+        process_rmdir(p, on_removed);
+    else if (a->error == ENOENT || what < 500)
+        open_to_write(p);
+    else if (what < 600)
+        change(p, p->source, NULL, 0);
     else
-        call_unlink(process_call(p, "remove", on_changed_by_name), INODE_ROOT,
-                    process_path_name(p, name));
-}
-
-static void on_looked(struct process *p, const struct answer *a)
-{
-    static const int expected[] = {ENOENT, 0};
-    char name[16];
-    process_expects(p, "lookup", a->error, expected);
-    if (a->error == 0 && (p->killed || !S_ISREG(a->entry.attr.st_mode))) {
-        process_forget(p, a->entry.ino);
-    } else if (a->error == 0) {
-        use_file(p, a->entry.ino);
-    } else if (a->error == ENOENT && !p->killed) {
-        struct fuse_file_info fi = process_file(p, O_CREAT | some_flags(p)).fi;
-        call_create(process_call(p, "open to write", on_opened), INODE_ROOT,
-                    process_path_name(p, name), 0644, &fi);
-    }
+        process_unlink(p, on_removed);
 }
 
 void process_begin_file(struct process *p)
 {
-    char name[16];
-    process_look_up(p, "lookup of a file", process_path_name(p, name), on_looked);
+    process_look_up_to_change(p, p->path, on_looked_up);
 }

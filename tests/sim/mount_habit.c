@@ -1,43 +1,12 @@
 /* Leases that simulated processes acquire with mkdir(2), link(2) and rename(2).  Such a lease has
- * no descriptor, so it is renewed by touch(1) and released by name. */
-#include "tests/sim/mount_internal.h"
-
-#include "fs/file/handle.h"
+ * no descriptor, so it is renewed by touch(1) and released by name.  On a `persist` mount, the same
+ * calls create ordinary names. */
+#include "tests/sim/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
-
-static struct lease *lease_of(const struct process *p, fuse_ino_t ino)
-{
-    struct fs *fs = &p->mount->fs;
-    const struct inode *i = inode_get(&fs->inodes, ino);
-    return i != NULL && i->kind == INODE_HOLD ? leases_find(&fs->leases, i->id) : NULL;
-}
-
-static void check_made(void *arg, const struct answer *a)
-{
-    const struct process *p = arg;
-    const struct lease *h = lease_of(p, a->entry.ino);
-    if (h == NULL || h->deadline == NULL ||
-        mount_now_ns(p->mount) >= client_lease_deadline_boot_ns(h->deadline))
-        world_fail(p->mount->site.world, "process %u.%u is given a lease that is over",
-                   p->mount->site.number, p->slot);
-}
-
-static void has_made(struct process *p, const struct fuse_entry_param *entry)
-{
-    const struct lease *h = lease_of(p, entry->ino);
-    p->mount->counts.leases++;
-    p->made = entry->ino;
-    p->is_directory = S_ISDIR(entry->attr.st_mode);
-    p->token = h != NULL ? h->token : 0;
-    p->state = LEASE;
-    p->keeps = p->mount->options.keep;
-    p->giving_up = p->killed;
-    process_believes(p);
-}
 
 /* ---- mkdir ------------------------------------------------------------------------------- */
 
@@ -45,107 +14,152 @@ static void on_made(struct process *p, const struct answer *a)
 {
     static const int expected[] = {EEXIST, 0};
     process_expects(p, "mkdir", a->error, expected);
-    if (a->error == 0)
-        has_made(p, &a->entry);
+    if (a->error != 0)
+        return;
+    p->made = a->entry.ino;
+    if (!p->mount->options.persist)
+        process_leased(p, true);
+    else if (!p->killed)
+        process_begin_file(p); /* Removes the directory. */
 }
 
-static void on_looked_mkdir(struct process *p, const struct answer *a)
+static void on_looked_up_mkdir(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, 0};
-    char name[16];
-    process_expects(p, "lookup", a->error, expected);
     if (a->error == 0)
         process_forget(p, a->entry.ino);
     if (a->error != ENOENT || p->killed)
         return;
     struct kernel_call *c = process_call(p, "mkdir", on_made);
-    c->check = check_made;
-    call_mkdir(c, INODE_ROOT, process_path_name(p, name), 0755);
+    if (p->mount->options.persist)
+        process_changes(p, CHANGE_MKDIR, world_name(p->path), NULL, true);
+    else
+        process_asks_for_lease(p);
+    call_mkdir(c, process_parent(p, p->path), world_name(p->path), 0755);
 }
 
 void process_begin_mkdir(struct process *p)
 {
-    char name[16];
-    process_look_up(p, "lookup", process_path_name(p, name), on_looked_mkdir);
+    process_look_up_to_change(p, p->path, on_looked_up_mkdir);
 }
 
 /* ---- link -------------------------------------------------------------------------------- */
 
-/* Of the file that it makes to link from. */
-static char *own_name(const struct process *p, char *out)
+/* Return the name of the process's claim file, which it links to the lock's name. */
+static const char *claim_name(struct process *p)
 {
-    (void)snprintf(out, 16, "own%u.%u", p->mount->site.number, p->slot);
-    return out;
+    (void)snprintf(p->text, sizeof p->text, "own%u.%u", p->mount->site.number, p->slot);
+    return p->text;
 }
 
-static void on_own_unlinked(struct process *p, const struct answer *a)
+static void close_claim(struct process *p)
 {
-    static const int expected[] = {ENOENT, EPERM, ESTALE, 0};
-    process_expects(p, "unlink", a->error, expected);
     if (p->state == LEASE)
         process_close(p, &p->files[0]);
     else
         process_close_all(p);
 }
 
-static void unlink_own(struct process *p)
+/* Only this process uses the name, so on a `persist` mount nothing else can remove the claim. */
+static void on_claim_unlinked(struct process *p, const struct answer *a)
 {
-    char name[16];
-    if (!p->killed)
-        call_unlink(process_call(p, "unlink what was linked to", on_own_unlinked), INODE_ROOT,
-                    own_name(p, name));
+    static const int of_lease[] = {ENOENT, EPERM, ESTALE, EBUSY, 0}, of_file[] = {EBUSY, 0};
+    bool is_settled = p->mount->options.persist && p->files[0].fi.fh != 0;
+    process_expects(p, "unlink of the claim", a->error, is_settled ? of_file : of_lease);
+    close_claim(p);
+}
+
+static void on_claim_found(struct process *p, const struct answer *a)
+{
+    static const int expected[] = {ENOENT, 0};
+    process_expects(p, "lookup of the claim", a->error, expected);
+    if (a->error == ENOENT)
+        world_was_missing(p->mount->site.world, claim_name(p), p->call.since_index);
+    if (a->error == 0)
+        p->source = a->entry.ino;
+    if (a->error != 0 || p->killed) {
+        close_claim(p);
+        return;
+    }
+    struct kernel_call *c = process_call(p, "unlink the claim for", on_claim_unlinked);
+    process_changes(p, CHANGE_REMOVE, claim_name(p), NULL, p->mount->options.persist);
+    call_unlink(c, FUSE_ROOT_ID, claim_name(p));
+}
+
+static void unlink_claim(struct process *p)
+{
+    if (p->killed)
+        return;
+    struct kernel_call *c = process_call(p, "look up the claim for", on_claim_found);
+    c->locked[0] = FUSE_ROOT_ID;
+    call_lookup(c, FUSE_ROOT_ID, claim_name(p));
 }
 
 static void on_linked(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, ENOENT, EPERM, ESTALE, 0};
+    static const int expected[] = {EEXIST, ENOENT, EPERM, ESTALE, EBUSY, 0};
     process_expects(p, "link", a->error, expected);
     if (a->error == 0)
-        has_made(p, &a->entry);
-    unlink_own(p);
+        p->made = a->entry.ino;
+    if (a->error == 0 && !p->mount->options.persist)
+        process_leased(p, false);
+    unlink_claim(p);
 }
 
-static void on_looked_link(struct process *p, const struct answer *a)
+static void on_looked_up_link(struct process *p, const struct answer *a)
 {
-    char name[16];
     if (a->error == 0)
         process_forget(p, a->entry.ino);
     if (a->error != ENOENT || p->killed) {
-        unlink_own(p);
+        unlink_claim(p);
         return;
     }
-    struct kernel_call *c = process_call(p, "link", on_linked);
-    c->check = check_made;
-    call_link(c, p->files[0].ino, INODE_ROOT, process_path_name(p, name));
+    struct kernel_call *c = process_call(p, "link the claim to", on_linked);
+    if (p->mount->options.persist)
+        process_changes(p, CHANGE_LINK, world_name(p->path), NULL, true);
+    else
+        process_asks_for_lease(p);
+    call_link(c, p->files[0].ino, process_parent(p, p->path), world_name(p->path));
 }
 
-static void on_own_created(struct process *p, const struct answer *a)
+static void on_claim_created(struct process *p, const struct answer *a)
 {
     static const int expected[] = {EEXIST, 0};
-    char name[16];
-    process_expects(p, "open(O_CREAT|O_EXCL)", a->error, expected);
+    process_expects(p, "open(O_CREAT|O_EXCL) of the claim", a->error, expected);
+    if (a->error == EEXIST) /* An earlier process has left it behind. */
+        unlink_claim(p);
     if (a->error != 0)
         return;
-    p->files[0] = (struct file){a->entry.ino, a->fi};
+    p->files[0] = (struct file){.ino = a->entry.ino, .fi = a->fi};
     if (!p->killed)
-        process_look_up(p, "lookup", process_path_name(p, name), on_looked_link);
+        process_look_up_to_change(p, p->path, on_looked_up_link);
 }
 
 void process_begin_link(struct process *p)
 {
-    char name[16];
-    struct fuse_file_info fi = process_file(p, O_CREAT | O_EXCL | O_RDWR).fi;
-    call_create(process_call(p, "create to link", on_own_created), INODE_ROOT, own_name(p, name),
-                0644, &fi);
+    const struct options *o = &p->mount->options;
+    struct fuse_file_info fi = process_new_file(p, O_CREAT | O_EXCL | O_RDWR);
+    struct kernel_call *c = process_call(p, "create the claim for", on_claim_created);
+    if (o->persist)
+        process_changes(p, CHANGE_CREATE, claim_name(p), NULL, true);
+    else
+        process_asks_for_lease(p);
+    call_create(c, FUSE_ROOT_ID, claim_name(p), o->persist ? PERSIST_MODE : 0644, &fi);
 }
 
 /* ---- rename ------------------------------------------------------------------------------ */
 
-/* Who is not told the outcome has lost the lock.  EISDIR: where there are files, a directory has come there since it
- * was looked up. */
+static void end_rename(struct process *p)
+{
+    process_put(p, &p->source);
+    p->is_moving = false;
+    process_believes(p);
+}
+
+/* After an unknown outcome, the lease is lost under both names. */
 static void on_renamed(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, EBUSY, EISDIR, ENOENT, EPERM, ESTALE, 0};
+    static const int expected[] = {EEXIST, EBUSY,  EISDIR,    ENOTDIR, ENOENT,
+                                   EPERM,  ESTALE, ENOTEMPTY, 0};
     process_expects(p, "rename", a->error, expected);
     if (a->error != 0 && a->error != EEXIST && a->error != EBUSY && a->error != EISDIR) {
         process_close_all(p);
@@ -154,53 +168,57 @@ static void on_renamed(struct process *p, const struct answer *a)
     if (a->error == 0) {
         p->mount->counts.renamed++;
         p->path = p->to;
+        /* With `files`, the rename makes the lease an ordinary file. */
+        p->has_lease &= !p->mount->options.files || p->is_directory;
     }
-    p->giving_up = p->killed;
-    process_believes(p);
+    end_rename(p);
 }
 
-static void on_looked_rename(struct process *p, const struct answer *a)
+static void on_target(struct process *p, const struct answer *a)
 {
-    char from[16], to[16];
-    struct process target = {.path = p->to};
-    /* EISDIR or ENOTDIR, by the kernel itself. */
-    bool is_refused = a->error == 0 && S_ISDIR(a->entry.attr.st_mode) != p->is_directory;
+    /* The kernel itself refuses a target of another type, and ignores one of the same inode. */
+    bool is_handled = a->error == 0 && (S_ISDIR(a->entry.attr.st_mode) != p->is_directory ||
+                                        a->entry.ino == p->source);
     if (a->error == 0)
         process_forget(p, a->entry.ino);
-    if (is_refused && !p->killed) {
-        p->giving_up = false;
-        process_believes(p);
-    } else if (!p->killed) {
-        call_rename(process_call(p, "rename", on_renamed), INODE_ROOT, process_path_name(p, from),
-                    process_path_name(&target, to));
-    }
+    if (is_handled || p->killed || (a->error != 0 && a->error != ENOENT))
+        end_rename(p);
+    else
+        process_send_rename(p, on_renamed);
 }
 
-void process_rename(struct process *p)
+static void on_source(struct process *p, const struct answer *a)
 {
-    char to[16];
-    struct process target = {.path =
-                                 (unsigned)world_below(p->mount->site.world, p->mount->n_paths)};
-    if (target.path == p->path)
-        return;
-    p->giving_up = true;
-    p->to = target.path;
-    process_look_up(p, "lookup, to rename", process_path_name(&target, to), on_looked_rename);
+    if (a->error == 0)
+        p->source = a->entry.ino;
+    if (a->error != 0 || p->killed || p->source != (p->made != 0 ? p->made : p->files[0].ino))
+        process_close_all(p);
+    else
+        process_look_up_to_change(p, p->to, on_target);
 }
 
-/* ---- Afterwards -------------------------------------------------------------------------- */
+void process_rename_lease(struct process *p)
+{
+    p->to = process_other_path(p);
+    if (p->to == p->path)
+        return;
+    p->is_moving = true;
+    process_look_up_to_change(p, p->path, on_source);
+}
+
+/* ---- Renewal ----------------------------------------------------------------------------- */
 
 static void on_touched(struct process *p, const struct answer *a)
 {
     static const int expected[] = {ENOENT, EPERM, ESTALE, 0};
     process_expects(p, "touch", a->error, expected);
-    p->mount->counts.renewals += a->error == 0;
-    process_believes(p);
+    if (a->error == 0 && p->has_lease)
+        process_renewed(p);
 }
 
-void process_touch(struct process *p)
+void process_touch_lease(struct process *p)
 {
     struct stat attr = {0};
-    call_setattr(process_call(p, "touch", on_touched), p->made, &attr,
-                 FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW, NULL);
+    call_setattr(process_call(p, "touch", on_touched), p->made != 0 ? p->made : p->files[0].ino,
+                 &attr, FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW, NULL);
 }

@@ -2,9 +2,8 @@
  *
  * SIGKILL strikes before or after a commit of the records, a reply to the kernel, or a write to a
  * node.  The surviving state is copied at that instant.  The daemon's code cannot be abandoned
- * midway, so it finishes its turn with all output discarded.  Calls then wait in the kernel, and
- * processes keep relying on their locks until the session's deadline passes and the supervisor
- * gives up.
+ * midway, so it finishes its turn with all output discarded.  Calls then wait in the kernel until
+ * the next daemon starts, or the session's deadline passes and the supervisor gives up.
  *
  * The next daemon starts from the copy.  It is sometimes killed too, or rejects the records as
  * those of another version. */
@@ -12,6 +11,7 @@
 
 #include "tests/sim/cable.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,8 +19,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define COPY_BYTES (UINT32_C(1) << 20)
-#define SETTLED_NS (200 * NS_PER_MS)
+#define COPY_BYTES      (UINT32_C(1) << 20)
+#define MOUNTS_MAX      16u
+#define SAVES_PER_CHECK 7u
+#define SETTLED_NS      (200 * NS_PER_MS)
 
 /* ---- What survives ----------------------------------------------------------------------- */
 
@@ -55,6 +57,41 @@ static int copy_memory(const struct records *r)
     return fd;
 }
 
+/* The daemon touches every page of its read buffer when it starts, which would take a quarter of a
+ * run.  All daemons of a mount therefore share one buffer, of which only both ends are in use. */
+uint8_t *__wrap_records_landing(struct records *r);
+
+uint8_t *__wrap_records_landing(struct records *r)
+{
+    static _Alignas(4096) uint8_t buffers[MOUNTS_MAX][RECORDS_LANDING_BYTES];
+    const struct mount *m = site_current()->step_arg;
+    assert(m->site.number / MOUNT_PROCESSES < MOUNTS_MAX);
+    uint8_t *buffer = m->daemon->landing = buffers[m->site.number / MOUNT_PROCESSES];
+    (void)r;
+    memcpy(buffer, m->daemon->landing_ends[0], LANDING_END_BYTES);
+    memcpy(buffer + RECORDS_LANDING_BYTES - LANDING_END_BYTES, m->daemon->landing_ends[1],
+           LANDING_END_BYTES);
+    return buffer;
+}
+
+static void copy_landing(struct daemon *d)
+{
+    memcpy(d->landing_ends[0], d->landing, LANDING_END_BYTES);
+    memcpy(d->landing_ends[1], d->landing + RECORDS_LANDING_BYTES - LANDING_END_BYTES,
+           LANDING_END_BYTES);
+}
+
+void __real_saved_check(struct saved_state *all);
+void __wrap_saved_check(struct saved_state *all);
+
+/* An unsaved change lasts until the object's next change, so a sample of the checks finds it. */
+void __wrap_saved_check(struct saved_state *all)
+{
+    struct mount *m = site_current()->step_arg;
+    if (m->daemon->n_saves++ % SAVES_PER_CHECK == 0)
+        __real_saved_check(all);
+}
+
 /* ---- Steps ------------------------------------------------------------------------------- */
 
 void __real_records_commit(struct records *r);
@@ -82,28 +119,25 @@ static void on_turn_over(struct call *c)
 {
     struct mount *m = c->arg;
     site_enter(&m->site);
-    if (m->client != NULL)
+    if (m->daemon->client != NULL)
         daemon_free(m);
 }
 
 void keeper_kill(struct mount *m)
 {
     struct world *w = m->site.world;
-    if (m->site.is_dead || m->ending)
+    if (m->site.is_dead || m->daemon->ending)
         return;
     world_trace(w, "mount %u: SIGKILL of its daemon", m->site.number);
     m->counts.killed_daemons++;
-    if (!m->kernel.is_down) {
-        m->deadline_boot_ns = client_info(m->client).session_deadline_boot_ns;
-        for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
-            process_freeze(&m->processes[i]);
-    }
-    for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
-        m->processes[i].n_deaths++;
-    m->left = copy_memory(m->records);
-    if (m->left < 0)
+    if (!m->kernel.is_down)
+        m->daemon->deadline_boot_ns = client_info(m->daemon->client).session_deadline_boot_ns;
+    m->incidents.n_deaths++;
+    copy_landing(m->daemon);
+    m->daemon->left = copy_memory(m->daemon->records);
+    if (m->daemon->left < 0)
         world_fail(w, "mount %u: there is no memory for a copy of its records", m->site.number);
-    m->steps_left = 0;
+    m->daemon->steps_left = 0;
     m->kernel.is_down = m->site.is_dead = true;
     world_call(w, 0, on_turn_over, m);
 }
@@ -112,8 +146,8 @@ void keeper_step(void *mount)
 {
     struct mount *m = mount;
     if (world_is_healed(m->site.world))
-        m->steps_left = 0;
-    if (m->steps_left > 0 && --m->steps_left == 0)
+        m->daemon->steps_left = 0;
+    if (m->daemon->steps_left > 0 && --m->daemon->steps_left == 0)
         keeper_kill(m);
 }
 
@@ -123,14 +157,14 @@ void keeper_on_lock(void *mount)
     struct mount *m = mount;
     if (m->site.is_dead || world_is_healed(m->site.world) || !world_chance(m->site.world, 20))
         return;
-    m->lingers = true;
+    m->daemon->lingers = true;
     keeper_kill(m);
 }
 
 void keeper_plan(struct mount *m, unsigned n_steps)
 {
-    if (m->steps_left == 0)
-        m->steps_left = 1 + (unsigned)world_below(m->site.world, n_steps);
+    if (m->daemon->steps_left == 0)
+        m->daemon->steps_left = 1 + (unsigned)world_below(m->site.world, n_steps);
 }
 
 /* ---- Afterwards -------------------------------------------------------------------------- */
@@ -139,15 +173,15 @@ static void on_start(struct call *c)
 {
     struct mount *m = c->arg;
     site_enter(&m->site);
-    if (!m->ending)
+    if (!m->daemon->ending)
         daemon_start(m);
 }
 
 static void drop_left(struct mount *m)
 {
-    if (m->left >= 0)
-        (void)close(m->left);
-    m->left = -1;
+    if (m->daemon->left >= 0)
+        (void)close(m->daemon->left);
+    m->daemon->left = -1;
 }
 
 /* The mount ends, as it does when there is nobody who could go on. */
@@ -165,60 +199,44 @@ static void on_late(struct call *c)
 {
     struct mount *m = c->arg;
     site_enter(&m->site);
-    if (m->ending)
+    if (m->daemon->ending)
         drop_left(m);
     else
         give_up(m, "the session's own deadline is over");
 }
 
-/* What a process had all the while it has now, unless others took it away; and not for longer, since nobody has asked
- * the cluster yet.  But the last daemon may have found out less just before its death, from a later answer. */
-static void check_kept(struct process *p, uint64_t token)
+/* The new daemon relies on the session for exactly as long as its predecessor did.  That one may not
+ * have saved a deadline that it learned in its last turn. */
+static void check_session_kept(struct mount *m)
 {
-    struct world *w = p->mount->site.world;
-    uint64_t latest_boot_ns = p->frozen.latest_boot_ns;
-    bool is_unsaid = p->frozen.is_unsaid;
-    process_freeze(p);
-    if (token != 0 && p->frozen.until_boot_ns > latest_boot_ns)
-        world_fail(w, "process %u.%u relies on token %llu for longer than the last daemon did",
-                   p->mount->site.number, p->slot, (unsigned long long)token);
-    bool has = mount_believes(p->mount, p->slot, p->path).token != 0;
-    p->mount->counts.kept += token != 0 && has;
-    if (p->call != NULL || is_unsaid ||
-        p->frozen.is_moved) /* The last: its file is being renamed. */
-        return;
-    if (token == 0 && has)
-        world_fail(w, "process %u.%u: a lock that was lost is there again", p->mount->site.number,
-                   p->slot);
-    if (token != 0 && !has && world_taken(w, token) == 0)
-        world_fail(w, "process %u.%u: token %llu is lost with the daemon", p->mount->site.number,
-                   p->slot, (unsigned long long)token);
+    const struct daemon *d = m->daemon;
+    uint64_t now_ns = mount_now_ns(m), remaining_ns = daemon_session_remaining_ns(m);
+    uint64_t old_ns = d->deadline_boot_ns > now_ns ? d->deadline_boot_ns - now_ns : 0;
+    if (d->saved_boot_ns == d->deadline_boot_ns && remaining_ns != old_ns)
+        world_fail(m->site.world, "mount %u: the session lasts %llu ns after a restart, not %llu",
+                   m->site.number, (unsigned long long)remaining_ns, (unsigned long long)old_ns);
 }
 
-/* From now on the new daemon tells processes what they have. */
 static void take_over(struct mount *m)
 {
-    uint64_t tokens[MOUNT_PROCESSES];
-    for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
-        tokens[i] = mount_believes(m, i, m->processes[i].path).token;
     m->kernel.is_down = false;
     m->awake_ns = mount_now_ns(m);
     m->counts.gone_on++;
     world_trace(m->site.world, "mount %u is there again", m->site.number);
-    for (unsigned i = 0; i < MOUNT_PROCESSES; i++) {
-        struct process *p = &m->processes[i];
-        if (p->due_ns != UINT64_MAX) /* Whatever it waits for begins anew. */
-            p->due_ns = m->awake_ns + m->options.timeout_ms * NS_PER_MS;
-        check_kept(p, tokens[i]);
-        process_believes(p);
-    }
+    check_session_kept(m);
     daemon_read(m);
     if (m->site.is_dead)
         return;
     mount_check_inodes(m);
     mount_check_holds(m);
     mount_check_lockers(m);
-    m->settled_ns = world_now_ns(m->site.world) + SETTLED_NS;
+    m->daemon->settled_ns = world_now_ns(m->site.world) + SETTLED_NS;
+    for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        process_check_holds(p);
+        process_believes(p);
+        if (process_chance(p, 500))
+            m->counts.kept += process_confirms(p);
+    }
 }
 
 static void on_next(struct call *c)
@@ -227,7 +245,7 @@ static void on_next(struct call *c)
     struct world *w = m->site.world;
     struct records *records;
     site_enter(&m->site);
-    if (m->ending) {
+    if (m->daemon->ending) {
         drop_left(m);
         return;
     }
@@ -235,13 +253,13 @@ static void on_next(struct call *c)
         give_up(m, "the next daemon is of another version");
         return;
     }
-    int error = records_open(m->left, &records);
+    int error = records_open(m->daemon->left, &records);
     if (error < 0) {
         world_fail(w, "mount %u: its records can't be opened: %s", m->site.number,
                    strerror(-error));
         return;
     }
-    m->left = -1; /* The records'. */
+    m->daemon->left = -1; /* The records'. */
     m->site.is_dead = false;
     if (world_chance(w, 200))
         keeper_plan(m, STEPS_MAX); /* It does not get far. */
@@ -256,8 +274,8 @@ static void on_next(struct call *c)
 static uint64_t pause_ns(struct mount *m)
 {
     struct world *w = m->site.world;
-    bool lingers = m->lingers;
-    m->lingers = false;
+    bool lingers = m->daemon->lingers;
+    m->daemon->lingers = false;
     if (!lingers && world_chance(w, 850))
         return world_between(w, NS_PER_MS, 50 * NS_PER_MS);
     return world_below(w, 2 * m->options.session_ttl_ms * NS_PER_MS);
@@ -266,16 +284,17 @@ static uint64_t pause_ns(struct mount *m)
 void keeper_next(struct mount *m)
 {
     struct world *w = m->site.world;
-    if (m->ending) {
+    if (m->daemon->ending) {
         drop_left(m);
     } else if (!m->kernel.is_down) { /* The mount has ended. */
         world_call(w, world_between(w, NS_PER_MS, 500 * NS_PER_MS), on_start, m);
     } else {
         uint64_t ns = pause_ns(m), now_ns = mount_now_ns(m);
-        uint64_t left_ns = m->deadline_boot_ns > now_ns ? m->deadline_boot_ns - now_ns : 0;
+        uint64_t left_ns =
+            m->daemon->deadline_boot_ns > now_ns ? m->daemon->deadline_boot_ns - now_ns : 0;
         left_ns = sim_clock_delay_ns(&m->site.clock, left_ns);
         /* Where the machine was suspended, the keeper is late as well. */
-        if (m->deadline_boot_ns != 0 && ns > left_ns && !world_chance(w, 300))
+        if (m->daemon->deadline_boot_ns != 0 && ns > left_ns && !world_chance(w, 300))
             world_call(w, left_ns, on_late, m);
         else
             world_call(w, ns, on_next, m);

@@ -1,67 +1,90 @@
-/* Leases that simulated processes acquire with O_EXCL. */
-#include "tests/sim/mount_internal.h"
-
-#include "fs/file/handle.h"
+/* Leases that simulated processes acquire with O_EXCL, and the life of any lease. */
+#include "tests/sim/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
+
+/* The mount's deadline precedes the cluster's by 1/128 of the TTL plus 5 ms. */
+uint64_t lease_span_ns(uint64_t ttl_ms)
+{
+    uint64_t margin_ns = ttl_ms * NS_PER_MS / 128 + 6 * NS_PER_MS;
+    return ttl_ms * NS_PER_MS > margin_ns ? ttl_ms * NS_PER_MS - margin_ns : 0;
+}
+
+void process_renewed(struct process *p)
+{
+    uint64_t until_ns = p->call.began_ns + lease_span_ns(p->ttl_ms);
+    p->lease_until_ns = until_ns > p->lease_until_ns ? until_ns : p->lease_until_ns;
+    p->mount->counts.renewals++;
+    process_believes(p);
+}
+
+void process_leased(struct process *p, bool is_directory)
+{
+    struct mount *m = p->mount;
+    m->counts.leases++;
+    p->state = LEASE;
+    p->has_lease = true;
+    p->is_directory = is_directory;
+    p->lease_until_ns = p->call.began_ns + lease_span_ns(m->options.ttl_ms);
+    world_acknowledged(m->site.world, p->granted_index);
+    process_believes(p);
+}
+
+/* ---- O_EXCL ------------------------------------------------------------------------------ */
 
 static void on_created(struct process *p, const struct answer *a)
 {
     static const int expected[] = {EEXIST, 0};
-    struct mount *m = p->mount;
-    if (a->error != 0) {
-        process_expects(p, "open(O_CREAT|O_EXCL)", a->error, expected);
+    process_expects(p, "open(O_CREAT|O_EXCL)", a->error, expected);
+    if (a->error != 0)
         return;
-    }
-    m->counts.leases++;
-    p->files[0] = (struct file){a->entry.ino, a->fi};
-    const struct handle *h = process_handle(p, &a->fi);
-    p->token = h != NULL && h->lease != NULL ? h->lease->token : 0; /* 0: lost since then. */
-    p->state = LEASE;
-    p->is_directory = false;
-    p->keeps = m->options.keep;
-    p->giving_up = p->killed;
-    world_trace(m->site.world, "process %u.%u has job%u", m->site.number, p->slot, p->path);
-    if (!m->kernel.is_down) /* A later response can lower the deadline without being saved. */
-        process_freeze(p);
-    process_believes(p);
+    process_created(p, a);
+    p->files[0] = process_opened(p, a->entry.ino, a);
+    if (p->mount->options.persist)
+        p->state = WRITES;
+    else
+        process_leased(p, false);
 }
 
-/* A lock that is told to be there can be relied on, at least at that moment. */
-static void check_created(void *arg, const struct answer *a)
+static void on_looked_up(struct process *p, const struct answer *a)
 {
-    const struct process *p = arg;
-    const struct handle *h = handle_find(&p->mount->fs, a->fi.fh); /* Another daemon may tell it. */
-    if (h == NULL || h->lease == NULL || h->lease->deadline == NULL ||
-        mount_now_ns(p->mount) >= client_lease_deadline_boot_ns(h->lease->deadline))
-        world_fail(p->mount->site.world, "process %u.%u is given a lease that is over",
-                   p->mount->site.number, p->slot);
+    const struct options *o = &p->mount->options;
+    if (a->error == 0)
+        process_forget(p, a->entry.ino); /* EEXIST */
+    if (a->error != ENOENT || p->killed)
+        return;
+    struct fuse_file_info fi = process_new_file(p, O_CREAT | O_EXCL | O_RDWR);
+    struct kernel_call *c = process_call(p, "create", on_created);
+    if (o->persist)
+        process_changes(p, CHANGE_CREATE, world_name(p->path), NULL, true);
+    else
+        process_asks_for_lease(p);
+    call_create(c, process_parent(p, p->path), world_name(p->path),
+                o->persist ? PERSIST_MODE : 0644, &fi);
 }
 
-static void on_looked(struct process *p, const struct answer *a)
+void process_asks_for_lease(struct process *p)
 {
-    static const int expected[] = {ENOENT, 0};
-    char name[16];
-    if (a->error == 0) {
-        process_forget(p, a->entry.ino); /* EEXIST. */
-    } else if (a->error != ENOENT) {
-        process_expects(p, "lookup", a->error, expected);
-    } else if (!p->killed) {
-        struct fuse_file_info fi = process_file(p, O_CREAT | O_EXCL | O_RDWR).fi;
-        struct kernel_call *c = process_call(p, "create", on_created);
-        c->check = check_created;
-        call_create(c, INODE_ROOT, process_path_name(p, name), 0644, &fi);
-    }
+    p->call.grants_lease = true;
+    p->call.pending->check = process_check_grant;
+    p->ttl_ms = p->mount->options.ttl_ms;
+    p->must_exit |= p->mount->options.keep;
 }
 
 void process_begin_lease(struct process *p)
 {
-    char name[16];
-    process_look_up(p, "lookup", process_path_name(p, name), on_looked);
+    process_look_up_to_change(p, p->path, on_looked_up);
+}
+
+/* ---- Commands ---------------------------------------------------------------------------- */
+
+static void write_command(struct process *p, const char *text, process_step then)
+{
+    struct file *f = &p->files[0];
+    call_write(process_call(p, text, then), f->ino, text, 0, &f->fi);
 }
 
 static void on_renewed(struct process *p, const struct answer *a)
@@ -70,121 +93,124 @@ static void on_renewed(struct process *p, const struct answer *a)
     process_expects(p, "renew", a->error, expected);
     if (a->error != 0)
         return;
-    p->mount->counts.renewals++;
-    process_believes(p);
+    if (p->asked_ttl_ms != 0 && !p->may_hold_more)
+        p->ttl_ms = p->asked_ttl_ms;
+    process_renewed(p);
 }
 
-static void write_text(struct process *p,
-                       const char *text,
-                       void (*then)(struct process *p, const struct answer *a))
+static void on_ttl_set(struct process *p, const struct answer *a)
 {
-    struct file *f = &p->files[0];
-    call_write(process_call(p, text, then), f->ino, text, 0, &f->fi);
+    p->may_hold_more |= a->error != 0; /* The TTL may still change. */
+    on_renewed(p, a);
+    p->asked_ttl_ms = 0;
 }
 
-/* The mount renews it from now on, so it can only be left behind by who ends. */
-static void keep(struct process *p)
+/* A shorter TTL applies from the start of the call, because the response may be lost. */
+static void set_ttl(struct process *p)
 {
-    p->keeps = true; /* Also if it is not told. */
-    write_text(p, "keep", on_renewed);
-}
-
-static void leave(struct process *p)
-{
-    p->killed = p->keeps;
-    process_close_all(p); /* The lease stays till its end, or goes with the process. */
-}
-
-/* Released, or lost before; or nobody knows. */
-static void on_unlinked(struct process *p, const struct answer *a)
-{
-    /* EBUSY: the name is now one of several links, and a holder has locked the file by name. */
-    static const int expected[] = {ENOENT, EPERM, ESTALE, EBUSY, 0};
-    process_expects(p, "unlink", a->error, expected);
-    process_close_all(p);
-}
-
-static void on_looked_unlink(struct process *p, const struct answer *a)
-{
-    char name[16];
-    if (a->error == 0)
-        process_forget(p, a->entry.ino);
-    if (a->error != 0)
-        leave(p);
-    else if (p->killed)
-        return;
-    else if (S_ISDIR(a->entry.attr.st_mode))
-        call_rmdir(process_call(p, "rmdir", on_unlinked), INODE_ROOT, process_path_name(p, name));
-    else
-        call_unlink(process_call(p, "unlink", on_unlinked), INODE_ROOT, process_path_name(p, name));
-}
-
-static void remove_name(struct process *p)
-{
-    char name[16];
-    p->giving_up = true;
-    process_look_up(p, "lookup", process_path_name(p, name), on_looked_unlink);
+    char text[32];
+    uint64_t ttl_ms = p->asked_ttl_ms = world_lasting(p->mount->site.world, 100, 1500);
+    uint64_t until_ns = mount_now_ns(p->mount) + lease_span_ns(ttl_ms);
+    p->ttl_ms = ttl_ms < p->ttl_ms ? ttl_ms : p->ttl_ms;
+    p->lease_until_ns = until_ns < p->lease_until_ns ? until_ns : p->lease_until_ns;
+    (void)snprintf(text, sizeof text, "renew %llums", (unsigned long long)ttl_ms);
+    write_command(p, text, on_ttl_set);
 }
 
 static void renew(struct process *p)
 {
-    struct world *w = p->mount->site.world;
-    char text[32];
-    (void)snprintf(text, sizeof text, "renew %ums", (unsigned)world_lasting(w, 100, 1500));
-    /* Record the current deadline.  A daemon lowers it before it saves and sends a shorter TTL, so
-     * after a crash in between, its successor correctly starts from this value. */
-    if (!p->mount->kernel.is_down)
-        process_freeze(p);
-    write_text(p, world_chance(w, 500) ? text : "renew", on_renewed);
+    if (p->mount->options.files) /* The commands are ordinary text. */
+        process_touch_lease(p);
+    else if (process_chance(p, 500))
+        set_ttl(p);
+    else
+        write_command(p, "renew", on_renewed);
 }
 
-static void lease_change_by_name(struct process *p, uint64_t what)
+static void keep(struct process *p)
+{
+    p->must_exit = true; /* Even if the call fails. */
+    write_command(p, "keep", on_renewed);
+}
+
+/* ---- Release ----------------------------------------------------------------------------- */
+
+static void on_released(struct process *p, const struct answer *a)
+{
+    /* The lease may have ended, and another entry may have its name.  EBUSY: that name is one of
+     * several links, and a holder has locked the file by name. */
+    static const int expected[] = {ENOENT, EPERM, ESTALE, EISDIR, ENOTDIR, EBUSY, 0};
+    process_expects(p, "unlink", a->error, expected);
+    process_close_all(p);
+}
+
+static void on_looked_up_to_remove(struct process *p, const struct answer *a)
+{
+    if (a->error == 0)
+        p->source = a->entry.ino;
+    if (a->error != 0 || p->killed)
+        process_close_all(p);
+    else if (S_ISDIR(a->entry.attr.st_mode))
+        process_rmdir(p, on_released);
+    else
+        process_unlink(p, on_released);
+}
+
+static void remove_name(struct process *p)
+{
+    p->has_lease = false;
+    p->to = p->path;
+    process_look_up_to_change(p, p->path, on_looked_up_to_remove);
+}
+
+static void act_by_name(struct process *p, uint64_t what)
 {
     if (what < 350)
-        process_touch(p);
+        process_touch_lease(p);
     else if (what < 600)
         return;
     else if (what < 650)
-        leave(p);
+        process_close_all(p); /* The lease stays until it expires or the process exits. */
     else if (what < 750)
-        process_rename(p);
+        process_rename_lease(p);
     else
         remove_name(p);
 }
 
-static void lease_change_by_file(struct process *p, uint64_t what)
+static void act_by_descriptor(struct process *p, uint64_t what)
 {
+    bool has_commands = !p->mount->options.files;
     if (what < 200) {
         renew(p);
-    } else if (what < 350) {
+    } else if (what < 320) {
         process_fsync(p);
-    } else if (what < 450) {
+    } else if (what < 400) {
         process_read(p);
-    } else if (what < 470) {
-        write_text(p, "a note", on_renewed);
+    } else if (what < 470 || (what < 520 && !has_commands)) {
+        process_write(p);
     } else if (what < 520) {
         keep(p);
     } else if (what < 550) {
         process_lock_lease(p);
     } else if (what < 620) {
-        process_rename(p);
+        process_rename_lease(p);
     } else if (what < 700) {
         return;
     } else if (what < 800) {
-        leave(p);
-    } else if (what < 900 || p->mount->options.files) {
+        process_close_all(p);
+    } else if (what < 900 || !has_commands) {
         remove_name(p);
     } else {
-        p->giving_up = true;
-        write_text(p, "release", on_unlinked);
+        p->has_lease = false;
+        write_command(p, "release", on_released);
     }
 }
 
 void process_act_lease(struct process *p, bool quiet)
 {
     uint64_t what = quiet ? 800 : world_below(p->mount->site.world, 1000);
-    if (p->files[0].fi.fh != 0)
-        lease_change_by_file(p, what);
+    if (p->made == 0)
+        act_by_descriptor(p, what);
     else
-        lease_change_by_name(p, what);
+        act_by_name(p, what);
 }

@@ -1,5 +1,5 @@
 /* The flock(2) and fcntl(2) calls of simulated processes. */
-#include "tests/sim/mount_internal.h"
+#include "tests/sim/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -7,133 +7,69 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
-/* Where the parts of the range begin. */
-static const off_t part_starts[APP_PARTS] = {0, 10, 20};
-
-/* ---- What it was told ---------------------------------------------------------------------- */
+/* ---- The process's record of its locks ----------------------------------------------------- */
 
 bool process_has_locks(const struct process *p)
 {
-    enum range_mode most = p->flocked;
+    enum mode most = p->flocked;
     for (unsigned i = 0; i < APP_PARTS; i++)
         most |= p->parts[i];
-    return most != RANGE_NONE;
+    return most != UNLOCKED;
 }
 
 void process_unlocked(struct process *p, const struct file *f)
 {
-    bool first = f == NULL || f == &p->files[0];
-    if (first) {
-        p->flocked = RANGE_NONE;
-        p->asked[LOCK_OWNER_FLOCK] = false;
+    bool is_first = f == NULL || f == &p->files[0];
+    if (is_first) {
+        p->flocked = UNLOCKED;
+        p->asked[BY_FLOCK] = false;
     }
-    /* Any close() drops the ranges of a process (POSIX); F_OFD_* are of one open file. */
-    for (unsigned i = 0; i < APP_PARTS && (first || !p->ofd); i++)
-        p->parts[i] = p->before[i] = RANGE_NONE;
-    p->asked[LOCK_OWNER_FCNTL] &= !first && p->ofd;
+    /* Any close(2) releases the ranges of a process, whereas F_OFD_* locks belong to an open file. */
+    for (unsigned i = 0; i < APP_PARTS && (is_first || !p->ofd); i++)
+        p->parts[i] = p->before[i] = UNLOCKED;
+    p->asked[BY_FCNTL] &= !is_first && p->ofd;
+    p->may_hold_more = true; /* close(2) does not wait for the release. */
+    for (unsigned i = 0; i < FILES; i++)
+        p->files[i].is_stale = false;
 }
 
-/* While it asks for less, it has less already.  What it asks for more of, it keeps as it is; but
- * flock(2) may lose the old lock for the new one. */
+/* A downgrade or unlock can take effect as soon as it is called.  An upgrade keeps the old lock,
+ * except with flock(2). */
 static void give_less(struct process *p, const struct want *want)
 {
     memcpy(p->before, p->parts, sizeof p->before);
-    if (want->kind == LOCK_OWNER_FLOCK)
-        p->flocked = RANGE_NONE;
-    for (unsigned i = want->from; i <= want->to && want->kind == LOCK_OWNER_FCNTL; i++)
+    if (want->kind == BY_FLOCK)
+        p->flocked = UNLOCKED;
+    for (unsigned i = want->from; i <= want->to && want->kind == BY_FCNTL; i++)
         p->parts[i] = p->parts[i] < want->mode ? p->parts[i] : want->mode;
 }
 
-static void take(struct process *p, const struct want *want)
+void process_take(struct process *p, const struct want *want)
 {
-    bool all = want->from == 0 && want->to == APP_PARTS - 1;
-    if (want->kind == LOCK_OWNER_FLOCK)
+    bool is_whole = want->from == 0 && want->to == APP_PARTS - 1;
+    if (want->kind == BY_FLOCK)
         p->flocked = want->mode;
-    for (unsigned i = want->from; i <= want->to && want->kind == LOCK_OWNER_FCNTL; i++)
+    for (unsigned i = want->from; i <= want->to && want->kind == BY_FCNTL; i++)
         p->parts[i] = want->mode;
-    p->asked[want->kind] &= !all || want->mode != RANGE_NONE;
-    p->mount->counts.flocks += want->kind == LOCK_OWNER_FLOCK && want->mode != RANGE_NONE;
-    p->mount->counts.ranges += want->kind == LOCK_OWNER_FCNTL && want->mode != RANGE_NONE;
+    p->asked[want->kind] &= !is_whole || want->mode != UNLOCKED;
+    if (want->mode == UNLOCKED)
+        return;
+    world_acknowledged(p->mount->site.world, p->granted_index);
+    p->mount->counts.flocks += want->kind == BY_FLOCK;
+    p->mount->counts.ranges += want->kind == BY_FCNTL;
 }
 
-void process_check_ranges(struct process *p)
-{
-    struct mount *m = p->mount;
-    const struct handle *h = process_handle(p, &p->files[0].fi);
-    uint64_t owner = p->ofd ? p->files[0].fi.lock_owner : process_files_name(p);
-    const struct lock_owner *l = lock_owner_find(h, LOCK_OWNER_FCNTL, owner);
-    uint64_t end;
-    for (unsigned i = 0; i < APP_PARTS; i++) {
-        uint64_t start = (uint64_t)part_starts[i];
-        uint64_t last = i + 1 < APP_PARTS ? (uint64_t)part_starts[i + 1] - 1 : RANGE_END;
-        enum range_mode mode =
-            l != NULL ? byte_ranges_piece(&l->ranges, start, last, &end) : RANGE_NONE;
-        if (l != NULL && end != last)
-            world_fail(m->site.world, "process %u.%u: the mount has a piece of part %u of job%u",
-                       m->site.number, p->slot, i, p->path);
-        /* (It may have more: what was to become shared, and was not.) */
-        if (mode < p->parts[i] || (mode != RANGE_NONE && p->parts[i] == RANGE_NONE))
-            world_fail(m->site.world, "process %u.%u has part %u of job%u as %d, the mount says %d",
-                       m->site.number, p->slot, i, p->path, (int)p->parts[i], (int)mode);
-    }
-}
-
-/* ---- Renamed files --------------------------------------------------------------------------- */
-
-uint64_t process_file_id(const struct process *p)
-{
-    const struct handle *h = process_handle(p, &p->files[0].fi);
-    if (p->mount->kernel.is_down)
-        return p->frozen.file_id;
-    return h != NULL && h->is_of_file ? h->inode->file_id : 0;
-}
-
-bool process_is_moved(const struct process *p)
-{
-    char name[16];
-    if (p->mount->kernel.is_down)
-        return p->frozen.is_moved;
-    uint64_t file_id = world_file_at(p->mount->site.world, process_path_name(p, name));
-    for (unsigned i = 0; i < FILES; i++) {
-        const struct handle *h = process_handle(p, &p->files[i].fi);
-        const struct lock_owner *l;
-        if (h == NULL)
-            continue;
-        if (strcmp(h->inode->path, name) != 0 ||
-            (h->inode->file_id != 0 && h->inode->file_id != file_id))
-            return true;
-        LIST_FOREACH(l, &h->lock_owners, in_handle)
-        {
-            /* A waiter for a name follows the file that is renamed from there. */
-            if (l->file->is_moving || (l->granted_file_id != 0 && l->granted_file_id != file_id))
-                return true;
-        }
-    }
-    return false;
-}
-
-bool process_has_two_files(const struct process *p)
-{
-    const struct handle *a = process_handle(p, &p->files[0].fi);
-    const struct handle *b = process_handle(p, &p->files[1].fi);
-    if (a == NULL || b == NULL)
-        return false;
-    return a->inode->file_id != b->inode->file_id ||
-           (a->inode->file_id == 0 && strcmp(a->inode->path, b->inode->path) != 0);
-}
-
-/* ---- Asking -------------------------------------------------------------------------------- */
+/* ---- Requests ------------------------------------------------------------------------------ */
 
 static struct want some_want(struct process *p)
 {
     struct world *w = p->mount->site.world;
-    enum lock_owner_kind kind = world_chance(w, 350) ? LOCK_OWNER_FLOCK : LOCK_OWNER_FCNTL;
+    enum lock_call kind = world_chance(w, 350) ? BY_FLOCK : BY_FCNTL;
     struct want want = {.kind = kind, .to = APP_PARTS - 1, .file = &p->files[0]};
-    want.mode = world_chance(w, 300) ? RANGE_SHARED : RANGE_EXCLUSIVE;
-    /* What it holds by the other call is in its own way. */
-    want.sleep = world_chance(w, 600) &&
-                 !p->asked[kind == LOCK_OWNER_FLOCK ? LOCK_OWNER_FCNTL : LOCK_OWNER_FLOCK];
-    if (kind == LOCK_OWNER_FLOCK)
+    want.mode = world_chance(w, 300) ? SHARED : EXCLUSIVE;
+    /* The process would wait forever for its own lock of the other kind. */
+    want.sleep = world_chance(w, 600) && !p->asked[!kind];
+    if (kind == BY_FLOCK)
         return want;
     want.from = (unsigned)world_below(w, APP_PARTS);
     want.to = (unsigned)world_between(w, want.from, APP_PARTS - 1);
@@ -144,46 +80,36 @@ static struct want some_want(struct process *p)
 
 static struct flock lock_of(const struct process *p, const struct want *want)
 {
-    off_t start = part_starts[want->from];
+    static const short types[] = {F_UNLCK, F_RDLCK, F_WRLCK};
+    uint64_t start = part_start(want->from);
     return (struct flock){
-        .l_type = want->mode == RANGE_EXCLUSIVE ? F_WRLCK
-                  : want->mode == RANGE_SHARED  ? F_RDLCK
-                                                : F_UNLCK,
-        .l_start = start,
-        .l_len = want->to == APP_PARTS - 1 ? 0 : part_starts[want->to + 1] - start,
+        .l_type = types[want->mode],
+        .l_start = (off_t)start,
+        .l_len = want->to == APP_PARTS - 1 ? 0 : (off_t)(part_start(want->to + 1) - start),
         .l_pid = (pid_t)p->pid,
     };
 }
 
-/* Of whom the kernel says that the locks are. */
+/* Return the open file, with the lock owner that the kernel reports. */
 static struct fuse_file_info owned(const struct process *p, const struct want *want)
 {
     struct fuse_file_info fi = want->file->fi;
-    if (want->kind == LOCK_OWNER_FCNTL && !p->ofd)
+    if (want->kind == BY_FCNTL && !p->ofd)
         fi.lock_owner = process_files_name(p);
     return fi;
 }
 
-static void send_want(struct process *p, struct kernel_call *c)
+void process_send_want(struct process *p, const struct want *want, struct kernel_call *c)
 {
     static const int ops[] = {LOCK_UN, LOCK_SH, LOCK_EX};
-    const struct want *want = &p->want;
     struct fuse_file_info fi = owned(p, want);
     struct flock lock = lock_of(p, want);
-    if (want->kind == LOCK_OWNER_FLOCK)
+    p->has_flocked |= want->kind == BY_FLOCK;
+    p->has_used_second |= want->file != &p->files[0];
+    if (want->kind == BY_FLOCK)
         call_flock(c, want->file->ino, &fi, ops[want->mode] | (want->sleep ? 0 : LOCK_NB));
     else
         call_setlk(c, want->file->ino, &fi, &lock, want->sleep);
-}
-
-/* A lock that is told to be there can be relied on, at least at that moment. */
-static void check_locked(void *arg, const struct answer *a)
-{
-    const struct process *p = arg;
-    (void)a;
-    if (p->want.mode != RANGE_NONE && !client_session_live(p->mount->client))
-        world_fail(p->mount->site.world, "process %u.%u is given a lock of a session that is over",
-                   p->mount->site.number, p->slot);
 }
 
 static void on_locked(struct process *p, const struct answer *a);
@@ -193,124 +119,121 @@ static void ask(struct process *p, const struct want *want)
     static const char *const names[2][3] = {{"flock -u", "flock -s", "flock -x"},
                                             {"fcntl unlock", "fcntl shared", "fcntl exclusive"}};
     p->want = *want;
-    p->began_ns = world_now_ns(p->mount->site.world);
+    p->asked_ns = world_now_ns(p->mount->site.world);
     p->asked[want->kind] = true;
+    p->may_hold_more |= p->asked[!want->kind]; /* The two kinds may share one hold. */
     give_less(p, want);
     struct kernel_call *c = process_call(p, names[want->kind][want->mode], on_locked);
-    c->check = check_locked;
-    world_trace(p->mount->site.world, "process %u.%u: parts %u to %u%s", p->mount->site.number,
-                p->slot, want->from, want->to, want->sleep ? ", waits" : "");
-    if (want->sleep) {
-        p->due_ns = UINT64_MAX;
-        p->mount->counts.waits++;
-    }
-    send_want(p, c);
+    if (want->mode != UNLOCKED)
+        c->check = process_check_grant;
+    world_trace(p->mount->site.world, "process %u.%u: parts %u to %u, descriptor %d%s%s",
+                p->mount->site.number, p->slot, want->from, want->to, (int)(want->file - p->files),
+                p->ofd ? ", OFD" : "", want->sleep ? ", waits" : "");
+    p->call.is_blocking = want->sleep;
+    p->mount->counts.waits += want->sleep;
+    process_send_want(p, &p->want, c);
 }
 
-/* Only who holds something can be waited for, and be part of a circle. */
+/* A cycle needs a lock that the caller holds. */
 static void check_deadlock(struct process *p)
 {
     p->mount->counts.deadlocks++;
-    if (!process_has_locks(p) || !p->want.sleep || p->want.kind != LOCK_OWNER_FCNTL)
-        world_fail(p->mount->site.world, "process %u.%u: EDEADLK, and nobody can wait for it",
-                   p->mount->site.number, p->slot);
+    if (!p->want.sleep || p->want.kind != BY_FCNTL ||
+        (!process_has_locks(p) && !p->may_inherit && !p->is_closing))
+        process_fail(p, "EDEADLK, although the caller holds no lock");
 }
 
-/* By what is in use, or was when it asked. */
-static void check_refused(struct process *p)
+static void on_verified(struct process *p, const struct answer *a)
 {
-    const struct handle *h = process_handle(p, &p->want.file->fi);
-    struct fuse_file_info fi = owned(p, &p->want);
-    const struct lock_owner *l = h != NULL ? lock_owner_find(h, p->want.kind, fi.lock_owner) : NULL;
-    if (l != NULL && !p->want.sleep)
-        p->mount->counts.refused += world_refused(p->mount->site.world, l->text, p->began_ns);
+    if (a->error == 0)
+        process_forget(p, a->entry.ino);
+    process_believes(p);
+}
+
+/* Compare the locked file with the one at the path, as programs do after they lock. */
+static void verify(struct process *p)
+{
+    process_look_up(p, p->path, on_verified);
 }
 
 static void on_locked(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EAGAIN, EDEADLK, ESTALE, 0};
-    struct world *w = p->mount->site.world;
-    process_expects(p, "flock or fcntl", a->error, expected);
-    if (process_has_two_files(p)) {
-        process_close_all(p);
-        return;
-    }
+    static const int expected[] = {EDEADLK, ESTALE, 0}, refused[] = {EAGAIN, ESTALE, 0};
+    struct mount *m = p->mount;
+    bool is_refused = a->error == EAGAIN || a->error == EDEADLK;
+    process_expects(p, "flock or fcntl", a->error, p->want.sleep ? expected : refused);
+    if (is_refused)
+        memcpy(p->parts, p->before, sizeof p->parts);
+    p->has_orphans |= a->error != 0 && !is_refused;
     if (a->error == EDEADLK)
         check_deadlock(p);
-    if (a->error == EAGAIN)
-        check_refused(p);
+    if (a->error == EAGAIN && !p->want.sleep)
+        m->counts.refused += world_refused(m->site.world, m, p->pid, p->asked_ns);
     if (a->error == 0)
-        take(p, &p->want);
-    else if (a->error == EAGAIN || a->error == EDEADLK)
-        memcpy(p->parts, p->before, sizeof p->parts); /* Nothing was done, for sure. */
+        process_take(p, &p->want);
+    else
+        p->may_hold_more |= !is_refused || p->want.kind == BY_FLOCK;
     process_believes(p);
-    if (a->error == EINTR && !p->killed && world_chance(w, 600))
-        ask(p, &p->want); /* SA_RESTART. */
-    else if (a->error == ESTALE || (!process_has_locks(p) && world_chance(w, 700)))
+    if (p->killed)
+        return;
+    if (a->error == EINTR && process_chance(p, 600))
+        ask(p, &p->want); /* SA_RESTART */
+    else if (a->error == ESTALE || (!process_has_locks(p) && process_chance(p, 700)))
         process_close_all(p);
+    else if (a->error == 0 && !process_file_is_at(p, &p->files[0], p->path))
+        verify(p);
 }
 
 /* ---- F_GETLK ------------------------------------------------------------------------------- */
 
-static uint64_t rival(struct process *p)
-{
-    unsigned parts = ((2u << p->want.to) - 1) & ~((1u << p->want.from) - 1);
-    bool exclusive = p->want.mode == RANGE_EXCLUSIVE;
-    struct app_belief want = {1, exclusive ? 0 : parts, exclusive ? parts : 0, 0};
-    if (process_is_moved(p))
-        return 0;
-    return world_rival(p->mount->site.world, p->mount->site.number + p->slot, p->path, &want);
-}
-
-static void on_told(struct process *p, const struct answer *a)
+static void on_tested(struct process *p, const struct answer *a)
 {
     static const int expected[] = {ESTALE, 0};
-    struct mount *m = p->mount;
     process_expects(p, "F_GETLK", a->error, expected);
     if (a->error != 0)
         return;
-    if (a->lock.l_type == F_UNLCK && p->rival != 0 && rival(p) == p->rival)
-        world_fail(m->site.world, "process %u.%u: F_GETLK does not see token %llu", m->site.number,
-                   p->slot, (unsigned long long)p->rival);
-    /* What is whole may be a lease that it left behind. */
-    bool whole = a->lock.l_start == 0 && a->lock.l_len == 0;
-    if (a->lock.l_type != F_UNLCK && a->lock.l_pid == (pid_t)p->pid && !whole)
-        world_fail(m->site.world, "process %u.%u: F_GETLK shows it its own lock", m->site.number,
-                   p->slot);
+    if (a->lock.l_type == F_UNLCK && p->rival != 0 && process_rival(p, &p->want, false) == p->rival)
+        process_fail(p, "F_GETLK does not see token %llu", (unsigned long long)p->rival);
+    /* A whole-file lock may be a lease that the process has left behind. */
+    bool is_whole = a->lock.l_start == 0 && a->lock.l_len == 0;
+    if (a->lock.l_type != F_UNLCK && a->lock.l_pid == (pid_t)p->pid && !is_whole && !p->ofd)
+        process_fail(p, "F_GETLK reports the caller's own lock");
 }
 
-static void look(struct process *p)
+static void test_lock(struct process *p)
 {
-    struct want want = some_want(p);
-    want.kind = LOCK_OWNER_FCNTL;
-    want.sleep = false;
-    p->want = want;
-    p->rival = rival(p);
-    struct fuse_file_info fi = owned(p, &want);
-    struct flock lock = lock_of(p, &want);
-    call_getlk(process_call(p, "F_GETLK", on_told), want.file->ino, &fi, &lock);
+    p->want = some_want(p);
+    p->want.kind = BY_FCNTL;
+    p->want.sleep = false;
+    struct fuse_file_info fi = owned(p, &p->want);
+    struct flock lock = lock_of(p, &p->want);
+    struct kernel_call *c = process_call(p, "F_GETLK", on_tested);
+    p->rival = process_rival(p, &p->want, false);
+    call_getlk(c, p->want.file->ino, &fi, &lock);
 }
 
 /* ---- On the descriptor of a lease ---------------------------------------------------------- */
 
-/* The lease stands for the lock; or, where there are files, the lock has taken its place: then it has what
- * it has locked, for as long as that is so. */
-static void on_adopted(struct process *p, const struct answer *a)
+/* From LOCK_LEVEL_FILES on, the lock replaces the lease.  Below it, the lease stands for the lock. */
+static void on_lease_locked(struct process *p, const struct answer *a)
 {
     static const int expected[] = {ESTALE, EAGAIN, 0};
-    const struct handle *h = process_handle(p, &p->files[0].fi);
     process_expects(p, "flock or fcntl of the own lease", a->error, expected);
-    if (a->error == 0 && h != NULL && h->lease != NULL && h->lease->left &&
-        p->want.mode != RANGE_NONE) {
+    p->is_moving = false;
+    p->has_orphans |= a->error != 0;
+    if (p->mount->site.level < LOCK_LEVEL_FILES && a->error == 0) {
+        p->is_adopted = true;
+    } else if (p->call.level < LOCK_LEVEL_FILES || p->is_adopted ||
+               (a->error != 0 && a->error != EAGAIN)) {
+        process_close_all(p);
+    } else if (a->error == 0 && p->want.mode != UNLOCKED) {
         p->mount->counts.taken_over++;
         p->state = LOCKS;
-        p->keeps = false;
+        p->has_lease = false;
+        p->was_lease = true;
         p->asked[p->want.kind] = true;
-        take(p, &p->want);
+        process_take(p, &p->want);
         process_believes(p);
-    } else if (a->error == EINTR || a->error == ETIMEDOUT) {
-        p->killed = p->keeps;
-        process_close_all(p);
     }
 }
 
@@ -318,78 +241,75 @@ void process_lock_lease(struct process *p)
 {
     p->want = some_want(p);
     p->want.sleep = false;
-    if (world_chance(p->mount->site.world, 300))
-        p->want.mode = RANGE_NONE;
-    send_want(p, process_call(p, "lock the lease of", on_adopted));
+    if (process_chance(p, 300))
+        p->want.mode = UNLOCKED;
+    p->is_moving = true;
+    process_send_want(p, &p->want, process_call(p, "lock the lease of", on_lease_locked));
 }
 
 /* ---- Opening ------------------------------------------------------------------------------- */
 
+/* A process models the locks of one file only. */
+static bool has_two_files(const struct process *p)
+{
+    const struct file *a = &p->files[0], *b = &p->files[1];
+    return b->fi.fh != 0 && a->ino != b->ino &&
+           (process_file_id(p, a) == 0 || process_file_id(p, a) != process_file_id(p, b));
+}
+
 static void on_opened(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ESTALE, EISDIR, 0}; /* mkdir can follow the lookup. */
-    struct file *f = p->at;
+    static const int expected[] = {EISDIR, 0}; /* Another host's mkdir can follow the lookup. */
     process_expects(p, "open", a->error, expected);
     if (a->error != 0) {
-        if (f->ino != 0)
-            process_forget(p, f->ino);
+        process_put(p, &p->source);
         return;
     }
-    if (f->ino == 0)
-        f->ino = a->entry.ino;
-    f->fi = a->fi;
+    if (p->source == 0)
+        process_created(p, a);
+    *p->at = process_opened(p, p->source != 0 ? p->source : a->entry.ino, a);
+    p->source = 0;
     p->state = LOCKS;
-    if (!p->killed && f == &p->files[0]) {
+    p->files[0].outlives_name &= p->at->outlives_name;
+    if (has_two_files(p)) {
+        process_close_all(p);
+    } else if (!p->killed && p->at == &p->files[0] && process_chance(p, 900)) {
         struct want want = some_want(p);
         ask(p, &want);
     }
 }
 
-static void on_looked(struct process *p, const struct answer *a)
+static void on_looked_up(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, 0};
-    char name[16];
-    process_expects(p, "lookup", a->error, expected);
     if (a->error == 0 && (p->killed || !S_ISREG(a->entry.attr.st_mode))) {
-        process_forget(p, a->entry.ino); /* EISDIR, since it is to be written. */
-    } else if (p->killed) {
-        return;
+        process_forget(p, a->entry.ino); /* EISDIR */
     } else if (a->error == 0) {
-        struct fuse_file_info fi = process_file(p, O_RDWR).fi;
-        p->at->ino = a->entry.ino;
+        struct fuse_file_info fi = process_new_file(p, O_RDWR);
+        p->source = a->entry.ino;
         call_open(process_call(p, "open", on_opened), a->entry.ino, &fi);
-    } else if (a->error == ENOENT) {
-        struct fuse_file_info fi = process_file(p, O_CREAT | O_RDWR).fi;
-        p->at->ino = 0;
-        call_create(process_call(p, "open", on_opened), INODE_ROOT, process_path_name(p, name),
-                    0644, &fi);
+    } else if (a->error == ENOENT && !p->killed) {
+        struct fuse_file_info fi = process_new_file(p, O_CREAT | O_RDWR);
+        call_create(process_call(p, "create and open", on_opened), process_parent(p, p->path),
+                    world_name(p->path), 0644, &fi);
     }
 }
 
 static void open_file(struct process *p, struct file *f)
 {
-    char name[16];
     p->at = f;
-    process_look_up(p, "lookup", process_path_name(p, name), on_looked);
+    p->to = p->path;
+    process_look_up_to_change(p, p->path, on_looked_up);
 }
 
 void process_begin_locks(struct process *p)
 {
-    p->ofd = world_chance(p->mount->site.world, 150);
+    p->ofd = process_chance(p, 150);
     open_file(p, &p->files[0]);
-}
-
-static void unlock(struct process *p)
-{
-    struct want want = some_want(p);
-    want.mode = RANGE_NONE;
-    want.sleep = false;
-    ask(p, &want);
 }
 
 bool process_try(struct process *p)
 {
-    if (p->state != LOCKS || p->call != NULL || p->killed || process_has_two_files(p))
+    if (p->state != LOCKS || process_is_in_call(p) || p->killed || p->is_closing)
         return false;
     struct want want = some_want(p);
     want.sleep = false;
@@ -399,28 +319,33 @@ bool process_try(struct process *p)
 
 void process_act_locks(struct process *p, bool quiet)
 {
-    struct want want;
+    struct want want = some_want(p);
     uint64_t what = quiet ? 0 : world_below(p->mount->site.world, 1000);
     if (what < 150) {
         process_close_all(p);
-    } else if (what < 300) {
-        unlock(p);
-    } else if (what < 400) {
-        process_fsync(p);
-    } else if (what < 600) {
-        want = some_want(p);
+    } else if (what < 280) {
+        want.mode = UNLOCKED;
+        want.sleep = false;
         ask(p, &want);
-    } else if (what < 630) {
+    } else if (what < 350) {
+        process_fsync(p);
+    } else if (what < 550) {
+        ask(p, &want);
+    } else if (what < 580) {
         process_read(p);
-    } else if (what < 650) {
+    } else if (what < 660) {
         process_write(p);
-    } else if (what < 700) {
-        look(p);
-    } else if (what < 800 && p->files[1].fi.fh == 0) {
+    } else if (what < 680) {
+        process_set_attributes(p);
+    } else if (what < 730) {
+        test_lock(p);
+    } else if (what < 810 && p->files[1].fi.fh == 0) {
         open_file(p, &p->files[1]);
-    } else if (what < 800) {
+    } else if (what < 810) {
         process_close(p, &p->files[1]);
-    } else if (what < 900) {
+    } else if (what < 910) {
         process_change_name(p);
+    } else if (what < 940) {
+        verify(p);
     }
 }

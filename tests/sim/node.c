@@ -254,7 +254,17 @@ const struct replica_io node_io = {
 
 bool world_is_cut(const struct world *w, unsigned app, unsigned node, enum cable_end from)
 {
-    return w->app_cut[app][node][from];
+    return w->app_cut[app][node][from] ||
+           (!w->healed && w->now_ns < w->app_cut_until_ns[app][from]);
+}
+
+void world_cut_off(struct world *w, unsigned app, bool cuts_requests, uint64_t duration_ns)
+{
+    world_trace(w, "client %u loses its %s for %.3f s", app,
+                cuts_requests ? "requests and responses" : "responses", (double)duration_ns / 1e9);
+    w->app_cut_until_ns[app][CABLE_NODE] = w->now_ns + duration_ns;
+    if (cuts_requests)
+        w->app_cut_until_ns[app][CABLE_APP] = w->now_ns + duration_ns;
 }
 
 uint64_t world_app_asleep_ns(const struct world *w, unsigned app)

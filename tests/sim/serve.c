@@ -17,7 +17,6 @@ struct serve {
     /* The part of the product's node that its queries look at: id, clock, replica. */
     struct node node;
     char leader_address[32];
-    uint64_t n_busy; /* The listener's count of busy responses at the last flush. */
 };
 
 static uint64_t now_ns(const struct serve *s)
@@ -219,11 +218,7 @@ void serve_turn(struct serve *s)
 
 uint64_t serve_submit(struct serve *s)
 {
-    uint64_t next_ns = listener_flush(s->node.listener, now_ns(s));
-    uint64_t n_busy = listener_basic_stats(s->node.listener).refused_busy;
-    *world_busy_responses(s->world) += n_busy - s->n_busy;
-    s->n_busy = n_busy;
-    return next_ns;
+    return listener_flush(s->node.listener, now_ns(s));
 }
 
 void serve_flush(struct serve *s)

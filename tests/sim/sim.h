@@ -23,8 +23,6 @@
 #define NODES_MAX      7
 #define CLIENTS_MAX    48
 #define CLIENTS_FEW    12
-#define PATHS          5
-#define TREE           PATHS       /* The lock of the tree that all paths are in. */
 #define LOCKS          (PATHS + 1) /* That a modelled client may have. */
 #define MS             UINT64_C(1000000)
 #define WORLD_BEGIN_NS (1000 * MS)
@@ -256,8 +254,9 @@ struct world {
     /* Network. */
     bool blocked[NODES_MAX][NODES_MAX]; /* From, to. */
     unsigned loss_permille, duplicate_permille, late_permille;
-    bool app_cut[CLIENTS_MAX][NODES_MAX][2]; /* By the end that sends. */
-    uint64_t fault_order;                    /* Of the event that brings the next one. */
+    bool app_cut[CLIENTS_MAX][NODES_MAX][2];   /* By the end that sends. */
+    uint64_t app_cut_until_ns[CLIENTS_MAX][2]; /* Likewise, for all nodes. */
+    uint64_t fault_order;                      /* Of the event that brings the next one. */
     bool healed;
     uint64_t heal_ns;
     uint64_t leader_lost_ns; /* In peace, by a crash; 0 = not, or there is one again. */
@@ -271,9 +270,9 @@ struct world {
     uint64_t applied_max; /* Newest index that any node has ever applied. */
     uint64_t acked_index;
     struct ledger *ledger;
-    struct fairness *fairness;   /* NULL without options.overlap. */
-    struct files *files;         /* files.c. */
-    struct closed_owner *closed; /* closed.c. */
+    struct fairness *fairness;     /* NULL without options.overlap. */
+    struct files *files;           /* files.c. */
+    struct closed_process *closed; /* closed.c. */
     size_t n_closed;
     struct term_record *terms;
     size_t n_terms, n_terms_alloc;
@@ -282,8 +281,6 @@ struct world {
 
     /* What happened. */
     uint64_t n_overtakings;
-    uint64_t n_refused_changes; /* Changes that the cluster refused because of a broken lock. */
-    uint64_t n_busy_responses;
     uint64_t n_shared_slots; /* Beliefs in a slot beside another's. */
     uint64_t n_events, n_crashes, n_elections, n_images, n_snapshots, n_transfers, n_entries,
         n_changes;

@@ -45,6 +45,18 @@ void site_enter(struct site *s)
     world_call(s->world, 0, on_turn_over, s);
 }
 
+struct site *site_visit(struct site *s)
+{
+    struct site *caller = current;
+    site_enter(s);
+    return caller;
+}
+
+void site_return(struct site *caller)
+{
+    current = caller;
+}
+
 struct site *site_current(void)
 {
     assert(current != NULL);

@@ -28,6 +28,8 @@ struct site {
         void *
             arg); /* The loop's turn is over, in which anything ran here; with the same argument. */
     bool turning;
+    uint32_t level;  /* The highest feature level that a node has reported to the site. */
+    uint64_t n_busy; /* The "busy" responses that it has received. */
     LIST_HEAD(, site_timer) timers;
     LIST_HEAD(, site_poll) polls;
 };
@@ -37,6 +39,9 @@ void site_init(struct site *s, struct world *w, unsigned number);
 /* From now on product code runs here.  To be called before any of it is. */
 void site_enter(struct site *s);
 struct site *site_current(void);
+/* Enter a site from the code of another, and return to that code. */
+struct site *site_visit(struct site *s);
+void site_return(struct site *caller);
 /* Before and behind whatever others may notice. */
 void site_step(struct site *s);
 

@@ -10,6 +10,26 @@
 #define QUIET_NS (7000 * MS)
 #define STRETCH  40
 
+const char *world_path(unsigned path)
+{
+    /* mkdir(2) of a name that ends in ".lck" acquires a lease. */
+    static const char *const paths[ALL_PATHS] = {
+        "job0.lck", "job1.lck", "job2.lck", "job3.lck", "job4.lck", LOCK_COMPONENT_RESERVED,
+        "d0/a.lck", "d0/b.lck", "d1/a.lck", "d1/b.lck"};
+    return paths[path];
+}
+
+const char *world_name(unsigned path)
+{
+    const char *slash = strchr(world_path(path), '/');
+    return slash != NULL ? slash + 1 : world_path(path);
+}
+
+const char *world_directory(unsigned number)
+{
+    return number == 0 ? "d0" : "d1";
+}
+
 void world_trace(const struct world *w, const char *format, ...)
 {
     va_list args;

@@ -13,9 +13,22 @@
 #include <stdint.h>
 
 struct lock_table;
+struct mount;
 struct world;
 
-#define PATH_NAME "job%u.lck" /* mkdir(2) of such a name locks it. */
+/* Paths are numbered.  All clients use those in the root; only mounts use the subdirectories. */
+#define PATHS              5u
+#define TREE               PATHS /* The tree lock of the root. */
+#define SUBDIRECTORY_PATH  (TREE + 1)
+#define SUBDIRECTORIES     2u
+#define SUBDIRECTORY_NAMES 2u
+#define ALL_PATHS          (SUBDIRECTORY_PATH + SUBDIRECTORIES * SUBDIRECTORY_NAMES)
+
+/* Return a path, its last component, and the name of a subdirectory. */
+const char *world_path(unsigned path);
+const char *world_name(unsigned path);
+const char *world_directory(unsigned number);
+
 /* A function to be called at a later instant. */
 struct call {
     void (*fn)(struct call *c); /* Its memory goes after the return. */
@@ -51,12 +64,8 @@ uint64_t world_stretch(const struct world *w); /* So many times. */
 void world_acknowledged(struct world *w, uint64_t index);
 uint64_t world_acked_index(const struct world *w);
 
-/* Small files: a program was told that it has written this text; that the file at a path says so; that
- * there is none.  @since_index: what was acknowledged when it asked. */
-void world_written(struct world *w, struct bytes text);
+/* Check that the path had this text at some time since the log index. */
 void world_was_read(struct world *w, const char *path, struct bytes text, uint64_t since_index);
-/* Does a file stand there that no lease ends? */
-bool world_has_file(const struct world *w, const char *path);
 /* Does this one stand anywhere?  (Others may have renamed it.)  0: no. */
 bool world_has_file_number(const struct world *w, uint64_t id);
 /* Check that no other process relies on a conflicting lock of the same file as this client. */
@@ -68,20 +77,31 @@ bool world_file_had_text(const struct world *w,
                          uint64_t since_index);
 /* The id of the file that has this name now; 0 if there is none. */
 uint64_t world_file_at(const struct world *w, const char *path);
-/* Has the owner of this token asked for a name, and not for a file? */
-bool world_token_is_of_name(const struct world *w, uint64_t token);
-/* Do the locks of these tokens have different paths? */
-bool world_tokens_are_apart(const struct world *w, uint64_t a, uint64_t b);
-/* Was this token granted at, or moved to, a path other than this one? */
-bool world_token_is_elsewhere(const struct world *w, uint64_t token, const char *path);
+/* Return the ID of the file that has had this name since the log index, without being a lease's;
+ * 0 if there is none. */
+uint64_t world_file_since(const struct world *w, const char *path, uint64_t since_index);
+/* Return true if a file or lease has left the name, or moved to it, after the log index. */
+bool world_name_changed(const struct world *w, const char *path, uint64_t since_index);
+/* Return true if a subdirectory has been renamed or removed after the log index. */
+bool world_directories_changed(const struct world *w, uint64_t since_index);
+/* Return the ID of the file that a hold at this path locks, also after its removal; 0 if none. */
+uint64_t world_file_of_lock(const struct lock_table *t, struct bytes path);
+/* Return true if a file that has just lost the name `path` has a holder. */
+bool world_is_file_held(const struct lock_table *t, struct bytes path, uint64_t file_id);
+/* Check that the path had no file at some time since the log index. */
 void world_was_missing(struct world *w, const char *path, uint64_t since_index);
 
-/* close(2) has returned, which ended what this owner had locked. */
-void world_closed(struct world *w, const char *owner);
-/* Somebody who has that path open on another mount, is told by a message. */
+uint64_t world_last_token(const struct world *w);
+/* Return the log index at which a token was granted; 0 if it was not. */
+uint64_t world_granted_index(const struct world *w, uint64_t token);
+
+/* Record that close(2) has returned and ended all flock and fcntl locks of a process. */
+void world_closed(struct world *w, const struct mount *m, uint32_t pid);
+/* Tell a process on another mount that has this path open to try its lock. */
 void world_hand_over(struct world *w, unsigned mount, unsigned path);
-/* This one did not want to wait, and was refused.  Return: false: it is not the time to look at it. */
-bool world_refused(struct world *w, const char *owner, uint64_t began_ns);
+/* Check that a non-blocking request was not refused because of a closed lock.
+ * Return: false if faults may explain the refusal. */
+bool world_refused(struct world *w, const struct mount *m, uint32_t pid, uint64_t began_ns);
 
 /* A machine's clock: drifts, and begins anywhere. */
 struct sim_clock {

@@ -1,0 +1,375 @@
+/* The processes of a simulated mount, and the checks on them.
+ *
+ *     mount_process.c   calls, open files, signals and exits
+ *     mount_lease.c     leases acquired with O_EXCL
+ *     mount_habit.c     leases acquired with mkdir, link and rename
+ *     mount_lock.c      flock and fcntl locks
+ *     mount_thread.c    a second thread that locks through the same descriptor
+ *     mount_file.c      small files
+ *     mount_name.c      renames, links and unlinks of files that may be locked
+ *     mount_path.c      lookups, subdirectories, and the file that each inode stands for
+ *     mount_belief.c    the locks that a process relies on
+ *     mount_effects.c   the effects of calls in the cluster's log
+ *
+ * These files see the results of calls, the control directory and the cluster.  They cannot see the
+ * daemon's memory, so a bug in the daemon cannot excuse itself. */
+#ifndef HOLDFAST_SIM_PROCESS_H
+#define HOLDFAST_SIM_PROCESS_H
+
+#include "fs/config/options.h"
+#include "tests/sim/kernel.h"
+#include "tests/sim/mount.h"
+
+#define FILES       2u                  /* Descriptors per process. */
+#define LEASE_INODE (UINT64_C(1) << 63) /* The node ID of a lease is this plus its token. */
+/* The mode of files that O_EXCL creates on a `persist` mount; it identifies them in the log. */
+#define PERSIST_MODE 0604u
+
+enum state {
+    IDLE,
+    LEASE,  /* The process has acquired a lease. */
+    LOCKS,  /* It has opened a file to lock it. */
+    WRITES, /* It has opened a file to write it. */
+};
+
+enum lock_call { BY_FLOCK, BY_FCNTL };
+enum mode { UNLOCKED, SHARED, EXCLUSIVE };
+
+/* An open file. */
+struct file {
+    fuse_ino_t ino;
+    struct fuse_file_info
+        fi; /* `fh` is 0 if it is closed; `lock_owner` is the kernel's ID of it. */
+    /* Unless the inode has a known file: the descriptor stood for this path at some time after this
+     * log index minus 1.  The index is 0 if that is unknown too. */
+    unsigned path;
+    uint64_t since_index;
+    bool outlives_name; /* The file can still be locked after its removal. */
+    bool is_stale;      /* fsync(2) has reported a lost lock. */
+};
+
+/* The arguments of flock(2) or fcntl(2). */
+struct want {
+    enum lock_call kind;
+    enum mode mode;
+    bool sleep;
+    unsigned from, to; /* The first and last part of the range; flock covers all parts. */
+    struct file *file;
+};
+
+/* What has happened to a mount so far.  A later copy shows what happened in between. */
+struct incidents {
+    uint64_t n_session_losses; /* As `.holdfast/events` reports them. */
+    uint64_t n_deaths;         /* Of daemons. */
+    uint64_t n_breaks;         /* Holds that other clients ended, and changes refused for that. */
+    uint64_t n_busy;           /* "Busy" responses from nodes. */
+    uint64_t n_renames;
+    uint64_t n_unknown_renames; /* Those that failed with ETIMEDOUT. */
+};
+
+/* The circumstances of a call, which decide the errors that it may have. */
+struct call_record {
+    struct kernel_call *pending; /* NULL after the call has returned. */
+    struct incidents before;
+    uint64_t began_ns;    /* The mount's clock when the kernel sent the request. */
+    uint64_t since_index; /* The newest acknowledged log index when the call began. */
+    uint32_t level;       /* mount.site.level when the call began. */
+    bool is_blocking;     /* It waits for a lock without a timeout. */
+    bool grants_lease;
+    bool was_signaled;
+    uint64_t signaled_ns; /* The mount's clock at the first signal. */
+};
+
+enum change_kind {
+    CHANGE_NONE,
+    CHANGE_WRITE,
+    CHANGE_ATTRIBUTES,
+    CHANGE_TRUNCATE, /* open(2) with O_TRUNC. */
+    CHANGE_CREATE,   /* O_EXCL on a `persist` mount. */
+    CHANGE_REMOVE,
+    CHANGE_RENAME,
+    CHANGE_LINK,
+    CHANGE_MKDIR,
+    CHANGE_RMDIR,
+};
+
+/* The hold that must exist when a change takes effect. */
+enum fence {
+    FENCE_NONE,
+    FENCE_ANY_LOCK,  /* An flock or fcntl lock of the caller. */
+    FENCE_FILE_LOCK, /* Such a lock on the file that is changed. */
+    FENCE_LEASE,
+};
+
+struct change;
+struct process;
+LIST_HEAD(change_list, change);
+
+typedef void (*process_step)(struct process *p, const struct answer *a);
+
+struct process {
+    struct mount *mount;
+    unsigned slot;
+    uint32_t pid, shell;
+    enum state state;
+    bool killed;       /* It exits as soon as its calls return. */
+    bool must_exit;    /* The mount renews a lease for as long as the process lives. */
+    bool has_orphans;  /* A lock call has failed, and the cluster may still grant it. */
+    bool is_closing;   /* It closes all its files as soon as its calls return. */
+    unsigned path, to; /* The path that it uses, and the target of a rename or link. */
+    fuse_ino_t cwd;    /* The subdirectory that it works in, with a reference; or 0. */
+    unsigned cwd_number;
+    uint64_t cwd_index;       /* The log index before the lookup of `cwd`. */
+    struct file files[FILES]; /* Both have the same file; the second is for fcntl only. */
+    fuse_ino_t source;        /* An inode that the current call uses, with a reference; or 0. */
+
+    /* LEASE */
+    fuse_ino_t made; /* The inode of a lease without a descriptor, with a reference; or 0. */
+    bool is_directory;
+    bool has_lease;  /* The lease has not become a file, and no release has begun. */
+    bool is_moving;  /* A call may be renaming or replacing the lease. */
+    bool is_adopted; /* Below feature level 2, the lease may stand for an flock or fcntl lock. */
+    uint64_t ttl_ms; /* A lower bound, which is 0 after another client has renewed the lease. */
+    uint64_t asked_ttl_ms;
+    uint64_t lease_until_ns; /* The mount's clock; until then, the lease is certainly valid. */
+
+    /* LOCKS: what successful calls have granted.  A call that asks for less lowers it at once. */
+    enum mode flocked;
+    enum mode parts[APP_PARTS];
+    enum mode before[APP_PARTS]; /* `parts` before the current call. */
+    bool ofd;                    /* The fcntl locks belong to the first open file. */
+    bool asked[2];               /* By enum lock_call: the process may hold such a lock. */
+    bool was_lease;              /* The first descriptor has acquired a lease. */
+    bool has_flocked;            /* It has called flock(2) since it opened the file. */
+    bool has_used_second;        /* It has locked through the second descriptor. */
+    bool may_hold_more;          /* The cluster may still be undoing a call. */
+    /* The kernel has reused the ID of an open file whose RELEASE the daemon has not read, so the
+     * process may have got that file's locks. */
+    bool may_inherit;
+    struct want want;
+    uint64_t asked_ns; /* World time at which the latest lock call began. */
+    uint64_t rival; /* When the current call began: the token in its way, or the file it reads. */
+
+    /* LEASE and LOCKS */
+    bool is_lost;            /* A call has reported the loss of a lock. */
+    struct incidents opened; /* When the process began to use `path`. */
+    uint32_t first_level;    /* The feature level at that time. */
+    uint64_t first_token;    /* The newest token at that time. */
+    uint64_t session_id;     /* The session of the latest grant to the process. */
+    uint64_t granted_index;  /* The log index of that grant. */
+    uint64_t broken_ns;      /* World time at which another client ended a hold; 0 if none has. */
+    uint64_t heard_ns;       /* World time of the first response to the mount after that. */
+
+    /* The main thread's call. */
+    struct call_record call;
+    uint64_t n_call; /* Its number among the calls of the mount. */
+    process_step then;
+    struct change *change;  /* What it changes; NULL if nothing. */
+    bool may_lose_response; /* The manual allows the change that has returned to time out early. */
+    unsigned looked_at;     /* The path that it looks up. */
+    process_step after_lookup;
+    uint64_t lookup_index;  /* call.since_index of the latest lookup. */
+    bool is_lookup_current; /* The cluster has answered it. */
+    struct file *at;        /* The file that it opens or closes. */
+    uint64_t naming;        /* The kernel's ID of the file that it opens. */
+    char text[48];          /* The text that it writes. */
+
+    /* The second thread's call. */
+    struct call_record thread;
+    struct want thread_want;
+    bool has_used_thread;
+};
+
+struct daemon;
+
+struct mount {
+    struct site site;
+    struct options options;
+    struct kernel kernel;
+    struct daemon *daemon; /* mount_internal.h */
+    bool mounted;
+    uint64_t asleep_ns; /* World time until which the host is stopped. */
+    uint64_t awake_ns;  /* The mount's clock at the end of the latest stop or daemon restart. */
+    uint64_t served_ns; /* World time at which the latest call began that the cluster served. */
+    struct incidents incidents;
+    struct buf lost_leases;     /* The tokens of leases that the mount has left to expire. */
+    struct change_list changes; /* Those that may still take effect, or have not returned. */
+    uint64_t n_files, n_texts;
+    uint32_t last_pid;
+    struct process processes[MOUNT_PROCESSES];
+    struct mount_counts counts;
+};
+
+/* ---- mount.c, mount_daemon.c, mount_keeper.c ---- */
+
+uint64_t mount_now_ns(const struct mount *m);
+struct incidents mount_incidents(const struct mount *m);
+
+/* Return `session_remaining_ms` of `.holdfast/status`, in nanoseconds. */
+uint64_t daemon_session_remaining_ns(const struct mount *m);
+/* Let the daemon read the kernel's requests and write the replies that it has. */
+void daemon_serve(struct mount *m);
+
+/* Kill the daemon within `n_steps` of its steps. */
+void keeper_plan(struct mount *m, unsigned n_steps);
+
+/* ---- mount_process.c ---- */
+
+void process_init(struct process *p, struct mount *m, unsigned slot);
+/* Take the next step, or disturb the call in progress. */
+void process_think(struct process *p);
+/* Replace the process, because the mount has failed. */
+void process_cut_off(struct process *p);
+bool process_is_idle(const struct process *p);
+bool process_is_in_call(const struct process *p);
+bool process_chance(const struct process *p, unsigned permille);
+void process_fail(const struct process *p, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Begin a call of the main thread; `then` gets its result. */
+struct kernel_call *process_call(struct process *p, const char *what, process_step then);
+/* Begin a request that no thread waits for. */
+struct kernel_call *process_background(struct process *p);
+void process_record_call(struct process *p, struct call_record *r, struct kernel_call *c);
+void process_signal_call(struct process *p, struct call_record *r);
+/* Drop the reference in `*ino`, if there is one. */
+void process_put(struct process *p, fuse_ino_t *ino);
+void process_forget(struct process *p, fuse_ino_t ino);
+
+/* Fail the run unless `error` is 0, is in `expected` (which ends with 0), or has a cause. */
+void process_expects(struct process *p, const char *what, int error, const int *expected);
+bool process_has_cause(const struct process *p, const struct call_record *r, int error);
+
+/* Return the kernel's ID of the process's file table, which owns its fcntl locks.  The next process
+ * in the slot gets the same ID. */
+uint64_t process_files_name(const struct process *p);
+/* Return the arguments of an OPEN or CREATE. */
+struct fuse_file_info process_new_file(struct process *p, int flags);
+void process_close(struct process *p, struct file *f);
+/* Close every file and become idle. */
+void process_close_all(struct process *p);
+/* Close a file in another thread, while the main thread waits for a lock. */
+void process_close_in_thread(struct process *p, struct file *f);
+
+/* ---- mount_path.c ---- */
+
+/* Choose a path, enter its directory, and then call `then`. */
+void process_choose_path(struct process *p, process_step then);
+/* Return a path in the root or the working directory. */
+unsigned process_other_path(const struct process *p);
+fuse_ino_t process_parent(const struct process *p, unsigned path);
+/* Return true if the path's directory may have been renamed or removed since the process entered
+ * it. */
+bool process_may_be_moved(const struct process *p, unsigned path);
+
+void process_look_up(struct process *p, unsigned path, process_step then);
+/* Look up a path with the directories of `p->path` and `p->to` locked, as the kernel does before it
+ * changes them.  They stay locked if `then` sends the change. */
+void process_look_up_to_change(struct process *p, unsigned path, process_step then);
+/* Record the identity of the file that a CREATE has opened. */
+void process_created(struct process *p, const struct answer *a);
+/* Return the open file for the reply to an OPEN or CREATE of `ino`. */
+struct file process_opened(const struct process *p, fuse_ino_t ino, const struct answer *a);
+
+/* Return the ID of the file behind a descriptor, or 0 if it is not known to have one. */
+uint64_t process_file_id(const struct process *p, const struct file *f);
+/* Return true if a descriptor is known to refer to the path or its current file. */
+bool process_file_is_at(const struct process *p, const struct file *f, unsigned path);
+
+/* Send a request on the names `p->path` and `p->to`, after process_look_up_to_change(). */
+void process_unlink(struct process *p, process_step then);
+void process_rmdir(struct process *p, process_step then);
+void process_send_rename(struct process *p, process_step then);
+/* Remove or rename a subdirectory. */
+void process_change_directory(struct process *p);
+
+/* ---- mount_belief.c ---- */
+
+/* Check the locks of the process against those of all other clients. */
+void process_believes(struct process *p);
+/* Check them against the cluster's lock table. */
+void process_check_holds(struct process *p);
+/* Return true if the process relies on a lock, and a call of fsync(2) now confirms it. */
+bool process_confirms(struct process *p);
+/* Return true if the manual allows the process to have lost its lock. */
+bool process_may_have_lost(const struct process *p);
+/* kernel_call.check of a call that grants a lock. */
+void process_check_grant(void *arg, const struct answer *a);
+void process_fsync(struct process *p);
+
+/* Return true if the table has a hold of process `pid` that satisfies `fence`. */
+bool mount_has_hold(const struct mount *m,
+                    const struct lock_table *t,
+                    uint32_t pid,
+                    enum fence fence,
+                    uint64_t file_id);
+/* Return the token of another host's hold at the process's path that conflicts with `want`, or 0. */
+uint64_t process_rival(const struct process *p, const struct want *want, bool leases_only);
+/* Return the first byte of a part of the range, or with APP_PARTS the end of the last part. */
+uint64_t part_start(unsigned part);
+
+/* ---- mount_effects.c ---- */
+
+/* Declare what the current call changes.  `a` and `b` identify the command in the log: they are
+ * names, or the unique text of a write; NULL if unused.
+ * @must_act: the call cannot succeed without that command. */
+void process_changes(
+    struct process *p, enum change_kind kind, const char *a, const char *b, bool must_act);
+/* Return the fence of the next change.  Call it before process_call(), and pass the result to
+ * process_set_fence() after process_changes().  @f: the descriptor of the change, or NULL. */
+enum fence process_fence(struct process *p, const struct file *f);
+void process_set_fence(struct process *p, enum fence fence);
+/* Return a unique mtime that identifies the current call in the log. */
+time_t process_changes_attributes(struct process *p);
+void process_change_returned(struct process *p, int error);
+/* The mount has failed, so no caller learns the outcome of its changes. */
+void mount_abandon_changes(struct mount *m);
+void mount_free_changes(struct mount *m);
+
+/* ---- mount_lease.c, mount_habit.c ---- */
+
+void process_begin_lease(struct process *p);
+void process_act_lease(struct process *p, bool quiet);
+/* Declare that the current call acquires a lease. */
+void process_asks_for_lease(struct process *p);
+/* Record that the current call has acquired a lease, or renewed it. */
+void process_leased(struct process *p, bool is_directory);
+void process_renewed(struct process *p);
+/* Return how long the manual guarantees a lease with this TTL. */
+uint64_t lease_span_ns(uint64_t ttl_ms);
+
+void process_begin_mkdir(struct process *p);
+void process_begin_link(struct process *p);
+void process_rename_lease(struct process *p);
+void process_touch_lease(struct process *p);
+
+/* ---- mount_lock.c, mount_thread.c ---- */
+
+void process_begin_locks(struct process *p);
+void process_act_locks(struct process *p, bool quiet);
+/* Request a lock without waiting.  Return: false if the process is busy with something else. */
+bool process_try(struct process *p);
+bool process_has_locks(const struct process *p);
+/* Give up the locks that end when `f` is closed; all locks if it is NULL. */
+void process_unlocked(struct process *p, const struct file *f);
+/* Lock or unlock through the descriptor of the process's lease. */
+void process_lock_lease(struct process *p);
+void process_send_want(struct process *p, const struct want *want, struct kernel_call *c);
+void process_take(struct process *p, const struct want *want);
+
+/* Request an overlapping lock in a second thread, while the main thread waits for one. */
+void process_start_thread(struct process *p);
+
+/* ---- mount_name.c, mount_file.c ---- */
+
+/* Rename, link or unlink the file at the process's path, which any process may hold or await. */
+void process_change_name(struct process *p);
+
+void process_begin_file(struct process *p);
+void process_act_file(struct process *p, bool quiet);
+/* Write, read or change the attributes of the first open file. */
+void process_write(struct process *p);
+void process_read(struct process *p);
+void process_set_attributes(struct process *p);
+
+#endif
