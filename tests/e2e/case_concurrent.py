@@ -25,7 +25,7 @@ from seed import rng  # noqa: E402
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "linear"))
 from file_model import UNKNOWN, Call, History, describe, find_unexplained  # noqa: E402
 
-ROUNDS = 150
+ROUNDS = 80
 NAMES = "abc"
 SESSION_TTL_S, TIMEOUT_S = 1, 3
 MOUNTS = {"host-default": "", "host-files": ",files", "host-persist": ",files,persist"}
@@ -173,7 +173,7 @@ def populate(directory, files):
 
 def inject_faults(relay, random):
     time.sleep(random.uniform(0, 0.02))
-    is_partition = random.random() < 0.05
+    is_partition = random.random() < 0.15
     for _ in range(1 if is_partition else 3):
         seconds = SESSION_TTL_S * random.uniform(1, 1.6) if is_partition else random.uniform(0, 0.02)
         relay.stall(random.choice(list(MOUNTS)), random.choice(([True], [False], [True, False])), seconds,
