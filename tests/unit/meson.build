@@ -1,5 +1,3 @@
-# One block per test.
-
 idle_threads = static_library('idle-threads', 'idle_threads.c', dependencies: [base_dep])
 
 # Tests with this dependency run in virtual time (see virtual_time.c).
@@ -12,88 +10,114 @@ virtual_time_dep = declare_dependency(
 # Long tests start first, so that the run does not end with one of them running alone.
 long_tests = ['client', 'client_load', 'client_session', 'listener', 'node', 'store_crash', 'store_corruption']
 
-test(
-  'bench_histogram',
-  executable(
-    'test_bench_histogram',
-    files('../../tools/bench/histogram.c', 'test_bench_histogram.c'),
-    dependencies: [base_dep, cmocka_dep, cc.find_library('m')],
-  ),
-  suite: 'unit',
-)
+# A row builds test_NAME.c with cmocka.  The groups below the table have support code or timeouts.
+unit_tests = {
+  'audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
+  'bench_histogram': {'deps': [base_dep, cc.find_library('m')], 'sources': ['../../tools/bench/histogram.c']},
+  'cli_descendants': {
+    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
+    'sources': [cli_text_files, cli_run_files],
+  },
+  'cli_health': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_health_files, cli_text_files]},
+  'cli_run': {'deps': [client_dep, jansson_dep, uv_dep, unistring_dep], 'sources': [cli_text_files, cli_run_files]},
+  'cli_run_acquire': {
+    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
+    'sources': [cli_text_files, cli_acquire_files],
+  },
+  'cli_text': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_text_files]},
+  'cli_top': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_text_files, cli_top_files]},
+  'cluster_join': {'deps': [tls_dep, jansson_dep], 'sources': [cli_joining_files]},
+  'codes': {'deps': [lock_dep, wire_dep]},
+  'config_file': {'deps': [base_dep]},
+  'fs_handle': {
+    'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
+    'sources': [
+      '../../fs/file/handle.c',
+      '../../fs/file/handle_record.c',
+      '../../fs/core/inode.c',
+      '../../fs/core/inode_record.c',
+      '../../fs/core/cached_size.c',
+      '../../fs/core/report_snapshot.c',
+    ],
+  },
+  'fs_inflight': {
+    'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
+    'sources': ['../../fs/recovery/inflight.c'],
+  },
+  'fs_inode': {
+    'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
+    'sources': ['../../fs/core/inode.c', '../../fs/core/inode_record.c'],
+  },
+  'fs_saved': {
+    'deps': [wire_dep, saved_pb_dep],
+    'sources': ['../../fs/state/record.c', '../../fs/state/record_check.c'],
+    'c_args': '-DSAVED_CHECKED',
+  },
+  'gateway': {'deps': [auth_dep, client_dep, gnutls_dep], 'sources': [gateway_core_files]},
+  'gateway_bodies': {
+    'deps': [base_dep, gnutls_dep, jansson_dep],
+    'sources': [
+      '../../tools/gateway/compat/fleetlock_body.c',
+      '../../tools/gateway/config/fleetlock_slots.c',
+      '../../tools/gateway/codec/json_write.c',
+      '../../tools/gateway/codec/owner_id.c',
+      '../../tools/gateway/compat/terraform_lock_info.c',
+    ],
+  },
+  'gateway_json': {
+    'deps': [base_dep, gnutls_dep, jansson_dep],
+    'sources': [
+      '../../tools/gateway/codec/json_read.c',
+      '../../tools/gateway/codec/json_write.c',
+      '../../tools/gateway/codec/owner_id.c',
+    ],
+  },
+  'gateway_options': {
+    'deps': [auth_fetch_dep, client_dep, telemetry_otlp_dep],
+    'sources': ['../../tools/gateway/config/options.c', gateway_core_files],
+  },
+  'gateway_query': {'deps': [auth_dep, client_dep, gnutls_dep], 'sources': [gateway_core_files]},
+  'level': {'deps': [lock_dep, wire_dep]},
+  'lock_name': {
+    'deps': [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep],
+    'sources': ['../../tools/gateway/codec/lock_id.c', cli_name_files, cli_text_files],
+  },
+  'log': {'deps': [base_dep, threads_dep]},
+  'memory': {'deps': [base_dep]},
+  'mkstemp_guard': {'deps': [fs_dep]},
+  'open_beneath': {'deps': [fs_dep]},
+  'otlp': {'deps': [telemetry_otlp_dep]},
+  'pack': {'deps': [saved_pb_dep, wire_dep]},
+  'proxy_permissions': {'deps': [fs_dep]},
+  'record_compat': {'deps': [fs_dep, saved_pb_dep], 'sources': [saved_judge_sources]},
+  'records': {'deps': [base_dep], 'link_args': '-Wl,--wrap=fallocate64'},
+  'saved_files': {'deps': [auth_dep, tls_dep]},
+  'span': {'deps': [telemetry_otlp_dep]},
+  'text_file': {'deps': [base_dep]},
+  'trace': {'deps': [wire_dep]},
+  'url': {'deps': [base_dep]},
+}
+foreach name, row : unit_tests
+  test(
+    name,
+    executable(
+      'test_' + name,
+      'test_@0@.c'.format(name),
+      row.get('sources', []),
+      c_args: row.get('c_args', []),
+      link_args: row.get('link_args', []),
+      dependencies: [row['deps'], cmocka_dep],
+    ),
+    suite: 'unit',
+  )
+endforeach
 
 # Nothing of it is compiled: once is enough.
 if get_option('b_sanitize') == 'none'
   test('peers', find_program('test_peers.py'), suite: 'unit')
 endif
 
-# base
-test(
-  'memory',
-  executable('test_memory', 'test_memory.c', dependencies: [base_dep, cmocka_dep]),
-  suite: 'unit',
-)
-test(
-  'records',
-  executable(
-    'test_records',
-    'test_records.c',
-    dependencies: [base_dep, cmocka_dep],
-    link_args: '-Wl,--wrap=fallocate64',
-  ),
-  suite: 'unit',
-)
-test(
-  'url',
-  executable('test_url', 'test_url.c', dependencies: [base_dep, cmocka_dep]),
-  suite: 'unit',
-)
-test(
-  'log',
-  executable('test_log', 'test_log.c', dependencies: [base_dep, cmocka_dep, threads_dep]),
-  suite: 'unit',
-)
-
-test(
-  'lock_name',
-  executable(
-    'test_lock_name',
-    files('../../tools/gateway/codec/lock_id.c', 'test_lock_name.c'),
-    cli_name_files,
-    cli_text_files,
-    dependencies: [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'text_file',
-  executable('test_text_file', 'test_text_file.c', dependencies: [base_dep, cmocka_dep]),
-  suite: 'unit',
-)
-
-test(
-  'config_file',
-  executable('test_config_file', 'test_config_file.c', dependencies: [base_dep, cmocka_dep]),
-  suite: 'unit',
-)
-
-# codes, client, lease
-test(
-  'codes',
-  executable('test_codes', 'test_codes.c', dependencies: [lock_dep, wire_dep, cmocka_dep]),
-  suite: 'unit',
-)
-test(
-  'pack',
-  executable('test_pack', 'test_pack.c', dependencies: [saved_pb_dep, wire_dep, cmocka_dep]),
-  suite: 'unit',
-)
-test(
-  'level',
-  executable('test_level', 'test_level.c', dependencies: [lock_dep, wire_dep, cmocka_dep]),
-  suite: 'unit',
-)
+# client
 client_test_support = files('client_harness.c', 'client_lives.c', 'fake_node.c')
 foreach name : [
   'client',
@@ -145,55 +169,6 @@ foreach name : [
     suite: 'unit',
   )
 endforeach
-
-test(
-  'fs_saved',
-  executable(
-    'test_fs_saved',
-    files('../../fs/state/record.c', '../../fs/state/record_check.c', 'test_fs_saved.c'),
-    c_args: '-DSAVED_CHECKED',
-    dependencies: [wire_dep, saved_pb_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'fs_inflight',
-  executable(
-    'test_fs_inflight',
-    files('../../fs/recovery/inflight.c', 'test_fs_inflight.c'),
-    dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'fs_inode',
-  executable(
-    'test_fs_inode',
-    files('../../fs/core/inode.c', '../../fs/core/inode_record.c', 'test_fs_inode.c'),
-    dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'fs_handle',
-  executable(
-    'test_fs_handle',
-    files(
-      '../../fs/file/handle.c',
-      '../../fs/file/handle_record.c',
-      '../../fs/core/inode.c',
-      '../../fs/core/inode_record.c',
-      '../../fs/core/cached_size.c',
-      '../../fs/core/report_snapshot.c',
-      'test_fs_handle.c',
-    ),
-    dependencies: [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
 
 # store, image, shadow
 store_test_support = static_library(
@@ -321,93 +296,6 @@ executable(
 )
 
 # the CLI
-test(
-  'cli_text',
-  executable(
-    'test_cli_text',
-    ['test_cli_text.c', cli_text_files],
-    dependencies: [client_dep, jansson_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'cluster_join',
-  executable(
-    'test_cluster_join',
-    ['test_cluster_join.c', cli_joining_files],
-    dependencies: [tls_dep, jansson_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'open_beneath',
-  executable('test_open_beneath', 'test_open_beneath.c', dependencies: [fs_dep, cmocka_dep]),
-  suite: 'unit',
-)
-
-test(
-  'mkstemp_guard',
-  executable('test_mkstemp_guard', 'test_mkstemp_guard.c', dependencies: [fs_dep, cmocka_dep]),
-  suite: 'unit',
-)
-
-test(
-  'proxy_permissions',
-  executable('test_proxy_permissions', 'test_proxy_permissions.c', dependencies: [fs_dep, cmocka_dep]),
-  suite: 'unit',
-)
-
-test(
-  'cli_health',
-  executable(
-    'test_cli_health',
-    ['test_cli_health.c', cli_health_files, cli_text_files],
-    dependencies: [client_dep, jansson_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'cli_top',
-  executable(
-    'test_cli_top',
-    ['test_cli_top.c', cli_text_files, cli_top_files],
-    dependencies: [client_dep, jansson_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'cli_descendants',
-  executable(
-    'test_cli_descendants',
-    ['test_cli_descendants.c', cli_text_files, cli_run_files],
-    dependencies: [client_dep, jansson_dep, uv_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'cli_run',
-  executable(
-    'test_cli_run',
-    ['test_cli_run.c', cli_text_files, cli_run_files],
-    dependencies: [client_dep, jansson_dep, uv_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-test(
-  'cli_run_acquire',
-  executable(
-    'test_cli_run_acquire',
-    ['test_cli_run_acquire.c', cli_text_files, cli_acquire_files],
-    dependencies: [client_dep, jansson_dep, uv_dep, unistring_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
 
 test('cli_help', find_program('test_cli_help.py'), args: [holdfast], suite: 'unit')
 
@@ -458,65 +346,6 @@ foreach name : [
   )
 endforeach
 
-# gateway
-test(
-  'gateway',
-  executable(
-    'test_gateway',
-    ['test_gateway.c', gateway_core_files],
-    dependencies: [auth_dep, client_dep, gnutls_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-test(
-  'gateway_bodies',
-  executable(
-    'test_gateway_bodies',
-    [
-      'test_gateway_bodies.c',
-      '../../tools/gateway/compat/fleetlock_body.c',
-      '../../tools/gateway/config/fleetlock_slots.c',
-      '../../tools/gateway/codec/json_write.c',
-      '../../tools/gateway/codec/owner_id.c',
-      '../../tools/gateway/compat/terraform_lock_info.c',
-    ],
-    dependencies: [base_dep, gnutls_dep, jansson_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-test(
-  'gateway_json',
-  executable(
-    'test_gateway_json',
-    [
-      'test_gateway_json.c',
-      '../../tools/gateway/codec/json_read.c',
-      '../../tools/gateway/codec/json_write.c',
-      '../../tools/gateway/codec/owner_id.c',
-    ],
-    dependencies: [base_dep, gnutls_dep, jansson_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-test(
-  'gateway_options',
-  executable(
-    'test_gateway_options',
-    ['test_gateway_options.c', '../../tools/gateway/config/options.c', gateway_core_files],
-    dependencies: [auth_fetch_dep, client_dep, telemetry_otlp_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-test(
-  'gateway_query',
-  executable(
-    'test_gateway_query',
-    ['test_gateway_query.c', gateway_core_files],
-    dependencies: [auth_dep, client_dep, gnutls_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
 # tls
 foreach name : ['tls', 'tls_certs', 'renewal']
   test(
@@ -525,55 +354,6 @@ foreach name : ['tls', 'tls_certs', 'renewal']
     suite: 'unit',
   )
 endforeach
-
-test(
-  'record_compat',
-  executable(
-    'test_record_compat',
-    'test_record_compat.c',
-    saved_judge_sources,
-    dependencies: [fs_dep, saved_pb_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-# Whatever people save: policies and PEM.
-test(
-  'saved_files',
-  executable(
-    'test_saved_files',
-    'test_saved_files.c',
-    dependencies: [auth_dep, tls_dep, cmocka_dep],
-  ),
-  suite: 'unit',
-)
-
-# telemetry
-test(
-  'trace',
-  executable('test_trace', 'test_trace.c', dependencies: [wire_dep, cmocka_dep]),
-  suite: 'unit',
-)
-test(
-  'audit',
-  executable(
-    'test_audit',
-    'test_audit.c',
-    dependencies: [telemetry_audit_dep, cmocka_dep],
-    link_args: '-Wl,--wrap=pthread_cond_timedwait',
-  ),
-  suite: 'unit',
-)
-test(
-  'otlp',
-  executable('test_otlp', 'test_otlp.c', dependencies: [telemetry_otlp_dep, cmocka_dep]),
-  suite: 'unit',
-)
-test(
-  'span',
-  executable('test_span', 'test_span.c', dependencies: [telemetry_otlp_dep, cmocka_dep]),
-  suite: 'unit',
-)
 
 # The options of each program, and its man page.
 foreach name, pair : {
