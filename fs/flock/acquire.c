@@ -141,7 +141,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.gid = r->request.caller.gid;
         command.perm = r->handle->inode->perm & 0777u;
         r->by_name = command.file_id == 0;
-        r->began_idle = l->ranges.n == 0;
+        r->began_idle = l->ranges.n == 0 || lock_request_fs(r)->pending_commands != NULL;
         take_lease(r, &command);
         bool may_overtake =
             command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;

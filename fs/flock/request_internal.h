@@ -51,7 +51,7 @@ struct lock_request {
      * of the previous daemon, or a rollback that has left the range to this request. */
     bool may_hold;
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
-    bool began_idle; /* The owner held nothing when that command was sent. */
+    bool began_idle; /* The owner may have held nothing when that command was first sent. */
     uint64_t doubted_token; /* The token of a grant that moved_grant.c is checking. */
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
