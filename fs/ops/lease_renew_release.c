@@ -250,6 +250,10 @@ static void lease_change_send(struct lease_change *a)
         a->holder = leases_successor(&fs->leases, h);
     if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
         a->shortens = leases_shorten(h, a->command.ttl_ms);
+    else if (h != NULL && command.op == WIRE_OP_RENEW && h->deadline != NULL &&
+             client_lease_state(h->deadline).cap_boot_ns != 0)
+        /* The result of this renewal also ends the doubt about an earlier change of the TTL. */
+        a->shortens = leases_shorten(h, WIRE_TTL_MS_MAX);
     int error = cluster_request(&a->request, &command, on_result, a);
     if (error != 0) {
         if (a->shortens)
