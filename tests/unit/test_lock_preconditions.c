@@ -118,6 +118,13 @@ static void test_waiters_of_all_names_are_served_in_order(void **state)
            {"s2 release a by=o2", "ok | ended a o2 X#3 released; granted a o3 X#4 s2/2"});
 }
 
+static void test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists(void **state)
+{
+    (void)state;
+    /* The caller last saw the file as "b", and has looked up "a" before the file got that name. */
+    SCRIPT(SETUP, {"s1 link b,a file in=1 into=1 fd=1", "exists"});
+}
+
 static void test_renewal_sets_the_time_of_the_file(void **state)
 {
     (void)state;
@@ -142,6 +149,7 @@ int main(void)
         cmocka_unit_test(test_remove_spares_a_locked_file),
         cmocka_unit_test(test_holder_removes_and_unlocks_in_one_step),
         cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),
+        cmocka_unit_test(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists),
         cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
