@@ -253,6 +253,7 @@ void lock_request_granted(struct lock_request *r)
          * must last until the grace period ends. */
         if (!lock_owner_holds(l) || !grace_session_pending(lock_request_fs(r)))
             flock_send_release(l, r->want.start, r->want.end);
+        (void)lock_owner_check(l); /* A resumed session must not make the ranges valid again. */
         lock_request_finish(r, ESTALE);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
         r->step = STEP_SESSION;

@@ -108,6 +108,9 @@ foreach seed : ['150', '253', '570', '7342100236', '7342100362', '7342100865']
   test('sim-mounts-' + seed, sim_exe, args: ['--seeds', seed + '-' + seed, '--mounts'], suite: 'sim', timeout: 180)
 endforeach
 
+# In this seed, a waiter is granted a lock while its owner's session is lost, and the session resumes.
+test('sim-100384', sim_exe, args: ['--seed', '100384'], suite: 'sim', timeout: 180)
+
 # Most of what goes wrong in a mount comes with its daemons' deaths.
 test(
   'sim-mounts',
