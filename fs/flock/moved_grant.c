@@ -6,6 +6,7 @@
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/cluster_rpc.h"
+#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -51,7 +52,7 @@ static bool shows_grant(const struct lock_request *r, const Hf__Node *node)
         if (node->holds[i]->token == r->doubted_token)
             return true;
     }
-    return false;
+    return node->n_holds >= WIRE_LIST_MAX; /* A withdrawal could release a hold that is in use. */
 }
 
 static void on_shown(void *arg, const struct client_reply *reply)

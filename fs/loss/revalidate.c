@@ -11,9 +11,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define RETRY_MS        50u   /* Retry delay after an inconclusive response. */
-#define BUSY_MS         500u  /* Retry delay after a query was rejected because of overload. */
-#define HOLDS_SHOWN_MAX 1024u /* Maximum number of holds that a response lists for one lock. */
+#define RETRY_MS 50u  /* Retry delay after an inconclusive response. */
+#define BUSY_MS  500u /* Retry delay after a query was rejected because of overload. */
 
 struct revalidation {
     struct fs *fs;
@@ -106,7 +105,7 @@ static bool shows_byte(const Hf__Node *node, uint64_t at, uint64_t *ret_end)
 
 static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
 {
-    if (node->n_holds >= HOLDS_SHOWN_MAX)
+    if (node->n_holds >= WIRE_LIST_MAX)
         return true; /* The list may be truncated, so assume that all ranges exist. */
     for (struct byte_range *r = byte_ranges_from(held, 0); r != NULL; r = byte_ranges_next(r)) {
         uint64_t at = r->start, end;

@@ -5,10 +5,10 @@
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/node/node_internal.h"
+#include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 
-#define ENTRIES_MAX 1024u /* Limit on each list in a response. */
 /* Size limit of a response. It leaves room in the frame for one more entry. */
 #define BYTES_MAX (FRAME_NODE_BYTES_MAX - 1280u * 1024u)
 
@@ -149,7 +149,7 @@ static bool hold_visit(void *arg, const struct lock_hold_view *v)
         return true;
     if (f->gather->own != NULL && !bytes_equal(v->owner, pack_bytes(f->gather->own->owner)))
         return true;
-    if (f->node->n_holds >= ENTRIES_MAX)
+    if (f->node->n_holds >= WIRE_LIST_MAX)
         return false;
     f->node->holds[f->node->n_holds++] = hold_make(f->gather, v, f->file);
     return true;
@@ -158,7 +158,7 @@ static bool hold_visit(void *arg, const struct lock_hold_view *v)
 static bool waiter_visit(void *arg, const struct lock_waiter_view *v)
 {
     struct filling *f = arg;
-    if (f->node->n_waiters >= ENTRIES_MAX)
+    if (f->node->n_waiters >= WIRE_LIST_MAX)
         return false;
     f->node->waiters[f->node->n_waiters++] = waiter_make(f->gather, v);
     return true;
@@ -224,7 +224,7 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
         return out; /* A directory can be locked too, so it is skipped only without holders. */
     if (v->file.id != 0)
         out->file = file_make(g, &v->file);
-    size_t n_holds = v->n_holds < ENTRIES_MAX ? v->n_holds : ENTRIES_MAX;
+    size_t n_holds = v->n_holds < WIRE_LIST_MAX ? v->n_holds : WIRE_LIST_MAX;
     out->holds = arena_alloc(g->arena, (n_holds + 1) * sizeof(Hf__Hold *));
     if (g->against != NULL)
         lock_node_conflicts(g->table, v, g->against->start, UINT64_MAX - g->against->end_inverted,
@@ -232,7 +232,7 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
     else
         lock_node_holds(g->table, v, hold_visit, &filling);
     if (!g->brief && v->n_waiters > 0) {
-        size_t n = v->n_waiters < ENTRIES_MAX ? v->n_waiters : ENTRIES_MAX;
+        size_t n = v->n_waiters < WIRE_LIST_MAX ? v->n_waiters : WIRE_LIST_MAX;
         out->waiters = arena_alloc(g->arena, n * sizeof(Hf__Waiter *));
         lock_node_waiters(g->table, v, waiter_visit, &filling);
     }
@@ -515,7 +515,8 @@ void query_respond(void *arg,
                        .with_text = q->with_text,
                        .against = q->against != 0 ? q : NULL,
                        .own = q->own ? q : NULL,
-                       .limit = q->limit == 0 || q->limit > ENTRIES_MAX ? ENTRIES_MAX : q->limit};
+                       .limit =
+                           q->limit == 0 || q->limit > WIRE_LIST_MAX ? WIRE_LIST_MAX : q->limit};
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__QueryReply reply = HF__QUERY_REPLY__INIT;
     g.nodes = arena_alloc(arena, g.limit * sizeof(Hf__Node *));

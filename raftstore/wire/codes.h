@@ -167,6 +167,7 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
  * token). */
 #define WIRE_LEASE_DIRECTORY (UINT64_C(1) << 59)
 #define WIRE_FILE_LINKS_MAX  256u       /* Most hard links that one small file can have. */
+#define WIRE_LIST_MAX        1024u      /* Most entries in each list of a query's response. */
 #define WIRE_LINKS_MAX       8u         /* Most hard links that one lease can have. */
 #define WIRE_WAIT_FOREVER    UINT64_MAX /* Command.wait_ms: wait without a timeout. */
 #define WIRE_TTL_MS_MIN      UINT64_C(10)

@@ -110,6 +110,21 @@ def test_threads_that_lock_before_and_after_a_rename_lock_one_file():
         fcntl.flock(b.open("job.done"), fcntl.LOCK_EX)
 
 
+def test_grant_to_a_second_thread_keeps_the_last_of_many_ranges():
+    with racing() as race:
+        a, b = race.hosts()
+        last = 2 * 1030  # A response lists at most 1,024 holds.
+        rival = b.open("job", CREATE)
+        fcntl.lockf(rival, fcntl.LOCK_EX, 1, last + 1)
+        fd = a.open("job", CREATE)
+        waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX, 1, last + 1)
+        for byte in range(0, last + 1, 2):
+            fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
+        fcntl.lockf(rival, fcntl.LOCK_UN, 1, last + 1)
+        assert outcome(waiter) == "ok"
+        assert attempt(fcntl.lockf, rival, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, last) == "EAGAIN"
+
+
 def test_holder_of_a_vacated_name_does_not_follow_the_renamed_lease():
     with racing() as race, race.client() as client:
         a, b = race.hosts()
