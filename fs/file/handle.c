@@ -80,6 +80,15 @@ void handle_drop_snapshot(struct handle *h)
     handle_changed(h);
 }
 
+void handle_end_conversion(struct handle *h, bool is_lost)
+{
+    if (!h->is_converting)
+        return;
+    h->is_converting = false;
+    h->lost |= is_lost;
+    handle_changed(h);
+}
+
 void handle_closed(struct handle *h)
 {
     h->closed = true;

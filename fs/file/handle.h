@@ -36,8 +36,9 @@ struct handle {
     /* Locks taken through this handle apply to the file itself; if false, to its name
      * (LOCK_F_OR_NAME). */
     bool is_of_file;
-    bool was_locked; /* A lock was requested through this handle. */
-    bool lost;       /* A lock taken through this handle was lost: ESTALE from then on. */
+    bool was_locked;    /* A lock was requested through this handle. */
+    bool lost;          /* A lock taken through this handle was lost: ESTALE from then on. */
+    bool is_converting; /* A lock request may have ended `lease`, and has not returned. */
     /* Hash of the lock's holders (attr_lock_state()) at the last read or at open; 0 if the lock was
      * free. poll(2) compares it with the current state. */
     uint64_t seen;
@@ -80,6 +81,9 @@ void handle_closed(struct handle *h);
 
 /* Stop using the inode's report snapshot, if the handle does. */
 void handle_drop_snapshot(struct handle *h);
+
+/* Clear `is_converting`.  @is_lost: the lease may have ended, and the caller has got no lock. */
+void handle_end_conversion(struct handle *h, bool is_lost);
 
 /* Return the handle with this number, or NULL. */
 struct handle *handle_find(const struct fs *fs, uint64_t number);

@@ -15,6 +15,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.makes = h->is_new || h->is_making;
     m.was_locked = h->was_locked;
     m.lost = h->lost;
+    m.converts = h->is_converting;
     m.of_file = h->is_of_file;
     m.seen = h->seen;
     m.seen_index = h->seen_index;
@@ -46,6 +47,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->is_new = m->makes;
     h->was_locked = m->was_locked;
     h->is_of_file = m->of_file;
+    h->is_converting = m->converts;
     h->lost = m->lost || (m->lease != 0 && lease == NULL); /* A missing lease counts as lost. */
     h->seen = m->seen;
     h->seen_index = m->seen_index;

@@ -45,6 +45,8 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     lease_ref(lease);
     r->lease = lease;
     leases_leaving(lease);
+    r->handle->is_converting |= r->handle->lease == lease;
+    handle_changed(r->handle);
     command->token = lease->token;
     command->flags |= WIRE_F_LEAVE;
 }
@@ -59,10 +61,8 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
     r->lease = NULL;
     if (r->orphan)
         lock_owner_changed(r->lock_owner);
-    if (unknown && r->handle->lease == lease) {
-        r->handle->lost = true;
-        handle_changed(r->handle);
-    }
+    if (!granted)
+        handle_end_conversion(r->handle, unknown);
     if (granted || unknown)
         leases_ended(lease, unknown);
     else
@@ -255,6 +255,8 @@ void lock_request_granted(struct lock_request *r)
             flock_send_release(l, r->want.start, r->want.end);
         (void)lock_owner_check(l); /* A resumed session must not make the ranges valid again. */
         lock_request_finish(r, ESTALE);
+    } else if (r->handle->is_converting && !client_session_live(lock_request_fs(r)->client)) {
+        lock_request_fail(r, ETIMEDOUT); /* The lease has ended, so the call has had an effect. */
     } else if (!client_session_live(lock_request_fs(r)->client)) {
         r->step = STEP_SESSION;
     } else {

@@ -76,6 +76,8 @@ void lock_request_finish(struct lock_request *r, int error)
     struct lock_owner *l = r->lock_owner;
     bool was_orphan = r->orphan;
     bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
+    if (grants || error != 0)
+        handle_end_conversion(r->handle, !grants);
     fuse_request_reply_errno(&r->request, error);
     if (grants)
         fuse_request_set_grant(&r->request, (struct reply_grant){.lock_owner = l->number});
@@ -149,6 +151,7 @@ static void apply_downgrade(struct lock_request *r)
  * Return: false if there is no command to cancel; the request may have been freed. */
 static bool become_orphan(struct lock_request *r)
 {
+    handle_end_conversion(r->handle, true);
     if (r->step == STEP_WAIT_FOR_CANCEL && r->want.mode == RANGE_NONE) {
         apply_downgrade(r); /* The unlock is sent after the owner's earlier requests. */
         lock_owner_changed(r->lock_owner);

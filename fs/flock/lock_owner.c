@@ -525,6 +525,9 @@ bool handle_lost(const struct handle *h)
     struct lock_owner *l;
     if (h->lost || (handle_lease(h) != NULL && !lease_is_live(h->lease)))
         return true;
+    /* The cluster has either the lease or the lock, so both must be valid. */
+    if (h->is_converting && (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
+        return true;
     LIST_FOREACH(l, &h->lock_owners, in_handle)
     {
         if (lock_owner_holds(l) && !lock_owner_check(l))

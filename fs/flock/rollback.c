@@ -89,6 +89,7 @@ void lock_request_fail(struct lock_request *r, int error)
         lock_request_finish(r, error);
         return;
     }
+    handle_end_conversion(r->handle, true);
     fuse_request_reply_errno(&r->request, error);
     r->lock_owner->n_orphans += !r->orphan;
     r->orphan = true;

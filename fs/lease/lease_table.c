@@ -229,11 +229,17 @@ struct lease *leases_find(const struct lease_table *t, uint64_t token)
     return h;
 }
 
+bool lease_is_over(const struct lease *h)
+{
+    return h->state == LEASE_ENDED ||
+           clock_boot_ns(clock_system()) >= client_lease_deadline_boot_ns(h->deadline);
+}
+
 bool lease_is_live(struct lease *h)
 {
     if (h->state != LEASE_LIVE)
         return false;
-    if (clock_boot_ns(clock_system()) < client_lease_deadline_boot_ns(h->deadline))
+    if (!lease_is_over(h))
         return true;
     lease_ref(h);
     client_lease_ended(h->deadline, WIRE_CODE_EXPIRED);

@@ -141,6 +141,9 @@ void leases_end_earlier(const struct lease *newest);
 /* Stop tracking all leases without releasing them.  Call before closing the client. */
 void leases_close(struct lease_table *t);
 
+/* Return true if the lease has ended, or its local deadline has passed. */
+bool lease_is_over(const struct lease *h);
+
 /* Return whether the lease is held at this instant.  The deadline timer may be late, so this reads
  * the clock and ends an expired lease, which frees it if it has no references. */
 bool lease_is_live(struct lease *h);

@@ -281,6 +281,11 @@ void process_check_holds(struct process *p)
     if (relies_on_lease(p) && !mount_has_hold(p->mount, t, p->pid, FENCE_LEASE, 0) &&
         (p->made == 0 || p->broken_ns == 0) && process_confirms(p))
         process_fail(p, "it relies on a lease that the cluster does not have");
+    if (p->is_converting && p->call.pending->state != CALL_ANSWERED && !p->mount->kernel.is_down &&
+        !mount_has_hold(p->mount, t, p->pid, FENCE_LEASE, 0) &&
+        !mount_has_hold(p->mount, t, p->pid, FENCE_ANY_LOCK, 0) && p->broken_ns == 0 &&
+        probe(p, &p->files[0]))
+        process_fail(p, "fsync confirms a lease, but the cluster has neither it nor a lock");
     if (p->state != LOCKS)
         return;
     struct search s = locks_in_table(p, t);

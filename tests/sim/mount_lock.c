@@ -219,13 +219,14 @@ static void on_lease_locked(struct process *p, const struct answer *a)
 {
     static const int expected[] = {ESTALE, EAGAIN, 0};
     process_expects(p, "flock or fcntl of the own lease", a->error, expected);
-    p->is_moving = false;
+    p->is_moving = p->is_converting = false;
     p->has_orphans |= a->error != 0;
     if (p->mount->site.level < LOCK_LEVEL_FILES && a->error == 0) {
         p->is_adopted = true;
-    } else if (p->call.level < LOCK_LEVEL_FILES || p->is_adopted ||
-               (a->error != 0 && a->error != EAGAIN)) {
+    } else if (p->call.level < LOCK_LEVEL_FILES || p->is_adopted || a->error == ESTALE) {
         process_close_all(p);
+    } else if (a->error == ETIMEDOUT || a->error == EIO) {
+        p->lease_until_ns = p->ttl_ms = 0; /* The lease lasts only while fsync(2) confirms it. */
     } else if (a->error == 0 && p->want.mode != UNLOCKED) {
         p->mount->counts.taken_over++;
         p->state = LOCKS;
@@ -244,6 +245,7 @@ void process_lock_lease(struct process *p)
     if (process_chance(p, 300))
         p->want.mode = UNLOCKED;
     p->is_moving = true;
+    p->is_converting = p->has_lease;
     process_send_want(p, &p->want, process_call(p, "lock the lease of", on_lease_locked));
 }
 

@@ -126,10 +126,11 @@ struct process {
     /* LEASE */
     fuse_ino_t made; /* The inode of a lease without a descriptor, with a reference; or 0. */
     bool is_directory;
-    bool has_lease;  /* The lease has not become a file, and no release has begun. */
-    bool is_moving;  /* A call may be renaming or replacing the lease. */
-    bool is_adopted; /* Below feature level 2, the lease may stand for an flock or fcntl lock. */
-    uint64_t ttl_ms; /* A lower bound, which is 0 after another client has renewed the lease. */
+    bool has_lease;     /* The lease has not become a file, and no release has begun. */
+    bool is_moving;     /* A call may be renaming or replacing the lease. */
+    bool is_converting; /* That call is flock(2) or fcntl(2). */
+    bool is_adopted;    /* Below feature level 2, the lease may stand for an flock or fcntl lock. */
+    uint64_t ttl_ms;    /* A lower bound, which is 0 after another client has renewed the lease. */
     uint64_t asked_ttl_ms;
     uint64_t lease_until_ns; /* The mount's clock; until then, the lease is certainly valid. */
 

@@ -55,6 +55,17 @@ def test_lease_that_became_a_lock_is_lost_with_the_session():
         assert attempt(os.fsync, fd) == "ESTALE", f"flock returned {result}, and the lease still seems valid"
 
 
+def test_lease_is_lost_if_its_flock_times_out():
+    with racing("ttl=10m,timeout=2s", "") as race:
+        a, b = race.hosts()
+        fd = a.open("job", EXCL)
+        thread = race.gate.start_applied(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert outcome(thread) == "ETIMEDOUT"
+        race.gate.release()
+        fcntl.flock(b.open("job"), fcntl.LOCK_EX)  # Waits for the rollback.
+        assert attempt(os.fsync, fd) == "ESTALE"
+
+
 def test_change_with_a_lost_response_reports_success_or_a_timeout():
     check_lost_responses(lambda host: None)
 
