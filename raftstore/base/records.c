@@ -21,8 +21,11 @@
 #define FIRST_CHUNK     ((uint64_t)HEAD_BYTES + RECORDS_LANDING_BYTES)
 #define PLACE_BYTES_MIN 64u
 #define CLASSES         16u /* Number of slot sizes: the powers of two from 64 bytes to 2 MiB. */
-#define CHUNK_BYTES     (UINT64_C(256) << 10)
-#define CHUNK_HEAD      64u
+/* The simulator copies the store at each crash, so it uses smaller chunks. */
+#ifndef RECORDS_CHUNK_BYTES
+#define RECORDS_CHUNK_BYTES (UINT64_C(256) << 10)
+#endif
+#define CHUNK_HEAD 64u
 #define HOLE_BYTES                                                                                 \
     (UINT64_C(128) << 10) /* Free slots of at least this size are returned to the kernel. */
 /* The smallest page size. With larger pages, the kernel zeroes the partial pages of a hole. */
@@ -154,7 +157,8 @@ static void fail(struct records *r)
 static bool add_chunk(struct records *r, unsigned class)
 {
     uint64_t size = CHUNK_HEAD + class_bytes(class), at = r->head->size;
-    size = size <= CHUNK_BYTES ? CHUNK_BYTES : (size + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+    size = size <= RECORDS_CHUNK_BYTES ? RECORDS_CHUNK_BYTES
+                                       : (size + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
     if (at + size > RECORDS_BYTES_MAX || !allocate(r->fd, at, size))
         return false;
     struct records_chunk *c = (struct records_chunk *)(r->memory + at);

@@ -13,6 +13,7 @@ sim_exe = executable(
   fs_pure_sources,
   fs_logic_sources,
   files(
+    '../../raftstore/base/records.c',
     '../model/fairness/oracle.c',
     'alarm.c',
     'app.c',
@@ -53,7 +54,7 @@ sim_exe = executable(
     'version.c',
     'world.c',
   ),
-  c_args: ['-DREPLICA_TEST', '-DSAVED_CHECKED'],
+  c_args: ['-DREPLICA_TEST', '-DSAVED_CHECKED', '-DRECORDS_CHUNK_BYTES=8192u'],
   link_args: [
     '-Wl,--wrap=read,--wrap=write,--wrap=version_text',
     '-Wl,--wrap=records_commit,--wrap=records_landing,--wrap=saved_check',

@@ -6,6 +6,7 @@
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
 #include "fs/view/attr.h"
+#include "raftstore/client/internal.h"
 #include "tests/sim/cable.h"
 
 #include <stdio.h>
@@ -60,7 +61,7 @@ static void on_turn(void *arg)
     struct mount *m = arg;
     settle(m);
     if (m->daemon->client != NULL && !m->site.is_dead)
-        m->daemon->saved_boot_ns = client_info(m->daemon->client).session_deadline_boot_ns;
+        m->daemon->saved_boot_ns = m->daemon->client->session.deadline_boot_ns;
     if (m->daemon->client != NULL && !m->kernel.is_down &&
         m->daemon->settled_ns > world_now_ns(m->site.world))
         mount_check_holds(m);
@@ -71,7 +72,7 @@ static void on_turn(void *arg)
 uint64_t daemon_session_remaining_ns(const struct mount *m)
 {
     const struct client *c = m->daemon->client;
-    uint64_t deadline_ns = c != NULL ? client_info(c).session_deadline_boot_ns : 0;
+    uint64_t deadline_ns = c != NULL ? c->session.deadline_boot_ns : 0;
     return deadline_ns > mount_now_ns(m) ? deadline_ns - mount_now_ns(m) : 0;
 }
 

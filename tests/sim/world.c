@@ -91,7 +91,8 @@ bool world_is_quiet(const struct world *w)
 
 uint64_t clock_local_ns(uint64_t now_ns, int64_t ppm, uint64_t offset_ns)
 {
-    return offset_ns + (uint64_t)((__int128)now_ns * (1000000 + ppm) / 1000000);
+    uint64_t rate = (uint64_t)(1000000 + ppm); /* In two parts, the product does not overflow. */
+    return offset_ns + now_ns / 1000000 * rate + now_ns % 1000000 * rate / 1000000;
 }
 
 uint64_t clock_world_ns(uint64_t local_ns, int64_t ppm, uint64_t offset_ns)
