@@ -131,7 +131,7 @@ static bool may_outlast_lease(const struct process *p, const struct call_record 
 {
     uint64_t now_ns = mount_now_ns(p->mount);
     if (r->grants_lease)
-        return now_ns - r->began_ns >= lease_span_ns(p->mount->options.ttl_ms);
+        return r->has_seen_end || now_ns - r->began_ns >= lease_span_ns(p->mount->options.ttl_ms);
     return p->is_moving && now_ns >= p->lease_until_ns;
 }
 
@@ -154,6 +154,8 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return has_lost_lock;
     case EOPNOTSUPP:
         return r->level < LOCK_LEVEL_IDENTITY;
+    case ENOLCK:
+        return r->level < LOCK_LEVEL_IDENTITY && m->site.level >= LOCK_LEVEL_IDENTITY;
     case EIO:
         return now.n_deaths - r->before.n_deaths >= DEATHS_MAX;
     case ENOENT:

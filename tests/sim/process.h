@@ -76,6 +76,7 @@ struct call_record {
     uint32_t level;       /* mount.site.level when the call began. */
     bool is_blocking;     /* It waits for a lock without a timeout. */
     bool grants_lease;
+    bool has_seen_end; /* A hold that was granted during the call has also ended during it. */
     bool was_signaled;
     uint64_t signaled_ns; /* The mount's clock at the first signal. */
 };
