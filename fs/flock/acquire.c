@@ -454,6 +454,10 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
         request_conflict(r);
+    } else if (code == WIRE_CODE_DEADLOCK && !r->orphan && !r->retried) {
+        /* When a session resumes, the request can overtake the release of a lock in the cycle. */
+        r->retried = true;
+        lock_request_send_step(r, STEP_ACQUIRE);
     } else if (code == WIRE_CODE_CANCELED && !r->orphan && r->request.grace == NULL) {
         /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
         lock_request_send_step(r, STEP_ACQUIRE);
