@@ -11,8 +11,6 @@
 
 #include <errno.h>
 
-static void check_place(struct lock_request *r);
-
 /* A lock on the name of a removed file is requested by that file's ID, but waits for the name. */
 static bool waits_for_name(const struct lock_request *r)
 {
@@ -33,11 +31,11 @@ void lock_request_release_grant(struct lock_request *r, uint64_t token)
         cluster_release(lock_request_fs(r), r->lock_owner->path, token);
 }
 
-static void withdraw(struct lock_request *r)
+static void withdraw(struct lock_request *r, uint64_t token)
 {
     struct lock_owner *l = r->lock_owner;
     if (l->ranges.n > 0 || !r->orphan)
-        cluster_release(lock_request_fs(r), l->path, r->doubted_token);
+        cluster_release(lock_request_fs(r), l->path, token);
     if (r->orphan)
         lock_request_undo(r);
     else if (l->ranges.n > 0)
@@ -46,10 +44,10 @@ static void withdraw(struct lock_request *r)
         flock_release_owner(l); /* Restarts the owner's requests, including `r`. */
 }
 
-static bool shows_grant(const struct lock_request *r, const Hf__Node *node)
+static bool shows_grant(const Hf__Node *node, uint64_t token)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
-        if (node->holds[i]->token == r->doubted_token)
+        if (node->holds[i]->token == token)
             return true;
     }
     return node->n_holds >= WIRE_LIST_MAX; /* A withdrawal could release a hold that is in use. */
@@ -60,30 +58,32 @@ static void on_shown(void *arg, const struct client_reply *reply)
     struct lock_request *r = arg;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    bool is_there = node != NULL && shows_grant(r, node);
+    uint64_t token = r->doubted_token;
+    bool is_there = node != NULL && shows_grant(node, token);
     r->sent = false;
+    r->doubted_token = 0;
+    lock_owner_changed(r->lock_owner);
     if (is_there && node->file != NULL)
         bind_inode_to_file(lock_request_fs(r), r->handle->inode, node->file->id);
     if (r->restart) {
-        lock_request_release_grant(r, r->doubted_token);
         lock_request_restart(r);
     } else if (error == ETIMEDOUT) {
-        check_place(r);
+        lock_request_check_place(r, token);
     } else if (node == NULL) {
         lock_request_fail(r, error);
     } else if (!is_there) {
-        withdraw(r);
+        withdraw(r, token);
     } else if (r->orphan || r->lock_owner->lost) {
         lock_request_granted(r); /* Rolls back or fails the request. */
     } else if (node->file == NULL && r->lock_owner->ranges.n == 0) {
-        withdraw(r); /* The file has been removed, and the lock has stayed with the name. */
+        withdraw(r, token); /* The file has been removed, and the lock has stayed with the name. */
     } else {
         lock_request_send_step(r, STEP_ACQUIRE); /* The lock may have ended during the query. */
     }
 }
 
 /* The answer stays true, because the hold keeps other sessions from renaming the file. */
-static void check_place(struct lock_request *r)
+void lock_request_check_place(struct lock_request *r, uint64_t token)
 {
     struct fs *fs = lock_request_fs(r);
     const struct lock_owner *l = r->lock_owner;
@@ -96,6 +96,8 @@ static void check_place(struct lock_request *r)
     query.owner = pack_binary(bytes_str(l->text));
     query.own = query.brief = true;
     r->sent = r->may_hold = true;
+    r->doubted_token = token;
+    lock_owner_changed(r->lock_owner);
     int error = client_query(fs->client, &query, fs->options->timeout_ms, false, on_shown, r);
     if (error < 0)
         on_shown(r, &(struct client_reply){.status = error});
@@ -132,12 +134,11 @@ static bool is_granted_elsewhere(const struct lock_request *r, uint64_t file_id)
 bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
 {
     bool binds = r->handle->inode->file_id == 0 && result->file_id != 0;
-    r->doubted_token = result->token;
     if (is_granted_elsewhere(r, result->file_id))
-        withdraw(r);
+        withdraw(r, result->token);
     else if (lock_request_may_be_apart(r) ||
              (binds && r->want.sleep && r->lock_owner->ranges.n == 0 && is_shared(r)))
-        check_place(r);
+        lock_request_check_place(r, result->token);
     else
         return false;
     return true;

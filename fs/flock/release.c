@@ -201,6 +201,8 @@ static void drop(struct lock_owner *l)
         flock_send_release(l, 0, RANGE_END);
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {
+        if (r->doubted_token != 0)
+            lock_request_release_grant(r, r->doubted_token);
         if (!r->orphan && !r->sent) {
             lock_request_restart(r);
         } else if (!r->orphan) {

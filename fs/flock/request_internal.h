@@ -45,14 +45,14 @@ struct lock_request {
     bool in_place;
     /* A close(2) dropped the request's lock owner; restart the request on a new owner. */
     bool restart;
-    /* The request was already retried after a conflict (STEP_RETRY), which happens only once. */
+    /* The request was already retried after a conflict or deadlock, which happens only once. */
     bool retried;
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
      * of the previous daemon, or a rollback that has left the range to this request. */
     bool may_hold;
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
     bool began_idle; /* The owner may have held nothing when that command was first sent. */
-    uint64_t doubted_token; /* The token of a grant that moved_grant.c is checking. */
+    uint64_t doubted_token; /* The token of a grant that moved_grant.c is checking, or 0. */
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;
@@ -206,6 +206,9 @@ bool lock_request_may_be_apart(const struct lock_request *r);
 
 /* Return true if a grant cannot be reported as it is.  The request then continues, or is freed. */
 bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result);
+
+/* Ask the cluster whether the grant with this token is a lock on the request's descriptor. */
+void lock_request_check_place(struct lock_request *r, uint64_t token);
 
 /* Release a grant to a request whose owner has been dropped. */
 void lock_request_release_grant(struct lock_request *r, uint64_t token);

@@ -26,7 +26,7 @@ enum saved_step {
 
 bool lock_request_outlives(const struct lock_request *r)
 {
-    return r->orphan || r->step == STEP_DROP_SHARED ||
+    return r->orphan || r->step == STEP_DROP_SHARED || r->doubted_token != 0 ||
            (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
 }
 
@@ -56,6 +56,7 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
     m->sleeps = r->want.sleep && r->step != STEP_TRY_UPGRADE;
     m->in_place = r->in_place;
     m->thread = (uint32_t)r->request.caller.pid;
+    m->doubted_token = r->doubted_token;
     m->lease = r->lease != NULL ? r->lease->token : 0;
 }
 
@@ -179,7 +180,11 @@ void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
     r->lease = m->lease != 0 ? leases_find(&fs->leases, m->lease) : NULL;
     if (r->lease != NULL)
         lease_ref(r->lease);
-    if (m->step == SAVED_STEP_RELEASE) {
+    if (m->doubted_token != 0) {
+        r->step = STEP_ACQUIRE;
+        r->in_place = false;
+        lock_request_check_place(r, m->doubted_token);
+    } else if (m->step == SAVED_STEP_RELEASE) {
         r->want.mode = RANGE_NONE;
         release_renamed(r);
         lock_request_send_step(r, STEP_UNLOCK);
