@@ -130,6 +130,12 @@ void lock_request_send_step(struct lock_request *r, enum step step)
     Hf__Command command;
     ProtobufCBinaryData path;
     bool releases = step == STEP_DROP_SHARED || step == STEP_UNLOCK;
+    /* Below feature level 4 a directory can change its ID, so after an upgrade that ID might not
+     * lead to the lock. */
+    if (!fs_has_identity(lock_request_fs(r)) && strchr(l->path, '/') != NULL) {
+        l->parent_id = 0;
+        lock_owner_changed(l);
+    }
     lock_command_fill(&command, &path, l, releases ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
                       r->want.start, r->want.end);
     if (!releases) {
