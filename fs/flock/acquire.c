@@ -223,7 +223,7 @@ void lock_request_begin(struct lock_request *r)
         lock_owner_changed(l);
     }
     if (!late && (r->handle->lost || !lock_owner_check(l))) {
-        lock_request_finish(r, ESTALE);
+        lock_request_fail(r, ESTALE);
     } else if (l->adopted != NULL) {
         lock_owner_set(l, want->start, want->end, want->mode);
         lock_request_finish(r, 0);

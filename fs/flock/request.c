@@ -95,7 +95,10 @@ static void cancel_interrupted_waits(struct lock_owner *l)
 
 void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
-    if (handle_lost(h)) {
+    /* A replayed request may have ended the lease itself, or have a grant to roll back. */
+    bool is_replay = h->fs->pending_commands != NULL && want->mode != RANGE_NONE;
+    bool is_lost = !(is_replay && h->is_converting) && handle_lost(h);
+    if (is_lost && !is_replay) {
         (void)fs_reply_err(req, ESTALE);
         return;
     }
@@ -103,7 +106,7 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
     if (l != NULL)
         lock_owner_use_handle(l, h);
     struct lock_request *r = NULL;
-    if (l != NULL && want->mode != RANGE_NONE)
+    if (l != NULL && want->mode != RANGE_NONE && !is_lost)
         r = lock_request_find_interrupted(l, want, fuse_req_ctx(req)->pid);
     if (r != NULL) {
         lock_request_resume(r, req, h);
@@ -137,7 +140,9 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
     else
         lock_request_watch_tree(r);
-    if (flock_may_begin(r->lock_owner) || lock_request_was_begun(r))
+    if (is_lost)
+        lock_request_fail(r, ESTALE);
+    else if (flock_may_begin(r->lock_owner) || lock_request_was_begun(r))
         lock_request_begin(r);
 }
 
