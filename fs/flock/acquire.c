@@ -130,10 +130,8 @@ void lock_request_send_step(struct lock_request *r, enum step step)
     Hf__Command command;
     ProtobufCBinaryData path;
     bool releases = step == STEP_DROP_SHARED || step == STEP_UNLOCK;
-    /* Below feature level 4 a directory can change its ID, so after an upgrade that ID might not
-     * lead to the lock. */
-    if (!fs_has_identity(lock_request_fs(r)) && strchr(l->path, '/') != NULL) {
-        l->parent_id = 0;
+    if (!fs_may_have_identity(lock_request_fs(r)) && !l->by_path) {
+        l->by_path = true;
         lock_owner_changed(l);
     }
     lock_command_fill(&command, &path, l, releases ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
@@ -403,9 +401,10 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     }
     r->may_hold = true;
     l->token = result->token;
+    l->by_path |= !fs_has_identity(fs); /* The level is unknown before the first session. */
     lock_owner_changed(l);
     invalidate_attributes(r);
-    if (inode->file_id != 0 && !fs_has_identity(fs) && !fs->closed &&
+    if (inode->file_id != 0 && l->by_path && !fs->closed &&
         r->checked_session_id != client_info(fs->client).session_id)
         check_file(r);
     else

@@ -114,16 +114,17 @@ bool lock_file_may_move(const struct lock_file *f)
     return true;
 }
 
-bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id)
+bool lock_owners_stay_at(const struct fs *fs, const char *path, uint64_t file_id)
 {
     const struct lock_owner *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        if (f->file_id == 0 || f->file_id == file_id)
-            continue;
+        bool is_other = f->file_id != 0 && f->file_id != file_id;
         LIST_FOREACH(l, &f->lock_owners, in_file)
         {
-            if (!l->is_of_file && (lock_owner_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
-                strcmp(l->path, path) == 0 && strcmp(l->handle->inode->path, path) == 0)
+            bool stays = l->by_path ||
+                         (is_other && !l->is_of_file && strcmp(l->handle->inode->path, path) == 0);
+            if (stays && (lock_owner_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
+                strcmp(l->path, path) == 0)
                 return true;
         }
     }

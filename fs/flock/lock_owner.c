@@ -61,7 +61,8 @@ void lock_owner_adopt(struct lock_owner *l, struct lease *lease)
 struct target lock_owner_target(const struct lock_owner *l)
 {
     uint64_t file_id = l->granted_file_id != 0 ? l->granted_file_id : l->file->file_id;
-    return (struct target){l->path, l->parent_id, file_id, false};
+    return l->by_path ? (struct target){.path = l->path}
+                      : (struct target){l->path, l->parent_id, file_id, false};
 }
 
 void lock_owner_granted_on(struct lock_owner *l, uint64_t file_id)
@@ -257,6 +258,7 @@ void lock_owner_cover(struct lock_owner *l, struct lock_owner *on)
     l->path = xstrdup(on->path);
     l->parent_id = on->parent_id;
     l->granted_file_id = on->granted_file_id;
+    l->by_path = on->by_path;
     l->token = on->token;
     lock_owner_changed(l);
 }
@@ -509,10 +511,11 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
     if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
-        l->granted_file_id == 0 && l->file->file_id == target.file_id &&
+        l->granted_file_id == 0 && !l->by_path && l->file->file_id == target.file_id &&
         strcmp(l->path, target.path) == 0)
         return;
     l->granted_file_id = 0;
+    l->by_path = false;
     free(l->path);
     l->path = xstrdup(target.path);
     l->parent_id = target.parent_id;

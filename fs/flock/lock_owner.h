@@ -86,7 +86,9 @@ struct lock_owner {
      * name, and follows that file when it is renamed. */
     uint64_t granted_file_id;
     bool is_of_file; /* The owner locks the file itself; if false, it locks the file's name. */
-    bool by_text;    /* The owner is in fs.lock_owners_by_text. */
+    /* The lock began below feature level 4.  It is tied to its path, also after an upgrade. */
+    bool by_path;
+    bool by_text; /* The owner is in fs.lock_owners_by_text. */
     UT_hash_handle hh;
     bool lost; /* The owner's locks are lost: the session expired, or an operator broke the lock. */
     /* The program was notified that its locks are lost, or will be killed, so the loss is final. */
@@ -122,10 +124,10 @@ void lock_file_unref(struct lock_file *f);
 /* Return true if the locks of `f` (may be NULL) can follow a rename. */
 bool lock_file_may_move(const struct lock_file *f);
 
-/* Return true if this mount holds or requests a lock on the name `path` through a descriptor of a
- * file that no longer has that name. `file_id` is the file that has the name now. Renaming that
- * file would make the cluster move the other file's lock with it. */
-bool lock_owners_outlive_file_at(const struct fs *fs, const char *path, uint64_t file_id);
+/* Return true if this mount holds or requests a lock that must stay at `path`, although the cluster
+ * would move it with a rename of the file `file_id`: one that is tied to the path, or one through a
+ * descriptor of a file that no longer has that name. */
+bool lock_owners_stay_at(const struct fs *fs, const char *path, uint64_t file_id);
 
 /* Move lock owners from the entry for `name` to the entry for `file`. This applies to the owners
  * whose inode is bound to the file. If this mount is renaming the name, the inodes of all owners

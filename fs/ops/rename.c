@@ -196,7 +196,7 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     if (source->type == S_IFDIR)
         return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
     struct target target = target_of_inode(source);
-    if (lock_owners_outlive_file_at(fs, source->path, source->file_id) ||
+    if (lock_owners_stay_at(fs, source->path, source->file_id) ||
         !lock_file_may_move(lock_file_find(fs, name)))
         return EBUSY;
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;

@@ -41,7 +41,7 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name)
  * file stays with the removed file. */
 static bool is_on_name(const struct lock_owner *l)
 {
-    return !l->is_of_file || l->file->file_id == 0 || !fs_has_identity(l->file->fs);
+    return !l->is_of_file || l->file->file_id == 0 || l->by_path || !fs_has_identity(l->file->fs);
 }
 
 static void on_removed(struct file_change *c, int error)

@@ -81,6 +81,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->token = m->token;
     l->granted_file_id = m->granted_file_id;
     l->is_of_file = m->of_file;
+    l->by_path = m->by_path;
     l->lost = m->lost;
     l->loss_reported = m->told;
     l->uid = m->uid;

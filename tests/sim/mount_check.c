@@ -148,7 +148,8 @@ static bool visit_own(void *arg, const struct lock_hold_view *h)
 static void check_locker(struct hold_check *s, const struct lock_owner *l)
 {
     struct mount *m = s->mount;
-    struct lock_target target = {bytes_str(l->path), l->parent_id, lock_owner_target(l).file_id,
+    struct target own = lock_owner_target(l);
+    struct lock_target target = {bytes_str(own.path), own.parent_id, own.file_id,
                                  bytes_str(l->text), !l->is_of_file};
     char buffer[LOCK_PATH_BYTES_MAX];
     struct bytes path = target.path;
