@@ -145,8 +145,10 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.gid = r->request.caller.gid;
         command.perm = r->handle->inode->perm & 0777u;
         r->by_name = command.file_id == 0;
-        r->began_idle = l->ranges.n == 0 || lock_request_fs(r)->pending_commands != NULL;
+        r->began_idle = l->ranges.n == 0;
         take_lease(r, &command);
+        /* A restarted daemon does not know what happened after the first attempt. */
+        r->is_doubted = lock_request_fs(r)->pending_commands != NULL && !r->handle->is_converting;
         bool may_overtake =
             command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
         if (command.token == 0 && !may_overtake)
@@ -292,6 +294,8 @@ static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     } else if (r->orphan) {
         lock_request_fail(r, EAGAIN);
+    } else if (byte_ranges_all(&r->lock_owner->ranges)) {
+        lock_request_granted(r); /* Another thread has upgraded the lock since. */
     } else { /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_send_step(r, STEP_DROP_SHARED);
@@ -314,12 +318,13 @@ static void handle_session_loss(struct lock_request *r)
 {
     if (r->step == STEP_UNLOCK) /* An unlocked range must not be reported as lost. */
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
-    if (r->orphan)
-        lock_request_finish(r, 0);
+    if (r->orphan) /* The session may resume, with what the request was granted earlier. */
+        lock_request_fail(r, ESTALE);
     else if (r->step == STEP_UNLOCK)
         lock_request_finish(r, r->lock_owner->lost ? ESTALE : 0);
-    else if (r->lock_owner->lost || r->step == STEP_TRY_UPGRADE)
-        lock_request_finish(r, ESTALE);
+    else if ((r->lock_owner->lost && !lock_owner_check(r->lock_owner)) ||
+             (r->step == STEP_TRY_UPGRADE && r->lock_owner->ranges.n > 0))
+        lock_request_fail(r, ESTALE);
     else if (r->step == STEP_DROP_SHARED)
         handle_shared_dropped(r);
     else
@@ -393,13 +398,13 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     struct inode *inode = r->handle->inode;
     if (lock_request_doubts_grant(r, result))
         return;
+    lock_owner_granted_on(l, result->file_id);
     bind_inode_to_file(fs, inode, result->file_id);
     inode->granted_index = result->index;
     if (inode->is_leased) {
         inode->is_leased = false;
         inode_changed(inode);
     }
-    r->may_hold = true;
     l->token = result->token;
     l->by_path |= !fs_has_identity(fs); /* The level is unknown before the first session. */
     lock_owner_changed(l);
@@ -433,10 +438,12 @@ static void on_response(void *arg, const struct client_result *result)
     bool may_have_left = r->lease != NULL && client_is_session_loss(code) &&
                          (result->may_have_run || code == WIRE_CODE_SESSION_ENDED);
     settle_lease(r, has_left, result->status != 0 || may_have_left);
-    if (locks && code == WIRE_CODE_OK && !lock_request_may_be_apart(r))
-        lock_owner_granted_on(r->lock_owner, result->result->file_id);
+    r->is_granted = locks && code == WIRE_CODE_OK;
+    r->may_hold |= r->is_granted;
+    if (code == WIRE_CODE_OK)
+        lock_request_doubt_others(r);
     if (r->restart) {
-        if (locks && code == WIRE_CODE_OK)
+        if (r->is_granted)
             lock_request_release_grant(r, result->result->token);
         lock_request_restart(r);
     } else if (locks && result->status != 0) {
@@ -447,7 +454,7 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_finish(r, ETIMEDOUT);
     } else if (client_is_session_loss(code)) {
         handle_session_loss(r);
-    } else if (locks && code == WIRE_CODE_OK) {
+    } else if (r->is_granted) {
         handle_grant(r, result->result);
     } else if (r->step == STEP_TRY_UPGRADE) {
         handle_upgrade_failure(r, code);

@@ -2,7 +2,7 @@
  * cluster stores no file. */
 #include "fs/core/path.h"
 #include "fs/file/handle.h"
-#include "fs/flock/lock_owner.h"
+#include "fs/flock/request_internal.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
 
@@ -100,18 +100,33 @@ void lock_file_unref(struct lock_file *f)
 bool lock_file_may_move(const struct lock_file *f)
 {
     const struct lock_owner *l;
+    const struct lock_request *r;
     if (f == NULL || (f->file_id != 0 && fs_has_identity(f->fs)))
         return true;
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
-        bool has_requests = !TAILQ_EMPTY(&l->requests);
-        /* A pending request by name could reach the cluster after the rename and lock the wrong
-         * file. */
-        if (fs_has_identity(f->fs) ? lock_owner_holds(l) && has_requests
-                                   : lock_owner_holds(l) || has_requests)
+        if (!fs_has_identity(f->fs) && lock_owner_holds(l))
             return false;
+        /* A holder's request by name could arrive after the rename, and lock a second file. */
+        TAILQ_FOREACH(r, &l->requests, link)
+        {
+            if (lock_owner_holds(l) || r->is_granted || !fs_has_identity(f->fs))
+                return false;
+        }
     }
     return true;
+}
+
+void lock_file_begin_move(struct lock_file *f)
+{
+    struct lock_owner *l;
+    struct lock_request *r;
+    f->is_moving = true;
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        TAILQ_FOREACH(r, &l->requests, link)
+        r->is_doubted = true;
+    }
 }
 
 bool lock_owners_stay_at(const struct fs *fs, const char *path, uint64_t file_id)

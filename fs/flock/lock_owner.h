@@ -124,6 +124,9 @@ void lock_file_unref(struct lock_file *f);
 /* Return true if the locks of `f` (may be NULL) can follow a rename. */
 bool lock_file_may_move(const struct lock_file *f);
 
+/* Record that this mount has begun to rename the name `f`. */
+void lock_file_begin_move(struct lock_file *f);
+
 /* Return true if this mount holds or requests a lock that must stay at `path`, although the cluster
  * would move it with a rename of the file `file_id`: one that is tied to the path, or one through a
  * descriptor of a file that no longer has that name. */

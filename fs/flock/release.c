@@ -203,17 +203,18 @@ static void drop(struct lock_owner *l)
     {
         if (r->doubted_token != 0)
             lock_request_release_grant(r, r->doubted_token);
-        if (!r->orphan && !r->sent) {
+        r->restart = true;
+        if (!r->orphan && !r->sent)
             lock_request_restart(r);
-        } else if (!r->orphan) {
-            r->restart = true;
+        else if (!r->orphan)
             client_cancel(lock_request_fs(r)->client, r->command);
-        }
     }
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
     {
-        if (r->orphan)
+        if (r->orphan && r->sent)
             lock_request_cancel_orphan(r);
+        else if (r->orphan && r->step != STEP_UNDO)
+            lock_request_finish(r, 0);
     }
     lock_owner_unref(l);
 }

@@ -67,7 +67,7 @@ void lock_request_restart(struct lock_request *r)
     if (r->step == STEP_RETRY)
         TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
     r->step = STEP_WAIT_FOR_CANCEL;
-    r->restart = false;
+    r->restart = r->is_granted = r->may_hold = false;
     TAILQ_REMOVE(&old->requests, r, link);
     struct lock_owner *l = owner_for(r->handle, &r->want, old->kernel_owner);
     lock_request_join(r,

@@ -2,6 +2,7 @@
  *
  *     request.c            start, session changes, and the table of events
  *     acquire.c            the state machine
+ *     grant_check.c        verifying that a grant is the lock that the caller asked for
  *     interrupt_timeout.c  completion, timeouts, interrupts and orphans
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
@@ -50,9 +51,12 @@ struct lock_request {
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
      * of the previous daemon, or a rollback that has left the range to this request. */
     bool may_hold;
+    /* The cluster has granted the request, but the grant has not been reported or undone yet. */
+    bool is_granted;
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
-    bool began_idle; /* The owner may have held nothing when that command was first sent. */
-    uint64_t doubted_token; /* The token of a grant that moved_grant.c is checking, or 0. */
+    bool began_idle; /* The owner held nothing when that command was sent. */
+    bool is_doubted; /* Another command may have moved or reduced that command's grant. */
+    uint64_t doubted_token; /* The token of a grant that grant_check.c is checking, or 0. */
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;
@@ -199,10 +203,11 @@ bool lock_request_outlives(const struct lock_request *r);
  * not queue behind the owner's interrupted requests, because it was started before them. */
 bool lock_request_was_begun(const struct lock_request *r);
 
-/* ---- moved_grant.c ---- */
+/* ---- grant_check.c ---- */
 
-/* Return true if the request may have waited elsewhere than where its owner has got holds since. */
-bool lock_request_may_be_apart(const struct lock_request *r);
+/* Record that the command of `r` has run, and may have reduced a grant that is in flight to another
+ * thread of the same owner. */
+void lock_request_doubt_others(const struct lock_request *r);
 
 /* Return true if a grant cannot be reported as it is.  The request then continues, or is freed. */
 bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result);

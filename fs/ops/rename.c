@@ -256,7 +256,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     c->replaced_token = command.replaced_token;
     struct lock_file *name = lock_file_find(fs, &n->from);
     if (name != NULL)
-        name->is_moving = true;
+        lock_file_begin_move(name);
     file_change_check_overwrite(inode_free_lock_at(&fs->inodes, n->to.path));
     file_change_send(c, &command);
 }

@@ -1,0 +1,189 @@
+/* Verifies that a grant is still the lock that the request's descriptor needs.
+ *
+ * A waiter for a name follows the file when that is renamed, and the vacated name can be opened
+ * through the same inode.  The cluster also merges an owner's holds, so another thread's unlock can
+ * undo a grant in flight.  A grant therefore has one of three outcomes:
+ *
+ * - It is accepted, if nothing can have changed it.
+ * - It is withdrawn, if it is on another file, and the lock is requested again.
+ * - Otherwise a query decides.  If that finds the grant, a second request confirms it. */
+#include "fs/flock/request_internal.h"
+
+#include "fs/core/cluster_rpc.h"
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+
+/* ---- Other threads of the owner ---- */
+
+/* Return true if the command of `a` reduces a range that `b` has requested. */
+static bool reduces(const struct lock_request *a, const struct lock_request *b)
+{
+    enum range_mode mode = a->step == STEP_DROP_SHARED ? RANGE_NONE : a->want.mode;
+    return mode < b->want.mode && a->want.start <= b->want.end && b->want.start <= a->want.end;
+}
+
+void lock_request_doubt_others(const struct lock_request *r)
+{
+    struct lock_request *other;
+    TAILQ_FOREACH(other, &r->lock_owner->requests, link)
+    other->is_doubted |= other->sent && reduces(r, other);
+}
+
+/* Return true if a rename or a release may have changed the grant, or may still do so. */
+static bool is_contested(const struct lock_request *r)
+{
+    const struct lock_request *other;
+    TAILQ_FOREACH(other, &r->lock_owner->requests, link)
+    {
+        if ((other->step == STEP_UNLOCK || other->step == STEP_DROP_SHARED) && reduces(other, r))
+            return true;
+    }
+    return r->is_doubted || r->lock_owner->file->is_moving;
+}
+
+/* ---- The file of a grant ---- */
+
+/* Return true if the owner's first grant, on the file `file_id` or on a name without a file, is not
+ * what the descriptor stands for.  While the request is in flight, another descriptor can bind the
+ * inode to a file, and the inode of a lease can follow that lease to another name. */
+static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
+{
+    const struct fs *fs = lock_request_fs(r);
+    const struct lock_owner *l = r->lock_owner;
+    struct target now = target_of_inode(r->handle->inode);
+    if (l->ranges.n > 0)
+        return false;
+    if (now.file_id == 0)
+        return lock_file_find(fs, &now) != l->file;
+    return r->by_name && !l->by_path && fs_has_identity(fs) && file_id != now.file_id;
+}
+
+/* Return true if binding the inode to a renamed file would also affect another descriptor or
+ * request, which may have come after the rename. */
+static bool is_shared(const struct lock_request *r)
+{
+    const struct lock_owner *l = r->lock_owner, *other;
+    LIST_FOREACH(other, &l->file->lock_owners, in_file)
+    {
+        if (lock_owner_holds(other))
+            return true;
+    }
+    return r->handle->inode->n_lookups > 1 || TAILQ_FIRST(&l->requests) != r ||
+           TAILQ_NEXT(r, link) != NULL;
+}
+
+/* Return true if the request may have waited with a file that has left the descriptor's name. */
+static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
+{
+    const struct lock_owner *l = r->lock_owner;
+    if (!r->began_idle || !r->want.sleep || file_id == lock_owner_target(l).file_id)
+        return false;
+    if (l->ranges.n > 0)
+        return true;
+    return file_id != 0 && (r->handle->inode->file_id != 0 || is_shared(r));
+}
+
+/* ---- Withdrawal ---- */
+
+void lock_request_release_grant(struct lock_request *r, uint64_t token)
+{
+    flock_send_release(r->lock_owner, r->want.start, r->want.end);
+    /* A grant that has followed a rename can be found only by its token. */
+    cluster_release(lock_request_fs(r), r->lock_owner->path, token);
+}
+
+/* Give up an owner's first grant.  Its other requests may wait elsewhere too, so all restart. */
+static void withdraw(struct lock_request *r, uint64_t token)
+{
+    cluster_release(lock_request_fs(r), r->lock_owner->path, token);
+    if (r->handle->is_converting)
+        lock_request_fail(r, ETIMEDOUT);
+    else
+        flock_release_owner(r->lock_owner);
+}
+
+/* ---- The query ---- */
+
+static bool shows_grant(const Hf__Node *node, uint64_t token)
+{
+    for (size_t i = 0; i < node->n_holds; i++) {
+        if (node->holds[i]->token == token)
+            return true;
+    }
+    return node->n_holds >= WIRE_LIST_MAX; /* A withdrawal could release a hold that is in use. */
+}
+
+/* Continue with the owner's holds on the descriptor's file, which `node` shows. */
+static void take_shown(struct lock_request *r, const Hf__Node *node, uint64_t token)
+{
+    struct lock_owner *l = r->lock_owner;
+    uint64_t file_id = node->file != NULL && !l->by_path ? node->file->id : 0;
+    if (node->n_holds > 0 ? is_elsewhere(r, file_id) : l->ranges.n == 0) {
+        withdraw(r, token);
+        return;
+    }
+    if (!shows_grant(node, token)) /* It is elsewhere, has ended, or is part of a later grant. */
+        cluster_release(lock_request_fs(r), l->path, token);
+    if (node->n_holds > 0) {
+        lock_owner_granted_on(l, file_id);
+        bind_inode_to_file(lock_request_fs(r), r->handle->inode, file_id);
+    }
+    if (r->orphan || l->lost)
+        lock_request_granted(r); /* Rolls back or fails the request. */
+    else
+        lock_request_send_step(r, STEP_ACQUIRE); /* The lock may have ended during the query. */
+}
+
+static void on_shown(void *arg, const struct client_reply *reply)
+{
+    struct lock_request *r = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    uint64_t token = r->doubted_token;
+    r->sent = false;
+    r->doubted_token = 0;
+    lock_owner_changed(r->lock_owner);
+    if (r->restart)
+        lock_request_restart(r);
+    else if (error == ETIMEDOUT || (node != NULL && is_contested(r)))
+        lock_request_check_place(r, token);
+    else if (node == NULL)
+        lock_request_fail(r, error);
+    else
+        take_shown(r, node, token);
+}
+
+/* The result stays true, because the hold keeps other sessions from renaming the file. */
+void lock_request_check_place(struct lock_request *r, uint64_t token)
+{
+    struct fs *fs = lock_request_fs(r);
+    const struct lock_owner *l = r->lock_owner;
+    struct target target =
+        l->ranges.n > 0 || l->by_path ? lock_owner_target(l) : target_of_inode(r->handle->inode);
+    Hf__Query query = HF__QUERY__INIT;
+    query.what = HF__QUERY__WHAT__SHOW;
+    target_query(fs, &target, &query);
+    query.or_name = !l->is_of_file;
+    query.owner = pack_binary(bytes_str(l->text));
+    query.own = query.brief = true;
+    r->sent = r->may_hold = r->is_granted = true;
+    r->is_doubted = false;
+    r->doubted_token = token;
+    lock_owner_changed(r->lock_owner);
+    int error = client_query(fs->client, &query, fs->options->timeout_ms, false, on_shown, r);
+    if (error < 0)
+        on_shown(r, &(struct client_reply){.status = error});
+}
+
+bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
+{
+    if (is_elsewhere(r, result->file_id))
+        withdraw(r, result->token);
+    else if (is_contested(r) || may_have_moved(r, result->file_id))
+        lock_request_check_place(r, result->token);
+    else
+        return false;
+    return true;
+}
