@@ -119,7 +119,8 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
         return false;
     }
     r->sent = true;
-    if (step == STEP_ACQUIRE && (r->lease != NULL || is_downgrade(r)))
+    r->is_granted |= r->handle->is_converting && r->lease == NULL; /* Before a daemon restart. */
+    if (step == STEP_ACQUIRE && (r->lease != NULL || r->handle->is_converting || is_downgrade(r)))
         fuse_request_commit(&r->request, lock_request_try_cancel);
     return true;
 }
@@ -262,7 +263,7 @@ void lock_request_granted(struct lock_request *r)
         (void)lock_owner_check(l); /* A resumed session must not make the ranges valid again. */
         lock_request_finish(r, ESTALE);
     } else if (r->handle->is_converting && !client_session_live(lock_request_fs(r)->client)) {
-        lock_request_fail(r, ETIMEDOUT); /* The lease has ended, so the call has had an effect. */
+        lock_request_fail(r, ETIMEDOUT);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
         r->step = STEP_SESSION;
     } else {
@@ -396,6 +397,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     struct fs *fs = lock_request_fs(r);
     struct lock_owner *l = r->lock_owner;
     struct inode *inode = r->handle->inode;
+    lock_request_apply_downgrade(r);
     if (lock_request_doubts_grant(r, result))
         return;
     lock_owner_granted_on(l, result->file_id);
@@ -428,15 +430,16 @@ static void on_response(void *arg, const struct client_result *result)
         owner_is_of(&fs->namer, pack_bytes(result->result->holder)))
         fs->take_requests(fs->take_arg);
     r->sent = false;
-    if (locks)
+    if (locks && code != WIRE_CODE_OK)
         fuse_request_uncommit(&r->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
     /* The lock replaces the caller's O_EXCL lease only if it was granted on the lease's own
      * file. */
     bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     /* The lock may have replaced the lease, and then ended with its session. */
-    bool may_have_left = r->lease != NULL && client_is_session_loss(code) &&
-                         (result->may_have_run || code == WIRE_CODE_SESSION_ENDED);
+    bool may_have_left = client_is_session_loss(code) &&
+                         (r->lease != NULL ? result->may_have_run || code == WIRE_CODE_SESSION_ENDED
+                                           : r->handle->is_converting);
     settle_lease(r, has_left, result->status != 0 || may_have_left);
     r->is_granted = locks && code == WIRE_CODE_OK;
     r->may_hold |= r->is_granted;
@@ -451,7 +454,7 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
     } else if (may_have_left) {
-        lock_request_finish(r, ETIMEDOUT);
+        lock_request_fail(r, ETIMEDOUT);
     } else if (client_is_session_loss(code)) {
         handle_session_loss(r);
     } else if (r->is_granted) {

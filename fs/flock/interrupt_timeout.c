@@ -130,8 +130,7 @@ void lock_request_cancel_orphan(struct lock_request *r)
         client_cancel(lock_request_fs(r)->client, r->command);
 }
 
-/* Apply the request's unlock or downgrade to the local ranges, whether or not the cluster has. */
-static void apply_downgrade(struct lock_request *r)
+void lock_request_apply_downgrade(struct lock_request *r)
 {
     const struct byte_ranges *held = &r->lock_owner->ranges;
     uint64_t at = r->want.start, end;
@@ -153,7 +152,7 @@ static bool become_orphan(struct lock_request *r)
 {
     handle_end_conversion(r->handle, true);
     if (r->step == STEP_WAIT_FOR_CANCEL && r->want.mode == RANGE_NONE) {
-        apply_downgrade(r); /* The unlock is sent after the owner's earlier requests. */
+        lock_request_apply_downgrade(r); /* The unlock follows the owner's earlier requests. */
         lock_owner_changed(r->lock_owner);
         return false;
     }
@@ -179,7 +178,7 @@ static bool become_orphan(struct lock_request *r)
         return false;
     }
     if (r->step == STEP_UNLOCK || r->step == STEP_ACQUIRE)
-        apply_downgrade(r);
+        lock_request_apply_downgrade(r);
     return true;
 }
 
@@ -232,7 +231,8 @@ static void on_timer(uv_timer_t *timer)
 void lock_request_try_cancel(struct fuse_request *request)
 {
     struct lock_request *r = (struct lock_request *)request;
-    client_cancel(lock_request_fs(r)->client, r->command);
+    if (!r->is_granted) /* Otherwise the call has had its effect, and only awaits confirmation. */
+        client_cancel(lock_request_fs(r)->client, r->command);
     if (r->want.sleep) { /* A blocking request has no timeout yet. */
         r->check_after_ms = 0;
         lock_request_set_timer(r, lock_request_fs(r)->options->timeout_ms);

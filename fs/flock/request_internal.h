@@ -142,6 +142,9 @@ void lock_request_set_timer(struct lock_request *r, uint64_t ms);
  * whole directory) that its own caller holds. */
 void lock_request_watch_tree(struct lock_request *r);
 
+/* Apply the request's unlock or downgrade to the local ranges, whether or not the cluster has. */
+void lock_request_apply_downgrade(struct lock_request *r);
+
 /* Handle an interrupt of a request that is committed to its command. */
 void lock_request_try_cancel(struct fuse_request *request);
 
