@@ -317,4 +317,6 @@ void fs_on_gap(struct fs *fs)
         if (h->state == LEASE_LIVE)
             revalidate_lease(fs, h);
     }
+    if (fs->n_lock_owners_made > 0)
+        revalidate_session(fs);
 }

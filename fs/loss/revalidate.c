@@ -52,10 +52,6 @@ void revalidate_clear(struct revalidation_queue *all)
     struct revalidation *d, *next;
     TAILQ_FOREACH_SAFE(d, &all->waiting, link, next)
     {
-        if (d->of_session && !all->closed)
-            /* Keep the check of the whole session: the caller queues only locks and leases
-             * again. */
-            continue;
         TAILQ_REMOVE(&all->waiting, d, link);
         revalidation_free(d);
     }

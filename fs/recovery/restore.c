@@ -8,7 +8,6 @@
 #include "fs/file/handle.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
-#include "fs/loss/revalidate.h"
 #include "fs/recovery/detached_calls.h"
 #include "fs/recovery/restore_leases.h"
 #include "fs/recovery/restore_locks.h"
@@ -36,7 +35,7 @@ int fs_restore(struct fs *fs)
 {
     /* Order matters: each step may reference objects that earlier steps restore, and
      * `.holdfast/events` must exist before lost locks are reported there. */
-    static int (*const parts[])(struct fs *fs) = {
+    static int (*const parts[])(struct fs * fs) = {
         mount_record_restore, request_progress_restore, grace_restore,          control_restore,
         inodes_restore,       leases_restore,           handles_restore,        dir_handles_restore,
         lockers_restore,      inotify_restore,          detached_calls_restore,
@@ -59,5 +58,4 @@ void fs_restored(struct fs *fs)
     unclaimed_commands_settle(fs);
     flock_restored(fs); /* Settling can add rollbacks. */
     fs_on_gap(fs);      /* Revalidate all locks, and notify the holders of lost ones. */
-    revalidate_session(fs);
 }
