@@ -179,6 +179,8 @@ void lock_request_check_place(struct lock_request *r, uint64_t token)
 
 bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
 {
+    /* The cluster repeats a result as long as the owner has any part of the range. */
+    r->is_doubted |= result->repeated_ && !r->handle->is_converting;
     if (is_elsewhere(r, result->file_id))
         withdraw(r, result->token);
     else if (is_contested(r) || may_have_moved(r, result->file_id))
