@@ -193,16 +193,16 @@ static enum lock_code run(struct op *o)
     }
 }
 
-static bool stop(void *arg, struct hold *h)
+/* Stop at a hold that is at least as strong as the command's request. */
+static bool is_weaker(void *arg, struct hold *h)
 {
-    (void)arg;
-    (void)h;
-    return false;
+    const struct op *o = arg;
+    return !h->exclusive && o->c->mode == LOCK_EXCLUSIVE;
 }
 
 /* Has the hold in a cached result ended since (expired, broken or released by token)?  A retry must
  * not report success then, because another owner may hold the lock by now. */
-static bool has_ended(const struct op *o, const struct kept *k)
+static bool has_ended(struct op *o, const struct kept *k)
 {
     const struct lock_command *c = o->c;
     unsigned n = c->op == LOCK_OP_ACQUIRE ? c->n_paths : 1;
@@ -215,7 +215,7 @@ static bool has_ended(const struct op *o, const struct kept *k)
         /* A later hold of the same owner may have replaced or merged it. */
         const struct path_node *at =
             c->op == LOCK_OP_ACQUIRE ? node_lock(node_find(o->t, c->paths[i])) : NULL;
-        if (at == NULL || own_visit(at, c->owner, c->start, c->end, stop, NULL))
+        if (at == NULL || own_visit(at, c->owner, c->start, c->end, is_weaker, o))
             return true;
     }
     return false;

@@ -709,7 +709,7 @@ static bool owner_is_there(struct model *m, const struct lock_command *c, unsign
     struct m_hold *own[M_HOLDS_MAX];
     unsigned n = m_owned(m, &at, &owner, own);
     for (unsigned i = 0; i < n; i++) {
-        if (m_overlap(&own[i]->c, &claim))
+        if (m_overlap(&own[i]->c, &claim) && (own[i]->c.exclusive || c->mode == LOCK_SHARED))
             return true;
     }
     return false;

@@ -73,6 +73,16 @@ static void test_repeated_too_late(void **state)
            {"@12 s1 acquire c by=o1 X range=0-9 kind=posix seq=4", "ok #4 again@10"});
 }
 
+static void test_retry_does_not_take_a_later_shared_hold_for_its_own(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
+           {"@1 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"},
+           {"@2 s2 break a token=1", "ok | ended a o1 X#1 broken"},
+           {"@3 s1 acquire a by=o1 S", "ok #2 | granted a o1 S#2"},
+           {"@4 s1 acquire a by=o1 X seq=1", "session_ended again@1"});
+}
+
 /* Whoever renews a lease that another session made can't make it end sooner: its holder may be cut
  * off, and counts on what he was told. */
 static void test_renewed_by_another(void **state)
@@ -306,6 +316,7 @@ int main(void)
         cmocka_unit_test(test_lapse_wanted),
         cmocka_unit_test(test_lapse_last),
         cmocka_unit_test(test_repeated_too_late),
+        cmocka_unit_test(test_retry_does_not_take_a_later_shared_hold_for_its_own),
         cmocka_unit_test(test_renewed_by_another),
         cmocka_unit_test(test_delay),
         cmocka_unit_test(test_limits),
