@@ -156,6 +156,7 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
          * directory.  That is not a loss. */
         bool entered = h->is_provisional_dir && event->code == WIRE_CODE_RELEASED;
         h->left = h->left || event->left;
+        lease_changed(h);
         bool lost = h->state == LEASE_LIVE && !entered &&
                     !event->left; /* A release by another client also counts as a loss. */
         if (lost)
