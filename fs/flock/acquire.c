@@ -204,6 +204,17 @@ static bool is_idle(const struct lock_owner *l)
            l->handle != NULL && !flock_has_sent_command(l);
 }
 
+/* Return true if the request begins as a flock upgrade.  A replayed one must repeat its command,
+ * although another thread may have changed the owner's mode since. */
+static bool tries_upgrade(const struct lock_request *r, enum range_mode mode)
+{
+    if (r->want.kind != LOCK_OWNER_FLOCK || r->want.mode != RANGE_EXCLUSIVE)
+        return false;
+    if (r->want.sleep && lock_request_was_begun(r))
+        return !lock_request_was_sent(r, true);
+    return mode == RANGE_SHARED;
+}
+
 void lock_request_begin(struct lock_request *r)
 {
     struct lock_owner *l = r->lock_owner;
@@ -238,7 +249,7 @@ void lock_request_begin(struct lock_request *r)
         lock_request_finish(r, 0);
     } else if (want->mode == RANGE_NONE) {
         lock_request_send_step(r, STEP_UNLOCK);
-    } else if (want->kind == LOCK_OWNER_FLOCK && mode == RANGE_SHARED && want->mode != mode) {
+    } else if (tries_upgrade(r, mode)) {
         lock_request_send_step(r, STEP_TRY_UPGRADE);
     } else {
         lock_request_send_step(r, STEP_ACQUIRE);

@@ -206,6 +206,9 @@ bool lock_request_outlives(const struct lock_request *r);
  * not queue behind the owner's interrupted requests, because it was started before them. */
 bool lock_request_was_begun(const struct lock_request *r);
 
+/* The same, but only for a command that waits, or only for one that does not. */
+bool lock_request_was_sent(const struct lock_request *r, bool waits);
+
 /* ---- grant_check.c ---- */
 
 /* Record that the command of `r` has run, and may have reduced a grant that is in flight to another

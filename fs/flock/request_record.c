@@ -92,7 +92,7 @@ void flock_orphans_free(struct saved_orphans *o)
 
 /* ---- Restoring ---- */
 
-bool lock_request_was_begun(const struct lock_request *r)
+bool lock_request_was_sent(const struct lock_request *r, bool waits)
 {
     struct fs *fs = lock_request_fs(r);
     bool unlocks = r->want.mode == RANGE_NONE;
@@ -106,10 +106,13 @@ bool lock_request_was_begun(const struct lock_request *r)
         command.mode = (uint32_t)r->want.mode;
         command.agent = lock_request_agent(r);
     }
-    if (pending_commands_find_lock(fs, &command) != NULL)
-        return true;
-    command.wait_ms = r->want.sleep ? UINT64_MAX : 0;
+    command.wait_ms = waits ? UINT64_MAX : 0;
     return pending_commands_find_lock(fs, &command) != NULL;
+}
+
+bool lock_request_was_begun(const struct lock_request *r)
+{
+    return lock_request_was_sent(r, false) || lock_request_was_sent(r, r->want.sleep);
 }
 
 /* Reattach a restored request, which the kernel no longer waits for, to its pending command. If the
