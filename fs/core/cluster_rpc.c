@@ -25,7 +25,6 @@ struct cluster_command {
     bool grants_lease;      /* The command can be undone, by releasing that lease. */
     struct buf packed;      /* The serialized command, for retries. */
     uint64_t until_mono_ns; /* Deadline; UINT64_MAX: none. */
-    uint64_t n_losses;      /* fs.n_losses when the operation began. */
     unsigned n_tries;
     bool canceled;
     uint64_t handle; /* For client_cancel(). */
@@ -52,8 +51,8 @@ static bool is_change(uint32_t op)
 static int send_command(struct cluster_command *c, const Hf__Command *command)
 {
     /* The caller may have begun the change under a lock that another host now holds. */
-    if (is_change(c->op) && c->n_losses != c->fs->n_losses)
-        return -EAGAIN;
+    if (is_change(c->op) && c->request != NULL && fuse_request_saw_loss(c->request))
+        return c->request->unique <= c->fs->replayed_unique ? -ETIMEDOUT : -EAGAIN;
     c->n_tries++;
     uint64_t call_id = c->request != NULL ? c->request->unique : 0;
     return client_command_for_call(c->fs->client, call_id, command, remaining_ms(c), on_result, c,
@@ -161,14 +160,10 @@ int cluster_request(struct fuse_request *request,
     struct fs *fs = request->fs;
     if (!fuse_request_waiting(request))
         return EINTR;
-    /* The previous daemon may have run this command in a session that no longer has its result. */
-    if (fs->pending_commands != NULL && fs->lost_pending_commands && is_change(command->op))
-        return ETIMEDOUT;
     struct cluster_command *c = xmalloc(sizeof *c);
     *c = (struct cluster_command){.fs = fs,
                                   .request = request,
                                   .until_mono_ns = request->until_mono_ns,
-                                  .n_losses = request->n_losses,
                                   .cb = cb,
                                   .arg = arg};
     int error = start(c, command);
@@ -183,8 +178,7 @@ int cluster_command(
     struct fs *fs, const Hf__Command *command, uint64_t timeout_ms, client_result_cb cb, void *arg)
 {
     struct cluster_command *c = xmalloc(sizeof *c);
-    *c = (struct cluster_command){
-        .fs = fs, .until_mono_ns = UINT64_MAX, .n_losses = fs->n_losses, .cb = cb, .arg = arg};
+    *c = (struct cluster_command){.fs = fs, .until_mono_ns = UINT64_MAX, .cb = cb, .arg = arg};
     if (timeout_ms != CLIENT_NO_TIMEOUT)
         c->until_mono_ns = clock_mono_ns(clock_system()) + timeout_ms * NS_PER_MS;
     return start(c, command);

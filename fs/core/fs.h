@@ -69,7 +69,7 @@ struct current_request {
     /* What the request `unique` keeps when another operation continues it
      * (fuse_request_hand_over()). */
     struct {
-        uint64_t unique, until_mono_ns, n_losses;
+        uint64_t unique, until_mono_ns;
     } handed_over;
 };
 
@@ -142,7 +142,8 @@ struct fs {
     /* Number of lock owners that hold a lock in the cluster, counted separately for flock and
      * fcntl. */
     uint64_t n_held[2];
-    uint64_t n_losses; /* How often the session was lost while it had such locks. */
+    /* The highest ID of a FUSE request so far, and of one that was replayed after a restart. */
+    uint64_t newest_unique, replayed_unique;
     LIST_HEAD(, lock_request) lock_requests; /* All flock and fcntl requests in progress. */
     uint64_t n_lock_owners_made;
     /* Locks and leases that may have been lost and must be checked with the cluster. */

@@ -64,11 +64,15 @@ void fuse_request_init(struct fuse_request *r,
     r->caller = *fuse_req_ctx(request);
     r->on_interrupt = on_interrupt;
     r->until_mono_ns = clock_mono_ns(clock_system()) + r->fs->options->timeout_ms * NS_PER_MS;
-    r->n_losses = r->fs->n_losses;
-    if (r->unique == r->fs->current.handed_over.unique && r->unique != 0) {
+    if (r->unique == r->fs->current.handed_over.unique && r->unique != 0)
         r->until_mono_ns = r->fs->current.handed_over.until_mono_ns;
-        r->n_losses = r->fs->current.handed_over.n_losses;
-    }
+    if (r->unique > r->fs->newest_unique)
+        r->fs->newest_unique = r->unique;
+    if (r->fs->pending_commands != NULL)
+        r->fs->replayed_unique = r->fs->newest_unique;
+    /* The previous daemon may have run the request in a session that no longer has its result. */
+    if (r->fs->pending_commands != NULL && r->fs->lost_pending_commands)
+        mount_record_note_loss(r->fs);
     fuse_req_interrupt_func(request, on_fuse_interrupt, r);
 }
 
@@ -83,6 +87,11 @@ void fuse_request_uncommit(struct fuse_request *r, uint64_t grace_ms)
     if (r->is_committed && r->grace != NULL)
         (void)uv_timer_start(r->grace, on_grace_over, grace_ms, 0);
     r->is_committed = false;
+}
+
+bool fuse_request_saw_loss(const struct fuse_request *r)
+{
+    return r->unique <= r->fs->life.loss_unique;
 }
 
 bool fuse_request_waiting(const struct fuse_request *r)
@@ -107,7 +116,6 @@ fuse_req_t fuse_request_hand_over(struct fuse_request *r)
     struct current_request *current = &r->fs->current;
     current->unique = current->handed_over.unique = r->unique;
     current->handed_over.until_mono_ns = r->until_mono_ns;
-    current->handed_over.n_losses = r->n_losses;
     return fuse_request_take(r);
 }
 

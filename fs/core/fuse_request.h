@@ -20,7 +20,6 @@ struct fuse_request {
     uint64_t until_mono_ns; /* Deadline: arrival time plus timeout=. */
     uv_timer_t *grace;      /* Runs after an interrupt; otherwise NULL. */
     void (*on_interrupt)(struct fuse_request *r); /* Cancels the operation; may be NULL. */
-    uint64_t n_losses;                            /* fs.n_losses when the request arrived. */
     bool is_committed;
     /* Called instead of `on_interrupt` while the request is committed; may be NULL. */
     void (*try_cancel)(struct fuse_request *r);
@@ -44,6 +43,9 @@ void fuse_request_commit(struct fuse_request *r, void (*try_cancel)(struct fuse_
 
 /* Make the request interruptible again.  A pending interrupt takes effect after `grace_ms`. */
 void fuse_request_uncommit(struct fuse_request *r, uint64_t grace_ms);
+
+/* Return true if the mount has lost an flock or fcntl lock since the request arrived. */
+bool fuse_request_saw_loss(const struct fuse_request *r);
 
 /* Return whether the kernel is still waiting for the reply. */
 bool fuse_request_waiting(const struct fuse_request *r);

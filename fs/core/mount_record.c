@@ -30,6 +30,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.lockers = life->counters[MOUNT_RECORD_LOCKERS].ahead;
     m.free_locks = life->counters[MOUNT_RECORD_FREE_LOCKS].ahead;
     m.had_session = life->fs->had_session;
+    m.loss_unique = life->loss_unique;
     m.socket_key = (char *)(uintptr_t)life->socket_key;
     m.notifiers = (uint32_t *)(uintptr_t)life->notifiers;
     while (m.n_notifiers < MOUNT_RECORD_NOTIFIERS && life->notifiers[m.n_notifiers] != 0)
@@ -98,6 +99,12 @@ bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id)
     return false;
 }
 
+void mount_record_note_loss(struct fs *fs)
+{
+    fs->life.loss_unique = fs->newest_unique;
+    saved_changed(&fs->saved, &fs->life.saved);
+}
+
 void mount_record_set_init(struct fs *fs, struct bytes message)
 {
     fs->life.init.size = 0;
@@ -110,6 +117,7 @@ static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
     struct mount_record *life = &fs->life;
     life->began_boot_ns = m->began_boot_ns;
     life->n_restarts = m->restarts + 1;
+    life->loss_unique = fs->newest_unique = m->loss_unique;
     buf_add(&life->init, m->init.data, m->init.len);
     fs->namer.nonce = m->nonce;
     fs->n_lock_owners_made = m->lockers;

@@ -21,8 +21,10 @@ struct mount_record {
     const struct fs *fs;
     uint64_t began_boot_ns; /* When the file system was mounted. */
     uint32_t n_restarts;    /* Number of daemons before this one. */
-    bool forgotten;         /* Saving the state ran out of memory, and this was logged. */
-    pid_t pid;              /* The supervisor's pid, which users see as the mount's pid. */
+    /* The FUSE requests up to this ID may rely on an flock or fcntl lock that has been lost. */
+    uint64_t loss_unique;
+    bool forgotten; /* Saving the state ran out of memory, and this was logged. */
+    pid_t pid;      /* The supervisor's pid, which users see as the mount's pid. */
     /* Key that clients of the mount's Unix socket present; empty if there is none yet. */
     char socket_key[33];
     struct buf init; /* The FUSE_INIT request; empty until it arrives. */
@@ -52,6 +54,9 @@ void mount_record_check(struct fs *fs);
  * inotify event, and must not be executed. */
 void mount_record_set_notifier(struct fs *fs, pid_t thread_id);
 bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id);
+
+/* Record that a lock was lost during the FUSE requests that are in progress. */
+void mount_record_note_loss(struct fs *fs);
 
 /* Save the FUSE_INIT request, which a restarted daemon replays to libfuse. */
 void mount_record_set_init(struct fs *fs, struct bytes message);

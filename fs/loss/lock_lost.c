@@ -76,7 +76,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
         return;
     if (!pass->has_lost) {
         pass->has_lost = true;
-        fs->n_losses++;
+        mount_record_note_loss(fs);
         client_revoke_changes(fs->client);
     }
     l->lost = true;
@@ -169,6 +169,7 @@ void lock_lost(struct fs *fs, struct lock_owner *l)
     struct process_id process = process_of(l);
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
     fs->loss.on_lock_lost(fs, l);
+    mount_record_note_loss(fs);
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
     if (o->lost_freeze)
@@ -259,7 +260,7 @@ bool lock_lost_during(const struct fuse_request *r)
 {
     struct lineage caller;
     const struct lock_owner *l;
-    if (r->n_losses == r->fs->n_losses)
+    if (!fuse_request_saw_loss(r))
         return false;
     fuse_request_lineage(r, &caller);
     for (const struct lock_file *f = r->fs->lock_files; f != NULL; f = f->hh.next) {

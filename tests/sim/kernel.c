@@ -296,9 +296,3 @@ void control_restored(struct fs *fs)
 {
     (void)fs;
 }
-
-void control_lock_lost(struct fs *fs, const struct lock_owner *l)
-{
-    (void)fs;
-    (void)l;
-}

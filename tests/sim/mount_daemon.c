@@ -83,6 +83,14 @@ void control_session(struct fs *fs, enum client_session_event event)
     m->incidents.n_session_losses += event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;
 }
 
+void control_lock_lost(struct fs *fs, const struct lock_owner *l)
+{
+    struct mount *m = site_current()->step_arg;
+    (void)fs;
+    (void)l;
+    m->incidents.n_lock_losses++;
+}
+
 void control_lease_lost(struct fs *fs, const struct lease *h)
 {
     struct mount *m = site_current()->step_arg;

@@ -140,8 +140,9 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
     const struct mount *m = p->mount;
     struct incidents now = mount_incidents(m);
     uint64_t elapsed_ms = (mount_now_ns(m) - r->began_ns) / NS_PER_MS + 1;
-    bool has_lost_lock =
-        now.n_session_losses != r->before.n_session_losses || now.n_breaks != r->before.n_breaks;
+    bool has_lost_lock = now.n_session_losses != r->before.n_session_losses ||
+                         now.n_lock_losses != r->before.n_lock_losses ||
+                         now.n_breaks != r->before.n_breaks;
     switch (error) {
     case EINTR:
         return r->was_signaled;

@@ -60,6 +60,7 @@ struct want {
 /* What has happened to a mount so far.  A later copy shows what happened in between. */
 struct incidents {
     uint64_t n_session_losses; /* As `.holdfast/events` reports them. */
+    uint64_t n_lock_losses;    /* Of flock and fcntl locks, likewise. */
     uint64_t n_deaths;         /* Of daemons. */
     uint64_t n_breaks;         /* Holds that other clients ended, and changes refused for that. */
     uint64_t n_busy;           /* "Busy" responses from nodes. */
