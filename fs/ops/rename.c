@@ -35,8 +35,9 @@ static int outcome(const struct lease_change *a, int error)
  * not report success, because another client could already have acquired the new name. */
 static bool is_held(const struct lease_change *a)
 {
-    return a->result->deadline_boot_ns > clock_boot_ns(clock_system()) &&
-           (a->lease == NULL || a->lease->state == LEASE_RELEASING || lease_is_live(a->lease));
+    if (a->lease != NULL && a->lease->state != LEASE_RELEASING)
+        return lease_is_live(a->lease); /* It may have been renewed since the rename. */
+    return a->result->deadline_boot_ns > clock_boot_ns(clock_system());
 }
 
 static void on_renamed(struct lease_change *a, int error)
