@@ -145,6 +145,13 @@ uint64_t world_granted_index(const struct world *w, uint64_t token)
     return t != NULL ? t->granted_index : 0;
 }
 
+bool world_lease_ends_within(const struct world *w, uint64_t token, uint64_t span_ns)
+{
+    const struct token_record *t = token_find(w->ledger, token);
+    uint64_t until_ns = w->ledger->last_stamp_ns + span_ns + span_ns / 127 + 6 * MS;
+    return t != NULL && (t->ended_ns != 0 || (t->promised_ns != 0 && t->promised_ns <= until_ns));
+}
+
 static void token_judge(struct world *w, const struct token_record *t)
 {
     uint64_t until_ns = t->acked_ns > t->promised_ns ? t->acked_ns : t->promised_ns;

@@ -21,6 +21,12 @@ struct incidents mount_incidents(const struct mount *m)
     return now;
 }
 
+bool mount_has_lost_lease(const struct mount *m, uint64_t token)
+{
+    const struct buf *lost = &m->lost_leases;
+    return lost->size > 0 && memmem(lost->data, lost->size, &token, sizeof token) != NULL;
+}
+
 static bool is_alive(void *arg, uint32_t pid)
 {
     const struct mount *m = arg;

@@ -84,9 +84,8 @@ static bool has_command(const struct mount *m, uint64_t token, struct bytes owne
 static bool is_known(const struct hold_check *s, const struct lock_hold_view *h)
 {
     const struct mount *m = s->mount;
-    const struct buf *lost = &m->lost_leases;
     /* The mount gives up a lease at its local deadline, and leaves it to expire in the cluster. */
-    if (lost->size > 0 && memmem(lost->data, lost->size, &h->token, sizeof h->token) != NULL)
+    if (mount_has_lost_lease(m, h->token))
         return true;
     if (s->nobody)
         return false;

@@ -321,9 +321,14 @@ void mount_on_command(struct mount *m,
                       const struct lock_effects *effects)
 {
     m->incidents.n_breaks += effects->result.code == LOCK_BROKEN;
+    struct change_key key = key_of_command(c);
+    for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (c->token != 0 && (c->op == LOCK_OP_RENAME || c->op == LOCK_OP_NOTE) &&
+            p->change != NULL && is_waiting_for(p->change, &key))
+            p->call.lease_token = c->token;
+    }
     if (effects->result.code != LOCK_OK || effects->result.repeated)
         return;
-    struct change_key key = key_of_command(c);
     struct change *change, *chosen = NULL;
     unsigned n_candidates = 0;
     if (key.kind == CHANGE_NONE)

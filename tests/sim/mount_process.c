@@ -125,11 +125,15 @@ void process_put(struct process *p, fuse_ino_t *ino)
 
 /* ---- Errors ------------------------------------------------------------------------------ */
 
-/* Return true if the response to a call may have come after the end of the lease that it grants or
- * renames. */
+/* Return true if the response to a call may have come after the end of the lease that it grants,
+ * renames or gives a note. */
 static bool may_outlast_lease(const struct process *p, const struct call_record *r)
 {
     uint64_t now_ns = mount_now_ns(p->mount);
+    if (r->lease_token != 0 &&
+        (mount_has_lost_lease(p->mount, r->lease_token) ||
+         world_lease_ends_within(p->mount->site.world, r->lease_token, now_ns - r->began_ns)))
+        return true;
     if (r->grants_lease)
         return r->has_seen_end || now_ns - r->began_ns >= lease_span_ns(p->mount->options.ttl_ms);
     return p->is_moving && now_ns >= p->lease_until_ns;

@@ -77,7 +77,8 @@ struct call_record {
     uint32_t level;       /* mount.site.level when the call began. */
     bool is_blocking;     /* It waits for a lock without a timeout. */
     bool grants_lease;
-    bool has_seen_end; /* A hold that was granted during the call has also ended during it. */
+    uint64_t lease_token; /* The lease that its command renames or gives a note, or 0. */
+    bool has_seen_end;    /* A hold that was granted during the call has also ended during it. */
     bool was_signaled;
     uint64_t signaled_ns; /* The mount's clock at the first signal. */
 };
@@ -207,6 +208,8 @@ struct mount {
 
 uint64_t mount_now_ns(const struct mount *m);
 struct incidents mount_incidents(const struct mount *m);
+/* Return true if the mount has given up a lease, and left it to expire. */
+bool mount_has_lost_lease(const struct mount *m, uint64_t token);
 
 /* Return `session_remaining_ms` of `.holdfast/status`, in nanoseconds. */
 uint64_t daemon_session_remaining_ns(const struct mount *m);

@@ -92,6 +92,9 @@ bool world_is_file_held(const struct lock_table *t, struct bytes path, uint64_t 
 void world_was_missing(struct world *w, const char *path, uint64_t since_index);
 
 uint64_t world_last_token(const struct world *w);
+/* Return true if a lease has ended, or if its holder cannot rely on it for `span_ns` from the newest
+ * log entry. */
+bool world_lease_ends_within(const struct world *w, uint64_t token, uint64_t span_ns);
 /* Return the log index at which a token was granted; 0 if it was not. */
 uint64_t world_granted_index(const struct world *w, uint64_t token);
 
