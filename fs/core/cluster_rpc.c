@@ -169,7 +169,8 @@ int cluster_request(struct fuse_request *request,
     int error = start(c, command);
     if (error == 0) {
         request->command = c;
-        fuse_request_commit(request, try_cancel);
+        if (!request->is_committed) /* Otherwise the call has already had an effect. */
+            fuse_request_commit(request, try_cancel);
     }
     return error;
 }

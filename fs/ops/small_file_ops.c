@@ -330,6 +330,7 @@ void small_file_ops_touch(fuse_req_t req, struct inode *inode)
     struct file_change *c = file_change_new(req, &target, inode, NULL, on_touched);
     file_change_fill(c, &command);
     command.mtime_ns = inode->time_ns;
+    fuse_request_commit(&c->request, NULL); /* The lease has been renewed. */
     file_change_send(c, &command);
 }
 
