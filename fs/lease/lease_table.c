@@ -125,7 +125,8 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
     LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s kept=%d",
              log_quote(bytes_str(h->at->path)), h->token, wire_code_name(reason),
              auto_renew_is_active(h));
-    leases_ended(h, h->state == LEASE_LIVE);
+    /* A caller that is replacing its lease with a lock still relies on the lease. */
+    leases_ended(h, h->state == LEASE_LIVE || (h->left && h->for_request));
 }
 
 static void on_change(void *arg)

@@ -2,12 +2,14 @@
 import fcntl
 import itertools
 import os
+import signal
 
 from fs_survives import kill
 from fs_survives_locks import Call
-from gate import COMMAND
+from gate import COMMAND, QUERY
 from mountlib import wait_until
-from races import (CHANGES, EXCL, SHORT_SESSION, WINDOW_S, attempt, check_all, handled_signal, outcome, populate,
+from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
+                   outcome, populate,
                    racing, snapshot)
 
 # seconds: 25
@@ -64,6 +66,20 @@ def test_lease_is_lost_if_its_flock_times_out():
         race.gate.release()
         fcntl.flock(b.open("job"), fcntl.LOCK_EX)  # Waits for the rollback.
         assert attempt(os.fsync, fd) == "ESTALE"
+
+
+def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
+    signals = []
+    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
+    try:
+        with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s") as race:
+            a, _ = race.hosts()
+            call = race.gate.start_held(fcntl.flock, a.open("job", EXCL), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            wait_until(lambda: signals)
+            race.gate.release()
+            outcome(call)
+    finally:
+        signal.signal(signal.SIGURG, before)
 
 
 def test_change_with_a_lost_response_reports_success_or_a_timeout():
