@@ -201,6 +201,27 @@ def check_release_waits(acquire):
         check_all(check, itertools.product(STATE_CHANGES))
 
 
+def test_unlink_fails_if_a_lock_is_broken_during_any_of_its_requests():
+    with racing("timeout=60s") as race:
+        for n_delivered in itertools.count():
+            a, b = race.hosts()
+            b.write("state", b"text")
+            fd = a.flock("job")
+            race.gate.hold(COMMAND, QUERY)
+            unlink = Call(a.unlink, "state")
+            for step in range(n_delivered + 1):
+                wait_until(lambda: race.gate.held_requests() or not unlink.is_alive())
+                if step < n_delivered:
+                    race.gate.deliver(COMMAND, QUERY)
+            if "state" not in b.names():
+                assert n_delivered > 2
+                return
+            race.break_lock(a, "job")
+            wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+            race.gate.release()
+            assert outcome(unlink) != "ok" and "state" in b.names(), f"removed after {n_delivered} requests"
+
+
 def test_close_does_not_overtake_a_change():
     check_release_waits(lambda host: (host.close, host.flock("lock")))
 

@@ -56,6 +56,22 @@ def test_signal_interrupts_a_wait_for_a_lock():
             Call(fcntl.flock, held, fcntl.LOCK_EX).returned()  # The interrupted request leaves no lock behind.
 
 
+def test_failed_flock_upgrade_keeps_the_upgrade_of_another_thread():
+    with racing() as race:
+        a, b = race.hosts()
+        fd, rival = (host.open("job", os.O_CREAT | os.O_RDWR) for host in (a, b))
+        for shared in fd, rival:
+            fcntl.flock(shared, fcntl.LOCK_SH)
+        refused = race.gate.start_applied(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(rival, fcntl.LOCK_UN)
+        granted = race.gate.start_applied(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        race.gate.release()
+        outcome(refused)
+        assert outcome(granted) == "ok"
+        assert attempt(fcntl.flock, rival, fcntl.LOCK_SH | fcntl.LOCK_NB) == "EAGAIN"
+        os.fsync(fd)
+
+
 def test_interrupted_wait_keeps_the_grant_of_another_thread():
     """The holder unlocks while the cancellation of the first thread's request is in flight."""
     with racing("files") as race, handled_signal() as interrupt:
