@@ -165,9 +165,11 @@ void digest_receive(struct replica *r, uint64_t from, const Hf__Digest *m)
         return;
     peer->digest = (struct digest_mark){.index = m->index, .digest = {.lo = m->lo, .hi = m->hi}};
     const struct digest_mark *own = digest_own(r, m->index);
-    if (r->state == RAFT_LEADER && own != NULL)
-        /* A follower sends its lock table digest only after a mismatch, and needs the leader's
-         * digest to resolve it. */
+    /* A follower sends its digest only after a mismatch, and needs the leader's to resolve it.  The
+     * rate is limited, because a deposed leader responds to that digest in turn. */
+    if (r->state == RAFT_LEADER && own != NULL && r->now_ns >= peer->digest_reply_ns) {
+        peer->digest_reply_ns = r->now_ns + REPLICA_DIGEST_NS / 2;
         digest_send(r, own, from);
+    }
     digest_compare(r, &peer->digest);
 }

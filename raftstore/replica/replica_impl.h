@@ -146,6 +146,7 @@ struct peer {
     uint64_t snapshot_deadline_ns;    /* When the snapshot transfer to the peer times out. */
     uint64_t snapshot_delivered_ns;   /* Delivery time of the snapshot; 0 = not yet. */
     struct digest_mark digest;        /* Last digest the peer reported; index 0 = none. */
+    uint64_t digest_reply_ns;         /* Leader: when it may next respond to the peer's digest. */
     bool connected;
     /* The peer has requested a vote with only the initial configuration in its log, which shows
      * that it has no data from an existing cluster. */

@@ -519,10 +519,9 @@ static void tell_digest(uint64_t from, Hf__Digest *m)
     replica_receive(rig.r, rig.now_ns, from, &f);
 }
 
-static void test_digest(void **state)
+/* Lead until the first digest is sent, and return it. */
+static Hf__Digest lead_to_256(void)
 {
-    Hf__Digest m = HF__DIGEST__INIT;
-    (void)state;
     rig_open(&rig, &three);
     rig_ready(&rig);
     for (uint64_t id = 1; replica_view(rig.r).applied_index < 256; id++) {
@@ -533,7 +532,26 @@ static void test_digest(void **state)
     rig_pass(&rig, 1);
     const Hf__PeerFrame *sent = rig_last(&rig, 3, HF__PEER_FRAME__BODY_DIGEST);
     assert_non_null(sent);
-    m = *sent->digest;
+    return *sent->digest;
+}
+
+static void test_leader_responds_once_to_a_burst_of_digests(void **state)
+{
+    Hf__Digest m = lead_to_256();
+    (void)state;
+    rig_forget(&rig);
+    for (unsigned i = 0; i < 3; i++) {
+        tell_digest(3, &m);
+        (void)rig_flush(&rig);
+    }
+    assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_DIGEST), 1);
+    rig_close(&rig);
+}
+
+static void test_digest(void **state)
+{
+    Hf__Digest m = lead_to_256();
+    (void)state;
     tell_digest(3, &m);
     assert_string_equal(rig.fatal, "");
     m.lo ^= 1;
@@ -802,6 +820,7 @@ int main(void)
         cmocka_unit_test(test_snapshot_while_an_image_travels),
         cmocka_unit_test(test_install),
         cmocka_unit_test(test_leader_ended),
+        cmocka_unit_test(test_leader_responds_once_to_a_burst_of_digests),
         cmocka_unit_test(test_digest),
         cmocka_unit_test(test_digest_of_a_follower),
         cmocka_unit_test(test_impossible_messages),
