@@ -147,7 +147,7 @@ void client_on_frame(struct client *c, struct client_peer *p, const Hf__NodeFram
 {
     switch (frame->body_case) {
     case HF__NODE_FRAME__BODY_RESULT:
-        if (!session_on_result(c, frame->id, frame->result))
+        if (!session_on_result(c, p, frame->id, frame->result))
             /* A duplicate result for a completed command is ignored. */
             (void)commands_on_result(c, frame->id, frame->result);
         break;

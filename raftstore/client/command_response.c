@@ -209,7 +209,10 @@ bool commands_on_failure(struct client *c, struct client_peer *p, uint64_t id, c
         on_rejected(c, k, -EPERM, f->text);
         break;
     case HF__FAILURE__CODE__VERSION:
-        on_rejected(c, k, -EOPNOTSUPP, f->text);
+        if (p->level < c->route.level) /* A former leader has not seen the level rise. */
+            on_not_done(c, k, RETRY_TIMEOUT_MS);
+        else
+            on_rejected(c, k, -EOPNOTSUPP, f->text);
         break;
     case HF__FAILURE__CODE__NOT_LEADER:
     case HF__FAILURE__CODE__SHUTTING_DOWN:

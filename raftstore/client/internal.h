@@ -216,7 +216,10 @@ void session_take_over(struct client *c);
 void session_stop(struct client *c);
 void session_on_primary(struct client *c);
 void session_on_primary_lost(struct client *c);
-bool session_on_result(struct client *c, uint64_t id, const Hf__Result *r);
+bool session_on_result(struct client *c,
+                       const struct client_peer *p,
+                       uint64_t id,
+                       const Hf__Result *r);
 bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f);
 
 /* After a "no such session" result, send a keepalive to learn whether the session can be resumed.

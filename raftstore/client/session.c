@@ -222,7 +222,8 @@ static void acknowledge(struct client *c, uint64_t sent_ns, const Hf__Result *r)
         s->granted_ttl_ms = r->ttl_ms - s->grace_ms;
 }
 
-static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
+static void
+on_opened(struct client *c, const struct client_peer *p, uint64_t sent_ns, const Hf__Result *r)
 {
     struct client_session *s = &c->session;
     s->state = SESSION_OPEN;
@@ -240,8 +241,9 @@ static void on_opened(struct client *c, uint64_t sent_ns, const Hf__Result *r)
      * unrelated cluster time. */
     c->pair = (struct deadline_pair){0, 0};
     c->commands.index_max = 0;
-    if (c->route.primary != NULL) /* It has applied its log, so its level is the cluster's. */
-        c->route.level = c->route.primary->level;
+    /* The level can fall only with a new cluster.  The node that responds has applied its log. */
+    if (p == c->route.primary)
+        c->route.level = p->level;
     acknowledge(c, sent_ns, r);
     boot_timer_set(&c->timers, &s->keepalive, sent_ns + s->granted_ttl_ms * NS_PER_MS / 3);
     watch_from(c);
@@ -288,7 +290,10 @@ static void open_later(struct client *c)
     boot_timer_set(&c->timers, &s->keepalive, client_after_ms(c, ms));
 }
 
-bool session_on_result(struct client *c, uint64_t id, const Hf__Result *r)
+bool session_on_result(struct client *c,
+                       const struct client_peer *p,
+                       uint64_t id,
+                       const Hf__Result *r)
 {
     struct client_session *s = &c->session;
     struct session_frame frame;
@@ -299,7 +304,7 @@ bool session_on_result(struct client *c, uint64_t id, const Hf__Result *r)
     if (s->state == SESSION_CLOSING)
         on_closed(c);
     else if (s->state == SESSION_OPENING && r->code == WIRE_CODE_OK && r->session_id != 0)
-        on_opened(c, frame.sent_boot_ns, r);
+        on_opened(c, p, frame.sent_boot_ns, r);
     else if (s->state == SESSION_OPENING)
         open_later(c);
     else if (r->code == WIRE_CODE_OK && !back)

@@ -606,6 +606,37 @@ static void what_is_too_new_for_the_nodes_is_not_sent(void **state)
     harness_deinit(&h);
 }
 
+static bool
+reject_as_too_new(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
+{
+    if (command == NULL || command->op != WIRE_OP_ACQUIRE)
+        return false;
+    fake_failure(k, frame->id, HF__FAILURE__CODE__VERSION);
+    k->node->script = NULL;
+    return true;
+}
+
+static void a_command_is_retried_if_a_node_behind_the_feature_level_rejects_it(void **state)
+{
+    struct harness h;
+    struct outcome o;
+    (void)state;
+    harness_init(&h, 1);
+    h.nodes[0].level = 4;
+    harness_client(&h, 1, 30000);
+    harness_acquire(&h, 0, 0, 20000, &o);
+    RUN_UNTIL(&h, o.n == 1);
+    h.nodes[0].level = 3;
+    h.nodes[0].script = reject_as_too_new;
+    fake_node_reset(&h.nodes[0]);
+    harness_acquire(&h, 0, 0, 20000, &o);
+    RUN_UNTIL(&h, o.n == 1);
+    assert_null(h.nodes[0].script);
+    assert_int_equal(o.status, 0);
+    assert_int_equal(client_level(h.client), 4);
+    harness_deinit(&h);
+}
+
 static void few_on_the_wire_the_rest_in_line(void **state)
 {
     struct harness h;
@@ -653,6 +684,7 @@ int main(void)
         cmocka_unit_test(admin_requests_are_not_repeated_when_they_may_be_done),
         cmocka_unit_test(mistakes_are_refused_at_once),
         cmocka_unit_test(what_is_too_new_for_the_nodes_is_not_sent),
+        cmocka_unit_test(a_command_is_retried_if_a_node_behind_the_feature_level_rejects_it),
         cmocka_unit_test(few_on_the_wire_the_rest_in_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
