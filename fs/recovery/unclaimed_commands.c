@@ -11,17 +11,21 @@
 #include <stdlib.h>
 
 /* Resolve a flock or fcntl command of the previous daemon that belongs to no replayed FUSE request
- * and has no known result.  The state of its lock owner is unknown, so any lock that the owner
- * holds counts as lost. */
+ * and has no known result.  The owner's locks are lost if the command may affect them.  An owner
+ * without locks gets a new identity instead. */
 static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
 {
     struct lock_owner *l = lock_owner_with_text(fs, pack_bytes(command->owner));
-    if (l != NULL && !l->lost && (l->ranges.n > 0 || !TAILQ_EMPTY(&l->requests)))
-        lock_lost(fs, l);
-    else if (l != NULL && !l->lost)
-        lock_owner_reset_text(l);
-    if (command->op == WIRE_OP_RELEASE)
+    bool releases = command->op == WIRE_OP_RELEASE;
+    if (releases)
         flock_restore_release(fs, path, command);
+    if (l == NULL || l->lost)
+        return;
+    if (l->ranges.n == 0 && l->covers == NULL)
+        flock_release_owner(l);
+    else if (!releases || l->covers != NULL ||
+             byte_ranges_any(&l->ranges, command->start, UINT64_MAX - command->end_inverted))
+        lock_lost(fs, l);
 }
 
 static void settle_lease(struct fs *fs, const char *path, const Hf__Command *command)
