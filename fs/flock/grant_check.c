@@ -57,7 +57,8 @@ static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
         return false;
     if (now.file_id == 0)
         return lock_file_find(fs, &now) != l->file;
-    return r->by_name && !l->by_path && fs_has_identity(fs) && file_id != now.file_id;
+    return (r->by_name || l->is_of_file) && !l->by_path && fs_has_identity(fs) &&
+           file_id != now.file_id;
 }
 
 /* Return true if binding the inode to a renamed file would also affect another descriptor or

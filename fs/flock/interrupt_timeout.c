@@ -50,7 +50,7 @@ bool flock_has_sent_command(const struct lock_owner *l)
 
 bool flock_may_begin(const struct lock_owner *l)
 {
-    return l->n_orphans == 0 && (!l->file->is_moving || flock_has_sent_command(l));
+    return l->n_orphans == 0 && !l->file->is_moving;
 }
 
 void flock_run_queue(struct lock_owner *l)

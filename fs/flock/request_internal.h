@@ -127,8 +127,7 @@ void lock_request_finish(struct lock_request *r, int error);
 
 /* Return true if the lock owner may start a request. It must wait while the cluster has not
  * responded to one of its interrupted or timed-out requests. It must also wait while its file is
- * being renamed, because the name to use is unknown, unless it has already sent a command under the
- * old name. */
+ * being renamed, because the name to use is unknown. */
 bool flock_may_begin(const struct lock_owner *l);
 
 /* Start the owner's queued requests, as far as flock_may_begin() allows. */
