@@ -220,7 +220,8 @@ static void check_session_kept(struct mount *m)
 static void take_over(struct mount *m)
 {
     m->kernel.is_down = false;
-    m->awake_ns = mount_now_ns(m);
+    if (m->awake_ns < mount_now_ns(m)) /* Otherwise the host is stopped for longer. */
+        m->awake_ns = mount_now_ns(m);
     m->counts.gone_on++;
     world_trace(m->site.world, "mount %u is there again", m->site.number);
     check_session_kept(m);
