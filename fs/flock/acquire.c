@@ -166,7 +166,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
 struct lock_request *lock_request_new(struct fs *fs)
 {
     struct lock_request *r = xcalloc(1, sizeof *r);
-    r->may_hold = fs->pending_commands != NULL; /* The request is restored or replayed. */
+    r->may_hold = r->is_doubted = fs->pending_commands != NULL; /* It is restored or replayed. */
     LIST_INSERT_HEAD(&fs->lock_requests, r, in_fs);
     return r;
 }
