@@ -228,6 +228,7 @@ static void on_resumed(struct lock_request *r)
 
 static void on_ended(struct lock_request *r)
 {
+    r->is_granted = false;
     if (r->step == STEP_SESSION && r->lock_owner->lost)
         lock_request_finish(r, ESTALE);
     else if (r->step == STEP_SESSION)
