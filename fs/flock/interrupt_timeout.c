@@ -156,14 +156,11 @@ static bool become_orphan(struct lock_request *r)
         lock_owner_changed(r->lock_owner);
         return false;
     }
-    if (r->step == STEP_RETRY && r->may_hold) {
-        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
+    if (r->step != STEP_SESSION && !r->sent) {
+        if (r->step == STEP_RETRY)
+            TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
         r->step = STEP_UNDO;
         lock_request_fail(r, EINTR);
-        return false;
-    }
-    if (r->step != STEP_SESSION && !r->sent) {
-        lock_request_finish(r, 0);
         return false;
     }
     if (r->restart)
