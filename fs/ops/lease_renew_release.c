@@ -8,6 +8,7 @@
 #include "fs/loss/lock_lost.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/log.h"
+#include "raftstore/client/resume.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -439,6 +440,11 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
 static bool lease_change_inherit(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
+    if (client_claimable_of_call(fs->client, a->request.unique, WIRE_OP_NOTE) != 0) {
+        lease_change_done(a,
+                          ETIMEDOUT); /* The note may have been written, and its lease is gone. */
+        return true;
+    }
     struct pending_command *old = a->command.verb == COMMAND_RELEASE || has_two_paths(a)
                                       ? pending_commands_find(fs, ops[a->command.verb], a->path,
                                                               has_two_paths(a) ? a->to : NULL)

@@ -46,9 +46,6 @@ static void settle(struct fs *fs, const Hf__Command *command)
 {
     if (command->op == WIRE_OP_RENEW)
         return; /* A renewal does not change what a lock owner holds. */
-    if (command->op ==
-        WIRE_OP_NOTE) /* Its request is querying the holder, and must not send it again. */
-        mount_record_note_loss(fs);
     char *path = pack_text(command->paths[0]);
     if (command->op == WIRE_OP_RENAME && (command->flags & WIRE_F_FILE) != 0)
         lock_lost_by_rename(fs, &(struct target){path, command->parent_id, 0, false});
