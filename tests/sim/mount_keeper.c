@@ -220,8 +220,7 @@ static void check_session_kept(struct mount *m)
 static void take_over(struct mount *m)
 {
     m->kernel.is_down = false;
-    if (m->awake_ns < mount_now_ns(m)) /* Otherwise the host is stopped for longer. */
-        m->awake_ns = mount_now_ns(m);
+    m->awake_ns = mount_now_ns(m);
     m->counts.gone_on++;
     world_trace(m->site.world, "mount %u is there again", m->site.number);
     check_session_kept(m);
@@ -248,6 +247,10 @@ static void on_next(struct call *c)
     site_enter(&m->site);
     if (m->daemon->ending) {
         drop_left(m);
+        return;
+    }
+    if (m->asleep_ns > world_now_ns(w)) { /* A stopped host starts no daemon. */
+        world_call(w, m->asleep_ns - world_now_ns(w), on_next, m);
         return;
     }
     if (world_chance(w, 20)) {
