@@ -76,6 +76,11 @@ void process_read(struct process *p)
 static void on_changed(struct process *p, const struct answer *a)
 {
     process_expects(p, "truncate, chmod or touch", a->error, change_errors);
+    /* The process has renewed a lease that it does not rely on, and leaves it to expire. */
+    if ((p->source & LEASE_INODE) != 0 && (a->error == 0 || a->error == ETIMEDOUT)) {
+        uint64_t token = p->source - LEASE_INODE;
+        buf_add(&p->mount->lost_leases, &token, sizeof token);
+    }
     process_put(p, &p->source);
 }
 
