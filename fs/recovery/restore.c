@@ -35,7 +35,7 @@ int fs_restore(struct fs *fs)
 {
     /* Order matters: each step may reference objects that earlier steps restore, and
      * `.holdfast/events` must exist before lost locks are reported there. */
-    static int (*const parts[])(struct fs * fs) = {
+    static int (*const parts[])(struct fs *fs) = {
         mount_record_restore, request_progress_restore, grace_restore,          control_restore,
         inodes_restore,       leases_restore,           handles_restore,        dir_handles_restore,
         lockers_restore,      inotify_restore,          detached_calls_restore,
