@@ -59,9 +59,10 @@ static bool visit_hold_at(void *arg, struct bytes path, const struct lock_hold_v
     const struct lock_command *c = s->command;
     if (++s->n > LOOKS_MAX)
         return false;
+    /* The caller's own session needs no probe, and its release may precede this command. */
     if (h->token > s->after && (!s->found || h->token < s->hold.token) &&
         (h->mode == LOCK_EXCLUSIVE || c->mode == LOCK_EXCLUSIVE) &&
-        !bytes_equal(h->owner, c->owner)) {
+        !bytes_equal(h->owner, c->owner) && h->session_id != c->session_id) {
         s->found = true;
         s->hold = *h;
         s->path_size = path.size;
@@ -78,13 +79,11 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
 
 /* Return the connection of the client to ask whether it still uses hold `h`, or NULL if that client
  * need not or cannot be asked. */
-static struct conn *holder_of(const struct listener *l,
-                              const struct lock_hold_view *h,
-                              const struct lock_command *command)
+static struct conn *holder_of(const struct listener *l, const struct lock_hold_view *h)
 {
     bool closes =
         h->kind == LOCK_KIND_FLOCK || h->kind == LOCK_KIND_POSIX || h->kind == LOCK_KIND_OFD;
-    if (!closes || h->ttl_ms != 0 || h->session_id == command->session_id)
+    if (!closes || h->ttl_ms != 0)
         return NULL;
     const struct events_sub *sub = NULL;
     while ((sub = events_subscriber(l->config.events, h->session_id, sub)) != NULL) {
@@ -176,7 +175,7 @@ find_probe(struct listener *l, const struct lock_command *command, uint64_t afte
     lock_node_conflicts(state.table, &node, command->start, command->end, command->mode, visit_hold,
                         &s);
     lock_holds_around(state.table, command->paths[0], visit_hold_at, &s);
-    struct conn *holder = s.found ? holder_of(l, &s.hold, command) : NULL;
+    struct conn *holder = s.found ? holder_of(l, &s.hold) : NULL;
     return holder != NULL ? probe_get(holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
 }
 

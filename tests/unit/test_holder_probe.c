@@ -225,6 +225,24 @@ static void test_shared(void **state)
     end(&s);
 }
 
+static void test_holder_is_probed_behind_a_hold_of_the_callers_session(void **state)
+{
+    struct scene s;
+    (void)state;
+    begin(&s, 1);
+    step(&s, (struct lock_command){.op = LOCK_OP_ACQUIRE,
+                                   .session_id = s.sessions[1],
+                                   .paths = {bytes_str("c")},
+                                   .n_paths = 1,
+                                   .owner = bytes_str("closed"),
+                                   .mode = LOCK_SHARED,
+                                   .kind = LOCK_KIND_FLOCK});
+    hold(&s, "c", "remote", LOCK_SHARED);
+    say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "c", "caller");
+    expect_question(&s, "remote");
+    end(&s);
+}
+
 /* What is in the way may stand above or below. */
 static void test_trees(void **state)
 {
@@ -322,10 +340,14 @@ static void test_gone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_in_use), cmocka_unit_test(test_closed),
-        cmocka_unit_test(test_shared), cmocka_unit_test(test_not_asked),
-        cmocka_unit_test(test_trees),  cmocka_unit_test(test_no_answer),
+        cmocka_unit_test(test_in_use),
+        cmocka_unit_test(test_closed),
+        cmocka_unit_test(test_shared),
+        cmocka_unit_test(test_not_asked),
+        cmocka_unit_test(test_trees),
+        cmocka_unit_test(test_no_answer),
         cmocka_unit_test(test_gone),
+        cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_the_callers_session),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
