@@ -375,6 +375,15 @@ static void receive_append(struct replica *r, const struct raft_message *m)
     receive_entries(r, m, from, all->n_entries);
 }
 
+/* libraft responds to new entries only after it has written them. If the disk stalls and every
+ * message has new entries, the leader hears nothing and steps down, so process a heartbeat too. */
+static void respond_if_stalled(struct replica *r, const struct raft_message *m)
+{
+    if (m->append_entries.n_entries > 0 && r->n_writes > 0 &&
+        r->now_ns - r->responded_ns >= (uint64_t)r->config.heartbeat_ms * 1000000)
+        receive_entries(r, m, 0, 0);
+}
+
 static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *frame)
 {
     struct raft_message m;
@@ -403,7 +412,9 @@ static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *
     if (m.type == RAFT_APPEND_ENTRIES) {
         r->leader_commit = m.append_entries.leader_commit;
         r->led_ns = r->now_ns;
-        receive_append(r, &m);
+        respond_if_stalled(r, &m);
+        if (!r->stopped)
+            receive_append(r, &m);
         return;
     }
     if (m.type == RAFT_APPEND_ENTRIES_RESULT && replica_is_leader(r) &&

@@ -397,6 +397,7 @@ void codec_send(struct replica *r, const struct raft_message *m)
         send_append(r, m->server_id, &m->append_entries);
         break;
     case RAFT_APPEND_ENTRIES_RESULT:
+        r->responded_ns = r->now_ns;
         send_append_result(r, m->server_id, &m->append_entries_result);
         break;
     case RAFT_REQUEST_VOTE:

@@ -225,6 +225,7 @@ struct replica {
     struct arena arena; /* Scratch memory for unpacked commands. */
     uint64_t commit, applied;
     uint64_t leader_commit; /* Commit index in the last AppendEntries. */
+    uint64_t responded_ns;  /* Time of the last AppendEntries result sent. */
     uint64_t led_ns;        /* Arrival time of the last AppendEntries; 0 = none. */
     bool applying;
     /* Cluster timestamp of the last applied command, and the local time at which this node learned

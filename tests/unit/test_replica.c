@@ -294,6 +294,27 @@ static void test_listens_before_it_stands(void **state)
     rig_close(&rig);
 }
 
+static void test_follower_responds_while_its_disk_stalls(void **state)
+{
+    Hf__Entry entry = rig_entry(2);
+    (void)state;
+    rig_open(&rig, &three);
+    follow_to(2);
+    rig.hold_writes = true;
+    rig_append(&rig, 2, 2, 2, 2, 2, &entry, 1);
+    rig_forget(&rig);
+    for (uint64_t last = 3; last < 100; last++) {
+        rig_pass(&rig, 5);
+        rig_append(&rig, 2, 2, last, 2, 2, &entry, 1);
+    }
+    assert_in_range(rig_count(&rig, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT), 2, 50);
+    const Hf__PeerFrame *response = rig_last(&rig, 2, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT);
+    assert_int_equal(response->append_entries_result->rejected, 0);
+    assert_int_equal(response->append_entries_result->last_log_index,
+                     2); /* No later entry is durable. */
+    rig_close(&rig);
+}
+
 /* ---- Reads ------------------------------------------------------------------------------- */
 
 static void test_follower_read(void **state)
@@ -812,6 +833,7 @@ int main(void)
         cmocka_unit_test(test_follower_applies_in_one_go),
         cmocka_unit_test(test_read_does_not_wait_for_more),
         cmocka_unit_test(test_listens_before_it_stands),
+        cmocka_unit_test(test_follower_responds_while_its_disk_stalls),
         cmocka_unit_test(test_follower_read),
         cmocka_unit_test(test_follower_read_from_far),
         cmocka_unit_test(test_read_deadline),
