@@ -75,15 +75,17 @@ static bool is_shared(const struct lock_request *r)
            TAILQ_NEXT(r, link) != NULL;
 }
 
-/* Return true if the request may have waited with a file that has left the descriptor's name. */
+/* Return true if a rename may have separated the grant from the descriptor's file: the request has
+ * waited with a file that left its name, or has reached the name after the owner's holds left. */
 static bool may_have_moved(const struct lock_request *r, uint64_t file_id)
 {
     const struct lock_owner *l = r->lock_owner;
-    if (!r->began_idle || !r->want.sleep || file_id == lock_owner_target(l).file_id)
+    if (file_id == lock_owner_target(l).file_id)
         return false;
     if (l->ranges.n > 0)
-        return true;
-    return file_id != 0 && (r->handle->inode->file_id != 0 || is_shared(r));
+        return r->began_idle || r->by_name;
+    return r->began_idle && r->want.sleep && file_id != 0 &&
+           (r->handle->inode->file_id != 0 || is_shared(r));
 }
 
 /* ---- Withdrawal ---- */

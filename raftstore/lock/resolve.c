@@ -51,12 +51,35 @@ static enum lock_code locate_name(const struct lock_table *t,
     return LOCK_OK;
 }
 
+static bool owner_holds_at(const struct path_node *n, struct bytes owner)
+{
+    struct owner_cursor own = owner_holds(n, owner);
+    return owner_next(&own) != NULL;
+}
+
 static bool owner_is_at(const struct path_node *n, struct bytes owner)
 {
     if (n == NULL || n->is_directory || !owner_valid(owner))
         return false;
-    struct owner_cursor own = owner_holds(n, owner);
-    return owner_next(&own) != NULL || owner_waits(n, owner);
+    return owner_holds_at(n, owner) || owner_waits(n, owner);
+}
+
+/* Return true if the owner has a hold that has stayed with the file. */
+static bool owner_holds_file(const struct lock_table *t, const struct lock_target *target)
+{
+    struct small_file *f = small_file_find(t, target->file_id);
+    struct file_name *name;
+    if (f == NULL) {
+        char path[LOCK_PATH_BYTES_MAX];
+        const struct path_node *removed = node_at(t, removed_path(target->file_id, path));
+        return removed != NULL && owner_holds_at(removed, target->owner);
+    }
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        if (owner_holds_at(name->node, target->owner))
+            return true;
+    }
+    return false;
 }
 
 /* Where a command's target was found: at the given path, at a path from which the file was unlinked
@@ -79,8 +102,10 @@ static enum lock_code locate(const struct lock_table *t,
     if (named != NULL && !named->is_directory && node_file_id(named) == target->file_id)
         return LOCK_OK;
     /* A hold on the path stays there when the file is unlinked, so resolve its owner's requests to
-     * that path too. */
-    if (owner_is_at(named, target->owner)) {
+     * that path too, unless the owner also holds the file: a delayed request has then reached the
+     * vacated name. */
+    if (owner_is_at(named, target->owner) &&
+        (t->level < LOCK_LEVEL_PRECONDITIONS || !owner_holds_file(t, target))) {
         *ret_location = AT_FORMER_NAME;
         return LOCK_OK;
     }

@@ -135,6 +135,16 @@ static void test_renewal_sets_the_time_of_the_file(void **state)
            {"see a", "lock o1 X#1 file#1 0:0 0000 'one' times=0,10,m7 with#1"});
 }
 
+static void test_delayed_request_does_not_draw_its_owner_to_a_vacated_name(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire a by=o1 kind=flock S in=1 fd=1", "ok #2 | granted a o1 S#2"},
+           {"s1 rename a,b file in=1 into=1", "ok | removed a#1; renamed a->b o1 S#2^3; file b#1"},
+           {"s2 acquire b by=o2 kind=flock S in=1 fd=1", "ok #4 | granted b o2 S#4"},
+           {"s1 acquire a by=o1 kind=flock S in=1", "ok #5 | granted a o1 S#5"},
+           {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "conflict holder=o2"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -151,6 +161,7 @@ int main(void)
         cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),
         cmocka_unit_test(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists),
         cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
+        cmocka_unit_test(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
