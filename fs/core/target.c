@@ -95,6 +95,14 @@ void target_query(const struct fs *fs, const struct target *target, Hf__Query *q
     query->file_id = t.file_id;
 }
 
+void target_correct_path(char **path, const Hf__Result *grant)
+{
+    if (grant->holder_path.len == 0)
+        return;
+    free(*path);
+    *path = pack_text(grant->holder_path);
+}
+
 struct lease *target_lease(struct fs *fs, const struct target *target)
 {
     struct lease *h = leases_find_live(&fs->leases, target->path);

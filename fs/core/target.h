@@ -48,6 +48,9 @@ void target_command(const struct fs *fs,
 
 void target_query(const struct fs *fs, const struct target *target, Hf__Query *query);
 
+/* Replace the allocated *path of a new lease if `grant` shows that its directory has another. */
+void target_correct_path(char **path, const Hf__Result *grant);
+
 /* Return this mount's live lease at the target's path; NULL if there is none or the target is a
  * different file. */
 struct lease *target_lease(struct fs *fs, const struct target *target);

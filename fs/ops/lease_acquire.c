@@ -71,6 +71,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
         lease_acquire_done(a, ETIMEDOUT);
         return;
     }
+    target_correct_path(&a->path, r->result);
     struct lease *l = leases_add(&fs->leases, a->path, token, a->request.caller.uid, &a->lineage,
                                  r->result->ttl_ms, r->deadline_boot_ns);
     l->is_provisional_dir = a->kind == WIRE_KIND_DIRECTORY;

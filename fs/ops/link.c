@@ -99,6 +99,7 @@ static void on_linked(struct lease_change *a, int error)
         fuse_request_reply_errno(&a->request, ETIMEDOUT);
         return;
     }
+    target_correct_path(&a->to, a->result->result);
     linked(a);
 }
 

@@ -450,10 +450,9 @@ struct lock_result {
     /* LOCK_CONFLICT: owner of a conflicting hold; empty if only waiters or a lock-delay block the
      * request.  Valid until the next step.  Not cached: a retry reports the current holder. */
     struct bytes holder;
-    struct bytes
-        /* Path of the conflicting hold if the command does not name it: a tree lock above, or a
-         * lock in the requested tree.  Valid until the next step. */
-        holder_path;
+    /* Path of the hold if the command does not name it.  LOCK_CONFLICT: a tree lock above, or a lock
+     * in the requested tree.  LOCK_OK: a lease in a renamed directory.  Valid until the next step. */
+    struct bytes holder_path;
     /* LOCK_CONFLICT: when the conflicting hold expires; 0 = unknown. */
     uint64_t holder_deadline_ns;
     bool repeated; /* The result is from the cache; the retry changed nothing. */

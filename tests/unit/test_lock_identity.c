@@ -24,6 +24,17 @@ static void test_parent_id(void **state)
         {"s1 rmdir e", "ok | rmdir e"}, {"s2 acquire d/job by=o2 kind=flock X in=2", "no_parent"});
 }
 
+static void test_lease_in_a_renamed_directory_reports_its_path(void **state)
+{
+    (void)state;
+    SCRIPT(
+        {"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
+        {"s1 mkdir d", "ok | mkdir d"}, {"s1 rename d,e file in=1 into=1", "ok | rmdir d; mkdir e"},
+        {"s1 acquire d/job by=o1 X kind=excl ttl=100 in=2 seq=3",
+         "ok #1 d100 at=e/job | granted e/job o1 X#1"},
+        {"s1 acquire d/job by=o1 X kind=excl ttl=100 in=2 seq=3", "ok #1 d100 at=e/job again@0"});
+}
+
 /* A mkdir lease and the directory that it becomes have one id. */
 static void test_lease_directory_id(void **state)
 {
@@ -220,6 +231,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_needs_level),
         cmocka_unit_test(test_parent_id),
+        cmocka_unit_test(test_lease_in_a_renamed_directory_reports_its_path),
         cmocka_unit_test(test_lease_directory_id),
         cmocka_unit_test(test_rename_moves_lock),
         cmocka_unit_test(test_rename_with_older_waiter),
