@@ -63,6 +63,8 @@ void world_promised(struct world *w, uint64_t token, uint64_t deadline_ns);
 void world_unpromised(struct world *w, uint64_t token);
 /* The log's index at which others took this hold away; 0 = nobody did. */
 uint64_t world_taken(const struct world *w, uint64_t token);
+/* Return true if this hold has followed its file to another path. */
+bool world_was_renamed(const struct world *w, uint64_t token);
 /* Was any hold of this owner taken away? */
 bool world_robbed(const struct world *w, const char *owner);
 

@@ -50,6 +50,7 @@ struct token_record {
     uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
     bool exclusive;
     bool expired;
+    bool was_renamed;
     bool has_parts; /* Of fcntl: a part of it may end, and the rest goes on. */
 };
 
@@ -129,9 +130,17 @@ static void token_moved(struct world *w, const struct lock_effect *e)
     struct ledger *l = w->ledger;
     uint64_t owner_sum = check_hash(e->owner), from_sum = check_hash(e->path);
     for (size_t i = 0; i < l->n_tokens; i++) {
-        if (l->tokens[i].owner_sum == owner_sum && l->tokens[i].path_sum == from_sum)
-            l->tokens[i].path_sum = check_hash(e->path2);
+        if (l->tokens[i].owner_sum != owner_sum || l->tokens[i].path_sum != from_sum)
+            continue;
+        l->tokens[i].path_sum = check_hash(e->path2);
+        l->tokens[i].was_renamed = true;
     }
+}
+
+bool world_was_renamed(const struct world *w, uint64_t token)
+{
+    const struct token_record *t = token_find(w->ledger, token);
+    return t != NULL && t->was_renamed;
 }
 
 uint64_t world_last_token(const struct world *w)

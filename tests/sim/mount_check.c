@@ -92,7 +92,8 @@ static bool is_known(const struct hold_check *s, const struct lock_hold_view *h)
     if (h->session_id != s->session_id)
         return true; /* It goes with that one. */
     /* The new name of such a lock is unknown, so the daemon must first search its session. */
-    if (h->ttl_ms == 0 && m->incidents.n_unknown_renames > 0)
+    if (h->ttl_ms == 0 && m->incidents.n_unknown_renames > 0 &&
+        world_was_renamed(m->site.world, h->token))
         return true;
     return leases_find(&m->daemon->fs.leases, h->token) != NULL || has_locker(m, h->owner) ||
            has_command(m, h->token, h->owner);
