@@ -441,8 +441,8 @@ static bool lease_change_inherit(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
     if (client_claimable_of_call(fs->client, a->request.unique, WIRE_OP_NOTE) != 0) {
-        lease_change_done(a,
-                          ETIMEDOUT); /* The note may have been written, and its lease is gone. */
+        /* The note may have been written, and its lease is gone. */
+        lease_change_done(a, ETIMEDOUT);
         return true;
     }
     struct pending_command *old = a->command.verb == COMMAND_RELEASE || has_two_paths(a)
