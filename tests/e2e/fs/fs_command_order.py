@@ -75,6 +75,7 @@ def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
         with racing(f"lost=URG,ttl={SHORT_TTL_MS}ms,timeout=60s") as race:
             a, _ = race.hosts()
             call = race.gate.start_held(fcntl.flock, a.open("job", EXCL), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            assert call.is_alive(), f"flock returned before its command was held: {call.error!r}"
             wait_until(lambda: signals)
             race.gate.release()
             outcome(call)
