@@ -18,6 +18,7 @@ static void pack_deadline(const struct lease *h, Saved__Lease *m)
     m->until_boot_ns = state.until_boot_ns;
     m->stamp_ns = state.stamp_ns;
     m->cap_boot_ns = state.cap_boot_ns;
+    m->cap_ttl_ms = state.cap_ttl_ms;
     m->n_clusters = state.n_clusters;
 }
 

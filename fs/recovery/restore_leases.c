@@ -33,8 +33,8 @@ static bool is_valid(const Saved__Lease *m)
 static void restore_one(struct lease_table *t, const struct found_lease *f)
 {
     const Saved__Lease *m = f->lease;
-    struct client_lease_state state = {m->ttl_ms, m->until_boot_ns, m->stamp_ns, m->cap_boot_ns,
-                                       m->n_clusters};
+    struct client_lease_state state = {m->ttl_ms,      m->until_boot_ns, m->stamp_ns,
+                                       m->cap_boot_ns, m->n_clusters,    m->cap_ttl_ms};
     char *path = xcalloc(1, m->path.len + 1);
     memcpy(path, m->path.data, m->path.len);
     struct lease *h = leases_add_again(t, path, m->token, (enum lease_state)m->state,

@@ -20,6 +20,7 @@ struct client_lease {
     uint64_t n_clusters;
     /* Earliest expiry that a renewal announced by client_lease_shorten() may cause; 0 = none. */
     uint64_t cap_boot_ns;
+    uint64_t cap_ttl_ms;  /* The shortest TTL of those renewals; 0 = unknown. */
     unsigned n_announced; /* Renewals in flight that client_lease_shorten() announced. */
     /* Only one renewal announced by client_lease_shorten() is in flight, and it is certain to
      * execute after all earlier renewals whose outcome is unknown. */
@@ -175,6 +176,16 @@ static void set_deadline(struct client_lease *l)
         l->on_change(l->arg);
 }
 
+/* Raise the cap after a successful renewal. An announced renewal matters only if it executes later,
+ * and its TTL then begins later too. */
+static void raise_cap(struct client_lease *l)
+{
+    uint64_t cut_ms = l->ttl_ms > l->cap_ttl_ms ? l->ttl_ms - l->cap_ttl_ms : 0;
+    uint64_t cap = deadline_before_grace(l->until_boot_ns, cut_ms);
+    if (l->cap_boot_ns != 0 && cap > l->cap_boot_ns)
+        l->cap_boot_ns = cap;
+}
+
 static void
 extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns)
 {
@@ -184,12 +195,13 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
         schedule_renewal(l, l->ttl_ms / 3);
         return;
     }
+    l->ttl_ms = ttl_ms;
+    l->until_boot_ns = deadline_boot_ns;
     if (stamp_ns != 0) {
         l->stamp_ns = stamp_ns;
         l->n_clusters = l->client->n_clusters;
+        raise_cap(l);
     }
-    l->ttl_ms = ttl_ms;
-    l->until_boot_ns = deadline_boot_ns;
     set_deadline(l);
     schedule_renewal(l, ttl_ms / 3);
 }
@@ -314,8 +326,8 @@ uint64_t client_lease_grace_end_boot_ns(const struct client_lease *l, uint64_t g
 
 struct client_lease_state client_lease_state(const struct client_lease *l)
 {
-    return (struct client_lease_state){l->ttl_ms, l->until_boot_ns, l->stamp_ns, l->cap_boot_ns,
-                                       l->n_clusters};
+    return (struct client_lease_state){l->ttl_ms,      l->until_boot_ns, l->stamp_ns,
+                                       l->cap_boot_ns, l->n_clusters,    l->cap_ttl_ms};
 }
 
 void client_lease_resume(struct client_lease *l, const struct client_lease_state *state)
@@ -325,6 +337,7 @@ void client_lease_resume(struct client_lease *l, const struct client_lease_state
     l->stamp_ns = state->stamp_ns;
     l->n_clusters = state->n_clusters;
     l->cap_boot_ns = state->cap_boot_ns;
+    l->cap_ttl_ms = state->cap_ttl_ms;
     /* The previous process sent a renewal that may shorten the lease, and its outcome may never be
      * reported. */
     l->uncertain = state->cap_boot_ns != 0;
@@ -375,6 +388,8 @@ void client_lease_shorten(struct client_lease *l, uint64_t ttl_ms)
         __builtin_add_overflow(ttl_ns, now.stamp_ns, &end_ns) || l->deadline_boot_ns == 0)
         return;
     uint64_t cap = deadline_boot_ns(&now, end_ns);
+    if (l->cap_boot_ns == 0 || ttl_ms < l->cap_ttl_ms)
+        l->cap_ttl_ms = ttl_ms;
     if (l->cap_boot_ns == 0 || cap < l->cap_boot_ns)
         l->cap_boot_ns = cap;
     set_deadline(l);

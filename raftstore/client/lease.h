@@ -48,6 +48,7 @@ struct client_lease_state {
     /* How often cluster time had gone backwards (the cluster was recreated or restored) when
      * stamp_ns was set. */
     uint64_t n_clusters;
+    uint64_t cap_ttl_ms; /* The shortest TTL of a pending renewal; 0 = unknown. */
 };
 
 /* Return the state to save. The lease must not be lost. */

@@ -179,6 +179,21 @@ static void news_does_not_outweigh_a_shorter_renewal_under_way(void **state)
     harness_deinit(&h);
 }
 
+static void unconfirmed_ttl_counts_from_the_latest_renewal(void **state)
+{
+    struct harness h;
+    struct follower f;
+    (void)state;
+    struct client_lease *l = granted_lease(&h, 90000, false, &f);
+    uint64_t now = clock_boot_ns(clock_system());
+    client_lease_shorten(l, 30000);
+    client_lease_shortened(l, CLIENT_LEASE_UNKNOWN);
+    client_lease_renewed(l, 2000, 60000, now + 80 * NS_PER_S); /* It executed 20 s later. */
+    assert_in_range(client_lease_deadline_boot_ns(l), now + 50 * NS_PER_S, now + 51 * NS_PER_S);
+    client_lease_free(l);
+    harness_deinit(&h);
+}
+
 /* At one stamp, the shorter one may have been the last. */
 static void a_shorter_renewal_counts_against_another_of_its_instant(void **state)
 {
@@ -276,10 +291,11 @@ static void a_shorter_renewal_without_an_answer_is_settled(void **state)
     client_lease_keep(l, true);
     RUN_UNTIL(&h, fake_find(&h.cluster, WIRE_OP_RENEW, 0) != NULL);
     harness_run_ms(&h, 50);
-    assert_true(client_lease_deadline_boot_ns(l) == capped);
+    assert_in_range(client_lease_deadline_boot_ns(l), capped,
+                    clock_boot_ns(clock_system()) + 8 * NS_PER_S);
     h.nodes[0].script = NULL;
     fake_node_reset(&h.nodes[0]);
-    RUN_UNTIL(&h, client_lease_deadline_boot_ns(l) > capped);
+    RUN_UNTIL(&h, client_lease_state(l).cap_boot_ns == 0);
     assert_int_equal(f.n_lost, 0);
     client_lease_free(l);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
@@ -352,6 +368,7 @@ int main(void)
         cmocka_unit_test(a_shorter_renewal_counts_from_when_it_is_sent),
         cmocka_unit_test(news_does_not_outweigh_a_shorter_renewal_under_way),
         cmocka_unit_test(a_shorter_renewal_counts_against_another_of_its_instant),
+        cmocka_unit_test(unconfirmed_ttl_counts_from_the_latest_renewal),
         cmocka_unit_test(only_a_later_success_ends_the_doubt),
         cmocka_unit_test(a_shorter_renewal_without_an_answer_is_settled),
         cmocka_unit_test(a_lease_that_is_lost_in_doubt_is_given_back),
