@@ -330,7 +330,9 @@ static void on_shown(void *arg, const struct client_reply *reply)
         return;
     }
     if (node->type == WIRE_NODE_DIRECTORY) {
-        lease_change_done(a, a->command.verb == COMMAND_RENAME ? EPERM : EISDIR);
+        /* Commands other than these two address a file that the directory has replaced. */
+        error = a->command.verb == COMMAND_RELEASE ? EISDIR : ESTALE;
+        lease_change_done(a, a->command.verb == COMMAND_RENAME ? EPERM : error);
         return;
     }
     a->shown_file_id = node->file != NULL ? node->file->id : 0;

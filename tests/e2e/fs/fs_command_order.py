@@ -83,6 +83,16 @@ def test_holder_is_signalled_if_its_lease_expires_during_its_flock():
         signal.signal(signal.SIGURG, before)
 
 
+def test_touch_of_a_lease_that_a_directory_replaced_reports_the_loss():
+    with racing("ttl=10m", "persist") as race:
+        a, b = race.hosts()
+        fd = a.open("job", EXCL)
+        race.break_lock(a, "job")
+        wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+        os.mkdir(b.path("job"))
+        assert attempt(os.utime, fd) == "ESTALE"
+
+
 def test_change_with_a_lost_response_reports_success_or_a_timeout():
     check_lost_responses(lambda host: None)
 
