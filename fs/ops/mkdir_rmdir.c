@@ -16,6 +16,7 @@
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
+#include "raftstore/client/resume.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
@@ -210,11 +211,14 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     const struct fs *fs = fuse_request_fs(req);
     bool is_lock = path_names_lock(name) || (fs->options->files && fs_has_files(fs));
+    /* A replayed call must continue as it began, although the known level may have changed. */
+    bool was_sent = request_progress(fs) != 0 ||
+                    client_claimable_of_call(fs->client, fs->current.unique, WIRE_OP_MKDIR) != 0;
     if (inotify_is_replay_request(req))
         inotify_reply_create(req, parent, name, S_IFDIR);
-    else if (fs->options->persist && !fs_may_have_identity(fs))
+    else if (!was_sent && fs->options->persist && !fs_may_have_identity(fs))
         (void)fs_reply_err(req, EOPNOTSUPP);
-    else if (is_lock && !fs->options->persist && request_progress(fs) == 0)
+    else if (!was_sent && is_lock && !fs->options->persist)
         mkdir_lock(req, parent, name, mode);
     else
         mkdir_directory(req, parent, name, mode);
