@@ -111,7 +111,7 @@ static uint64_t file_to_remove(const struct lease_change *a, int error)
     const struct fs *fs = a->request.fs;
     uint64_t seen = fs_entry_at(fs, a->path);
     if (error == 0) /* A daemon of version 0.3.0 releases a lock before it removes the file. */
-        return a->unlocks && a->is_inherited ? seen : 0;
+        return a->unlocks && a->released_file ? seen : 0;
     /* With `-o files`, a file is removed even if another owner holds it. */
     if (error != ENOENT && (error != EPERM || !fs->options->files))
         return 0;
