@@ -111,7 +111,8 @@ static void on_file_linked(struct file_change *c, int error)
     struct fuse_entry_param entry = {.ino = c->inode->number};
     if (c->code == WIRE_CODE_LIMIT && c->inode->n_links >= WIRE_FILE_LINKS_MAX)
         fuse_request_reply_errno(&c->request, EMLINK);
-    if (c->code == WIRE_CODE_DELAYED)
+    /* Below level 7, a link to the name that its file has just been renamed to is invalid. */
+    if (c->code == WIRE_CODE_DELAYED || (c->code == WIRE_CODE_INVALID && !fs_has_preconditions(fs)))
         fuse_request_reply_errno(&c->request, EEXIST);
     if (error != 0)
         return;
