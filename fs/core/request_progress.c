@@ -44,8 +44,13 @@ static void add(struct fs *fs, uint64_t unique, uint64_t what, uint64_t place)
 
 void request_progress_set(struct fs *fs, uint64_t unique, uint64_t what)
 {
-    if (fs->saved.records != NULL && find(fs, unique) == NULL)
+    struct request_progress *h = find(fs, unique);
+    if (h != NULL) {
+        h->what = what;
+        saved_changed(&fs->saved, &h->saved);
+    } else if (fs->saved.records != NULL) {
         add(fs, unique, what, 0);
+    }
 }
 
 uint64_t request_progress(const struct fs *fs)

@@ -12,7 +12,7 @@
 struct fs;
 struct request_progress;
 
-/* Save the result of a request's first step.  Call before starting the second step.
+/* Save the result of a request's latest step.  Call before starting the next step.
  *
  * @unique: the FUSE request ID.
  * @what: a non-zero value whose meaning the operation defines. */
