@@ -286,9 +286,11 @@ void lock_request_granted(struct lock_request *r)
 /* ---- Responses ---- */
 
 /* Handle a request that was rejected because of a conflicting hold. */
-static void request_conflict(struct lock_request *r)
+static void request_conflict(struct lock_request *r, struct bytes holder)
 {
-    struct lock_file *f = r->lock_owner->file;
+    /* A lock on a name can conflict with one that this mount knows under another file. */
+    struct lock_file *f = lock_owner_releasing(lock_request_fs(r), holder);
+    f = f != NULL ? f : r->lock_owner->file;
     if (!r->orphan && !LIST_EMPTY(&f->releases) && !r->retried) {
         /* The conflicting hold may belong to a closed file whose release is still in flight. */
         r->retried = true;
@@ -479,7 +481,7 @@ static void on_response(void *arg, const struct client_result *result)
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
-        request_conflict(r);
+        request_conflict(r, pack_bytes(result->result->holder));
     } else if (code == WIRE_CODE_DEADLOCK && !r->orphan && !r->retried) {
         /* When a session resumes, the request can overtake the release of a lock in the cycle. */
         r->retried = true;

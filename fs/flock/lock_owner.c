@@ -9,11 +9,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-bool lock_owner_is_releasing(const struct fs *fs, struct bytes owner)
+struct lock_file *lock_owner_releasing(const struct fs *fs, struct bytes owner)
 {
     const struct lock_release *release;
     HASH_FIND(hh, fs->releases_by_text, owner.data, owner.size, release);
-    return release != NULL;
+    return release != NULL ? release->file : NULL;
 }
 
 struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text)

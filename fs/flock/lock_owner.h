@@ -154,9 +154,9 @@ struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text);
  * one hold, and thus the string, the result may be either. */
 struct lock_owner *lock_owner_find_holder(const struct fs *fs, struct bytes text);
 
-/* Return true if a release of all holds under this owner string is in flight. The cluster may still
- * show the holds. */
-bool lock_owner_is_releasing(const struct fs *fs, struct bytes owner);
+/* Return the file of a release in flight of all holds under this owner string, or NULL.  The cluster
+ * may still show the holds. */
+struct lock_file *lock_owner_releasing(const struct fs *fs, struct bytes owner);
 
 /* Set the string that identifies this lock owner in the cluster. Takes ownership of `text`, which
  * may be NULL. */

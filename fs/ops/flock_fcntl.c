@@ -145,7 +145,8 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
         const Hf__Hold *h = node->holds[i];
         if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
             (h->mode == WIRE_MODE_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
-            is_own(covering, h) || lock_owner_is_releasing(g->request.fs, pack_bytes(h->owner)))
+            is_own(covering, h) ||
+            lock_owner_releasing(g->request.fs, pack_bytes(h->owner)) != NULL)
             continue;
         if (first == NULL || h->start < first->start)
             first = h;
