@@ -166,7 +166,7 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
     } else if (event->type == WIRE_EFFECT_RENEWED) {
         /* Another client renewed the lease by token.  The mount's own renewals are already known.
          */
-        leases_renewed(h, event->stamp_ns, event->ttl_ms,
+        leases_renewed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms), event->ttl_ms,
                        client_deadline_boot_ns(fs->client, event->deadline_ns));
     } else if (event->type == WIRE_EFFECT_RENAMED) {
         lease_renamed(fs, event->token, pack_bytes(event->path2), event->index, true);

@@ -106,7 +106,8 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
                               ttl_ms, r->deadline_boot_ns);
     if (a->lease == NULL) /* An untracked lease, acquired through another daemon. */
         return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
-    leases_renewed(a->lease, r->result->stamp_ns, ttl_ms, r->deadline_boot_ns);
+    leases_renewed(a->lease, client_lease_start_ns(r->result->deadline_ns, ttl_ms), ttl_ms,
+                   r->deadline_boot_ns);
     if (a->lease->state != LEASE_LIVE) {
         /* This mount gave up the lease while the renewal was in flight, so release it in the
          * cluster.  A lease with a grace period must expire instead, because its holder may still

@@ -149,6 +149,11 @@ static uint64_t retry_ms(const struct client_lease *l)
     return ms > RENEW_RETRY_MIN_MS ? ms : RENEW_RETRY_MIN_MS;
 }
 
+uint64_t client_lease_start_ns(uint64_t deadline_ns, uint64_t ttl_ms)
+{
+    return deadline_ns / NS_PER_MS > ttl_ms ? deadline_ns - ttl_ms * NS_PER_MS : 1;
+}
+
 /* Return true if a renewal's result is older than the last one applied to the lease. Renewals with
  * the same cluster time may have executed in either order, so the earlier deadline is kept, unless
  * their ttls are equal. */
@@ -242,7 +247,8 @@ static void on_renewed(void *arg, const struct client_result *r)
     }
     switch (r->result->code) {
     case WIRE_CODE_OK:
-        extend(l, r->result->stamp_ns, r->result->ttl_ms, r->deadline_boot_ns);
+        extend(l, client_lease_start_ns(r->result->deadline_ns, r->result->ttl_ms),
+               r->result->ttl_ms, r->deadline_boot_ns);
         if (was_later)
             uncap(l);
         else if (l->uncertain)

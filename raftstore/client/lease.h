@@ -66,8 +66,12 @@ void client_lease_free(struct client_lease *l);
 /* Enable or disable auto-renewal. */
 void client_lease_keep(struct client_lease *l, bool keep);
 
+/* Return the cluster time from which a renewal's TTL runs.  Unlike the timestamp of its command,
+ * this time increases with every renewal of a lease. */
+uint64_t client_lease_start_ns(uint64_t deadline_ns, uint64_t ttl_ms);
+
 /* Apply a renewal that this object did not send. Ignored if the lease is lost or the deadline is 0.
- * @stamp_ns: cluster time of the renewal. Responses may be reordered, so older ones are ignored. 0
+ * @stamp_ns: see client_lease_start_ns(). Responses may be reordered, so older ones are ignored. 0
  * = apply as the current state. */
 void client_lease_renewed(struct client_lease *l,
                           uint64_t stamp_ns,

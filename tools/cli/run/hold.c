@@ -111,8 +111,9 @@ static void on_kept(void *arg, const struct client_result *result)
     if (h->lease == NULL || result->status != 0)
         return; /* The next lease check retries. */
     if (result->result->code == WIRE_CODE_OK) {
-        client_lease_renewed(h->lease, result->result->stamp_ns, result->result->ttl_ms,
-                             result->deadline_boot_ns);
+        uint64_t ttl_ms = result->result->ttl_ms;
+        client_lease_renewed(h->lease, client_lease_start_ns(result->result->deadline_ns, ttl_ms),
+                             ttl_ms, result->deadline_boot_ns);
         client_lease_keep(h->lease, true);
         h->auto_renewed = true;
     } else if (result->result->code == WIRE_CODE_NOT_HELD ||
