@@ -347,6 +347,11 @@ void mount_on_command(struct mount *m,
         return;
     }
     chosen->acted_index = index;
+    LIST_FOREACH(change, &m->changes, link)
+    {
+        if (is_waiting_for(change, &key))
+            change->fence = FENCE_NONE; /* The effect may have been its own. */
+    }
     if (n_candidates == 1 && chosen->fence != FENCE_NONE)
         check_fence(m, t, chosen, c, effects);
     if (n_candidates == 1 && chosen->is_ordered && key.kind == CHANGE_REMOVE)
