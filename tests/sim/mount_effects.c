@@ -169,6 +169,12 @@ static bool may_lose_response(const struct process *p, const struct change *c)
         return true; /* Below level 7, the mount looks up the new directory, which may be gone. */
     if (has_crashed && (c->key.kind == CHANGE_WRITE || c->key.kind == CHANGE_TRUNCATE))
         return true;
+    /* A process also controls the leases that an exited child of its shell has left. */
+    fuse_ino_t ino = p->source != 0 ? p->source : p->files[0].ino;
+    if (has_crashed && c->key.kind == CHANGE_ATTRIBUTES && (ino & LEASE_INODE) != 0 &&
+        world_lease_ends_within(p->mount->site.world, ino - LEASE_INODE,
+                                mount_now_ns(p->mount) - p->call.began_ns))
+        return true;
     return (has_crashed || c->key.kind == CHANGE_WRITE) && process_may_have_lost(p);
 }
 
