@@ -28,8 +28,8 @@ struct lease_change {
     /* The renewal shortens the TTL, so leases_shortened() must be called with its outcome. */
     bool shortens;
     bool unlocks; /* RELEASE: the hold is a flock or fcntl lock. */
-    bool
-        released_file; /* RELEASE: the previous daemon sent it, for a name that may have had a file. */
+    /* RELEASE: the previous daemon sent it, for a name that may have had a file. */
+    bool released_file;
     bool others; /* RELEASE by token: another process holds the lease, and must be notified. */
     /* For COMMAND_KEEP: renew the lease automatically while this process lives. The pid is 0 if the
      * process is not known yet. */
