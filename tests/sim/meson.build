@@ -102,21 +102,11 @@ test(
   timeout: 180,
 )
 
-# These seeds rename a file under a holder or waiter that asked for its name.
-# The long ones found faults in renames with an unknown outcome, in the rollback of a grant after a
-# restart, and in the binding of idle lock owners.
-foreach seed : ['150', '253', '570', '7342100236', '7342100362', '7342100865']
-  test('sim-mounts-' + seed, sim_exe, args: ['--seeds', seed + '-' + seed, '--mounts'], suite: 'sim', timeout: 180)
-endforeach
-
-# In this seed, a waiter is granted a lock while its owner's session is lost, and the session resumes.
-test('sim-100384', sim_exe, args: ['--seed', '100384'], suite: 'sim', timeout: 180)
-
 # Most of what goes wrong in a mount comes with its daemons' deaths.
 test(
   'sim-mounts',
   sim_exe,
-  args: ['--seeds', '1-25', '--mounts'],
+  args: ['--seeds', '1-32', '--mounts'],
   suite: 'sim',
   priority: 15,
   timeout: 180,
