@@ -120,7 +120,8 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
     }
     r->sent = true;
     r->is_granted |= r->handle->is_converting && r->lease == NULL; /* Before a daemon restart. */
-    if (step == STEP_ACQUIRE && (r->lease != NULL || r->handle->is_converting || is_downgrade(r)))
+    if (step == STEP_ACQUIRE &&
+        (r->lease != NULL || r->handle->is_converting || r->has_downgraded || is_downgrade(r)))
         fuse_request_commit(&r->request, lock_request_try_cancel);
     return true;
 }
@@ -410,6 +411,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     struct fs *fs = lock_request_fs(r);
     struct lock_owner *l = r->lock_owner;
     struct inode *inode = r->handle->inode;
+    r->has_downgraded |= is_downgrade(r);
     lock_request_apply_downgrade(r);
     if (lock_request_doubts_grant(r, result))
         return;

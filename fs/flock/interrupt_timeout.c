@@ -257,7 +257,8 @@ lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want
     TAILQ_FOREACH(r, &l->requests, link)
     {
         if (r->in_place && r->want.mode == want->mode && r->want.start == want->start &&
-            r->want.end == want->end && want->sleep && r->request.caller.pid == thread)
+            r->want.end == want->end && r->want.sleep == want->sleep &&
+            r->request.caller.pid == thread)
             return r;
     }
     return NULL;
@@ -289,7 +290,12 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
     r->process = fuse_request_process(&r->request);
     if (r->want.pid == 0) /* A restarted daemon has restored the request. */
         r->want.pid = r->process.pid;
-    lock_request_watch_tree(r);
+    if (r->has_downgraded)
+        fuse_request_commit(&r->request, lock_request_try_cancel);
+    if (r->want.sleep)
+        lock_request_watch_tree(r);
+    else
+        lock_request_set_timer(r, fuse_request_timeout_ms(&r->request));
     lock_owner_set_process(l, r->request.caller.uid, r->process);
     /* The lock was granted while the call was interrupted, and may since have been broken
      * unnoticed, because no program held it yet. Acquire it again: if the hold still exists, the

@@ -53,6 +53,7 @@ struct lock_request {
     bool may_hold;
     /* The cluster has granted the request, but the grant has not been reported or undone yet. */
     bool is_granted;
+    bool has_downgraded; /* That grant has made an exclusive range shared, which is final. */
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
     bool began_idle; /* The owner held nothing when that command was sent. */
     bool is_doubted; /* Another command may have moved or reduced that command's grant. */

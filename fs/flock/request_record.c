@@ -54,7 +54,9 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
     m->step = (uint32_t)saved_step(r);
     m->want = want;
     m->sleeps = r->want.sleep && r->step != STEP_TRY_UPGRADE;
-    m->in_place = r->in_place;
+    /* A downgrade cannot be rolled back, so the replayed call must continue its check. */
+    m->in_place =
+        r->doubted_token != 0 ? r->has_downgraded && (!r->orphan || r->in_place) : r->in_place;
     m->thread = (uint32_t)r->request.caller.pid;
     m->doubted_token = r->doubted_token;
     m->lease = r->lease != NULL ? r->lease->token : 0;
@@ -185,7 +187,9 @@ void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
         lease_ref(r->lease);
     if (m->doubted_token != 0) {
         r->step = STEP_ACQUIRE;
-        r->in_place = false;
+        r->has_downgraded = r->in_place;
+        if (r->in_place)
+            lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
         lock_request_check_place(r, m->doubted_token);
     } else if (m->step == SAVED_STEP_RELEASE) {
         r->want.mode = RANGE_NONE;

@@ -85,8 +85,9 @@ void lock_request_undo(struct lock_request *r)
 
 void lock_request_fail(struct lock_request *r, int error)
 {
-    if (r->handle->is_converting && error != ESTALE)
-        error = ETIMEDOUT; /* The lease has ended, so the call has had an effect. */
+    if ((r->handle->is_converting || r->has_downgraded) && error != ESTALE)
+        error =
+            ETIMEDOUT; /* A lease or an exclusive range has ended, so the call has had an effect. */
     if (!r->may_hold) {
         lock_request_finish(r, error);
         return;

@@ -124,6 +124,28 @@ def test_append_runs_once_across_a_lookup_and_a_crash():
     check_append_across_a_crash(lambda host, thread: os.stat(host.path("journal")))
 
 
+def test_granted_downgrade_is_not_refused_after_two_crashes():
+    """The call also locks a second byte.  The second crash comes while the mount verifies the grant."""
+    with racing("files") as race:
+        a, b = race.hosts()
+        b.write("job", b"ab")
+        b.write("barrier", b"-")
+        fd, barrier = a.open("job"), a.open("barrier")
+        fcntl.lockf(fd, fcntl.LOCK_EX, 1, 0)
+        thread = race.gate.start_applied(fcntl.lockf, fd, fcntl.LOCK_SH | fcntl.LOCK_NB, 2, 0)
+        waiter = race.queue(fcntl.lockf, b.open("job"), fcntl.LOCK_EX, 1, 1)
+        race.gate.hold(QUERY)
+        kill(race.mounts[0])
+        race.gate.open()
+        race.gate.resume()
+        os.pwrite(barrier, b"+", 0)  # Its result follows the grant.
+        kill(race.mounts[0])
+        race.gate.release()
+        assert outcome(thread) == "ok"
+        fcntl.lockf(fd, fcntl.LOCK_UN)
+        assert outcome(waiter) == "ok"
+
+
 # The changes below do not use the locked descriptor.  Each function returns a call that modifies data/state.
 
 def rename_over_state(host):
