@@ -488,6 +488,10 @@ static void on_response(void *arg, const struct client_result *result)
         /* When a session resumes, the request can overtake the release of a lock in the cycle. */
         r->retried = true;
         lock_request_send_step(r, STEP_ACQUIRE);
+    } else if (code == WIRE_CODE_LIMIT && !r->orphan && r->lock_owner->by_path &&
+               r->lock_owner->ranges.n == 0 && fs_has_identity(fs)) {
+        /* The level has risen, and a path cannot wait for a file with several names. */
+        flock_release_owner(r->lock_owner); /* Restarts the request, which then names the file. */
     } else if (code == WIRE_CODE_CANCELED && !r->orphan && r->request.grace == NULL) {
         /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
         lock_request_send_step(r, STEP_ACQUIRE);
