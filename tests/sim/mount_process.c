@@ -9,10 +9,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define SLACK_NS   (1000 * NS_PER_MS) /* How long after `timeout=` a call may return. */
-#define STEPS_FEW  10u
-#define OWNERS_MAX 4u  /* The kernel reuses the IDs of open files this often. */
-#define DEATHS_MAX 10u /* A call that outlives this many daemons is blamed for their deaths. */
+#define RECONNECT_NS (3000 * NS_PER_MS)
+#define SLACK_NS     (1000 * NS_PER_MS) /* How long after `timeout=` a call may return. */
+#define STEPS_FEW    10u
+#define OWNERS_MAX   4u  /* The kernel reuses the IDs of open files this often. */
+#define DEATHS_MAX   10u /* A call that outlives this many daemons is blamed for their deaths. */
 
 static void process_exit(struct process *p);
 static void be_killed(struct process *p);
@@ -251,7 +252,9 @@ static void on_flushed(struct process *p, const struct answer *a)
     (void)a;
     release(p, p->at);
     bool is_last = p->files[0].fi.fh == 0 && p->files[1].fi.fh == 0;
-    if (!p->ofd && (is_last || !p->has_flocked))
+    /* A restarted or resumed daemon cannot respond to the leader until it has reconnected. */
+    bool is_connected = mount_now_ns(p->mount) > p->mount->awake_ns + RECONNECT_NS;
+    if (!p->ofd && (is_last || !p->has_flocked) && is_connected)
         world_closed(w, p->mount, p->pid);
     if (world_chance(w, 500))
         world_hand_over(w, p->mount->site.number, p->path);
