@@ -156,7 +156,10 @@ void ops_write(fuse_req_t req,
     (void)ino;
     if (handle == NULL)
         return;
-    if (is_plain(handle) && fs_has_files(fs)) {
+    /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
+    bool was_note = fs_has_files(fs) &&
+                    client_claimable_of_call(fs->client, fs->current.unique, WIRE_OP_NOTE) != 0;
+    if (is_plain(handle) && fs_has_files(fs) && !was_note) {
         small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
         return;
     }
@@ -168,10 +171,7 @@ void ops_write(fuse_req_t req,
     struct target target = target_of_inode(handle->inode);
     bool leased = handle_lease(handle) != NULL || target_lease(fs, &target) != NULL;
     bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
-    /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
-    bool was_note = !leased && fs_has_files(fs) &&
-                    client_claimable_of_call(fs->client, fs->current.unique, WIRE_OP_NOTE) != 0;
-    if (handle->lost || was_note || ((r < 0 || is_text) && handle_lost(handle)))
+    if (handle->lost || (was_note && !leased) || ((r < 0 || is_text) && handle_lost(handle)))
         (void)fs_reply_err(req, file_change_lost_errno(fs));
     else if (is_text && !leased && fs_has_files_at(fs, handle->inode->path))
         small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
