@@ -7,7 +7,10 @@
 static void on_undone(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
-    (void)result; /* Nothing more can be done if rolling back the grant fails. */
+    const struct lock_owner *l = r->lock_owner;
+    /* The release by a close can overtake a downgrade, which then acquires the range again. */
+    if (result->status == 0 && result->result->token != 0 && l->handle == NULL && l->covers == NULL)
+        flock_send_release(l, r->want.start, r->want.end);
     if (--r->n_undo == 0)
         lock_request_finish(r, 0);
 }
