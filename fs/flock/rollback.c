@@ -37,6 +37,7 @@ static enum range_mode mode_to_keep(const struct lock_request *r, uint64_t at, u
             continue;
         }
         other->may_hold = true;
+        other->is_doubted |= r->by_name; /* It may be waiting with a file that has left the name. */
         mode = other->want.mode > mode ? other->want.mode : mode;
         *ret_end = other->want.end < *ret_end ? other->want.end : *ret_end;
     }
