@@ -212,9 +212,9 @@ static bool has_ended(struct op *o, const struct kept *k)
     for (unsigned i = 0; i < n; i++) {
         if (tokens_find(&o->t->tokens, k->token + i) != NULL)
             continue;
-        /* A later hold of the same owner may have replaced or merged it. */
-        const struct path_node *at =
-            c->op == LOCK_OP_ACQUIRE ? node_lock(node_find(o->t, c->paths[i])) : NULL;
+        /* A later hold of the same owner may have replaced or merged it, unless it created its name. */
+        bool may_merge = c->op == LOCK_OP_ACQUIRE && !kind_makes(c->kind);
+        const struct path_node *at = may_merge ? node_lock(node_find(o->t, c->paths[i])) : NULL;
         if (at == NULL || own_visit(at, c->owner, c->start, c->end, is_weaker, o))
             return true;
     }

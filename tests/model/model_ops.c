@@ -719,10 +719,12 @@ static bool owner_is_there(struct model *m, const struct lock_command *c, unsign
 static bool has_ended(struct model *m, const struct lock_command *c, const struct m_kept *k)
 {
     bool acquire = c->op == LOCK_OP_ACQUIRE;
+    bool creates =
+        c->kind == LOCK_KIND_EXCL || c->kind == LOCK_KIND_SYMLINK || m_makes_directory(c->kind);
     if (k->r.code != LOCK_OK || k->r.token == 0 || c->op == LOCK_OP_WRITE)
         return false;
     for (unsigned i = 0; i < (acquire ? c->n_paths : 1); i++) {
-        if (!token_lives(m, k->r.token + i) && !(acquire && owner_is_there(m, c, i)))
+        if (!token_lives(m, k->r.token + i) && !(acquire && !creates && owner_is_there(m, c, i)))
             return true;
     }
     return false;

@@ -145,6 +145,15 @@ static void test_delayed_request_does_not_draw_its_owner_to_a_vacated_name(void 
            {"s1 acquire a by=o1 kind=flock X in=1 fd=1", "conflict holder=o2"});
 }
 
+static void test_retried_create_does_not_report_a_later_lease(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 acquire l by=o2 X kind=excl ttl=100 seq=1", "ok #2 d100 | granted l o2 X#2"},
+           {"s2 release l token=2 seq=2", "ok | ended l o2 X#2 released"},
+           {"s2 acquire l by=o2 X kind=excl ttl=100 seq=3", "ok #3 d100 | granted l o2 X#3"},
+           {"s2 acquire l by=o2 X kind=excl ttl=100 seq=1", "session_ended again@0"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -161,6 +170,7 @@ int main(void)
         cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),
         cmocka_unit_test(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists),
         cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
+        cmocka_unit_test(test_retried_create_does_not_report_a_later_lease),
         cmocka_unit_test(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
