@@ -149,13 +149,26 @@ static bool reassign(struct mount *m, const struct change *failed)
     return false;
 }
 
+/* Return true if a running call has been credited with an effect that may be that of `unknown`. */
+static bool may_have_acted(const struct mount *m, const struct change *unknown)
+{
+    const struct change *c;
+    LIST_FOREACH(c, &m->changes, link)
+    {
+        if (c->acted_index != 0 && is_waiting_for(unknown, &c->key))
+            return true;
+    }
+    return false;
+}
+
 /* A change that has timed out can take effect only until the mount reaches the cluster again. */
 static void settle_earlier_changes(struct process *p)
 {
     struct change *c, *next;
     LIST_FOREACH_SAFE(c, &p->mount->changes, link, next)
     {
-        if (c->is_unknown && c->is_ordered && c->n_calls < p->n_call)
+        if (c->is_unknown && c->is_ordered && c->n_calls < p->n_call &&
+            !may_have_acted(p->mount, c))
             change_free(c);
     }
 }
@@ -210,6 +223,7 @@ void process_change_returned(struct process *p, int error)
             return;
     } else if (error == 0 && c->acted_index != 0) {
         world_acknowledged(m->site.world, c->acted_index);
+        c->acted_index = 0; /* Its effect is no longer in doubt. */
         if (c->is_ordered && c->must_act)
             settle_earlier_changes(p);
     }
