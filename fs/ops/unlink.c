@@ -19,13 +19,15 @@
 /* The saved progress of a request whose REMOVE has been sent (fs/core/request_progress.h). */
 #define STEP_REMOVE (ENOENT + 1) /* Version 0.3.0 reads the value as an errno plus 1. */
 
-/* Return a lock owner of the calling process that holds the file or its name, or NULL. */
-static struct lock_owner *find_holder(fuse_req_t req, const struct target *name)
+/* Return a lock owner of the calling process that holds the file or its name, or NULL.
+ * @file_id: the file at the name, or 0.  Its inode has the path of the link that was seen last. */
+static struct lock_owner *find_holder(fuse_req_t req, const struct target *name, uint64_t file_id)
 {
     struct fs *fs = fuse_request_fs(req);
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     const struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
-    struct target file = i != NULL ? target_of_inode(i) : *name;
+    struct target file = i != NULL ? target_of_inode(i)
+                                   : (struct target){name->path, name->parent_id, file_id, false};
     struct lineage caller;
     if (fs->lock_files == NULL)
         return NULL;
@@ -53,7 +55,7 @@ static void on_removed(struct file_change *c, int error)
         c->holder->n_unlinks--;
     if (c->unlocks && (error == 0 || error == ETIMEDOUT)) {
         for (struct lock_owner *l = c->holder; l != NULL;
-             l = find_holder(c->request.req, &c->target))
+             l = find_holder(c->request.req, &c->target, 0))
             flock_release_owner(l);
     }
     fuse_request_reply_errno(&c->request, error);
@@ -75,7 +77,7 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
     Hf__Command command = HF__COMMAND__INIT;
     struct file_change *c =
         file_change_new(req, name, inode_free_lock_at(&fs->inodes, name->path), NULL, on_removed);
-    struct lock_owner *holder = find_holder(req, name);
+    struct lock_owner *holder = find_holder(req, name, file_id);
     bool unlocks = holder != NULL && is_on_name(holder);
     c->context = parent;
     if (holder != NULL && !lock_owner_check(holder)) {
@@ -112,6 +114,9 @@ static uint64_t file_to_remove(const struct lease_change *a, int error)
     uint64_t seen = fs_entry_at(fs, a->path);
     if (error == 0) /* A daemon of version 0.3.0 releases a lock before it removes the file. */
         return a->unlocks && a->released_file ? seen : 0;
+    if (error == EPERM && seen == 0 && a->shown_file_id != 0 && fuse_request_waiting(&a->request) &&
+        find_holder(a->request.req, &a->target, a->shown_file_id) != NULL)
+        return a->shown_file_id;
     /* With `-o files`, a file is removed even if another owner holds it. */
     if (error != ENOENT && (error != EPERM || !fs->options->files))
         return 0;
@@ -149,7 +154,7 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
     struct target target = target_of_name(directory, path);
     uint64_t file_id = fs_entry_at(fs, path);
-    if (request_progress(fs) != 0 || (file_id != 0 && find_holder(req, &target) != NULL))
+    if (request_progress(fs) != 0 || (file_id != 0 && find_holder(req, &target, file_id) != NULL))
         remove_file(req, &target, parent, file_id);
     else
         lease_change_start(req, &target, NULL, &release, parent, on_released);

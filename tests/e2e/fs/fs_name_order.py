@@ -4,7 +4,7 @@ import time
 
 from fs_survives_locks import Call
 from inotify import CREATE, DELETE, Inotify
-from races import EXCL, RACE_S, WINDOW_S, attempt, racing
+from races import EXCL, RACE_S, WINDOW_S, attempt, racing, run_concurrently
 
 # seconds: 8
 OPTIONS = None
@@ -25,6 +25,19 @@ def test_inotify_reports_each_unlink_and_create_of_a_lease_once():
             while inotify.read():
                 pass
             assert [mask for _, mask, name, _ in inotify.events if name == "job"] == [DELETE, CREATE] * 200
+
+
+def test_holder_removes_a_link_while_the_other_name_is_looked_up():
+    with racing("") as race:
+        a, _ = race.hosts()
+        a.write("job", b"data")
+        a.flock("job")
+
+        def link_and_remove(name):
+            os.link(a.path("job"), a.path(name))
+            a.unlink(name)
+
+        run_concurrently(link_and_remove, lambda _: os.stat(a.path("job")))
 
 
 def test_lockers_that_link_claim_files_leave_no_claim_behind():
