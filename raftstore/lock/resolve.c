@@ -183,6 +183,11 @@ static enum lock_code resolve_first_path(struct resolver *r)
     if (code != LOCK_OK)
         return c->token != 0 && (c->flags & LOCK_F_ANYWHERE) != 0 && c->file_id == 0 ? LOCK_OK
                                                                                      : code;
+    /* A mount addresses the file of a lease by the lease's token.  If the lease was renamed and has
+     * left that file behind, the write is meant for the lease. */
+    if (c->op == LOCK_OP_WRITE && (c->flags & LOCK_F_OR_NAME) != 0 && location == AT_OTHER_NAME &&
+        r->t->level >= LOCK_LEVEL_PRECONDITIONS && tokens_find(&r->t->tokens, c->file_id) != NULL)
+        return LOCK_CONFLICT;
     set_path(r, 0, path);
     if (location == AT_FORMER_NAME)
         writable(r)->flags |= LOCK_F_OR_NAME;

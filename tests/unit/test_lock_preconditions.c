@@ -154,6 +154,15 @@ static void test_retried_create_does_not_report_a_later_lease(void **state)
            {"s2 acquire l by=o2 X kind=excl ttl=100 seq=1", "session_ended again@0"});
 }
 
+static void test_write_to_a_renamed_lease_spares_the_file_that_it_left(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire l by=api X ttl=100", "ok #2 d100 | granted l api X#2"},
+           {"s1 write l token=2 text=old", "ok #2 | file l#2"},
+           {"s1 rename l,m token=2", "ok #2 d100 | renamed l->m api X#2^3"},
+           {"s2 write m text=new in=1 fd=2 or_name", "conflict"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -170,6 +179,7 @@ int main(void)
         cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),
         cmocka_unit_test(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists),
         cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
+        cmocka_unit_test(test_write_to_a_renamed_lease_spares_the_file_that_it_left),
         cmocka_unit_test(test_retried_create_does_not_report_a_later_lease),
         cmocka_unit_test(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name),
     };
