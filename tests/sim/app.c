@@ -209,7 +209,9 @@ static void renewed(struct op *o, const struct client_result *r)
     if (r->status == 0 && r->result->code == WIRE_CODE_OK) {
         if (o->number == h->n_renewals)
             world_promised(o->app->site.world, h->token, r->result->deadline_ns);
-        client_lease_renewed(h->lease, r->result->stamp_ns, o->ttl_ms, r->deadline_boot_ns);
+        client_lease_renewed(h->lease,
+                             client_lease_start_ns(r->result->deadline_ns, r->result->ttl_ms),
+                             o->ttl_ms, r->deadline_boot_ns);
         world_believed(o->app->site.world, o->app->site.number, h->path);
     } else if (r->status == 0 && r->result->code != WIRE_CODE_NO_SESSION) {
         client_lease_ended(h->lease, r->result->code);
