@@ -54,6 +54,11 @@ void flock_release_owner(struct lock_owner *l);
  * @path: the command's only path. */
 void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *command);
 
+/* Let a restored rollback wait for a downgrade that the previous daemon left in flight, because the
+ * two daemons may divide the range differently.
+ * Return: false if no rollback is in progress, or the command could reduce a lock of the owner. */
+bool flock_restore_rollback(struct lock_owner *l, const Hf__Command *command);
+
 /* If another lock owner shares the hold of `l`, clear that owner's ranges and separate the two. The
  * caller must hold a reference to `l`. */
 void flock_drop_covered(struct lock_owner *l);

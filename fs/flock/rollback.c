@@ -10,7 +10,7 @@ static void on_undone(void *arg, const struct client_result *result)
     const struct lock_owner *l = r->lock_owner;
     /* The release by a close can overtake a downgrade, which then acquires the range again. */
     if (result->status == 0 && result->result->token != 0 && l->handle == NULL && l->covers == NULL)
-        flock_send_release(l, r->want.start, r->want.end);
+        flock_send_release(l, 0, RANGE_END);
     if (--r->n_undo == 0)
         lock_request_finish(r, 0);
 }
@@ -78,6 +78,21 @@ void lock_request_send_undo(struct lock_request *r)
         lock_request_finish(r, 0);
 }
 
+bool flock_restore_rollback(struct lock_owner *l, const Hf__Command *command)
+{
+    uint64_t last = UINT64_MAX - command->end_inverted, end;
+    struct lock_request *r = TAILQ_FIRST(&l->requests);
+    while (r != NULL && r->n_undo == 0)
+        r = TAILQ_NEXT(r, link);
+    if (r == NULL || command->op != WIRE_OP_ACQUIRE || command->wait_ms != 0 ||
+        command->mode != WIRE_MODE_SHARED ||
+        byte_ranges_piece(&l->ranges, command->start, last, &end) != RANGE_SHARED || end != last ||
+        lock_command_send_release(l->file->fs, command, on_undone, r) != 0)
+        return false;
+    r->n_undo++;
+    return true;
+}
+
 void lock_request_undo(struct lock_request *r)
 {
     r->step = STEP_UNDO;
@@ -89,9 +104,9 @@ void lock_request_undo(struct lock_request *r)
 
 void lock_request_fail(struct lock_request *r, int error)
 {
+    /* If a lease or an exclusive range has ended, the call has had an effect. */
     if ((r->handle->is_converting || r->has_downgraded) && error != ESTALE)
-        error =
-            ETIMEDOUT; /* A lease or an exclusive range has ended, so the call has had an effect. */
+        error = ETIMEDOUT;
     if (!r->may_hold) {
         lock_request_finish(r, error);
         return;

@@ -1,7 +1,7 @@
 #include "fs/recovery/unclaimed_commands.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/pending_commands.h"
-#include "fs/flock/request_internal.h"
+#include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
@@ -9,23 +9,6 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-
-static void on_rolled_back(void *arg, const struct client_result *result)
-{
-    (void)arg;
-    (void)result; /* The restored request rolls the range back again. */
-}
-
-/* Return true if the command is part of a rollback, and cannot reduce a lock of the owner.  The
- * restored request may have divided its range differently, and so has not claimed the command. */
-static bool is_rollback(const struct lock_owner *l, const Hf__Command *command)
-{
-    uint64_t last = UINT64_MAX - command->end_inverted, end;
-    if (l->n_orphans == 0 || command->op != WIRE_OP_ACQUIRE || command->wait_ms != 0 ||
-        command->mode != WIRE_MODE_SHARED)
-        return false;
-    return byte_ranges_piece(&l->ranges, command->start, last, &end) == RANGE_SHARED && end == last;
-}
 
 /* Resolve a flock or fcntl command of the previous daemon that belongs to no replayed FUSE request
  * and has no known result.  The owner's locks are lost if the command may affect them.  An owner
@@ -36,10 +19,7 @@ static void settle_lock(struct fs *fs, const char *path, const Hf__Command *comm
     bool releases = command->op == WIRE_OP_RELEASE;
     if (releases)
         flock_restore_release(fs, path, command);
-    if (l == NULL || l->lost)
-        return;
-    if (is_rollback(l, command) &&
-        lock_command_send_release(fs, command, on_rolled_back, NULL) == 0)
+    if (l == NULL || l->lost || flock_restore_rollback(l, command))
         return;
     if (l->ranges.n == 0 && l->covers == NULL)
         flock_release_owner(l);
