@@ -193,11 +193,20 @@ static enum lock_code run(struct op *o)
     }
 }
 
-/* Stop at a hold that is at least as strong as the command's request. */
-static bool is_weaker(void *arg, struct hold *h)
+struct retry {
+    const struct lock_command *command;
+    const struct kept *result;
+};
+
+/* Stop at a hold that continues the one in the cached result. */
+static bool is_unrelated(void *arg, struct hold *h)
 {
-    const struct op *o = arg;
-    return !h->exclusive && o->c->mode == LOCK_EXCLUSIVE;
+    const struct retry *r = arg;
+    /* A flock hold never merges.  An upgrade replaces its token, but keeps `renewed_ns`. */
+    if (r->command->kind == LOCK_KIND_FLOCK && h->ttl_ms == 0 &&
+        (h->renewed_ns > r->result->stamp_ns || h->renewed_ns == h->since_ns))
+        return true;
+    return !h->exclusive && r->command->mode == LOCK_EXCLUSIVE;
 }
 
 /* Has the hold in a cached result ended since (expired, broken or released by token)?  A retry must
@@ -215,7 +224,8 @@ static bool has_ended(struct op *o, const struct kept *k)
         /* A later hold of the same owner may have replaced or merged it, unless it created its name. */
         bool may_merge = c->op == LOCK_OP_ACQUIRE && !kind_makes(c->kind);
         const struct path_node *at = may_merge ? node_lock(node_find(o->t, c->paths[i])) : NULL;
-        if (at == NULL || own_visit(at, c->owner, c->start, c->end, is_weaker, o))
+        struct retry retry = {c, k};
+        if (at == NULL || own_visit(at, c->owner, c->start, c->end, is_unrelated, &retry))
             return true;
     }
     return false;

@@ -702,13 +702,17 @@ static bool token_lives(const struct model *m, uint64_t token)
     return false;
 }
 
-static bool owner_is_there(struct model *m, const struct lock_command *c, unsigned path)
+static bool
+owner_is_there(struct model *m, const struct lock_command *c, const struct m_kept *k, unsigned path)
 {
     struct text at = text_of(c->paths[path]), owner = text_of(c->owner);
     struct m_claim claim = {.start = c->start, .end = c->end};
     struct m_hold *own[M_HOLDS_MAX];
     unsigned n = m_owned(m, &at, &owner, own);
     for (unsigned i = 0; i < n; i++) {
+        bool is_upgraded = own[i]->renewed <= k->r.stamp_ns && own[i]->renewed != own[i]->since;
+        if (c->kind == LOCK_KIND_FLOCK && own[i]->ttl == 0 && !is_upgraded)
+            continue;
         if (m_overlap(&own[i]->c, &claim) && (own[i]->c.exclusive || c->mode == LOCK_SHARED))
             return true;
     }
@@ -724,7 +728,7 @@ static bool has_ended(struct model *m, const struct lock_command *c, const struc
     if (k->r.code != LOCK_OK || k->r.token == 0 || c->op == LOCK_OP_WRITE)
         return false;
     for (unsigned i = 0; i < (acquire ? c->n_paths : 1); i++) {
-        if (!token_lives(m, k->r.token + i) && !(acquire && !creates && owner_is_there(m, c, i)))
+        if (!token_lives(m, k->r.token + i) && !(acquire && !creates && owner_is_there(m, c, k, i)))
             return true;
     }
     return false;

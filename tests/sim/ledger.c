@@ -294,18 +294,6 @@ static void decided(struct world *w, const struct lock_effect *e, enum lock_code
     t->token = e->token;
 }
 
-/* Return true if the owner of an ended hold has a later one on that lock, in the same mode or a
- * stronger one. */
-static bool is_held_again(const struct ledger *l, const struct token_record *old)
-{
-    for (const struct token_record *t = old + 1; t < l->tokens + l->n_tokens; t++) {
-        if (t->ended_ns == 0 && t->owner_sum == old->owner_sum && t->path_sum == old->path_sum &&
-            t->exclusive >= old->exclusive)
-            return true;
-    }
-    return false;
-}
-
 /* Who asks again is told the same; but of what he was granted, if it has ended since.  (A POSIX
  * lock that was taken up by another one of its owner has not.) */
 static bool is_told_again(struct ledger *l,
@@ -323,9 +311,7 @@ static bool is_told_again(struct ledger *l,
     bool ended = token != NULL && token->ended_ns != 0;
     if (ended && r->code == (c->op == LOCK_OP_ACQUIRE ? LOCK_SESSION_ENDED : LOCK_NOT_HELD))
         return true;
-    /* Two threads can lock through one descriptor, and so have the same owner. */
-    bool is_held = !ended || posix || (c->kind == LOCK_KIND_FLOCK && is_held_again(l, token));
-    return is_held && r->code == t->code && (r->code != LOCK_OK || r->token == t->token);
+    return (!ended || posix) && r->code == t->code && (r->code != LOCK_OK || r->token == t->token);
 }
 
 /* Exactly once: executed at most once, and whoever asks again is told the same. */

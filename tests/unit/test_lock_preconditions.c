@@ -154,6 +154,17 @@ static void test_retried_create_does_not_report_a_later_lease(void **state)
            {"s2 acquire l by=o2 X kind=excl ttl=100 seq=1", "session_ended again@0"});
 }
 
+static void test_retried_flock_survives_an_upgrade_but_not_a_release(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 acquire a by=o2 S kind=flock seq=1", "ok #2 | granted a o2 S#2"},
+           {"s2 acquire a by=o2 X kind=flock seq=2", "ok #3 | converted a o2 X#3"},
+           {"s2 acquire a by=o2 S kind=flock seq=1", "ok #2 again@0"},
+           {"s2 release a by=o2 seq=3", "ok | ended a o2 X#3 released"},
+           {"s2 acquire a by=o2 X kind=flock seq=4", "ok #4 | granted a o2 X#4"},
+           {"s2 acquire a by=o2 S kind=flock seq=1", "session_ended again@0"});
+}
+
 static void test_write_to_a_renamed_lease_spares_the_file_that_it_left(void **state)
 {
     (void)state;
@@ -180,6 +191,7 @@ int main(void)
         cmocka_unit_test(test_link_to_the_name_that_its_file_was_renamed_to_fails_with_exists),
         cmocka_unit_test(test_renewal_sets_the_time_of_the_file),
         cmocka_unit_test(test_write_to_a_renamed_lease_spares_the_file_that_it_left),
+        cmocka_unit_test(test_retried_flock_survives_an_upgrade_but_not_a_release),
         cmocka_unit_test(test_retried_create_does_not_report_a_later_lease),
         cmocka_unit_test(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name),
     };
