@@ -125,6 +125,9 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
     if (i->file_id != 0 || !is_name) { /* Address the file by ID, under any name. */
         command->token = i->file_id != 0 ? i->file_id : i->id;
         command->flags |= WIRE_F_ANYWHERE;
+        /* A renamed lease may have left the file with that ID at its old name. */
+        if (i->file_id == 0 && i->file != i->number && fs_has_preconditions(c->request.fs))
+            command->held_token = i->id;
         return;
     }
     if (i->kind == INODE_HOLD) {

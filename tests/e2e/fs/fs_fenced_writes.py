@@ -4,7 +4,7 @@ import itertools
 import os
 
 from mountlib import wait_until
-from races import EXCL, SHORT_SESSION, SHORT_TTL_MS, check_all, outcome, racing
+from races import EXCL, SHORT_SESSION, SHORT_TTL_MS, attempt, check_all, outcome, racing
 
 # seconds: 20
 OPTIONS = None
@@ -128,3 +128,21 @@ def test_change_under_an_expired_lease_fails():
         race.gate.deliver()
         check_all(lambda change: check_rejected(race, threads[change], hosts[change][1], expected[change]),
                   itertools.product(CHANGES))
+
+
+def test_write_to_a_renamed_api_lease_spares_the_file_at_its_old_name():
+    with racing("", "files") as race, race.client() as client:
+        client.open_session()
+
+        def check(index):
+            hosts = race.hosts()
+            old, new = hosts[0].lock_name("old"), hosts[0].lock_name("new")
+            token = client.command("acquire", [old], f7="api", f9=2, f13=600_000)["token"]
+            assert client.command("write", [old], f8=token, f18="kept", f23=0o644)["code"] == "ok"
+            assert client.command("rename", [old, new], f8=token)["code"] == "ok"
+            fd = hosts[index].open("new")
+            assert client.command("release", [new], f8=token)["code"] == "ok"
+            result = attempt(write, fd)
+            assert (result, hosts[1].read("old")) == ("ESTALE", b"kept")
+
+        check_all(check, itertools.product(range(2)))
