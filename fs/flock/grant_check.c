@@ -17,6 +17,11 @@
 
 /* ---- Other threads of the owner ---- */
 
+static bool is_alone(const struct lock_request *r)
+{
+    return TAILQ_FIRST(&r->lock_owner->requests) == r && TAILQ_NEXT(r, link) == NULL;
+}
+
 /* Return true if the command of `a` reduces a range that `b` has requested. */
 static bool reduces(const struct lock_request *a, const struct lock_request *b)
 {
@@ -71,8 +76,7 @@ static bool is_shared(const struct lock_request *r)
         if (lock_owner_holds(other))
             return true;
     }
-    return r->handle->inode->n_lookups > 1 || TAILQ_FIRST(&l->requests) != r ||
-           TAILQ_NEXT(r, link) != NULL;
+    return r->handle->inode->n_lookups > 1 || !is_alone(r);
 }
 
 /* Return true if a rename may have separated the grant from the descriptor's file: the request has
@@ -148,14 +152,18 @@ static void on_shown(void *arg, const struct client_reply *reply)
     r->sent = false;
     r->doubted_token = 0;
     lock_owner_changed(r->lock_owner);
-    if (r->restart)
+    if (r->restart) {
         lock_request_restart(r);
-    else if (error == ETIMEDOUT || (node != NULL && is_contested(r)))
+    } else if (error == ETIMEDOUT || (node != NULL && is_contested(r))) {
         lock_request_check_place(r, token);
-    else if (node == NULL)
-        lock_request_fail(r, error);
-    else
+    } else if (node != NULL) {
         take_shown(r, node, token);
+    } else {
+        /* The rollback would miss a grant that has followed a rename. */
+        if (r->lock_owner->ranges.n == 0 && is_alone(r))
+            cluster_release(lock_request_fs(r), r->lock_owner->path, token);
+        lock_request_fail(r, error);
+    }
 }
 
 /* The result stays true, because the hold keeps other sessions from renaming the file. */
