@@ -113,7 +113,7 @@ static void on_emptied(struct file_change *c, int error)
     struct fs *fs = c->request.fs;
     fuse_req_t request = fuse_request_take(&c->request);
     /* If the file was removed since the lookup, the open counts as preceding the removal. */
-    if (error == 0 || c->code == WIRE_CODE_NOT_FOUND) {
+    if (error == 0 || c->code == WIRE_CODE_NOT_FOUND || c->code == WIRE_CODE_NOT_HELD) {
         c->inode->size = 0;
         if (fs_reply_open(request, &c->fi) == 0)
             return;
@@ -318,7 +318,8 @@ bool small_file_ops_setattr(
 static void on_touched(struct file_change *c, int error)
 {
     if (error != 0) /* The renewal has taken effect. */
-        fuse_request_reply_errno(&c->request, error == ENOENT ? ESTALE : ETIMEDOUT);
+        fuse_request_reply_errno(&c->request,
+                                 error == ENOENT || error == ESTALE ? ESTALE : ETIMEDOUT);
     else
         on_changed(c, 0);
 }
