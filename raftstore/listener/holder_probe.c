@@ -41,42 +41,6 @@ static uint64_t now(const struct listener *l)
 
 /* ---- Finding conflicting holders ----------------------------------------------------------- */
 
-/* Search for the conflicting hold with the lowest token, so that holders are probed in grant order.
- */
-struct holder_search {
-    const struct lock_command *command;
-    uint64_t after; /* Holds up to this token have been probed. */
-    unsigned n;
-    bool found;
-    struct lock_hold_view hold;
-    size_t path_size;
-    char path[LOCK_PATH_BYTES_MAX]; /* Path of the hold; may be an ancestor or descendant. */
-};
-
-static bool visit_hold_at(void *arg, struct bytes path, const struct lock_hold_view *h)
-{
-    struct holder_search *s = arg;
-    const struct lock_command *c = s->command;
-    if (++s->n > LOOKS_MAX)
-        return false;
-    /* The caller's own session needs no probe, and its release may precede this command. */
-    if (h->token > s->after && (!s->found || h->token < s->hold.token) &&
-        (h->mode == LOCK_EXCLUSIVE || c->mode == LOCK_EXCLUSIVE) &&
-        !bytes_equal(h->owner, c->owner) && h->session_id != c->session_id) {
-        s->found = true;
-        s->hold = *h;
-        s->path_size = path.size;
-        memcpy(s->path, path.data, path.size);
-    }
-    return true;
-}
-
-static bool visit_hold(void *arg, const struct lock_hold_view *h)
-{
-    struct holder_search *s = arg;
-    return visit_hold_at(arg, s->command->paths[0], h);
-}
-
 /* Return the connection of the client to ask whether it still uses hold `h`, or NULL if that client
  * need not or cannot be asked. */
 static struct conn *holder_of(const struct listener *l, const struct lock_hold_view *h)
@@ -93,6 +57,47 @@ static struct conn *holder_of(const struct listener *l, const struct lock_hold_v
             return c;
     }
     return NULL;
+}
+
+/* Search for the conflicting hold with the lowest token, so that holders are probed in grant order.
+ */
+struct holder_search {
+    const struct listener *listener;
+    const struct lock_command *command;
+    uint64_t after; /* Holds up to this token have been probed. */
+    unsigned n;
+    struct conn *holder; /* NULL until a hold is found. */
+    struct lock_hold_view hold;
+    size_t path_size;
+    char path[LOCK_PATH_BYTES_MAX]; /* Path of the hold; may be an ancestor or descendant. */
+};
+
+static bool visit_hold_at(void *arg, struct bytes path, const struct lock_hold_view *h)
+{
+    struct holder_search *s = arg;
+    const struct lock_command *c = s->command;
+    if (++s->n > LOOKS_MAX)
+        return false;
+    /* The caller's own session needs no probe, and its release may precede this command. */
+    if (h->token <= s->after || (s->holder != NULL && h->token >= s->hold.token) ||
+        (h->mode != LOCK_EXCLUSIVE && c->mode != LOCK_EXCLUSIVE) ||
+        bytes_equal(h->owner, c->owner) || h->session_id == c->session_id)
+        return true;
+    /* A hold that cannot be probed may be about to expire, so it must not hide the others. */
+    struct conn *holder = h->lapsed ? NULL : holder_of(s->listener, h);
+    if (holder != NULL) {
+        s->holder = holder;
+        s->hold = *h;
+        s->path_size = path.size;
+        memcpy(s->path, path.data, path.size);
+    }
+    return true;
+}
+
+static bool visit_hold(void *arg, const struct lock_hold_view *h)
+{
+    struct holder_search *s = arg;
+    return visit_hold_at(arg, s->command->paths[0], h);
 }
 
 /* ---- Sending probes ------------------------------------------------------------------------ */
@@ -170,13 +175,12 @@ find_probe(struct listener *l, const struct lock_command *command, uint64_t afte
     struct lock_resolved storage;
     if (!state.ready || lock_resolve(state.table, command, &storage, &command) != LOCK_OK)
         return NULL;
-    struct holder_search s = {.command = command, .after = after};
+    struct holder_search s = {.listener = l, .command = command, .after = after};
     struct lock_node_view node = lock_lookup(state.table, command->paths[0]);
     lock_node_conflicts(state.table, &node, command->start, command->end, command->mode, visit_hold,
                         &s);
     lock_holds_around(state.table, command->paths[0], visit_hold_at, &s);
-    struct conn *holder = s.found ? holder_of(l, &s.hold) : NULL;
-    return holder != NULL ? probe_get(holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
+    return s.holder != NULL ? probe_get(s.holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
 }
 
 static void wait_for(struct holder_probe *q, struct deferred *t)

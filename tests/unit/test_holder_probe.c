@@ -243,6 +243,26 @@ static void test_holder_is_probed_behind_a_hold_of_the_callers_session(void **st
     end(&s);
 }
 
+static void test_holder_is_probed_behind_a_hold_of_a_disconnected_session(void **state)
+{
+    struct scene s;
+    (void)state;
+    begin(&s, 1);
+    uint64_t disconnected =
+        step(&s, (struct lock_command){.op = LOCK_OP_SESSION_OPEN, .ttl_ms = 9000});
+    step(&s, (struct lock_command){.op = LOCK_OP_ACQUIRE,
+                                   .session_id = disconnected,
+                                   .paths = {bytes_str("c")},
+                                   .n_paths = 1,
+                                   .owner = bytes_str("expiring"),
+                                   .mode = LOCK_SHARED,
+                                   .kind = LOCK_KIND_FLOCK});
+    hold(&s, "c", "remote", LOCK_SHARED);
+    say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "c", "caller");
+    expect_question(&s, "remote");
+    end(&s);
+}
+
 /* What is in the way may stand above or below. */
 static void test_trees(void **state)
 {
@@ -344,6 +364,7 @@ int main(void)
         cmocka_unit_test(test_closed),
         cmocka_unit_test(test_shared),
         cmocka_unit_test(test_not_asked),
+        cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_a_disconnected_session),
         cmocka_unit_test(test_trees),
         cmocka_unit_test(test_no_answer),
         cmocka_unit_test(test_gone),
