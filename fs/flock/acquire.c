@@ -287,8 +287,9 @@ void lock_request_granted(struct lock_request *r)
 /* ---- Responses ---- */
 
 /* Handle a request that was rejected because of a conflicting hold. */
-static void request_conflict(struct lock_request *r, struct bytes holder)
+static void request_conflict(struct lock_request *r, const Hf__Result *result)
 {
+    struct bytes holder = pack_bytes(result->holder);
     /* A lock on a name can conflict with one that this mount knows under another file. */
     struct lock_file *f = lock_owner_releasing(lock_request_fs(r), holder);
     f = f != NULL ? f : r->lock_owner->file;
@@ -298,6 +299,10 @@ static void request_conflict(struct lock_request *r, struct bytes holder)
         r->step = STEP_RETRY;
         r->retry_file = f;
         TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
+    } else if (!r->orphan && !r->retried && result->holder_deadline_ns == 0 &&
+               lock_owner_is_closed(lock_request_fs(r), holder)) {
+        r->retried = true;
+        lock_request_send_step(r, STEP_ACQUIRE);
     } else {
         lock_request_fail(r, EAGAIN);
     }
@@ -483,7 +488,7 @@ static void on_response(void *arg, const struct client_result *result)
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
-        request_conflict(r, pack_bytes(result->result->holder));
+        request_conflict(r, result->result);
     } else if (code == WIRE_CODE_DEADLOCK && !r->orphan && !r->retried) {
         /* When a session resumes, the request can overtake the release of a lock in the cycle. */
         r->retried = true;

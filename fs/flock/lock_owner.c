@@ -23,6 +23,12 @@ struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text)
     return l != NULL && l->handle == NULL ? l->covers : l;
 }
 
+bool lock_owner_is_closed(const struct fs *fs, struct bytes owner)
+{
+    return lock_owner_releasing(fs, owner) != NULL ||
+           (owner_is_of(&fs->namer, owner) && lock_owner_with_text(fs, owner) == NULL);
+}
+
 struct lock_owner *lock_owner_find_holder(const struct fs *fs, struct bytes text)
 {
     struct lock_owner *l = lock_owner_with_text(fs, text);

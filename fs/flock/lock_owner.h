@@ -158,6 +158,10 @@ struct lock_owner *lock_owner_find_holder(const struct fs *fs, struct bytes text
  * may still show the holds. */
 struct lock_file *lock_owner_releasing(const struct fs *fs, struct bytes owner);
 
+/* Return true if this mount has given up all session-bound holds under this owner string.  A
+ * response can show them even after their release has completed, because responses are reordered. */
+bool lock_owner_is_closed(const struct fs *fs, struct bytes owner);
+
 /* Set the string that identifies this lock owner in the cluster. Takes ownership of `text`, which
  * may be NULL. */
 void lock_owner_set_text(struct lock_owner *l, char *text);

@@ -146,7 +146,7 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
         if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
             (h->mode == WIRE_MODE_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
             is_own(covering, h) ||
-            lock_owner_releasing(g->request.fs, pack_bytes(h->owner)) != NULL)
+            (h->session_bound && lock_owner_is_closed(g->request.fs, pack_bytes(h->owner))))
             continue;
         if (first == NULL || h->start < first->start)
             first = h;

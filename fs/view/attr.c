@@ -9,7 +9,7 @@
 
 static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
 {
-    return hold->session_bound && lock_owner_releasing(fs, pack_bytes(hold->owner)) != NULL;
+    return hold->session_bound && lock_owner_is_closed(fs, pack_bytes(hold->owner));
 }
 
 /* Return true if a lease that is being released is already hidden on this mount. It stays visible

@@ -3,14 +3,14 @@ import fcntl
 import itertools
 import os
 import signal
+import struct
 
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import COMMAND, QUERY
 from mountlib import wait_until
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
-                   outcome, populate,
-                   racing, snapshot)
+                   outcome, populate, racing, snapshot)
 
 # seconds: 25
 OPTIONS = None
@@ -308,3 +308,27 @@ def test_death_of_the_holder_does_not_overtake_its_change():
             check_state_is_kept(race, b)
 
         check_all(check, [("os.rename('data/state.new', 'data/state')",), ("os.write(state, b'first')",)])
+
+
+def test_getlk_ignores_a_closed_lock_whose_release_overtakes_the_response():
+    def conflicting_type(fd):
+        asked = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+        types.append(struct.unpack_from("h", fcntl.fcntl(fd, fcntl.F_GETLK, asked))[0])
+
+    types = []
+    with racing("files") as race:
+        host, _ = race.hosts()
+        host.write("data", b"")
+        locked, other = host.open("data"), host.open("data")
+        fcntl.lockf(locked, fcntl.LOCK_EX)
+        race.gate.hold(COMMAND)
+        host.close(locked)
+        wait_until(race.gate.held_requests)
+        race.gate.pause_replies()
+        thread = Call(conflicting_type, other)
+        wait_until(lambda: race.gate.paused_replies)
+        race.gate.deliver()
+        thread.join(WINDOW_S)
+        race.gate.resume()
+        thread.returned()
+        assert types == [fcntl.F_UNLCK]

@@ -8,7 +8,7 @@ from proxy import Relay
 from wire import OP, decode, one
 
 COMMAND, QUERY = 3, 4  # Fields of ClientFrame.
-RESULT, EVENTS = 3, 5  # Fields of NodeFrame.
+RESULT, REPLY, EVENTS = 3, 4, 5  # Fields of NodeFrame.
 SESSION_OPS = {OP["session-open"], OP["keepalive"], OP["session-close"]}
 
 
@@ -25,6 +25,7 @@ class Gate(Relay):
         self.paused_path = None
         self.paused = []  # (socket, frame) of the queries for `paused_path`.
         self.paused_events = None  # (socket, frame) while events are paused.
+        self.paused_replies = None  # The same for the responses to queries.
 
     def move(self, link, source):
         target = link.node if source is link.client else link.client
@@ -55,6 +56,9 @@ class Gate(Relay):
                 elif source is link.node and EVENTS in message and self.paused_events is not None:
                     self.paused_events.append((target, frame))
                     continue
+                elif source is link.node and REPLY in message and self.paused_replies is not None:
+                    self.paused_replies.append((target, frame))
+                    continue
                 elif source is link.client and COMMAND in message:
                     if one(decode(one(message, COMMAND)), 1) not in SESSION_OPS:
                         self.command_ids.add(key)
@@ -78,11 +82,15 @@ class Gate(Relay):
     def pause_events(self):
         self.paused_events = []
 
+    def pause_replies(self):
+        self.paused_replies = []
+
     def resume(self):
         with self.mutex:
             send_all(self.paused)
             send_all(self.paused_events or [])
-            self.paused_path = self.paused_events = None
+            send_all(self.paused_replies or [])
+            self.paused_path = self.paused_events = self.paused_replies = None
 
 
 def send_all(frames):
