@@ -188,7 +188,11 @@ is_underestimate(struct fs *fs, const struct lease *h, const Hf__Hold *shown, ui
     if (h->state != LEASE_LIVE || shown->session_id != client_info(fs->client).session_id)
         return false;
     struct client_lease_state known = client_lease_state(h->deadline);
-    return known.ttl_ms + h->grace_ms == shown->ttl_ms && deadline_ns < known.until_boot_ns;
+    /* The cap already accounts for a new TTL whose result the mount has not seen. */
+    bool is_capped =
+        known.cap_boot_ns != 0 && known.cap_ttl_ms != 0 && known.cap_ttl_ms <= shown->ttl_ms;
+    return (is_capped || known.ttl_ms + h->grace_ms == shown->ttl_ms) &&
+           deadline_ns < known.until_boot_ns;
 }
 
 static void check_lease(const struct revalidation *d, const Hf__QueryReply *reply)
