@@ -164,10 +164,8 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
                      log_quote(bytes_str(h->at->path)), h->token, wire_code_name(event->code));
         leases_ended(h, lost);
     } else if (event->type == WIRE_EFFECT_RENEWED) {
-        /* Another client renewed the lease by token.  The mount's own renewals are already known.
-         */
-        leases_renewed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms), event->ttl_ms,
-                       client_deadline_boot_ns(fs->client, event->deadline_ns));
+        leases_observed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms),
+                        event->session_id, event->ttl_ms, event->deadline_ns);
     } else if (event->type == WIRE_EFFECT_RENAMED) {
         lease_renamed(fs, event->token, pack_bytes(event->path2), event->index, true);
     }

@@ -316,6 +316,24 @@ void leases_renewed(struct lease *h, uint64_t stamp_ns, uint64_t ttl_ms, uint64_
         client_lease_renewed(h->deadline, stamp_ns, ttl_ms, deadline_boot_ns);
 }
 
+void leases_observed(
+    struct lease *h, uint64_t stamp_ns, uint64_t session_id, uint64_t ttl_ms, uint64_t deadline_ns)
+{
+    const struct client *client = h->table->client;
+    uint64_t estimate_ns = client_deadline_boot_ns(client, deadline_ns);
+    if (h->state == LEASE_LIVE && session_id == client_info(client).session_id) {
+        /* Cluster time converts to an early deadline after an outage.  Only a new TTL can shorten a
+         * lease, and the cap already accounts for one that this mount has requested. */
+        struct client_lease_state known = client_lease_state(h->deadline);
+        bool is_capped =
+            known.cap_boot_ns != 0 && known.cap_ttl_ms != 0 && known.cap_ttl_ms <= ttl_ms;
+        if ((is_capped || known.ttl_ms + h->grace_ms == ttl_ms) &&
+            estimate_ns < known.until_boot_ns)
+            return;
+    }
+    leases_renewed(h, stamp_ns, ttl_ms, estimate_ns);
+}
+
 void leases_releasing(struct lease *h, bool for_request)
 {
     if (h->state != LEASE_LIVE)

@@ -176,6 +176,10 @@ bool leases_remembered(struct lease_table *t,
  * @stamp_ns: cluster time of the renewal; 0 if the values are current. */
 void leases_renewed(struct lease *h, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns);
 
+/* The same for a lease as an event or a query shows it, with its deadline in cluster time. */
+void leases_observed(
+    struct lease *h, uint64_t stamp_ns, uint64_t session_id, uint64_t ttl_ms, uint64_t deadline_ns);
+
 /* Mark a lease before its release is sent. Local processes must no longer rely on the lease,
  * because the outcome is unknown until the response, which may never arrive.
  *

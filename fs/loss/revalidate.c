@@ -180,21 +180,6 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
         revalidation_free(d);
 }
 
-/* Return true if the lease's local deadline is later than `deadline_ns`, and still safe.  Cluster
- * time converts to an early deadline after an outage, but only a new TTL can shorten a lease. */
-static bool
-is_underestimate(struct fs *fs, const struct lease *h, const Hf__Hold *shown, uint64_t deadline_ns)
-{
-    if (h->state != LEASE_LIVE || shown->session_id != client_info(fs->client).session_id)
-        return false;
-    struct client_lease_state known = client_lease_state(h->deadline);
-    /* The cap already accounts for a new TTL whose result the mount has not seen. */
-    bool is_capped =
-        known.cap_boot_ns != 0 && known.cap_ttl_ms != 0 && known.cap_ttl_ms <= shown->ttl_ms;
-    return (is_capped || known.ttl_ms + h->grace_ms == shown->ttl_ms) &&
-           deadline_ns < known.until_boot_ns;
-}
-
 static void check_lease(const struct revalidation *d, const Hf__QueryReply *reply)
 {
     struct fs *fs = d->fs;
@@ -209,9 +194,8 @@ static void check_lease(const struct revalidation *d, const Hf__QueryReply *repl
     bool news = h->state == LEASE_LIVE &&
                 /* A renewal may be newer than the response. */
                 client_lease_stamp_ns(h->deadline) != d->stamp_ns;
-    uint64_t deadline_ns = client_deadline_boot_ns(fs->client, shown->deadline_ns);
-    if (!news && !is_underestimate(fs, h, shown, deadline_ns))
-        leases_renewed(h, 0, shown->ttl_ms, deadline_ns);
+    if (!news)
+        leases_observed(h, 0, shown->session_id, shown->ttl_ms, shown->deadline_ns);
     lease_renamed(fs, d->token, pack_bytes(reply->nodes[0]->path), reply->index, false);
     adopt(fs, h, shown);
 }
