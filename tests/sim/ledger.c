@@ -43,6 +43,7 @@ struct token_record {
     uint64_t promised_ns; /* Latest deadline by the log; 0 = hangs on a session. */
     uint64_t acked_ns;    /* Highest one acknowledged to a client; 0 = none. */
     uint64_t ended_ns;    /* Stamp at which it ended; 0 = not. */
+    uint64_t upgraded_ns; /* Stamp at which an upgrade replaced the token; 0 if none has. */
     uint64_t taken_index; /* Where others took it away: a break, or a release by its token. */
     uint64_t owner_sum;   /* check_hash() of its owner. */
     uint64_t path_sum;    /* check_hash() of the path at which its lock stands now. */
@@ -121,6 +122,18 @@ static void token_granted(struct world *w, const struct lock_effect *e)
         .exclusive = e->mode == LOCK_EXCLUSIVE,
         .has_parts = e->kind == LOCK_KIND_POSIX || e->kind == LOCK_KIND_OFD,
     };
+}
+
+static void token_upgraded(struct world *w, const struct lock_effect *e)
+{
+    struct ledger *l = w->ledger;
+    uint64_t owner_sum = check_hash(e->owner), path_sum = check_hash(e->path);
+    for (struct token_record *t = l->tokens; t < l->tokens + l->n_tokens; t++) {
+        if (t->owner_sum == owner_sum && t->path_sum == path_sum && t->upgraded_ns == 0 &&
+            t->start <= e->end && e->start <= t->end)
+            t->upgraded_ns = l->last_stamp_ns;
+    }
+    token_granted(w, e);
 }
 
 /* A process remembers only its newest token, whose range it may have unlocked, so all tokens of the
@@ -413,7 +426,7 @@ static bool conflicts(const struct line *l,
 }
 
 /* A yield may outlast its blocker by as long as that hold blocked the waiter beyond PATIENCE_NS.
- * A hold stops blocking when it ends, or when the waiter moves away with its file. */
+ * A hold stops blocking when it ends or is upgraded, or when the waiter moves away with its file. */
 static bool
 may_be_in_minimum_yield(const struct line *l, const struct lock_waiter_view *v, struct told *t)
 {
@@ -423,7 +436,7 @@ may_be_in_minimum_yield(const struct line *l, const struct lock_waiter_view *v, 
         t->moved_ns = ledger->last_stamp_ns;
     for (const struct token_record *h = ledger->tokens; h->token < l->granted->token; h++) {
         uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
-        uint64_t until_ns = h->ended_ns;
+        uint64_t until_ns = h->ended_ns != 0 ? h->ended_ns : h->upgraded_ns;
         if (!conflicts(l, h, v, path_sum)) {
             if (!conflicts(l, h, v, t->path_sum))
                 continue;
@@ -577,7 +590,7 @@ static void effect_check(struct world *w,
         break;
     case LOCK_EFFECT_CONVERTED: /* To a new token, or it keeps its own. */
         if (token_find(l, e->token) == NULL)
-            token_granted(w, e);
+            token_upgraded(w, e);
         prolonged(l, e);
         break;
     case LOCK_EFFECT_RENAMED:
