@@ -21,12 +21,12 @@ struct told {
     bool executed;
     enum lock_code code;
     uint64_t token;
-    uint64_t place;       /* In the order in which requests began to wait; 0 = it never did. */
-    bool known;           /* Its owner held something there when it began to. */
-    unsigned n_yields;    /* A lower bound: a yield is visible only if a request overtakes. */
-    uint64_t yield_token; /* The newest token when the latest yield became visible. */
-    uint64_t path_sum;    /* check_hash() of the path at which it began to wait. */
-    uint64_t moved_ns;    /* When it was first seen waiting at another path; 0 = never. */
+    uint64_t place;          /* In the order in which requests began to wait; 0 = it never did. */
+    bool known;              /* Its owner held something there when it began to. */
+    unsigned n_yields;       /* A lower bound: a yield is visible only if a request overtakes. */
+    uint64_t yield_token;    /* The newest token when the latest yield became visible. */
+    uint64_t path_sum;       /* check_hash() of the path at which it was last seen waiting. */
+    uint64_t yield_until_ns; /* The latest end of a minimum yield that began at an earlier path. */
 };
 
 struct session_record {
@@ -47,6 +47,7 @@ struct token_record {
     uint64_t taken_index; /* Where others took it away: a break, or a release by its token. */
     uint64_t owner_sum;   /* check_hash() of its owner. */
     uint64_t path_sum;    /* check_hash() of the path at which its lock stands now. */
+    uint64_t former_path_sum, moved_ns; /* Before the latest rename, and its stamp. */
     uint64_t granted_index;
     uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
     bool exclusive;
@@ -145,6 +146,8 @@ static void token_moved(struct world *w, const struct lock_effect *e)
     for (size_t i = 0; i < l->n_tokens; i++) {
         if (l->tokens[i].owner_sum != owner_sum || l->tokens[i].path_sum != from_sum)
             continue;
+        l->tokens[i].former_path_sum = from_sum;
+        l->tokens[i].moved_ns = l->last_stamp_ns;
         l->tokens[i].path_sum = check_hash(e->path2);
         l->tokens[i].was_renamed = true;
     }
@@ -390,7 +393,8 @@ struct line {
     uint64_t place; /* Of the request that was granted. */
     bool known;     /* Its owner held something here before: it may go first, or nobody could. */
     const struct lock_table *table;
-    bool at_tree; /* The visited waiters are those for the tree lock. */
+    uint64_t path_sum; /* check_hash() of the path whose waiters are visited. */
+    bool at_tree;      /* The visited waiters are those for the tree lock. */
 };
 
 static bool visit_own(void *arg, const struct lock_hold_view *h)
@@ -425,28 +429,64 @@ static bool conflicts(const struct line *l,
            (h->exclusive || v->mode == LOCK_EXCLUSIVE);
 }
 
+/* Return when a hold stopped blocking a waiter at this path: it ended, was upgraded or was renamed.
+ * Return 0 if it never blocked the waiter there, and UINT64_MAX if it still does. */
+static uint64_t blocked_until(const struct line *l,
+                              const struct token_record *h,
+                              const struct lock_waiter_view *v,
+                              uint64_t path_sum)
+{
+    uint64_t until_ns = h->ended_ns != 0      ? h->ended_ns
+                        : h->upgraded_ns != 0 ? h->upgraded_ns
+                                              : UINT64_MAX;
+    if (conflicts(l, h, v, path_sum))
+        return until_ns;
+    if (h->former_path_sum != path_sum || !conflicts(l, h, v, h->path_sum))
+        return 0;
+    return until_ns < h->moved_ns ? until_ns : h->moved_ns;
+}
+
 /* A yield may outlast its blocker by as long as that hold blocked the waiter beyond PATIENCE_NS.
- * A hold stops blocking when it ends or is upgraded, or when the waiter moves away with its file. */
-static bool
-may_be_in_minimum_yield(const struct line *l, const struct lock_waiter_view *v, struct told *t)
+ * @has_left: the waiter has just moved away with its file, so the holds there stop blocking it. */
+static uint64_t minimum_yield_end(const struct line *l,
+                                  const struct lock_waiter_view *v,
+                                  const struct told *t,
+                                  bool has_left)
 {
     const struct ledger *ledger = l->world->ledger;
-    uint64_t path_sum = check_hash(l->granted->path);
-    if (t->path_sum != path_sum && t->moved_ns == 0)
-        t->moved_ns = ledger->last_stamp_ns;
-    for (const struct token_record *h = ledger->tokens; h->token < l->granted->token; h++) {
+    uint64_t end_ns = t->yield_until_ns;
+    for (const struct token_record *h = ledger->tokens; h < ledger->tokens + ledger->n_tokens;
+         h++) {
         uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
-        uint64_t until_ns = h->ended_ns != 0 ? h->ended_ns : h->upgraded_ns;
-        if (!conflicts(l, h, v, path_sum)) {
-            if (!conflicts(l, h, v, t->path_sum))
-                continue;
-            until_ns = until_ns != 0 && until_ns < t->moved_ns ? until_ns : t->moved_ns;
-        }
-        if (until_ns > since_ns + PATIENCE_NS &&
-            ledger->last_stamp_ns < until_ns + (until_ns - since_ns - PATIENCE_NS))
-            return true;
+        uint64_t until_ns = blocked_until(l, h, v, t->path_sum);
+        if (until_ns == UINT64_MAX)
+            until_ns = has_left ? ledger->last_stamp_ns : 0;
+        if (until_ns > since_ns + PATIENCE_NS && 2 * until_ns - since_ns - PATIENCE_NS > end_ns)
+            end_ns = 2 * until_ns - since_ns - PATIENCE_NS;
     }
-    return false;
+    return end_ns;
+}
+
+/* Record that the waiter is at the path of `l`. */
+static bool follow_waiter(void *arg, const struct lock_waiter_view *v)
+{
+    const struct line *l = arg;
+    struct told *t = told_at(l->world->ledger, v->session_id, v->seq);
+    if (t != NULL && t->path_sum != l->path_sum) {
+        t->yield_until_ns = minimum_yield_end(l, v, t, true);
+        t->path_sum = l->path_sum;
+    }
+    return true;
+}
+
+static bool follow_waiters(void *arg, const struct lock_node_view *node)
+{
+    struct line *l = arg;
+    if (node->type == LOCK_NODE_LOCK && node->n_waiters > 0) {
+        l->path_sum = check_hash(node->path);
+        lock_node_waiters(l->table, node, follow_waiter, l);
+    }
+    return true;
 }
 
 /* Return: the oldest hold that conflicted with the waiter at the time of the grant, or NULL. */
@@ -455,20 +495,21 @@ static const struct token_record *oldest_blocker(const struct line *l,
 {
     const struct ledger *ledger = l->world->ledger;
     for (const struct token_record *h = ledger->tokens; h->token < l->granted->token; h++) {
-        if (conflicts(l, h, v, check_hash(l->granted->path)) && existed_at_grant(l, h))
+        if (conflicts(l, h, v, l->path_sum) && existed_at_grant(l, h))
             return h;
     }
     return NULL;
 }
 
 /* One hold must have blocked the waiter for its patience, which doubles with each yield. */
-static bool may_overtake(const struct line *l, const struct lock_waiter_view *v, struct told *t)
+static bool may_overtake(struct line *l, const struct lock_waiter_view *v, struct told *t)
 {
     const struct token_record *h = oldest_blocker(l, v);
     if (lock_level(l->table) < LOCK_LEVEL_FAIRNESS)
         return false;
     l->world->n_overtakings++;
-    if (may_be_in_minimum_yield(l, v, t))
+    (void)follow_waiter(l, v);
+    if (l->world->ledger->last_stamp_ns < minimum_yield_end(l, v, t, false))
         return true;
     if (h == NULL)
         return false;
@@ -532,6 +573,7 @@ static void turn_check(struct world *w,
         .granted = e,
         .place = waited ? told->place : UINT64_MAX,
         .table = t,
+        .path_sum = check_hash(e->path),
         .at_tree = lock_name_is_tree(e->path),
     };
     if (grows || follows || (waited ? told->known : may_be_nested(t, c)) || owner_holds(w, t, e))
@@ -664,6 +706,9 @@ void ledger_add(struct world *w,
                     (const char *)command->owner.data, lock_code_name(effects->result.code));
     for (size_t i = 0; i < effects->n; i++)
         effect_check(w, t, command, &effects->list[i], command->stamp_ns);
+    if (command->op == LOCK_OP_RENAME || command->op == LOCK_OP_REMOVE)
+        lock_list_prefix(t, bytes_str(""), bytes_str(""), follow_waiters, NULL,
+                         &(struct line){.world = w, .table = t});
     result_check(w, command, &effects->result);
     if (lock_level(t) >= LOCK_LEVEL_PRECONDITIONS && command->known_index != 0)
         break_check(w, command, &effects->result);
