@@ -356,6 +356,8 @@ void fault_heal(struct world *w)
         struct node *n = &w->nodes[i];
         n->disk_slow_until_ns = n->disk_stalls_until_ns = 0;
         n->disk_fails = false;
+        for (unsigned j = 0; j < n->n_ops; j++)
+            n->ops[j].fails = false;
         if (!n->up)
             node_start(n);
     }
