@@ -521,6 +521,16 @@ static bool may_overtake(struct line *l, const struct lock_waiter_view *v, struc
     return l->world->ledger->last_stamp_ns - since_ns >= PATIENCE_NS << (t->n_yields - 1);
 }
 
+/* Return true if the command moved the waiter to this path, with its file, only after the grant. */
+static bool arrived_later(const struct line *l, const struct told *t)
+{
+    for (const struct lock_effect *e = l->granted; e < l->world->ledger->effects_end; e++) {
+        if (e->type == LOCK_EFFECT_FILE && bytes_equal(e->path, l->granted->path))
+            return t->path_sum != l->path_sum;
+    }
+    return false;
+}
+
 static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
 {
     struct line *l = arg;
@@ -528,7 +538,8 @@ static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
     struct told *t = told_at(l->world->ledger, v->session_id, v->seq);
     if (t != NULL && t->place != 0 && t->place < l->place && v->start <= e->end &&
         e->start <= v->end && !bytes_equal(v->owner, e->owner) &&
-        (v->mode == LOCK_EXCLUSIVE || e->mode == LOCK_EXCLUSIVE) && !may_overtake(l, v, t)) {
+        (v->mode == LOCK_EXCLUSIVE || e->mode == LOCK_EXCLUSIVE) && !arrived_later(l, t) &&
+        !may_overtake(l, v, t)) {
         world_fail(l->world,
                    "token %llu is granted before request %llu of session %llu, which came earlier",
                    (unsigned long long)e->token, (unsigned long long)v->seq,
@@ -538,11 +549,17 @@ static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
     return true;
 }
 
-/* Does the owner hold anything there, but for this? */
+/* Return true if the owner had another hold at the path when the effect occurred. */
 static bool owner_holds(struct world *w, const struct lock_table *t, const struct lock_effect *e)
 {
     struct line l = {.world = w, .granted = e};
     struct lock_node_view node = lock_lookup(t, e->path);
+    for (const struct lock_effect *later = e; later < w->ledger->effects_end; later++) {
+        if ((later->type == LOCK_EFFECT_ENDED || later->type == LOCK_EFFECT_RENAMED) &&
+            later->token < e->token && bytes_equal(later->owner, e->owner) &&
+            bytes_equal(later->path, e->path))
+            return true;
+    }
     if (node.type == LOCK_NODE_LOCK)
         lock_node_holds(t, &node, visit_own, &l);
     return l.known;
