@@ -16,6 +16,7 @@
 #include "fs/core/reply.h"
 
 #include <errno.h>
+#include <string.h>
 
 static void on_response(void *arg, const struct client_result *result);
 
@@ -205,6 +206,16 @@ static bool is_idle(const struct lock_owner *l)
            l->handle != NULL && !flock_has_sent_command(l);
 }
 
+/* Point an idle owner at its file, which may have been renamed since the last lock. */
+static void retarget(struct lock_owner *l, const struct handle *h)
+{
+    if (h->fs->pending_commands != NULL && l->by_path && strcmp(l->path, h->inode->path) != 0) {
+        flock_send_release(l, 0, RANGE_END); /* The previous daemon may have left a grant there. */
+        lock_owner_reset_text(l);
+    }
+    lock_owner_retarget(l, h);
+}
+
 /* Return true if the request begins as a flock upgrade.  A replayed one must repeat its command,
  * although another thread may have changed the owner's mode since. */
 static bool tries_upgrade(const struct lock_request *r, enum range_mode mode)
@@ -223,9 +234,8 @@ void lock_request_begin(struct lock_request *r)
     uint64_t end;
     enum range_mode mode = byte_ranges_piece(&l->ranges, want->start, want->end, &end);
     bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
-    if (is_idle(l) &&
-        !lock_request_was_begun(r)) /* The file may have been renamed since the last lock. */
-        lock_owner_retarget(l, r->handle);
+    if (is_idle(l) && !lock_request_was_begun(r))
+        retarget(l, r->handle);
     /* An unlock that was interrupted or timed out while queued counts as done for the program. It
      * must therefore be sent even if the mount's session may have expired, because the session may
      * resume. */

@@ -520,10 +520,6 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
         l->granted_file_id == 0 && !l->by_path && l->file->file_id == target.file_id &&
         strcmp(l->path, target.path) == 0)
         return;
-    /* The previous daemon may have left a grant at the old path.  Under a new owner string, the
-     * search for stale holds releases it. */
-    if (l->file->fs->pending_commands != NULL && l->by_path && strcmp(l->path, target.path) != 0)
-        lock_owner_reset_text(l);
     l->granted_file_id = 0;
     l->by_path = false;
     free(l->path);
