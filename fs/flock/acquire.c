@@ -332,6 +332,17 @@ static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
     }
 }
 
+/* A cycle may include a lock that no program holds: one whose release the request overtook when the
+ * session resumed, or an unreported grant to this owner. */
+static void retry_deadlock(struct lock_request *r)
+{
+    r->retried = true;
+    if (r->lock_owner->ranges.n == 0)
+        flock_release_owner(r->lock_owner); /* Restarts the request. */
+    else
+        lock_request_send_step(r, STEP_ACQUIRE);
+}
+
 static void handle_shared_dropped(struct lock_request *r)
 {
     if (r->orphan)
@@ -500,9 +511,7 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
         request_conflict(r, result->result);
     } else if (code == WIRE_CODE_DEADLOCK && !r->orphan && !r->retried) {
-        /* When a session resumes, the request can overtake the release of a lock in the cycle. */
-        r->retried = true;
-        lock_request_send_step(r, STEP_ACQUIRE);
+        retry_deadlock(r);
     } else if (code == WIRE_CODE_LIMIT && !r->orphan && r->lock_owner->by_path &&
                r->lock_owner->ranges.n == 0 && fs_has_identity(fs)) {
         /* The level has risen, and a path cannot wait for a file with several names. */
