@@ -134,12 +134,12 @@ static void ask(struct process *p, const struct want *want)
     process_send_want(p, &p->want, c);
 }
 
-/* A cycle needs a lock that the caller holds. */
+/* A cycle needs a lock that the caller holds, or that its second thread is about to receive. */
 static void check_deadlock(struct process *p)
 {
     p->mount->counts.deadlocks++;
     if (!p->want.sleep || p->want.kind != BY_FCNTL ||
-        (!process_has_locks(p) && !p->may_inherit && !p->is_closing))
+        (!process_has_locks(p) && !p->may_inherit && !p->is_closing && p->thread.pending == NULL))
         process_fail(p, "EDEADLK, although the caller holds no lock");
 }
 
