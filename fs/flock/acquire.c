@@ -296,37 +296,46 @@ void lock_request_granted(struct lock_request *r)
 
 /* ---- Responses ---- */
 
-/* Handle a request that was rejected because of a conflicting hold. */
-static void request_conflict(struct lock_request *r, const Hf__Result *result)
+void lock_request_retry(struct lock_request *r)
+{
+    bool upgrades = r->want.kind == LOCK_OWNER_FLOCK && r->want.mode == RANGE_EXCLUSIVE &&
+                    r->lock_owner->ranges.n > 0;
+    lock_request_send_step(r, upgrades ? STEP_TRY_UPGRADE : STEP_ACQUIRE);
+}
+
+/* Retry a request once if the conflicting hold may belong to a closed file.
+ * Return: false if the conflict stands. */
+static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
 {
     struct bytes holder = pack_bytes(result->holder);
     /* A lock on a name can conflict with one that this mount knows under another file. */
     struct lock_file *f = lock_owner_releasing(lock_request_fs(r), holder);
     f = f != NULL ? f : r->lock_owner->file;
-    if (!r->orphan && !LIST_EMPTY(&f->releases) && !r->retried) {
-        /* The conflicting hold may belong to a closed file whose release is still in flight. */
-        r->retried = true;
-        r->step = STEP_RETRY;
-        r->retry_file = f;
-        TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
-    } else if (!r->orphan && !r->retried && result->holder_deadline_ns == 0 &&
-               lock_owner_is_closed(lock_request_fs(r), holder)) {
-        r->retried = true;
-        lock_request_send_step(r, STEP_ACQUIRE);
-    } else {
-        lock_request_fail(r, EAGAIN);
+    bool is_closed = result->holder_deadline_ns == 0 && lock_owner_is_closed(f->fs, holder);
+    if (r->orphan || r->retried || (LIST_EMPTY(&f->releases) && !is_closed))
+        return false;
+    r->retried = true;
+    if (LIST_EMPTY(&f->releases)) {
+        lock_request_retry(r);
+        return true;
     }
+    r->step = STEP_RETRY;
+    r->retry_file = f;
+    TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
+    return true;
 }
 
-static void handle_upgrade_failure(struct lock_request *r, uint32_t code)
+static void handle_upgrade_failure(struct lock_request *r, const Hf__Result *result)
 {
+    uint32_t code = result->code;
     if (code != WIRE_CODE_CONFLICT && code != WIRE_CODE_DELAYED) {
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     } else if (r->orphan) {
         lock_request_fail(r, EAGAIN);
     } else if (byte_ranges_all(&r->lock_owner->ranges)) {
         lock_request_granted(r); /* Another thread has upgraded the lock since. */
-    } else { /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
+    } else if (r->want.sleep || !retry_conflict(r, result)) {
+        /* Like Linux, drop the old lock before acquiring the new one: see flock(2). */
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_send_step(r, STEP_DROP_SHARED);
     }
@@ -501,7 +510,7 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (r->is_granted) {
         handle_grant(r, result->result);
     } else if (r->step == STEP_TRY_UPGRADE) {
-        handle_upgrade_failure(r, code);
+        handle_upgrade_failure(r, result->result);
     } else if (r->step == STEP_DROP_SHARED) {
         handle_shared_dropped(r);
     } else if (r->step == STEP_UNLOCK) {
@@ -509,7 +518,8 @@ static void on_response(void *arg, const struct client_result *result)
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
     } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
-        request_conflict(r, result->result);
+        if (!retry_conflict(r, result->result))
+            lock_request_fail(r, EAGAIN);
     } else if (code == WIRE_CODE_DEADLOCK && !r->orphan && !r->retried) {
         retry_deadlock(r);
     } else if (code == WIRE_CODE_LIMIT && !r->orphan && r->lock_owner->by_path &&

@@ -16,7 +16,7 @@ static void retry_all(struct lock_file *f)
     struct lock_request *r;
     while (LIST_EMPTY(&f->releases) && (r = TAILQ_FIRST(&f->retry)) != NULL) {
         TAILQ_REMOVE(&f->retry, r, retry_link);
-        lock_request_send_step(r, STEP_ACQUIRE);
+        lock_request_retry(r);
     }
 }
 

@@ -106,6 +106,9 @@ void lock_request_send_step(struct lock_request *r, enum step step);
  */
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command);
 
+/* Repeat a non-blocking request that has met a conflict. */
+void lock_request_retry(struct lock_request *r);
+
 /* Complete a request that the cluster has granted. */
 void lock_request_granted(struct lock_request *r);
 

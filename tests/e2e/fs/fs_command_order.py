@@ -332,3 +332,17 @@ def test_getlk_ignores_a_closed_lock_whose_release_overtakes_the_response():
         race.gate.resume()
         thread.returned()
         assert types == [fcntl.F_UNLCK]
+
+
+def test_flock_upgrade_ignores_a_closed_lock_whose_release_it_overtakes():
+    with racing("files") as race:
+        host, _ = race.hosts()
+        host.write("data", b"")
+        kept, closed = host.open("data"), host.open("data")
+        for fd in (kept, closed):
+            fcntl.flock(fd, fcntl.LOCK_SH)
+        thread = race.gate.start_applied(fcntl.flock, kept, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        host.close(closed)
+        wait_until(lambda: len(race.gate.withheld) > 1)
+        race.gate.release()
+        assert outcome(thread) == "ok"
