@@ -247,19 +247,6 @@ void flock_session_ended(struct fs *fs)
     visit_all(fs, on_ended);
 }
 
-void flock_restored(struct fs *fs)
-{
-    struct lock_request *r = LIST_FIRST(&fs->lock_requests);
-    while (r != NULL) {
-        if (r->step != STEP_UNDO || r->n_undo > 0) {
-            r = LIST_NEXT(r, in_fs);
-            continue;
-        }
-        lock_request_send_undo(r); /* May free any request of the owner. */
-        r = LIST_FIRST(&fs->lock_requests);
-    }
-}
-
 uint64_t flock_n_waiting(const struct fs *fs)
 {
     const struct lock_request *r;

@@ -83,8 +83,8 @@ bool flock_is_unlocking(const struct lock_owner *l);
  * @node: that file, for its holders and waiters; may be NULL. */
 bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const Hf__Node *node);
 
-/* In a restarted daemon, continue the rollbacks.  Call once the requests have been replayed. */
-void flock_restored(struct fs *fs);
+/* Send the rollbacks that have waited for a rename, or for the replay in a restarted daemon. */
+void flock_resume_rollbacks(struct fs *fs);
 
 /* Continue the requests that wait for the session to resume or end. */
 void flock_session_resumed(struct fs *fs);

@@ -116,9 +116,8 @@ void lock_request_granted(struct lock_request *r);
 
 /* Undo an unwanted grant: reduce the owner's hold in the cluster to the ranges that the program
  * holds or is requesting.  A restarted daemon knows these requests only after their replay, and then
- * calls lock_request_send_undo(). */
+ * calls flock_resume_rollbacks(). */
 void lock_request_undo(struct lock_request *r);
-void lock_request_send_undo(struct lock_request *r);
 
 /* Reply with a positive errno, and roll back what the request may have been granted earlier. */
 void lock_request_fail(struct lock_request *r, int error);

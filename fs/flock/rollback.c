@@ -55,7 +55,7 @@ static void describe_holder(const struct lock_request *r, Hf__Command *command)
     cluster_command_set_names(lock_request_fs(r), command, l->uid, l->process);
 }
 
-void lock_request_send_undo(struct lock_request *r)
+static void send_undo(struct lock_request *r)
 {
     uint64_t at = r->want.start, end;
     r->n_undo = 1;
@@ -93,13 +93,32 @@ bool flock_restore_rollback(struct lock_owner *l, const Hf__Command *command)
     return true;
 }
 
+/* A downgrade by name that follows a rename would lock the vacated name. */
+static bool may_undo(const struct lock_owner *l)
+{
+    return !l->file->is_moving || !lock_owner_holds(l);
+}
+
+void flock_resume_rollbacks(struct fs *fs)
+{
+    struct lock_request *r = LIST_FIRST(&fs->lock_requests);
+    while (r != NULL) {
+        if (r->step != STEP_UNDO || r->n_undo > 0 || !may_undo(r->lock_owner)) {
+            r = LIST_NEXT(r, in_fs);
+            continue;
+        }
+        send_undo(r); /* May free any request of the owner. */
+        r = LIST_FIRST(&fs->lock_requests);
+    }
+}
+
 void lock_request_undo(struct lock_request *r)
 {
     r->step = STEP_UNDO;
     r->in_place = false; /* A restarted call must not mistake this request for a grant. */
     lock_owner_changed(r->lock_owner);
-    if (lock_request_fs(r)->pending_commands == NULL)
-        lock_request_send_undo(r);
+    if (lock_request_fs(r)->pending_commands == NULL && may_undo(r->lock_owner))
+        send_undo(r);
 }
 
 void lock_request_fail(struct lock_request *r, int error)

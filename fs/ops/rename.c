@@ -127,6 +127,7 @@ static void on_file_renamed(struct file_change *c, int error)
         lock_lost_by_rename(fs, &c->target);
     if (name != NULL) {
         name->is_moving = false;
+        flock_resume_rollbacks(fs);
         flock_resume_after_rename(name);
         lock_file_unref(name);
     }

@@ -54,8 +54,8 @@ void fs_restored(struct fs *fs)
     control_restored(fs);
     inotify_restored(fs);
     subscriptions_restored(&fs->subscriptions);
-    flock_restored(fs);
+    flock_resume_rollbacks(fs);
     unclaimed_commands_settle(fs);
-    flock_restored(fs); /* Settling can add rollbacks. */
-    fs_on_gap(fs);      /* Revalidate all locks, and notify the holders of lost ones. */
+    flock_resume_rollbacks(fs); /* Settling can add rollbacks. */
+    fs_on_gap(fs);              /* Revalidate all locks, and notify the holders of lost ones. */
 }
