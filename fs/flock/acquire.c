@@ -148,6 +148,10 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.gid = r->request.caller.gid;
         command.perm = r->handle->inode->perm & 0777u;
         r->by_name = command.file_id == 0;
+        if (r->by_name && l->is_of_file && !l->by_name) {
+            l->by_name = true;
+            lock_owner_changed(l);
+        }
         r->began_idle = l->ranges.n == 0;
         take_lease(r, &command);
         /* A restarted daemon does not know what happened after the first attempt. */

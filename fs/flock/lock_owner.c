@@ -265,6 +265,7 @@ void lock_owner_cover(struct lock_owner *l, struct lock_owner *on)
     l->parent_id = on->parent_id;
     l->granted_file_id = on->granted_file_id;
     l->by_path = on->by_path;
+    l->by_name = on->by_name;
     l->token = on->token;
     lock_owner_changed(l);
 }
@@ -485,6 +486,7 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
     {
         if (l->handle->inode->file_id != file->file_id && !moves_with_rename(l))
             continue;
+        l->by_name &= !moves_with_rename(l);
         follow(l, file);
         if (l->covered_by != NULL && l->covered_by->handle == NULL)
             follow(l->covered_by, file);
@@ -517,11 +519,11 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
     if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
-        l->granted_file_id == 0 && !l->by_path && l->file->file_id == target.file_id &&
-        strcmp(l->path, target.path) == 0)
+        l->granted_file_id == 0 && !l->by_path && !l->by_name &&
+        l->file->file_id == target.file_id && strcmp(l->path, target.path) == 0)
         return;
     l->granted_file_id = 0;
-    l->by_path = false;
+    l->by_path = l->by_name = false;
     free(l->path);
     l->path = xstrdup(target.path);
     l->parent_id = target.parent_id;

@@ -31,6 +31,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.leans = l->covered_by != NULL ? l->covered_by->number : 0;
     m.of_file = l->is_of_file;
     m.by_path = l->by_path;
+    m.by_name = l->by_name;
     m.lost = l->lost;
     m.told = l->loss_reported;
     m.uid = l->uid;

@@ -82,6 +82,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->granted_file_id = m->granted_file_id;
     l->is_of_file = m->of_file;
     l->by_path = m->by_path;
+    l->by_name = m->by_name;
     l->lost = m->lost;
     l->loss_reported = m->told;
     l->uid = m->uid;

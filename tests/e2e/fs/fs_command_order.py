@@ -346,3 +346,22 @@ def test_flock_upgrade_ignores_a_closed_lock_whose_release_it_overtakes():
         wait_until(lambda: len(race.gate.withheld) > 1)
         race.gate.release()
         assert outcome(thread) == "ok"
+
+
+def test_rename_does_not_move_a_lock_that_a_removed_file_left_at_its_name():
+    """The lock is granted on a name, whose file is then created, removed and replaced."""
+    with racing("files") as race, race.client() as client:
+        a, b = race.hosts()
+        client.open_session()
+        token = client.acquire(a.lock_name("job"), "client")["token"]
+        fd = a.open("job")
+        waiter = race.queue(fcntl.flock, fd, fcntl.LOCK_SH)
+        assert client.command("release", [a.lock_name("job")], f8=token)["code"] == "ok"
+        assert outcome(waiter) == "ok"
+        b.write("job", b"first")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        b.unlink("job")
+        b.write("job", b"second")
+        assert attempt(a.rename, "job", "moved") == "EBUSY"
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        a.rename("job", "moved")
