@@ -133,7 +133,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
     Hf__Command command;
     ProtobufCBinaryData path;
     bool releases = step == STEP_DROP_SHARED || step == STEP_UNLOCK;
-    if (!fs_may_have_identity(lock_request_fs(r)) && !l->by_path) {
+    if (!fs_has_identity(lock_request_fs(r)) && !l->by_path) {
         l->by_path = true;
         lock_owner_changed(l);
     }
@@ -462,7 +462,6 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
         inode_changed(inode);
     }
     l->token = result->token;
-    l->by_path |= !fs_has_identity(fs); /* The level is unknown before the first session. */
     lock_owner_changed(l);
     invalidate_attributes(r);
     if (inode->file_id != 0 && l->by_path && !fs->closed &&
