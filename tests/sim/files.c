@@ -343,13 +343,15 @@ void files_add(struct world *w,
     if (done && (c->op == LOCK_OP_WRITE || c->op == LOCK_OP_NOTE))
         remember_written(f, index, c);
     note_moves(f, c, effects);
-    if (effects->n == 0 || lock_level(t) < LOCK_LEVEL_FILES)
-        return;
     for (size_t i = 0; i < effects->n; i++) {
-        judge_grant(w, c, effects, i);
         know_place(f, effects->list[i].path);
         know_place(f, effects->list[i].path2);
     }
+    /* A new feature level turns the notes of leases into files, without an effect. */
+    if ((effects->n == 0 && c->op != LOCK_OP_LEVEL) || lock_level(t) < LOCK_LEVEL_FILES)
+        return;
+    for (size_t i = 0; i < effects->n; i++)
+        judge_grant(w, c, effects, i);
     if (done && c->op == LOCK_OP_LINK) /* It may create its source, which no effect names. */
         know_place(f, c->paths[0]);
     if (done && c->op == LOCK_OP_WRITE)
