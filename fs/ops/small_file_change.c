@@ -135,6 +135,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         target_free(&c->target);
         c->target = target_copy(&locked);
     }
+    c->n_lookups = c->request.fs->pending_commands != NULL ? 1 : i->n_lookups;
     command->flags |= WIRE_F_MAKE;
     command->uid = i->uid;
     command->gid = i->gid;
@@ -148,7 +149,9 @@ void file_change_take_id(struct file_change *c)
         inode_is_lease(i) && (c->handle == NULL || lock_owner_of_handle(c->handle) == NULL);
     if (is_lease && !c->request.fs->options->files)
         return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
-    bind_inode_to_file(c->request.fs, i, c->file_id);
+    /* A later lookup has returned this inode, and the file may have left the name by then. */
+    if (c->n_lookups == 0 || i->n_lookups <= c->n_lookups)
+        bind_inode_to_file(c->request.fs, i, c->file_id);
     i->is_leased = is_lease;
 }
 

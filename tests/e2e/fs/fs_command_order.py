@@ -365,3 +365,21 @@ def test_rename_does_not_move_a_lock_that_a_removed_file_left_at_its_name():
         assert attempt(a.rename, "job", "moved") == "EBUSY"
         fcntl.flock(fd, fcntl.LOCK_UN)
         a.rename("job", "moved")
+
+
+def test_late_result_of_a_write_does_not_redirect_a_later_open_to_a_removed_file():
+    with racing("files") as race, race.client() as client:
+        a, b = race.hosts()
+        client.open_session()
+        name = a.lock_name("job")
+        token = client.acquire(name, "client")["token"]
+        waiter = race.queue(fcntl.flock, holder := b.open("job"), fcntl.LOCK_SH)
+        assert client.command("release", [name], f8=token)["code"] == "ok"
+        assert outcome(waiter) == "ok"
+        writing = race.gate.start_applied(os.write, a.open("job"), b"text")
+        assert client.command("remove", [name])["code"] == "ok"
+        later = a.open("job")
+        race.gate.release()
+        assert outcome(writing) == "ok"
+        assert attempt(fcntl.flock, later, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+        b.close(holder)
