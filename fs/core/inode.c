@@ -205,7 +205,7 @@ static void inode_drop_unused(struct inode_table *t, struct inode *i)
 
 void inode_table_init(struct inode_table *t, struct saved_state *saved)
 {
-    *t = (struct inode_table){.saved = saved};
+    *t = (struct inode_table){.saved = saved, .vacant_index = 1};
     inode_add(t, INODE_ROOT, INODE_DIRECTORY, INODE_ROOT, "")->n_refs = 1;
 }
 
@@ -415,6 +415,8 @@ void inode_changed(struct inode *i)
 
 void inode_looked_up(struct inode *i)
 {
+    if (i->kind == INODE_FREE && i->vacant_index < i->table->vacant_index)
+        i->vacant_index = i->table->vacant_index;
     i->name_dropped = false;
     i->n_lookups++;
     inode_changed(i);

@@ -55,14 +55,16 @@ struct inode {
     /* The file was opened before a live upgrade from version 0.2.0, so it keeps that version's
      * 64-bit st_ino instead of a number below 2^53. */
     bool is_wide;
-    /* The next four fields are not saved. */
+    /* The next five fields are not saved. */
     /* At the last lookup, the lock at this path belonged to the name, not to a file that carries
      * the lock along when it is renamed. */
     bool is_name_lock;
     bool is_local;        /* For a lease's inode: the lease was acquired on this host. */
     bool report_was_read; /* A lock holder read the lock's status instead of the file's contents. */
-    uint64_t granted_index; /* Log index at which a lock on this name was last granted. */
-    bool by_file;           /* The inode is in inode_table.free_by_file. */
+    /* Log index at which a program last opened or locked the name while it had no file. */
+    uint64_t vacant_index;
+    bool is_moving; /* This mount is renaming the inode. */
+    bool by_file;   /* The inode is in inode_table.free_by_file. */
     UT_hash_handle hh_file;
     /* Hash of the lock's holders at the last lookup (attr_lock_state()), for detecting changes. */
     uint64_t state;
@@ -103,7 +105,8 @@ struct inode_table {
     struct inode *free_by_file;
     /* uthash: the newest directory at each path, provisional or not. */
     struct inode *directory_by_path;
-    uint64_t n_free_made; /* Counter that numbers the inodes of kind INODE_FREE. */
+    uint64_t n_free_made;  /* Counter that numbers the inodes of kind INODE_FREE. */
+    uint64_t vacant_index; /* The highest log index at which a lookup has found no file. */
 };
 
 /* Initialize the table with the root inode, which is never removed. */
@@ -126,6 +129,13 @@ uint64_t inode_directory_id(const struct inode *directory);
 static inline bool inode_is_lease(const struct inode *i)
 {
     return i->kind == INODE_HOLD && (i->file_id == 0 || i->is_leased);
+}
+
+/* Return true if a response from log index `index` must not bind the inode to its file.  The name
+ * has been vacant since, so a later descriptor would lock a file that has left it. */
+static inline bool inode_outdates(const struct inode *i, uint64_t index)
+{
+    return i->file_id == 0 && index < i->vacant_index;
 }
 
 /* Set the file ID of an inode that has none. Prefer bind_inode_to_file(), which also moves the

@@ -76,6 +76,7 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->is_leased = m->leased;
     i->is_wide = !m->narrow;
     i->n_lookups = m->lookups;
+    i->vacant_index = m->lookups > 1; /* A lookup may have followed a change that is replayed. */
     buf_add(&i->snapshot.text, m->snapshot.data, m->snapshot.len);
 }
 

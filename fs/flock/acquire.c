@@ -456,7 +456,8 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
         return;
     lock_owner_granted_on(l, result->file_id);
     bind_inode_to_file(fs, inode, result->file_id);
-    inode->granted_index = result->index;
+    if (inode->vacant_index < result->index)
+        inode->vacant_index = result->index;
     if (inode->is_leased) {
         inode->is_leased = false;
         inode_changed(inode);

@@ -149,6 +149,8 @@ static void on_shown(void *arg, const struct client_reply *reply)
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     uint64_t token = r->doubted_token;
+    r->is_doubted |=
+        node != NULL && node->file != NULL && inode_outdates(r->handle->inode, reply->query->index);
     r->sent = false;
     r->doubted_token = 0;
     lock_owner_changed(r->lock_owner);
@@ -192,6 +194,7 @@ bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
 {
     /* The cluster repeats a result as long as the owner has any part of the range. */
     r->is_doubted |= result->repeated_ && !r->handle->is_converting;
+    r->is_doubted |= result->file_id != 0 && inode_outdates(r->handle->inode, result->index);
     if (is_elsewhere(r, result->file_id))
         withdraw(r, result->token);
     else if (is_contested(r) || may_have_moved(r, result->file_id))

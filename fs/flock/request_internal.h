@@ -115,8 +115,8 @@ void lock_request_granted(struct lock_request *r);
 /* ---- rollback.c ---- */
 
 /* Undo an unwanted grant: reduce the owner's hold in the cluster to the ranges that the program
- * holds or is requesting.  A restarted daemon knows these requests only after their replay, and then
- * calls flock_resume_rollbacks(). */
+ * holds or is requesting.  The rollback waits for flock_resume_rollbacks() while this mount renames
+ * the locked file, and while a restarted daemon replays the requests. */
 void lock_request_undo(struct lock_request *r);
 
 /* Reply with a positive errno, and roll back what the request may have been granted earlier. */

@@ -92,7 +92,7 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         }
     }
     if (is_file_of(g->inode, node) || (g->inode->kind == INODE_FREE && g->inode->file_id == 0)) {
-        if (reply->query->index >= g->inode->granted_index || g->inode->file_id != 0)
+        if (!inode_outdates(g->inode, reply->query->index))
             attr_update_file(g->request.fs, g->inode, node);
         getattr_done(g, 0, g->inode->n_links);
         return;

@@ -116,8 +116,10 @@ static void on_file_linked(struct file_change *c, int error)
         fuse_request_reply_errno(&c->request, EEXIST);
     if (error != 0)
         return;
-    bind_inode_to_file(fs, c->inode, c->file_id);
-    c->inode->n_links++;
+    if (!inode_outdates(c->inode, c->index)) {
+        bind_inode_to_file(fs, c->inode, c->file_id);
+        c->inode->n_links++;
+    }
     inode_entries_changed(&fs->inodes, c->context);
     fuse_req_t request = fuse_request_take(&c->request);
     if (request == NULL)

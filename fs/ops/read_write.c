@@ -64,7 +64,7 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
     if (file == NULL)
         return;
     if (inode->kind == INODE_FREE && file->hold_token == 0 &&
-        reply->index >= inode->granted_index && !flock_may_have_left(h->fs, inode, reply->nodes[0]))
+        !inode_outdates(inode, reply->index) && !flock_may_have_left(h->fs, inode, reply->nodes[0]))
         bind_inode_to_file(h->fs, inode, file->id);
     inode->report_was_read = !is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
 }

@@ -111,6 +111,8 @@ static void on_file_renamed(struct file_change *c, int error)
     struct fs *fs = c->request.fs;
     struct lease *left = leases_find(&fs->leases, c->context);
     struct lock_file *name = lock_file_find(fs, &c->target);
+    if (c->inode != NULL)
+        c->inode->is_moving = false;
     if (name != NULL)
         lock_file_ref(name);
     if (left != NULL && error != 0)
@@ -259,6 +261,8 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     struct lock_file *name = lock_file_find(fs, &n->from);
     if (name != NULL)
         lock_file_begin_move(name);
+    if (source != NULL)
+        source->is_moving = true;
     file_change_check_overwrite(inode_free_lock_at(&fs->inodes, n->to.path));
     file_change_send(c, &command);
 }

@@ -32,6 +32,8 @@ struct file_change *file_change_new(fuse_req_t req,
     c->inode = inode;
     c->handle = handle;
     c->on_done = on_done;
+    c->is_replayed = c->request.fs->pending_commands != NULL;
+    c->index = inode != NULL && !c->is_replayed ? inode->vacant_index : 0;
     if (inode != NULL)
         inode_ref(inode);
     if (handle != NULL)
@@ -64,6 +66,8 @@ static void on_response(void *arg, const struct client_result *r)
     int error = errno_of_status(r->status);
     if (error == 0) {
         c->code = r->result->code;
+        if (!r->result->repeated_ && !c->is_replayed)
+            c->index = r->result->index;
         c->file_id = r->result->file_id != 0 ? r->result->file_id : r->result->token;
         error = errno_of_code(ERRNO_FILE, c->code);
     }
@@ -135,7 +139,6 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         target_free(&c->target);
         c->target = target_copy(&locked);
     }
-    c->n_lookups = c->request.fs->pending_commands != NULL ? 1 : i->n_lookups;
     command->flags |= WIRE_F_MAKE;
     command->uid = i->uid;
     command->gid = i->gid;
@@ -149,8 +152,7 @@ void file_change_take_id(struct file_change *c)
         inode_is_lease(i) && (c->handle == NULL || lock_owner_of_handle(c->handle) == NULL);
     if (is_lease && !c->request.fs->options->files)
         return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
-    /* A later lookup has returned this inode, and the file may have left the name by then. */
-    if (c->n_lookups == 0 || i->n_lookups <= c->n_lookups)
+    if (!inode_outdates(i, c->index))
         bind_inode_to_file(c->request.fs, i, c->file_id);
     i->is_leased = is_lease;
 }

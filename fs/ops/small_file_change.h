@@ -26,14 +26,15 @@ struct file_change {
     struct fuse_file_info fi; /* OPEN: the file info for the reply. */
     /* The owner of the lock under which the change is made (holds a reference), or NULL. */
     struct lock_owner *holder;
-    bool unlocks;       /* The change is a REMOVE that releases the lock of `holder`. */
-    bool is_fenced;     /* The change is a WRITE under the lock of `holder`. */
-    struct stat attr;   /* SETATTR: the new attributes. */
-    uint64_t mtime_ns;  /* SETATTR: the new mtime, or 0. */
-    int to_set;         /* SETATTR: the FUSE_SET_ATTR_* bits of those that change. */
-    uint64_t n_lookups; /* WRITE by name: the inode's lookup count when it was sent; else 0. */
-    uint32_t code;      /* The response's enum wire_code. */
-    uint64_t file_id;   /* The file's ID, if the response has one. */
+    bool unlocks;      /* The change is a REMOVE that releases the lock of `holder`. */
+    bool is_fenced;    /* The change is a WRITE under the lock of `holder`. */
+    bool is_replayed;  /* A previous daemon may have sent the change. */
+    struct stat attr;  /* SETATTR: the new attributes. */
+    uint64_t mtime_ns; /* SETATTR: the new mtime, or 0. */
+    int to_set;        /* SETATTR: the FUSE_SET_ATTR_* bits of those that change. */
+    uint64_t index;    /* The change has not run before this log index. */
+    uint32_t code;     /* The response's enum wire_code. */
+    uint64_t file_id;  /* The file's ID, if the response has one. */
     /* Completion callback, called with 0 or a positive errno. If it sends no FUSE reply, `error` is
      * sent as the reply. */
     void (*on_done)(struct file_change *c, int error);

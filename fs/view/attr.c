@@ -165,9 +165,9 @@ struct inode *attr_file_inode(struct fs *fs,
         return inode;
     }
     inode = inode_name(&fs->inodes, directory, path);
-    /* The name's inode must not become a file that left the name before the name was locked, or
+    /* The name's inode must not become a file that left the name before the name was opened, or
      * that took the name after its lock had moved. */
-    if (index < inode->granted_index || flock_may_have_left(fs, inode, node)) {
+    if (inode_outdates(inode, index) || flock_may_have_left(fs, inode, node)) {
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);
     }
@@ -203,6 +203,14 @@ lease_inode(struct fs *fs, struct inode *directory, const char *path, const Hf__
     return inode;
 }
 
+/* Return true if the name's inode is about to become the file that this mount is renaming.  After
+ * ENOENT, the kernel waits for the rename and repeats the lookup. */
+static bool is_moving(const struct fs *fs, const char *path)
+{
+    const struct inode *inode = inode_free_lock_at(&fs->inodes, path);
+    return inode != NULL && inode->is_moving;
+}
+
 /* Update a directory's path from the current path of one of its entries. */
 static void follow_directory(struct fs *fs, struct inode *directory, char *path)
 {
@@ -231,6 +239,8 @@ int attr_entry(struct fs *fs,
         memcpy(path, node->path.data, node->path.len);
     path[node->path.len] = '\0';
     follow_directory(fs, directory, path);
+    if (node->file == NULL && fs->inodes.vacant_index < reply->index)
+        fs->inodes.vacant_index = reply->index;
     if (hold == NULL && node->type == WIRE_NODE_DIRECTORY) {
         inode = inode_directory(&fs->inodes, node->directory_id, path);
         inode_found(&fs->inodes, inode, directory, path);
@@ -239,7 +249,7 @@ int attr_entry(struct fs *fs,
         inode = lease_inode(fs, directory, path, hold);
     } else if (node->file != NULL) {
         inode = attr_file_inode(fs, directory, path, node->file->id, reply->index, node);
-    } else if (hold != NULL) {
+    } else if (hold != NULL && !is_moving(fs, path)) {
         inode = inode_name(&fs->inodes, directory, path);
     } else {
         return -ENOENT;

@@ -10,10 +10,11 @@ from fs_survives_locks import Call
 from gate import COMMAND, QUERY
 from mountlib import wait_until
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
-                   outcome, populate, racing, snapshot)
+                   outcome, populate, racing, snapshot, syscall)
 
 # seconds: 25
 OPTIONS = None
+AT_FDCWD, AT_SYMLINK_FOLLOW = -100, 0x400
 
 
 def check_lost_responses(meanwhile):
@@ -367,19 +368,81 @@ def test_rename_does_not_move_a_lock_that_a_removed_file_left_at_its_name():
         a.rename("job", "moved")
 
 
-def test_late_result_of_a_write_does_not_redirect_a_later_open_to_a_removed_file():
-    with racing("files") as race, race.client() as client:
+def open_name_without_file(race, client, a, b):
+    """Return a descriptor of `a` for the name "job", which has no file, and the descriptor with which `b` shares it."""
+    name = a.lock_name("job")
+    token = client.acquire(name, "client")["token"]
+    waiter = race.queue(fcntl.flock, holder := b.open("job"), fcntl.LOCK_SH)
+    assert client.command("release", [name], f8=token)["code"] == "ok"
+    assert outcome(waiter) == "ok"
+    return a.open("job"), holder
+
+
+def test_late_result_does_not_redirect_a_later_open_to_a_removed_file():
+    def delay_write(gate, a, fd, client):
+        return gate.start_applied(os.write, fd, b"text")
+
+    def delay_query(gate, a, client, *call):
+        assert client.write_file(a.lock_name("job"), b"")["code"] == "ok"
+        gate.pause_replies()
+        thread = Call(*call)
+        wait_until(lambda: gate.paused_replies)
+        with gate.mutex:
+            gate.withheld, gate.paused_replies = gate.paused_replies, None
+        return thread
+
+    def delay_read(gate, a, fd, client):
+        return delay_query(gate, a, client, os.read, fd, 10)
+
+    def delay_fstat(gate, a, fd, client):
+        return delay_query(gate, a, client, os.fstat, fd)
+
+    def delay_flock(gate, a, fd, client):
+        assert client.write_file(a.lock_name("job"), b"")["code"] == "ok"
+        return gate.start_applied(fcntl.flock, fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+    def check(delay):
         a, b = race.hosts()
+        fd, holder = open_name_without_file(race, client, a, b)
+        thread = delay(race.gate, a, fd, client)
+        assert client.remove_file(a.lock_name("job"))["code"] == "ok"
+        later = a.open("job", os.O_RDWR)
+        race.gate.release()
+        thread.returned()
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        assert attempt(fcntl.flock, later, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN", "the name has two holders"
+        b.close(holder)
+
+    with racing("files") as race, race.client() as client:
         client.open_session()
-        name = a.lock_name("job")
-        token = client.acquire(name, "client")["token"]
-        waiter = race.queue(fcntl.flock, holder := b.open("job"), fcntl.LOCK_SH)
-        assert client.command("release", [name], f8=token)["code"] == "ok"
-        assert outcome(waiter) == "ok"
-        writing = race.gate.start_applied(os.write, a.open("job"), b"text")
-        assert client.command("remove", [name])["code"] == "ok"
+        check_all(check, itertools.product([delay_write, delay_read, delay_fstat, delay_flock]))
+
+
+def test_late_result_of_a_link_does_not_redirect_a_later_open_to_the_linked_file():
+    with racing() as race:
+        a, b = race.hosts()
+        b.mkdir("sub")
+        fd = a.open("job", os.O_CREAT | os.O_RDWR)
+        linking = race.gate.start_applied(syscall, "linkat", AT_FDCWD, f"/proc/self/fd/{fd}", AT_FDCWD,
+                                          a.path("sub/second"), AT_SYMLINK_FOLLOW)
+        b.unlink("job")
+        b.flock("job")
         later = a.open("job")
         race.gate.release()
-        assert outcome(writing) == "ok"
-        assert attempt(fcntl.flock, later, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
-        b.close(holder)
+        linking.returned()
+        assert attempt(fcntl.flock, later, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN", "the name has two holders"
+
+
+def test_open_during_a_rename_does_not_reach_the_renamed_file():
+    with racing() as race:
+        a, b = race.hosts()
+        fd = a.flock("job")
+        renaming = race.gate.start_applied(a.rename, "job", "moved")
+        b.flock("job")
+        opened = []
+        opening = Call(lambda: opened.append(a.open("job")))
+        opening.join(WINDOW_S)
+        race.gate.release()
+        assert outcome(renaming) == outcome(opening) == "ok"
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        assert attempt(fcntl.flock, opened[0], fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN", "the name has two holders"
