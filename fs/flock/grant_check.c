@@ -149,8 +149,8 @@ static void on_shown(void *arg, const struct client_reply *reply)
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     uint64_t token = r->doubted_token;
-    r->is_doubted |=
-        node != NULL && node->file != NULL && inode_outdates(r->handle->inode, reply->query->index);
+    uint64_t index = reply->query != NULL ? reply->query->index : 0;
+    r->is_doubted |= node != NULL && node->file != NULL && inode_outdates(r->handle->inode, index);
     r->sent = false;
     r->doubted_token = 0;
     lock_owner_changed(r->lock_owner);
