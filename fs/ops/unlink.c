@@ -107,6 +107,16 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
     file_change_send(c, &command);
 }
 
+/* Return true if the refusal of a release says nothing about removing the file `seen`: another file
+ * has replaced it, or the caller holds the file under another name. */
+static bool is_misjudged(const struct lease_change *a, uint64_t seen)
+{
+    if (a->shown_file_id == 0 || !fuse_request_waiting(&a->request))
+        return false;
+    return (seen != 0 && seen != a->shown_file_id && fs_has_preconditions(a->request.fs)) ||
+           find_holder(a->request.req, &a->target, a->shown_file_id) != NULL;
+}
+
 /* Return the ID of the file that an unlink must still remove after it has tried a release, or 0. */
 static uint64_t file_to_remove(const struct lease_change *a, int error)
 {
@@ -114,11 +124,8 @@ static uint64_t file_to_remove(const struct lease_change *a, int error)
     uint64_t seen = fs_entry_at(fs, a->path);
     if (error == 0) /* A daemon of version 0.3.0 releases a lock before it removes the file. */
         return a->unlocks && a->released_file ? seen : 0;
-    if (error == EPERM && seen == 0 && a->shown_file_id != 0 && fuse_request_waiting(&a->request) &&
-        find_holder(a->request.req, &a->target, a->shown_file_id) != NULL)
-        return a->shown_file_id;
     /* With `-o files`, a file is removed even if another owner holds it. */
-    if (error != ENOENT && (error != EPERM || !fs->options->files))
+    if (error != ENOENT && (error != EPERM || !(fs->options->files || is_misjudged(a, seen))))
         return 0;
     if (seen != 0 || a->shown_file_id != 0)
         return seen != 0 ? seen : a->shown_file_id;

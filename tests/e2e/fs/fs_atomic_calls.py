@@ -4,7 +4,8 @@ import itertools
 import os
 import time
 
-from gate import COMMAND
+from fs_survives_locks import Call
+from gate import COMMAND, QUERY
 from mountlib import wait_until
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, run_concurrently
 
@@ -132,6 +133,26 @@ def check_replacement_survives(call, replacements=(new_lease, new_locked_file, n
 
 def test_unlink_keeps_a_lock_that_has_replaced_the_file():
     check_replacement_survives(lambda host: host.unlink("job"))
+
+
+def test_unlink_is_not_refused_when_a_file_of_the_caller_replaces_the_entry():
+    """The other host renames a second name of the locked file onto the entry, before each query of the call in turn."""
+    with racing("", "files") as race:
+        for n_queries in range(10):
+            a, b = race.hosts()
+            b.write("job", b"old")
+            b.write("held", b"text")
+            b.link("held", "second")
+            fcntl.flock(a.open("held"), fcntl.LOCK_EX)
+            race.gate.hold(QUERY)
+            thread = Call(a.unlink, "job")
+            for _ in range(n_queries):
+                wait_until(lambda: race.gate.held_requests() or not thread.is_alive())
+                race.gate.deliver(QUERY)
+            b.rename("second", "job")
+            race.gate.deliver()
+            result = outcome(thread)
+            assert result in ("ok", "ENOENT"), f"unlink returned {result} for a rename after {n_queries} queries"
 
 
 def test_rename_keeps_a_lock_that_has_replaced_the_source():
