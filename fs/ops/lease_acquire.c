@@ -118,11 +118,13 @@ static bool is_futile_mkstemp(const struct lease_acquire *a, const Hf__Result *r
 static void on_acquire(void *arg, const struct client_result *r)
 {
     struct lease_acquire *a = arg;
-    if (r->status != 0)
-        lease_acquire_done(a, errno_of_status(r->status));
-    else if (a->on_conflict != NULL && r->result->code == WIRE_CODE_CONFLICT &&
-             fuse_request_waiting(&a->request))
+    int error = errno_of_status(r->status);
+    /* Above a denied path, the access policy allows a directory but no lease. */
+    bool is_refused = error == 0 ? r->result->code == WIRE_CODE_CONFLICT : error == EACCES;
+    if (a->on_conflict != NULL && is_refused && fuse_request_waiting(&a->request))
         a->on_conflict(a);
+    else if (error != 0)
+        lease_acquire_done(a, error);
     else if (is_futile_mkstemp(a, r->result))
         lease_acquire_done(a, EBUSY);
     else if (r->result->code != WIRE_CODE_OK)
