@@ -5,6 +5,7 @@
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/query_public.h"
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
@@ -529,6 +530,8 @@ void query_respond(void *arg,
     reply.sessions = g.sessions;
     reply.n_sessions = g.n_sessions;
     reply.more = g.more;
+    if (q->public_only)
+        query_keep_public(g.table, &reply);
     frame.id = frame_id;
     frame.body_case = HF__NODE_FRAME__BODY_QUERY;
     frame.query = &reply;
