@@ -262,8 +262,8 @@ enum lock_code op_session_keepalive(struct op *o)
          * key. */
         RB_REMOVE(lapsed_tree, &t->lapsed, s);
         t->n_lapsed--;
-        covered_lapsed(s, false);
         s->lapsed = false;
+        covered_lapsed(s, false);
     }
     s->deadline_ns = time_after_ms(t->stamp_ns, s->ttl_ms);
     if (resumed)
