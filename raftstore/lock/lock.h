@@ -71,6 +71,8 @@
 /* Cluster feature level that adds the preconditions of struct lock_command, and gives a file one
  * queue for all its names. */
 #define LOCK_LEVEL_PRECONDITIONS 7u
+/* Cluster feature level at which groups, ctimes and changed directories behave as on a disk. */
+#define LOCK_LEVEL_PERMISSIONS   7u
 #define LOCK_NAME_BYTES_MAX      32   /* Maximum length of each member of struct lock_names. */
 #define LOCK_FILE_LINKS_MAX      256u /* Most hard links that one small file can have. */
 /* A hold gets a new fencing token on each rename. This many of the newest stay valid in

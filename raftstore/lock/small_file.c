@@ -95,9 +95,20 @@ file_name_add(struct lock_table *t, struct path_node *n, struct small_file *f, u
     return name;
 }
 
+void file_name_changed(struct lock_table *t, const struct file_name *name)
+{
+    if (t->level < LOCK_LEVEL_PERMISSIONS)
+        return;
+    digest_file(t, name->file, false);
+    name->file->changed_ns = t->stamp_ns;
+    digest_file(t, name->file, true);
+    directory_changed(t, name->node->parent);
+}
+
 void file_name_drop(struct lock_table *t, struct file_name *name)
 {
     struct small_file *f = name->file;
+    file_name_changed(t, name);
     file_lock_vacate(t, name);
     if (f->n_names == 1)
         removed_remember(t, name);
@@ -116,8 +127,10 @@ void file_name_drop(struct lock_table *t, struct file_name *name)
 
 void file_name_move(struct lock_table *t, struct file_name *name, struct path_node *to)
 {
+    file_name_changed(t, name);
     take_off(t, name);
     put_on(t, name, to);
+    file_name_changed(t, name);
 }
 
 void file_name_bind(struct lock_table *t, struct file_name *name, uint64_t hold_token)

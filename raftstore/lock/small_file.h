@@ -76,6 +76,9 @@ file_name_add(struct lock_table *t, struct path_node *n, struct small_file *f, u
 /* Remove a name.  Removing the last name frees the file. */
 void file_name_drop(struct lock_table *t, struct file_name *name);
 
+/* Update the ctime of a file and the times of the directory in which it gains or loses `name`. */
+void file_name_changed(struct lock_table *t, const struct file_name *name);
+
 /* Move a name to a node that has none, without emitting an effect. */
 void file_name_move(struct lock_table *t, struct file_name *name, struct path_node *to);
 
