@@ -148,6 +148,7 @@ fs_logic_sources = files(
 fs_proxy_sources = files(
   'proxy/proxy.c',
   'proxy/response.c',
+  'proxy/sessions.c',
   'proxy/lookup.c',
   'proxy/legacy_clients.c',
   'proxy/connection.c',

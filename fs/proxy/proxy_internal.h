@@ -69,13 +69,20 @@ struct proxy_request {
     uint8_t body[]; /* A packed ClientFrame. */
 };
 
-enum proxy_awaited_what { PROXY_OPEN, PROXY_KEEPALIVE, PROXY_SHOW, PROXY_LIST, PROXY_TOKEN };
+enum proxy_awaited_what {
+    PROXY_OPEN,
+    PROXY_KEEPALIVE,
+    PROXY_CLOSE,
+    PROXY_SHOW,
+    PROXY_LIST,
+    PROXY_TOKEN
+};
 
 struct proxy_awaited {
     uint64_t id;  /* The proxy's own frame ID, which no client request can have. */
     uint64_t own; /* The client's original frame ID. */
     enum proxy_awaited_what what;
-    uint64_t ttl_ms; /* PROXY_OPEN: the session's TTL. */
+    uint64_t argument; /* PROXY_OPEN: the session's TTL.  PROXY_CLOSE: its ID. */
 };
 
 struct proxy_connection {
@@ -155,14 +162,22 @@ void proxy_checked(struct proxy_connection *l, const struct proxy_facts *facts);
 /* Register a request whose response the proxy must inspect or filter before the client gets it.
  *
  * Return: the frame ID to send the request with; 0 if too many responses are pending. */
-uint64_t
-proxy_await(struct proxy_connection *l, uint64_t id, enum proxy_awaited_what what, uint64_t ttl_ms);
+uint64_t proxy_await(struct proxy_connection *l,
+                     uint64_t id,
+                     enum proxy_awaited_what what,
+                     uint64_t argument);
 
 /* If a frame from the node responds to a request registered with proxy_await(), process it and
  * respond to the client.
  *
  * Return: true if the frame was handled; otherwise the caller forwards it. */
 bool proxy_intercept_response(struct proxy_connection *l, struct bytes body);
+
+/* ---- sessions.c ----------------------------------------------------------------------- */
+
+/* Record that the cluster has opened or closed a session of an unprivileged user. */
+void proxy_session_on_opened(struct proxy *r, uint64_t id, uid_t uid, uint64_t ttl_ms);
+void proxy_session_on_closed(struct proxy *r, uint64_t id);
 
 /* Return true if the session belongs to this user, and if so mark it as used. */
 bool proxy_session_is_own(struct proxy *r, uint64_t id, uid_t uid);

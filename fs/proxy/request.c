@@ -35,11 +35,13 @@ forward_command(struct proxy_connection *l, const Hf__ClientFrame *frame, const 
     buf_deinit(&packed);
 }
 
-/* Forward a query whose response must be filtered. */
-static void
-forward_awaited(struct proxy_connection *l, Hf__ClientFrame *frame, enum proxy_awaited_what what)
+/* Forward a request whose response must be inspected.  @argument: see struct proxy_awaited. */
+static void forward_awaited(struct proxy_connection *l,
+                            Hf__ClientFrame *frame,
+                            enum proxy_awaited_what what,
+                            uint64_t argument)
 {
-    uint64_t id = proxy_await(l, frame->id, what, 0);
+    uint64_t id = proxy_await(l, frame->id, what, argument);
     if (id == 0) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY, too_many);
         return;
@@ -61,7 +63,8 @@ static void set_user(const struct proxy_connection *l, Hf__Command *c)
     if (c->op == WIRE_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
         /* The mount's certificate is valid only for this host. */
         c->host = pack_binary(bytes_str(r->host));
-    if (c->op != WIRE_OP_ACQUIRE && c->session_number == 0)
+    bool opens_for_user = c->op == WIRE_OP_SESSION_OPEN && !l->user.is_owner;
+    if (c->op != WIRE_OP_ACQUIRE && c->session_number == 0 && !opens_for_user)
         return;
     c->uid = l->user.uid;
     c->gid = l->user.gid;
@@ -129,7 +132,7 @@ static void settle(struct proxy_connection *l,
         pack_add_frame(stream_out(l->far), &frame->base);
     else
         forward_awaited(l, frame,
-                        frame->query->what == HF__QUERY__WHAT__LIST ? PROXY_LIST : PROXY_SHOW);
+                        frame->query->what == HF__QUERY__WHAT__LIST ? PROXY_LIST : PROXY_SHOW, 0);
 }
 
 /* Return the command whose permission check applies to `c`: for a SESSION_OPEN, the acquire that it
@@ -307,7 +310,7 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
     } else if (c->op == WIRE_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
     } else if (c->op == WIRE_OP_SESSION_CLOSE) {
-        forward(l, body);
+        forward_awaited(l, frame, PROXY_CLOSE, c->session_id);
     } else {
         enqueue(l, body);
     }
@@ -323,7 +326,7 @@ static void on_query(struct proxy_connection *l, Hf__ClientFrame *frame, struct 
         forward(l, body);
         break;
     case HF__QUERY__WHAT__TOKEN:
-        forward_awaited(l, frame, PROXY_TOKEN);
+        forward_awaited(l, frame, PROXY_TOKEN, 0);
         break;
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:

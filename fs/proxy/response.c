@@ -1,23 +1,18 @@
-/* Filters the responses that unprivileged proxy clients receive, and tracks the sessions that they
- * open. */
+/* Inspects and filters the responses that unprivileged proxy clients receive. */
 #include "fs/proxy/proxy_internal.h"
 
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 
-#include "saved.pb-c.h"
-
-/* How long the proxy remembers an unused session beyond its TTL; exceeds any clock error. */
-#define SESSION_REST_MS 60000u
-#define SESSIONS_MAX    65536u /* The cluster's own limit on sessions. */
-
-uint64_t
-proxy_await(struct proxy_connection *l, uint64_t id, enum proxy_awaited_what what, uint64_t ttl_ms)
+uint64_t proxy_await(struct proxy_connection *l,
+                     uint64_t id,
+                     enum proxy_awaited_what what,
+                     uint64_t argument)
 {
     if (l->n_awaited == PROXY_AWAITED_MAX)
         return 0;
     uint64_t ours = PROXY_IDS + ++l->n_ids;
-    l->awaited[l->n_awaited++] = (struct proxy_awaited){ours, id, what, ttl_ms};
+    l->awaited[l->n_awaited++] = (struct proxy_awaited){ours, id, what, argument};
     return ours;
 }
 
@@ -47,102 +42,6 @@ static bool take(struct proxy_connection *l, uint64_t id, struct proxy_awaited *
         return true;
     }
     return false;
-}
-
-/* ---- Sessions ----------------------------------------------------------------------------- */
-
-static void pack_session(const struct saved *saved, struct buf *out)
-{
-    /* `saved` is the first member. */
-    const struct proxy_session *s = (const struct proxy_session *)saved;
-    Saved__Session m = SAVED__SESSION__INIT;
-    m.id = s->id;
-    m.uid = s->uid;
-    m.ttl_ms = s->ttl_ms;
-    pack_add(out, &m.base);
-}
-
-/* Track a session.
- * @place: the location of its saved record; 0 for a new session. */
-static void add_session(struct proxy *r, uint64_t id, uid_t uid, uint64_t ttl_ms, uint64_t place)
-{
-    static const struct saved_type type = {.kind = SAVED_SESSION, .pack = pack_session};
-    struct proxy_session *s = xcalloc(1, sizeof *s);
-    s->id = id;
-    s->uid = uid;
-    s->ttl_ms = ttl_ms;
-    s->restored = place != 0;
-    s->used_ms = uv_now(r->hub.loop);
-    HASH_ADD(hh, r->sessions, id, sizeof s->id, s);
-    saved_begin(&r->fs->saved, &s->saved, &type, place);
-}
-
-static void on_opened(struct proxy_connection *l, const Hf__Result *result, uint64_t ttl_ms)
-{
-    struct proxy_session *known; /* A retried open can return an existing session. */
-    HASH_FIND(hh, l->proxy->sessions, &result->session_id, sizeof result->session_id, known);
-    if (known == NULL && result->code == WIRE_CODE_OK && result->session_id != 0 &&
-        HASH_COUNT(l->proxy->sessions) < SESSIONS_MAX)
-        add_session(l->proxy, result->session_id, l->user.uid, ttl_ms, 0);
-    /* If the session is not recorded here, its later commands fail with WIRE_CODE_NO_SESSION. */
-}
-
-static bool take_session(void *arg, const ProtobufCMessage *message, uint64_t place)
-{
-    const Saved__Session *m = (const Saved__Session *)message;
-    add_session(arg, m->id, m->uid, m->ttl_ms, place);
-    return true;
-}
-
-void proxy_sessions_restore(struct proxy *r)
-{
-    if (r->fs->saved.records != NULL)
-        saved_restore(&r->fs->saved, SAVED_SESSION, &saved__session__descriptor, take_session, r);
-}
-
-bool proxy_has_restored_session(const struct proxy *r, uid_t uid)
-{
-    for (const struct proxy_session *s = r->sessions; s != NULL; s = s->hh.next)
-        if (s->restored && s->uid == uid)
-            return true;
-    return false;
-}
-
-bool proxy_session_is_own(struct proxy *r, uint64_t id, uid_t uid)
-{
-    struct proxy_session *s;
-    HASH_FIND(hh, r->sessions, &id, sizeof id, s);
-    if (s == NULL || s->uid != uid)
-        return false;
-    s->used_ms = uv_now(r->hub.loop);
-    return true;
-}
-
-static void drop_session(struct proxy *r, struct proxy_session *s)
-{
-    HASH_DEL(r->sessions, s);
-    saved_end(&r->fs->saved, &s->saved);
-    free(s);
-}
-
-void proxy_sessions_sweep(struct proxy *r)
-{
-    struct proxy_session *s, *next;
-    uint64_t now = uv_now(r->hub.loop);
-    HASH_ITER(hh, r->sessions, s, next)
-    {
-        if (now - s->used_ms > s->ttl_ms + SESSION_REST_MS)
-            drop_session(r, s);
-    }
-}
-
-void proxy_sessions_free(struct proxy *r)
-{
-    struct proxy_session *s, *next;
-    HASH_ITER(hh, r->sessions, s, next)
-    {
-        drop_session(r, s);
-    }
 }
 
 /* ---- Filtering ---- */
@@ -186,8 +85,10 @@ bool proxy_intercept_response(struct proxy_connection *l, struct bytes body)
     bool is_result = frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_RESULT;
     if (is_result && awaited.what == PROXY_KEEPALIVE)
         proxy_connection_set_ttl(l, frame->result->ttl_ms);
-    else if (is_result)
-        on_opened(l, frame->result, awaited.ttl_ms);
+    else if (is_result && awaited.what == PROXY_CLOSE)
+        proxy_session_on_closed(l->proxy, awaited.argument);
+    else if (is_result && frame->result->code == WIRE_CODE_OK)
+        proxy_session_on_opened(l->proxy, frame->result->session_id, l->user.uid, awaited.argument);
     if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_QUERY)
         why = filter(&l->user, awaited.what, frame->query);
     if (why != NULL) {
