@@ -235,6 +235,7 @@ static void session_line(const Hf__Session *s, uint64_t own_id, struct buf *out)
     field_bool(out, "lapsed", s->lapsed);
     field_u64(out, "holds", s->n_holds);
     field_u64(out, "waiters", s->n_waiters);
+    field_bytes(out, "user", pack_bytes(s->user));
     field_end(out);
 }
 

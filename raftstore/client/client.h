@@ -68,6 +68,9 @@ struct client_config {
     const char *agent;         /* Program and version, for the node's log. */
     const char *host;          /* Host name for the session; NULL = gethostname(). */
     uint64_t session_ttl_ms;   /* 0 = no session: only queries and admin requests. */
+    /* The user and process whose quota the session counts toward.  Both are 0 for a client that may
+     * use the reserve of sessions: a mount, a gateway or an administrative command. */
+    uint32_t uid, pid;
     /* Grace period: the time that a holder has to stop its work after it loses a lock. At most
      * CLIENT_GRACE_MS_MAX. */
     uint64_t grace_ms;

@@ -333,12 +333,12 @@ static struct command *first_unsent(struct client *c, uint64_t end)
     return NULL;
 }
 
-void commands_on_session_denied(struct client *c, const char *text)
+void commands_on_session_denied(struct client *c, const Hf__Result *r, const char *text)
 {
     uint64_t end = c->id_next; /* Callbacks may submit more commands. */
     struct command *k;
     while ((k = first_unsent(c, end)) != NULL)
-        command_finish_with(c, k, -EPERM, NULL, text);
+        command_finish_with(c, k, r != NULL ? 0 : -EPERM, r, text);
 }
 
 void commands_on_session_kept(struct client *c)

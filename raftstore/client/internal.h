@@ -450,8 +450,9 @@ bool commands_on_failure(struct client *c,
 void commands_on_event(struct client *c, const Hf__Event *e);
 void commands_on_gap(struct client *c);
 void commands_on_session_ended(struct client *c, uint64_t session_id);
-/* The cluster denied the session: fail the callers' unsent commands with -EPERM. */
-void commands_on_session_denied(struct client *c, const char *text);
+/* The cluster denied the session: fail the callers' unsent commands with the result `r`, or with
+ * -EPERM if that is NULL. */
+void commands_on_session_denied(struct client *c, const Hf__Result *r, const char *text);
 /* A keepalive confirmed the session: resend the commands that got "no such session". */
 void commands_on_session_kept(struct client *c);
 void commands_fail_all(struct client *c);

@@ -96,6 +96,8 @@ static void send_open(struct client *c)
     command.ttl_ms = s->ttl_ms + c->config.grace_ms;
     command.agent = random_next(&c->random); /* Makes the session id unique across clusters. */
     command.host = pack_binary(bytes_str(c->host));
+    command.uid = c->config.uid;
+    command.pid = c->config.pid;
     s->state = SESSION_OPENING;
     send_frame(c, &command, 0, now);
     s->was_requested = true;
@@ -290,6 +292,16 @@ static void open_later(struct client *c)
     boot_timer_set(&c->timers, &s->keepalive, client_after_ms(c, ms));
 }
 
+/* If a quota refuses the session, the commands that wait for it fail with that result. */
+static void on_open_refused(struct client *c, const Hf__Result *r)
+{
+    open_later(c);
+    if (r->exceeded_limit == 0)
+        return;
+    c->session.first.session_number = 0;
+    commands_on_session_denied(c, r, "");
+}
+
 bool session_on_result(struct client *c,
                        const struct client_peer *p,
                        uint64_t id,
@@ -306,7 +318,7 @@ bool session_on_result(struct client *c,
     else if (s->state == SESSION_OPENING && r->code == WIRE_CODE_OK && r->session_id != 0)
         on_opened(c, p, frame.sent_boot_ns, r);
     else if (s->state == SESSION_OPENING)
-        open_later(c);
+        on_open_refused(c, r);
     else if (r->code == WIRE_CODE_OK && !back)
         on_kept(c, frame.sent_boot_ns, r);
     else if (r->code == WIRE_CODE_OK || r->code == WIRE_CODE_NO_SESSION ||
@@ -336,7 +348,7 @@ bool session_on_failure(struct client *c, uint64_t id, const Hf__Failure *f)
         boot_timer_set(&c->timers, &s->keepalive,
                        client_after_ms(c, client_backoff_ms(c, 20, s->granted_ttl_ms / 6 + 1, 0)));
     if (s->state == SESSION_NONE && f->code == HF__FAILURE__CODE__DENIED)
-        commands_on_session_denied(c, f->text != NULL ? f->text : "");
+        commands_on_session_denied(c, NULL, f->text != NULL ? f->text : "");
     return true;
 }
 

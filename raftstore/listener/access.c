@@ -376,6 +376,8 @@ static enum access_decision by_policy(struct access *a,
     if (c->op == LOCK_OP_SESSION_KEEPALIVE || c->op == LOCK_OP_SESSION_CLOSE ||
         c->op == LOCK_OP_CANCEL)
         return ACCESS_YES;
+    if (c->op == LOCK_OP_BREAK && c->target_session != 0)
+        return access_admin(a, ret_denial);
     return resolve_and_authorize(a, state, c, ret_denial);
 }
 

@@ -156,6 +156,7 @@ void digest_session(struct lock_table *t, const struct session *s, bool add)
     mix_pair(&m, s->ttl_ms, s->opened_ns);
     mix_pair(&m, s->lapsed, s->broken_index);
     mix_bytes(&m, bytes_of(s->host, s->host_size));
+    mix_account(&m, s->account);
     mix_add(t, &m, add);
 }
 
@@ -339,6 +340,8 @@ struct lock_digest lock_digest(const struct lock_table *t)
         mix_pair(&m, t->level, t->review_ns);
     if (table_is_fair(t))
         mix_pair(&m, l->files_max, l->file_bytes_max);
+    if (t->level >= LOCK_LEVEL_SESSION_QUOTA)
+        mix_pair(&m, l->user_sessions_max, 0);
     mix_pair(&m, UINT64_C(0xa0761d6478bd642f), UINT64_C(0xe7037ed1a0b428db));
     return (struct lock_digest){m.lo, m.hi};
 }

@@ -62,6 +62,7 @@ static int out_session(struct out *o, const struct session *s)
     row.session.broken_index = s->broken_index;
     row.session.lapsed = s->lapsed;
     row.session.host = bytes_of(s->host, s->host_size);
+    row.session.user = account_name(s->account);
     return o->visit(o->arg, &row);
 }
 

@@ -42,6 +42,8 @@ static int in_meta(struct lock_table *t, const struct lock_row *row)
         t->limits.files_max = LOCK_FILES_MAX;
         t->limits.file_bytes_max = LOCK_FILES_BYTES_MAX;
     }
+    if (t->level < LOCK_LEVEL_SESSION_QUOTA)
+        t->limits.user_sessions_max = lock_limits_default().user_sessions_max;
     t->import_digest = row->meta.digest;
     return 0;
 }
@@ -115,6 +117,10 @@ static int in_session(struct lock_table *t, const struct lock_row *row)
         (like.broken_index != 0 && t->level < LOCK_LEVEL_PRECONDITIONS) ||
         like.deadline_ns == LOCK_DEADLINE_NEVER || row->session.host.size > LOCK_HOST_BYTES_MAX)
         return -EINVAL;
+    if (!set_payer(t, row->session.user) ||
+        (t->payer != NULL && t->level < LOCK_LEVEL_SESSION_QUOTA))
+        return -EINVAL;
+    like.account = t->payer;
     session_add(t, &like, row->session.host);
     return 0;
 }

@@ -72,7 +72,9 @@
  * queue for all its names. */
 #define LOCK_LEVEL_PRECONDITIONS 7u
 /* Cluster feature level at which groups, ctimes and changed directories behave as on a disk. */
-#define LOCK_LEVEL_PERMISSIONS   7u
+#define LOCK_LEVEL_PERMISSIONS 7u
+/* Cluster feature level that adds the quota on sessions, and lock_command.target_session. */
+#define LOCK_LEVEL_SESSION_QUOTA 7u
 #define LOCK_NAME_BYTES_MAX      32   /* Maximum length of each member of struct lock_names. */
 #define LOCK_FILE_LINKS_MAX      256u /* Most hard links that one small file can have. */
 /* A hold gets a new fencing token on each rename. This many of the newest stay valid in
@@ -253,6 +255,7 @@ enum lock_resource {
     LOCK_RESOURCE_FILES = 2,
     LOCK_RESOURCE_FILE_BYTES = 3,
     LOCK_RESOURCE_DIRECTORIES = 4,
+    LOCK_RESOURCE_SESSIONS = 5, /* Sessions that have not expired. */
     LOCK_RESOURCES
 };
 
@@ -271,6 +274,7 @@ struct lock_limits {
     /* Maximum total size of small files. Configurable only from feature level LOCK_LEVEL_FAIRNESS
      * on. */
     uint64_t file_bytes_max;
+    uint64_t user_sessions_max; /* Maximum sessions of one user (LOCK_LEVEL_SESSION_QUOTA). */
 };
 
 /* Return the default limits: 4194304 holds, 131072 holds per session, 1048576 waiters, 65536
@@ -357,7 +361,9 @@ struct lock_command {
     uint64_t mtime_ns;
     struct bytes host; /* SESSION_OPEN, NODE_INFO: host name, for display. */
 
-    uint32_t pid; /* ACQUIRE: process id, for display; 0 = unknown. */
+    /* ACQUIRE: process id, for display; 0 = unknown.  SESSION_OPEN: the session is charged to `uid`,
+     * unless both are 0 (quota.h). */
+    uint32_t pid;
     /* The file's owner. ACQUIRE, MKDIR: the uid that stat(2) shows. SETATTR, WRITE: the new uid, or
      * UINT32_MAX to keep it. LINK, RENAME of a file: the uid if the file is created. */
     uint32_t uid;
@@ -395,6 +401,8 @@ struct lock_command {
      * If the session with this number and `agent` exists and has a hold of the same owner, host
      * and uid, the command renews and returns that session, with `repeated` set. */
     uint64_t session_number;
+    /* BREAK: instead of one hold, break all session holds of this session, and end it. */
+    uint64_t target_session;
 
     /* Preconditions, from LOCK_LEVEL_PRECONDITIONS on.  Each applies unless it is 0 or empty, and
      * a command that violates one has no effect. */

@@ -13,6 +13,7 @@ struct lock_limits lock_limits_default(void)
         .directories_max = 65536,
         .files_max = LOCK_FILES_MAX,
         .file_bytes_max = LOCK_FILES_BYTES_MAX,
+        .user_sessions_max = 4096,
     };
 }
 
@@ -25,6 +26,8 @@ static void set_limits(struct lock_table *t, struct lock_limits l)
         l.files_max = t->limits.files_max;
         l.file_bytes_max = t->limits.file_bytes_max;
     }
+    if (t->level < LOCK_LEVEL_SESSION_QUOTA || l.user_sessions_max == 0)
+        l.user_sessions_max = t->limits.user_sessions_max;
     t->limits = l;
 }
 

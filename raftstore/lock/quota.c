@@ -6,8 +6,12 @@
 #include <stdlib.h>
 
 #define SUBJECT_PREFIX "http/"
-/* Files and directories that a lock needs may exceed a limit by 1/RESERVE_SHARE of it. */
+#define SYSTEM_SUFFIX  ":system"
+/* Files and directories that a lock needs, and the sessions of system accounts, may exceed a limit
+ * by 1/RESERVE_SHARE of it. */
 #define RESERVE_SHARE 4u
+/* Lowest session quota of a system account.  It is below the reserve, which one host must not fill. */
+#define SYSTEM_SESSIONS_MIN 12288u
 
 _Static_assert(sizeof SUBJECT_PREFIX - 1 + LOCK_SUBJECT_BYTES_MAX <= LOCK_USER_BYTES_MAX &&
                    LOCK_HOST_BYTES_MAX + sizeof ":4294967295" <= LOCK_USER_BYTES_MAX,
@@ -86,10 +90,14 @@ struct account *account_of_command(const struct op *o)
     const struct lock_command *c = o->c;
     bool creates = c->op == LOCK_OP_ACQUIRE || c->op == LOCK_OP_MKDIR || c->op == LOCK_OP_WRITE ||
                    c->op == LOCK_OP_LINK || c->op == LOCK_OP_RENAME;
-    if (!creates || !table_is_fair(o->t))
+    bool opens = c->op == LOCK_OP_SESSION_OPEN && o->t->level >= LOCK_LEVEL_SESSION_QUOTA;
+    if (!opens && (!creates || !table_is_fair(o->t)))
         return NULL;
+    struct bytes host = opens ? c->host : bytes_of(o->s->host, o->s->host_size);
     char name[LOCK_USER_BYTES_MAX], *end = name + sizeof name, *p = end;
-    if (c->subject.size > 0) {
+    if (opens && c->uid == 0 && c->pid == 0) {
+        p = prepend(prepend(p, bytes_str(SYSTEM_SUFFIX)), host);
+    } else if (!opens && c->subject.size > 0) {
         p = prepend(prepend(p, c->subject), bytes_str(SUBJECT_PREFIX));
     } else {
         /* A uid of UINT32_MAX means "keep the file's owner". In that case charge uid 0, the default
@@ -100,7 +108,7 @@ struct account *account_of_command(const struct op *o)
             uid /= 10;
         } while (uid != 0);
         *--p = ':';
-        p = prepend(p, bytes_of(o->s->host, o->s->host_size));
+        p = prepend(p, host);
     }
     return account_need(o->t, bytes_of(p, (size_t)(end - p)));
 }
@@ -116,9 +124,16 @@ void account_charge(
         mark_for_sweep(t, a);
 }
 
+void account_charge_session(struct lock_table *t, const struct session *s, bool add)
+{
+    if (s->account != NULL && s->lapsed)
+        s->account->n_lapsed += add ? 1 : -1;
+    account_charge(t, s->account, LOCK_RESOURCE_SESSIONS, !s->lapsed, add);
+}
+
 static bool account_is_idle(const struct account *a)
 {
-    uint64_t any = 0;
+    uint64_t any = a->n_lapsed;
     for (unsigned i = 0; i < LOCK_RESOURCES; i++)
         any |= a->used[i];
     return any == 0;
@@ -157,6 +172,7 @@ static uint64_t quota_of_user(const struct lock_limits *l, enum lock_resource re
         [LOCK_RESOURCE_FILES] = l->files_max,
         [LOCK_RESOURCE_FILE_BYTES] = l->file_bytes_max,
         [LOCK_RESOURCE_DIRECTORIES] = l->directories_max,
+        [LOCK_RESOURCE_SESSIONS] = l->user_sessions_max,
     };
     return quotas[resource];
 }
@@ -164,6 +180,8 @@ static uint64_t quota_of_user(const struct lock_limits *l, enum lock_resource re
 uint64_t quota_total(const struct lock_table *t, enum lock_resource resource)
 {
     uint64_t quota = quota_of_user(&t->limits, resource);
+    if (resource == LOCK_RESOURCE_SESSIONS)
+        return t->limits.sessions_max;
     if (!table_is_fair(t))
         return quota;
     /* The limit for all users together is a multiple of the per-user quota. The factor is smaller
@@ -183,6 +201,16 @@ static bool fits(const struct lock_table *t, uint64_t amount, uint64_t limit, bo
            (for_lock && table_is_fair(t) && amount - limit <= limit / RESERVE_SHARE);
 }
 
+/* Record that the limit of account `a`, or of all users if NULL, is reached.  Return: false. */
+static bool
+refuse(struct lock_table *t, const struct account *a, enum lock_resource resource, uint64_t limit)
+{
+    t->exceeded = (struct lock_exceeded){.resource = resource, .limit = limit};
+    if (a != NULL)
+        t->exceeded.user = effects_keep(t, account_name(a));
+    return false;
+}
+
 /* Return true if `n` more units of a resource fit the account's quota and the total.
  * @used: current usage of the cluster, or of the session for LOCK_RESOURCE_SESSION_HOLDS. */
 static bool has_room(struct lock_table *t,
@@ -198,15 +226,25 @@ static bool has_room(struct lock_table *t,
      * sums the holds of all the user's sessions. */
     if (fits(t, used + n, quota, for_lock))
         return true;
-    if (a != NULL && !fits(t, a->used[resource] + n, quota, for_lock)) {
-        t->exceeded = (struct lock_exceeded){resource, quota, effects_keep(t, account_name(a))};
-        return false;
-    }
+    if (a != NULL && !fits(t, a->used[resource] + n, quota, for_lock))
+        return refuse(t, a, resource, quota);
     uint64_t total = quota_total(t, resource);
-    if (fits(t, used + n, total, for_lock))
-        return true;
-    t->exceeded = (struct lock_exceeded){.resource = resource, .limit = total};
-    return false;
+    return fits(t, used + n, total, for_lock) || refuse(t, NULL, resource, total);
+}
+
+bool room_for_session(struct lock_table *t, const struct account *a)
+{
+    const enum lock_resource resource = LOCK_RESOURCE_SESSIONS;
+    size_t suffix = sizeof SYSTEM_SUFFIX - 1;
+    bool is_system = a->name_size >= suffix &&
+                     memcmp(a->name + a->name_size - suffix, SYSTEM_SUFFIX, suffix) == 0;
+    uint64_t quota = t->limits.user_sessions_max, total = t->limits.sessions_max;
+    if (is_system && quota < SYSTEM_SESSIONS_MIN)
+        quota = SYSTEM_SESSIONS_MIN;
+    if (a->used[resource] >= quota)
+        return refuse(t, a, resource, quota);
+    return fits(t, t->n_sessions - t->n_lapsed + 1, total, is_system) ||
+           refuse(t, NULL, resource, total);
 }
 
 bool room_for_holds(struct lock_table *t,
@@ -289,6 +327,11 @@ static void recount_all(struct lock_table *sum, struct lock_table *t)
     struct waiter *w;
     struct small_file *f;
     struct directory *d;
+    struct session *s;
+    RB_FOREACH(s, session_tree, &t->sessions)
+    {
+        recount(sum, s->account, LOCK_RESOURCE_SESSIONS, !s->lapsed);
+    }
     tokens_visit(&t->tokens, recount_hold, sum);
     TAILQ_FOREACH(w, &t->waiters, all_entry)
     {

@@ -4,6 +4,10 @@
  * user is a uid on a host ("web1:1000") or a subject of the gateway ("http/alice").  Objects that
  * were created at an older level have no account and count only toward the totals.
  *
+ * From LOCK_LEVEL_SESSION_QUOTA on, sessions are charged too.  Mounts, gateways and `holdfast break`
+ * send neither a uid nor a pid, and are charged to their host's system account ("web1:system").
+ * Only system accounts may use the reserve of sessions, so no job can exclude those clients.
+ *
  * An account is derived state: snapshots store its name with each object, and import adds up the
  * usage again.  Only raftstore/lock includes this header. */
 #ifndef HOLDFAST_LOCK_QUOTA_H
@@ -16,6 +20,7 @@ struct account {
     /* Link in the list of accounts to free if unused; valid while may_be_idle is set. */
     SLIST_ENTRY(account) idle_entry;
     uint64_t used[LOCK_RESOURCES];
+    uint64_t n_lapsed; /* Expired sessions, which refer to the account but use no quota. */
     bool may_be_idle;
     uint8_t name_size;
     char name[];
@@ -38,6 +43,9 @@ struct account *account_of_command(const struct op *o);
 /* Add to or subtract from the usage of an account.  NULL is accepted. */
 void account_charge(
     struct lock_table *t, struct account *a, enum lock_resource resource, uint64_t n, bool add);
+
+/* Add a session in its current state, expired or not, to its account, or subtract it. */
+void account_charge_session(struct lock_table *t, const struct session *s, bool add);
 
 /* Free the accounts that own nothing.  Call this at the end of a step or an import. */
 void accounts_sweep(struct lock_table *t);
@@ -63,6 +71,9 @@ bool room_for_holds(struct lock_table *t,
 bool room_for_files(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
 bool room_for_file_bytes(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
 bool room_for_directories(struct lock_table *t, const struct account *a, uint64_t n, bool for_lock);
+
+/* Return true if the quotas allow one more session that has not expired. */
+bool room_for_session(struct lock_table *t, const struct account *a);
 
 /* Return true if the quotas allow the current command to create `n` parent directories for `p`. */
 bool room_for_parents(struct lock_table *t, const struct place *p, uint64_t n, bool for_lock);

@@ -45,7 +45,7 @@ struct lock_row {
         struct {
             uint64_t session_id, deadline_ns, ttl_ms, opened_ns, ack_seq, broken_index;
             bool lapsed;
-            struct bytes host;
+            struct bytes host, user;
         } session;
         struct {
             uint64_t session_id, seq;

@@ -1,13 +1,14 @@
 /* The life cycle of client sessions in the lock table.
  *
  *     alive  -> lapsed  the deadline passes, and the session has holds that no waiter needs
- *     alive  -> ended   CLOSE, or the deadline passes with no holds or with a needed hold
- *     lapsed -> alive   KEEPALIVE
- *     lapsed -> ended   CLOSE, a request needs a hold, the last hold ends, or the session limit
- *                       forces an eviction */
+ *     alive  -> ended   CLOSE, BREAK, or the deadline passes with no holds or with a needed hold
+ *     lapsed -> alive   KEEPALIVE, if the quota allows it
+ *     lapsed -> ended   CLOSE, BREAK, a request needs a hold, the last hold ends, or a limit on
+ *                       sessions forces an eviction */
 #include "raftstore/lock/tree_lock.h"
 
 #include "raftstore/lock/identity.h"
+#include "raftstore/lock/quota.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -55,6 +56,7 @@ struct session *session_add(struct lock_table *t, const struct session *like, st
     s->ack_seq = like->ack_seq;
     s->broken_index = like->broken_index;
     s->lapsed = like->lapsed;
+    s->account = like->account;
     s->host_size = (uint8_t)host.size;
     if (host.size > 0)
         memcpy(s->host, host.data, host.size);
@@ -63,6 +65,7 @@ struct session *session_add(struct lock_table *t, const struct session *like, st
     const struct session *twin = RB_INSERT(session_tree, &t->sessions, s);
     assert(twin == NULL);
     t->n_sessions++;
+    account_charge_session(t, s, true);
     if (s->lapsed) {
         RB_INSERT(lapsed_tree, &t->lapsed, s);
         t->n_lapsed++;
@@ -90,6 +93,7 @@ static void session_remove(struct lock_table *t, struct session *s)
     }
     RB_REMOVE(session_tree, &t->sessions, s);
     t->n_sessions--;
+    account_charge_session(t, s, false);
     session_free(s);
 }
 
@@ -106,14 +110,19 @@ static void refuse_waiters(struct lock_table *t, struct session *s)
         waiter_refuse(t, w, LOCK_SESSION_ENDED);
 }
 
-/* End a session: refuse its waiters, release its holds and free it. */
-void session_end(struct lock_table *t, struct session *s)
+/* End a session: refuse its waiters, end its holds with `reason` and free it. */
+static void end_with(struct lock_table *t, struct session *s, enum lock_code reason)
 {
     refuse_waiters(t, s);
     while (s->holds != NULL)
-        hold_finish(t, s->holds, LOCK_SESSION_ENDED);
+        hold_finish(t, s->holds, reason);
     effect_add(t, LOCK_EFFECT_SESSION_ENDED)->session_id = s->id;
     session_remove(t, s);
+}
+
+void session_end(struct lock_table *t, struct session *s)
+{
+    end_with(t, s, LOCK_SESSION_ENDED);
 }
 
 static bool list_wants(const struct link_list *list, const struct hold *h)
@@ -136,6 +145,13 @@ bool hold_is_awaited(const struct hold *h)
            around_awaits(h);
 }
 
+static void set_lapsed(struct lock_table *t, struct session *s, bool lapsed)
+{
+    account_charge_session(t, s, false);
+    s->lapsed = lapsed;
+    account_charge_session(t, s, true);
+}
+
 /* Handle a session that has timed out. If it has holds and no waiter needs them, keep it as lapsed
  * (expired but resumable); otherwise end it. */
 void session_expire(struct lock_table *t, struct session *s)
@@ -151,7 +167,7 @@ void session_expire(struct lock_table *t, struct session *s)
     }
     digest_session(t, s, false);
     heap_remove(t, HEAP_SESSION, s);
-    s->lapsed = true;
+    set_lapsed(t, s, true);
     covered_lapsed(s, true);
     RB_INSERT(lapsed_tree, &t->lapsed, s);
     t->n_lapsed++;
@@ -227,14 +243,13 @@ enum lock_code op_session_open(struct op *o)
         o->r->repeated = true;
         return op_session_keepalive(o);
     }
-    if (t->n_sessions >= t->limits.sessions_max) {
-        struct session *oldest = RB_MIN(lapsed_tree, &t->lapsed);
-        if (oldest == NULL)
-            return LOCK_LIMIT;
-        session_end(t, oldest);
-        if (t->n_sessions >= t->limits.sessions_max) /* The limit has been lowered. */
-            return LOCK_LIMIT;
-    }
+    struct account *account = account_of_command(o);
+    if (account != NULL && !room_for_session(t, account))
+        return LOCK_LIMIT;
+    if (t->n_sessions >= t->limits.sessions_max && t->n_lapsed > 0)
+        session_end(t, RB_MIN(lapsed_tree, &t->lapsed));
+    if (account == NULL && t->n_sessions >= t->limits.sessions_max)
+        return LOCK_LIMIT;
     if (t->next_session_id >> SESSION_COUNT_BITS != 0)
         return LOCK_LIMIT;
     struct session like = {
@@ -242,6 +257,7 @@ enum lock_code op_session_open(struct op *o)
         .deadline_ns = time_after_ms(t->stamp_ns, c->ttl_ms),
         .ttl_ms = c->ttl_ms,
         .opened_ns = t->stamp_ns,
+        .account = account,
     };
     o->s = session_add(t, &like, c->host);
     o->r->session_id = like.id;
@@ -254,6 +270,11 @@ enum lock_code op_session_keepalive(struct op *o)
 {
     struct lock_table *t = o->t;
     struct session *s = o->s;
+    if (s->lapsed && s->account != NULL && !room_for_session(t, s->account)) {
+        session_end(t, s);
+        o->s = NULL;
+        return LOCK_NO_SESSION;
+    }
     results_ack(t, s, o->c->ack_seq);
     digest_session(t, s, false);
     bool resumed = s->lapsed;
@@ -262,7 +283,7 @@ enum lock_code op_session_keepalive(struct op *o)
          * key. */
         RB_REMOVE(lapsed_tree, &t->lapsed, s);
         t->n_lapsed--;
-        s->lapsed = false;
+        set_lapsed(t, s, false);
         covered_lapsed(s, false);
     }
     s->deadline_ns = time_after_ms(t->stamp_ns, s->ttl_ms);
@@ -280,12 +301,20 @@ enum lock_code op_session_keepalive(struct op *o)
 
 enum lock_code op_session_close(struct op *o)
 {
-    if (o->t->level >= LOCK_LEVEL_SHORT_SESSIONS && (o->c->flags & LOCK_F_RELEASE) != 0) {
-        refuse_waiters(o->t, o->s);
-        while (o->s->holds != NULL)
-            hold_finish(o->t, o->s->holds, LOCK_RELEASED);
-    }
-    session_end(o->t, o->s);
+    bool releases = o->t->level >= LOCK_LEVEL_SHORT_SESSIONS && (o->c->flags & LOCK_F_RELEASE) != 0;
+    end_with(o->t, o->s, releases ? LOCK_RELEASED : LOCK_SESSION_ENDED);
     o->s = NULL;
+    return LOCK_OK;
+}
+
+enum lock_code op_session_break(struct op *o)
+{
+    struct session *s = session_find(o->t, o->c->target_session);
+    /* The requester's own session must outlive the command, to cache its result. */
+    if (o->t->level < LOCK_LEVEL_SESSION_QUOTA || s == o->s)
+        return LOCK_INVALID;
+    if (s == NULL)
+        return LOCK_NOT_FOUND;
+    end_with(o->t, s, LOCK_BROKEN);
     return LOCK_OK;
 }

@@ -173,7 +173,7 @@ static enum lock_code run(struct op *o)
     case LOCK_OP_NOTE:
         return op_note(o);
     case LOCK_OP_BREAK:
-        return op_break(o);
+        return o->c->target_session != 0 ? op_session_break(o) : op_break(o);
     case LOCK_OP_MKDIR:
         return op_mkdir(o);
     case LOCK_OP_RMDIR:

@@ -359,6 +359,7 @@ struct session {
     uint64_t ack_seq;
     /* Log index at which another client last ended one of the session's holds, or 0. */
     uint64_t broken_index;
+    struct account *account; /* NULL for a session from below LOCK_LEVEL_SESSION_QUOTA. */
     /* The holds that last as long as this session, sorted by token and range start. */
     struct hold *holds;
     struct waiter_list waiters;
@@ -1129,6 +1130,7 @@ void preconditions_note_break(struct lock_table *t, const struct hold *h);
 enum lock_code op_session_open(struct op *o);
 enum lock_code op_session_keepalive(struct op *o);
 enum lock_code op_session_close(struct op *o);
+enum lock_code op_session_break(struct op *o);
 enum lock_code op_acquire(struct op *o);
 enum lock_code op_acquire_any(struct op *o);
 enum lock_code op_cancel(struct op *o);

@@ -302,6 +302,7 @@ static struct lock_session_view view_session(const struct session *s)
         .n_holds = s->n_holds,
         .n_waiters = s->n_waiters,
         .n_results = s->n_kept,
+        .user = account_name(s->account),
         .host = session_host(s),
     };
 }

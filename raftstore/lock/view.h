@@ -196,6 +196,7 @@ struct lock_session_view {
     size_t n_waiters;
     size_t n_results; /* Command results that are cached for retries. */
     struct bytes host;
+    struct bytes user; /* The user whose quota the session counts toward; may be empty. */
 };
 
 /* Look up a session by id. Return: false if there is no such session. */

@@ -190,6 +190,15 @@ static void record(struct node_audit *na,
     end(na, line, requester);
 }
 
+static void record_session_break(struct node_audit *na, uint64_t session_id)
+{
+    struct buf *line = begin(na, "break");
+    if (line == NULL)
+        return;
+    field_u64(line, "session", session_id);
+    end(na, line, na->has_requester ? &na->requester : NULL);
+}
+
 static void
 on_effect(struct node_audit *na, const struct lock_command *command, const struct lock_effect *f)
 {
@@ -263,6 +272,9 @@ void node_audit_effects(struct node_audit *na,
     }
     for (size_t i = 0; i < effects->n; i++)
         on_effect(na, command, &effects->list[i]);
+    if (command->op == LOCK_OP_BREAK && command->target_session != 0 &&
+        effects->result.code == LOCK_OK && !effects->result.repeated)
+        record_session_break(na, command->target_session);
     if (effects->result.code == LOCK_NOT_OWNER && !effects->result.repeated)
         on_refused(na, table, command);
     na->has_requester = false;

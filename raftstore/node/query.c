@@ -274,6 +274,7 @@ static Hf__Session *session_make(struct gather *g, const struct lock_session_vie
     hf__session__init(s);
     s->session_id = v->session_id;
     s->host = pack_binary(v->host);
+    s->user = pack_binary(v->user);
     s->ttl_ms = v->ttl_ms;
     s->deadline_ns = v->deadline_ns;
     s->remaining_ms = remaining_ms(g, v->deadline_ns);
@@ -281,7 +282,7 @@ static Hf__Session *session_make(struct gather *g, const struct lock_session_vie
     s->lapsed = v->lapsed;
     s->n_holds = v->n_holds;
     s->n_waiters = v->n_waiters;
-    g->bytes += 96 + v->host.size;
+    g->bytes += 96 + v->host.size + v->user.size;
     return s;
 }
 

@@ -15,6 +15,7 @@ int quota_option_parse(const char *text, struct lock_limits *quotas)
         [LOCK_RESOURCE_FILES] = &quotas->files_max,
         [LOCK_RESOURCE_FILE_BYTES] = &quotas->file_bytes_max,
         [LOCK_RESOURCE_DIRECTORIES] = &quotas->directories_max,
+        [LOCK_RESOURCE_SESSIONS] = &quotas->user_sessions_max,
     };
     if (quotas->holds_max == 0)
         *quotas = lock_limits_default();
@@ -25,7 +26,7 @@ int quota_option_parse(const char *text, struct lock_limits *quotas)
         i++;
     if (i == LOCK_RESOURCES || text[name_size] != '=')
         return option_refuse("--quota %s: expected NAME=N, where NAME is holds, session_holds, "
-                             "files, file_bytes or directories",
+                             "sessions, files, file_bytes or directories",
                              text);
     uint64_t value;
     if (number_parse(bytes_str(text + name_size + 1), &value) < 0 || value == 0 ||

@@ -32,8 +32,9 @@ void status_add_quotas(const struct lock_table *table,
 {
     if (lock_level(table) < LOCK_LEVEL_FAIRNESS)
         return;
-    counts->n_quotas = LOCK_RESOURCES;
+    counts->n_quotas =
+        lock_level(table) < LOCK_LEVEL_SESSION_QUOTA ? LOCK_RESOURCE_SESSIONS : LOCK_RESOURCES;
     counts->quotas = arena_alloc(arena, LOCK_RESOURCES * sizeof(Hf__Quota *));
-    for (unsigned i = 0; i < LOCK_RESOURCES; i++)
+    for (unsigned i = 0; i < counts->n_quotas; i++)
         counts->quotas[i] = quota_make(table, arena, (enum lock_resource)i, with_users);
 }

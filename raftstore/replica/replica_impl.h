@@ -267,8 +267,8 @@ struct replica {
     /* An operator has set a hold on this node that keeps the cluster's feature level from
      * rising. */
     bool level_held;
-    /* This leader has compared its configured quotas with those in the lock table. */
-    bool quotas_checked;
+    /* The feature level at which this leader compared its quotas with the lock table's, or 0. */
+    uint32_t quotas_level;
     bool level_proposed; /* Leader: a higher feature level has been proposed. */
     /* Leader: time since which all members have supported a higher feature level than the
      * cluster's; 0 if some member does not. */

@@ -114,9 +114,9 @@ static void propose_level(struct replica *r, uint32_t level, Hf__Limits *limits)
  * cluster instead of each user. */
 static void propose_quotas(struct replica *r)
 {
-    if (r->quotas_checked || lock_level(r->table) < LOCK_LEVEL_FAIRNESS)
+    if (r->quotas_level == lock_level(r->table) || lock_level(r->table) < LOCK_LEVEL_FAIRNESS)
         return;
-    r->quotas_checked = true;
+    r->quotas_level = lock_level(r->table); /* A higher level can add a quota. */
     struct lock_limits current = lock_configured_limits(r->table);
     struct lock_limits wanted =
         r->config.limits.holds_max != 0 ? r->config.limits : lock_limits_default();
@@ -153,7 +153,7 @@ uint64_t level_wake_ns(const struct replica *r)
 
 void level_leader_begin(struct replica *r)
 {
-    r->quotas_checked = false;
+    r->quotas_level = 0;
     r->level_since_ns = 0;
     r->level_proposed = false;
 }

@@ -16,6 +16,7 @@ static void translate_limits(const Hf__Limits *in, struct lock_limits *ret)
     ret->directories_max = in->directories_max;
     ret->files_max = in->files_max;
     ret->file_bytes_max = in->file_bytes_max;
+    ret->user_sessions_max = in->user_sessions_max;
 }
 
 unsigned translate_paths_max(uint32_t op, uint32_t flags)
@@ -33,6 +34,7 @@ void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret)
     ret->directories_max = in->directories_max;
     ret->files_max = in->files_max;
     ret->file_bytes_max = in->file_bytes_max;
+    ret->user_sessions_max = in->user_sessions_max;
 }
 
 int translate_command(const Hf__Command *command, struct lock_command *ret)
@@ -76,6 +78,7 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .replaced_token = command->replaced_token,
         .subject = pack_bytes(command->subject),
         .names = {pack_bytes(command->user), pack_bytes(command->program)},
+        .target_session = command->target_session,
         .session_number = command->session_number,
         .after_seq = command->after_seq,
         .held_by = pack_bytes(command->held_by),

@@ -57,6 +57,7 @@ static const struct command_member {
     [35] = MEMBER(BYTES, subject),
     [36] = MEMBER(BYTES, names.user),
     [37] = MEMBER(BYTES, names.program),
+    [49] = MEMBER(U64, target_session),
     [50] = MEMBER(U64, session_number),
     [51] = MEMBER(U64, after_seq),
     [52] = MEMBER(U64, known_index),

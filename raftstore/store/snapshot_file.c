@@ -52,6 +52,8 @@ unsigned snapshot_meta_values(struct snapshot_meta *m,
         value(&at, &m->row.meta.limits.file_bytes_max, "file_bytes_max");
         value(&at, &m->row.meta.review_ns, "review_ns");
     }
+    if (version >= 9)
+        value(&at, &m->row.meta.limits.user_sessions_max, "user_sessions_max");
     return (unsigned)(at - ret);
 }
 

@@ -181,8 +181,10 @@ static void row_session(struct snapshot_cursor *c, struct lock_row *r)
     u64(c, &r->session.opened_ns);
     u64(c, &r->session.ack_seq);
     flag(c, &r->session.lapsed);
-    if (c->version >= 9)
+    if (c->version >= 9) {
         u64(c, &r->session.broken_index);
+        bytes(c, &r->session.user);
+    }
 }
 
 static void row_result(struct snapshot_cursor *c, struct lock_row *r)
@@ -370,8 +372,8 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      "",
      "",
-     ", broken_index INTEGER",
-     {8, 8, 8, 8, 8, 8, 8, 8, 9},
+     ", broken_index INTEGER, user",
+     {8, 8, 8, 8, 8, 8, 8, 8, 10},
      row_session},
     {LOCK_ROW_RESULT,
      "result",

@@ -76,6 +76,7 @@ const char *wire_resource_name(uint32_t resource)
         [WIRE_RESOURCE_FILES] = "files",
         [WIRE_RESOURCE_FILE_BYTES] = "file_bytes",
         [WIRE_RESOURCE_DIRECTORIES] = "directories",
+        [WIRE_RESOURCE_SESSIONS] = "sessions",
     };
     return name_of(names, sizeof names / sizeof names[0], resource);
 }

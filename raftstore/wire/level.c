@@ -113,6 +113,7 @@ static const uint8_t field_levels[] = {
     [35] = SINCE(5), /* Command.subject: the HTTP gateway user whose quotas apply. */
     [36] = SINCE(6), /* Command.user: name of the requesting user. */
     [37] = SINCE(6), /* Command.program: name of the requesting program. */
+    [49] = SINCE(7), /* Command.target_session: the session that a break ends. */
     [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
     [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
     [52] = SINCE(7), /* Command.known_index: fail if a lock of the session was broken since. */

@@ -124,6 +124,8 @@ def main(t):
     held = ask("lock", "show", "jobs/a")["holds"][0]
     equal(held["session_id"], str(held["session"]), "a session's number")
     ask("break", "break", "jobs/a", "--token", held["token"])
+    with c.wait_leader().connect() as idle:
+        ask("break --session", "break", "--session", idle.open_session()["session_id"])
     ask("snapshot save", "snapshot", "save", t.directory + "/image.db")
     ask("member list", "member", "list")
     ask("leader transfer", "leader", "transfer", c.followers()[0].id)

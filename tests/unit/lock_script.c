@@ -56,7 +56,8 @@ static const struct {
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
                                     "flock", "posix", "ofd",   "directory"};
 
-static const char *const resources[] = {"holds", "persession", "files", "bytes", "dirs"};
+static const char *const resources[] = {"holds", "persession", "files",
+                                        "bytes", "dirs",       "usersessions"};
 
 static const char *const effects[] = {"?",         "granted",    "queued",  "refused", "renewed",
                                       "converted", "ended",      "noted",   "renamed", "wanted",
@@ -127,6 +128,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         {"holds", &c->limits.holds_max},
         {"waiters", &c->limits.waiters_max},
         {"sessions", &c->limits.sessions_max},
+        {"usersessions", &c->limits.user_sessions_max},
+        {"target", &c->target_session},
         {"dirs", &c->limits.directories_max},
         {"files", &c->limits.files_max},
         {"bytes", &c->limits.file_bytes_max},

@@ -164,12 +164,68 @@ static void test_expiry_burst(void **state)
     lock_table_free(t);
 }
 
+#define SESSION_LIMITS "holds=8 persession=8 waiters=9 dirs=4 sessions=4 usersessions=1"
+
+static void test_only_system_accounts_use_the_reserve_of_sessions(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s1 d900"},
+           {"open ttl=900 host=a uid=7", "limit usersessions=1 user=a:7"},
+           {"open ttl=900 host=b uid=7", "ok s2 d900"},
+           {"open ttl=900 host=a uid=0 pid=5", "ok s3 d900"},
+           {"open ttl=900 host=a uid=0 pid=6", "limit usersessions=1 user=a:0"},
+           {"open ttl=900 host=a uid=0 pid=0", "ok s4 d900"},
+           {"open ttl=900 host=a uid=8", "limit"},
+           {"open ttl=900 host=a uid=0 pid=0", "ok s5 d900"},
+           {"open ttl=900 host=b uid=0 pid=0", "limit"});
+}
+
+static void test_expired_session_resumes_only_within_the_quota(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=100 host=a uid=7", "ok s1 d100"},
+           {"s1 acquire a by=o X uid=8", "ok #1 | granted a o X#1"},
+           {"@100 tick", "ok | lapsed s1"}, {"s1 keepalive", "ok d200 | resumed s1"},
+           {"@200 open ttl=900 host=a uid=7", "ok s2 d1100 | lapsed s1"},
+           {"s1 keepalive", "no_session | ended a o X#1 session_ended; s-ended s1"});
+}
+
+static void test_sessions_have_no_quota_below_level_7(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=6 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s1 d900"},
+           {"open ttl=900 host=a uid=7", "ok s2 d900"}, {"s1 break target=2", "invalid"},
+           {"level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s3 d900"},
+           {"s1 close", "ok | s-ended s1"},
+           {"open ttl=900 host=a uid=7", "limit usersessions=1 user=a:7"});
+}
+
+static void test_breaking_a_session_frees_its_locks_but_not_its_leases(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7 " SESSION_LIMITS, "ok"}, {"open ttl=900 host=a uid=7", "ok s1 d900"},
+           {"open ttl=900 host=b", "ok s2 d900"},
+           {"s1 acquire a by=o X", "ok #1 | granted a o X#1"},
+           {"s1 acquire b by=o X ttl=500", "ok #2 d500 | granted b o X#2"},
+           {"s2 acquire a by=p X wait=inf", "queued | queued a p X; wanted a o X#1"},
+           {"s2 break target=2", "invalid"},
+           {"s2 break target=1", "ok | ended a o X#1 broken; s-ended s1; granted a p X#3 s2/1"},
+           {"s2 break target=1", "not_found"}, {"open ttl=900 host=a uid=7", "ok s3 d900"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_session_holds), cmocka_unit_test(test_subjects),
-        cmocka_unit_test(test_files),         cmocka_unit_test(test_directories),
-        cmocka_unit_test(test_totals),        cmocka_unit_test(test_expiry_burst),
+        cmocka_unit_test(test_session_holds),
+        cmocka_unit_test(test_subjects),
+        cmocka_unit_test(test_files),
+        cmocka_unit_test(test_directories),
+        cmocka_unit_test(test_totals),
+        cmocka_unit_test(test_expiry_burst),
+        cmocka_unit_test(test_only_system_accounts_use_the_reserve_of_sessions),
+        cmocka_unit_test(test_expired_session_resumes_only_within_the_quota),
+        cmocka_unit_test(test_sessions_have_no_quota_below_level_7),
+        cmocka_unit_test(test_breaking_a_session_frees_its_locks_but_not_its_leases),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

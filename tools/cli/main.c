@@ -151,6 +151,10 @@ static int set_option(struct cli *cli, struct cli_options *options, int id)
             return cli_fail(EXIT_USAGE, "--token %s: not a token (expected a positive number)",
                             optarg);
         return EXIT_DONE;
+    case OPTION_SESSION:
+        if (text_number(optarg, &options->lock.session) < 0 || options->lock.session == 0)
+            return cli_fail(EXIT_USAGE, "--session %s: expected a positive number", optarg);
+        return EXIT_DONE;
     case OPTION_HOST:
         options->lock.host = optarg;
         return EXIT_DONE;

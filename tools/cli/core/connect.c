@@ -184,6 +184,10 @@ int cli_connect(struct cli *cli, bool with_session)
     config.agent = version_agent("holdfast", agent);
     if (with_session)
         config.session_ttl_ms = cli->session_ttl_ms != 0 ? cli->session_ttl_ms : CLI_SESSION_TTL_MS;
+    if (!cli->uses_reserve) {
+        config.uid = (uint32_t)getuid();
+        config.pid = (uint32_t)getpid();
+    }
     config.grace_ms = cli->grace_ms;
     config.open_with_acquire = cli->open_with_acquire;
     config.events_session = with_session && cli->on_event != NULL;

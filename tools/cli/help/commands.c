@@ -45,6 +45,7 @@ static const struct option_row release_options[] = {
 static const struct option_row break_options[] = {
     {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
     {OPTION_HOST, "host", "HOST", "select all holds of this host"},
+    {OPTION_SESSION, "session", "ID", "end this session, and break its locks"},
     {OPTION_YES, "yes", NULL, "with --host: do not ask for confirmation"},
     {0},
 };
@@ -237,11 +238,13 @@ const struct command_row commands[] = {
         .name = "break",
         .run = cli_break,
         .group = LOCKS,
-        .arguments = "PATH --token N | --host HOST",
+        .arguments = "PATH --token N | --host HOST | --session ID",
         .summary = "forcibly release another client's hold",
         .text =
             "Forcibly release a hold, regardless of its owner.  The fencing token, as printed "
             "by 'show', ensures that a newer hold is not broken by mistake.\n"
+            "With --session, end a session that the file .holdfast/sessions of a mount lists.  Its "
+            "waiters fail, and its locks are broken, except for leases.\n"
             "With --host, list the holds of a dead host, ask for confirmation, and break each of "
             "them.  HOST is the name that 'ls' shows.  The host of a lock that was taken over HTTP "
             "is the gateway's.",

@@ -214,14 +214,39 @@ int cli_release(struct cli *cli, const struct cli_options *options, int n, char 
     return code;
 }
 
+static int break_session(struct cli *cli, uint64_t id)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    int code = cli_connect(cli, true);
+    if (code != EXIT_DONE)
+        return code;
+    command.op = WIRE_OP_BREAK;
+    command.target_session = id;
+    cli_command(cli, &command, &r);
+    if (r.status != 0)
+        return cli_fail_status(cli, r.status == -EPERM ? -EACCES : r.status, "break", r.text);
+    if (r.code == WIRE_CODE_NOT_FOUND)
+        return cli_fail(EXIT_REFUSED,
+                        "break: session %llu does not exist; the file .holdfast/sessions of a "
+                        "mount lists the sessions",
+                        (unsigned long long)id);
+    if (r.code != WIRE_CODE_OK)
+        return cli_fail_code(&r, "break", "--session");
+    return cli->json ? print_json(json_pack("{s:b}", "broken", 1)) : EXIT_DONE;
+}
+
 int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r;
     char *path = NULL;
-    if (opt->host != NULL && (n != 0 || opt->token != 0))
-        return cli_fail(EXIT_USAGE, "break takes either --host, or a path and --token");
+    cli->uses_reserve = true;
+    if ((opt->host != NULL) + (opt->session != 0) + (n != 0 || opt->token != 0) > 1)
+        return cli_fail(EXIT_USAGE, "break takes either --host, --session, or a path and --token");
+    if (opt->session != 0)
+        return break_session(cli, opt->session);
     if (opt->host != NULL)
         return cli_break_host(cli, opt);
     if (n != 1)
