@@ -28,7 +28,7 @@ struct gather {
     /* If not NULL, list only the held locks that conflict with the mode and byte range in this
      * query. */
     const Hf__Query *against;
-    /* If not NULL, list only the locks held by the owner named in this query. */
+    /* If not NULL, list only the holds and waiters of the owner named in this query. */
     const Hf__Query *own;
     /* If not NULL, list only those locks of a session that follow this query's pagination cursor
      * (token and range start). */
@@ -159,6 +159,10 @@ static bool hold_visit(void *arg, const struct lock_hold_view *v)
 static bool waiter_visit(void *arg, const struct lock_waiter_view *v)
 {
     struct filling *f = arg;
+    if (f->gather->own != NULL && !bytes_equal(v->owner, pack_bytes(f->gather->own->owner))) {
+        f->node->waiters_total--; /* A higher total would mean that the list is truncated. */
+        return true;
+    }
     if (f->node->n_waiters >= WIRE_LIST_MAX)
         return false;
     f->node->waiters[f->node->n_waiters++] = waiter_make(f->gather, v);
