@@ -12,6 +12,7 @@ static void count_hold(struct contention *c, const struct hold *h, size_t step)
     c->n_exclusive += h->exclusive ? step : 0;
     c->n_semaphores += hold_limit(h) != 0 ? step : 0;
     c->n_ranged += hold_is_whole(h) ? 0 : step;
+    c->n_lapsed += hold_is_lapsed(h) ? step : 0;
     c->n_leases += h->ttl_ms != 0 ? step : 0;
 }
 
@@ -56,11 +57,12 @@ void contention_add_hold(struct path_node *n, struct hold *h)
  * lock's list. */
 void contention_remove_hold(struct path_node *n, struct hold *h)
 {
-    if (n->contention == NULL)
-        return;
-    count_hold(n->contention, h, (size_t)-1);
-    hold_index_remove_hold(n->contention, h);
-    hold_index_update(n);
+    if (n->contention != NULL) {
+        count_hold(n->contention, h, (size_t)-1);
+        hold_index_remove_hold(n->contention, h);
+        hold_index_update(n);
+    }
+    marks_update(n);
 }
 
 void contention_add_link(struct path_node *n, struct link *l)
@@ -83,6 +85,7 @@ void contention_add_link(struct path_node *n, struct link *l)
     c->n_known += !front && (l->waiter->flags & WAITER_F_KNOWN) != 0;
     hold_index_add_link(c, l);
     hold_index_update(n);
+    marks_update(n);
 }
 
 void contention_remove_link(struct path_node *n, struct link *l)
@@ -96,4 +99,5 @@ void contention_remove_link(struct path_node *n, struct link *l)
     c->n_known -= !front && (l->waiter->flags & WAITER_F_KNOWN) != 0;
     hold_index_remove_link(c, l);
     hold_index_update(n);
+    marks_update(n);
 }

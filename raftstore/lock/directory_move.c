@@ -3,17 +3,17 @@
  * Leases move along, and their holders are notified.  Session holds, waiters and tree locks refer
  * to paths, so any of them inside the directory prevents the rename.  Leases also cannot move under
  * a conflicting tree lock.  The directory's own lock stays at the old path; a caller that renames a
- * mkdir lease moves that lease afterwards. */
+ * mkdir lease moves that lease afterwards.
+ *
+ * A rename visits only the locks that are in use (marks.h), so idle contents cost nothing. */
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
 
 #include <assert.h>
 
-/* Summary of the contents of a directory that is to be moved. */
+/* The locks that are in use in a directory that is to be moved. */
 struct survey {
-    size_t bytes;   /* Length of the longest relative path. */
-    unsigned depth; /* Components of the deepest relative path. */
     size_t n_leases;
     /* A lock inside prevents the move, for example because it has waiters or its holder finds it by
      * path. */
@@ -22,8 +22,9 @@ struct survey {
     struct session *lapsed;
 };
 
-static void look_at_lock(struct survey *s, const struct path_node *n)
+static bool look_at_lock(void *arg, const struct path_node *n)
 {
+    struct survey *s = arg;
     const struct lock_table *t = node_table(n);
     s->is_busy |= node_home(t, n) != n || file_is_held_elsewhere(t, n);
     s->is_busy |= node_is_tree_lock(n) ||
@@ -40,24 +41,15 @@ static void look_at_lock(struct survey *s, const struct path_node *n)
         else if (s->lapsed == NULL || session->id < s->lapsed->id)
             s->lapsed = session;
     }
+    /* At older feature levels, a busy lock takes precedence over too many leases. */
+    return !s->is_busy && (s->n_leases <= LOCK_MOVED_MAX || t->level < LOCK_LEVEL_PRECONDITIONS);
 }
 
-/* Recursively add a directory's path lengths, leases and busy locks to the summary `s`.
- * @size, @depth: length and component count of its path, relative to the directory being moved. */
-static void
-look_into(struct survey *s, const struct path_node *directory, size_t size, unsigned depth)
+static struct survey survey_directory(const struct path_node *directory)
 {
-    const struct path_node *n =
-        entry_tree_from(directory, bytes_of(NULL, 0), /* after= */ depth == 0);
-    for (; n != NULL && !s->is_busy; n = entry_tree_from(directory, node_name(n), true)) {
-        size_t bytes = size + 1 + n->name_size;
-        s->bytes = bytes > s->bytes ? bytes : s->bytes;
-        s->depth = depth + 1 > s->depth ? depth + 1 : s->depth;
-        if (n->is_directory)
-            look_into(s, n, bytes, depth + 1);
-        else
-            look_at_lock(s, n);
-    }
+    struct survey s = {.is_busy = directory->directory->tree_lock != NULL};
+    (void)marks_visit(directory, MARK_IN_USE | MARK_ON_LINK(MARK_IN_USE), look_at_lock, &s);
+    return s;
 }
 
 static unsigned count_components(struct bytes path)
@@ -67,6 +59,16 @@ static unsigned count_components(struct bytes path)
     while (path_next(&path, &name))
         n++;
     return n;
+}
+
+/* Would all paths below `from` be within the path limits if it were renamed to `to`? */
+static bool paths_fit(const struct path_node *from, struct bytes to)
+{
+    if (!from->is_directory || lock_directory_is_empty(from))
+        return true;
+    struct entry_summary s = from->entries->summary;
+    return to.size + s.bytes <= LOCK_PATH_BYTES_MAX &&
+           count_components(to) + s.depth <= LOCK_COMPONENTS_MAX;
 }
 
 bool place_is_inside(const struct place *p, const struct path_node *node)
@@ -106,7 +108,7 @@ enum lock_code directory_check_move(const struct op *o,
     if (place_is_abandoned(ret_place))
         return LOCK_NO_PARENT;
     if (from->is_directory)
-        look_into(&s, from, 0, 0);
+        s = survey_directory(from);
     if (s.is_busy)
         return LOCK_CONFLICT;
     const struct path_node *lock = node_lock((struct path_node *)(uintptr_t)from);
@@ -115,9 +117,10 @@ enum lock_code directory_check_move(const struct op *o,
         place_admits(ret_place, from, &all, &s.lapsed) != LOCK_OK)
         return LOCK_CONFLICT;
     assert(from->is_directory || from->holds != NULL);
+    if (!paths_fit(from, to))
+        return LOCK_LIMIT;
     uint64_t n_more = ret_place->n_missing + (uint64_t)!from->is_directory;
-    if (s.n_leases > LOCK_MOVED_MAX || to.size + s.bytes > LOCK_PATH_BYTES_MAX ||
-        count_components(to) + s.depth > LOCK_COMPONENTS_MAX ||
+    if (s.n_leases > LOCK_MOVED_MAX ||
         !room_for_parents(o->t, ret_place, ret_place->n_missing, false) ||
         (!from->is_directory && !room_for_directories(o->t, from->holds->account, n_more, false)))
         return LOCK_LIMIT;
@@ -125,28 +128,15 @@ enum lock_code directory_check_move(const struct op *o,
     return LOCK_OK;
 }
 
-static void adopt(struct path_node *parent, struct path_node *n)
+/* Emit RENAMED with the old path for each lease of a lock.  The new paths are filled in after the
+ * move. */
+static bool emit_lease_renames(void *arg, const struct path_node *lock)
 {
-    if (n == NULL)
-        return;
-    n->parent = parent;
-    adopt(parent, n->child[0]);
-    adopt(parent, n->child[1]);
-}
-
-/* Emit RENAMED with the old path for each lease in a directory.  The new paths are filled in after
- * the move. */
-static void emit_lease_renames(struct lock_table *t, const struct path_node *directory, bool is_top)
-{
-    const struct path_node *n = entry_tree_from(directory, bytes_of(NULL, 0), /* after= */ is_top);
-    for (; n != NULL; n = entry_tree_from(directory, node_name(n), true)) {
-        if (n->is_directory)
-            emit_lease_renames(t, n, false);
-        if (!n->is_directory)
-            node_reissue_tokens(t, n);
-        for (const struct hold *h = n->is_directory ? NULL : n->holds; h != NULL; h = h->next)
-            (void)effect_hold(t, LOCK_EFFECT_RENAMED, h);
-    }
+    struct lock_table *t = arg;
+    node_reissue_tokens(t, lock);
+    for (const struct hold *h = lock->holds; h != NULL; h = h->next)
+        (void)effect_hold(t, LOCK_EFFECT_RENAMED, h);
+    return true;
 }
 
 static void fill_new_paths(struct lock_table *t, size_t first, size_t end)
@@ -157,37 +147,50 @@ static void fill_new_paths(struct lock_table *t, size_t first, size_t end)
     }
 }
 
+static void insert_as(struct path_node *directory, struct path_node *parent, struct bytes name)
+{
+    memcpy(directory->name, name.data, name.size);
+    directory->name_size = (uint8_t)name.size;
+    directory->parent = parent;
+    entry_tree_insert(parent, directory);
+}
+
+/* Exchange the paths of two directories, neither of which contains the other. */
+static void exchange_paths(struct path_node *a, struct path_node *b)
+{
+    char buffer[LOCK_COMPONENT_BYTES_MAX];
+    struct path_node *parent = a->parent;
+    struct bytes name = bytes_of(memcpy(buffer, a->name, a->name_size), a->name_size);
+    entry_tree_remove(a->parent, a);
+    entry_tree_remove(b->parent, b);
+    insert_as(a, b->parent, node_name(b));
+    insert_as(b, parent, name);
+}
+
 struct path_node *
 directory_move(struct lock_table *t, struct path_node *from, const struct place *to)
 {
     if (to->node != NULL)
         node_remove(t, to->node);
-    struct path_node *made = place_make(t, to, true);
-    struct directory *spare = made->directory;
+    /* An empty directory is created at the new path, and removed from the old one below. */
+    struct path_node *placeholder = place_make(t, to, true);
     size_t first = t->n_effects;
-    emit_lease_renames(t, from, true);
+    (void)marks_visit(from, MARK_IN_USE, emit_lease_renames, t);
     size_t end = t->n_effects;
     digest_directory(t, from, false);
-    digest_directory(t, made, false);
-    made->directory = from->directory;
-    made->entries = from->entries;
-    made->directory->node = made;
-    spare->node = from;
-    covered_move(t, from->parent, made->parent, made->directory);
-    adopt(made, made->entries);
+    digest_directory(t, placeholder, false);
+    covered_move(t, from->parent, placeholder->parent, from->directory);
+    exchange_paths(from, placeholder);
     fill_new_paths(t, first, end);
-    /* The old path now has an empty placeholder directory, which is removed below. */
-    from->directory = spare;
-    from->entries = NULL;
-    spare->uid = made->directory->uid;
+    placeholder->directory->uid = from->directory->uid;
+    digest_directory(t, placeholder, true);
     digest_directory(t, from, true);
-    digest_directory(t, made, true);
-    if (directory_lock(made) != NULL)
-        lock_directory_part(t, made, from);
+    if (directory_lock(from) != NULL)
+        lock_directory_part(t, from, placeholder);
     else
-        node_prune(t, from);
+        node_prune(t, placeholder);
     struct lock_effect *e = effect_add(t, LOCK_EFFECT_MKDIR);
-    e->path = effects_path(t, made);
-    e->uid = made->directory->uid;
-    return made;
+    e->path = effects_path(t, from);
+    e->uid = from->directory->uid;
+    return from;
 }

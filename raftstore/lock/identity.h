@@ -116,7 +116,8 @@ bool file_evict_lapsed(struct lock_table *t, const struct path_node *n);
 
 /* ---- linked_trees.c: holds at, and tree locks above, the other names of a file ---- */
 
-bool linked_holds_conflict(const struct around *x, const struct claim *c);
+/* Return a hold that conflicts with the claim through a hard link, or NULL. */
+struct hold *linked_first_conflict(const struct around *x, const struct claim *c);
 bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c);
 
 /* After `lock` has changed, schedule a recheck of the waiters that it can block through a hard

@@ -2,7 +2,7 @@
  *
  * A file with several names has one lock, stored at one of them, but a tree lock above any of the
  * names covers it.  The per-directory counters of tree_lock.c see only the name that stores the
- * lock; this file checks the other names.
+ * lock; this file checks the other names, which it finds by their marks (marks.h).
  *
  * Several names can have holds and waiters of their own while they are linked leases, or if they
  * were locked at an older feature level.  A request is therefore also checked against the holds at
@@ -10,38 +10,36 @@
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/tree_lock.h"
 
+#include <assert.h>
+
 static const struct lock_table *around_table(const struct around *x)
 {
     return node_table(x->below != NULL ? x->below : x->linked);
 }
 
-static bool has_name_below(struct small_file *f, const struct path_node *directory)
+struct linked_conflict {
+    struct claim claim;
+    struct hold *found;
+};
+
+static bool find_hold_on_file(void *arg, const struct path_node *lock)
 {
+    struct linked_conflict *s = arg;
     struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &f->names)
+    RB_FOREACH(name, file_name_tree, &node_name_of_file(lock)->file->names)
     {
-        for (const struct path_node *d = name->node->parent; d != NULL; d = d->parent) {
-            if (d == directory)
-                return true;
-        }
+        s->found = node_first_conflict(name->node, &s->claim);
+        if (s->found != NULL)
+            break;
     }
+    assert(s->found != NULL); /* The lock's marks promise a conflict. */
     return false;
 }
 
-static bool is_held_against(struct small_file *f, const struct claim *c)
+struct hold *linked_first_conflict(const struct around *x, const struct claim *c)
 {
-    struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
-        const struct contention *contention = name->node->contention;
-        if ((c->exclusive ? contention->n_holds : contention->n_exclusive) > 0)
-            return true;
-    }
-    return false;
-}
-
-bool linked_holds_conflict(const struct around *x, const struct claim *c)
-{
+    if (x->below == NULL && x->linked == NULL)
+        return NULL;
     const struct lock_table *t = around_table(x);
     struct small_file *f = node_linked_file(t, x->linked);
     struct file_name *name;
@@ -50,31 +48,53 @@ bool linked_holds_conflict(const struct around *x, const struct claim *c)
         {
             const struct path_node *n = name->node;
             bool counts = n != x->linked && !(x->skips_leases && node_is_created_lease(n));
-            if ((counts && node_holds_conflict(n, c)) ||
-                around_holds_conflict(&(struct around){.above = n->parent}, c))
-                return true;
+            struct hold *h = counts ? node_first_conflict(n, c) : NULL;
+            if (h == NULL)
+                h = around_first_conflict(&(struct around){.above = n->parent}, c);
+            if (h != NULL)
+                return h;
         }
     }
-    if (x->below == NULL || !table_has_identity(t))
-        return false;
-    LIST_FOREACH(f, &t->linked, linked_entry)
-    {
-        if (is_held_against(f, c) && has_name_below(f, x->below))
-            return true;
-    }
-    return false;
+    /* The claim has no owner, because a tree lock is also blocked by its owner's holds. */
+    struct linked_conflict s = {.claim = {.end = LOCK_RANGE_END, .exclusive = c->exclusive}};
+    if (x->below != NULL && table_has_identity(t))
+        (void)marks_visit(x->below, MARK_ON_LINK(mark_blocking(c)), find_hold_on_file, &s);
+    return s.found;
 }
 
-static bool holds_link_below(const struct lock_table *t,
-                             const struct session *s,
-                             const struct path_node *directory)
+struct name_search {
+    uint64_t number;
+    bool (*visit)(void *arg, const struct path_node *lock);
+    void *arg;
+};
+
+static bool visit_names_once(void *arg, const struct path_node *lock)
 {
-    for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
-        struct small_file *f = node_linked_file(t, h->node);
-        if (f != NULL && has_name_below(f, directory))
-            return true;
+    const struct name_search *s = arg;
+    struct small_file *f = node_name_of_file(lock)->file;
+    struct file_name *name;
+    if (f->link_search == s->number)
+        return true;
+    f->link_search = s->number;
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        if (!s->visit(s->arg, name->node))
+            return false;
     }
-    return false;
+    return true;
+}
+
+/* Visit all names of the hard-linked files that have a name below the directory, and `mark` on any
+ * name. */
+static void visit_links_below(struct lock_table *t,
+                              const struct path_node *directory,
+                              unsigned mark,
+                              bool (*visit)(void *arg, const struct path_node *lock),
+                              void *arg)
+{
+    struct name_search s = {++t->link_search, visit, arg};
+    if (table_has_identity(t))
+        (void)marks_visit(directory, MARK_ON_LINK(mark), visit_names_once, &s);
 }
 
 bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c)
@@ -89,44 +109,27 @@ bool linked_evict(struct lock_table *t, const struct around *x, const struct cla
             any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
         }
     }
-    if (x->below == NULL || LIST_EMPTY(&t->linked))
-        return any;
-    /* Iterate over the sessions instead of the hard-linked files (t->linked). The order of those
-     * files differs between replicas, so it must not determine which session ends first. */
-    struct session *s, *next;
-    RB_FOREACH_SAFE(s, lapsed_tree, &t->lapsed, next)
-    {
-        if (holds_link_below(t, s, x->below)) {
-            session_end(t, s);
-            any = true;
-        }
-    }
-    return any;
+    struct lapsed_holders holders = {0};
+    if (x->below != NULL)
+        visit_links_below(t, x->below, MARK_LAPSED, lapsed_holders_add, &holders);
+    return lapsed_holders_end(t, &holders) || any;
 }
 
-static void recheck_names(struct lock_table *t, struct small_file *f)
+static bool recheck_name(void *arg, const struct path_node *lock)
 {
-    struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
-        tree_lock_recheck_above(t, name->node->parent);
-        if (name->node->contention->n_links > 0)
-            tree_lock_recheck_at(t, name->node);
-    }
+    struct lock_table *t = arg;
+    tree_lock_recheck_above(t, lock->parent);
+    if (lock->contention->n_links > 0)
+        tree_lock_recheck_at(t, node_name_of_file(lock)->node);
+    return true;
 }
 
 void linked_recheck(struct lock_table *t, const struct path_node *lock)
 {
-    struct small_file *f = node_linked_file(t, lock);
-    if (f != NULL)
-        recheck_names(t, f);
-    if (!table_has_identity(t) || !node_is_tree_lock(lock))
-        return;
-    LIST_FOREACH(f, &t->linked, linked_entry)
-    {
-        if (has_name_below(f, lock->parent))
-            recheck_names(t, f);
-    }
+    if (node_linked_file(t, lock) != NULL)
+        (void)visit_names_once(&(struct name_search){++t->link_search, recheck_name, t}, lock);
+    if (node_is_tree_lock(lock))
+        visit_links_below(t, lock->parent, MARK_AWAITED, recheck_name, t);
 }
 
 static bool is_awaited_elsewhere(struct small_file *f, const struct path_node *lock)
@@ -145,12 +148,6 @@ bool linked_may_await(const struct lock_table *t, const struct hold *h)
     struct small_file *f = node_linked_file(t, h->node);
     if (f != NULL)
         return t->n_tree_locks > 0 || is_awaited_elsewhere(f, h->node);
-    if (!table_has_identity(t) || !node_is_tree_lock(h->node))
-        return false;
-    LIST_FOREACH(f, &t->linked, linked_entry)
-    {
-        if (has_name_below(f, h->node->parent))
-            return true;
-    }
-    return false;
+    return table_has_identity(t) && node_is_tree_lock(h->node) &&
+           marks_below(h->node->parent, MARK_LINKED);
 }

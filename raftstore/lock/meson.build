@@ -32,6 +32,7 @@ lock_lib = static_library(
     'list.c',
     'lock_directory.c',
     'hold_index.c',
+    'marks.c',
     'meta.c',
     'move.c',
     'overtake.c',

@@ -6,16 +6,19 @@
 #include <assert.h>
 #include <stdlib.h>
 
-struct path_node *node_alloc(struct bytes name)
+static struct path_node *alloc_with_capacity(struct bytes name, size_t capacity)
 {
-    /* The name starts in the struct's padding, which saves memory with millions of locks. */
-    size_t size = offsetof(struct path_node, name) + name.size;
-    struct path_node *n = xmalloc(size > sizeof *n ? size : sizeof *n);
+    struct path_node *n = xmalloc(sizeof *n + capacity);
     memset(n, 0, sizeof *n);
     n->name_size = (uint8_t)name.size;
     if (name.size > 0)
         memcpy(n->name, name.data, name.size);
     return n;
+}
+
+struct path_node *node_alloc(struct bytes name)
+{
+    return alloc_with_capacity(name, name.size);
 }
 
 struct path_node *node_root_new(const struct lock_table *t)
@@ -48,7 +51,8 @@ struct path_node *
 node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool directory)
 {
     assert(parent->is_directory && name.size > 0 && name.size <= LOCK_COMPONENT_BYTES_MAX);
-    struct path_node *n = node_alloc(name);
+    struct path_node *n =
+        alloc_with_capacity(name, directory ? LOCK_COMPONENT_BYTES_MAX : name.size);
     n->parent = parent;
     entry_tree_insert(parent, n);
     parent->directory->n_entries++;

@@ -66,6 +66,7 @@ static void put_on(struct lock_table *t, struct file_name *name, struct path_nod
     assert(twin == NULL);
     if (++name->file->n_names == 2)
         LIST_INSERT_HEAD(&t->linked, name->file, linked_entry);
+    marks_update_file(name->file);
     t->n_file_names++;
     account_charge(t, name->file->account, LOCK_RESOURCE_FILES, 1, true);
     digest_file_name(t, name, true);
@@ -82,6 +83,8 @@ static void take_off(struct lock_table *t, struct file_name *name)
     t->n_file_names--;
     account_charge(t, name->file->account, LOCK_RESOURCE_FILES, 1, false);
     name->node->contention->name = NULL;
+    marks_update(name->node);
+    marks_update_file(name->file);
     node_touch(t, name->node, 1, 0); /* Let settle() free unused state. */
 }
 

@@ -28,7 +28,8 @@ struct small_file {
     RB_ENTRY(small_file) entry; /* Link in the table's tree of files, ordered by id. */
     /* Link in the table's list of files that have several hard links. */
     LIST_ENTRY(small_file) linked_entry;
-    bool is_symlink; /* The file is a symbolic link, and `text` is its target. */
+    uint64_t link_search; /* Number of the last search that visited the file. */
+    bool is_symlink;      /* The file is a symbolic link, and `text` is its target. */
     /* Unique file id, drawn from the fencing token counter. It can equal only the token of the
      * lease that the file was created for. */
     uint64_t id;

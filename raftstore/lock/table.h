@@ -133,6 +133,13 @@ struct hold_extra {
     uint32_t limit; /* Maximum holders of a semaphore; 0 = not a semaphore. */
 };
 
+/* Summary of a subtree of a directory's AVL tree, including the contents of its subdirectories. */
+struct entry_summary {
+    uint16_t marks;      /* Union of the locks' marks (marks.h). */
+    uint16_t bytes : 11; /* Length of the longest relative path, with a leading slash. */
+    uint16_t depth : 5;  /* Components of the deepest relative path. */
+};
+
 /* A directory entry: a lock, or a directory. */
 struct path_node {
     struct path_node *child[2]; /* AVL tree of the parent's entries. */
@@ -148,13 +155,17 @@ struct path_node {
         struct contention *contention;
         struct directory *directory; /* Directory: its attributes. */
     };
-    uint8_t height; /* Height in the AVL tree. */
-    uint8_t is_directory : 1;
+    struct entry_summary summary; /* Covers this node and its children in the AVL tree. */
+    uint16_t marks : 12;          /* The state of a lock (marks.h); 0 for a directory. */
+    uint16_t is_directory : 1;
     /* The lock has changed, and settle() has not yet checked which waiters to grant. */
-    uint8_t touched : 1;
-    uint8_t recheck : 1;       /* settle() must recheck this lock's waiters. */
-    uint8_t recheck_below : 1; /* Tree lock: settle() must recheck all waiters below. */
+    uint16_t touched : 1;
+    uint16_t recheck : 1;       /* settle() must recheck this lock's waiters. */
+    uint16_t recheck_below : 1; /* Tree lock: settle() must recheck all waiters below. */
+    uint8_t height;             /* Height in the AVL tree. */
     uint8_t name_size;
+    /* A directory has room for the longest name, so that a rename need not reallocate the node to
+     * which all its entries point. */
     char name[];
 };
 
@@ -163,7 +174,6 @@ struct path_node {
 struct covered {
     size_t n_holds;
     size_t n_exclusive; /* Exclusive holds, including semaphore slots. */
-    size_t n_lapsed;    /* Holds of expired but resumable sessions. */
     /* Holds that mkdir(2) created for plain empty directories (hold_is_provisional()). */
     size_t n_provisional;
     size_t n_provisional_exclusive;
@@ -252,6 +262,7 @@ struct contention {
     size_t n_semaphores; /* Holds that are semaphore slots. */
     size_t n_ranged;     /* Holds that lock only a byte range, not the whole file. */
     size_t n_leases;     /* Holds that are leases. */
+    size_t n_lapsed;     /* Holds of expired but resumable sessions. */
     size_t n_links;      /* Number of waiters in `front` and `queue` together. */
     /* Waiters in `queue` whose owner already held or awaited this lock or a related one
      * (WAITER_F_KNOWN). */
@@ -487,6 +498,7 @@ struct lock_table {
     char *scratch; /* Buffer for the path that lock_find_token() or lock_find_file() returns. */
     /* Number of the last deadlock search, which marks the objects that it visited. */
     uint64_t search;
+    uint64_t link_search; /* The same for searches of hard-linked files (linked_trees.c). */
 
     unsigned n_expiries; /* Expired deadlines processed so far for the current log entry. */
 
@@ -622,6 +634,8 @@ struct path_node *entry_tree_find(const struct path_node *directory, struct byte
 struct path_node *entry_tree_from(const struct path_node *directory, struct bytes name, bool after);
 void entry_tree_insert(struct path_node *directory, struct path_node *node);
 void entry_tree_remove(struct path_node *directory, struct path_node *node);
+/* Update the summaries up to the root after the marks or the entries of `node` have changed. */
+void entry_tree_update(struct path_node *node);
 const char *entry_tree_check(const struct path_node *directory);
 
 /* path_node.c: locks and directories. */
@@ -755,6 +769,10 @@ static inline struct session *hold_session(const struct hold *h)
 {
     return h->has_extra ? hold_extra(h)->session : NULL;
 }
+static inline bool hold_is_lapsed(const struct hold *h)
+{
+    return hold_session(h) != NULL && hold_session(h)->lapsed;
+}
 static inline struct agent *hold_agent(const struct hold *h)
 {
     return h->has_extra ? hold_extra(h)->agent : NULL;
@@ -866,7 +884,7 @@ enum lock_code directory_check_move(const struct op *o,
                                     const struct path_node *from,
                                     struct place *ret_place,
                                     struct session **ret_lapsed);
-/* Move a directory with its contents.  Return: the directory's new node. */
+/* Move a directory with its contents.  Return: `from`, which now has the new path. */
 struct path_node *
 directory_move(struct lock_table *t, struct path_node *from, const struct place *to);
 

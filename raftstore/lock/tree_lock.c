@@ -4,6 +4,7 @@
 #include "raftstore/lock/identity.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
 struct around node_around(const struct path_node *lock)
 {
@@ -44,42 +45,39 @@ bool tree_lock_overlaps(const struct path_node *a, const struct path_node *b)
 
 /* ---- Counting ---- */
 
-static bool is_lapsed(const struct hold *h)
-{
-    return hold_session(h) != NULL && hold_session(h)->lapsed;
-}
-
 void covered_hold(struct lock_table *t, const struct hold *h, bool add)
 {
     size_t step = add ? 1 : (size_t)-1, exclusive = h->exclusive ? step : 0;
-    size_t lapsed = is_lapsed(h) ? step : 0;
     for (struct path_node *d = node_covering(h->node); d != NULL; d = d->parent) {
         struct covered *c = &d->directory->covered;
         c->n_holds += step;
         c->n_exclusive += exclusive;
-        c->n_lapsed += lapsed;
         c->n_provisional += hold_is_provisional(h) ? step : 0;
         c->n_provisional_exclusive += hold_is_provisional(h) ? exclusive : 0;
     }
+    if (add) /* A hold that is being removed is still listed; see contention_remove_hold(). */
+        marks_update(h->node);
     if (t->n_tree_locks > 0)
         tree_lock_recheck(t, h->node);
     else if (!LIST_EMPTY(&t->linked))
         linked_recheck(t, h->node);
 }
 
-void covered_delay(struct lock_table *t, const struct path_node *lock, bool add)
+void covered_delay(struct lock_table *t, struct path_node *lock, bool add)
 {
     for (struct path_node *d = node_covering(lock); d != NULL; d = d->parent)
         d->directory->covered.n_delays += add ? 1 : (size_t)-1;
+    marks_update(lock);
     if (t->n_tree_locks > 0 && !add)
-        tree_lock_recheck(t, (struct path_node *)(uintptr_t)lock);
+        tree_lock_recheck(t, lock);
 }
 
 void covered_lapsed(const struct session *s, bool add)
 {
     for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
-        for (struct path_node *d = node_covering(h->node); d != NULL; d = d->parent)
-            d->directory->covered.n_lapsed += add ? 1 : (size_t)-1;
+        if (h->node->contention != NULL)
+            h->node->contention->n_lapsed += add ? 1 : (size_t)-1;
+        marks_update(h->node);
     }
 }
 
@@ -89,7 +87,7 @@ void covered_move(struct lock_table *t,
                   const struct directory *moved)
 {
     const struct covered *m = &moved->covered;
-    assert(m->n_delays == 0 && m->n_lapsed == 0 && LIST_EMPTY(&moved->awaited_in));
+    assert(m->n_delays == 0 && LIST_EMPTY(&moved->awaited_in));
     for (struct path_node *d = to; d != NULL; d = d->parent) {
         d->directory->covered.n_holds += m->n_holds;
         d->directory->covered.n_exclusive += m->n_exclusive;
@@ -128,7 +126,7 @@ bool around_holds_conflict(const struct around *x, const struct claim *c)
         if (d->directory->tree_lock != NULL && node_holds_conflict(d->directory->tree_lock, &all))
             return true;
     }
-    return (x->below != NULL || x->linked != NULL) && linked_holds_conflict(x, c);
+    return linked_first_conflict(x, c) != NULL;
 }
 
 struct first_below {
@@ -158,7 +156,7 @@ struct hold *around_first_conflict(const struct around *x, const struct claim *c
     }
     struct first_below f = {.claim = c};
     if (x->below != NULL && around_holds_conflict(&(struct around){.below = x->below}, c))
-        (void)covered_visit(x->below, look_below, &f);
+        (void)covered_visit(x->below, c, look_below, &f);
     return f.found;
 }
 
@@ -196,40 +194,62 @@ static bool visit_entries(const struct path_node *directory,
 }
 
 bool covered_visit(const struct path_node *directory,
+                   const struct claim *c,
                    bool (*visit)(void *arg, const struct path_node *n),
                    void *arg)
 {
-    return visit_entries(directory, true, visit, arg);
+    if (node_table(directory)->level < LOCK_LEVEL_PRECONDITIONS)
+        return visit_entries(directory, true, visit, arg);
+    return marks_visit(directory, mark_blocking(c), visit, arg);
 }
 
 /* ---- Expired sessions that still have holds ---- */
 
-static bool holds_below(const struct session *s, const struct path_node *directory)
+bool lapsed_holders_add(void *arg, const struct path_node *lock)
 {
-    for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
-        if (covers(directory, h->node))
-            return true;
+    struct lapsed_holders *holders = arg;
+    for (const struct hold *h = lock->holds; h != NULL; h = h->next) {
+        if (!hold_is_lapsed(h))
+            continue;
+        ARRAY_RESERVE(holders->list, holders->n, holders->alloc);
+        holders->list[holders->n++] = hold_session(h);
     }
-    return false;
+    return true;
+}
+
+static int expiry_order(const void *left, const void *right)
+{
+    const struct session *a = *(struct session *const *)left, *b = *(struct session *const *)right;
+    if (a->deadline_ns != b->deadline_ns)
+        return a->deadline_ns < b->deadline_ns ? -1 : 1;
+    return (a->id > b->id) - (a->id < b->id);
+}
+
+bool lapsed_holders_end(struct lock_table *t, struct lapsed_holders *holders)
+{
+    if (holders->n == 0)
+        return false;
+    qsort(holders->list, holders->n, sizeof *holders->list, expiry_order);
+    for (size_t i = 0; i < holders->n; i++) {
+        if (i + 1 == holders->n || holders->list[i] != holders->list[i + 1])
+            session_end(t, holders->list[i]);
+    }
+    free(holders->list);
+    return true;
 }
 
 bool around_evict(struct lock_table *t, const struct around *x, const struct claim *c)
 {
     struct claim all = claim_on_all(c);
     bool any = linked_evict(t, x, c);
-    struct session *s, *next;
+    struct lapsed_holders holders = {0};
     for (const struct path_node *d = x->above; d != NULL && t->n_lapsed > 0; d = d->parent) {
         if (d->directory->tree_lock != NULL)
             any |= evict_lapsed(t, d->directory->tree_lock, &all);
     }
-    if (x->below == NULL || x->below->directory->covered.n_lapsed == 0)
-        return any;
-    RB_FOREACH_SAFE(s, lapsed_tree, &t->lapsed, next)
-    {
-        if (holds_below(s, x->below))
-            session_end(t, s);
-    }
-    return true;
+    if (x->below != NULL)
+        (void)marks_visit(x->below, MARK_LAPSED, lapsed_holders_add, &holders);
+    return lapsed_holders_end(t, &holders) || any;
 }
 
 /* ---- Holds that arrive by link or rename ---- */
@@ -245,7 +265,7 @@ static bool admits(const struct path_node *lock, const struct claim *c, struct s
         struct claim held = hold_claim(h);
         if (!claims_conflict(&held, c))
             continue;
-        if (!is_lapsed(h))
+        if (!hold_is_lapsed(h))
             return false;
         if (*ret_lapsed == NULL || hold_session(h)->id < (*ret_lapsed)->id)
             *ret_lapsed = hold_session(h);
@@ -284,7 +304,6 @@ static void add(struct covered *to, const struct covered *c)
 {
     to->n_holds += c->n_holds;
     to->n_exclusive += c->n_exclusive;
-    to->n_lapsed += c->n_lapsed;
     to->n_provisional += c->n_provisional;
     to->n_provisional_exclusive += c->n_provisional_exclusive;
     to->n_delays += c->n_delays;
@@ -297,7 +316,6 @@ static struct covered sum_lock(const struct path_node *lock)
     for (const struct hold *h = lock->holds; h != NULL; h = h->next) {
         c.n_holds++;
         c.n_exclusive += h->exclusive;
-        c.n_lapsed += is_lapsed(h);
         c.n_provisional += hold_is_provisional(h);
         c.n_provisional_exclusive += hold_is_provisional(h) && h->exclusive;
     }
@@ -342,6 +360,8 @@ static struct sums sum_directory(const struct path_node *directory)
         add(is_tree_lock || n->name_size == 0 ? &s.own_locks : &s.inside, &c);
         if (is_tree_lock != node_is_tree_lock(n))
             s.why = "corrupt lock table: a directory's tree lock pointer is wrong";
+        if (!marks_valid(n))
+            s.why = "corrupt lock table: a lock's marks do not match its holds, waiters and links";
         bool waits =
             n->contention != NULL && n->contention->n_links > 0 && node_covering(n) != NULL;
         if (n->contention != NULL && (n->contention->awaited.node == n) != waits)

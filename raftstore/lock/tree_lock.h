@@ -15,10 +15,11 @@
  *
  * A check costs one walk to the root.  To allow this, every directory counts the holds below it
  * (struct covered) and lists the locks with waiters (struct awaited).  Both are derived state, and
- * the list order is not significant. */
+ * the list order is not significant.  Searches for particular locks below use marks.h. */
 #ifndef HOLDFAST_LOCK_TREE_LOCK_H
 #define HOLDFAST_LOCK_TREE_LOCK_H
 
+#include "raftstore/lock/marks.h"
 #include "raftstore/lock/table.h"
 
 /* ---- tree_lock.c: holds above and below a lock ---- */
@@ -66,10 +67,11 @@ static inline struct claim claim_on_all(const struct claim *c)
     return (struct claim){c->owner, 0, LOCK_RANGE_END, c->exclusive, 0};
 }
 
-/* Add a hold, a lock-delay or the holds of an expired session to the counters (struct covered) of
- * all directories above them, or subtract them. */
+/* Add a hold or a lock-delay to the counters (struct covered) of all directories above it, or
+ * subtract it. Call covered_delay() after the change, because it also updates the marks. */
 void covered_hold(struct lock_table *t, const struct hold *h, bool add);
-void covered_delay(struct lock_table *t, const struct path_node *lock, bool add);
+void covered_delay(struct lock_table *t, struct path_node *lock, bool add);
+/* Update the locks that a session holds, after it has lapsed (`add`) or resumed. */
 void covered_lapsed(const struct session *s, bool add);
 /* Update the ancestors' counters after a directory moved from parent `from` to parent `to`. */
 void covered_move(struct lock_table *t,
@@ -100,12 +102,23 @@ struct hold *around_first_conflict(const struct around *x, const struct claim *c
 /* Does `owner` block another owner's claim with a hold on this lock or on a tree lock above it? */
 bool owner_blocks(const struct path_node *lock, struct bytes owner, const struct claim *c);
 
-/* Visit the entries below a directory in name order, except its own lock and its tree lock.
- * Subdirectories without holds or waiters are not entered.  Return: false if the visitor stopped.
- */
+/* Visit, in name order, the locks that can block the claim on a directory's tree lock. Below
+ * LOCK_LEVEL_PRECONDITIONS, also visit idle entries and directories: they count toward
+ * LOCK_EDGES_MAX there, and so affect replicated results.  Return: false if the visitor stopped. */
 bool covered_visit(const struct path_node *directory,
+                   const struct claim *c,
                    bool (*visit)(void *arg, const struct path_node *n),
                    void *arg);
+
+/* The expired sessions that hold a set of locks.  A session can be listed more than once. */
+struct lapsed_holders {
+    struct session **list;
+    size_t n, alloc;
+};
+/* Add the expired sessions that hold `lock` to the lapsed_holders at `arg`.  Return: true. */
+bool lapsed_holders_add(void *arg, const struct path_node *lock);
+/* End the sessions in the order of their expiry, and free the list.  Return: true if any ended. */
+bool lapsed_holders_end(struct lock_table *t, struct lapsed_holders *holders);
 
 /* End the expired sessions that block the claim through a tree lock above or a hard link. For a
  * claim on a tree lock, also end all expired sessions that hold a lock below it.

@@ -218,7 +218,7 @@ bool obstacles_visit(const struct obstacles *o, const struct waiter *w, const st
         if (n != NULL && !visit_waiters(&way, n, above_is_ahead))
             return false;
     }
-    return x->below == NULL || covered_visit(x->below, visit_below, &way);
+    return x->below == NULL || covered_visit(x->below, &way.claim, visit_below, &way);
 }
 
 /* ---- Priority of a new request ---- */

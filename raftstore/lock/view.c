@@ -195,7 +195,7 @@ static bool visit_holds_at(void *arg, const struct path_node *n)
     char path[LOCK_PATH_BYTES_MAX];
     if (++o->n_seen > LOCK_EDGES_MAX)
         return false;
-    for (const struct hold *h = n->is_directory ? NULL : n->holds; h != NULL; h = h->next) {
+    for (const struct hold *h = n->holds; h != NULL; h = h->next) {
         struct lock_hold_view v = view_hold(o->t, h);
         node_path_write(n, path);
         if (!o->visit(o->arg, bytes_of(path, node_path_size(n)), &v))
@@ -221,7 +221,7 @@ void lock_holds_around(const struct lock_table *t,
     }
     /* Walk the directory tree only if a lock in it is held. */
     if (x.below != NULL && x.below->directory->covered.n_holds > 0)
-        (void)covered_visit(x.below, visit_holds_at, &o);
+        (void)marks_visit(x.below, MARK_IN_USE, visit_holds_at, &o);
 }
 
 static struct lock_waiter_view view_waiter(const struct waiter *w)

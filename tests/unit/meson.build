@@ -253,6 +253,7 @@ endforeach
 foreach name : [
   'acquire',
   'check',
+  'cost',
   'directories',
   'file',
   'files',
