@@ -104,8 +104,8 @@ static void pack_content(const Hf__Command *command, struct buf *out)
 {
     Hf__Command bare = *command;
     bare.session_id = bare.seq = bare.ack_seq = bare.mtime_ns = 0;
-    bare.user.len = bare.program.len = bare.held_by.len = 0;
-    bare.held_token = bare.entry_id = bare.entry2_id = 0;
+    bare.user.len = bare.program.len = bare.held_by.len = bare.credentials.len = 0;
+    bare.held_token = bare.entry_id = bare.entry2_id = bare.needs = 0;
     bare.flags &= ~(WIRE_F_UNLOCKED | WIRE_F_UNLOCK | WIRE_F_TOUCH);
     pack_add(out, &bare.base);
 }

@@ -150,6 +150,10 @@ enum lock_code op_setattr(struct op *o)
     d->uid = c->uid == UINT32_MAX ? d->uid : c->uid;
     d->gid = c->gid == UINT32_MAX ? d->gid : c->gid;
     d->perm = c->perm == UINT32_MAX ? d->perm : c->perm;
+    /* The remains of a mkdir lease must still disappear, because they block the next lease. */
+    if (t->level >= LOCK_LEVEL_PERMISSIONS && (c->uid & c->gid & c->perm) != UINT32_MAX &&
+        !d->abandoned)
+        d->implicit = false;
     digest_directory(t, n, true);
     directory_changed(t, n);
     if (command_has_identity(c)) {

@@ -1,5 +1,6 @@
 /* Commands on small files: WRITE, REMOVE, and LINK with LOCK_F_FILE.  RENAME is in file_rename.c.
  */
+#include "raftstore/base/credentials.h"
 #include "raftstore/lock/identity.h"
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/tree_lock.h"
@@ -65,7 +66,8 @@ enum lock_code op_write(struct op *o)
     if (writes)
         small_file_write(t, f, x);
     struct lock_command attributes = *c;
-    if (command_has_identity(c) && old != NULL && writes && (c->flags & LOCK_F_MAKE) != 0)
+    bool keeps_owner = writes || (c->needs != 0 && (c->needs & NEEDS_OWNER) == 0);
+    if (command_has_identity(c) && old != NULL && keeps_owner && (c->flags & LOCK_F_MAKE) != 0)
         /* The file already exists, so keep its owner, group and mode. */
         attributes.uid = attributes.gid = attributes.perm = UINT32_MAX;
     set_attributes(t, f, &attributes);
@@ -180,8 +182,9 @@ static enum lock_code link_ordinary(struct op *o)
             (h->next == NULL || h->next->token != h->token))
             token_reissue(t, h->token);
     }
-    file_emit_effect(t, LOCK_EFFECT_FILE,
-                     file_name_add(t, place_make(t, &to, false), at.name->file, 0));
+    const struct file_name *name = file_name_add(t, place_make(t, &to, false), at.name->file, 0);
+    file_name_changed(t, name);
+    file_emit_effect(t, LOCK_EFFECT_FILE, name);
     o->r->file_id = at.name->file->id;
     return LOCK_OK;
 }
@@ -253,7 +256,8 @@ enum lock_code link_file(struct op *o)
     };
     assert(n->holds == NULL && n->contention == NULL); /* Checked by place_free(). */
     struct hold *made = hold_new(t, n, &r, t->next_token++);
-    (void)file_name_add(t, n, f, table_has_identity(t) && at.lease == NULL ? 0 : made->token);
+    uint64_t hold_token = table_has_identity(t) && at.lease == NULL ? 0 : made->token;
+    file_name_changed(t, file_name_add(t, n, f, hold_token));
     effect_hold(t, LOCK_EFFECT_GRANTED, made)->seq = c->seq;
     result_of_hold(made, o->r);
     return LOCK_OK;

@@ -272,6 +272,13 @@ rename_directory(const struct op *o, const struct file_target *at, struct sessio
     assert(from->is_directory);
     /* The lock on the directory's path stays at the old path. */
     struct path_node *made = directory_move(t, from, &to);
+    if (t->level >= LOCK_LEVEL_PERMISSIONS) {
+        struct directory *d = made->directory;
+        digest_changed(t, made, false);
+        d->changed_ns = t->stamp_ns;
+        d->mtime_ns = d->mtime_ns != 0 ? d->mtime_ns : o->c->mtime_ns;
+        digest_changed(t, made, true);
+    }
     if (at->lock != NULL && at->lock->holds != NULL)
         move_holds(o, at->lock, directory_lock_need(made));
     return LOCK_OK;

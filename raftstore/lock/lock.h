@@ -192,7 +192,7 @@ enum lock_code {
 
 /* lock_command.flags */
 /* Create missing parent directories. They are implicit: each is removed again with its last
- * entry. */
+ * entry, unless SETATTR has set its mode, owner or group (LOCK_LEVEL_PERMISSIONS). */
 #define LOCK_F_PARENTS UINT32_C(1)
 /* RENEW, RELEASE, CONVERT, NOTE, BREAK, LINK, RENAME with a token: act on that hold at its current
  * path, which may differ from the path in the command.  Access checks must use the current path. */
@@ -357,7 +357,7 @@ struct lock_command {
     struct bytes note;
     /* The modification time for stat(2), by the caller's wall clock.  RENEW, and ACQUIRE of a lease
      * without waiting: 0 = time of the grant or last renewal.  WRITE: 0 = time of the last write.
-     */
+     * RENAME of a directory: its present mtime, which would otherwise follow the ctime. */
     uint64_t mtime_ns;
     struct bytes host; /* SESSION_OPEN, NODE_INFO: host name, for display. */
 
@@ -418,6 +418,11 @@ struct lock_command {
     uint64_t entry_id;
     /* paths[1] names the file or directory with this id, a lease, or nothing; else LOCK_NOT_HELD. */
     uint64_t entry2_id;
+    /* This user has the access `needs` to what is at each path (base/credentials.h); else
+     * LOCK_NOT_OWNER.  A WRITE that has `needs` without NEEDS_OWNER keeps the owner and mode of an
+     * existing file. */
+    struct bytes credentials;
+    uint32_t needs;
 };
 
 /* The limit that refused a command. */

@@ -103,8 +103,15 @@ static struct path_node *open_up(struct lock_table *t, struct path_node *lock, c
     unhook(t, lock);
     struct account *payer = t->payer;
     t->payer = h->account;
+    uint64_t changed_ns = parent->directory->changed_ns, mtime_ns = parent->directory->mtime_ns;
     struct path_node *d = node_new(t, parent, node_name(lock), true);
     t->payer = payer;
+    if (t->level >= LOCK_LEVEL_PERMISSIONS) { /* The parent has the same entries as before. */
+        digest_changed(t, parent, false);
+        parent->directory->changed_ns = changed_ns;
+        parent->directory->mtime_ns = mtime_ns;
+        digest_changed(t, parent, true);
+    }
     digest_directory(t, d, false);
     d->directory->uid = h->uid;
     d->directory->gid = h->gid;

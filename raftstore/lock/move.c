@@ -103,7 +103,7 @@ enum lock_code op_link(struct op *o)
     struct hold *made = hold_new(t, n, &r, t->next_token++);
     file_join(t, h, made);
     if (name != NULL && !kind_is_directory(c->kind))
-        (void)file_name_add(t, n, name->file, made->token);
+        file_name_changed(t, file_name_add(t, n, name->file, made->token));
     effect_hold(t, LOCK_EFFECT_GRANTED, made)->seq = c->seq;
     result_of_hold(made, o->r);
     return LOCK_OK;

@@ -2,6 +2,7 @@
  *
  * A mount decides on a change from what it has seen, which may be outdated when the command is
  * applied.  The command therefore names what must still be true. */
+#include "raftstore/base/credentials.h"
 #include "raftstore/lock/identity.h"
 
 static bool holds_node(const struct path_node *n, struct bytes owner)
@@ -39,6 +40,36 @@ static uint64_t entry_id(const struct op *o, unsigned i)
     return n->is_directory ? n->directory->id : node_file_id(n);
 }
 
+/* Return whether the command's user has the access that it needs to the file or hold at `n`. */
+static bool may_access(const struct op *o, const struct path_node *n)
+{
+    const struct lock_command *c = o->c;
+    bool locks = c->op == LOCK_OP_ACQUIRE;
+    if (n == NULL || n->is_directory || (locks && holds_target(o->t, n, c->owner)))
+        return true;
+    const struct file_name *name = node_name_of_file(n);
+    if (name != NULL) {
+        const struct small_file *f = name->file;
+        return ((c->needs & NEEDS_IF_REPLACED) != 0 && f->id == o->unresolved->file_id) ||
+               credentials_allow(c->credentials, f->uid, f->gid, f->perm, c->needs);
+    }
+    /* A hold that has not created its name restricts neither waiters nor other holders. */
+    const struct hold *h = n->holds;
+    return h == NULL || (locks && !kind_makes((enum lock_kind)h->kind)) ||
+           holds_target(o->t, n, c->held_by) ||
+           credentials_allow(c->credentials, h->uid, h->gid, h->perm, c->needs);
+}
+
+static bool may_access_all(const struct op *o)
+{
+    unsigned n = o->c->op == LOCK_OP_ACQUIRE ? o->c->n_paths : 1;
+    for (unsigned i = 0; i < n && i < LOCK_POOL_MAX; i++) {
+        if (!may_access(o, node_of_path(o, i)))
+            return false;
+    }
+    return true;
+}
+
 enum lock_code preconditions_check(const struct op *o)
 {
     const struct lock_table *t = o->t;
@@ -51,6 +82,8 @@ enum lock_code preconditions_check(const struct op *o)
         return LOCK_NOT_HELD;
     if (c->known_index != 0 && c->known_index < o->s->broken_index)
         return LOCK_BROKEN;
+    if (c->credentials.size > 0 && !may_access_all(o))
+        return LOCK_NOT_OWNER;
     uint64_t replaced = c->entry2_id != 0 ? entry_id(o, 1) : 0;
     if (replaced == 0 || replaced == c->entry2_id)
         return LOCK_OK;

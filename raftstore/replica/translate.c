@@ -86,6 +86,8 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .known_index = command->known_index,
         .entry_id = command->entry_id,
         .entry2_id = command->entry2_id,
+        .credentials = pack_bytes(command->credentials),
+        .needs = command->needs,
     };
     for (size_t i = 0; i < command->n_paths; i++)
         ret->paths[i] = pack_bytes(command->paths[i]);

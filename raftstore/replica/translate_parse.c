@@ -20,7 +20,7 @@ enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PAT
 static const struct command_member {
     uint8_t type;
     uint16_t at; /* Offset in struct lock_command. */
-} members[57] = {
+} members[59] = {
     [1] = MEMBER(U32, op),
     [2] = MEMBER(U32, flags),
     [3] = MEMBER(U64, session_id),
@@ -65,6 +65,8 @@ static const struct command_member {
     [54] = MEMBER(U64, held_token),
     [55] = MEMBER(U64, entry_id),
     [56] = MEMBER(U64, entry2_id),
+    [57] = MEMBER(BYTES, credentials),
+    [58] = MEMBER(U32, needs),
 };
 
 _Static_assert(sizeof(enum lock_op) == 4 && sizeof(enum lock_mode) == 4 &&

@@ -121,6 +121,8 @@ static const uint8_t field_levels[] = {
     [54] = SINCE(7), /* Command.held_token: the lease that must exist. */
     [55] = SINCE(7), /* Command.entry_id: the file or directory that the first path must name. */
     [56] = SINCE(7), /* Command.entry2_id: the only entry that a rename may replace. */
+    [57] = SINCE(7), /* Command.credentials: the user whose access the lock table checks. */
+    [58] = SINCE(7), /* Command.needs: the access that this user must have. */
 };
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)

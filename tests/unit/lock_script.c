@@ -98,6 +98,13 @@ static void set_kind(struct lock_command *c, const char *value)
     }
 }
 
+static void set_credentials(struct lock_command *c, uint8_t id)
+{
+    static uint8_t credentials[8];
+    credentials[0] = credentials[4] = id;
+    c->credentials = bytes_of(credentials, sizeof credentials);
+}
+
 static void set_value(struct lock_command *c, const char *name, const char *value)
 {
     const struct {
@@ -147,6 +154,10 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         c->note = bytes_str(value);
     else if (strcmp(name, "held_by") == 0)
         c->held_by = bytes_str(value);
+    else if (strcmp(name, "as") == 0)
+        set_credentials(c, (uint8_t)number(value));
+    else if (strcmp(name, "needs") == 0)
+        c->needs = (uint32_t)number(value);
     else if (strcmp(name, "subject") == 0)
         c->subject = bytes_str(value);
     else if (strcmp(name, "host") == 0)

@@ -16,7 +16,8 @@
  * Pools and quotas: any | subject= | files= bytes= (limits).
  *
  * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |
- * entry2= | unlocked | unlock | touch.  The nth command of a script has log index n.
+ * entry2= | unlocked | unlock | touch | as= (credentials with this uid and gid) | needs=.
+ * The nth command of a script has log index n.
  *
  * "see PATH" is no command: it tells what stands there, "ls PATH" the names in a directory.
  *

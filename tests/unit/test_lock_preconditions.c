@@ -174,12 +174,36 @@ static void test_write_to_a_renamed_lease_spares_the_file_that_it_left(void **st
            {"s2 write m text=new in=1 fd=2 or_name", "conflict"});
 }
 
+static void test_credentials_are_checked_against_the_file(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 write a uid=7 gid=8 perm=0040", "ok #1 | file a#1"},
+           {"s1 write a text=x as=7 needs=2", "ok #1 | file a#1"},
+           {"s1 write a text=x as=8 needs=2", "not_owner"},
+           {"s1 write a perm=0666 as=8 needs=8", "not_owner"},
+           {"s1 write a text=x in=1 as=8 needs=18", "not_owner"},
+           {"s1 write a text=x in=1 fd=1 as=8 needs=18", "ok #1 | file a#1"},
+           {"s1 acquire free,a by=o1 X as=9 needs=1", "not_owner"},
+           {"s1 acquire a by=o1 X as=8 needs=1", "ok #2 | granted a o1 X#2"});
+}
+
+static void test_hold_without_a_file_restricts_writers_but_not_lockers(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s1 acquire b by=o1 kind=flock S uid=7 perm=0600", "ok #2 | granted b o1 S#2"},
+           {"s2 write b make text=x as=8 needs=2", "not_owner"},
+           {"s2 acquire b by=o2 kind=flock S as=8 needs=1", "ok #3 | granted b o2 S#3"},
+           {"s2 write b make text=x as=8 needs=2 held_by=o2", "ok #4 | file b#4"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_write_needs_its_lock),
         cmocka_unit_test(test_lock_covers_writes_through_every_name),
         cmocka_unit_test(test_write_needs_its_lease),
+        cmocka_unit_test(test_credentials_are_checked_against_the_file),
+        cmocka_unit_test(test_hold_without_a_file_restricts_writers_but_not_lockers),
         cmocka_unit_test(test_command_does_not_overtake_a_change),
         cmocka_unit_test(test_revoked_change_never_runs),
         cmocka_unit_test(test_break_stops_changes_in_progress),

@@ -227,6 +227,47 @@ static void record_tokens(struct oracle *o, const struct state *s)
     }
 }
 
+/* ---- Attributes ---- */
+
+static size_t count_names(const struct state *s, uint64_t file_id)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < s->n_files; i++)
+        n += s->files[i].id == file_id;
+    return n;
+}
+
+static const char *check_ctimes(const struct step *step)
+{
+    const struct state *s = step->after;
+    const struct lock_result *result = &step->effects->result;
+    enum lock_op op = step->command->op;
+    for (size_t i = 0; i < s->n_files && step->before->level >= LOCK_LEVEL_PERMISSIONS; i++) {
+        const struct entry *f = &s->files[i];
+        size_t before = count_names(step->before, f->id), after = count_names(s, f->id);
+        bool has_changed = after < before || (op == LOCK_OP_LINK && after > before) ||
+                           (op == LOCK_OP_RENAME && result->file_id == f->id);
+        if (has_changed && f->changed_ns != result->stamp_ns)
+            return "a link, unlink or rename has not updated the file's ctime";
+    }
+    return NULL;
+}
+
+/* The clients send a mode with each SETATTR. */
+static const char *check_changed_directory(const struct step *step)
+{
+    const struct state *s = step->after;
+    for (size_t i = 0; i < step->effects->n && s->level >= LOCK_LEVEL_PERMISSIONS; i++) {
+        const struct lock_effect *e = &step->effects->list[i];
+        for (size_t j = 0; j < s->n_directories && e->type == LOCK_EFFECT_SETATTR; j++) {
+            const struct entry *d = &s->directories[j];
+            if (bytes_equal(bytes_str(d->path), e->path) && d->is_implicit != d->is_abandoned)
+                return "chmod must keep a directory, unless its mkdir lease has ended";
+        }
+    }
+    return NULL;
+}
+
 const char *oracle_check(struct oracle *o, const struct step *step)
 {
     const struct state *s = step->after;
@@ -237,6 +278,8 @@ const char *oracle_check(struct oracle *o, const struct step *step)
     why = why != NULL ? why : check_refusal(step);
     why = why != NULL ? why : check_waiters(step);
     why = why != NULL ? why : check_tokens(o, step);
+    why = why != NULL ? why : check_ctimes(step);
+    why = why != NULL ? why : check_changed_directory(step);
     record_tokens(o, s);
     return why;
 }

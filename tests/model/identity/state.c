@@ -71,11 +71,15 @@ static int add_row(void *arg, const struct lock_row *row)
         break;
     case LOCK_ROW_DIRECTORY:
         add_entry(s->directories, &s->n_directories, row->directory.path,
-                  (struct entry){.id = row->directory.directory_id});
+                  (struct entry){.id = row->directory.directory_id,
+                                 .is_implicit = row->directory.implicit,
+                                 .is_abandoned = row->directory.abandoned});
         break;
     case LOCK_ROW_FILE:
         add_entry(s->files, &s->n_files, row->file.path,
-                  (struct entry){.id = row->file.file_id, .hold_token = row->file.hold_token});
+                  (struct entry){.id = row->file.file_id,
+                                 .hold_token = row->file.hold_token,
+                                 .changed_ns = row->file.changed_ns});
         break;
     case LOCK_ROW_HOLD:
         add_hold(s, row);

@@ -13,6 +13,8 @@ struct entry {
     char path[STATE_PATH_MAX];
     uint64_t id;
     uint64_t hold_token; /* The lease with which the name ends, or 0. */
+    uint64_t changed_ns;
+    bool is_implicit, is_abandoned; /* For a directory. */
 };
 
 /* A hold or a waiter. */
