@@ -78,14 +78,25 @@ static void on_timer(uv_timer_t *timer)
     node_wake(timer->data);
 }
 
+/* A file's ctime is derived from the offset, so it changes only when a measurement proves it wrong
+ * by a millisecond.  The process can be preempted between reading the two clocks. */
+static void update_wall_offset(struct node *n)
+{
+    int64_t before_ns = (int64_t)clock_wall_ns(clock_system());
+    int64_t cluster_ns = (int64_t)replica_cluster_now_ns(n->replica, clock_mono_ns(clock_system()));
+    int64_t after_ns = (int64_t)clock_wall_ns(clock_system());
+    int64_t derived_ns = cluster_ns + n->wall_offset_ns;
+    if (derived_ns < before_ns - (int64_t)NS_PER_MS || derived_ns > after_ns + (int64_t)NS_PER_MS)
+        n->wall_offset_ns = after_ns - cluster_ns;
+}
+
 static void flush_replica(struct node *n)
 {
     uint64_t now_ns = clock_mono_ns(clock_system());
     uint64_t due_ns = listener_flush(n->listener, now_ns);
     uint64_t wake_ns = replica_flush(n->replica, now_ns, n->stall.poll_from_ns);
     wake_ns = due_ns < wake_ns ? due_ns : wake_ns;
-    n->wall_offset_ns = (int64_t)clock_wall_ns(clock_system()) -
-                        (int64_t)replica_cluster_now_ns(n->replica, now_ns);
+    update_wall_offset(n);
     if (n->failure != NULL)
         return;
     uint64_t delay_ms = wake_ns > now_ns ? (wake_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;

@@ -42,10 +42,15 @@ struct gather {
     size_t n_sessions;
 };
 
+static uint64_t wall_ns(const struct gather *g, uint64_t cluster_ns)
+{
+    int64_t ns = (int64_t)cluster_ns + g->wall_offset_ns;
+    return ns > 0 ? (uint64_t)ns : 0;
+}
+
 static uint64_t wall_ms(const struct gather *g, uint64_t cluster_ns)
 {
-    int64_t wall_ns = (int64_t)cluster_ns + g->wall_offset_ns;
-    return wall_ns > 0 ? (uint64_t)wall_ns / NS_PER_MS : 0;
+    return wall_ns(g, cluster_ns) / NS_PER_MS;
 }
 
 static uint64_t remaining_ms(const struct gather *g, uint64_t deadline_ns)
@@ -191,6 +196,7 @@ static Hf__File *file_make(struct gather *g, const struct lock_file_view *v)
     f->hold_token = v->hold_token;
     f->mtime_ns = v->mtime_ns != 0 ? v->mtime_ns : wall_ms(g, v->written_ns) * NS_PER_MS;
     f->changed_wall_ms = wall_ms(g, v->changed_ns);
+    f->changed_ns = (uint32_t)(wall_ns(g, v->changed_ns) % NS_PER_MS);
     f->size = v->text.size;
     f->uid = v->uid;
     f->gid = v->gid;
@@ -219,6 +225,7 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
     out->gid = v->gid;
     out->perm = v->perm;
     out->changed_wall_ms = v->changed_ns != 0 ? wall_ms(g, v->changed_ns) : 0;
+    out->changed_ns = v->changed_ns != 0 ? (uint32_t)(wall_ns(g, v->changed_ns) % NS_PER_MS) : 0;
     g->bytes += 96 + v->path.size;
     if (v->type == LOCK_NODE_DIRECTORY && !access_reads(g->access, v->path))
         return out; /* The directory is visible only as an ancestor of a readable path. */
