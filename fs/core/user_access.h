@@ -2,6 +2,8 @@
 #ifndef HOLDFAST_FS_CORE_USER_ACCESS_H
 #define HOLDFAST_FS_CORE_USER_ACCESS_H
 
+#include "raftstore/base/buf.h"
+
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -26,5 +28,8 @@ struct access_user {
  * kernel's rules for default_permissions. */
 bool user_access_allowed(
     const struct access_user *u, uint32_t uid, uint32_t gid, uint32_t perm, unsigned mask);
+
+/* Append the user's credentials (raftstore/base/credentials.h) to `out`. */
+void user_access_credentials(const struct access_user *u, struct buf *out);
 
 #endif

@@ -181,11 +181,15 @@ static bool authorize_path(const struct access_user *u,
         *ret_why = "the directory has the sticky bit, so only its owner can lock the tree";
         return false;
     }
+    bool exists = whole && !tree && file != NULL && file->stands;
+    if (exists && !user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_READ) &&
+        !user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_WRITE)) {
+        *ret_why = "the file is neither readable nor writable; ask its owner to change its mode";
+        return false;
+    }
     if (user_access_allowed(u, directory->uid, directory->gid, directory->perm, USER_ACCESS_WRITE))
         return true;
-    bool opens = whole && !tree && c->ttl_ms == 0 && file != NULL && file->stands &&
-                 (user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_READ) ||
-                  user_access_allowed(u, file->uid, file->gid, file->perm, USER_ACCESS_WRITE));
+    bool opens = exists && c->ttl_ms == 0;
     if (!opens)
         *ret_why = "the parent directory is not writable";
     return opens;
@@ -254,7 +258,7 @@ static bool names_only_paths(const Hf__Command *c)
             return false;
     }
     return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token | c->held_by.len |
-            c->held_token | c->entry_id | c->entry2_id) == 0;
+            c->held_token | c->entry_id | c->entry2_id | c->credentials.len | c->needs) == 0;
 }
 
 bool proxy_allows_query(const Hf__Query *q)

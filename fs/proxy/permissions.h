@@ -13,7 +13,7 @@
  *
  * Reaching a path needs search permission on every ancestor. Creating a file needs write permission
  * on its directory, or on the deepest existing ancestor if parents are missing. Locking an existing
- * file needs read or write permission on it, but a lease always counts as a new file, as with
+ * file needs read or write permission on it, and a lease also counts as a new file, as with
  * O_EXCL. Only the owner may lock the tree of a sticky directory, because that lock blocks other
  * users' files.
  *

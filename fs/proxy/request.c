@@ -4,7 +4,9 @@
  * arrival. Keepalives and other requests that need no lookup bypass that queue. */
 #include "fs/proxy/proxy_internal.h"
 
+#include "fs/core/target.h"
 #include "fs/ops/rate_limit.h"
+#include "raftstore/base/credentials.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 
@@ -159,14 +161,23 @@ static void settle_command(struct proxy_connection *l,
     set_user(l, c);
     Hf__Command *checked = command_to_check(c, &room);
     enum proxy_verdict verdict = proxy_authorize_command(&l->user, facts, checked, &why);
+    struct buf credentials = BUF_INIT;
+    /* A file can be created after the lookups, so the lock table checks again. */
+    if (checked->op == WIRE_OP_ACQUIRE && fs_has_preconditions(l->proxy->fs)) {
+        user_access_credentials(&l->user, &credentials);
+        c->credentials = pack_binary(bytes_of(credentials.data, credentials.size));
+        c->needs = NEEDS_LOCK;
+    }
     if (checked == c) {
         settle(l, frame, c, verdict, why);
-        return;
+    } else {
+        c->gid = checked->gid;
+        if (verdict != PROXY_ALLOW)
+            c->n_paths = 0;
+        open_session(l, frame, c);
     }
-    c->gid = checked->gid;
-    if (verdict != PROXY_ALLOW)
-        c->n_paths = 0;
-    open_session(l, frame, c);
+    c->credentials = (ProtobufCBinaryData){0};
+    buf_deinit(&credentials);
 }
 
 /* Return the query whose permission check applies to a frame. For a subscription, this is a

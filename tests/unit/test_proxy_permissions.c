@@ -81,6 +81,9 @@ static void who_can_make_the_file_can_lock_it(void **state)
                      PROXY_DENY);
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0700), readable),
                      PROXY_DENY);
+    /* A writable directory gives no access to an existing file. */
+    assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777), secret),
+                     PROXY_DENY);
     /* Missing directories are made where the last one lets him. */
     assert_int_equal(verdict_for("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755),
                                  (struct proxy_fact){.path = "d/e"}),

@@ -181,7 +181,7 @@ static int search(const char *argument, const char *begin, bool required, struct
 static bool opens(const char *file)
 {
     return faccessat(AT_FDCWD, file, R_OK, AT_EACCESS) == 0 ||
-           faccessat(AT_FDCWD, file, W_OK, AT_EACCESS) == 0;
+           (errno == EACCES && faccessat(AT_FDCWD, file, W_OK, AT_EACCESS) == 0);
 }
 
 /* Return true for another user's sticky directory, like /tmp.  Locking such a directory's whole
@@ -209,7 +209,13 @@ static int check_access(const char *argument, const struct place *p)
     free(directory);
     if (error == EACCES && !tree && opens(file))
         error = 0;
+    bool is_private = error == 0 && !tree && geteuid() != 0 && !opens(file) && errno == EACCES;
     free(file);
+    if (is_private)
+        return cli_fail(EXIT_NOT_ALLOWED,
+                        "cannot lock %s: this user can neither read nor write it; ask its owner to "
+                        "change its mode",
+                        argument);
     if (error == EROFS)
         return cli_fail(EXIT_NOT_ALLOWED,
                         "%s: the mount is read-only here; a systemd service with DynamicUser= or "
