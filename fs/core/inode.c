@@ -119,16 +119,43 @@ static void index_file(struct inode_table *t, struct inode *i)
         HASH_ADD(hh_file, t->free_by_file, file_id, sizeof i->file_id, i);
 }
 
+void inode_set_ownership(struct inode *i, struct ownership o)
+{
+    bool differs = i->uid != o.uid || i->gid != o.gid || i->perm != o.perm || i->is_api_lock;
+    if (differs && i->n_lookups > 0 && (i->file_id == 0 || i->has_name_ownership))
+        i->had_other_ownership = true;
+    i->is_api_lock = i->has_name_ownership = false;
+    i->uid = o.uid;
+    i->gid = o.gid;
+    i->perm = o.perm;
+    inode_changed(i);
+}
+
+gid_t inode_group_for(const struct inode *directory, gid_t gid)
+{
+    return (directory->perm & S_ISGID) != 0 ? directory->gid : gid;
+}
+
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id)
 {
     const struct inode *lease = inode_get(t, inode_hold_number(file_id));
     assert(i->file_id == 0 && file_id != 0);
     i->file_id = file_id;
+    i->has_name_ownership = i->n_lookups > 0;
     i->is_wide = i->is_wide || (lease != NULL && lease->is_wide);
     inode_show_file(i, file_id);
     if (inode_of_file(t, file_id) != NULL) /* stat(2) of the path shows this number. */
         i->file = inode_hold_number(file_id);
     index_file(t, i);
+    inode_changed(i);
+}
+
+void inode_retire(struct inode_table *t, struct inode *i)
+{
+    assert(i->by_file && t->free_by_file != NULL);
+    HASH_DELETE(hh_file, t->free_by_file, i);
+    i->by_file = false;
+    i->file = inode_hold_number(i->file_id); /* stat(2) of the path shows this number. */
     inode_changed(i);
 }
 

@@ -30,6 +30,10 @@
 
 enum inode_kind { INODE_DIRECTORY, INODE_HOLD, INODE_FREE };
 
+struct ownership {
+    uint32_t uid, gid, perm;
+};
+
 struct inode {
     struct saved saved; /* Must be first. */
     struct inode_table *table;
@@ -37,7 +41,7 @@ struct inode {
     enum inode_kind kind;
     uint64_t id; /* The cluster's ID of a directory, or the fencing token of a lease. */
     char *path;  /* Last known path; owned. */
-    /* Owner as last reported by the cluster; for a name without a file, the user who first opened
+    /* Owner as last reported by the cluster; for a name without a file, the user who last created
      * it. */
     uid_t uid;
     gid_t gid;     /* Group ID, as last reported by the cluster. */
@@ -55,6 +59,12 @@ struct inode {
     /* The file was opened before a live upgrade from version 0.2.0, so it keeps that version's
      * 64-bit st_ino instead of a number below 2^53. */
     bool is_wide;
+    /* The name has no file and is held over HTTP or by the CLI (fs/file/name_access.h). */
+    bool is_api_lock;
+    /* The inode is bound to a file, but still has the owner and mode that it had as a name. */
+    bool has_name_ownership;
+    /* The kernel has known the inode with an owner or mode that its file never had. */
+    bool had_other_ownership;
     /* The next five fields are not saved. */
     /* At the last lookup, the lock at this path belonged to the name, not to a file that carries
      * the lock along when it is renamed. */
@@ -138,9 +148,23 @@ static inline bool inode_outdates(const struct inode *i, uint64_t index)
     return i->file_id == 0 && index < i->vacant_index;
 }
 
+static inline struct ownership inode_ownership(const struct inode *i)
+{
+    return (struct ownership){i->uid, i->gid, i->perm};
+}
+
+/* Set the owner and mode of a file, a lock or a name. */
+void inode_set_ownership(struct inode *i, struct ownership o);
+
+/* Return the group of an entry that a caller with group `gid` creates in a directory. */
+gid_t inode_group_for(const struct inode *directory, gid_t gid);
+
 /* Set the file ID of an inode that has none. Prefer bind_inode_to_file(), which also moves the
  * inode's locks to the file. */
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
+
+/* Leave a bound inode to its open descriptors, so that its file can get another one. */
+void inode_retire(struct inode_table *t, struct inode *i);
 
 /* Return the inode (kind INODE_FREE) that is bound to this file ID, or NULL. Takes no reference. */
 struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id);

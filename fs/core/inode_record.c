@@ -34,6 +34,9 @@ static void pack(const struct saved *s, struct buf *out)
     m.unlinked = i->unlinked;
     m.draft = i->is_provisional_dir;
     m.leased = i->is_leased;
+    m.api_lock = i->is_api_lock;
+    m.name_ownership = i->has_name_ownership;
+    m.other_ownership = i->had_other_ownership;
     m.narrow = !i->is_wide;
     m.snapshot = pack_binary(bytes_of(i->snapshot.text.data, i->snapshot.text.size));
     pack_add(out, &m.base);
@@ -74,6 +77,9 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->unlinked = m->unlinked;
     i->is_provisional_dir = m->draft;
     i->is_leased = m->leased;
+    i->is_api_lock = m->api_lock;
+    i->has_name_ownership = m->name_ownership;
+    i->had_other_ownership = m->other_ownership;
     i->is_wide = !m->narrow;
     i->n_lookups = m->lookups;
     i->vacant_index = m->lookups > 1; /* A lookup may have followed a change that is replayed. */

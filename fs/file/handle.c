@@ -17,6 +17,7 @@ struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, s
     h->fs = fs;
     LIST_INIT(&h->lock_owners);
     h->inode = inode;
+    h->ownership = inode_ownership(inode);
     inode_ref(inode);
     inode->n_open++;
     h->lease = l;
@@ -68,6 +69,7 @@ void handle_unref(struct fs *fs, struct handle *h)
         lease_unref(h->lease);
     }
     buf_deinit(&h->report);
+    buf_deinit(&h->credentials);
     free(h);
 }
 

@@ -36,7 +36,11 @@ struct handle {
     /* Locks taken through this handle apply to the file itself; if false, to its name
      * (LOCK_F_OR_NAME). */
     bool is_of_file;
-    bool was_locked;    /* A lock was requested through this handle. */
+    /* The opener's credentials, or empty if no check is needed (fs/file/name_access.h). */
+    struct buf credentials;
+    uint32_t granted;           /* NEEDS_*: the access to the inode's file that was checked. */
+    struct ownership ownership; /* For a lock or file that is created through this handle. */
+    bool was_locked;            /* A lock was requested through this handle. */
     bool lost;          /* A lock taken through this handle was lost: ESTALE from then on. */
     bool is_converting; /* A lock request may have ended `lease`, and has not returned. */
     /* Hash of the lock's holders (attr_lock_state()) at the last read or at open; 0 if the lock was

@@ -17,6 +17,12 @@ static void pack(const struct saved *s, struct buf *out)
     m.lost = h->lost;
     m.converts = h->is_converting;
     m.of_file = h->is_of_file;
+    m.credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
+    m.granted = h->granted;
+    m.has_ownership = true;
+    m.uid = h->ownership.uid;
+    m.gid = h->ownership.gid;
+    m.perm = h->ownership.perm;
     m.seen = h->seen;
     m.seen_index = h->seen_index;
     m.report = pack_binary(bytes_of(h->report.data, h->report.size));
@@ -49,6 +55,10 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->is_of_file = m->of_file;
     h->is_converting = m->converts;
     h->lost = m->lost || (m->lease != 0 && lease == NULL); /* A missing lease counts as lost. */
+    buf_add(&h->credentials, m->credentials.data, m->credentials.len);
+    h->granted = m->granted;
+    if (m->has_ownership)
+        h->ownership = (struct ownership){m->uid, m->gid, m->perm};
     h->seen = m->seen;
     h->seen_index = m->seen_index;
     buf_add(&h->report, m->report.data, m->report.len);

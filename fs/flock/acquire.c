@@ -5,6 +5,7 @@
 #include "fs/core/errno_table.h"
 #include "fs/core/quota_log.h"
 #include "fs/core/target.h"
+#include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/related_lock.h"
@@ -146,7 +147,8 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.pid = r->want.pid;
         command.uid = r->request.caller.uid;
         command.gid = r->request.caller.gid;
-        command.perm = r->handle->inode->perm & 0777u;
+        command.perm = r->handle->ownership.perm;
+        name_access_require(r->handle, NEEDS_LOCK, &command);
         r->by_name = command.file_id == 0;
         if (r->by_name && l->is_of_file && !l->by_name) {
             l->by_name = true;

@@ -50,8 +50,8 @@ static void describe_holder(const struct lock_request *r, Hf__Command *command)
     const struct lock_owner *l = r->lock_owner;
     command->pid = l->process.pid;
     command->uid = l->uid;
-    command->gid = r->handle->inode->gid;
-    command->perm = r->handle->inode->perm & 0777u;
+    command->gid = r->handle->ownership.gid;
+    command->perm = r->handle->ownership.perm;
     cluster_command_set_names(lock_request_fs(r), command, l->uid, l->process);
 }
 

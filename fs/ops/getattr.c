@@ -85,7 +85,7 @@ static void on_getattr(void *arg, const struct client_reply *reply)
     }
     for (size_t i = 0; i < node->n_holds; i++) {
         if (g->inode->kind == INODE_HOLD && node->holds[i]->token == g->inode->id) {
-            attr_update_hold(g->inode, node->holds[i]);
+            attr_update_hold(g->request.fs, g->inode, node, node->holds[i]);
             attr_update_file(g->request.fs, g->inode, node);
             getattr_done(g, 0, g->inode->n_links);
             return;

@@ -54,7 +54,9 @@ lease_acquire_new(fuse_req_t req,
     a->mode = mode;
     a->kind = kind;
     a->perm = (uint32_t)mode & 0777u;
-    a->gid = (directory->perm & S_ISGID) != 0 ? directory->gid : a->request.caller.gid;
+    if (attr_type_of_kind(kind) == S_IFDIR)
+        a->perm |= (mode & S_ISVTX) | (directory->perm & S_ISGID);
+    a->gid = inode_group_for(directory, a->request.caller.gid);
     a->reply = reply;
     return a;
 }

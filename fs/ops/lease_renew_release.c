@@ -3,6 +3,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/pending_commands.h"
+#include "fs/file/name_access.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
@@ -27,6 +28,7 @@ static void lease_change_done(struct lease_change *a, int error)
     if (a->lock_owner != NULL)
         lock_owner_unref(a->lock_owner);
     buf_deinit(&a->note);
+    buf_deinit(&a->credentials);
     free(a->to);
     target_free(&a->target);
     free(a);
@@ -492,6 +494,52 @@ static void lease_change_by_process(struct lease_change *a)
     lease_change_send(a);
 }
 
+static void on_token_shown(void *arg, const struct client_reply *reply)
+{
+    struct lease_change *a = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    const struct lease *h = leases_find(&a->request.fs->leases, a->token);
+    uint64_t newest = 0;
+    bool is_others_job = false;
+    for (size_t i = 0; node != NULL && i < node->n_holds; i++) {
+        const Hf__Hold *hold = node->holds[i];
+        uint64_t token = WIRE_SHOWN_TOKEN(hold);
+        /* A user who shares a lock with `holdfast run` can put a file at its name. */
+        is_others_job |= hold->token <= a->token && a->token <= token &&
+                         hold->kind == WIRE_KIND_API && hold->session_bound &&
+                         hold->uid != a->request.caller.uid;
+        newest = token > newest ? token : newest;
+    }
+    if (node == NULL)
+        lease_change_done(a, error);
+    else if (is_others_job || !name_access_allows(&a->credentials, node, NEEDS_WRITE))
+        lease_change_done(a, EACCES);
+    else if (newest == 0)
+        lease_change_done(a, h != NULL && h->lost ? ESTALE : ENOENT);
+    else if (a->token > newest) /* The token could match a later hold, which was not checked. */
+        lease_change_done(a, EPERM);
+    else
+        lease_change_by_token(a);
+}
+
+/* Tokens are not secret, so a request with one also needs write permission on the lock.  Check that
+ * first, unless the kernel has done so for this very lease. */
+static void lease_change_check_token(struct lease_change *a, const struct handle *h)
+{
+    if (h == NULL || a->request.caller.uid == 0 ||
+        (h->inode->kind == INODE_HOLD && h->inode->id == a->token && !h->inode->is_api_lock &&
+         !h->inode->had_other_ownership)) {
+        lease_change_by_token(a);
+    } else if (!lease_change_inherit(a)) {
+        if ((h->granted & NEEDS_WRITE) == 0)
+            buf_add(&a->credentials, h->credentials.data, h->credentials.size);
+        int error = cluster_show(&a->request, &a->target, on_token_shown, a);
+        if (error != 0)
+            lease_change_done(a, error);
+    }
+}
+
 void lease_change_start(fuse_req_t req,
                         const struct target *target,
                         const struct handle *handle,
@@ -511,7 +559,7 @@ void lease_change_start(fuse_req_t req,
     a->context = context;
     if (a->command.token != 0) {
         a->token = a->command.token;
-        lease_change_by_token(a);
+        lease_change_check_token(a, handle);
     } else if (handle_lease(handle) != NULL) {
         lease_change_by_handle(a, handle_lease(handle));
     } else if (handle != NULL && lock_owner_of_handle(handle) != NULL) {

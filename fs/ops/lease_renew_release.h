@@ -18,8 +18,9 @@ struct lease_change {
     struct target target; /* The lock's file or name; an owned copy. */
     const char *path;     /* Alias of target.path. */
     struct written_command command;
-    struct buf note; /* Copy of the command's note. */
-    char *to;        /* Copy of the command's destination path, or NULL. */
+    struct buf note;        /* Copy of the command's note. */
+    struct buf credentials; /* For a command with a token: those of the descriptor's opener. */
+    char *to;               /* Copy of the command's destination path, or NULL. */
     /* The flock or fcntl lock owner that is acted on (holds a reference), or NULL. */
     struct lock_owner *lock_owner;
     struct lease *lease; /* The lease acted on (holds a reference); NULL if not tracked. */

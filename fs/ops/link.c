@@ -7,6 +7,7 @@
 #include "fs/core/errno_table.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
+#include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/lease_acquire.h"
@@ -140,9 +141,11 @@ link_file(fuse_req_t req, struct inode *inode, const struct target *to, fuse_ino
     c->context = parent;
     command.op = WIRE_OP_LINK;
     command.flags = WIRE_F_FILE | WIRE_F_MAKE;
-    command.uid = inode->uid;
-    command.gid = inode->gid;
-    command.perm = inode->perm;
+    struct ownership o = name_access_creator(req, inode);
+    command.uid = o.uid;
+    command.gid = o.gid;
+    command.perm = o.perm;
+    file_change_require(c, NEEDS_READ | NEEDS_WRITE, &command);
     /* A cluster without file IDs cannot link files: it would make the new name a separate lease. */
     if (fs_has_identity(c->request.fs))
         file_change_send(c, &command);
@@ -181,7 +184,9 @@ void ops_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char 
     command.to_parent_id = to.parent_id;
     command.only = inode->id;
     command.kind = inode->type == S_IFLNK ? WIRE_KIND_SYMLINK : WIRE_KIND_EXCL;
-    if (inode->type != S_IFDIR && fs_has_files(fs) && !is_leased(fs, inode))
+    if (!name_access_may_change(req, inode))
+        (void)fs_reply_err(req, EPERM);
+    else if (inode->type != S_IFDIR && fs_has_files(fs) && !is_leased(fs, inode))
         link_file(req, inode, &to, new_parent);
     else if (inode->kind != INODE_HOLD || inode->n_links >= WIRE_LINKS_MAX)
         (void)fs_reply_err(req, inode->kind != INODE_HOLD ? EPERM : EMLINK);

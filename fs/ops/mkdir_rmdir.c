@@ -236,11 +236,10 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
         return;
     }
     directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
-    bool inherits = (directory->perm & S_ISGID) != 0;
     command.op = WIRE_OP_MKDIR;
     command.uid = caller->uid;
-    command.gid = inherits ? directory->gid : caller->gid;
-    command.perm = ((uint32_t)mode & 07777u) | (inherits ? (uint32_t)S_ISGID : 0);
+    command.gid = inode_group_for(directory, caller->gid);
+    command.perm = ((uint32_t)mode & 07777u) | (directory->perm & S_ISGID);
     struct target target = target_of_name(directory, path);
     dir_start(req, &target, &command, ERRNO_MKDIR, parent);
     free(path);

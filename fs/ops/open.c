@@ -3,6 +3,7 @@
 
 #include "fs/core/reply.h"
 #include "fs/file/handle.h"
+#include "fs/file/name_access.h"
 #include "fs/flock/request.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
@@ -38,6 +39,7 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
      * an empty one on close. */
     handle->is_new = l == NULL && (a->fi.flags & O_TRUNC) != 0 && fs_has_files_at(fs, inode->path);
     handle->is_of_file = fs->options->files;
+    name_access_create(request, handle);
     if (handle->is_new)
         handle->maker = fuse_request_process(&a->request).pid;
     handle_changed(handle);
@@ -60,13 +62,9 @@ static void create_free(struct lease_acquire *a)
 {
     struct fs *fs = a->request.fs;
     struct inode *inode = inode_name(&fs->inodes, inode_get(&fs->inodes, a->parent), a->path);
-    if (inode->n_lookups == 0) {
-        inode->uid = a->request.caller.uid;
-        inode->gid = a->gid;
-        inode->perm = a->perm;
+    if (inode->n_lookups == 0)
         inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
-        inode_changed(inode);
-    }
+    inode_set_ownership(inode, (struct ownership){a->request.caller.uid, a->gid, a->perm});
     (void)reply_create(a, inode, NULL); /* A failure leaves nothing to undo. */
     inode_unref(&fs->inodes, inode);
     lease_acquire_done(a, 0);
@@ -106,6 +104,12 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     }
     struct handle *handle = handle_new(fs, fs->current.unique, inode, NULL);
     handle->is_of_file = fs->options->files || !inode->is_name_lock;
+    int error = name_access_open(req, handle, fi->flags);
+    if (error != 0) {
+        handle_unref(fs, handle);
+        (void)fs_reply_err(req, error);
+        return;
+    }
     /* Attributes of an open file must not be cached. */
     if (inode->file_id != 0 && inode->n_open == 1)
         fs_notify_attr_changed(fs, inode->number);

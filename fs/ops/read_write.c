@@ -3,6 +3,7 @@
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
+#include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"
@@ -81,8 +82,11 @@ static void on_read(void *arg, const struct client_reply *reply)
     } else if (request != NULL && (handle_lost(handle) || is_unreachable(handle->inode, node))) {
         /* The lock was lost or the file was removed during the query. */
         (void)fs_reply_err(request, ESTALE);
+    } else if (request != NULL && !name_access_may_read(handle, node)) {
+        (void)fs_reply_err(request, EACCES);
     } else if (request != NULL) {
         note_read(handle, reply->query);
+        name_access_granted(handle, NEEDS_READ);
         handle->report.size = 0;
         add_text(handle, node, &handle->report);
         poll_on_slice(handle, r->size, r->off);

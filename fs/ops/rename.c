@@ -252,6 +252,8 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
         command.gid = source->gid;
         command.perm = source->perm;
     }
+    if (source != NULL && source->type == S_IFDIR)
+        command.mtime_ns = source->time_ns;
     if (fs_has_preconditions(fs))
         require_entries(req, n, &command);
     if (old != NULL)

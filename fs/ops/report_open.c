@@ -3,10 +3,12 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/fuse_request.h"
 #include "fs/core/reply.h"
+#include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 
@@ -41,6 +43,10 @@ static void on_report(void *arg, const struct client_reply *reply)
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node == NULL || !fuse_request_waiting(&q->request)) {
         finish(q, error);
+        return;
+    }
+    if (!name_access_may_read(h, node)) {
+        finish(q, EACCES);
         return;
     }
     if (attr_hold(h->fs, node) != NULL)

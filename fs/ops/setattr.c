@@ -2,6 +2,7 @@
 #include "fs/ops/ops.h"
 
 #include "fs/core/reply.h"
+#include "fs/file/name_access.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
@@ -96,6 +97,10 @@ void ops_setattr(
         return;
     if (inode == NULL) {
         (void)fs_reply_err(req, ESTALE);
+        return;
+    }
+    if (handle == NULL && !name_access_may_change(req, inode)) {
+        (void)fs_reply_err(req, EACCES);
         return;
     }
     uint64_t directory_mtime_ns =

@@ -3,6 +3,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/file/handle.h"
+#include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/request.h"
@@ -55,6 +56,7 @@ void file_change_end(struct file_change *c, int error)
         inode_unref(&fs->inodes, c->inode);
     }
     buf_deinit(&c->text);
+    buf_deinit(&c->credentials);
     target_free(&c->target);
     target_free(&c->to);
     free(c);
@@ -71,6 +73,8 @@ static void on_response(void *arg, const struct client_result *r)
         c->file_id = r->result->file_id != 0 ? r->result->file_id : r->result->token;
         error = errno_of_code(ERRNO_FILE, c->code);
     }
+    if (c->code == WIRE_CODE_NOT_OWNER && c->handle != NULL)
+        error = EACCES; /* The opener has no access to the file that has taken the name. */
     /* The kernel would retry a removal or rename after ESTALE. */
     if (error == EAGAIN && c->is_fenced && !lock_owner_check(c->holder))
         error = ESTALE;
@@ -115,6 +119,18 @@ int file_change_lost_errno(const struct fs *fs)
     return fs->pending_commands != NULL ? ETIMEDOUT : ESTALE;
 }
 
+void file_change_require(struct file_change *c, uint32_t needs, Hf__Command *command)
+{
+    if (c->handle != NULL) {
+        name_access_require(c->handle, needs, command);
+    } else if (fs_has_preconditions(c->request.fs)) {
+        if (c->credentials.size == 0)
+            name_access_caller(c->request.req, c->inode, needs, &c->credentials);
+        command->credentials = pack_binary(bytes_of(c->credentials.data, c->credentials.size));
+        command->needs = needs;
+    }
+}
+
 void file_change_fill(struct file_change *c, Hf__Command *command)
 {
     const struct inode *i = c->inode;
@@ -124,6 +140,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         i->kind == INODE_FREE || (c->handle != NULL && lock_owner_of_handle(c->handle) != NULL);
     command->op = WIRE_OP_WRITE;
     command->uid = command->gid = command->perm = UINT32_MAX;
+    file_change_require(c, NEEDS_WRITE, command);
     if (i->file_id != 0 && fs_has_identity(c->request.fs))
         return;
     if (i->file_id != 0 || !is_name) { /* Address the file by ID, under any name. */
@@ -140,9 +157,11 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         c->target = target_copy(&locked);
     }
     command->flags |= WIRE_F_MAKE;
-    command->uid = i->uid;
-    command->gid = i->gid;
-    command->perm = i->perm;
+    struct ownership o =
+        c->handle != NULL ? c->handle->ownership : name_access_creator(c->request.req, i);
+    command->uid = o.uid;
+    command->gid = o.gid;
+    command->perm = o.perm;
 }
 
 void file_change_take_id(struct file_change *c)

@@ -18,6 +18,7 @@ struct file_change {
     struct target target;    /* The file or name to change; an owned copy. */
     struct target to;        /* LINK, RENAME: a copy of the new name; otherwise its path is NULL. */
     struct buf text;         /* WRITE: a copy of the data, because the kernel's buffer is reused. */
+    struct buf credentials;  /* The caller's, for a change without a descriptor. */
     struct inode *inode;     /* The inode to change (holds a reference), or NULL. */
     struct handle *handle;   /* The open file (holds a reference), or NULL. */
     uint64_t context;        /* Passed through to on_done. */
@@ -62,6 +63,10 @@ void file_change_end(struct file_change *c, int error);
 /* Fill in the common part of a WRITE command: which file it addresses, and whether it may create
  * it. */
 void file_change_fill(struct file_change *c, Hf__Command *command);
+
+/* Make a command conditional on the caller's access, if the kernel may have checked another file
+ * (fs/file/name_access.h).  file_change_fill() requires write permission. */
+void file_change_require(struct file_change *c, uint32_t needs, Hf__Command *command);
 
 /* Make a WRITE conditional on the lock or lease under which the caller changes the file, if any.
  * Return: 0, or a positive errno if that hold is known to have ended. */

@@ -8,6 +8,7 @@
 #include "fs/core/target.h"
 #include "fs/core/user_access.h"
 #include "fs/file/handle.h"
+#include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
@@ -58,6 +59,9 @@ static void reply(struct creation *c, struct inode *inode)
     }
     struct handle *handle = handle_new(fs, c->request.unique, inode, NULL);
     handle->is_of_file = true;
+    if (inode->is_api_lock)
+        handle->ownership = (struct ownership){c->request.caller.uid, c->gid, c->perm};
+    name_access_create(request, handle);
     handle_changed(handle);
     c->fi.fh = handle->number;
     c->fi.direct_io = 1;
@@ -117,6 +121,8 @@ static int refusal(const struct creation *c, const struct inode *inode)
     bool writes = access_mode != O_RDONLY || (c->fi.flags & O_TRUNC) != 0;
     if (inode->type != S_IFREG) /* ESTALE makes the kernel look the name up again. */
         return inode->type == S_IFDIR ? EISDIR : ESTALE;
+    if (inode->is_api_lock) /* The caller may create the name, and so may wait for it. */
+        return 0;
     if ((writes && !permission_by_mode(c->request.req, inode, USER_ACCESS_WRITE)) ||
         (access_mode != O_WRONLY && !permission_by_mode(c->request.req, inode, USER_ACCESS_READ)))
         return EACCES;
@@ -157,9 +163,7 @@ static void created(struct creation *c, const Hf__Result *result)
     inode->type = c->link_text != NULL ? S_IFLNK : S_IFREG;
     inode->size = c->link_text != NULL ? (off_t)strlen(c->link_text) : 0;
     inode->n_links = 1;
-    inode->uid = c->request.caller.uid;
-    inode->gid = c->gid;
-    inode->perm = c->perm;
+    inode_set_ownership(inode, (struct ownership){c->request.caller.uid, c->gid, c->perm});
     inode->time_ns = inode->changed_ns = c->mtime_ns;
     inode_changed(inode);
     inode_entries_changed(&fs->inodes, c->directory->number);
@@ -225,7 +229,7 @@ creation_new(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
     inode_ref(directory);
     c->name = target_of_name(directory, path);
     c->perm = (uint32_t)mode & 0777u;
-    c->gid = (directory->perm & S_ISGID) != 0 ? directory->gid : c->request.caller.gid;
+    c->gid = inode_group_for(directory, c->request.caller.gid);
     c->mtime_ns = clock_wall_ns(clock_system());
     return c;
 }

@@ -2,6 +2,7 @@
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
+#include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/lease_renew_release.h"
@@ -31,6 +32,8 @@ static void on_written(struct file_change *c, int error)
     struct fs *fs = c->request.fs;
     if (error == 0) {
         file_change_take_id(c);
+        if (c->inode->file_id == c->file_id)
+            name_access_granted(c->handle, NEEDS_WRITE);
         c->inode->time_ns = c->inode->changed_ns = clock_wall_ns(clock_system());
         fuse_req_t request = fuse_request_take(&c->request);
         if (request != NULL)
@@ -127,7 +130,8 @@ bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct
 {
     const struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;
-    bool has_text = inode_is_lease(i) ? handle->fs->options->files : i->file_id != 0;
+    bool has_text =
+        inode_is_lease(i) ? handle->fs->options->files && !i->is_api_lock : i->file_id != 0;
     if ((fi->flags & O_TRUNC) == 0 || !has_text || !fs_has_files_at(handle->fs, i->path))
         return false;
     struct target target = target_of_inode(i);
@@ -240,6 +244,11 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
         command->start = (uint64_t)attr->st_size;
         command->flags |= WIRE_F_CUT;
     }
+    bool sets_time =
+        (to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) == FUSE_SET_ATTR_MTIME;
+    if (c->handle == NULL &&
+        (sets_time || (to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0))
+        file_change_require(c, NEEDS_OWNER, command);
     c->attr = *attr;
     c->to_set = to_set;
     c->mtime_ns = command->mtime_ns = mtime_of(attr, to_set);
@@ -271,7 +280,9 @@ bool small_file_ops_setattr(
                     (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
     bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
     Hf__Command command = HF__COMMAND__INIT;
-    if (is_no_op(fs, inode, attr, to_set)) {
+    /* A stored file still gets a new ctime. */
+    if ((inode_is_lease(inode) || inode->file_id == 0 || inode->n_links == 0) &&
+        is_no_op(fs, inode, attr, to_set)) {
         struct stat st;
         attr_inode(inode, &st);
         (void)fs_reply_attr(req, &st, 0);
@@ -404,9 +415,9 @@ void small_file_ops_release(const struct handle *handle)
     command.flags = WIRE_F_MAKE | (fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0);
     target_command(handle->fs, &target, &command, &path);
     command.mtime_ns = i->time_ns;
-    command.uid = i->uid;
-    command.gid = i->gid;
-    command.perm = i->perm;
+    command.uid = handle->ownership.uid;
+    command.gid = handle->ownership.gid;
+    command.perm = handle->ownership.perm;
     (void)cluster_command(handle->fs, &command, handle->fs->options->timeout_ms, on_made_late,
                           NULL);
 }

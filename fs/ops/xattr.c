@@ -6,6 +6,7 @@
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
+#include "fs/file/name_access.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/view/attr.h"
@@ -54,6 +55,7 @@ static const char *const socket_names[] = {PREFIX "socket", PREFIX "socket_key"}
 struct getxattr {
     struct fuse_request request;
     struct inode *inode; /* Holds a reference. */
+    struct buf credentials;
     enum xattr what;
     size_t size; /* Size of the caller's buffer; 0 requests the value's size. */
 };
@@ -132,6 +134,7 @@ static const Hf__Hold *find_hold(struct getxattr *g, const Hf__Node *node)
 static void getxattr_free(struct getxattr *g)
 {
     inode_unref(&g->request.fs->inodes, g->inode);
+    buf_deinit(&g->credentials);
     free(g);
 }
 
@@ -146,6 +149,8 @@ static void on_getxattr(void *arg, const struct client_reply *reply)
         (void)fs_reply_err(request, error);
     } else if (request != NULL && hold == NULL) {
         (void)fs_reply_err(request, ENODATA); /* The lock is not held. */
+    } else if (request != NULL && !name_access_allows(&g->credentials, node, NEEDS_READ)) {
+        (void)fs_reply_err(request, EACCES);
     } else if (request != NULL) {
         struct buf value = BUF_INIT;
         if (g->what == XATTR_REPORT)
@@ -205,6 +210,8 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
     struct getxattr *g = xcalloc(1, sizeof *g);
     g->inode = inode;
     inode_ref(inode);
+    if (inode->type != S_IFDIR)
+        name_access_caller(req, inode, NEEDS_READ, &g->credentials);
     g->what = what;
     g->size = size;
     fuse_request_init(&g->request, req, NULL);

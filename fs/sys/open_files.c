@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -41,4 +42,17 @@ bool open_files_has(uint32_t tid, const char *path)
     }
     (void)closedir(d);
     return found;
+}
+
+uint32_t open_files_umask(uint32_t tid)
+{
+    static const char key[] = "\nUmask:";
+    char name[64], text[256] = {0}; /* The umask is on the second line. */
+    (void)snprintf(name, sizeof name, "/proc/%u/status", tid);
+    FILE *f = fopen(name, "re");
+    if (f == NULL)
+        return 022;
+    const char *line = fread(text, 1, sizeof text - 1, f) > 0 ? strstr(text, key) : NULL;
+    (void)fclose(f);
+    return line != NULL ? (uint32_t)strtoul(line + sizeof key - 1, NULL, 8) : 022;
 }

@@ -1,4 +1,4 @@
-/* Uses /proc to check whether a process has a file open. */
+/* Uses /proc to check whether a process has a file open, and how it creates files. */
 #ifndef HOLDFAST_FS_SYS_OPEN_FILES_H
 #define HOLDFAST_FS_SYS_OPEN_FILES_H
 
@@ -10,5 +10,8 @@
  * symlinks in /proc are read, so the mount receives no request.  Returns false if /proc is
  * unreadable. */
 bool open_files_has(uint32_t tid, const char *path);
+
+/* Return the umask of thread `tid`, or 022 if /proc is unreadable. */
+uint32_t open_files_umask(uint32_t tid);
 
 #endif

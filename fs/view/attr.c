@@ -1,5 +1,6 @@
 #include "fs/view/attr.h"
 
+#include "fs/file/name_access.h"
 #include "fs/flock/request.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/wire/codes.h"
@@ -42,11 +43,20 @@ uint64_t attr_file_number(const Hf__Hold *hold)
     return inode_hold_number(hold->file_token != 0 ? hold->file_token : hold->token);
 }
 
-void attr_update_hold(struct inode *inode, const Hf__Hold *hold)
+void attr_update_hold(struct fs *fs,
+                      struct inode *inode,
+                      const Hf__Node *node,
+                      const Hf__Hold *hold)
 {
-    inode->uid = hold->uid;
-    inode->gid = hold->gid;
-    inode->perm = hold->perm & 0777u; /* A lock is never setuid, setgid or sticky. */
+    bool is_directory = inode->kind == INODE_HOLD && attr_type_of_kind(hold->kind) == S_IFDIR;
+    if (is_directory && node->type == WIRE_NODE_DIRECTORY) {
+        inode_set_ownership(inode, (struct ownership){node->uid, node->gid, node->perm & 07777u});
+    } else if (node->file == NULL) {
+        /* Only a directory can be setuid, setgid or sticky. */
+        uint32_t perm = hold->perm & (is_directory ? 07777u : 0777u);
+        inode_set_ownership(inode, (struct ownership){hold->uid, hold->gid, perm});
+        inode->is_api_lock = hold->kind == WIRE_KIND_API && fs_has_preconditions(fs);
+    }
     inode->changed_ns = hold->renewed_wall_ms * NS_PER_MS;
     inode->time_ns = hold->mtime_ns != 0 ? hold->mtime_ns : inode->changed_ns;
     inode_changed(inode);
@@ -84,11 +94,9 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
         inode->type = f->symlink ? S_IFLNK : S_IFREG;
     inode->n_links = f->n_links;
     inode_show_file(inode, f->id);
-    inode->uid = f->uid;
-    inode->gid = f->gid;
-    inode->perm = f->perm & 0777u;
+    inode_set_ownership(inode, (struct ownership){f->uid, f->gid, f->perm & 0777u});
     inode->time_ns = f->mtime_ns;
-    inode->changed_ns = f->changed_wall_ms * NS_PER_MS;
+    inode->changed_ns = f->changed_wall_ms * NS_PER_MS + f->changed_ns;
     /* Without `-o files`, reading a held lock returns a status report instead of the file's
      * contents. The report's size is not known yet, so show 0. */
     inode->size = fs->options->files || node->n_holds == 0 ? (off_t)f->size : 0;
@@ -102,7 +110,7 @@ void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t a
     inode->uid = node->uid;
     inode->gid = node->gid;
     inode->perm = node->perm & 07777u;
-    inode->changed_ns = node->changed_wall_ms * NS_PER_MS;
+    inode->changed_ns = node->changed_wall_ms * NS_PER_MS + node->changed_ns;
     inode->time_ns = node->mtime_ns != 0 ? node->mtime_ns : inode->changed_ns;
     inode_changed(inode);
 }
@@ -111,7 +119,7 @@ void attr_inode(const struct inode *inode, struct stat *ret_stat)
 {
     struct stat st = {0};
     st.st_ino = inode_st_ino(inode);
-    st.st_mode = inode->perm | inode->type;
+    st.st_mode = inode->perm | inode->type | (inode->is_api_lock ? 0222u : 0);
     st.st_nlink = inode->n_links;
     st.st_uid = inode->uid;
     st.st_gid = inode->gid;
@@ -162,16 +170,24 @@ struct inode *attr_file_inode(struct fs *fs,
     if (inode != NULL) {
         inode_ref(inode);
         inode_found(&fs->inodes, inode, directory, path);
-        return inode;
+    } else {
+        inode = inode_name(&fs->inodes, directory, path);
     }
-    inode = inode_name(&fs->inodes, directory, path);
     /* The name's inode must not become a file that left the name before the name was opened, or
      * that took the name after its lock had moved. */
-    if (inode_outdates(inode, index) || flock_may_have_left(fs, inode, node)) {
+    if (inode->file_id == 0 &&
+        (inode_outdates(inode, index) || flock_may_have_left(fs, inode, node))) {
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);
     }
     bind_inode_to_file(fs, inode, file_id);
+    /* All descriptors of an inode share its page cache, which sendfile(2) reads without a request. */
+    if (name_access_excludes(fs, inode, node)) {
+        inode_retire(&fs->inodes, inode);
+        inode_unref(&fs->inodes, inode);
+        inode = inode_new_free(&fs->inodes, directory, path);
+        inode_bind(&fs->inodes, inode, file_id);
+    }
     return inode;
 }
 
@@ -255,7 +271,7 @@ int attr_entry(struct fs *fs,
         return -ENOENT;
     }
     if (hold != NULL)
-        attr_update_hold(inode, hold);
+        attr_update_hold(fs, inode, node, hold);
     attr_update_file(fs, inode, node);
     if (hold != NULL && hold->kind == WIRE_KIND_DIRECTORY && inode->kind == INODE_HOLD)
         inode_set_provisional_dir(&fs->inodes, inode);

@@ -102,6 +102,12 @@ bool open_files_has(uint32_t tid, const char *path)
     return false;
 }
 
+uint32_t open_files_umask(uint32_t tid)
+{
+    (void)tid;
+    return 022;
+}
+
 /* The simulated kernel never repeats a LOOKUP. */
 bool kernel_repeats_lookups(void)
 {

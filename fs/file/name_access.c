@@ -1,0 +1,142 @@
+#include "fs/file/name_access.h"
+
+#include "fs/core/fuse_request.h"
+#include "fs/core/target.h"
+#include "fs/core/user_access.h"
+#include "fs/file/permission.h"
+#include "fs/sys/open_files.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <fcntl.h>
+
+static bool allows(const struct buf *credentials, struct ownership o, uint32_t needs)
+{
+    return credentials_allow(bytes_of(credentials->data, credentials->size), o.uid, o.gid, o.perm,
+                             needs);
+}
+
+/* Append the caller's credentials.  If /proc hides the groups, the access `needs` that the kernel
+ * has granted to `checked` (may be NULL) can still prove one of them. */
+static void
+read_credentials(fuse_req_t req, const struct inode *checked, uint32_t needs, struct buf *out)
+{
+    gid_t groups[CREDENTIALS_GROUPS_MAX];
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct access_user user = {.uid = caller->uid, .gid = caller->gid, .groups = groups};
+    int n = user.uid != 0 ? fuse_req_getgroups(req, CREDENTIALS_GROUPS_MAX, groups) : 0;
+    if (n >= 0)
+        user.n_groups = (size_t)n < CREDENTIALS_GROUPS_MAX ? (size_t)n : CREDENTIALS_GROUPS_MAX;
+    else if (checked != NULL && !checked->is_api_lock &&
+             !user_access_allowed(&user, checked->uid, checked->gid, checked->perm,
+                                  needs & (NEEDS_READ | NEEDS_WRITE)))
+        groups[user.n_groups++] = checked->gid;
+    user_access_credentials(&user, out);
+}
+
+/* Return true if the kernel has checked the caller against the inode's own file. */
+static bool is_checked(const struct inode *i)
+{
+    return i->file_id != 0 && !i->has_name_ownership && !i->had_other_ownership;
+}
+
+void name_access_create(fuse_req_t req, struct handle *h)
+{
+    h->credentials.size = 0; /* The previous daemon may have handled the request. */
+    if (h->inode->file_id == 0)
+        read_credentials(req, h->inode->parent, NEEDS_WRITE, &h->credentials);
+}
+
+int name_access_open(fuse_req_t req, struct handle *h, int flags)
+{
+    const struct inode *i = h->inode;
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    uint32_t needs = ((flags & O_ACCMODE) != O_WRONLY ? NEEDS_READ : 0) |
+                     ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY ? NEEDS_WRITE : 0);
+    h->credentials.size = 0;
+    if (is_checked(i) && h->is_of_file)
+        return 0;
+    read_credentials(req, i, needs, &h->credentials);
+    bool is_allowed = is_checked(i) || allows(&h->credentials, inode_ownership(i), needs);
+    if (is_allowed && !i->has_name_ownership)
+        name_access_granted(h, needs);
+    if (!i->is_api_lock)
+        return 0;
+    if (i->parent == NULL || !permission_by_mode(req, i->parent, USER_ACCESS_WRITE))
+        return is_allowed ? 0 : EACCES;
+    /* The caller would have created the name if it had been free.  OPEN has no mode or umask. */
+    h->ownership = (struct ownership){caller->uid, inode_group_for(i->parent, caller->gid),
+                                      0666u & ~open_files_umask((uint32_t)caller->pid)};
+    return 0;
+}
+
+void name_access_caller(fuse_req_t req, const struct inode *inode, uint32_t needs, struct buf *out)
+{
+    if (!is_checked(inode))
+        read_credentials(req, inode, needs, out);
+}
+
+struct ownership name_access_creator(fuse_req_t req, const struct inode *inode)
+{
+    uid_t uid = fuse_req_ctx(req)->uid;
+    const struct handle *h;
+    if (inode->uid == uid || inode->n_open == 0 || is_checked(inode))
+        return inode_ownership(inode);
+    /* The kernel does not report which descriptor fchmod(2) or futimens(2) uses. */
+    LIST_FOREACH(h, &fuse_request_fs(req)->handles, link)
+    {
+        if (h->inode == inode && h->ownership.uid == uid)
+            return h->ownership;
+    }
+    return inode_ownership(inode);
+}
+
+bool name_access_may_change(fuse_req_t req, const struct inode *inode)
+{
+    uid_t uid = fuse_req_ctx(req)->uid;
+    return !inode->is_api_lock || uid == 0 || name_access_creator(req, inode).uid == uid;
+}
+
+bool name_access_allows(const struct buf *credentials, const Hf__Node *node, uint32_t needs)
+{
+    const Hf__File *f = node->file;
+    if (f != NULL)
+        return allows(credentials, (struct ownership){f->uid, f->gid, f->perm}, needs);
+    const Hf__Hold *h = node->n_holds > 0 ? node->holds[0] : NULL;
+    return h == NULL || allows(credentials, (struct ownership){h->uid, h->gid, h->perm}, needs);
+}
+
+bool name_access_may_read(const struct handle *h, const Hf__Node *node)
+{
+    return (h->granted & NEEDS_READ) != 0 || name_access_allows(&h->credentials, node, NEEDS_READ);
+}
+
+void name_access_granted(struct handle *h, uint32_t needs)
+{
+    if (h->credentials.size == 0 || h->inode->file_id == 0)
+        return;
+    h->granted |= needs | NEEDS_LOCK;
+    handle_changed(h);
+}
+
+void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command)
+{
+    if (h->credentials.size == 0 || !fs_has_preconditions(h->fs))
+        return;
+    command->credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
+    command->needs = needs | ((h->granted & needs) == needs ? NEEDS_IF_REPLACED : 0);
+}
+
+bool name_access_excludes(const struct fs *fs, const struct inode *inode, const Hf__Node *node)
+{
+    const struct handle *h;
+    if (node == NULL || inode->n_open == 0 || is_checked(inode) ||
+        (node->file->perm & 044u) == 044u)
+        return false;
+    LIST_FOREACH(h, &fs->handles, link)
+    {
+        if (h->inode == inode && !h->closed && !name_access_may_read(h, node))
+            return true;
+    }
+    return false;
+}

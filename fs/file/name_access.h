@@ -1,0 +1,47 @@
+/* Access through an inode that stands for a name instead of a file.
+ *
+ * The kernel checks permissions when a file is opened.  A descriptor of a name, however, reaches
+ * whichever lock or file has that name later.  It therefore keeps the credentials of its opener.
+ * The mount checks them against each response that it reads, and the lock table against the target
+ * of each command.
+ *
+ * A name that is held over HTTP or by the CLI has no mode that a program chose.  The kernel sees it
+ * as writable (inode.is_api_lock), so that every user who may create the name can open it and wait.
+ * All other access is checked against the hold's own mode. */
+#ifndef HOLDFAST_FS_FILE_NAME_ACCESS_H
+#define HOLDFAST_FS_FILE_NAME_ACCESS_H
+
+#include "fs/file/handle.h"
+#include "raftstore/base/credentials.h"
+
+/* Record the opener of a handle that CREATE or OPEN returns.  `flags` are those of open(2).
+ * Return: 0 or EACCES. */
+void name_access_create(fuse_req_t req, struct handle *h);
+int name_access_open(fuse_req_t req, struct handle *h, int flags);
+
+/* Append the caller's credentials to `out`, unless the kernel's check of `inode` is sufficient. */
+void name_access_caller(fuse_req_t req, const struct inode *inode, uint32_t needs, struct buf *out);
+
+/* Return the owner and mode of the file that a call without a descriptor creates at a name. */
+struct ownership name_access_creator(fuse_req_t req, const struct inode *inode);
+
+/* Return false if the kernel has permitted a call without a descriptor only because of
+ * inode.is_api_lock. */
+bool name_access_may_change(fuse_req_t req, const struct inode *inode);
+
+/* Return whether the credentials allow access to the file in a response, or else to its hold. */
+bool name_access_allows(const struct buf *credentials, const Hf__Node *node, uint32_t needs);
+
+/* Return whether a descriptor may read the file or hold in a response. */
+bool name_access_may_read(const struct handle *h, const Hf__Node *node);
+
+/* Record a successful access to the inode's file, which a later chmod(2) must not revoke. */
+void name_access_granted(struct handle *h, uint32_t needs);
+
+/* Make a command conditional on the opener's access.  The command borrows from the handle. */
+void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command);
+
+/* Return true if the inode has a descriptor that may not read the file in a response. */
+bool name_access_excludes(const struct fs *fs, const struct inode *inode, const Hf__Node *node);
+
+#endif
