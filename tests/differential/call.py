@@ -17,6 +17,8 @@ FCNTL_COMMANDS = {  # Non-blocking, blocking.
 }
 LOCKING = ("flock", "setlk", "ofd_setlk")
 WRITING = ("write", "pwrite", "truncate", "ftruncate")
+CHMOD = ("chmod", "fchmod")
+CHOWN = ("chown", "lchown", "fchown")
 ARGUMENTS = {op: syntax.split() for op, syntax in SYNTAX.items()}
 
 
@@ -30,6 +32,7 @@ class Call:
         self.op = step.op
         self.args = step.args
         self.flags = 0
+        self.mode = 0o777 if step.op == "mkdir" else 0o666
         self.descriptor: Descriptor | None = None
         self.paths: list[tuple[Descriptor | None, str]] = []
         self.file: File | None = None  # The file of the descriptor or of the first path, before the call.
@@ -47,12 +50,16 @@ class Call:
                 self.paths.append((self.find(base) if base else None, path))
             elif kind == "FLAGS":
                 self.flags = sum(getattr(os, flag) for flag in word.split("|"))
+            elif kind in ("MODE", "[MODE]"):
+                self.mode = int(word, 8)
             elif kind == "NEW" and word in process.descriptors:
                 raise NotApplicable
         if self.paths:
             self.file = self.resolve(state, 0)
         if len(self.paths) == 2:
             self.target = self.resolve(state, 1)
+        self.changes_owner = self.op in CHOWN and self.file is not None and any(
+            int(new) not in (-1, old) for new, old in zip(self.args[1:], self.file.attributes[-2:]))
         if self.op in (*LOCKING, "getlk") and self.args[1] != "unlock":
             start, length = (0, 0) if self.op == "flock" else map(int, self.args[2:4])
             self.lock = Lock("setlk" if self.op == "getlk" else self.op, self.args[1] == "exclusive", start,
@@ -73,7 +80,7 @@ class Call:
 
     def resolve(self, state: State, index: int) -> File | None:
         base, path = self.paths[index]
-        follow = self.op in ("stat", "truncate") or (
+        follow = self.op in ("stat", "truncate", "chmod", "chown") or (
             self.op == "open" and not self.flags & os.O_NOFOLLOW and not self.creates_exclusively)
         return state.resolve(base.description.file if base else self.process.cwd, path, follow)
 
@@ -93,8 +100,8 @@ class Call:
         if op == "lseek":
             return request(op, fd, int(args[1]), getattr(os, args[2]))
         if op == "fchmod":
-            return request(op, fd, int(args[1], 8))
-        if op in ("read", "pread", "ftruncate"):
+            return request(op, fd, self.mode)
+        if op in ("read", "pread", "ftruncate", "fchown"):
             return request(op, fd, *map(int, args[1:]))
         return request("stat" if op == "fstat" else op, fd)
 
@@ -108,11 +115,14 @@ class Call:
             return request(op, *bases, first=first, second=self.args[1])
         if op == "truncate":
             return request(op, *bases, int(self.args[1]), first=first)
+        if op in CHOWN:
+            flags = AT_SYMLINK_NOFOLLOW if op == "lchown" else 0
+            return request("chown", *bases, *map(int, self.args[1:]), flags, first=first)
         if op == "lstat":
             return request("stat", *bases, AT_SYMLINK_NOFOLLOW, first=first)
         if op == "rmdir":
             return request("unlink", *bases, AT_REMOVEDIR, first=first)
-        return request(op, *bases, self.flags, first=first)
+        return request(op, *bases, self.flags, self.mode, first=first)
 
     def describe(self) -> str:
         """The operation and the state of its file, which together group failures."""

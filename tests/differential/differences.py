@@ -10,8 +10,8 @@ ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 
 class Difference(enum.Enum):
     REMOVED = ("Removed files", """
-        Through a descriptor of a file that has no name left, write, ftruncate and fchmod fail with ESTALE, and
-        read returns the last contents or fails with ESTALE.
+        Through a descriptor of a file that has no name left, write, ftruncate, fchmod and fchown fail with ESTALE,
+        and read returns the last contents or fails with ESTALE.
         If another mount replaces an entry while unlink, rmdir or rename acts on it, the call fails with ENOENT.""")
     BUSY = ("Renaming locked files", """
         rename fails with EBUSY if the source is a file that is locked with flock or fcntl through another mount,
@@ -29,10 +29,15 @@ class Difference(enum.Enum):
         A lock on a directory descriptor is not cluster-wide. The st_nlink and st_size of a directory have no
         meaning. After another mount has moved a directory, rename of it or onto it can fail with ESTALE until its
         new path has been looked up, for example by stat. link of a directory fails with EPERM even if another
-        error also applies.""")
+        error also applies. fchmod and fchown of a removed directory fail with ENOENT.""")
     CACHED = ("Cached attributes", """
         fstat of an O_PATH descriptor can show attributes that are up to 10 ms old. An O_APPEND write always goes
-        to the end of the file, but the offset after it can be wrong if another mount has changed the size.""")
+        to the end of the file, but the offset after it can be wrong if another mount has changed the size.
+        A directory's new mode or owner takes effect on another mount after dircache=, or when that mount looks it
+        up.""")
+    ATTRIBUTES = ("Modes and times", """
+        Only a directory can have the set-user-ID, set-group-ID or sticky bit. The atime is not stored and always
+        equals the mtime.""")
     LIMITS = ("Limits", """
         A file holds at most 16 KiB: a write beyond that is short or fails with EFBIG. It has at most 256 names.
         RENAME_EXCHANGE fails with EINVAL.""")
@@ -41,12 +46,15 @@ class Difference(enum.Enum):
         (EAGAIN), nor remove, rename, link or replace it (EPERM, EEXIST or EBUSY). It disappears when the creator
         and the processes that inherited the lease have exited. After its removal, the descriptor that created it
         fails with ESTALE. A hard link to it is a second lease. A lease becomes an ordinary file, together with its
-        links, when the creator locks it, sets its mode, or renames it without RENAME_NOREPLACE to a name that is
-        not another of its leases. After a rename with RENAME_NOREPLACE, it becomes ordinary when the creator exits
+        links, when the creator locks it, sets its mode, changes its owner or group, or renames it without
+        RENAME_NOREPLACE to a name that is not another of its leases.
+        After a rename with RENAME_NOREPLACE, it becomes ordinary when the creator exits
         without being killed. A directory becomes ordinary when an entry is created in it or when it replaces
         another directory. Otherwise, a symbolic link or a directory remains a lease when it is renamed. Only an
         unlocked regular file with one name can replace a lease (otherwise EEXIST or EBUSY), and the lease cannot
-        be linked afterwards (EPERM).""")
+        be linked afterwards (EPERM). The owner of a leased symbolic link cannot be changed (EPERM). The ctime of a
+        leased symbolic link or directory is its last renewal, and a chown that changes nothing leaves the ctime of a
+        leased file.""")
 
     def __init__(self, title: str, text: str) -> None:
         self.title = title

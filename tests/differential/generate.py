@@ -6,18 +6,26 @@ from collections.abc import Callable
 
 from refusals import SIZE_MAX
 from state import File, Process, State
-from steps import INITIAL_PROCESSES, SYNTAX, Step
+from steps import INITIAL_PROCESSES, SYNTAX, Step, User
 
 NAMES = "abc"
 PROCESSES_MAX = 6
 WEIGHTS = {
     "open": 20, "close": 5, "dup": 1.5, "fchdir": 1, "fork": 1.5, "exit": 1, "kill": 0.5,
-    "read": 2, "pread": 2, "write": 5, "pwrite": 2, "lseek": 2, "truncate": 1, "ftruncate": 1.5, "fchmod": 0.5,
+    "read": 2, "pread": 2, "write": 5, "pwrite": 2, "lseek": 2, "truncate": 1, "ftruncate": 1.5, "fchmod": 1,
+    "chmod": 3, "chown": 2, "lchown": 0.5, "fchown": 1,
     "stat": 1, "lstat": 1, "fstat": 2,
     "flock": 14, "setlk": 7, "ofd_setlk": 4, "getlk": 3,
     "rename": 9, "link": 5, "symlink": 1.5, "unlink": 5, "mkdir": 3, "rmdir": 1.5,
 }
 OPEN_FLAGS = {"O_TRUNC": 0.1, "O_APPEND": 0.2, "O_NOFOLLOW": 0.1, "O_PATH": 0.04}
+TEAM = 2000
+# Root, a user with TEAM as a supplementary group, one with TEAM as the primary group, and one outside TEAM.
+USERS = ((0, 0, 0), (1001, 1001, TEAM), (1002, TEAM, 1002), (1003, 1003, 2001))
+UMASKS = (0, 0, 0, 0o002, 0o002, 0o007, 0o022, 0o077)
+TOP_MODES = (0o777, 0o777, 0o1777, 0o2777, 0o3777, 0o2775, 0o3770)
+FILE_MODES = "666 664 660 644 640 606 600 444 222 755 0".split()
+DIRECTORY_MODES = "777 775 770 755 733 766 700 555 1777 1770 2777 2775 2770 3777 4777".split()
 
 
 class Generator:
@@ -26,6 +34,13 @@ class Generator:
         self.length = self.random.randint(10, 26)
         self.observer = self.random.choice(("own", "other"))
         self.n_labels = 0
+        choice = self.random.choice
+        self.top = (choice(TOP_MODES), choice((0, 0, 1001)), TEAM)
+        # In some sequences few calls are denied, so that the users' locks and renames interact.
+        umasks = (0,) if self.chance(0.3) else UMASKS
+        users = self.random.sample(USERS, self.random.randint(2, 4))
+        users += self.random.choices(users, k=len(INITIAL_PROCESSES) - len(users))
+        self.users = {name: User(*user, choice(umasks)) for name, user in zip(INITIAL_PROCESSES, users)}
         weights = {op: 0 if op in excluded else weight for op, weight in WEIGHTS.items()}
         # Each sequence has its own emphasis.  With one kind of lock, fewer calls end in an allowed refusal.
         for op in self.random.choice(((), ("flock",), ("setlk", "ofd_setlk", "getlk"))):
@@ -82,8 +97,18 @@ class Generator:
         if op == "ftruncate":
             return (self.offset(),)
         if op == "fchmod":
-            return (choice(("755", "700")),)
+            return (self.mode(file.is_directory),)
+        if op == "fchown":
+            return self.owner()
         return (self.label("f"),) if op == "dup" else ()
+
+    def mode(self, is_directory: bool) -> str:
+        return self.random.choice(DIRECTORY_MODES if is_directory else FILE_MODES)
+
+    def owner(self) -> tuple[str, str]:
+        uid, gid, group = self.random.choice(list(self.users.values()))[:3]
+        new = self.random.choice(((uid, -1), (uid, gid), (-1, gid), (-1, group), (-1, TEAM)))
+        return str(new[0]), str(new[1])
 
     def offset(self) -> str:
         if self.chance(0.08):
@@ -115,10 +140,17 @@ class Generator:
             args = (path(0), self.any_path(state))
         elif op == "truncate":
             args = (path(0.9), self.offset())
+        elif op == "chmod":
+            is_directory = self.random.choice(list(state.names.values())).is_directory
+            args = (path(0.95, lambda file: file.is_directory == is_directory), self.mode(is_directory))
+        elif op in ("chown", "lchown"):
+            args = (path(0.95), *self.owner())
         elif op in ("unlink", "rmdir"):
             args = (path(0.9, lambda file: file.is_directory == (op == "rmdir")),)
         else:
             args = (path(0 if op == "mkdir" else 0.8),)
+        if op in ("open", "mkdir") and self.chance(0.4 if op == "mkdir" else 0.15):
+            args += (self.mode(op == "mkdir"),)
         return Step(name, op, args)
 
     def open_flags(self, kind: str, state: State) -> str:

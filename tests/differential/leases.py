@@ -1,5 +1,5 @@
 """Track which names are leases on a mount without the option `persist`."""
-from call import LOCKING, Call
+from call import CHMOD, CHOWN, LOCKING, Call
 from state import File, Lease, State
 
 
@@ -11,9 +11,9 @@ def is_specified(call: Call) -> bool:
     if lease is None:
         return True
     if lease.linked:  # The two leases share neither contents nor locks.
-        return not (call.modifies_contents or call.op in (*LOCKING, "getlk", "fchmod", "rename"))
-    if call.op == "fchmod":
-        return call.process is lease.creator
+        return not (call.modifies_contents or call.op in (*LOCKING, *CHMOD, *CHOWN, "getlk", "rename"))
+    if call.op in (*CHMOD, *CHOWN):
+        return call.process is lease.creator or call.process.uid not in (0, call.file.attributes.uid)
     if call.op in ("rename", "link"):  # The new lease could belong to the creator or to its descendant.
         return call.process is lease.creator or not call.process.descends_from(lease.creator)
     return True
@@ -34,7 +34,9 @@ def update(state: State, call: Call) -> None:
     elif file and (lease := file.active_lease):
         if call.op == "link":
             lease.linked = True
-        elif call.op == "fchmod" or (call.op in LOCKING and call.lock):
+        elif call.op in CHMOD or (call.op in LOCKING and call.lock):
+            file.lease = None
+        elif call.changes_owner or (call.op in CHOWN and file.is_directory):
             file.lease = None
         elif call.op == "rename" and not call.rename_flag and file is not target:
             if file.is_regular or (file.is_directory and target):
@@ -44,6 +46,13 @@ def update(state: State, call: Call) -> None:
     for directory in state.names.values():
         if directory.lease and directory.is_directory and state.below(directory):
             directory.lease = None
+
+
+def may_keep_ctime(call: Call) -> bool:
+    """Whether a successful call has left its file a lease, whose ctime need not have changed."""
+    if not call.file.lease:
+        return False
+    return call.op in CHOWN or (call.op in ("link", "unlink", "rename") and not call.file.is_regular)
 
 
 def created_by(state: State, process: object) -> dict[str, File]:

@@ -4,12 +4,12 @@ import fcntl
 import os
 import stat
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from call import Call, describe_file
 from differences import Difference
 from failure import Mismatch, outcome
-from state import END, MOUNT, Attributes, File, Lock, State
+from state import END, MOUNT, REFERENCE, Attributes, File, Lock, State
 from workers import Response
 
 AT_FDCWD, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS = -100, 0x2000, 0x7ff
@@ -43,10 +43,14 @@ def list_directory(root: int, path: str) -> list[str]:
 class Observer:
     """It runs in the test's own process, because closing a file in a worker would release the worker's locks."""
 
-    def __init__(self, state: State, roots: list[int], seen: Counter[Difference]) -> None:
+    def __init__(self, state: State, directories: list[str], roots: list[int], seen: Counter[Difference],
+                 n_ctimes: Counter[bool]) -> None:
         self.state = state
         self.roots = roots
+        self.directories = directories
         self.seen = seen
+        self.n_ctimes = n_ctimes
+        self.ctimes: dict[File, tuple[int, int]] = {}  # On the mounts and on the reference, when last compared.
         self.inodes: dict[tuple[int, File], int] = {}  # By mount and file.
         self.files: dict[tuple[int, int], File] = {}  # By mount and inode number.
 
@@ -58,6 +62,8 @@ class Observer:
 
         if got.mode != wanted.mode:
             raise mismatch("wrong mode" if stat.S_IFMT(got.mode) == stat.S_IFMT(wanted.mode) else "wrong type")
+        if (got.uid, got.gid) != (wanted.uid, wanted.gid):
+            raise mismatch("wrong owner" if got.uid != wanted.uid else "wrong group")
         if not 0 < got.inode < INODE_LIMIT:
             raise mismatch("inode number out of range")
         if not file.is_directory and got.size != wanted.size:
@@ -74,6 +80,19 @@ class Observer:
         if self.files.setdefault((mount, got.inode), file) is not file:
             raise mismatch("two files have one inode number")
 
+    def compare_ctime(self, file: File, got: int, what: str) -> None:
+        """Since the last comparison, the ctime must have changed on both sides or on neither."""
+        now = (got, os.fstat(file.pin).st_ctime_ns)
+        before, self.ctimes[file] = self.ctimes.get(file), now
+        if before is None or (file.lease and file.lease.linked and not file.is_regular):
+            return  # Each link of a leased symbolic link shows the renewal of its own lease.
+        has_changed = now[REFERENCE] != before[REFERENCE]
+        self.n_ctimes[has_changed] += 1
+        if got > before[MOUNT] if has_changed else got == before[MOUNT]:
+            return
+        raise Mismatch(f"the ctime {'has not advanced' if has_changed else 'has changed'}{describe_file(file)}",
+                       f"{what}: from {before[MOUNT]} to {got}")
+
     def exists(self, mount: int, path: str) -> bool:
         try:
             os.lstat(path, dir_fd=self.roots[mount])
@@ -82,14 +101,16 @@ class Observer:
         return True
 
     def compare_path(self, mount: int, path: str, contents: bool) -> None:
-        file = self.state.names.get(path)
+        file = self.state.names.get(path) if path else self.state.root
         parent = self.state.names.get(os.path.dirname(path), self.state.root if "/" not in path else None)
         try:
             if file is None:
                 if parent and parent.is_directory and self.exists(mount, path):
                     raise Mismatch("a removed name exists", f"{path} on mount {mount}")
                 return
-            self.compare_attributes(mount, file, Attributes.of(os.lstat(path, dir_fd=self.roots[mount])), path)
+            st = os.lstat(path or self.directories[mount], dir_fd=self.roots[mount])
+            self.compare_attributes(mount, file, Attributes.of(st), path or ".")
+            self.compare_ctime(file, st.st_ctime_ns, f"{path or '.'} on mount {mount}")
             if contents and not file.is_directory and file.attributes.size > 0:
                 got, wanted = (read_contents(root, path, file) for root in (self.roots[mount], self.state.root.pin))
                 if got != wanted:
@@ -116,13 +137,14 @@ class Observer:
                 raise Mismatch(f"{outcome(-e.errno)} for a descriptor{describe_file(file)}", what) from None
             self.compare_attributes(mount, file, Attributes.of(st), what)
 
-    def compare_changes(self, mount: int, paths: Iterable[str], files: set[File], contents: bool) -> None:
-        for path in sorted({*paths, *(path for path, file in self.state.names.items() if file in files)}):
+    def compare_changes(self, mount: int, paths: Collection[str], files: set[File], contents: bool) -> None:
+        for path in sorted({*paths, *map(os.path.dirname, paths),
+                            *(path for path, file in self.state.names.items() if file in files)}):
             self.compare_path(mount, path, contents)
         self.compare_descriptors(mount, files)
 
     def compare_everything(self, mount: int) -> None:
-        self.compare_changes(mount, (), set(self.state.files.values()), contents=True)
+        self.compare_changes(mount, ("",), set(self.state.files.values()), contents=True)
         for path in (".", *(path for path, file in self.state.names.items() if file.is_directory)):
             got, wanted = (list_directory(root, path) for root in (self.roots[mount], self.state.root.pin))
             if got != wanted:
@@ -151,7 +173,7 @@ class Observer:
     def accepts_getlk(self, call: Call, response: Response) -> bool:
         """F_GETLK may report any conflicting lock, so the response is compared with all locks of the reference."""
         file, wanted = call.file, call.lock
-        kind, start, length, pid = response.values
+        kind, start, length, pid = response.values[:4]
         conflicts = [lock for lock in file.locks if lock.conflicts(wanted)]
         if kind == fcntl.F_UNLCK:
             return not any(lock.same_family(wanted) for lock in conflicts)

@@ -1,10 +1,10 @@
 """When a mount may refuse a call that a disk performs.  Each precondition uses only the reference state."""
 import os
 from collections.abc import Iterator
-from errno import EAGAIN, EBUSY, EEXIST, EFBIG, EINVAL, EPERM, ESTALE
+from errno import EAGAIN, EBUSY, EEXIST, EFBIG, EINVAL, ENOENT, EPERM, ESTALE
 from typing import NamedTuple
 
-from call import LOCKING, WRITING, Call
+from call import CHMOD, CHOWN, LOCKING, WRITING, Call
 from differences import Difference
 from state import File, State, fdinfo
 
@@ -23,8 +23,10 @@ def refusals(state: State, call: Call) -> Iterator[Refusal]:
     file = call.file
     if file is None:
         return
-    if file.removed and file.is_regular and call.op in (*WRITING, "fchmod", "read", "pread"):
+    if file.removed and file.is_regular and call.op in (*WRITING, "fchmod", "fchown", "read", "pread"):
         yield Refusal(Difference.REMOVED, (ESTALE,))
+    if file.removed and file.is_directory and call.op in (*CHMOD, *CHOWN):
+        yield Refusal(Difference.DIRECTORIES, (ENOENT,))
     if call.op in WRITING and file.is_regular and end_of_write(call) > SIZE_MAX:
         yield Refusal(Difference.LIMITS, (EFBIG,), required=True)
     if call.op == "rename" and is_busy(state, call, file):
@@ -93,6 +95,8 @@ def lease_refusals(state: State, call: Call, file: File) -> Iterator[Refusal]:
         creator_has_it_open = lease.description and state.users(lease.description)
         if description is not lease.description and (creator_has_it_open or call.process is not lease.creator):
             yield Refusal(Difference.LEASES, (EAGAIN,), required=not call.process.descends_from(lease.creator))
+    if call.op == "lchown" and file.active_lease and not file.is_regular and not file.is_directory:
+        yield Refusal(Difference.LEASES, (EPERM,))
     if call.op == "link" and file.is_regular and file.active_lease and file.active_lease.replaced:
         yield Refusal(Difference.LEASES, (EPERM,))
     if call.op == "rename" and call.target and file is not call.target:

@@ -15,7 +15,7 @@ SHRINK_TIMEOUT_S = 0.2  # Keeps shrinking fast.  The result is confirmed with th
 
 def replay(setup: Setup, sequence: Sequence, statistics: Statistics) -> Mismatch | None:
     try:
-        with Trial(setup, sequence.observer, statistics) as trial:
+        with Trial(setup, sequence, statistics) as trial:
             for step in sequence.steps:
                 trial.run(step)
             trial.finish()
@@ -36,10 +36,10 @@ class Search:
     def run(self, seed: int) -> Sequence:
         """Run the sequence of one seed.  The first failure of each kind is shrunk and printed."""
         generator = Generator(seed, self.excluded)
-        sequence = Sequence(generator.observer)
+        sequence = Sequence(generator.observer, [], generator.top, generator.users)
         self.n_sequences += 1
         try:
-            with Trial(self.setup, sequence.observer, self.statistics) as trial:
+            with Trial(self.setup, sequence, self.statistics) as trial:
                 for _ in range(generator.length * ATTEMPTS_PER_STEP):
                     if step := generator.step(trial.state):
                         sequence.steps.append(step)
@@ -73,6 +73,8 @@ class Search:
               f"succeeded, {statistics.waits} waited) in {seconds:.1f} s, {self.n_sequences / seconds:.0f} sequences/s")
         print("succeeded/run: " + ", ".join(f"{op} {statistics.succeeded[op]}/{count}"
                                             for op, count in statistics.steps.most_common()))
+        print(f"{statistics.denied} calls were denied on both sides; the ctime had changed in "
+              f"{statistics.ctimes[True]} of {statistics.ctimes.total()} comparisons")
         print("allowed differences:")
         for difference in Difference:
             print(f"{statistics.differences[difference]:9}  {difference.title}")

@@ -1,15 +1,16 @@
 """Reduce a failing sequence to a short one that fails in the same way."""
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 from steps import Sequence, Step
 
 
 def simpler_steps(step: Step) -> Iterator[Step]:
     if step.op == "open":
-        label, path, flags = step.args
+        label, path, flags, *mode = step.args
         words = flags.split("|")
         for word in words[1:]:
-            yield step._replace(args=(label, path, "|".join(other for other in words if other != word)))
+            yield step._replace(args=(label, path, "|".join(other for other in words if other != word), *mode))
     elif step.args[-1:] in (("wait",), ("RENAME_NOREPLACE",)):
         yield step._replace(args=step.args[:-1])
 
@@ -26,9 +27,11 @@ def candidates(steps: list[Step]) -> Iterator[list[Step]]:
 
 
 def shrink(sequence: Sequence, still_fails: Callable[[Sequence], bool]) -> Sequence:
-    """Return a sequence from which no single step or flag can be removed."""
+    """Return a sequence from which no single step, flag or user can be removed."""
     while True:
-        smaller = (Sequence(sequence.observer, steps) for steps in candidates(sequence.steps))
+        smaller = [replace(sequence, steps=steps) for steps in candidates(sequence.steps)]
+        smaller += [replace(sequence, users={name: user for name, user in sequence.users.items() if name != omitted})
+                    for omitted in sequence.users]
         failing = next(filter(still_fails, smaller), None)
         if failing is None:
             return sequence

@@ -21,10 +21,12 @@ class Attributes(NamedTuple):
     inode: int
     nlink: int
     size: int
+    uid: int
+    gid: int
 
     @classmethod
     def of(cls, st: os.stat_result) -> Attributes:
-        return cls(st.st_mode, st.st_ino, st.st_nlink, st.st_size)
+        return cls(st.st_mode, st.st_ino, st.st_nlink, st.st_size, st.st_uid, st.st_gid)
 
 
 @dataclass(eq=False)
@@ -87,6 +89,7 @@ class Process:
     mount: int
     workers: tuple[Worker, Worker]  # Indexed by MOUNT and REFERENCE.
     cwd: File
+    uid: int
     parent: Process | None = None
     descriptors: dict[str, Descriptor] = field(default_factory=dict)
     waiting: bool = False

@@ -7,13 +7,13 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 import leases
-from call import AT_FDCWD, AT_REMOVEDIR, LOCKING, Call, NotApplicable
+from call import AT_REMOVEDIR, CHMOD, CHOWN, LOCKING, Call, NotApplicable
 from differences import Difference
 from failure import Mismatch, eventually, outcome
 from observer import Observer
 from refusals import is_short_write, refusals
 from state import MOUNT, REFERENCE, Attributes, Description, Descriptor, File, Process, State
-from steps import INITIAL_PROCESSES, Step
+from steps import INITIAL_PROCESSES, Sequence, Step, User
 from waiters import Waiters, can_wait, is_blocked
 from workers import Pool, Response, request
 
@@ -36,25 +36,29 @@ class Statistics:
     differences: Counter[Difference] = field(default_factory=Counter)
     steps: Counter[str] = field(default_factory=Counter)
     succeeded: Counter[str] = field(default_factory=Counter)
+    ctimes: Counter[bool] = field(default_factory=Counter)  # Comparisons, by whether the ctime had changed.
     waits: int = 0
+    denied: int = 0
 
 
 class Trial:
     """A context manager.  Each trial has new directories, so a failure cannot affect the next trial."""
 
-    def __init__(self, setup: Setup, observer: str, statistics: Statistics) -> None:
+    def __init__(self, setup: Setup, sequence: Sequence, statistics: Statistics) -> None:
         self.setup = setup
         self.statistics = statistics
-        self.observer_offset = int(observer == "other")
+        self.observer_offset = int(sequence.observer == "other")
+        self.users = sequence.users
         setup.n_trials += 1
         *self.directories, self.reference = (f"{top}/{setup.n_trials}" for top in (*setup.mounts, setup.reference))
-        os.mkdir(self.reference)
-        os.mkdir(self.directories[0])
-        if setup.leases:
-            os.chmod(self.directories[0], 0o755)  # This turns the lease into an ordinary directory.
+        for directory in (self.reference, self.directories[0]):
+            os.mkdir(directory)
+            os.chown(directory, *sequence.top[1:])  # This turns a lease into an ordinary directory.
+            os.chmod(directory, sequence.top[0])
         self.roots = [os.open(directory, os.O_PATH) for directory in self.directories]
         self.state = State(self.reference)
-        self.observer = Observer(self.state, self.roots, statistics.differences)
+        self.observer = Observer(self.state, self.directories, self.roots, statistics.differences, statistics.ctimes)
+        self.observer.compare_path(0, "", contents=False)
         self.waiters = Waiters(self.state, setup.timeout_s)
         self.closed_a_lock = False
         self.finished = False
@@ -91,13 +95,14 @@ class Trial:
 
     def process(self, name: str) -> Process:
         if name in INITIAL_PROCESSES and name not in self.state.processes and name not in self.state.exited:
-            mount, pool = INITIAL_PROCESSES[name], self.setup.pool
-            process = self.state.processes[name] = Process(name, mount, (pool.take(), pool.take()), self.state.root)
+            mount, pool, user = INITIAL_PROCESSES[name], self.setup.pool, self.users.get(name, User())
+            process = Process(name, mount, (pool.take(), pool.take()), self.state.root, user.uid)
+            self.state.processes[name] = process
             for worker, root in zip(process.workers, (self.roots[mount], self.state.root.pin)):
-                worker.send(request("chdir", first=f"/proc/{os.getpid()}/fd/{root}"))  # No lookup on the mount.
+                worker.send(request("start", *user, first=f"/proc/{os.getpid()}/fd/{root}"))  # No lookup on the mount.
             for worker in process.workers:
                 if (result := worker.receive().result) < 0:
-                    raise Mismatch(f"chdir: {outcome(result)}", name)
+                    raise Mismatch(f"start: {outcome(result)}", name)
         if name not in self.state.processes or self.state.processes[name].waiting:
             raise NotApplicable
         return self.state.processes[name]
@@ -111,6 +116,9 @@ class Trial:
             if not call.file.is_regular or shared_with_waiter:
                 raise NotApplicable
         if call.op == "lseek" and call.file.is_directory:  # Each file system has its own directory offsets.
+            raise NotApplicable
+        if call.op in CHMOD and call.mode > 0o777 and call.file and not call.file.is_directory:
+            self.statistics.differences[Difference.ATTRIBUTES] += 1
             raise NotApplicable
         if call.blocking and (self.setup.local or not can_wait(self.state, call)):
             raise NotApplicable
@@ -138,11 +146,23 @@ class Trial:
                 call.args = (call.args[0], call.args[1][:got.result], *call.args[2:])
             if self.is_allowed_refusal(call, got.result):
                 return False
+            if got.result >= 0 and (call.paths or call.modifies_contents or call.op in (*CHMOD, *CHOWN)):
+                self.advance_reference_clock()
             wanted = process.workers[REFERENCE].call(call.request(REFERENCE))
             self.compare_responses(call, got, wanted)
             self.record(call, got.result, wanted.result)
+            self.statistics.denied += -wanted.result in (errno.EACCES, errno.EPERM)
             return wanted.result >= 0
         return True
+
+    def advance_reference_clock(self) -> None:
+        """The kernel's clock for file times is coarse, so two successive changes could get the same ctime."""
+        def now() -> int:
+            os.utime(self.setup.reference)
+            return os.stat(self.setup.reference).st_ctime_ns
+
+        before = now()
+        eventually(lambda: now() != before, self.setup.timeout_s)
 
     def is_allowed_refusal(self, call: Call, result: int) -> bool:
         possible = [] if self.setup.local else list(refusals(self.state, call))
@@ -213,13 +233,21 @@ class Trial:
             process.descriptors[call.args[1]] = Descriptor(call.descriptor.description, (got, wanted))
         elif call.op == "fchdir":
             process.cwd = file
-        if file and (call.modifies_contents or call.op == "fchmod"):
+        if call.op == "truncate" and file.attributes.size == int(call.args[1]):
+            os.utime(f"/proc/self/fd/{file.pin}")  # ext4 updates the times in this case, but tmpfs does not.
+        if file and (call.modifies_contents or call.op in (*CHMOD, *CHOWN)):
             state.refresh_attributes(file)
             files.add(file)
         if file and call.op == "rename":
             file.moved_by.add(process.mount)
         if self.setup.leases:
             leases.update(state, call)
+        if file and leases.may_keep_ctime(call):
+            self.observer.ctimes.pop(file, None)
+        if call.op in (*CHMOD, *CHOWN) and file.is_directory:
+            # The other mount may use the old mode for dircache=, or until it looks the directory up.
+            self.statistics.differences[Difference.CACHED] += 1
+            self.observer.compare_changes(1 - process.mount, (), files, contents=False)
         if files:
             self.observer.compare_changes(process.mount ^ self.observer_offset, paths, files,
                                           contents=file is not None and (call.modifies_contents or call.op in NAMING))
@@ -231,7 +259,8 @@ class Trial:
 
     def fork(self, parent: Process, name: str) -> None:
         workers = (parent.workers[MOUNT].fork(), parent.workers[REFERENCE].fork())
-        self.state.processes[name] = Process(name, parent.mount, workers, parent.cwd, parent, dict(parent.descriptors))
+        self.state.processes[name] = Process(name, parent.mount, workers, parent.cwd, parent.uid, parent,
+                                             dict(parent.descriptors))
         for description, _ in parent.descriptors.values():
             description.inherited = True
             if description.file.locks:
@@ -255,13 +284,14 @@ class Trial:
         for path, file in created.items():
             if not eventually(lambda: not any(self.observer.exists(m, path) for m in (0, 1)), self.setup.timeout_s):
                 raise Mismatch("a lease outlives its creator", path)
+            self.advance_reference_clock()
             (os.rmdir if file.is_directory else os.unlink)(path, dir_fd=state.root.pin)
             self.statistics.differences[Difference.LEASES] += 1
         if created:
             self.observer.compare_changes(process.mount ^ self.observer_offset, *state.refresh_names(), contents=False)
 
     def remove_lease(self, creator: Process, path: str, file: File) -> None:
-        message = request("unlink", AT_FDCWD, AT_REMOVEDIR if file.is_directory else 0,
+        message = request("force_unlink", AT_REMOVEDIR if file.is_directory else 0,
                           first=f"{self.directories[creator.mount]}/{path}")
         if (result := creator.workers[MOUNT].call(message).result) < 0:
             raise Mismatch(f"the creator cannot remove its lease: {outcome(result)}", path)

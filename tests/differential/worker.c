@@ -3,6 +3,8 @@
  * end and defines the same two messages. */
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
+#include <linux/capability.h>
 #include <signal.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -11,6 +13,7 @@
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define TEXT_MAX 256
@@ -24,7 +27,7 @@ struct request {
 
 struct response {
     int64_t result; /* A negative errno on failure. */
-    int64_t value[4];
+    int64_t value[6];
     char data[TEXT_MAX];
 };
 
@@ -42,6 +45,8 @@ static int do_stat(const struct request *q, struct response *r)
         r->value[1] = (int64_t)st.st_ino;
         r->value[2] = (int64_t)st.st_nlink;
         r->value[3] = st.st_size;
+        r->value[4] = st.st_uid;
+        r->value[5] = st.st_gid;
     }
     return rv;
 }
@@ -68,8 +73,32 @@ static int do_fork(int channel)
     return pid == 0 ? getpid() : pid;
 }
 
+/* Enter a directory as root, and then take a uid, a gid, a supplementary group and a umask. */
+static int do_start(const struct request *q)
+{
+    gid_t group = (gid_t)q->arg[2];
+    (void)umask((mode_t)q->arg[3]);
+    if (chdir(q->text[0]) < 0 || setgroups(1, &group) < 0 || setegid((gid_t)q->arg[1]) < 0)
+        return -1;
+    return seteuid((uid_t)q->arg[0]);
+}
+
+/* Remove a lease regardless of the modes of its directories.  The uid must remain its creator's, so
+ * the process regains only its capabilities, and keeps them. */
+static int do_force_unlink(const char *path, int flags)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct data[2];
+    if (syscall(SYS_capget, &header, data) < 0)
+        return -1;
+    data[0].effective = data[0].permitted;
+    return syscall(SYS_capset, &header, data) < 0 ? -1 : unlinkat(AT_FDCWD, path, flags);
+}
+
 static int do_reset(void)
 {
+    if (seteuid(0) < 0)
+        return -1;
     return close_range(STDERR_FILENO + 1, FD_LIMIT, 0) < 0 ? -1 : chdir("/");
 }
 
@@ -96,7 +125,7 @@ static int64_t perform(const struct request *q, int channel, struct response *r,
         return n;
     }
     if (IS("open"))
-        return openat(fd, first, (int)a, 0644);
+        return openat(fd, first, (int)a, (mode_t)b);
     if (IS("close"))
         return close(fd);
     if (IS("dup"))
@@ -113,6 +142,12 @@ static int64_t perform(const struct request *q, int channel, struct response *r,
         return ftruncate(fd, a);
     if (IS("fchmod"))
         return fchmod(fd, (mode_t)a);
+    if (IS("chmod"))
+        return fchmodat(fd, first, (mode_t)b, 0);
+    if (IS("fchown"))
+        return fchown(fd, (uid_t)a, (gid_t)b);
+    if (IS("chown"))
+        return fchownat(fd, first, (uid_t)a, (gid_t)b, (int)q->arg[3]);
     if (IS("stat"))
         return do_stat(q, r);
     if (IS("flock"))
@@ -128,9 +163,11 @@ static int64_t perform(const struct request *q, int channel, struct response *r,
     if (IS("unlink"))
         return unlinkat(fd, first, (int)a);
     if (IS("mkdir"))
-        return mkdirat(fd, first, 0755);
-    if (IS("chdir"))
-        return chdir(first);
+        return mkdirat(fd, first, (mode_t)b);
+    if (IS("start"))
+        return do_start(q);
+    if (IS("force_unlink"))
+        return do_force_unlink(first, (int)q->arg[0]);
     if (IS("fchdir"))
         return fchdir(fd);
     if (IS("fork"))

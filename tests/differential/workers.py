@@ -11,7 +11,7 @@ from typing import NamedTuple
 from failure import Mismatch
 
 REQUEST = struct.Struct("16s5q256s256s")
-RESPONSE = struct.Struct("5q")
+RESPONSE = struct.Struct("7q")
 HANG_S = 60  # Only detects a system call that never returns.
 
 
