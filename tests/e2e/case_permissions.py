@@ -40,7 +40,7 @@ def user(uid, umask=0o002):
 
 def start(host, uid, *argv):
     process = subprocess.Popen(argv, user=uid, group=uid, extra_groups=groups_of(uid), umask=0o002, cwd=host.path(),
-                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     host.processes.append(process)
     return process
 
