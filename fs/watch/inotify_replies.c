@@ -133,6 +133,14 @@ void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
     inode_unref(&fs->inodes, i);
 }
 
+/* The replayed change is in the past, so only the cluster knows the directory's times. */
+static void expire_times(struct fs *fs, fuse_ino_t number)
+{
+    struct inode *directory = inode_get(&fs->inodes, number);
+    if (directory != NULL)
+        directory->asked_mono_ns = 0;
+}
+
 void inotify_reply_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -140,7 +148,7 @@ void inotify_reply_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     bool is = n != NULL && n->type == NOTICE_DELETED && names(fs, parent, name, n->path);
     if (is) {
         inotify_replayed(fs, n->number);
-        inode_entries_changed(&fs->inodes, parent);
+        expire_times(fs, parent);
     }
     (void)fs_reply_err(req, is ? 0 : EIO);
 }
@@ -156,8 +164,8 @@ void inotify_reply_rename(fuse_req_t req,
     bool is = n != NULL && n->type == NOTICE_RENAMED && names(fs, parent, name, n->path) &&
               names(fs, new_parent, new_name, n->to);
     if (is) {
-        inode_entries_changed(&fs->inodes, parent);
-        inode_entries_changed(&fs->inodes, new_parent);
+        expire_times(fs, parent);
+        expire_times(fs, new_parent);
     }
     (void)fs_reply_err(req, is ? 0 : EIO);
 }
