@@ -72,7 +72,10 @@ int name_access_open(fuse_req_t req, struct handle *h, int flags)
 
 void name_access_caller(fuse_req_t req, const struct inode *inode, uint32_t needs, struct buf *out)
 {
-    if (!is_checked(inode))
+    /* For fchmod(2) and fchown(2), the kernel relies on the owner that it saw last. */
+    if (needs == NEEDS_OWNER && fuse_req_ctx(req)->uid == inode->uid)
+        user_access_credentials(&(struct access_user){.uid = inode->uid, .gid = inode->gid}, out);
+    else if (inode->type != S_IFDIR && !is_checked(inode))
         read_credentials(req, inode, needs, out);
 }
 

@@ -9,6 +9,7 @@
 #include "fs/core/path.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
+#include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/lease_renew_release.h"
@@ -320,5 +321,12 @@ void ops_setattr_dir(
     command.perm = (to_set & FUSE_SET_ATTR_MODE) != 0 ? attr->st_mode & 07777u : UINT32_MAX;
     command.mtime_ns = mtime_ns;
     struct target target = target_of_inode(inode);
+    struct buf credentials = BUF_INIT;
+    if ((to_set & ours) != 0 && fs_has_preconditions(fuse_request_fs(req))) {
+        name_access_caller(req, inode, NEEDS_OWNER, &credentials);
+        command.credentials = pack_binary(bytes_of(credentials.data, credentials.size));
+        command.needs = NEEDS_OWNER;
+    }
     dir_start(req, &target, &command, ERRNO_DIRECTORY, inode->number);
+    buf_deinit(&credentials);
 }

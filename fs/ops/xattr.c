@@ -210,8 +210,7 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
     struct getxattr *g = xcalloc(1, sizeof *g);
     g->inode = inode;
     inode_ref(inode);
-    if (inode->type != S_IFDIR)
-        name_access_caller(req, inode, NEEDS_READ, &g->credentials);
+    name_access_caller(req, inode, NEEDS_READ, &g->credentials);
     g->what = what;
     g->size = size;
     fuse_request_init(&g->request, req, NULL);

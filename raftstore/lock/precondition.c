@@ -40,13 +40,18 @@ static uint64_t entry_id(const struct op *o, unsigned i)
     return n->is_directory ? n->directory->id : node_file_id(n);
 }
 
-/* Return whether the command's user has the access that it needs to the file or hold at `n`. */
+/* Return whether the command's user has the access that it needs to the entry or hold at `n`. */
 static bool may_access(const struct op *o, const struct path_node *n)
 {
     const struct lock_command *c = o->c;
     bool locks = c->op == LOCK_OP_ACQUIRE;
-    if (n == NULL || n->is_directory || (locks && holds_target(o->t, n, c->owner)))
+    if (n == NULL || (locks && holds_target(o->t, n, c->owner)))
         return true;
+    if (n->is_directory) {
+        const struct directory *d = n->directory;
+        return c->op != LOCK_OP_SETATTR ||
+               credentials_allow(c->credentials, d->uid, d->gid, d->perm, c->needs);
+    }
     const struct file_name *name = node_name_of_file(n);
     if (name != NULL) {
         const struct small_file *f = name->file;
@@ -64,7 +69,7 @@ static bool may_access_all(const struct op *o)
 {
     unsigned n = o->c->op == LOCK_OP_ACQUIRE ? o->c->n_paths : 1;
     for (unsigned i = 0; i < n && i < LOCK_POOL_MAX; i++) {
-        if (!may_access(o, node_of_path(o, i)))
+        if (!may_access(o, o->c->paths[i].size == 0 ? o->t->root : node_of_path(o, i)))
             return false;
     }
     return true;

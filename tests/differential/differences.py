@@ -29,12 +29,14 @@ class Difference(enum.Enum):
         A lock on a directory descriptor is not cluster-wide. The st_nlink and st_size of a directory have no
         meaning. After another mount has moved a directory, rename of it or onto it can fail with ESTALE until its
         new path has been looked up, for example by stat. link of a directory fails with EPERM even if another
-        error also applies. fchmod and fchown of a removed directory fail with ENOENT.""")
+        error also applies. fchmod and fchown of a removed directory fail with ENOENT. Creating an entry in it can
+        fail with EACCES or EPERM instead of ENOENT.""")
     CACHED = ("Cached attributes", """
         fstat of an O_PATH descriptor can show attributes that are up to 10 ms old. An O_APPEND write always goes
         to the end of the file, but the offset after it can be wrong if another mount has changed the size.
         A directory's new mode or owner takes effect on another mount after dircache=, or when that mount looks it
-        up.""")
+        up. After a chown, fchmod and fchown can use the old owner and group until fstat is called, but never admit a
+        former owner.""")
     ATTRIBUTES = ("Modes and times", """
         Only a directory can have the set-user-ID, set-group-ID or sticky bit. The atime is not stored and always
         equals the mtime.""")

@@ -1,7 +1,7 @@
 """When a mount may refuse a call that a disk performs.  Each precondition uses only the reference state."""
 import os
 from collections.abc import Iterator
-from errno import EAGAIN, EBUSY, EEXIST, EFBIG, EINVAL, ENOENT, EPERM, ESTALE
+from errno import EACCES, EAGAIN, EBUSY, EEXIST, EFBIG, EINVAL, ENOENT, EPERM, ESTALE
 from typing import NamedTuple
 
 from call import CHMOD, CHOWN, LOCKING, WRITING, Call
@@ -20,9 +20,13 @@ class Refusal(NamedTuple):
 def refusals(state: State, call: Call) -> Iterator[Refusal]:
     if call.rename_flag == "RENAME_EXCHANGE":
         yield Refusal(Difference.LIMITS, (EINVAL,), required=call.file is not call.target)
+    if any((base.description.file if base else call.process.cwd).removed for base, _ in call.paths):
+        yield Refusal(Difference.DIRECTORIES, (EACCES, EPERM))
     file = call.file
     if file is None:
         return
+    if call.op == "fchmod" and file.has_new_owner and call.process.uid == file.attributes.uid != 0:
+        yield Refusal(Difference.CACHED, (EPERM,))
     if file.removed and file.is_regular and call.op in (*WRITING, "fchmod", "fchown", "read", "pread"):
         yield Refusal(Difference.REMOVED, (ESTALE,))
     if file.removed and file.is_directory and call.op in (*CHMOD, *CHOWN):

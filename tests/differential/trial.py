@@ -238,6 +238,8 @@ class Trial:
         if file and (call.modifies_contents or call.op in (*CHMOD, *CHOWN)):
             state.refresh_attributes(file)
             files.add(file)
+        if call.changes_owner:
+            file.has_new_owner = True
         if file and call.op == "rename":
             file.moved_by.add(process.mount)
         if self.setup.leases:

@@ -111,6 +111,14 @@ static ssize_t write_and_settle(int fd, const char *text)
     return n;
 }
 
+/* The kernel checks the owner and group that it has cached: an allowed difference. */
+static int refresh_and_fchown(int fd, uid_t uid, gid_t gid)
+{
+    struct stat st;
+    (void)fstat(fd, &st);
+    return fchown(fd, uid, gid);
+}
+
 static int64_t perform(const struct request *q, int channel, struct response *r, size_t *size)
 {
     const char *first = q->text[0], *second = q->text[1];
@@ -145,7 +153,7 @@ static int64_t perform(const struct request *q, int channel, struct response *r,
     if (IS("chmod"))
         return fchmodat(fd, first, (mode_t)b, 0);
     if (IS("fchown"))
-        return fchown(fd, (uid_t)a, (gid_t)b);
+        return refresh_and_fchown(fd, (uid_t)a, (gid_t)b);
     if (IS("chown"))
         return fchownat(fd, first, (uid_t)a, (gid_t)b, (int)q->arg[3]);
     if (IS("stat"))

@@ -146,6 +146,19 @@ def file_belongs_to_its_writer(a, b):
     equal(ownership(b.path("job")), (ALICE, ALICE, "0o600"), "the new file")
 
 
+def former_owner_cannot_change_the_mode(a, b):
+    share(a)
+    with user(ALICE):
+        a.write("file", b"text")
+        a.mkdir("directory")
+    for name in ("file", "directory"):
+        fd = a.open(name, os.O_RDONLY)
+        os.chown(b.path(name), BOB, -1)
+        with user(ALICE):
+            expect_refused({f"fchmod of the {name}": lambda: os.fchmod(fd, 0o777),
+                            f"fchown of the {name}": lambda: os.fchown(fd, ALICE, -1)})
+
+
 def cli_needs_the_permission_of_flock(a, _):
     share(a, 0o1777)
     for mode, uid, status in ((0o600, BOB, EXIT_NOT_ALLOWED), (0o660, OUTSIDER, EXIT_NOT_ALLOWED), (0o600, ALICE, 0),
@@ -280,7 +293,7 @@ def main(t):
     c.gateway = Gateway(c, options=("--no-auth", "--tls", c.tls("client/gateway"))).wait_ready()
     common = [cli_needs_the_permission_of_flock, new_entries_inherit_the_group, user_waits_for_http_holder,
               user_waits_for_run, directory_owner_waits_for_http_holder, implicit_directory_stays_after_chmod_or_chown,
-              naming_changes_ctime_but_not_mtime]
+              naming_changes_ctime_but_not_mtime, former_owner_cannot_change_the_mode]
     names = [name_descriptor_cannot_reach_private_file, name_descriptor_cannot_reach_private_lease,
              name_descriptor_gets_the_access_of_its_opener, file_belongs_to_its_writer,
              shared_holder_cannot_release_run]
