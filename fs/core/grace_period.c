@@ -17,6 +17,7 @@ struct pending_kill {
     struct saved saved; /* Must be first. */
     struct fs *fs;
     struct process_id process;
+    uint32_t uid; /* The user who held the lock. */
     enum grace_cause cause;
     uint64_t end_boot_ns;
     struct boot_timer timer;
@@ -29,6 +30,7 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__PendingKill m = SAVED__PENDING_KILL__INIT;
     Saved__Process process = saved_process(k->process);
     m.process = &process;
+    m.uid = k->uid;
     m.end_boot_ns = k->end_boot_ns;
     m.session = k->cause == GRACE_SESSION;
     pack_add(out, &m.base);
@@ -53,7 +55,7 @@ static void kill_send(struct pending_kill *k)
 {
     if (process_alive(k->fs->processes, k->process))
         LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u", k->process.pid);
-    signal_queue_send(&k->fs->signals, k->process, SIGKILL);
+    signal_queue_send(&k->fs->signals, k->process, k->uid, SIGKILL);
     kill_cancel(k);
 }
 
@@ -69,12 +71,13 @@ static void on_timer(struct boot_timer *timer)
 
 /* Create the entry for a process to kill when its grace period ends. `place` is the position of the
  * saved record that the entry is restored from, or 0 for a new entry. */
-static struct pending_kill *
-kill_new(struct fs *fs, struct process_id process, enum grace_cause cause, uint64_t place)
+static struct pending_kill *kill_new(
+    struct fs *fs, struct process_id process, uint32_t uid, enum grace_cause cause, uint64_t place)
 {
     struct pending_kill *k = xcalloc(1, sizeof *k);
     k->fs = fs;
     k->process = process;
+    k->uid = uid;
     k->cause = cause;
     k->end_boot_ns = UINT64_MAX;
     k->timer = (struct boot_timer){.cb = on_timer, .arg = k};
@@ -94,6 +97,7 @@ static void kill_schedule(struct pending_kill *k, uint64_t end_boot_ns)
 
 void grace_begin(struct fs *fs,
                  struct process_id process,
+                 uint32_t uid,
                  enum grace_cause cause,
                  uint64_t end_boot_ns)
 {
@@ -102,10 +106,10 @@ void grace_begin(struct fs *fs,
         return;
     LIST_FOREACH(k, &fs->grace.kills, link)
     {
-        if (k->cause == cause && process_equal(k->process, process))
+        if (k->cause == cause && k->uid == uid && process_equal(k->process, process))
             break;
     }
-    kill_schedule(k != NULL ? k : kill_new(fs, process, cause, 0), end_boot_ns);
+    kill_schedule(k != NULL ? k : kill_new(fs, process, uid, cause, 0), end_boot_ns);
 }
 
 bool grace_session_pending(const struct fs *fs)
@@ -145,7 +149,8 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     const Saved__PendingKill *m = (const Saved__PendingKill *)message;
     enum grace_cause cause = m->session ? GRACE_SESSION : GRACE_LOCK;
-    kill_schedule(kill_new(arg, saved_process_id(m->process), cause, place), m->end_boot_ns);
+    kill_schedule(kill_new(arg, saved_process_id(m->process), m->uid, cause, place),
+                  m->end_boot_ns);
     return true;
 }
 
@@ -164,7 +169,7 @@ void grace_finish(struct fs *fs)
         {
             if (k->end_boot_ns <= now_ns)
                 kill_send(k);
-            else if (process_signal(k->process, 0) == -ESRCH)
+            else if (process_signal(k->process, k->uid, 0) == -ESRCH)
                 kill_cancel(k);
             else if (k->end_boot_ns < wake_ns)
                 wake_ns = k->end_boot_ns;

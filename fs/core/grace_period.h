@@ -24,10 +24,11 @@ struct grace {
     void (*on_session_end)(struct fs *fs);
 };
 
-/* Schedule SIGKILL for `process`, which has lost a lock, at `end_boot_ns`. An earlier time that is
- * already scheduled stays. Does nothing without the mount option `grace=`. */
+/* Schedule SIGKILL for `process`, which has lost a lock of the user `uid`, at `end_boot_ns`. An
+ * earlier time that is already scheduled stays. Does nothing without the mount option `grace=`. */
 void grace_begin(struct fs *fs,
                  struct process_id process,
+                 uint32_t uid,
                  enum grace_cause cause,
                  uint64_t end_boot_ns);
 

@@ -10,6 +10,7 @@
 struct frozen {
     struct saved saved; /* Must be first. */
     struct process_id process;
+    uint32_t uid;            /* The user who held the lock. */
     LIST_ENTRY(frozen) link; /* In fs.frozen. */
 };
 
@@ -19,17 +20,20 @@ static void pack(const struct saved *s, struct buf *out)
     Saved__Frozen m = SAVED__FROZEN__INIT;
     Saved__Process process = saved_process(f->process);
     m.process = &process;
+    m.uid = f->uid;
     pack_add(out, &m.base);
 }
 
 static const struct saved_type type = {.kind = SAVED_FROZEN, .pack = pack};
 
-static void remember(struct fs *fs, struct process_id process, uint64_t place)
+static void freeze(struct fs *fs, struct process_id process, uint32_t uid, uint64_t place)
 {
     struct frozen *f = xcalloc(1, sizeof *f);
     f->process = process;
+    f->uid = uid;
     LIST_INSERT_HEAD(&fs->frozen, f, link);
     saved_begin(&fs->saved, &f->saved, &type, place);
+    signal_queue_send(&fs->signals, process, uid, SIGSTOP);
 }
 
 static bool is_frozen(const struct fs *fs, struct process_id process)
@@ -43,12 +47,11 @@ static bool is_frozen(const struct fs *fs, struct process_id process)
     return false;
 }
 
-void freeze_process(struct fs *fs, struct process_id process)
+void freeze_process(struct fs *fs, struct process_id process, uint32_t uid)
 {
     if (process.pid == 0 || is_frozen(fs, process))
         return;
-    remember(fs, process, 0);
-    signal_queue_send(&fs->signals, process, SIGSTOP);
+    freeze(fs, process, uid, 0);
 }
 
 void freeze_signal_all(struct fs *fs, int number)
@@ -56,7 +59,7 @@ void freeze_signal_all(struct fs *fs, int number)
     const struct frozen *f;
     LIST_FOREACH(f, &fs->frozen, link)
     {
-        signal_queue_send(&fs->signals, f->process, number);
+        signal_queue_send(&fs->signals, f->process, f->uid, number);
     }
     freeze_clear(fs);
 }
@@ -75,10 +78,8 @@ void freeze_clear(struct fs *fs)
  * saving that, and the session's state is now unknown. */
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
-    struct fs *fs = arg;
-    struct process_id process = saved_process_id(((const Saved__Frozen *)message)->process);
-    remember(fs, process, place);
-    signal_queue_send(&fs->signals, process, SIGSTOP);
+    const Saved__Frozen *m = (const Saved__Frozen *)message;
+    freeze(arg, saved_process_id(m->process), m->uid, place);
     return true;
 }
 

@@ -8,8 +8,8 @@
 
 struct fs;
 
-/* Send SIGSTOP to a process, unless it is already frozen. */
-void freeze_process(struct fs *fs, struct process_id process);
+/* Send SIGSTOP to a process on behalf of the user `uid`, unless it is already frozen. */
+void freeze_process(struct fs *fs, struct process_id process, uint32_t uid);
 
 /* Send signal `number` (SIGCONT or SIGKILL) to all frozen processes, and clear the list. */
 void freeze_signal_all(struct fs *fs, int number);

@@ -10,6 +10,7 @@
 #include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -17,6 +18,18 @@
 static struct process_id process_of(const struct lock_owner *l)
 {
     return successors_first_alive(l->file->fs->processes, l->successors, l->n_successors);
+}
+
+/* Return `process`, or {0, 0} if the mount option `lost=` must not affect it because the holder's
+ * user `uid` may not signal it. */
+static struct process_id signal_target(const struct fs *fs, struct process_id process, uid_t uid)
+{
+    const struct options *o = fs->options;
+    if ((o->lost_signal == 0 && !o->lost_freeze) || process_signal(process, uid, 0) != -EPERM)
+        return process;
+    LOG_WARN_LIMITED("not signaling a process about a lost lock: it belongs to another user",
+                     "pid=%u holder_uid=%u", process.pid, uid);
+    return (struct process_id){0, 0};
 }
 
 /* Make the loss final: the owner's handles return ESTALE from now on. */
@@ -85,15 +98,16 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
     l->file->fs->loss.wake_pollers(l->handle);
     l->file->fs->loss.wake_pollers(l->latest);
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
+    process = signal_target(fs, process, l->uid);
     if (o->lost_freeze)
-        freeze_process(fs, process);
+        freeze_process(fs, process, l->uid);
     else if (o->lost_signal != 0 && process.pid != 0)
         l->loss_reported = true;
     if (o->lost_signal != 0 && !process_equal(process, pass->signaled)) {
         pass->signaled = process; /* Send one signal for consecutive locks of a process. */
-        signal_queue_send(&fs->signals, process, o->lost_signal);
+        signal_queue_send(&fs->signals, process, l->uid, o->lost_signal);
     }
-    grace_begin(fs, process, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
+    grace_begin(fs, process, l->uid, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
 }
 
 static void release_if_notified(struct pass *pass, struct lock_owner *l)
@@ -167,17 +181,19 @@ void lock_lost(struct fs *fs, struct lock_owner *l)
 {
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
+    uid_t uid = l->uid;
     LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
+    process = signal_target(fs, process, uid);
     fs->loss.on_lock_lost(fs, l);
     mount_record_note_loss(fs);
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
     if (o->lost_freeze)
         /* The lock cannot become valid again, so kill the process instead of freezing it. */
-        signal_queue_send(&fs->signals, process, SIGKILL);
+        signal_queue_send(&fs->signals, process, uid, SIGKILL);
     else if (o->lost_signal != 0)
-        signal_queue_send(&fs->signals, process, o->lost_signal);
-    grace_begin(fs, process, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
+        signal_queue_send(&fs->signals, process, uid, o->lost_signal);
+    grace_begin(fs, process, uid, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }
 
 void lock_lost_by_rename(struct fs *fs, const struct target *name)
@@ -284,12 +300,12 @@ void lease_lost(struct fs *fs, struct lease *h)
     fs->loss.on_lease_lost(fs, h);
     if (o->lost_signal == 0 && !o->lost_freeze)
         return;
-    struct process_id process = leases_successor(&fs->leases, h);
+    struct process_id process = signal_target(fs, leases_successor(&fs->leases, h), h->uid);
     /* A lost lease never becomes valid again, so with the mount option lost=freeze the process is
      * killed instead of stopped. */
-    signal_queue_send(&fs->signals, process, o->lost_freeze ? SIGKILL : o->lost_signal);
+    signal_queue_send(&fs->signals, process, h->uid, o->lost_freeze ? SIGKILL : o->lost_signal);
     if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
-        grace_begin(fs, process, GRACE_LOCK,
+        grace_begin(fs, process, h->uid, GRACE_LOCK,
                     client_lease_grace_end_boot_ns(h->deadline, h->grace_ms));
 }
 

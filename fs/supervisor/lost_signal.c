@@ -21,6 +21,7 @@ struct holder {
     uint64_t deadline_boot_ns;
     uint64_t grace_ms;
     enum holder_kind kind;
+    uint32_t uid;
     unsigned n_successors;
     /* The process that acquired the lock, then its ancestors. Owned. */
     struct process_id *successors;
@@ -29,6 +30,7 @@ struct holder {
 struct scheduled_kill {
     uint64_t due_boot_ns;
     struct process_id process;
+    uint32_t uid; /* The user who held the lock. */
 };
 
 bool lost_signal_is_enabled(const struct options *o)
@@ -38,6 +40,7 @@ bool lost_signal_is_enabled(const struct options *o)
 
 static void add(struct holders *h,
                 enum holder_kind kind,
+                uint32_t uid,
                 uint64_t deadline_boot_ns,
                 uint64_t grace_ms,
                 const uint32_t *pids,
@@ -51,8 +54,8 @@ static void add(struct holders *h,
         h->list = xrealloc(h->list, h->n_alloc * sizeof h->list[0]);
     }
     struct holder *added = &h->list[h->n++];
-    *added =
-        (struct holder){.deadline_boot_ns = deadline_boot_ns, .grace_ms = grace_ms, .kind = kind};
+    *added = (struct holder){
+        .deadline_boot_ns = deadline_boot_ns, .grace_ms = grace_ms, .kind = kind, .uid = uid};
     added->successors = saved_successors_take(pids, n, starts, &added->n_successors);
 }
 
@@ -60,8 +63,8 @@ static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadl
 {
     if (m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost &&
         m->n_heir_pids == m->n_heir_starts)
-        add(h, HOLDER_SESSION, deadline_boot_ns, h->options->grace_ms, m->heir_pids, m->heir_starts,
-            m->n_heir_pids);
+        add(h, HOLDER_SESSION, m->uid, deadline_boot_ns, h->options->grace_ms, m->heir_pids,
+            m->heir_starts, m->n_heir_pids);
 }
 
 static void add_lease(struct holders *h, const Saved__Lease *m)
@@ -69,14 +72,15 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
     if (m == NULL || m->state != LEASE_LIVE || m->n_heir_pids != m->n_heir_starts)
         return;
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
-    add(h, m->keeper != NULL || m->has_succession ? HOLDER_KEPT_LEASE : HOLDER_LEASE,
+    add(h, m->keeper != NULL || m->has_succession ? HOLDER_KEPT_LEASE : HOLDER_LEASE, m->uid,
         capped ? m->cap_boot_ns : m->until_boot_ns, m->grace_ms, m->heir_pids, m->heir_starts,
         m->n_heir_pids);
 }
 
 /* Insert a SIGKILL for `process` into the list, which is sorted by time.  Kills are scheduled
  * almost in order, so the search for the position starts at the end. */
-static void schedule_kill(struct holders *h, struct process_id process, uint64_t due_boot_ns)
+static void
+schedule_kill(struct holders *h, struct process_id process, uint32_t uid, uint64_t due_boot_ns)
 {
     if (h->n_kills == h->n_kills_alloc) {
         h->n_kills_alloc = h->n_kills_alloc > 0 ? 2 * h->n_kills_alloc : 64;
@@ -85,13 +89,13 @@ static void schedule_kill(struct holders *h, struct process_id process, uint64_t
     size_t i = h->n_kills++;
     for (; i > h->n_killed && h->kills[i - 1].due_boot_ns > due_boot_ns; i--)
         h->kills[i] = h->kills[i - 1];
-    h->kills[i] = (struct scheduled_kill){due_boot_ns, process};
+    h->kills[i] = (struct scheduled_kill){due_boot_ns, process, uid};
 }
 
 static void add_pending_kill(struct holders *h, const Saved__PendingKill *m)
 {
     if (m != NULL)
-        schedule_kill(h, saved_process_id(m->process), m->end_boot_ns);
+        schedule_kill(h, saved_process_id(m->process), m->uid, m->end_boot_ns);
 }
 
 /* Order holders by deadline and then by process, so that the session locks of one process are
@@ -152,17 +156,18 @@ static void signal_holder(struct holders *h, size_t index, bool mount_ends, uint
     if (h->options->lost_freeze)
         number = holder->kind == HOLDER_SESSION && !mount_ends ? SIGSTOP : SIGKILL;
     if (index > 0 && holder->kind == HOLDER_SESSION && holder[-1].kind == HOLDER_SESSION &&
+        holder->uid == holder[-1].uid &&
         process_equal(holder->successors[0], holder[-1].successors[0]))
         return;
     for (unsigned i = 0; i < holder->n_successors; i++) {
-        int r = process_signal(holder->successors[i], number);
+        int r = process_signal(holder->successors[i], holder->uid, number);
         if (r == -ESRCH)
             continue;
         LOG_WARN("signaling the holder of a lock that was lost while the mount had no daemon",
                  "pid=%u signal=%d result=%d", holder->successors[i].pid, number, r);
-        if (h->options->grace_ms != 0 && number != SIGKILL)
+        if (h->options->grace_ms != 0 && number != SIGKILL && r != -EPERM)
             schedule_kill(
-                h, holder->successors[i],
+                h, holder->successors[i], holder->uid,
                 deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms));
         return;
     }
@@ -181,11 +186,11 @@ static uint64_t kill_due_boot_ns(const struct holders *h)
 static void send_due_kills(struct holders *h, uint64_t now_boot_ns)
 {
     while (kill_due_boot_ns(h) <= now_boot_ns) {
-        struct process_id process = h->kills[h->n_killed++].process;
-        int r = process_signal(process, SIGKILL);
+        const struct scheduled_kill *k = &h->kills[h->n_killed++];
+        int r = process_signal(k->process, k->uid, SIGKILL);
         if (r != -ESRCH)
             LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u result=%d",
-                     process.pid, r);
+                     k->process.pid, r);
     }
 }
 
@@ -215,7 +220,8 @@ void lost_signal_send_final(struct holders *h)
 void lost_signal_finish(struct holders *h)
 {
     while (h->n_killed < h->n_kills) {
-        if (process_signal(h->kills[h->n_killed].process, 0) == -ESRCH) {
+        const struct scheduled_kill *k = &h->kills[h->n_killed];
+        if (process_signal(k->process, k->uid, 0) == -ESRCH) {
             h->n_killed++;
             continue;
         }

@@ -677,7 +677,22 @@ enum process_end process_end_of(struct process_id id)
     return zombie_status(id, &status) ? end_of(status) : PROCESS_ENDED_WELL;
 }
 
-int process_signal(struct process_id id, int number)
+/* Check that the user `uid` may signal a process.  Return: as read_proc(), or -EPERM. */
+static int check_signal_permission(uint32_t pid, uint32_t uid)
+{
+    char text[1024];
+    uint32_t real, saved;
+    if (uid == 0)
+        return 0;
+    int r = read_proc(pid, "status", text, sizeof text);
+    if (r < 0)
+        return r;
+    const char *line = strstr(text, "\nUid:");
+    bool is_known = line != NULL && sscanf(line, " Uid: %u %*u %u", &real, &saved) == 2;
+    return is_known && (uid == real || uid == saved) ? 0 : -EPERM;
+}
+
+int process_signal(struct process_id id, uint32_t uid, int number)
 {
     struct stat_line s;
     int fd = id.pid == 0 ? -ESRCH : open_pidfd(id.pid);
@@ -686,6 +701,8 @@ int process_signal(struct process_id id, int number)
     int r = read_running(id.pid, fd, &s);
     if (r == 0 && s.start != id.start)
         r = -ESRCH;
+    if (r == 0)
+        r = check_signal_permission(id.pid, uid);
     /* Without a pidfd, the check of the start time just above is what guards against pid reuse. */
     if (r == 0 && (fd >= 0 ? syscall(SYS_pidfd_send_signal, fd, number, NULL, 0u)
                            : kill((pid_t)id.pid, number)) < 0)

@@ -139,8 +139,11 @@ void process_entry_finish(struct process_entry *p);
  * until the parent reaps the process. */
 enum process_end process_end_of(struct process_id id);
 
-/* Send a signal.  Return: 0; -ESRCH if the process has exited; -EPERM or -EACCES if the daemon may
- * not signal or inspect it; another negative errno if a retry may succeed. */
-int process_signal(struct process_id id, int number);
+/* Send a signal on behalf of the user `uid`.  As for kill(2), that user must be root, or the real
+ * or saved user of the process.
+ *
+ * Return: 0; -ESRCH if the process has exited; -EPERM or -EACCES if the user or the daemon may not
+ * signal it; another negative errno if a retry may succeed. */
+int process_signal(struct process_id id, uint32_t uid, int number);
 
 #endif

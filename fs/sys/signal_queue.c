@@ -11,6 +11,7 @@
 
 struct pending_signal {
     struct process_id process;
+    uid_t uid;
     int number;
     STAILQ_ENTRY(pending_signal) link;
 };
@@ -29,7 +30,7 @@ static void flush(struct signal_queue *q)
 {
     struct pending_signal *s;
     while ((s = STAILQ_FIRST(&q->pending)) != NULL) {
-        int r = process_signal(s->process, s->number);
+        int r = process_signal(s->process, s->uid, s->number);
         bool is_final = r == 0 || r == -ESRCH || r == -EPERM || r == -EACCES || r == -EINVAL;
         if (!is_final && !q->closed) {
             LOG_WARN_LIMITED("cannot signal the holder of a lost lock; retrying",
@@ -50,12 +51,12 @@ static void on_retry(uv_timer_t *timer)
     flush(timer->data);
 }
 
-void signal_queue_send(struct signal_queue *q, struct process_id process, int number)
+void signal_queue_send(struct signal_queue *q, struct process_id process, uid_t uid, int number)
 {
     if (process.pid == 0)
         return;
     struct pending_signal *s = xmalloc(sizeof *s);
-    *s = (struct pending_signal){.process = process, .number = number};
+    *s = (struct pending_signal){.process = process, .uid = uid, .number = number};
     STAILQ_INSERT_TAIL(&q->pending, s, link);
     flush(q);
 }

@@ -18,8 +18,9 @@ struct signal_queue {
 
 void signal_queue_init(struct signal_queue *q, uv_loop_t *loop);
 
-/* Send a signal now or as soon as possible.  A process with pid 0 is ignored. */
-void signal_queue_send(struct signal_queue *q, struct process_id process, int number);
+/* Send a signal on behalf of the user `uid`, now or as soon as possible.  A process with pid 0 is
+ * ignored. */
+void signal_queue_send(struct signal_queue *q, struct process_id process, uid_t uid, int number);
 
 /* Make a last attempt for the pending signals.  Later signals get one attempt each. */
 void signal_queue_close(struct signal_queue *q);

@@ -389,8 +389,8 @@ static void test_no_free_descriptor(void **state)
     assert_int_equal(process_entry_get(table, id, &entry), -EMFILE);
     assert_true(process_alive(table, id));
     assert_false(process_alive(table, recycled));
-    assert_int_equal(process_signal(recycled, SIGTERM), -ESRCH);
-    assert_int_equal(process_signal(id, SIGKILL), 0);
+    assert_int_equal(process_signal(recycled, getuid(), SIGTERM), -ESRCH);
+    assert_int_equal(process_signal(id, getuid(), SIGKILL), 0);
     assert_int_equal(waitid(P_PID, (id_t)c.pid, &info, WEXITED | WNOWAIT), 0);
     assert_int_equal(info.si_status, SIGKILL);
     assert_false(process_alive(table, id)); /* A zombie has exited. */
@@ -412,7 +412,7 @@ static void test_error_is_not_an_exit(void **state)
     assert_true(process_alive(table, id));
     assert_true(process_equal(successors_first_alive(table, &id, 1), id));
     assert_int_equal(process_identify(table, id.pid, &l), -EMFILE);
-    assert_int_equal(process_signal(id, SIGKILL), -EMFILE);
+    assert_int_equal(process_signal(id, getuid(), SIGKILL), -EMFILE);
     reap(c);
     assert_false(process_alive(table, id));
     (void)set_descriptor_limit(old);
