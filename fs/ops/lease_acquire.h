@@ -20,8 +20,8 @@ struct lease_acquire {
     uint64_t mtime_ns;        /* The file's mtime; 0 means the time of the grant. */
     struct fuse_file_info fi; /* CREATE only: the request's file info. */
     struct lineage lineage;   /* The calling process and its ancestors. */
-    /* Called if the name is already locked, and then owns the request. If NULL, the request fails
-     * with EEXIST. */
+    /* Called if the name is already locked or the policy denies the lease, and then owns the
+     * request. If NULL, the request fails with EEXIST or EACCES. */
     void (*on_conflict)(struct lease_acquire *a);
     mode_t mode;
     /* Reply with the new file. Return: false if the kernel no longer waits for the reply. */

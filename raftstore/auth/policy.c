@@ -211,6 +211,32 @@ static void explain_nothing(const struct policy *policy,
     buf_printf(out, any ? ")" : "the subject has no role that the policy defines)");
 }
 
+/* Find a deny rule of any verb for a path strictly below `path`.
+ * Return: true if found, with the rule's role, verb and path set. */
+static bool search_below(const struct policy *policy,
+                         const struct policy_role_set *set,
+                         struct bytes path,
+                         size_t *ret_role,
+                         enum policy_verb *ret_verb,
+                         const char **ret_prefix)
+{
+    for (size_t i = 0; i < policy->n_roles; i++) {
+        const struct policy_role *r = &policy->roles[i];
+        for (size_t k = 0; k < r->n_deny && policy_role_set_has(set, i); k++) {
+            for (size_t m = 0; m < r->deny[k].n_paths; m++) {
+                struct bytes denied = bytes_str(r->deny[k].paths[m]);
+                if (denied.size == path.size || !policy_path_covers(path, denied))
+                    continue;
+                *ret_role = i;
+                *ret_verb = (enum policy_verb)__builtin_ctz(r->deny[k].verbs);
+                *ret_prefix = r->deny[k].paths[m];
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Find a matching deny (or allow) rule among the roles in the set.
  * Return: true if found, with *ret_role and *ret_prefix set. */
 static bool search(const struct policy *policy,
@@ -253,12 +279,17 @@ static bool evaluate(const struct policy *policy,
     policy_collect_roles(policy, subject, &set);
     bool denied = search(policy, &set, true, verb, composed, &role, &prefix);
     bool allowed = !denied && search(policy, &set, false, verb, composed, &role, &prefix);
+    bool is_above = allowed && verb == POLICY_ACQUIRE &&
+                    search_below(policy, &set, composed, &role, &verb, &prefix);
+    allowed = allowed && !is_above;
     if (explanation == NULL)
         return allowed;
-    if (denied || allowed)
+    if (denied || allowed || is_above)
         explain_rule(policy, subject, verb, role, prefix, allowed, explanation);
     else
         explain_nothing(policy, subject, verb, path, &set, explanation);
+    if (is_above)
+        buf_printf(explanation, ", which also protects the directories above it");
     return allowed;
 }
 

@@ -7,7 +7,8 @@
  * A rule covers its path and everything below: "jobs" covers "jobs/a" but not "jobsite", and "/"
  * covers everything. Verbs are independent: acquire does not imply read. A tree lock such as
  * "jobs/.holdfast" blocks its whole subtree, so a deny rule for any path inside also denies
- * acquiring it.
+ * acquiring it. A lock, file or rename at "jobs" would block, redirect or move the paths inside, so
+ * a deny rule of any verb denies acquire on the directories above its path.
  *
  * Paths, subjects and roles are compared in Unicode NFC, so that a different spelling cannot evade
  * a deny rule, although the lock table treats such spellings as different locks.

@@ -6,16 +6,18 @@
 
 #include <stdlib.h>
 
-/* Policy paths sorted by tree_order(). No path in the list lies below another. */
+/* Policy paths sorted by tree_order(). After list_tidy(), none lies below another. */
 struct path_list {
     struct bytes *paths;
     size_t n;
+    size_t n_alloc;
 };
 
 struct policy_rights {
     struct path_list allowed[POLICY_N_VERBS];
     struct path_list denied[POLICY_N_VERBS];
-    bool vary[POLICY_N_VERBS]; /* An allowed path contains non-ASCII characters. */
+    struct path_list any_denied; /* The denied paths of all verbs, including nested ones. */
+    bool vary[POLICY_N_VERBS];   /* An allowed path contains non-ASCII characters. */
 };
 
 /* Compare bytewise with '/' lowest, so that a path's descendants directly follow it. */
@@ -59,21 +61,26 @@ static bool list_covers(const struct path_list *list, struct bytes path)
     return i > 0 && policy_path_covers(list->paths[i - 1], path);
 }
 
-static void list_add(struct path_list *list, size_t *alloc, const char *path)
+static void list_add(struct path_list *list, const char *path)
 {
-    if (list->n == *alloc) {
-        *alloc = *alloc == 0 ? 8 : *alloc * 2;
-        list->paths = xrealloc(list->paths, *alloc * sizeof *list->paths);
+    if (list->n == list->n_alloc) {
+        list->n_alloc = list->n_alloc == 0 ? 8 : list->n_alloc * 2;
+        list->paths = xrealloc(list->paths, list->n_alloc * sizeof *list->paths);
     }
     list->paths[list->n++] = bytes_str(path);
+}
+
+static void list_sort(struct path_list *list)
+{
+    if (list->n > 0)
+        qsort(list->paths, list->n, sizeof *list->paths, compare_paths);
 }
 
 /* Sort the list and remove paths that are covered by another entry or by `without`. */
 static void list_tidy(struct path_list *list, const struct path_list *without)
 {
     size_t n = 0;
-    if (list->n > 0)
-        qsort(list->paths, list->n, sizeof *list->paths, compare_paths);
+    list_sort(list);
     for (size_t i = 0; i < list->n; i++) {
         bool within = n > 0 && policy_path_covers(list->paths[n - 1], list->paths[i]);
         if (!within && (without == NULL || !list_covers(without, list->paths[i])))
@@ -88,7 +95,6 @@ static void gather(const struct policy *policy,
                    bool deny,
                    struct path_list *ret)
 {
-    size_t alloc = 0;
     for (size_t i = 0; i < policy->n_roles; i++) {
         const struct policy_role *r = &policy->roles[i];
         if (!policy_role_set_has(set, i))
@@ -96,7 +102,7 @@ static void gather(const struct policy *policy,
         const struct policy_rule *rules = deny ? r->deny : r->allow;
         for (size_t k = 0; k < (deny ? r->n_deny : r->n_allow); k++)
             for (size_t m = 0; m < rules[k].n_paths && (rules[k].verbs & 1u << verb) != 0; m++)
-                list_add(ret, &alloc, rules[k].paths[m]);
+                list_add(ret, rules[k].paths[m]);
     }
 }
 
@@ -111,12 +117,14 @@ struct policy_rights *policy_resolve(const struct policy *policy,
     policy_composed_deinit(&who);
     for (int verb = 0; verb < POLICY_N_VERBS; verb++) {
         gather(policy, &set, (enum policy_verb)verb, true, &rights->denied[verb]);
+        gather(policy, &set, (enum policy_verb)verb, true, &rights->any_denied);
         gather(policy, &set, (enum policy_verb)verb, false, &rights->allowed[verb]);
         list_tidy(&rights->denied[verb], NULL);
         list_tidy(&rights->allowed[verb], &rights->denied[verb]);
         for (size_t i = 0; i < rights->allowed[verb].n; i++)
             rights->vary[verb] |= !unicode_is_ascii(rights->allowed[verb].paths[i]);
     }
+    list_sort(&rights->any_denied);
     return rights;
 }
 
@@ -128,6 +136,7 @@ void policy_rights_free(struct policy_rights *rights)
         free(rights->allowed[verb].paths);
         free(rights->denied[verb].paths);
     }
+    free(rights->any_denied.paths);
     free(rights);
 }
 
@@ -140,12 +149,27 @@ static bool list_is_within(const struct path_list *list, struct bytes path)
     return i < list->n && policy_path_covers(path, list->paths[i]);
 }
 
+static bool denies(const struct policy_rights *rights, enum policy_verb verb, struct bytes path)
+{
+    return list_covers(&rights->denied[verb], path);
+}
+
+static bool covers(const struct policy_rights *rights, enum policy_verb verb, struct bytes path)
+{
+    return list_covers(&rights->allowed[verb], path) && !denies(rights, verb, path);
+}
+
+/* Return true if a lock or file at `path` would affect a denied path further down. */
+static bool is_above_denied(const struct policy_rights *rights, struct bytes path)
+{
+    return list_is_within(&rights->any_denied, path) ||
+           (lock_name_is_tree(path) &&
+            list_is_within(&rights->denied[POLICY_ACQUIRE], lock_name_tree(path)));
+}
+
 static bool allows(const struct policy_rights *rights, enum policy_verb verb, struct bytes path)
 {
-    const struct path_list *denied = &rights->denied[verb];
-    return list_covers(&rights->allowed[verb], path) && !list_covers(denied, path) &&
-           !(verb == POLICY_ACQUIRE && lock_name_is_tree(path) &&
-             list_is_within(denied, lock_name_tree(path)));
+    return covers(rights, verb, path) && !(verb == POLICY_ACQUIRE && is_above_denied(rights, path));
 }
 
 static bool
@@ -175,6 +199,22 @@ bool policy_rights_allow(const struct policy_rights *rights,
 {
     return unicode_is_ascii(path) ? allows(rights, verb, path)
                                   : check_composed(allows, rights, verb, path);
+}
+
+bool policy_rights_cover(const struct policy_rights *rights,
+                         enum policy_verb verb,
+                         struct bytes path)
+{
+    return unicode_is_ascii(path) ? covers(rights, verb, path)
+                                  : check_composed(covers, rights, verb, path);
+}
+
+bool policy_rights_deny(const struct policy_rights *rights,
+                        enum policy_verb verb,
+                        struct bytes path)
+{
+    return unicode_is_ascii(path) ? denies(rights, verb, path)
+                                  : check_composed(denies, rights, verb, path);
 }
 
 bool policy_rights_below(const struct policy_rights *rights,

@@ -22,6 +22,16 @@ bool policy_rights_allow(const struct policy_rights *rights,
                          enum policy_verb verb,
                          struct bytes path);
 
+/* Like policy_rights_allow(), but ignore the deny rules for paths below `path`. */
+bool policy_rights_cover(const struct policy_rights *rights,
+                         enum policy_verb verb,
+                         struct bytes path);
+
+/* Return true if a deny rule for `verb` covers `path`. */
+bool policy_rights_deny(const struct policy_rights *rights,
+                        enum policy_verb verb,
+                        struct bytes path);
+
 /* Return true if `verb` may be allowed on some path strictly below `path`. */
 bool policy_rights_below(const struct policy_rights *rights,
                          enum policy_verb verb,

@@ -126,13 +126,44 @@ static enum access_decision authorize_session(struct access *a,
 static enum access_decision authorize_paths(const struct access *a,
                                             const struct lock_command *c,
                                             unsigned from,
-                                            enum policy_verb verb,
                                             struct access_denial *ret_denial)
 {
     for (unsigned i = from; i < c->n_paths; i++)
-        if (!allows(a, verb, c->paths[i]))
-            return no(ret_denial, verb, c->paths[i]);
+        if (!allows(a, POLICY_ACQUIRE, c->paths[i]))
+            return no(ret_denial, POLICY_ACQUIRE, c->paths[i]);
     return ACCESS_YES;
+}
+
+/* Authorize the new name, if any, that a command gives to `source`.  The name must not take a file
+ * or hold out of the scope of a deny rule. */
+static enum access_decision authorize_new_name(const struct access *a,
+                                               const struct lock_command *c,
+                                               struct bytes source,
+                                               struct access_denial *ret_denial)
+{
+    const struct policy_rights *rules = a->rights->rules;
+    enum access_decision decision = authorize_paths(a, c, 1, ret_denial);
+    if (decision != ACCESS_YES || c->n_paths < 2)
+        return decision;
+    for (enum policy_verb verb = POLICY_READ; verb < POLICY_N_VERBS; verb++)
+        if (policy_rights_deny(rules, verb, source) &&
+            !policy_rights_deny(rules, verb, c->paths[1]))
+            return never(ret_denial, "the policy forbids a link or rename out of a denied path");
+    return ACCESS_YES;
+}
+
+/* Authorize MKDIR or SETATTR.  A client needs the directories above a denied path for its own
+ * paths, so it may create them and set their times, but not close them to other users. */
+static enum access_decision authorize_directory(const struct access *a,
+                                                const struct lock_command *c,
+                                                struct access_denial *ret_denial)
+{
+    bool keeps_access = c->op == LOCK_OP_MKDIR ? (c->perm & 0111u) == 0111u
+                                               : (c->uid & c->gid & c->perm) == UINT32_MAX;
+    if (keeps_access && c->n_paths == 1 &&
+        policy_rights_cover(a->rights->rules, POLICY_ACQUIRE, c->paths[0]))
+        return ACCESS_YES;
+    return authorize_paths(a, c, 0, ret_denial);
 }
 
 struct own_search {
@@ -205,7 +236,7 @@ static enum access_decision authorize_hold(struct access *a,
         ret_denial->is_secret = found;
         return ACCESS_NO;
     }
-    enum access_decision rest = authorize_paths(a, c, 1, verb, ret_denial);
+    enum access_decision rest = authorize_new_name(a, c, path, ret_denial);
     return rest == ACCESS_YES ? yes : rest;
 }
 
@@ -229,7 +260,7 @@ static enum access_decision authorize_file(struct access *a,
         ret_denial->is_secret = true;
         return ACCESS_NO;
     }
-    return authorize_paths(a, c, 1, POLICY_ACQUIRE, ret_denial);
+    return authorize_new_name(a, c, path, ret_denial);
 }
 
 static enum access_decision authorize_acquire(struct access *a,
@@ -239,7 +270,7 @@ static enum access_decision authorize_acquire(struct access *a,
                                               struct access_denial *ret_denial)
 {
     if (c->n_paths != 1 || !lock_path_is_removed(c->paths[0]))
-        return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+        return authorize_paths(a, c, 0, ret_denial);
     struct lock_command by_owner = *c;
     by_owner.token = 0; /* Ignore the token: in an ACQUIRE, it refers to a hold on another lock. */
     return authorize_hold(a, state, &by_owner, hint, ret_denial);
@@ -259,9 +290,10 @@ static enum access_decision authorize_resolved(struct access *a,
     case LOCK_OP_ACQUIRE:
         return authorize_acquire(a, state, c, hint, ret_denial);
     case LOCK_OP_MKDIR:
-    case LOCK_OP_RMDIR:
     case LOCK_OP_SETATTR:
-        return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+        return authorize_directory(a, c, ret_denial);
+    case LOCK_OP_RMDIR:
+        return authorize_paths(a, c, 0, ret_denial);
     case LOCK_OP_WRITE:
     case LOCK_OP_REMOVE:
         return authorize_file(a, state, c, hint, ret_denial);
@@ -292,7 +324,7 @@ static enum access_decision authorize_requested_names(const struct access *a,
                                                       struct access_denial *ret_denial)
 {
     if (c->parent_id == 0)
-        return authorize_paths(a, c, 0, POLICY_ACQUIRE, ret_denial);
+        return authorize_paths(a, c, 0, ret_denial);
     struct lock_target target = {c->paths[0], c->parent_id, c->file_id, c->owner,
                                  (c->flags & LOCK_F_OR_NAME) != 0};
     struct bytes path;
@@ -437,6 +469,9 @@ add_denial_message(const struct access *a, const struct access_denial *d, struct
         buf_printf(out, "%s the root", policy_verb_name(d->verb));
     else
         add_path(policy_verb_name(d->verb), d->path, out);
+    if (d->verb == POLICY_ACQUIRE && !d->is_secret &&
+        policy_rights_cover(a->rights->rules, d->verb, d->path))
+        buf_printf(out, ", because a path below it is denied");
 }
 
 static bool may_write_line(struct access_log *log, uint64_t now_ms)
