@@ -20,8 +20,6 @@
 #define FAILED_MAX   65536 /* Maximum number of client addresses whose failed logins are counted. */
 #define LOGINS_MAX   16384 /* Maximum number of successful password logins that are remembered. */
 #define RETRY_MAX_S  30
-/* Seconds until an event stream that was authenticated by password is closed. */
-#define PASSWORD_S 3600
 
 static const struct rate_limit once_a_week = {
     .number = 1, .period_ns = 7 * 86400 * NS_PER_S, .burst = 1};
@@ -104,6 +102,8 @@ static int open_keys(struct authenticator *a, char **ret_message)
         .issuer = a->config.issuer,
         .refresh_ms = a->config.jwks_refresh_ms,
         .clock = a->config.clock,
+        .on_refresh = a->config.on_change,
+        .arg = a->config.arg,
     };
     char *why = NULL;
     if (jwks_source_open(a->loop, &config, &a->keys, &why) == 0)
@@ -253,6 +253,8 @@ static void on_work_done(uv_work_t *work, int status)
     }
     if (a->config.on_policy != NULL && !a->closing)
         a->config.on_policy(a->config.arg, a->message);
+    if (a->config.on_change != NULL && !a->closing)
+        a->config.on_change(a->config.arg);
     free(a->message);
     a->message = NULL;
     if (a->closing)
@@ -338,12 +340,10 @@ static struct authenticator_caller *caller_with_token(const struct authenticator
     return caller;
 }
 
-static struct authenticator_caller *caller_with_password(const struct authenticator *a,
-                                                         struct bytes name)
+static struct authenticator_caller *caller_with_password(struct bytes name)
 {
     struct authenticator_caller *caller = caller_new();
     caller->name = xasprintf("%.*s", (int)name.size, (const char *)name.data);
-    caller->end_s = now_s(a) + PASSWORD_S;
     return caller;
 }
 
@@ -451,6 +451,19 @@ is_throttled(struct authenticator *a, struct bytes peer, struct authenticator_re
     return true;
 }
 
+static struct jwt_rules token_rules(const struct authenticator *a)
+{
+    return (struct jwt_rules){
+        .issuer = a->config.issuer,
+        .audiences = a->config.audiences,
+        .scope = a->config.scope,
+        .roles_claim = a->config.roles_claim,
+        .strict_typ = a->config.strict_typ,
+        .leeway_s = a->config.leeway_s,
+        .now_s = now_s(a),
+    };
+}
+
 /* Verify a token. Return: 0; -EAGAIN if its key is unknown and a refetch may help; 1 if it is
  * rejected. */
 static int check_token(struct authenticator *a,
@@ -463,15 +476,7 @@ static int check_token(struct authenticator *a,
     const struct jwks *keys = a->closing ? NULL : jwks_source_keys(a->keys);
     if (keys == NULL)
         return refuse_without_keys(a, "the keys for verifying tokens are unavailable", r);
-    const struct jwt_rules rules = {
-        .issuer = a->config.issuer,
-        .audiences = a->config.audiences,
-        .scope = a->config.scope,
-        .roles_claim = a->config.roles_claim,
-        .strict_typ = a->config.strict_typ,
-        .leeway_s = a->config.leeway_s,
-        .now_s = now_s(a),
-    };
+    const struct jwt_rules rules = token_rules(a);
     uint64_t generation = jwks_source_generation(a->keys);
     const char *reason = NULL;
     int result = token_cache_find(a->tokens, generation, &rules, text, ret_token, &reason);
@@ -550,7 +555,7 @@ static int accept_password(struct authenticator *a,
     if (is_login_throttled(a, name, peer, r))
         return 1;
     (void)rate_take(a->logins, login_key(a, name, peer), clock_mono_ns(a->config.clock), NULL);
-    *ret_caller = caller_with_password(a, name);
+    *ret_caller = caller_with_password(name);
     return 0;
 }
 
@@ -658,6 +663,35 @@ int authenticator_authenticate(struct authenticator *auth,
                                struct authenticator_refusal *ret_refusal)
 {
     return authenticate(auth, authorization, peer, waiter == NULL, waiter, ret_caller, ret_refusal);
+}
+
+static bool is_valid_token(struct authenticator *a, struct bytes text)
+{
+    const struct jwks *keys = a->keys != NULL ? jwks_source_keys(a->keys) : NULL;
+    const struct jwt_rules rules = token_rules(a);
+    struct token *token = NULL;
+    const char *reason;
+    bool is_valid =
+        keys != NULL && token_cache_verify(a->tokens, keys, jwks_source_generation(a->keys), &rules,
+                                           text, &token, &reason) == 0;
+    token_unref(token);
+    return is_valid;
+}
+
+bool authenticator_still_accepts(struct authenticator *auth, const char *authorization)
+{
+    struct bytes name, text;
+    struct buf sent = BUF_INIT;
+    bool is_valid;
+    if (!auth->enabled)
+        return true;
+    if (passwords_parse_basic(authorization, &sent, &name, &text))
+        is_valid = (auth->passwords != NULL && passwords_match(auth->passwords, name, text)) ||
+                   is_valid_token(auth, text);
+    else
+        is_valid = find_token(authorization, &text) && is_valid_token(auth, text);
+    passwords_forget(&sent);
+    return is_valid;
 }
 
 static bool decide(const struct authenticator *a,

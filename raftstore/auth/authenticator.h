@@ -58,6 +58,8 @@ struct authenticator_config {
     /* Called after a policy reload; may be NULL. `why` is NULL on success, otherwise the error
      * message. */
     void (*on_policy)(void *arg, const char *why);
+    /* Called when the keys, the passwords or the policy may have changed; may be NULL. */
+    void (*on_change)(void *arg);
     void *arg;
 }; /* The strings in this struct must outlive the authenticator. */
 
@@ -68,7 +70,7 @@ struct authenticator_caller;
 const char *authenticator_caller_subject(const struct authenticator_caller *caller);
 
 /* Return the Unix time at which the caller's streams must be closed: the token's expiry plus
- * leeway, one hour after a password check, or INT64_MAX if authentication is disabled. */
+ * leeway, or INT64_MAX without a token. */
 int64_t authenticator_caller_end_s(const struct authenticator_caller *caller);
 
 struct authenticator_caller *authenticator_caller_ref(struct authenticator_caller *caller);
@@ -137,6 +139,10 @@ int authenticator_check_headers(struct authenticator *auth,
                                 struct bytes peer,
                                 struct authenticator_caller **ret_caller,
                                 struct authenticator_refusal *ret_refusal);
+
+/* Return true if the current keys or passwords accept an Authorization header that was
+ * authenticated earlier. Logs and counts nothing. */
+bool authenticator_still_accepts(struct authenticator *auth, const char *authorization);
 
 /* Return true if the policy allows the caller `verb` on `path`. Otherwise log the denial and fill
  * *ret_refusal. */

@@ -222,6 +222,8 @@ static void on_work_done(uv_work_t *work, int status)
         return;
     }
     take(s);
+    if (s->config.on_refresh != NULL)
+        s->config.on_refresh(s->config.arg);
     wake(s);
     if (s->fetch_pending && !s->closing)
         begin_fetch(s);

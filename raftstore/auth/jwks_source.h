@@ -36,6 +36,9 @@ struct jwks_source_config {
     uint64_t stale_max_ms; /* Age at which cached keys are no longer used; 0 = 24 h. */
     uint64_t timeout_ms;   /* Timeout for fetching one document; 0 = 10 s. */
     const struct clock *clock;
+    /* Called from the loop after each attempt to refresh the keys; may be NULL. */
+    void (*on_refresh)(void *arg);
+    void *arg;
 };
 
 /* A waiter for the completion of a fetch. The caller owns it and sets `fn`. */

@@ -582,7 +582,7 @@ static void test_basic(void **state)
         assert_true(authenticator_is_ready(rig.guard));
         assert_int_equal(enter_basic(&rig, "a", "fleet:" PASSWORD, &caller, &r), 0);
         assert_string_equal(authenticator_caller_subject(caller), "fleet");
-        assert_int_equal(authenticator_caller_end_s(caller), MADE_NOW_S + 3600);
+        assert_int_equal(authenticator_caller_end_s(caller), INT64_MAX);
         assert_true(allows(&rig, caller, POLICY_ACQUIRE, "fleetlock/a"));
         assert_false(allows(&rig, caller, POLICY_ACQUIRE, "deploy"));
         authenticator_caller_unref(caller);

@@ -48,7 +48,7 @@ struct stream {
     struct held_back {
         uint64_t index;
         struct buf text;
-    } *held_back; /* Events to send once the query for the lock's state completes. */
+    } * held_back; /* Events to send once the query for the lock's state completes. */
     size_t n_held_back;
 };
 TAILQ_HEAD(stream_list, stream);
@@ -366,11 +366,7 @@ static void on_state(void *arg, const struct client_reply *reply)
         return;
     }
     if (reply->status == 0 && !s->again) {
-        if (s->topic->path_size == 0 ||
-            auth_can_see(s->request, bytes_of(s->topic->path, s->topic->path_size)))
-            send_state(s, reply);
-        else
-            stop(s); /* A policy change has revoked read access. */
+        send_state(s, reply);
         return;
     }
     s->again = false;
@@ -569,6 +565,13 @@ static void limit_to_token(struct stream *s)
                    clock_boot_ns(clock_system()) + left_ns);
 }
 
+static void reauthorize(struct stream *s)
+{
+    struct bytes path = bytes_of(s->topic->path, s->topic->path_size);
+    if (!auth_is_still_valid(s->request) || (path.size > 0 && !auth_can_see(s->request, path)))
+        stop(s);
+}
+
 /* Ask proxies to forward each event immediately.  By default nginx and compressing proxies buffer
  * several kilobytes of a response. */
 static void disable_proxy_buffering(struct http_request *request)
@@ -642,6 +645,7 @@ void handle_events(struct http_request *request)
     ss->gw->metrics->streams = ss->n;
     read_state(s);
     limit_to_token(s);
+    reauthorize(s); /* The credentials were checked before the request's body arrived. */
     disable_proxy_buffering(request);
     request_respond_stream(request, "text/event-stream", on_read, s, on_reader_free);
     if (is_all)
@@ -660,6 +664,11 @@ struct streams *event_streams_new(struct gateway *gw)
 void event_streams_stop_all(struct streams *ss)
 {
     each_stream(ss, stop);
+}
+
+void event_streams_reauthorize(struct streams *ss)
+{
+    each_stream(ss, reauthorize);
 }
 
 void event_streams_set_tls(struct streams *ss)

@@ -15,6 +15,9 @@ struct streams *event_streams_new(struct gateway *gw);
 /* End all streams after their buffered output is sent. */
 void event_streams_stop_all(struct streams *ss);
 
+/* End the streams whose credentials are no longer valid, or whose lock is no longer readable. */
+void event_streams_reauthorize(struct streams *ss);
+
 /* Make the event streams' cluster client use the gateway's reloaded TLS certificate. */
 void event_streams_set_tls(struct streams *ss);
 

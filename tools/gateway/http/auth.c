@@ -263,6 +263,12 @@ void auth_admit(struct http_request *request, void (*next)(struct http_request *
     authenticate(request, NULL, next);
 }
 
+bool auth_is_still_valid(const struct http_request *request)
+{
+    return authenticator_still_accepts(request->gw->guard,
+                                       header(request, MHD_HTTP_HEADER_AUTHORIZATION));
+}
+
 /* ---- Authorization ----------------------------------------------------------------------- */
 
 bool auth_require(struct http_request *request, enum policy_verb verb, struct bytes lock_id)

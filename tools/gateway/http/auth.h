@@ -32,6 +32,9 @@ void auth_precheck(struct http_request *request);
  * instead. */
 void auth_admit(struct http_request *request, void (*next)(struct http_request *request));
 
+/* Return true if the credentials of an admitted request are still valid.  Sends no response. */
+bool auth_is_still_valid(const struct http_request *request);
+
 /* Check access to the web UI.  No token is required, but with --no-auth the Host header must name
  * loopback, as for the API.  Returns false after sending an error response. */
 bool auth_require_ui(struct http_request *request);

@@ -79,6 +79,13 @@ static void on_policy(void *arg, const char *why)
     audit_policy(arg, why == NULL ? "reloaded" : "refused", why);
 }
 
+static void on_access_change(void *arg)
+{
+    struct gateway *gw = arg;
+    if (gw->streams != NULL)
+        event_streams_reauthorize(gw->streams);
+}
+
 static int open_telemetry(struct gateway *gw, char **ret_message)
 {
     const struct options *o = gw->options;
@@ -210,6 +217,7 @@ static int open_guard(struct gateway *gw, char **ret_message)
         .clock = clock_system(),
     };
     config.on_policy = on_policy;
+    config.on_change = on_access_change;
     config.arg = gw;
     /* With neither keys nor passwords, the authenticator accepts every request. */
     assert((o->jwks == NULL && o->passwords == NULL) == o->no_auth);
