@@ -2,9 +2,9 @@
 
 #include "raftstore/base/utf8.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/holder.h"
 
 #include <inttypes.h>
-#include <string.h>
 #include <time.h>
 
 void lock_report_time(uint64_t wall_ms, struct buf *out)
@@ -28,24 +28,15 @@ static void add_value(struct buf *out, const char *key, ProtobufCBinaryData valu
     buf_add(out, "\n", 1);
 }
 
-/* Return the holder's host. A lease can outlive the session that supplied the host name; a mount's
- * owner text then provides it. */
-static ProtobufCBinaryData host_of(const Hf__Hold *h)
-{
-    const uint8_t *slash = h->host.len == 0 && h->kind != WIRE_KIND_API && h->owner.len > 0
-                               ? memchr(h->owner.data, '/', h->owner.len)
-                               : NULL;
-    return slash == NULL ? h->host
-                         : (ProtobufCBinaryData){(size_t)(slash - h->owner.data), h->owner.data};
-}
-
 static void lock_report_hold(const Hf__Hold *h, const Hf__Node *node, struct buf *out)
 {
     uint64_t n_holds = node->holds_total > node->n_holds ? node->holds_total : node->n_holds;
+    struct wire_origin origin = wire_hold_origin(h);
     add_value(out, "owner", h->owner);
     buf_printf(out, "pid=%" PRIu32 "\n", h->pid);
-    add_value(out, "host", host_of(h));
-    buf_printf(out, "mode=%s\n", wire_hold_mode_name(h->mode, h->limit));
+    buf_printf(out, "host=%s", wire_origin_prefix(origin));
+    utf8_escape(out, origin.host);
+    buf_printf(out, "\nmode=%s\n", wire_hold_mode_name(h->mode, h->limit));
     buf_printf(out, "token=%" PRIu64 "\n", WIRE_SHOWN_TOKEN(h));
     buf_printf(out, "since=");
     lock_report_time(h->since_wall_ms, out);

@@ -21,6 +21,7 @@ wire_lib = static_library(
     'codes.c',
     'event_line.c',
     'frame.c',
+    'holder.c',
     'level.c',
     'message_read.c',
     'message_write.c',

@@ -144,7 +144,7 @@ def through_cli(t, c, m, holdfast):
         equal(len(lines), 2, f"lines of ls at {width} columns: {lines}")
         check(re.search(rf"x/end .* root: deploy.sh \({hold['pid']}\) on .* release 4.2$", lines[1]), lines[1])
     equal([line.split()[-3:] for line in c.cli("ls", "jobs/").stdout.splitlines()],
-          [["HOST", "PID", "OWNER"], ["-", str(hold["pid"]), hold["owner"]]], "ls to a pipe")
+          [["HOST", "PID", "OWNER"], [socket.gethostname(), str(hold["pid"]), hold["owner"]]], "ls to a pipe")
 
 
 def main(t):

@@ -13,6 +13,7 @@
 #include "raftstore/client/client.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/holder.h"
 #include "raftstore/wire/pack.h"
 
 #include <jansson.h>
@@ -325,7 +326,8 @@ const char *cli_calling_program(char out[WIRE_NAME_BYTES_MAX + 1]);
 
 /* The identity of a holder or waiter.  The strings are borrowed and untrusted. */
 struct holder {
-    struct bytes owner, user, program, host;
+    struct bytes owner, user, program;
+    struct wire_origin origin;
     uint32_t kind, pid, uid;
 };
 struct holder holder_of_hold(const Hf__Hold *h);
@@ -337,9 +339,12 @@ bool holder_is_process(const struct holder *h);
 /* Return true unless a mount or the CLI generated the owner. */
 bool holder_chose_owner(const struct holder *h);
 
-/* Append "alice: backup.sh (4242) on web1", or the owner if no process is known.  The text is not
- * escaped. */
+/* Append "alice: backup.sh (4242) on web1", or "OWNER via gw1" for an HTTP client.  The text is
+ * not escaped. */
 void holder_describe(struct buf *out, const struct holder *h);
+
+/* Add the host as a cell of one word: "web1", or "via:gw1" for an HTTP client. */
+void table_add_host(struct table *t, struct wire_origin origin);
 
 /* Add the text of holder_describe() as a cell. */
 void table_add_holder(struct table *t, const struct holder *h);

@@ -41,7 +41,7 @@ struct holder holder_of_hold(const Hf__Hold *h)
     return (struct holder){.owner = pack_bytes(h->owner),
                            .user = pack_bytes(h->user),
                            .program = pack_bytes(h->program),
-                           .host = pack_bytes(h->host.len > 0 ? h->host : h->origin_host),
+                           .origin = wire_hold_origin(h),
                            .kind = h->kind,
                            .pid = h->pid,
                            .uid = h->uid};
@@ -52,7 +52,7 @@ struct holder holder_of_waiter(const Hf__Waiter *w)
     return (struct holder){.owner = pack_bytes(w->owner),
                            .user = pack_bytes(w->user),
                            .program = pack_bytes(w->program),
-                           .host = pack_bytes(w->host),
+                           .origin = wire_waiter_origin(w),
                            .kind = w->kind,
                            .pid = w->pid,
                            .uid = w->uid};
@@ -81,12 +81,8 @@ static void add(struct buf *out, struct bytes text)
         buf_add(out, text.data, text.size);
 }
 
-void holder_describe(struct buf *out, const struct holder *h)
+static void add_process(struct buf *out, const struct holder *h)
 {
-    if (!holder_is_process(h)) {
-        add(out, h->owner);
-        return;
-    }
     if (h->user.size > 0)
         add(out, h->user);
     else
@@ -95,10 +91,27 @@ void holder_describe(struct buf *out, const struct holder *h)
     add(out, h->program.size > 0 ? h->program : bytes_str("process"));
     if (h->pid != 0)
         buf_printf(out, " (%u)", h->pid);
-    if (h->host.size > 0) {
-        buf_printf(out, " on ");
-        add(out, h->host);
+}
+
+void holder_describe(struct buf *out, const struct holder *h)
+{
+    if (holder_is_process(h))
+        add_process(out, h);
+    else
+        add(out, h->owner);
+    if (h->origin.host.size > 0) {
+        buf_printf(out, h->origin.is_gateway ? " via " : " on ");
+        add(out, h->origin.host);
     }
+}
+
+void table_add_host(struct table *t, struct wire_origin origin)
+{
+    struct buf text = BUF_INIT;
+    add(&text, bytes_str(wire_origin_prefix(origin)));
+    add(&text, origin.host);
+    table_add(t, bytes_of(text.data, text.size));
+    buf_deinit(&text);
 }
 
 void table_add_holder(struct table *t, const struct holder *h)

@@ -15,6 +15,7 @@ struct host_holds {
     struct table table;
     bool has_session;   /* The host has an unexpired session. */
     uint64_t n_omitted; /* Holds of any host that the cluster did not list. */
+    size_t n_http;      /* Holds that were acquired through a gateway on the host. */
 };
 
 static void reset_timeout(struct cli *cli)
@@ -30,8 +31,13 @@ static void add_holds(void *arg, const Hf__Node *node)
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
         char since[32];
-        if (!bytes_equal(holder_of_hold(h).host, all->host))
+        struct wire_origin origin = wire_hold_origin(h);
+        if (!bytes_equal(origin.host, all->host))
             continue;
+        if (origin.is_gateway) {
+            all->n_http++;
+            continue;
+        }
         all->has_session |= h->session_bound && !h->lapsed;
         buf_add(&all->paths, node->path.data, node->path.len);
         buf_add(&all->paths, "", 1);
@@ -112,6 +118,11 @@ list_and_break(struct cli *cli, const struct cli_lock_options *opt, struct host_
                        "break: %llu holds were not examined, because the cluster lists only the "
                        "first 1024 holds of a lock",
                        (unsigned long long)all->n_omitted);
+    if (all->n_http > 0)
+        (void)cli_fail(0,
+                       "break: skipping %zu hold%s via the gateway on '%s', because HTTP clients "
+                       "may run on other hosts; use 'holdfast break PATH --token TOKEN'",
+                       all->n_http, all->n_http == 1 ? "" : "s", opt->host);
     if (json_array_size(all->list) == 0)
         return cli_fail(EXIT_NOTHING,
                         "break: the host '%s' holds no lock; 'holdfast ls' shows the host names",

@@ -49,6 +49,12 @@ static void set_text(json_t *o, const char *key, ProtobufCBinaryData value)
     (void)json_object_set_new(o, key, text_json(pack_bytes(value)));
 }
 
+static void set_via(json_t *o, struct wire_origin origin)
+{
+    if (origin.is_gateway)
+        (void)json_object_set_new(o, "via", text_json(origin.host));
+}
+
 static json_t *hold_json(const Hf__Hold *h)
 {
     json_t *o = json_object();
@@ -59,7 +65,8 @@ static json_t *hold_json(const Hf__Hold *h)
         set_number(o, "limit", h->limit);
     (void)json_object_set_new(o, "kind", json_string(wire_kind_name(h->kind)));
     set_text(o, "host", h->host);
-    (void)json_object_set_new(o, "origin_host", text_json(holder_of_hold(h).host));
+    (void)json_object_set_new(o, "origin_host", text_json(wire_hold_origin(h).host));
+    set_via(o, wire_hold_origin(h));
     set_text(o, "user", h->user);
     set_text(o, "program", h->program);
     set_number(o, "pid", h->pid);
@@ -85,6 +92,7 @@ static json_t *waiter_json(const Hf__Waiter *w)
         set_number(o, "limit", w->limit);
     (void)json_object_set_new(o, "kind", json_string(wire_kind_name(w->kind)));
     set_text(o, "host", w->host);
+    set_via(o, wire_waiter_origin(w));
     set_text(o, "user", w->user);
     set_text(o, "program", w->program);
     set_number(o, "pid", w->pid);

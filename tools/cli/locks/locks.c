@@ -279,8 +279,6 @@ static void print_holder(const Hf__Hold *h)
 {
     struct holder holder = holder_of_hold(h);
     struct buf text = BUF_INIT;
-    if (!holder_is_process(&holder))
-        return;
     holder_describe(&text, &holder);
     print_field("holder", bytes_of(text.data, text.size));
     buf_deinit(&text);
@@ -299,8 +297,9 @@ static void print_one_hold(const Hf__Hold *h)
     print_field("owner", pack_bytes(h->owner));
     print_holder(h);
     (void)printf("  %-10s pid %u, uid %u\n", "process", h->pid, h->uid);
-    if (h->host.len > 0)
-        print_field("host", pack_bytes(h->host));
+    struct wire_origin origin = wire_hold_origin(h);
+    if (origin.host.size > 0)
+        print_field(origin.is_gateway ? "via" : "host", origin.host);
     if (h->start != 0 || h->end_inverted != 0)
         (void)printf("  %-10s %llu to %llu\n", "bytes", (unsigned long long)h->start,
                      (unsigned long long)(UINT64_MAX - h->end_inverted));
@@ -333,7 +332,7 @@ static void print_waiters(const Hf__Node *node)
         const Hf__Waiter *w = node->waiters[i];
         table_add(&t, pack_bytes(w->owner));
         table_add(&t, bytes_str(wire_hold_mode_name(w->mode, w->limit)));
-        table_add(&t, pack_bytes(w->host));
+        table_add_host(&t, wire_waiter_origin(w));
         table_addf(&t, "%u", w->pid);
         table_add(&t, bytes_str(text_of_wall(w->since_wall_ms, since)));
         struct holder holder = holder_of_waiter(w);
@@ -445,7 +444,7 @@ struct listing {
 static void list_holder(struct listing *l, const Hf__Hold *h)
 {
     if (!l->on_terminal) {
-        table_add(&l->table, pack_bytes(h->host));
+        table_add_host(&l->table, wire_hold_origin(h));
         table_addf(&l->table, "%u", h->pid);
         table_add(&l->table, pack_bytes(h->owner));
         return;

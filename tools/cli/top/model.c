@@ -281,12 +281,12 @@ static void set_holder(struct top_party *p, struct holder holder)
 {
     struct buf text = BUF_INIT;
     p->is_noted = true;
-    if (!holder_is_process(&holder))
+    if (!holder_is_process(&holder) && holder.origin.host.size == 0)
         return;
     holder_describe(&text, &holder);
     buf_add(&text, "", 1);
     p->holder = xmemdup(text.data, text.size); /* The copy has no spare capacity. */
-    p->chose_owner = holder_chose_owner(&holder);
+    p->chose_owner = holder_is_process(&holder) && holder_chose_owner(&holder);
     buf_deinit(&text);
 }
 

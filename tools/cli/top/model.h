@@ -45,7 +45,7 @@ struct top_party {
     uint64_t updated_ms; /* CLOCK_BOOTTIME of the last update. */
     char *note;          /* Owned, NUL-terminated, untrusted note of a hold; NULL = none. */
     size_t note_size;
-    /* Owned, NUL-terminated, untrusted text of holder_describe(); NULL = no process is known. */
+    /* Owned, NUL-terminated, untrusted text of holder_describe(); NULL = only the owner is known. */
     char *holder;
     bool chose_owner; /* The client chose `owner`, so it is meaningful to a reader. */
     bool is_noted;    /* `note` and `holder` are up to date. */

@@ -2,6 +2,7 @@
 
 #include "raftstore/tls/tls.h"
 #include "raftstore/wire/codes.h"
+#include "raftstore/wire/holder.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/blocker.h"
 #include "tools/gateway/api/handlers.h"
@@ -27,6 +28,13 @@ static void add_identity(struct buf *o, struct bytes owner, struct bytes user, s
         json_add_bytes(o, "program", program);
 }
 
+static void add_origin(struct buf *o, struct wire_origin origin)
+{
+    json_add_bytes(o, "host", origin.host);
+    if (origin.is_gateway)
+        json_add_bytes(o, "via", origin.host);
+}
+
 void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
 {
     add_identity(o, pack_bytes(h->owner), pack_bytes(h->user), pack_bytes(h->program));
@@ -39,7 +47,7 @@ void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
     else
         json_add_seconds(o, "ttl", h->ttl_ms);
     json_add_instant(o, "since", h->since_wall_ms);
-    json_add_bytes(o, "host", pack_bytes(h->host));
+    add_origin(o, wire_hold_origin(h));
     if (h->limit != 0)
         json_add_u64(o, "limit", h->limit);
     if (h->pid != 0)
@@ -141,7 +149,7 @@ static void add_waiter(struct buf *o, const Hf__Waiter *w)
     json_add_text(o, "mode", wire_mode_name(w->mode));
     json_add_text(o, "kind", wire_kind_name(w->kind));
     json_add_instant(o, "since", w->since_wall_ms);
-    json_add_bytes(o, "host", pack_bytes(w->host));
+    add_origin(o, wire_waiter_origin(w));
     if (w->pid != 0)
         json_add_u64(o, "pid", w->pid);
     json_close(o, '}');

@@ -142,6 +142,7 @@ export class List {
     }
     writeText(slot.holder, lock.who);
     writeText(slot.host, lock.host);
+    slot.host.classList.toggle("via", lock.via === true);
     writeText(slot.note, lock.note);
     for (const [cell, text] of [
       [slot.holder, lock.who],

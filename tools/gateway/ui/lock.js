@@ -2,7 +2,7 @@
 import { Problem, breakHold, show } from "./api.js";
 import { itemOf } from "./changes.js";
 import { copy, copyButton, find, make, say, toast } from "./dom.js";
-import { addressOf, hostOf, isPlain, plainText, quoted, whoAndHostOf, whoOf, writeText } from "./names.js";
+import { addressOf, hostOf, isPlain, plainText, quoted, whereOf, whoAndHostOf, whoOf, writeText } from "./names.js";
 import { fullTime, instant, shownNow, span } from "./times.js";
 
 const AGAIN_MS = 300; // Delay before refetching the lock, so that a burst of events causes one request.
@@ -191,7 +191,7 @@ export class LockView {
             {},
             other("b", whoOf(waiter)),
             " ",
-            other("span", hostOf(waiter) ? `on ${hostOf(waiter)}` : "", { class: "soft" }),
+            other("span", whereOf(waiter), { class: "soft" }),
           ),
           make("span", { class: "for" }, "waiting for ", make("span", { "data-since": instant(waiter.since) })),
         ),

@@ -76,7 +76,9 @@ export class Locks {
   // Return the event with the user, program and host of its holder or waiter, if they are known.
   identify(event) {
     const party = this.all.get(event.lock_id)?.parties.find((one) => isSameParty(one, event) && one.pid === event.pid);
-    return party ? { user: party.user, program: party.program, host: party.host, kind: party.kind, ...event } : event;
+    if (!party) return event;
+    const { user, program, host, via, kind } = party;
+    return { user, program, host, via, kind, ...event };
   }
 
   // Remove a lock that the gateway reports as free.
@@ -186,6 +188,7 @@ export class Locks {
       token: hold.version,
       who: whoOf(hold),
       host: hostOf(hold),
+      via: Boolean(hold.via),
       owner: hold.owner_id ?? "",
       mode: hold.mode,
       kind: hold.kind,

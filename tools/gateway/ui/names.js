@@ -130,12 +130,16 @@ export function whoOf({ kind, pid, user, program, subject, owner_id: owner }) {
 }
 
 // Return the host name of a holder or waiter.  Events have no host field, but the owner string of a lock acquired
-// through a mount starts with "HOST/".
-export function hostOf({ kind, host, owner_id: owner }) {
+// through a mount starts with "HOST/".  For an HTTP client, only the gateway is known: "via gw1".
+export function hostOf({ kind, host, via, owner_id: owner }) {
+  if (via) return `via ${via}`;
   return host ?? (kind && kind !== "api" && owner?.includes("/") ? owner.slice(0, owner.indexOf("/")) : "");
 }
 
+// Return "on web1", "via gw1", or "" if the host is unknown.
+export const whereOf = (party) => (party.via || !hostOf(party) ? hostOf(party) : `on ${hostOf(party)}`);
+
 // Return a label that includes the host, such as "alice: backup.sh (4242) on web1".
-export const whoAndHostOf = (party) => (hostOf(party) ? `${whoOf(party)} on ${hostOf(party)}` : whoOf(party));
+export const whoAndHostOf = (party) => (hostOf(party) ? `${whoOf(party)} ${whereOf(party)}` : whoOf(party));
 
 export const addressOf = (name) => `#/${name.split("/").map(encodeURIComponent).join("/")}`;

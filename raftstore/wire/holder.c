@@ -1,0 +1,34 @@
+#include "raftstore/wire/holder.h"
+
+#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
+
+/* A user of the CLI can choose the same owner as a gateway, but the CLI also names a process. */
+static bool is_http(uint32_t kind, ProtobufCBinaryData owner, bool has_process)
+{
+    static const char prefix[] = "http/";
+    return kind == WIRE_KIND_API && !has_process && owner.len >= sizeof prefix &&
+           memcmp(owner.data, prefix, sizeof prefix - 1) == 0;
+}
+
+struct wire_origin wire_hold_origin(const Hf__Hold *h)
+{
+    struct bytes host = pack_bytes(h->host.len > 0 ? h->host : h->origin_host);
+    /* Older nodes forget the host with the session, but a mount's owners start with "HOST/". */
+    if (host.size == 0 && h->kind != WIRE_KIND_API && h->owner.len > 0) {
+        const uint8_t *slash = memchr(h->owner.data, '/', h->owner.len);
+        host = bytes_of(h->owner.data, slash != NULL ? (size_t)(slash - h->owner.data) : 0);
+    }
+    return (struct wire_origin){host, is_http(h->kind, h->owner, h->pid != 0 || h->user.len > 0)};
+}
+
+struct wire_origin wire_waiter_origin(const Hf__Waiter *w)
+{
+    return (struct wire_origin){pack_bytes(w->host),
+                                is_http(w->kind, w->owner, w->pid != 0 || w->user.len > 0)};
+}
+
+const char *wire_origin_prefix(struct wire_origin origin)
+{
+    return origin.is_gateway && origin.host.size > 0 ? "via:" : "";
+}

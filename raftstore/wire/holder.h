@@ -1,0 +1,19 @@
+/* Determines where the holder or waiter in a query response runs, so that all listings agree. */
+#ifndef HOLDFAST_WIRE_HOLDER_H
+#define HOLDFAST_WIRE_HOLDER_H
+
+#include "holdfast.pb-c.h"
+#include "raftstore/base/bytes.h"
+
+struct wire_origin {
+    struct bytes host; /* Borrowed from the response; empty if unknown. */
+    bool is_gateway;   /* The client uses HTTP, so `host` is its gateway's and not its own. */
+};
+
+struct wire_origin wire_hold_origin(const Hf__Hold *h);
+struct wire_origin wire_waiter_origin(const Hf__Waiter *w);
+
+/* Return the static text that precedes the host in a one-word field: "via:" or "". */
+const char *wire_origin_prefix(struct wire_origin origin);
+
+#endif
