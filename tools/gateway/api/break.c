@@ -271,8 +271,7 @@ static int read_holds(struct break_op *b)
 {
     if (b->token == 0)
         return query_lock(b->request, buf_bytes(&b->path), on_holds, b);
-    Hf__Query q = HF__QUERY__INIT;
-    q.what = HF__QUERY__WHAT__TOKEN;
+    Hf__Query q = query_for_clients(b->gw, HF__QUERY__WHAT__TOKEN);
     q.token = b->token;
     return client_query_traced(b->gw->client, &q, &b->trace, b->gw->options->timeout_ms, false,
                                on_holds, b);

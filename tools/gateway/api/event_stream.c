@@ -311,8 +311,7 @@ static void on_state(void *arg, const struct client_reply *reply);
 
 static void read_state(struct stream *s)
 {
-    Hf__Query q = HF__QUERY__INIT;
-    q.what = HF__QUERY__WHAT__SHOW;
+    Hf__Query q = query_for_clients(s->topic->streams->gw, HF__QUERY__WHAT__SHOW);
     q.path = pack_binary(bytes_of(s->topic->path, s->topic->path_size));
     q.brief = true;
     if (s->topic->version > s->topic->streams->active_version)

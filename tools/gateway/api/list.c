@@ -49,8 +49,7 @@ static void on_page(void *arg, const struct client_reply *reply);
 
 static int query_page(struct list *l)
 {
-    Hf__Query q = HF__QUERY__INIT;
-    q.what = HF__QUERY__WHAT__LIST_PREFIX;
+    Hf__Query q = query_for_clients(l->gw, HF__QUERY__WHAT__LIST_PREFIX);
     q.path = pack_binary(buf_bytes(&l->query.prefix));
     q.after = pack_binary(buf_bytes(&l->query.after));
     q.limit = l->hides ? LIST_LIMIT_MAX : (uint32_t)(l->query.limit - l->n_listed);

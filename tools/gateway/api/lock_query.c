@@ -93,6 +93,14 @@ void respond_lease_expired(struct http_request *request)
                     "possibly with a longer ttl");
 }
 
+Hf__Query query_for_clients(const struct gateway *gw, Hf__Query__What what)
+{
+    Hf__Query q = HF__QUERY__INIT;
+    q.what = what;
+    q.public_only = gw->options->no_auth;
+    return q;
+}
+
 static int show(const struct http_request *request,
                 struct bytes path,
                 const struct bytes *owner,
@@ -100,8 +108,7 @@ static int show(const struct http_request *request,
                 void *arg)
 {
     struct gateway *gw = request->gw;
-    Hf__Query q = HF__QUERY__INIT;
-    q.what = HF__QUERY__WHAT__SHOW;
+    Hf__Query q = query_for_clients(gw, HF__QUERY__WHAT__SHOW);
     q.path = pack_binary(path);
     q.brief = request->kind != ENDPOINT_SHOW || !query_has(request->query, "details");
     q.with_text = request->kind == ENDPOINT_SHOW;

@@ -41,6 +41,10 @@ uint64_t wait_left_ms(uint64_t end_boot_ns);
 /* Respond with 503 because the lease may have expired before the cluster's response arrived. */
 void respond_lease_expired(struct http_request *request);
 
+/* Return a query whose response may be shown to clients.  Without authentication, the response
+ * omits the contents and notes that are not world-readable. */
+Hf__Query query_for_clients(const struct gateway *gw, Hf__Query__What what);
+
 /* Query the state of one lock for a request.  The reply lists about a thousand holds at most.
  * `cb` receives the reply.  Returns 0 or a negative errno. */
 int query_lock(const struct http_request *request,

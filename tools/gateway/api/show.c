@@ -81,6 +81,8 @@ void show_file(struct buf *o, const Hf__File *f, bool with_text)
     json_add_u64(o, "gid", f->gid);
     json_add_u64(o, "links", f->n_links);
     json_add_instant(o, "written_at", f->mtime_ns / NS_PER_MS);
+    if (f->text.len != f->size)
+        return; /* The node has omitted the contents. */
     /* The contents are reported verbatim, or percent-encoded if they are not valid UTF-8. */
     if (with_text && !json_add_bytes(o, "text", pack_bytes(f->text)))
         json_add_bool(o, "escaped", true);
