@@ -153,6 +153,7 @@ def main(t):
     never = {(shape, name) for shape, fields in SHAPES.items() for name in fields} - SEEN
     never.discard(("node", "reason"))  # Of nodes that can't serve.
     never.discard(("events", "bytes"))  # Of a gap.
+    never -= {("hold", "via"), ("waiter", "via")}  # These need a gateway: case_holder_hosts.py checks them.
     never -= {(shape, name) for shape in SHAPES if shape.startswith("member ") for name in SHAPES[shape]}
     never -= {(shape, name) for shape in MACHINES for name in SHAPES[shape]}
     equal(sorted(never), [], "fields that were never seen")

@@ -298,6 +298,7 @@ def holder_labels(b):
     cases = [
         ({"user": "alice", "program": "backup.sh", "pid": 4242, "host": "web1"}, "alice: backup.sh (4242) on web1"),
         ({"program": "backup.sh"}, "backup.sh"),
+        ({"kind": "api", "owner_id": "job7", "host": "gw1", "via": "gw1"}, "job7 via gw1"),
         ({"user": "alice", "pid": 4242, "host": ""}, "alice: process 4242"),
         ({"pid": 4242, "owner_id": "web1/flock/7"}, "process 4242 on web1"),
         ({"kind": "api", "subject": "ci", "owner_id": "run-7"}, "ci: run-7"),
