@@ -339,8 +339,8 @@ bool holder_is_process(const struct holder *h);
 /* Return true unless a mount or the CLI generated the owner. */
 bool holder_chose_owner(const struct holder *h);
 
-/* Append "alice: backup.sh (4242) on web1", or "OWNER via gw1" for an HTTP client.  The text is
- * not escaped. */
+/* Append "alice: backup.sh (4242) on web1", "OWNER via gw1" for an HTTP client, or else the
+ * owner.  The text is not escaped. */
 void holder_describe(struct buf *out, const struct holder *h);
 
 /* Add the host as a cell of one word: "web1", or "via:gw1" for an HTTP client. */

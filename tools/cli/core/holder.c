@@ -99,7 +99,7 @@ void holder_describe(struct buf *out, const struct holder *h)
         add_process(out, h);
     else
         add(out, h->owner);
-    if (h->origin.host.size > 0) {
+    if (h->origin.host.size > 0 && (h->origin.is_gateway || holder_is_process(h))) {
         buf_printf(out, h->origin.is_gateway ? " via " : " on ");
         add(out, h->origin.host);
     }

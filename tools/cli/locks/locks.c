@@ -279,6 +279,8 @@ static void print_holder(const Hf__Hold *h)
 {
     struct holder holder = holder_of_hold(h);
     struct buf text = BUF_INIT;
+    if (!holder_is_process(&holder) && !holder.origin.is_gateway)
+        return;
     holder_describe(&text, &holder);
     print_field("holder", bytes_of(text.data, text.size));
     buf_deinit(&text);

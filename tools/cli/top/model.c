@@ -281,7 +281,7 @@ static void set_holder(struct top_party *p, struct holder holder)
 {
     struct buf text = BUF_INIT;
     p->is_noted = true;
-    if (!holder_is_process(&holder) && holder.origin.host.size == 0)
+    if (!holder_is_process(&holder) && !holder.origin.is_gateway)
         return;
     holder_describe(&text, &holder);
     buf_add(&text, "", 1);
