@@ -128,12 +128,12 @@ def files(c, g):
         w.open_session()
         stream = Events(g, "/locks/files/events")
         stream.until("state")
-        w.write_file(b"files/a", "gr\u00fcn\n".encode(), perm=0o600)
+        w.write_file(b"files/a", "gr\u00fcn\n".encode(), perm=0o664)
         equal(set(stream.until("written")), {"lock_id", "at"}, "written")
         w.write_file(b"files/b", b"\xff%")
         d = problem(g.get("/locks/files/a"), 404, "free", "GET of a file")
         equal({k: d["file"][k] for k in ("size", "mode", "uid", "gid", "links", "text")},
-              {"size": 6, "mode": "0600", "uid": 0, "gid": 0, "links": 1, "text": "gr\u00fcn\n"}, "its description")
+              {"size": 6, "mode": "0664", "uid": 0, "gid": 0, "links": 1, "text": "gr\u00fcn\n"}, "its description")
         d = problem(g.get("/locks/files/b"), 404, "free", "GET of a file that is no UTF-8")["file"]
         equal((d["text"], d["escaped"]), ("%FF%25", True), "its text")
         equal(g.get("/locks?prefix=files/").json, {"locks": [], "cursor": None}, "the list is one of locks")

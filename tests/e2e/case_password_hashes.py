@@ -48,4 +48,5 @@ def main(t):
     check(not any(secret in g.process.text() for secret in (PASSWORD, *HASHES.values())), "the log has a secret")
 
 
-run_case(main)
+if __name__ == "__main__":
+    run_case(main)

@@ -60,12 +60,13 @@ def main(t):
         (("ci", "acquire", "deploy/x", "--role", "deployer"), 0, ("deployer", "subject")),
         (("ci", "acquire", "deploy/x", "--role", "a", "--role", "deployer"), 0, ("deployer",)),
         (("ci", "acquire", "deploy/frozen/x", "--role", "deployer"), 1, ("deployer", "deploy/frozen")),
-        (("mount/host-7", "acquire", "/deploy"), 1, ("mount/host-7",)),
-        (("mount/host-7", "acquire", "/deploy", "--certificate"), 0, ("mount/host-*",)),
+        (("mount/host-7", "acquire", "/deploy/x"), 1, ("mount/host-7",)),
+        (("mount/host-7", "acquire", "/deploy/x", "--certificate"), 0, ("mount/host-*",)),
+        (("mount/host-7", "acquire", "/deploy", "--certificate"), 1, ("deploy/frozen", "above")),
         (("mount/host-7", "acquire", "/deploy/frozen/a", "--certificate"), 1,
          ("deployer", "mount/host-*", "acquire", "deploy/frozen")),
         (("mount/host-7", "read", "a", "--certificate"), 1, ("mount/host-7", "read")),
-        (("gateway/host-7", "acquire", "deploy", "--certificate"), 1, ("gateway/host-7", "deploy")),
+        (("gateway/host-7", "acquire", "deploy/x", "--certificate"), 1, ("gateway/host-7", "deploy")),
         (("ci", "read", "a/../b"), 1, ("a/../b", "path")),
     ]:
         done = run(file, *words)

@@ -17,7 +17,8 @@ static void test_commands(void **state)
         const char *a, *b;
         enum access_decision answer;
     } cases[] = {
-        {WEB, LOCK_OP_ACQUIRE, "web", NULL, ACCESS_YES},
+        {WEB, LOCK_OP_ACQUIRE, "web", NULL, ACCESS_NO}, /* web/secret is denied. */
+        {WEB, LOCK_OP_ACQUIRE, "ops/deep/a", NULL, ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/x", NULL, ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/x", "web/y", ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/x", "db", ACCESS_NO}, /* All of several. */
@@ -47,7 +48,8 @@ static void test_commands(void **state)
         {WEB, LOCK_OP_MKDIR, "ops", NULL, ACCESS_NO},
         {WEB, LOCK_OP_RMDIR, "web/d", NULL, ACCESS_YES},
         {WEB, LOCK_OP_RMDIR, "ops/deep", NULL, ACCESS_NO},
-        {WEB, LOCK_OP_SETATTR, "web", NULL, ACCESS_YES},
+        {WEB, LOCK_OP_SETATTR, "web", NULL, ACCESS_NO},
+        {WEB, LOCK_OP_SETATTR, "web/d", NULL, ACCESS_YES},
         {WEB, LOCK_OP_SETATTR, "ops", NULL, ACCESS_NO},
         {WEB, LOCK_OP_WRITE, "web/f", NULL, ACCESS_YES},
         {WEB, LOCK_OP_WRITE, "web/secret/f", NULL, ACCESS_NO},

@@ -121,7 +121,10 @@ static void test_commands_ignore_the_hint(void **state)
         assert_int_equal(check(f, request(f, ops[i], "db/x", f->web, 0)), ACCESS_YES);
         assert_int_equal(check(f, request(f, ops[i], "web/f", f->web, f->db_file)), ACCESS_NO);
     }
-    assert_int_equal(check(f, request(f, LOCK_OP_SETATTR, "", f->web, 0)), ACCESS_YES);
+    struct lock_command setattr = request(f, LOCK_OP_SETATTR, "", f->web, 0);
+    assert_int_equal(check(f, setattr), ACCESS_NO); /* web/secret is denied. */
+    setattr.uid = setattr.gid = setattr.perm = UINT32_MAX;
+    assert_int_equal(check(f, setattr), ACCESS_YES);
     struct lock_command c = command(f->w.session_web1, LOCK_OP_RENAME, "web/f", "web/g");
     c.flags = LOCK_F_FILE;
     c.parent_id = c.parent2_id = f->web;

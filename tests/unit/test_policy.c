@@ -100,7 +100,7 @@ static void test_decisions(void **state)
         {"rooty", POLICY_BREAK, "a", false},
         {"Root", POLICY_BREAK, "a", false},
         /* Prefixes are whole components. */
-        {"ci-7", POLICY_ACQUIRE, "deploy", true},
+        {"ci-7", POLICY_ACQUIRE, "deploy", false}, /* deploy/frozen is denied. */
         {"ci-7", POLICY_ACQUIRE, "deploy/web", true},
         {"ci-7", POLICY_ACQUIRE, "/deploy/web", true},
         {"ci-7", POLICY_ACQUIRE, "deployment", false},
@@ -121,13 +121,13 @@ static void test_decisions(void **state)
         {".guest.example", POLICY_READ, "secret", false},
         {"guest.example", POLICY_READ, "secret", true},
         /* A star in the middle: head and tail must not overlap. */
-        {"svc-a-prod", POLICY_ACQUIRE, "deploy", true},
-        {"svc--prod", POLICY_ACQUIRE, "deploy", true},
-        {"svc-prod", POLICY_ACQUIRE, "deploy", false},
-        {"ci-", POLICY_ACQUIRE, "deploy", true},
-        {"ci", POLICY_ACQUIRE, "deploy", false},
-        {"*", POLICY_ACQUIRE, "deploy", false},
-        {"ci-*", POLICY_ACQUIRE, "deploy", true},
+        {"svc-a-prod", POLICY_ACQUIRE, "deploy/a", true},
+        {"svc--prod", POLICY_ACQUIRE, "deploy/a", true},
+        {"svc-prod", POLICY_ACQUIRE, "deploy/a", false},
+        {"ci-", POLICY_ACQUIRE, "deploy/a", true},
+        {"ci", POLICY_ACQUIRE, "deploy/a", false},
+        {"*", POLICY_ACQUIRE, "deploy/a", false},
+        {"ci-*", POLICY_ACQUIRE, "deploy/a", true},
         /* What is no path is denied, even where everything is allowed. */
         {"x", POLICY_READ, "a//b", false},
         {"x", POLICY_READ, "a/", false},
@@ -159,11 +159,11 @@ static void test_roles_of_tokens(void **state)
     struct policy_subject token = {POLICY_TOKEN, "mount/host1", NULL, 0};
     struct policy_subject ci = {POLICY_CERTIFICATE, "ci-1", NULL, 0};
     (void)state;
-    assert_true(policy_allows(policy, &with, POLICY_ACQUIRE, bytes_str("deploy"), NULL));
+    assert_true(policy_allows(policy, &with, POLICY_ACQUIRE, bytes_str("deploy/a"), NULL));
     assert_false(policy_allows(policy, &with, POLICY_ACQUIRE, bytes_str("deploy/frozen"), NULL));
     assert_false(policy_allows(policy, &with, POLICY_ADMIN, bytes_str(""), NULL));
     with.n_roles = 1;
-    assert_false(policy_allows(policy, &with, POLICY_ACQUIRE, bytes_str("deploy"), NULL));
+    assert_false(policy_allows(policy, &with, POLICY_ACQUIRE, bytes_str("deploy/a"), NULL));
     /* Names of tokens and of certificates are apart. */
     assert_true(policy_allows(policy, &certificate, POLICY_ADMIN, bytes_str(""), NULL));
     assert_false(policy_allows(policy, &token, POLICY_ADMIN, bytes_str(""), NULL));
@@ -390,7 +390,7 @@ static void test_load(void **state)
     int fd = mkstemp(path);
     assert_int_equal(write(fd, office, sizeof office - 1), sizeof office - 1);
     assert_int_equal(policy_load(path, &policy, &sentence), 0);
-    assert_true(may(policy, "ci-1", POLICY_ACQUIRE, "deploy"));
+    assert_true(may(policy, "ci-1", POLICY_ACQUIRE, "deploy/a"));
     policy_free(policy);
     policy = NULL;
     assert_int_equal(ftruncate(fd, POLICY_BYTES_MAX + 1), 0);
