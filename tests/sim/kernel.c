@@ -114,9 +114,10 @@ bool kernel_repeats_lookups(void)
     return false;
 }
 
-int process_signal(struct process_id id, int number)
+int process_signal(struct process_id id, uint32_t uid, int number)
 {
     (void)id;
+    (void)uid;
     (void)number;
     return -ESRCH;
 }
