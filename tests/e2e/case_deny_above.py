@@ -80,7 +80,7 @@ def cli_cannot_lock_above(c, policy):
         for words in ["acquire", name], ["acquire", name, "--shared"]:
             code, _, error = cli(c, "client/other", *words)
             check(code == 77 and "below" in error, f"{words}: {code} {error}")
-        _, output, _ = cli(c, "client/other", "policy", "check", policy, "client/other", "acquire", name, "--certificate")
+        output = cli(c, "client/other", "policy", "check", policy, "client/other", "acquire", name, "--certificate")[1]
         check(output.startswith("denied"), f"policy check of {name}: {output}")
 
 

@@ -53,7 +53,7 @@ def main(t):
                                     capture_output=True, timeout=60).returncode == 0
         equal(is_visible, i in (0, 2), f"another user can read {file}")
         equal(g.get(f"/locks/{file}").json["file"].get("text"), SECRET if is_visible else None, f"the text of {file}")
-        equal(authenticated.get(f"/locks/{file}", headers=bearer).json["file"]["text"], SECRET, "the text for a subject")
+        equal(authenticated.get(f"/locks/{file}", headers=bearer).json["file"]["text"], SECRET, "text for a subject")
         fcntl.flock(fd, fcntl.LOCK_EX)  # The file's last line becomes the note.
         check_routes(g, file, None, is_visible)
         os.close(fd)

@@ -45,7 +45,7 @@ def shell(t, m, uid, in_container):
     def run(command, status):
         setup = f"cd {m.path('team')}"
         if in_container:
-            setup = f"mount --bind {m.path('team')} {t.directory}/volume && umount -l {m.dir} && cd {t.directory}/volume"
+            setup = f"cd {t.directory} && mount --bind {m.path('team')} volume && umount -l {m.dir} && cd volume"
         done = subprocess.run(["unshare", "--mount", "--uts", "sh", "-c", f'{setup} || exit 99; exec "$@"', "sh",
                                "setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups", "sh", "-c", command],
                               env={**os.environ, "PATH": f"{t.directory}:{os.environ['PATH']}"},
