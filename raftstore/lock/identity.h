@@ -118,6 +118,12 @@ bool file_evict_lapsed(struct lock_table *t, const struct path_node *n);
 
 /* Return a hold that conflicts with the claim through a hard link, or NULL. */
 struct hold *linked_first_conflict(const struct around *x, const struct claim *c);
+/* Does `h` block the claim on `lock` through a hard link? True for every result of
+ * linked_first_conflict(). */
+bool linked_hold_blocks(const struct lock_table *t,
+                        const struct hold *h,
+                        const struct path_node *lock,
+                        const struct claim *c);
 bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c);
 
 /* After `lock` has changed, schedule a recheck of the waiters that it can block through a hard

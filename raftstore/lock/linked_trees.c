@@ -62,6 +62,28 @@ struct hold *linked_first_conflict(const struct around *x, const struct claim *c
     return s.found;
 }
 
+/* Is `lock` a tree lock above any name of the file?  False if `f` is NULL. */
+static bool covers_file(const struct path_node *lock, struct small_file *f)
+{
+    struct file_name *name = f != NULL ? RB_MIN(file_name_tree, &f->names) : NULL;
+    while (name != NULL && !tree_lock_overlaps(lock, name->node))
+        name = RB_NEXT(file_name_tree, &f->names, name);
+    return name != NULL;
+}
+
+bool linked_hold_blocks(const struct lock_table *t,
+                        const struct hold *h,
+                        const struct path_node *lock,
+                        const struct claim *c)
+{
+    struct small_file *held_file = node_linked_file(t, h->node), *file = node_linked_file(t, lock);
+    struct claim held = hold_claim(h);
+    if (file != NULL && file == held_file)
+        return claims_conflict(&held, c);
+    return (held.exclusive || c->exclusive) &&
+           (covers_file(lock, held_file) || covers_file(h->node, file));
+}
+
 struct name_search {
     uint64_t number;
     bool (*visit)(void *arg, const struct path_node *lock);

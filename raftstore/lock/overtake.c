@@ -11,6 +11,11 @@
  * every request that conflicts with no holder is granted. No starvation: once the patience exceeds
  * the time for which locks are held, the waiter stops yielding and the holders drain.
  *
+ * Doubling alone needs many yields to catch up with long jobs. From LOCK_LEVEL_PRECONDITIONS on,
+ * the patience keeps doubling until it is twice the age at which the hold ended. The requests that
+ * overtook the waiter then drain without a second yield, unless one holds its lock for more than
+ * twice as long. No rule can exclude that case: such a holder looks exactly like a deadlocked one.
+ *
  * Holders that keep making nested requests never drain, and each patience period stalls them. A
  * yield therefore has a minimum duration, which grows with the patience. Such holders then run for
  * about half of the time, instead of one step in each period.
@@ -23,10 +28,20 @@
 #define REVIEW_MS     500u
 #define PATIENCE_MS   UINT64_C(1500)
 #define DOUBLINGS_MAX 20u
+/* The age of a hold raises the patience to at most 27 hours, so that a service that held a lock for
+ * weeks does not stall nested requests for weeks. */
+#define AGE_DOUBLINGS_MAX 16u
+/* Most locks in a tree that are compared to find the oldest blocking hold. */
+#define CANDIDATES_MAX 64u
 
 /* Value of waiter.blocker if the blocking hold was not found. Later requests may then overtake the
  * waiter until the next review. */
 #define BLOCKER_UNKNOWN UINT64_MAX
+
+static bool uses_hold_age(const struct lock_table *t)
+{
+    return t->level >= LOCK_LEVEL_PRECONDITIONS;
+}
 
 static bool is_in_minimum_yield(const struct lock_table *t, const struct waiter *w)
 {
@@ -59,37 +74,66 @@ void waiters_review_soon(struct lock_table *t)
         review_at(t, time_after_ms(t->stamp_ns, REVIEW_MS));
 }
 
-/* Find a hold that blocks the waiter.
+struct blocker_search {
+    struct claim claim;
+    uint64_t token; /* The lowest so far, or 0. */
+    unsigned n_candidates;
+};
+
+static void keep_oldest(struct blocker_search *s, const struct hold *h)
+{
+    if (h != NULL && (s->token == 0 || h->token < s->token))
+        s->token = h->token;
+}
+
+static bool keep_oldest_in_tree(void *arg, const struct path_node *lock)
+{
+    struct blocker_search *s = arg;
+    const struct hold *h = lock->holds;
+    while (h != NULL && !hold_blocks_tree(h, &s->claim))
+        h = h->next;
+    keep_oldest(s, h);
+    return s->token == 0 || ++s->n_candidates < CANDIDATES_MAX;
+}
+
+/* Find a hold that blocks the waiter. If ages count, prefer the oldest: among jobs of equal length
+ * it ends first, so the fewest requests overtake.
  * Return: the hold's token; BLOCKER_UNKNOWN if there is one but the search did not find it; 0 if no
  * other request could be granted by overtaking the waiter. */
-static uint64_t find_blocker(const struct waiter *w)
+static uint64_t find_blocker(const struct lock_table *t, const struct waiter *w)
 {
-    struct claim c = waiter_claim(w);
+    struct blocker_search s = {.claim = waiter_claim(w)};
     bool needs_all = w->n_paths > 1 && (w->flags & WAITER_F_ANY) == 0;
     for (unsigned i = 0; i < w->n_paths; i++) {
         const struct path_node *n = w->links[i].node;
         if (!needs_all && node_is_saturated(n))
             continue;
         struct around x = node_around(n);
-        const struct hold *h = node_first_conflict(n, &c);
-        if (h == NULL)
-            h = around_first_conflict(&x, &c);
-        if (h != NULL)
-            return h->token;
-        /* A conflict exists, but on another hard link or beyond the search limit. */
-        if (around_holds_conflict(&x, &c))
-            return BLOCKER_UNKNOWN;
+        keep_oldest(&s, node_first_conflict(n, &s.claim));
+        if (s.token == 0 || uses_hold_age(t))
+            keep_oldest(&s, around_first_conflict(&x, &s.claim));
+        if (uses_hold_age(t)) {
+            keep_oldest(&s, linked_first_conflict(&x, &s.claim));
+            if (x.below != NULL)
+                (void)covered_visit(x.below, &s.claim, keep_oldest_in_tree, &s);
+        } else if (s.token != 0) {
+            break;
+        } else if (around_holds_conflict(&x, &s.claim)) {
+            return BLOCKER_UNKNOWN; /* On another hard link, or beyond the search limit. */
+        }
     }
-    return 0;
+    return s.token;
 }
 
-static bool hold_blocks(const struct hold *h, const struct waiter *w)
+static bool hold_blocks(const struct lock_table *t, const struct hold *h, const struct waiter *w)
 {
     struct claim held = hold_claim(h), wanted = waiter_claim(w);
     for (unsigned i = 0; i < w->n_paths; i++) {
         const struct path_node *n = w->links[i].node;
         if (h->node == n ? claims_conflict(&held, &wanted)
                          : (held.exclusive || wanted.exclusive) && tree_lock_overlaps(h->node, n))
+            return true;
+        if (uses_hold_age(t) && linked_hold_blocks(t, h, n, &wanted))
             return true;
     }
     return false;
@@ -100,24 +144,49 @@ static bool hold_blocks(const struct hold *h, const struct waiter *w)
 static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
 {
     if (w->blocker == BLOCKER_UNKNOWN)
-        return (w->flags & WAITER_F_YIELDS) == 0 && find_blocker(w) == BLOCKER_UNKNOWN;
+        return (w->flags & WAITER_F_YIELDS) == 0 && find_blocker(t, w) == BLOCKER_UNKNOWN;
     const struct hold *h = w->blocker != 0 ? tokens_find(&t->tokens, w->blocker) : NULL;
     /* Check each byte range of a split hold. */
     for (; h != NULL && h->token == w->blocker; h = h->next) {
-        if (hold_blocks(h, w))
+        if (hold_blocks(t, h, w))
             return true;
     }
     return false;
 }
 
+/* Once the minimum yield is over, store the blocker's grant time in yield_ns. The hold no longer
+ * exists when raise_patience() needs its age. */
+static void remember_grant_time(struct lock_table *t, struct waiter *w)
+{
+    if (!uses_hold_age(t) || (w->flags & WAITER_F_YIELDS) == 0 || is_in_minimum_yield(t, w))
+        return;
+    const struct hold *h = tokens_find(&t->tokens, w->blocker);
+    if (h == NULL || h->since_ns >= w->yield_ns)
+        return;
+    digest_waiter(t, w, false);
+    w->yield_ns = h->since_ns;
+    digest_waiter(t, w, true);
+}
+
+/* A hold that ends within the minimum yield only doubles the patience, because its age may consist
+ * of the time for which this waiter stalled it. */
+static void raise_patience(const struct lock_table *t, struct waiter *w)
+{
+    uint64_t age_ns = uses_hold_age(t) ? t->stamp_ns - w->yield_ns : 0;
+    if (w->n_yields < DOUBLINGS_MAX)
+        w->n_yields++;
+    while (w->n_yields < AGE_DOUBLINGS_MAX && patience_ms(w) * LOCK_NS_PER_MS < 2 * age_ns)
+        w->n_yields++;
+}
+
 static void restart_patience(struct lock_table *t, struct waiter *w)
 {
-    uint64_t blocker = find_blocker(w);
+    uint64_t blocker = find_blocker(t, w);
     if (blocker == 0 && w->blocker == 0)
         return;
     digest_waiter(t, w, false);
-    if ((w->flags & WAITER_F_YIELDS) != 0 && w->n_yields < DOUBLINGS_MAX)
-        w->n_yields++;
+    if ((w->flags & WAITER_F_YIELDS) != 0)
+        raise_patience(t, w);
     w->flags &= ~WAITER_F_YIELDS;
     w->blocker = blocker;
     w->yield_ns = blocker == 0 ? 0 : time_after_ms(t->stamp_ns, patience_ms(w));
@@ -153,8 +222,8 @@ void waiters_review(struct lock_table *t)
             restart_patience(t, w);
         if (w->blocker != 0 && (w->flags & WAITER_F_YIELDS) == 0 && w->yield_ns <= t->stamp_ns)
             begin_to_yield(t, w);
+        remember_grant_time(t, w);
         if (w->yield_ns > t->stamp_ns)
-
             review_at(t, w->yield_ns > earliest_ns ? w->yield_ns : earliest_ns);
     }
     settle(t);

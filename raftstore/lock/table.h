@@ -308,7 +308,8 @@ struct waiter {
      * requests may overtake the waiter (overtake.c). */
     uint64_t blocker;
     /* When later requests may start to overtake this waiter; if they already may, the earliest time
-     * at which that stops. */
+     * at which that stops. From LOCK_LEVEL_PRECONDITIONS on, the blocker's grant time replaces
+     * the latter once it has passed. */
     uint64_t yield_ns;
     struct account *account; /* Quota account, or NULL. */
     struct session *session;
@@ -330,8 +331,7 @@ struct waiter {
     uint32_t gid;
     uint32_t perm;
     uint32_t n_paths;
-    /* How many times the waiter has been open to overtaking. Each time doubles the delay before the
-     * next. */
+    /* How often the waiter's patience has doubled: at least once for each yield (overtake.c). */
     uint32_t n_yields;
     uint16_t note_size;
     uint8_t owner_size;

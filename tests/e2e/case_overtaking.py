@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Programs that run to completion on a local disk do so on a mount, whatever waits in the queues."""
-# seconds: 10
+# seconds: 20
 # sanitized: no
 import concurrent.futures
 import json
@@ -8,6 +8,7 @@ import os
 import shlex
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
@@ -66,6 +67,26 @@ def nested(b, name, outer, waited_for, inner):
     finish(waiter, f"the waiter of {name}")
 
 
+def passed_once(b, name, reader, writer, waited_for):
+    """After one reader has passed the writer, no other does for twice the length of the first job."""
+    job_seconds = 4
+    first = b.shell(f"{reader} sh -c 'echo; read line'", b.a, name)
+    first.stdout.readline()
+    waiter = b.shell(f"{writer} true", b.b, name)
+    b.wait_queued(f"{name}/{waited_for}")
+    second = b.shell(f"{reader} sh -c 'echo; read line'", b.a, name)
+    time.sleep(job_seconds)
+    second.stdout.readline()
+    earliest = time.monotonic() + 2 * job_seconds
+    finish(first, f"the first reader of {name}")
+    # The second reader keeps its lock, as if the third were its child. The third must therefore pass eventually.
+    third = b.shell(f"{reader} true", b.a, name)
+    finish(third, f"the third reader of {name}")
+    check(time.monotonic() >= earliest, f"{name}: a second reader passed the writer too early")
+    finish(second, f"the second reader of {name}")
+    finish(waiter, f"the writer of {name}")
+
+
 def two_trees(b):
     jobs = [b.shell(f"flock {first}/{i} sh -c 'echo; read line; flock {second}/{i} true'", mount, "two")
             for i, (mount, first, second) in enumerate(((b.a, "db", "web"), (b.b, "web", "db")))]
@@ -117,6 +138,9 @@ def main(t):
         (nested, "fcntl", "flock -s f", "f", f'{sys.executable} -c "{LOCKF_SHARED}" f'),
         (nested, "flock-in-run", f"{b.run} outer --", ".holdfast", "flock inner true"),
         (nested, "run-in-flock", "flock outer", ".holdfast", f"{b.run} inner -- true"),
+        (passed_once, "once-shared", f"{b.run} --shared f --", "flock f", "f"),
+        (passed_once, "once-tree", f"{b.run} job$$ --", "flock .holdfast", ".holdfast"),
+        (passed_once, "once-pool", f"{b.run} --any p q --", f"{b.run} p q --", "p"),
         (two_trees,),
         (empty_directory,),
         (inside_own_tree, "under-run", f"{b.run} --tree . -- flock job true", "Resource deadlock avoided"),

@@ -15,6 +15,7 @@
 #define SESSION_COUNT_MASK ((UINT64_C(1) << 40) - 1) /* Above it is the client's salt. */
 #define TIME_SLACK_NS      (1 * MS)
 #define PATIENCE_NS        (1500 * MS)
+#define AGE_MAX_NS         (PATIENCE_NS << 15) /* An older hold raises the patience no further. */
 
 /* A request of a session, by its number. */
 struct told {
@@ -27,6 +28,8 @@ struct told {
     uint64_t yield_token;    /* The newest token when the latest yield became visible. */
     uint64_t path_sum;       /* check_hash() of the path at which it was last seen waiting. */
     uint64_t yield_until_ns; /* The latest end of a minimum yield that began at an earlier path. */
+    /* The request has waited at a single path, and only from LOCK_LEVEL_PRECONDITIONS on. */
+    bool checks_age;
 };
 
 struct session_record {
@@ -446,6 +449,28 @@ static uint64_t blocked_until(const struct line *l,
     return until_ns < h->moved_ns ? until_ns : h->moved_ns;
 }
 
+/* Return a lower bound of the waiter's patience after its first yield: twice the lowest age at
+ * which a hold that can have caused the yield stopped blocking it. */
+static uint64_t
+second_patience_ns(const struct line *l, const struct lock_waiter_view *v, const struct told *t)
+{
+    const struct ledger *ledger = l->world->ledger;
+    uint64_t shortest_ns = t->checks_age ? AGE_MAX_NS : PATIENCE_NS;
+    for (const struct token_record *h = ledger->tokens; h < ledger->tokens + ledger->n_tokens;
+         h++) {
+        uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
+        uint64_t until_ns = blocked_until(l, h, v, t->path_sum);
+        if (until_ns < since_ns + PATIENCE_NS)
+            continue;
+        /* The ledger does not know when a partial release or a downgrade ended the conflict. */
+        if (h->has_parts || v->mode == LOCK_SHARED)
+            until_ns = since_ns + PATIENCE_NS;
+        if (until_ns - h->granted_ns < shortest_ns)
+            shortest_ns = until_ns - h->granted_ns;
+    }
+    return 2 * shortest_ns;
+}
+
 /* A yield may outlast its blocker by as long as that hold blocked the waiter beyond PATIENCE_NS.
  * @has_left: the waiter has just moved away with its file, so the holds there stop blocking it. */
 static uint64_t minimum_yield_end(const struct line *l,
@@ -475,6 +500,7 @@ static bool follow_waiter(void *arg, const struct lock_waiter_view *v)
     if (t != NULL && t->path_sum != l->path_sum) {
         t->yield_until_ns = minimum_yield_end(l, v, t, true);
         t->path_sum = l->path_sum;
+        t->checks_age = false;
     }
     return true;
 }
@@ -501,7 +527,7 @@ static const struct token_record *oldest_blocker(const struct line *l,
     return NULL;
 }
 
-/* One hold must have blocked the waiter for its patience, which doubles with each yield. */
+/* One hold must have blocked the waiter for its patience, which grows with each yield. */
 static bool may_overtake(struct line *l, const struct lock_waiter_view *v, struct told *t)
 {
     const struct token_record *h = oldest_blocker(l, v);
@@ -518,7 +544,9 @@ static bool may_overtake(struct line *l, const struct lock_waiter_view *v, struc
         t->yield_token = l->granted->token - 1;
     }
     uint64_t since_ns = h->granted_ns > v->since_ns ? h->granted_ns : v->since_ns;
-    return l->world->ledger->last_stamp_ns - since_ns >= PATIENCE_NS << (t->n_yields - 1);
+    uint64_t patience_ns =
+        t->n_yields == 1 ? PATIENCE_NS : second_patience_ns(l, v, t) << (t->n_yields - 2);
+    return l->world->ledger->last_stamp_ns - since_ns >= patience_ns;
 }
 
 /* Return true if the command moved the waiter to this path, with its file, only after the grant. */
@@ -632,6 +660,7 @@ static void effect_check(struct world *w,
     case LOCK_EFFECT_QUEUED:
         told = told_at(l, e->session_id, e->seq);
         if (told != NULL) {
+            told->checks_age = told->place == 0 && lock_level(t) >= LOCK_LEVEL_PRECONDITIONS;
             told->place = ++l->last_place;
             told->path_sum = check_hash(e->path);
             told->known = owner_holds(w, t, e) || may_be_nested(t, c);

@@ -160,6 +160,87 @@ static void test_provisional_directory(void **state)
            {"s1 acquire d/.holdfast by=tree X", "conflict holder=shell at=d/job.lock"});
 }
 
+/* The whole life of the blocking hold counts, although the writer arrives near its end. A job of
+ * 120 s raises the patience to 384 s, after which a nested request still gets through. */
+static void test_patience_covers_hold_age(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
+           {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
+           {"@117000 s1 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
+           {"@117500 tick", "ok"},
+           {"@119000 s1 acquire f by=r2 S", "ok #2 | granted f r2 S#2; wanted f r2 S#2"},
+           {"@120000 s1 release f by=r1", "ok | ended f r1 S#1 released"},
+           {"@120500 s1 acquire f by=inner S wait=inf", "queued | queued f inner S"},
+           {"@504000 tick", "ok"},
+           {"@504500 tick", "ok | granted f inner S#3 s1/5; wanted f inner S#3"});
+}
+
+static void test_hold_age_is_ignored_at_level_6(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=6", "ok"}, {"open ttl=900000", "ok s1 d900000"},
+           {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
+           {"s1 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
+           {"@500 tick", "ok"},
+           {"@2000 s1 acquire f by=r2 S", "ok #2 | granted f r2 S#2; wanted f r2 S#2"},
+           {"@120000 s1 release f by=r1", "ok | ended f r1 S#1 released"}, {"@120500 tick", "ok"},
+           {"@123500 s1 acquire f by=r3 S", "ok #3 | granted f r3 S#3; wanted f r3 S#3"});
+}
+
+/* A hold of 11 days raises the patience only to 98,304 s. */
+static void test_patience_from_age_is_limited(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=2000000000", "ok s1 d2000000000"},
+           {"s1 acquire f by=r1 S", "ok #1 | granted f r1 S#1"},
+           {"s1 acquire f by=w X wait=inf", "queued | queued f w X; wanted f r1 S#1"},
+           {"@500 tick", "ok"},
+           {"@2000 s1 acquire f by=r2 S", "ok #2 | granted f r2 S#2; wanted f r2 S#2"},
+           {"@1000000000 s1 release f by=r1", "ok | ended f r1 S#1 released"},
+           {"@1000000500 tick", "ok"}, {"@1098304000 s1 acquire f by=r3 S", "conflict"},
+           {"@1098304500 s1 acquire f by=r3 S", "ok #3 | granted f r3 S#3; wanted f r3 S#3"});
+}
+
+static void test_tree_waiter_yields_to_oldest_hold(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
+           {"s1 acquire b by=old X", "ok #1 | granted b old X#1"},
+           {"@50000 s1 acquire a by=new X", "ok #2 | granted a new X#2"},
+           {"s1 acquire .holdfast by=w X wait=inf", "queued | queued .holdfast w X"},
+           {"@50500 tick", "ok"}, {"@52000 tick", "ok"},
+           {"@60000 s1 release b by=old", "ok | ended b old X#1 released"}, {"@60500 tick", "ok"},
+           {"@110000 s1 acquire b by=late X", "conflict"});
+}
+
+static void test_waiter_for_whole_pool_yields_to_oldest_hold(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
+           {"s1 acquire b by=old X", "ok #1 | granted b old X#1"},
+           {"@50000 s1 acquire a by=new X", "ok #2 | granted a new X#2"},
+           {"s1 acquire a,b by=w X wait=inf",
+            "queued | queued a w X; queued b w X; wanted a new X#2; wanted b old X#1"},
+           {"@50500 tick", "ok"}, {"@52000 tick", "ok"},
+           {"@60000 s1 release b by=old", "ok | ended b old X#1 released"}, {"@60500 tick", "ok"},
+           {"@110000 s1 acquire b by=late X", "conflict"});
+}
+
+static void test_hold_on_hard_link_causes_one_yield(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000", "ok s1 d900000"},
+           {"s1 write a make create in=1", "ok #1 | file a#1"}, {"s1 mkdir d", "ok | mkdir d"},
+           {"s1 link a,d/b file in=1 into=2", "ok | file d/b#1"},
+           {"s1 acquire a by=outer kind=flock X in=1 fd=1", "ok #2 | granted a outer X#2"},
+           {"s1 acquire d/.holdfast by=tree X wait=inf", "queued | queued d/.holdfast tree X"},
+           {"@500 tick", "ok"}, {"@2000 tick", "ok"},
+           {"@50000 s1 acquire d/c by=first X", "ok #3 | granted d/c first X#3"},
+           {"@60000 s1 release a by=outer", "ok | ended a outer X#2 released"},
+           {"@60500 tick", "ok"}, {"@110000 s1 acquire d/e by=second X", "conflict"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -173,6 +254,12 @@ int main(void)
         cmocka_unit_test(test_hard_link),
         cmocka_unit_test(test_no_false_deadlock),
         cmocka_unit_test(test_provisional_directory),
+        cmocka_unit_test(test_patience_covers_hold_age),
+        cmocka_unit_test(test_hold_age_is_ignored_at_level_6),
+        cmocka_unit_test(test_patience_from_age_is_limited),
+        cmocka_unit_test(test_tree_waiter_yields_to_oldest_hold),
+        cmocka_unit_test(test_waiter_for_whole_pool_yields_to_oldest_hold),
+        cmocka_unit_test(test_hold_on_hard_link_causes_one_yield),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

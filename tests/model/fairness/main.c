@@ -1,4 +1,4 @@
-/* Seeded random test of queueing in the lock table at LOCK_LEVEL_FAIRNESS.
+/* Seeded random test of queueing in the lock table.
  *
  *     model_fairness FIRST_SEED LAST_SEED
  *
@@ -6,7 +6,9 @@
  * seed, a stream of overlapping holders continues until one or two other processes have completed
  * their jobs.  With every 16th seed, readers repeat a nested shared lock while a writer waits, and
  * must not take much longer than without the writer.  Every command is checked by the oracle
- * (oracle.h) and on three replicas.  A run of a single seed prints every effect. */
+ * (oracle.h) and on three replicas.  A run of a single seed prints every effect.
+ *
+ * Every third seed runs at LOCK_LEVEL_FAIRNESS, and the others at LOCK_LEVEL_PRECONDITIONS. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -226,8 +228,8 @@ static void start(struct run *r, uint64_t seed)
     r->work_ms = work_ms[random_below(&r->random, r->has_stream ? 8 : 5)];
     r->n_processes = PROCESSES_MAX - (unsigned)random_below(&r->random, 4);
     r->n_running = r->has_stream ? 1 + (unsigned)random_below(&r->random, 2) : r->n_processes;
-    (void)submit(r, NULL,
-                 &(struct lock_command){.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_FAIRNESS});
+    uint32_t level = seed % 3 == 0 ? LOCK_LEVEL_FAIRNESS : LOCK_LEVEL_PRECONDITIONS;
+    (void)submit(r, NULL, &(struct lock_command){.op = LOCK_OP_LEVEL, .level = level});
     for (unsigned i = 0; i < r->n_processes; i++) {
         struct process *p = &r->processes[i];
         struct lock_command open = {.op = LOCK_OP_SESSION_OPEN, .ttl_ms = LOCK_TTL_MS_MAX};

@@ -7,10 +7,11 @@
 
 #include "raftstore/base/buf.h"
 
-#define PATIENCE_NS UINT64_C(1500000000)
-#define REVIEW_NS   UINT64_C(500000000) /* The table may take this long to react to a change. */
-#define CLAIMS_MAX  256
-#define TREE_NAME   ".holdfast"
+#define PATIENCE_NS         UINT64_C(1500000000)
+#define REVIEW_NS           UINT64_C(500000000) /* The table may take this long to react to a change. */
+#define AGE_PATIENCE_MAX_NS (PATIENCE_NS << 16)
+#define CLAIMS_MAX          256
+#define TREE_NAME           ".holdfast"
 
 /* A hold, or a waiting request's claim on one of its paths. */
 struct claim {
@@ -25,6 +26,10 @@ struct claim {
     unsigned n_yields;     /* A lower bound: a yield is visible only if a request overtakes. */
     uint64_t last_token;   /* The newest token when the latest yield became visible. */
     uint64_t yield_end_ns; /* A yield to a hold that has ended may last until then. */
+    bool uses_age;         /* The request arrived at LOCK_LEVEL_PRECONDITIONS or later. */
+    /* The shortest life of the ended holds to which the waiter may have yielded; 0 if none. */
+    uint64_t shortest_ns;
+    uint64_t first_grant_ns; /* The earliest grant of those holds. */
 };
 
 struct claims {
@@ -72,6 +77,7 @@ static struct claim claim_of(const struct fairness *f, const struct lock_effect 
         .session_id = e->session_id,
         .seq = e->seq,
         .arrival = f->n_steps,
+        .uses_age = f->level >= LOCK_LEVEL_PRECONDITIONS,
     };
     set_names(&c, e->path, e->owner);
     return c;
@@ -140,15 +146,31 @@ static uint64_t blocked_ns(const struct fairness *f, const struct claim *h, cons
     return f->now_ns - (h->since_ns > w->since_ns ? h->since_ns : w->since_ns);
 }
 
-/* The patience that the hold exhausted was at most the time for which it blocked the waiter. */
+/* Return a lower bound of the patience after the first yield; UINT64_MAX if that cannot be over. */
+static uint64_t second_patience_ns(const struct claim *w)
+{
+    if (!w->uses_age)
+        return 2 * PATIENCE_NS;
+    if (w->shortest_ns == 0)
+        return UINT64_MAX;
+    return 2 * w->shortest_ns < AGE_PATIENCE_MAX_NS ? 2 * w->shortest_ns : AGE_PATIENCE_MAX_NS;
+}
+
+/* The patience that the hold exhausted was at most the time for which it blocked the waiter. The
+ * first yield ends with its hold. */
 static void note_blocker_ended(struct fairness *f, const struct claim *h, const struct claim *w)
 {
-    uint64_t ns = blocked_ns(f, h, w);
+    uint64_t ns = blocked_ns(f, h, w), age_ns = f->now_ns - h->since_ns;
     FOR_EACH(same, &f->waiters)
     {
-        if (same->arrival == w->arrival && ns > PATIENCE_NS &&
-            same->yield_end_ns < f->now_ns + ns - PATIENCE_NS)
+        if (same->arrival != w->arrival || ns < PATIENCE_NS)
+            continue;
+        if (ns >= second_patience_ns(same) && same->yield_end_ns < f->now_ns + ns - PATIENCE_NS)
             same->yield_end_ns = f->now_ns + ns - PATIENCE_NS;
+        if (same->shortest_ns == 0 || h->since_ns < same->first_grant_ns)
+            same->first_grant_ns = h->since_ns;
+        if (same->shortest_ns == 0 || age_ns < same->shortest_ns)
+            same->shortest_ns = age_ns;
     }
 }
 
@@ -166,7 +188,8 @@ static void check_overtaken(struct fairness *f, struct claim *w)
         w->n_yields++;
         w->last_token = f->last_token;
     }
-    if (blocked_ns(f, h, w) < PATIENCE_NS << (w->n_yields - 1))
+    uint64_t ns = blocked_ns(f, h, w);
+    if (w->n_yields == 1 ? ns < PATIENCE_NS : ns >> (w->n_yields - 2) < second_patience_ns(w))
         fail(f, "a waiter was overtaken before its patience ran out", w);
 }
 
@@ -252,7 +275,7 @@ static void check_refusal(struct fairness *f, const struct lock_command *c)
 }
 
 /* A waiter has sat out each of its earlier patience periods, so the current one exceeds its waiting
- * time by at most PATIENCE_NS. */
+ * time by at most PATIENCE_NS, unless the age of a hold has raised it. */
 static void
 check_progress(struct fairness *f, const struct lock_command *c, const struct lock_result *result)
 {
@@ -261,6 +284,12 @@ check_progress(struct fairness *f, const struct lock_command *c, const struct lo
     if (f->reviewed_ns == 0 || f->level < LOCK_LEVEL_FAIRNESS)
         return;
     uint64_t patience_ns = f->reviewed_ns - f->waiters.list[0].since_ns + PATIENCE_NS;
+    FOR_EACH(w, &f->waiters)
+    {
+        uint64_t age_ns = w->shortest_ns != 0 ? f->reviewed_ns - w->first_grant_ns : 0;
+        if (f->level >= LOCK_LEVEL_PRECONDITIONS && patience_ns < 4 * age_ns)
+            patience_ns = 4 * age_ns;
+    }
     if (f->now_ns < f->reviewed_ns + patience_ns + REVIEW_NS)
         return;
     if (result->code == LOCK_CONFLICT && !result->repeated)
@@ -287,8 +316,10 @@ static void check_starvation(struct fairness *f)
         f->oldest_since_ns = f->now_ns;
     }
     uint64_t bound_ns = 2 * f->longest_hold_ns;
-    for (uint64_t ns = PATIENCE_NS; ns <= f->longest_hold_ns; ns *= 2)
-        bound_ns += f->longest_hold_ns + ns - PATIENCE_NS;
+    for (uint64_t ns = PATIENCE_NS; ns <= f->longest_hold_ns; ns *= 2) {
+        if (!oldest->uses_age || ns >= second_patience_ns(oldest))
+            bound_ns += f->longest_hold_ns + ns - PATIENCE_NS;
+    }
     if (f->now_ns - f->oldest_since_ns > bound_ns)
         fail(f, "the oldest waiter starves", oldest);
 }

@@ -11,6 +11,11 @@
  * Starvation: the oldest waiter is granted within (n + 4) * H of becoming the oldest.  H is the
  *             longest hold time so far, and n counts the terms of 1.5 s, 3 s, 6 s, ... up to H.
  *
+ * From LOCK_LEVEL_PRECONDITIONS on, let S be the shortest life of a hold that blocked the waiter
+ * for 1.5 s. A second round of overtaking needs a hold that blocks for 2 * S. If H < 2 * S, there is
+ * thus one round, and the oldest waiter is granted within 2 * H. Progress may take four times the
+ * time since the first of those holds was granted.
+ *
  * The workload must use a new owner for each request except the retry of a pool request, and must
  * not rename or convert holds, release a part of one, or use lock delays. */
 #ifndef HOLDFAST_TESTS_MODEL_FAIRNESS_ORACLE_H

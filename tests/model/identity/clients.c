@@ -387,13 +387,14 @@ static void choose_user(struct clients *g)
         g->command.names = (struct lock_names){bytes_str("carol"), g->command.subject};
 }
 
-/* Also sent at that level, to change the quotas while they are in use and to add names. */
+/* Also sent at that level, to change the quotas while they are in use and to reach later levels. */
 static void raise_to_fairness(struct clients *g)
 {
     struct lock_limits *l = &g->command.limits;
     g->command.op = LOCK_OP_LEVEL;
-    g->command.level =
-        g->state->level < LOCK_LEVEL_FAIRNESS ? LOCK_LEVEL_FAIRNESS : LOCK_LEVEL_NAMES;
+    g->command.level = g->state->level < LOCK_LEVEL_FAIRNESS ? LOCK_LEVEL_FAIRNESS
+                       : g->state->level < LOCK_LEVEL_NAMES  ? LOCK_LEVEL_NAMES
+                                                             : LOCK_LEVEL_PRECONDITIONS;
     if (!g->has_low_quotas)
         return;
     *l = lock_limits_default();
