@@ -33,6 +33,7 @@ static int image_visit(void *arg, const struct lock_row *row)
         break;
     case LOCK_ROW_SESSION:
         r->session.host = keep(i, r->session.host);
+        r->session.user = keep(i, r->session.user);
         break;
     case LOCK_ROW_HOLD:
         r->hold.path = keep(i, r->hold.path);
