@@ -31,6 +31,8 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
         strcmp(inode->path, path) != 0 || process_identify(fs->processes, thread, &lineage) < 0 ||
         !leases_authorised(&fs->leases, lease, caller->uid, &lineage))
         return NULL;
+    if (inode->file_id != 0 && inode->file_id != lease->file_id)
+        return NULL; /* The holder has renamed another file onto its lease. */
     *slot = (struct unconfirmed_lookup){thread, false, inode->number, uv_now(fs->loop)};
     return inode;
 }
