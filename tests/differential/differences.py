@@ -50,11 +50,13 @@ class Difference(enum.Enum):
         fails with ESTALE. A hard link to it is a second lease. A lease becomes an ordinary file, together with its
         links, when the creator locks it, sets its mode, changes its owner or group, or renames it without
         RENAME_NOREPLACE to a name that is not another of its leases.
-        After a rename with RENAME_NOREPLACE, it becomes ordinary when the creator exits
-        without being killed. A directory becomes ordinary when an entry is created in it or when it replaces
+        After a rename with RENAME_NOREPLACE, it becomes ordinary when the creator exits without being killed, or
+        immediately if it was created with a private mode such as 0600.
+        A directory becomes ordinary when an entry is created in it or when it replaces
         another directory. Otherwise, a symbolic link or a directory remains a lease when it is renamed. Only an
         unlocked regular file with one name can replace a lease (otherwise EEXIST or EBUSY), and the lease cannot
-        be linked afterwards (EPERM). The owner of a leased symbolic link cannot be changed (EPERM). The ctime of a
+        be linked afterwards (EPERM), and remains a lease when its mode or owner is set.
+        The owner of a leased symbolic link cannot be changed (EPERM). The ctime of a
         leased symbolic link or directory is its last renewal, and a chown that changes nothing leaves the ctime of a
         leased file.""")
 

@@ -26,19 +26,21 @@ def update(state: State, call: Call) -> None:
         call.resolve(state, 0).lease = Lease(call.process, None)
     elif call.creates_exclusively:
         description = call.process.descriptors[call.args[0]].description
-        description.file.lease = Lease(call.process, description)
+        description.file.lease = Lease(call.process, description, private=description.file.attributes.mode & 0o077 == 0)
     elif call.op == "rename" and file and target and target is not file and target.is_regular and target.lease:
         # The caller has replaced the contents of its own lock file.  Any other rename onto a lease is refused.
-        file.lease = Lease(target.lease.creator, target.lease.description, replaced=True)
+        file.lease = Lease(target.lease.creator, target.lease.description, target.lease.private, replaced=True)
         file.was_locked = False
     elif file and (lease := file.active_lease):
         if call.op == "link":
             lease.linked = True
+        elif lease.replaced and call.op in (*CHMOD, *CHOWN):
+            pass
         elif call.op in CHMOD or (call.op in LOCKING and call.lock):
             file.lease = None
         elif call.changes_owner or (call.op in CHOWN and file.is_directory):
             file.lease = None
-        elif call.op == "rename" and not call.rename_flag and file is not target:
+        elif call.op == "rename" and (lease.private or not call.rename_flag) and file is not target:
             if file.is_regular or (file.is_directory and target):
                 file.lease = None
         elif call.op == "rename" and file.is_regular and file is not target:

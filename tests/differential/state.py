@@ -33,6 +33,7 @@ class Attributes(NamedTuple):
 class Lease:
     creator: Process
     description: Description | None  # The result of open(O_EXCL), if that created the name.
+    private: bool = False  # It was created without permissions for the group and others.
     linked: bool = False  # The file has had a second name, which is a second lease.
     replaced: bool = False  # The creator has renamed another file onto it.
     published: bool = False  # The creator has renamed it with RENAME_NOREPLACE, so a clean exit keeps the file.
