@@ -137,6 +137,8 @@ class Trial:
             self.waiters.add(call, self.directories[process.mount])
         else:
             worker = process.workers[MOUNT]
+            if self.setup.local:
+                self.advance_reference_clock()
             worker.send(call.request(MOUNT))
             if call.blocking and not worker.has_response(self.setup.timeout_s):
                 raise Mismatch(f"{call.describe()}: the call waits for a free lock")
@@ -233,7 +235,7 @@ class Trial:
             process.descriptors[call.args[1]] = Descriptor(call.descriptor.description, (got, wanted))
         elif call.op == "fchdir":
             process.cwd = file
-        if call.op == "truncate" and file.attributes.size == int(call.args[1]):
+        if call.op == "truncate" and file.attributes.size == int(call.args[1]) and not self.setup.local:
             os.utime(f"/proc/self/fd/{file.pin}")  # ext4 updates the times in this case, but tmpfs does not.
         if file and (call.modifies_contents or call.op in (*CHMOD, *CHOWN)):
             state.refresh_attributes(file)
