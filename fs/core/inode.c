@@ -59,8 +59,7 @@ struct inode *inode_directory_at(const struct inode_table *t, const char *path)
     return i;
 }
 
-/* Return a reference to the inode of the directory that contains `path`, or NULL if it is unknown.
- */
+/* Return the inode of the directory that contains `path`, or NULL if it is unknown. */
 static struct inode *parent_of(struct inode_table *t, const char *path)
 {
     const char *slash = strrchr(path, '/');
@@ -69,9 +68,21 @@ static struct inode *parent_of(struct inode_table *t, const char *path)
     if (*path == '\0')
         return NULL;
     HASH_FIND(hh_path, t->directory_by_path, path, n, i);
-    if (i != NULL)
-        inode_ref(i);
     return i;
+}
+
+void inode_set_parent(struct inode_table *t, struct inode *i, struct inode *parent)
+{
+    struct inode *old = i->parent;
+    if (old != NULL)
+        LIST_REMOVE(i, sibling);
+    i->parent = parent;
+    if (parent != NULL) {
+        inode_ref(parent);
+        LIST_INSERT_HEAD(&parent->children, i, sibling);
+    }
+    if (old != NULL)
+        inode_unref(t, old);
 }
 
 /* Remove `path` from both by-path tables.  Together they hold one inode per path: the one that was
@@ -162,6 +173,7 @@ void inode_retire(struct inode_table *t, struct inode *i)
 void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
 {
     i->table = t;
+    i->serial = ++t->n_inserted;
     HASH_ADD(hh, t->by_number, number, sizeof i->number, i);
     if (by_path && i->kind == INODE_FREE) {
         free_add(t, i);
@@ -182,7 +194,7 @@ static struct inode *inode_add(
     i->type = kind == INODE_DIRECTORY ? S_IFDIR : S_IFREG;
     i->file = number;
     i->n_links = 1;
-    i->parent = parent_of(t, path);
+    inode_set_parent(t, i, parent_of(t, path));
     inode_insert(t, i, kind != INODE_HOLD);
     saved_begin(t->saved, &i->saved, &inode_saved_type, 0);
     return i;
@@ -223,9 +235,11 @@ static void inode_drop_unused(struct inode_table *t, struct inode *i)
         assert(i->number != INODE_ROOT); /* The table holds a reference to the root. */
         assert(i->n_open == 0);          /* Every open file holds a reference. */
         assert(parent == NULL || parent->n_refs > 0);
-        inode_delete(t, i);
-        if (parent != NULL)
+        if (parent != NULL) {
+            LIST_REMOVE(i, sibling);
             parent->n_refs--;
+        }
+        inode_delete(t, i);
         i = parent;
     }
 }
@@ -368,28 +382,65 @@ static bool is_below(const struct inode *i, const struct inode *directory)
     return i != NULL;
 }
 
+/* Return the successor of `i` in a preorder walk of the inodes below `top`, or NULL. */
+static struct inode *next_below(const struct inode *top, const struct inode *i)
+{
+    if (!LIST_EMPTY(&i->children))
+        return LIST_FIRST(&i->children);
+    while (i != top && LIST_NEXT(i, sibling) == NULL)
+        i = i->parent;
+    return i != top ? LIST_NEXT(i, sibling) : NULL;
+}
+
+struct descendant {
+    uint64_t serial;
+    struct inode *inode;
+};
+
+static int serial_order(const void *left, const void *right)
+{
+    const struct descendant *a = left, *b = right;
+    return (a->serial > b->serial) - (a->serial < b->serial);
+}
+
+/* Update the paths below a directory that moves to `to`.  The oldest inode goes first, so that the
+ * by-path tables keep the newest of several inodes with one path. */
+static void move_descendants(struct inode_table *t, const struct inode *top, const char *to)
+{
+    struct descendant *list = NULL;
+    size_t size = strlen(top->path), n = 0, n_alloc = 0;
+    for (struct inode *i = next_below(top, top); i != NULL; i = next_below(top, i)) {
+        if (strncmp(i->path, top->path, size) != 0 || i->path[size] != '/')
+            continue;
+        if (n == n_alloc) {
+            n_alloc = n_alloc > 0 ? 2 * n_alloc : 64;
+            list = xrealloc(list, n_alloc * sizeof *list);
+        }
+        list[n++] = (struct descendant){i->serial, i};
+    }
+    if (n > 1)
+        qsort(list, n, sizeof *list, serial_order);
+    for (size_t k = 0; k < n; k++) {
+        char *moved = xasprintf("%s%s", to, list[k].inode->path + size);
+        set_path(t, list[k].inode, moved);
+        free(moved);
+    }
+    free(list);
+}
+
 void inode_moved(struct inode_table *t, struct inode *i, const char *path)
 {
     if (strcmp(i->path, path) == 0)
         return;
     char *to = xstrdup(path);
-    size_t size = strlen(i->path);
-    for (struct inode *below = i->type == S_IFDIR ? t->by_number : NULL; below != NULL;
-         below = below->hh.next) {
-        if (strncmp(below->path, i->path, size) != 0 || below->path[size] != '/' ||
-            !is_below(below, i))
-            continue;
-        char *moved = xasprintf("%s%s", to, below->path + size);
-        set_path(t, below, moved);
-        free(moved);
-    }
+    if (i->type == S_IFDIR)
+        move_descendants(t, i, to);
     set_path(t, i, to);
     free(to);
 }
 
 void inode_found(struct inode_table *t, struct inode *i, struct inode *directory, const char *path)
 {
-    struct inode *old = i->parent;
     inode_moved(t, i, path);
     if (!i->by_path && (i->kind != INODE_HOLD || i->is_provisional_dir))
         set_path(t, i, path); /* Another inode had the path in the meantime. */
@@ -397,13 +448,10 @@ void inode_found(struct inode_table *t, struct inode *i, struct inode *directory
         vacate(t, path);
     /* Parent pointers can be outdated after a remote rename, so refuse one that would form a
      * cycle. */
-    if (directory == NULL || directory == old || is_below(directory, i))
+    if (directory == NULL || directory == i->parent || is_below(directory, i))
         return;
-    inode_ref(directory);
-    i->parent = directory;
+    inode_set_parent(t, i, directory);
     inode_changed(i);
-    if (old != NULL)
-        inode_unref(t, old);
 }
 
 int inode_child(struct inode_table *t,

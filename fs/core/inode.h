@@ -19,6 +19,7 @@
 #include "fs/core/report_snapshot.h"
 #include "fs/state/record.h"
 
+#include <bsd/sys/queue.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -86,6 +87,9 @@ struct inode {
     /* The inode is a lease acquired with mkdir(2), which becomes an ordinary directory when an
      * entry is created in it. */
     bool is_provisional_dir;
+    LIST_HEAD(, inode) children; /* The inodes whose `parent` this is. */
+    LIST_ENTRY(inode) sibling;
+    uint64_t serial;      /* Order of insertion into the table. Not saved. */
     struct inode *parent; /* The directory it was last found in, with a reference; or NULL. */
     unsigned n_open;      /* Number of open files that the kernel has not released. */
     /* Loop time at which fs/watch/inotify.c queued the inode to check whether a process watches
@@ -115,6 +119,7 @@ struct inode_table {
     struct inode *free_by_file;
     /* uthash: the newest directory at each path, provisional or not. */
     struct inode *directory_by_path;
+    uint64_t n_inserted;   /* Counter for inode.serial. */
     uint64_t n_free_made;  /* Counter that numbers the inodes of kind INODE_FREE. */
     uint64_t vacant_index; /* The highest log index at which a lookup has found no file. */
 };
@@ -122,6 +127,9 @@ struct inode_table {
 /* Initialize the table with the root inode, which is never removed. */
 void inode_table_init(struct inode_table *t, struct saved_state *saved);
 void inode_table_deinit(struct inode_table *t);
+
+/* Replace an inode's parent, which may free the old one.  `parent` may be NULL. */
+void inode_set_parent(struct inode_table *t, struct inode *i, struct inode *parent);
 
 /* Return the FUSE node number of a lease or of a directory. */
 uint64_t inode_hold_number(uint64_t token);

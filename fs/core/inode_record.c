@@ -125,12 +125,8 @@ int inodes_restore(struct fs *fs)
 {
     struct restoring r = {.table = &fs->inodes};
     saved_restore(&fs->saved, SAVED_INODE, &saved__inode__descriptor, take, &r);
-    for (size_t k = 0; k < r.n; k++) {
-        struct inode *parent = inode_get(r.table, r.found[k].parent);
-        r.found[k].inode->parent = parent;
-        if (parent != NULL)
-            inode_ref(parent);
-    }
+    for (size_t k = 0; k < r.n; k++)
+        inode_set_parent(r.table, r.found[k].inode, inode_get(r.table, r.found[k].parent));
     free(r.found);
     return inode_get(r.table, INODE_ROOT)->saved.place != 0 ? 0 : -EBADMSG;
 }

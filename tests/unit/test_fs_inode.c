@@ -1,4 +1,4 @@
-/* Tests the restoration of inodes after a daemon restart. */
+/* Tests directory renames in the inode table, and its restoration after a daemon restart. */
 #include "fs/core/fs.h"
 #include "raftstore/wire/pack.h"
 
@@ -147,12 +147,35 @@ static void what_can_not_be_is_left_out(void **state)
     end(fs);
 }
 
+static void rename_visits_only_descendants(void **state)
+{
+    (void)state;
+    struct fs *fs = make();
+    struct inode_table *t = &fs->inodes;
+    struct inode *top = inode_directory(t, 2, "d"), *sub = inode_directory(t, 3, "d/sub");
+    struct inode *entered = inode_free_lock(t, "outside"), *left = inode_free_lock(t, "d/inside");
+    struct inode *older = inode_new_free(t, sub, "d/sub/f");
+    struct inode *newer = inode_new_free(t, sub, "d/sub/f");
+    inode_unref(t, inode_free_lock(t, "d/forgotten"));
+    inode_found(t, entered, top, "d/entered");
+    inode_found(t, left, inode_get(t, INODE_ROOT), "left");
+    char *path = left->path;
+    left->path = NULL; /* A visit to this inode crashes. */
+    inode_moved(t, top, "e");
+    left->path = path;
+    assert_string_equal(entered->path, "e/entered");
+    assert_string_equal(older->path, "e/sub/f");
+    assert_ptr_equal(inode_free_lock_at(t, "e/sub/f"), newer);
+    end(fs);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_that_the_kernel_knows_is_found),
         cmocka_unit_test(what_only_the_other_daemon_needed_goes),
         cmocka_unit_test(what_can_not_be_is_left_out),
+        cmocka_unit_test(rename_visits_only_descendants),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
