@@ -22,7 +22,7 @@ static const int table[][ERRNO_CONTEXTS] = {
     [WIRE_CODE_IS_DIR] =        {EEXIST,  EISDIR,  EISDIR,    ESTALE,  EISDIR,  EEXIST,  0,         0,         ESTALE,  EEXIST,  EEXIST,  EISDIR},
     [WIRE_CODE_NOT_EMPTY] =     {0,       0,       ENOTEMPTY, 0,       0,       0,       ENOTEMPTY, 0,       0,       ENOTEMPTY, 0,     ENOTEMPTY},
     [WIRE_CODE_NO_PARENT] =     {ENOENT,  ENOENT,  ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT,    ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT},
-    [WIRE_CODE_TOO_BIG]       = {0,       0,       0,       0,      0,       0,       0,         0,       0,       0,       0,       EFBIG},
+    [WIRE_CODE_TOO_BIG]       = {0,       0,       0,       0,      0,       0,       0,         0,       0,       ENAMETOOLONG, 0,  EFBIG},
 };
 /* clang-format on */
 

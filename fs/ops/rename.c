@@ -5,6 +5,7 @@
 #include "fs/view/attr.h"
 
 #include "fs/core/cluster_rpc.h"
+#include "fs/core/errno_table.h"
 #include "fs/core/pending_commands.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
@@ -135,6 +136,8 @@ static void on_file_renamed(struct file_change *c, int error)
     }
     if (error == 0 && c->file_id != 0)
         flock_resume_after_rename(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
+    if (c->code == WIRE_CODE_TOO_BIG)
+        fuse_request_reply_errno(&c->request, errno_of_code(ERRNO_RENAME, c->code));
     /* The cluster refused to rename the source as a file because it is a lease, perhaps one that
      * the caller acquired through an earlier mount. Retry as the rename of a lease. */
     if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {

@@ -118,7 +118,7 @@ enum lock_code directory_check_move(const struct op *o,
         return LOCK_CONFLICT;
     assert(from->is_directory || from->holds != NULL);
     if (!paths_fit(from, to))
-        return LOCK_LIMIT;
+        return t->level >= LOCK_LEVEL_PRECONDITIONS ? LOCK_TOO_BIG : LOCK_LIMIT;
     uint64_t n_more = ret_place->n_missing + (uint64_t)!from->is_directory;
     if (s.n_leases > LOCK_MOVED_MAX ||
         !room_for_parents(o->t, ret_place, ret_place->n_missing, false) ||

@@ -185,7 +185,7 @@ enum lock_code {
     LOCK_BROKEN = 20,
     LOCK_EXPIRED = 21,  /* End reason: the hold's deadline passed. */
     LOCK_RELEASED = 22, /* End reason: the owner released the hold. */
-    LOCK_TOO_BIG = 23,  /* Write: the file would exceed LOCK_FILE_BYTES_MAX. */
+    LOCK_TOO_BIG = 23,  /* Write: the file would be too large.  Rename: a path would be. */
     /* The command `after_seq` has not run yet.  This result is not cached, so a retry can succeed. */
     LOCK_EARLY = 24,
 };

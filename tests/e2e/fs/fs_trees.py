@@ -215,6 +215,16 @@ def test_option_files(_):
         no_other_use(m, d, lock)
 
 
+def test_rename_past_the_path_limits_fails(m):
+    for top, levels, longer in ("depth", ["d"] * 14, "e/d"), ("length", ["d" * 200] * 4, "e" * 250):
+        os.makedirs(m.path(top, "d", *levels))
+        os.mkdir(m.path(top, "e"))
+        with fails("ENAMETOOLONG"):
+            os.rename(m.path(top, "d"), m.path(top, longer))
+        os.rename(m.path(top, "d"), m.path(top, "e"))
+        os.removedirs(m.path(top, "e", *levels))
+
+
 def test_too_deep(m):
     """Where no lock can be, there is nothing to lock as a whole."""
     d = m.path(*["deep"] * 16)
