@@ -246,8 +246,9 @@ const struct command_row commands[] = {
             "With --session, end a session that the file .holdfast/sessions of a mount lists.  Its "
             "waiters fail, and its locks are broken, except for leases.\n"
             "With --host, list the holds of a dead host, ask for confirmation, and break each of "
-            "them.  HOST is the name that 'ls' shows.  The host of a lock that was taken over HTTP "
-            "is the gateway's.",
+            "them.  HOST is the name that 'ls' shows.  Holds that were taken over HTTP via a "
+            "gateway "
+            "on that host are kept.",
         .instead = " steal kill force revoke force-unlock ",
         .options = break_options,
     },
