@@ -29,6 +29,8 @@ static void query_by_id(struct getattr *g);
 
 static void getattr_done(struct getattr *g, int error, nlink_t n_links)
 {
+    if (lock_lost_during(&g->request))
+        error = ETIMEDOUT;
     fuse_req_t request = fuse_request_take(&g->request);
     struct stat st;
     if (request != NULL && error != 0) {
@@ -65,8 +67,8 @@ static void on_getattr(void *arg, const struct client_reply *reply)
     struct getattr *g = arg;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    if (node == NULL || (g->inode->type == S_IFDIR && lock_lost_during(&g->request))) {
-        getattr_done(g, node == NULL ? error : ETIMEDOUT, 0);
+    if (node == NULL) {
+        getattr_done(g, error, 0);
         return;
     }
     if (node->type == WIRE_NODE_DIRECTORY && attr_hold(g->request.fs, node) == NULL)

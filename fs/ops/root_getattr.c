@@ -2,6 +2,7 @@
 
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
+#include "fs/loss/lock_lost.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 
@@ -21,19 +22,23 @@ struct root_getattr {
     uint64_t query_timeout_ms; /* Timeout of the next query. */
 };
 
+static void fail(struct root_getattr *g, int error)
+{
+    fuse_request_reply_errno(&g->request, error);
+    free(g);
+}
+
 static void reply(struct root_getattr *g, double timeout_s)
 {
+    if (lock_lost_during(&g->request)) {
+        fail(g, ETIMEDOUT);
+        return;
+    }
     fuse_req_t request = fuse_request_take(&g->request);
     struct stat st;
     attr_inode(inode_get(&g->request.fs->inodes, INODE_ROOT), &st);
     if (request != NULL)
         (void)fs_reply_attr(request, &st, timeout_s);
-    free(g);
-}
-
-static void fail(struct root_getattr *g, int error)
-{
-    fuse_request_reply_errno(&g->request, error);
     free(g);
 }
 

@@ -256,6 +256,31 @@ def test_unlink_fails_if_a_lock_is_broken_during_any_of_its_requests():
             assert outcome(unlink) != "ok" and "state" in b.names(), f"removed after {n_delivered} requests"
 
 
+def test_truncate_fails_if_a_lock_is_broken_during_its_path_walk():
+    """The walk reads the attributes of the root, of a directory and of an open file, and follows a symbolic link."""
+    with racing("persist,dircache=0,timeout=60s") as race:
+        for n_delivered in itertools.count():
+            a, b = race.hosts()
+            b.write("state", b"text")
+            os.symlink("state", b.path("link"))
+            a.open("state")
+            fd = a.flock("job")
+            race.gate.hold(COMMAND, QUERY)
+            truncate = Call(os.truncate, a.path("link"), 0)
+            for step in range(n_delivered + 1):
+                wait_until(lambda: race.gate.held_requests() or not truncate.is_alive())
+                if step < n_delivered:
+                    race.gate.deliver(COMMAND, QUERY)
+            if os.path.getsize(b.path("state")) == 0:
+                assert n_delivered > 4
+                return
+            race.break_lock(a, "job")
+            wait_until(lambda: attempt(os.fsync, fd) == "ESTALE")
+            race.gate.release()
+            assert outcome(truncate) != "ok", f"truncated after {n_delivered} requests"
+            assert os.path.getsize(b.path("state")) == 4
+
+
 def test_close_does_not_overtake_a_change():
     check_release_waits(lambda host: (host.close, host.flock("lock")))
 
