@@ -1,6 +1,8 @@
 """A holder's lookup of its own lease is answered from memory (fs/ops/own_lookup.h)."""
+import fcntl
 import os
 
+from fs_survives_locks import Call
 from gate import gated
 from mountlib import Helper, acquire, fails, say, show, take
 
@@ -45,6 +47,16 @@ def test_fstat_after_a_release():
         fd = acquire(m.path("job"))
         os.unlink(m.path("job"))
         assert os.fstat(fd).st_nlink == 0
+        os.close(fd)
+
+
+def test_fstat_succeeds_after_another_thread_has_locked_the_lease():
+    with gated("files") as (m, _, _):
+        fd = os.open(m.path("job"), os.O_CREAT | os.O_EXCL | os.O_RDWR)
+        with fails("ENOTDIR"):  # No GETATTR follows this lookup, so the fstat looks like its confirmation.
+            os.stat(m.path("job", "below"))
+        Call(fcntl.lockf, fd, fcntl.LOCK_EX, 0, 2).returned()
+        assert os.fstat(fd).st_nlink == 1
         os.close(fd)
 
 
