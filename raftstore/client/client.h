@@ -28,6 +28,7 @@
 #include "raftstore/client/class.h"
 #include "raftstore/telemetry/span.h"
 #include "raftstore/tls/tls.h"
+#include "raftstore/wire/members.h"
 
 #include "holdfast.pb-c.h"
 
@@ -35,7 +36,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#define CLIENT_ADDRESSES_MAX 16
+#define CLIENT_ADDRESSES_MAX WIRE_MEMBERS_MAX
 /* Path prefixes per event subscription; nodes enforce the same limit. */
 #define CLIENT_PREFIXES_MAX 256
 #define CLIENT_NO_TIMEOUT   UINT64_MAX /* As timeout_ms: retry indefinitely. */

@@ -10,9 +10,10 @@
 #define HOLDFAST_CLIENT_READ_QUORUM_H
 
 #include "raftstore/client/boot_timer.h"
+#include "raftstore/wire/members.h"
 #include "raftstore/wire/pack.h"
 
-#define READ_QUORUM_VOTERS_MAX 32u
+#define READ_QUORUM_VOTERS_MAX WIRE_MEMBERS_MAX
 
 struct client;
 struct client_peer;

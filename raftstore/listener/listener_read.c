@@ -2,6 +2,7 @@
 #include "raftstore/listener/listener_internal.h"
 
 #include "raftstore/wire/frame.h"
+#include "raftstore/wire/members.h"
 
 #include <endian.h>
 
@@ -11,7 +12,7 @@
 #define CROWD_READS     64u
 #define CROWD_WINDOW_NS (10 * NS_PER_MS)
 #define CROWD_HOLD_NS   (200 * NS_PER_MS)
-#define VOTERS_MAX      32u
+#define VOTERS_MAX      WIRE_MEMBERS_MAX
 
 static struct replica *replica_of(const struct listener *l)
 {

@@ -24,9 +24,10 @@
 #include "raftstore/replica/replica_entry.h"
 #include "raftstore/replica/replica_log.h"
 #include "raftstore/replica/replica_rule.h"
+#include "raftstore/wire/members.h"
 #include "raftstore/wire/pack.h"
 
-#define REPLICA_MEMBERS_MAX 32u                 /* Servers per configuration. */
+#define REPLICA_MEMBERS_MAX WIRE_MEMBERS_MAX    /* Servers per configuration. */
 #define REPLICA_ADDRESS_MAX 600u                /* Length of a server's address. */
 #define REPLICA_INDEX_MAX   (UINT64_C(1) << 60) /* Larger indexes and terms are invalid. */
 #define REPLICA_TERM_JUMP   (UINT64_C(1) << 32) /* Largest accepted term increase. */
