@@ -2,6 +2,7 @@
 
 #include "raftstore/net/connect.h"
 #include "raftstore/net/resolver.h"
+#include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
 
@@ -267,11 +268,11 @@ static void on_first_frame(struct client_conn *k, const Hf__NodeFrame *frame)
     }
     const struct identity *identity = k->tls != NULL ? tls_session_peer(k->tls) : NULL;
     if (identity != NULL &&
-        (identity->kind != IDENTITY_NODE || identity->node_id != frame->hello->node_id)) {
+        (identity->kind != IDENTITY_NODE || identity->node_id != WIRE_HELLO_SENDER(frame->hello))) {
         (void)snprintf(text, sizeof text,
                        "the server's certificate identifies %s/%s, but node/%llu was expected",
                        identity_kind_name(identity->kind), identity->name,
-                       (unsigned long long)frame->hello->node_id);
+                       (unsigned long long)WIRE_HELLO_SENDER(frame->hello));
         lose(k, UV_EPROTONOSUPPORT, text);
         return;
     }
@@ -395,6 +396,7 @@ static void send_hello(struct client_conn *k)
     hello.agent = (char *)(uintptr_t)k->config.agent;
     hello.host = (char *)(uintptr_t)k->config.host;
     hello.level = LEVEL_NEWEST;
+    hello.forward_to = k->config.forward_to;
     if (k->config.member != NULL) {
         hello.member = (char *)(uintptr_t)k->config.member;
         hello.relay_key = (char *)(uintptr_t)k->config.relay_key;

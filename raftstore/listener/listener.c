@@ -226,15 +226,21 @@ static void make_room(struct listener *l)
         conn_close(oldest);
 }
 
+bool listener_is_full(const struct listener *l)
+{
+    unsigned n = l->config.n_forwarding != NULL ? l->config.n_forwarding(l->config.arg) : 0;
+    return l->n_conns + 2 * n >= l->config.connections_max;
+}
+
 void listener_adopt(struct listener *l, struct stream *s)
 {
     if (l->draining) {
         stream_close(s);
         return;
     }
-    if (l->n_conns >= l->config.connections_max)
+    if (listener_is_full(l))
         make_room(l);
-    bool surplus = l->n_conns >= l->config.connections_max;
+    bool surplus = listener_is_full(l);
     if (surplus)
         log_full(l);
     if (surplus && l->n_surplus == SURPLUS_MAX) {

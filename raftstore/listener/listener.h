@@ -50,6 +50,7 @@ struct request_stats;
 struct listener_leader {
     uint64_t id;         /* 0 = unknown. */
     const char *address; /* The leader's client address; "" = unknown. */
+    uint32_t heard_ms;   /* See Pong.leader_heard_ms. */
 };
 
 /* An Admin.CERTIFICATES request. */
@@ -75,6 +76,10 @@ struct listener_config {
     void *arg;
 
     struct listener_leader (*leader)(void *arg);
+    /* Take over a client's stream and forward it, starting with `hello`, or return false.  Each of
+     * the n_forwarding() clients counts as two connections.  Both callbacks may be NULL. */
+    bool (*forward)(void *arg, uint64_t node_id, struct stream *s, struct bytes hello);
+    unsigned (*n_forwarding)(void *arg);
     /* Fill in the member list of the hello, allocating from `arena`. */
     void (*members)(void *arg, struct arena *arena, Hf__NodeHello *hello);
     /* Submit a validated command. If this returns REPLICA_OK, listener_command_done() follows. */
@@ -134,7 +139,7 @@ int listener_listen(struct listener *l,
                     char **ret_message);
 uint16_t listener_port(const struct listener *l);
 
-/* Take ownership of a connected client stream that has not been started yet. */
+/* Take ownership of a connected client stream whose next frame is the hello. */
 void listener_adopt(struct listener *l, struct stream *s);
 
 /* The client that sent a request, for audit records. */

@@ -109,6 +109,9 @@ struct listener {
 struct buf *conn_out(struct conn *c);
 void conn_close(struct conn *c);
 
+/* Return true if the limit on connections allows no further one. */
+bool listener_is_full(const struct listener *l);
+
 /* Return the client's authorization state under the current policy. */
 struct access *conn_access(struct conn *c);
 

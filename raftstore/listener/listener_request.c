@@ -86,6 +86,18 @@ static void deny(struct conn *c, uint64_t frame_id, struct buf *message)
 
 /* Requests. -------------------------------------------------------------------------------- */
 
+/* Hand a client over to be forwarded to another node, or refuse it.  Frees `c`. */
+static void forward(struct conn *c, uint64_t node_id)
+{
+    const struct listener *l = c->listener;
+    if (l->config.forward != NULL && !listener_is_full(l) &&
+        l->config.forward(l->config.arg, node_id, c->stream, l->frame.body))
+        c->stream = NULL;
+    else
+        fail(c, 0, HF__FAILURE__CODE__NOT_LEADER, "this node cannot forward to the leader now");
+    conn_close(c);
+}
+
 static int on_hello(struct conn *c, const Hf__ClientHello *h)
 {
     struct listener *l = c->listener;
@@ -104,6 +116,10 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
                        l->config.connections_max);
         fail(c, 0, HF__FAILURE__CODE__BUSY, text);
         conn_close(c); /* Closing flushes the response. */
+        return 0;
+    }
+    if (h->forward_to != 0 && h->forward_to != l->config.node_id) {
+        forward(c, h->forward_to);
         return 0;
     }
     uint32_t level = l->config.level(l->config.arg);
@@ -591,7 +607,9 @@ static void on_ping(struct conn *c, uint64_t frame_id)
     struct listener *l = c->listener;
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__Pong pong = HF__PONG__INIT;
-    pong.leader_id = l->config.leader(l->config.arg).id;
+    struct listener_leader leader = l->config.leader(l->config.arg);
+    pong.leader_id = leader.id;
+    pong.leader_heard_ms = leader.heard_ms;
     pong.level = l->config.level(l->config.arg);
     listener_add_term(l, &pong);
     frame.id = frame_id;

@@ -9,7 +9,20 @@
 static struct listener_leader clients_leader(void *arg)
 {
     const struct node *n = arg;
-    return (struct listener_leader){n->leader_id, n->leader_address};
+    uint64_t heard_ms = n->peers != NULL ? peers_forward_heard_ms(n->peers, n->leader_id) : 0;
+    return (struct listener_leader){n->leader_id, n->leader_address, (uint32_t)heard_ms};
+}
+
+static bool clients_forward(void *arg, uint64_t node_id, struct stream *s, struct bytes hello)
+{
+    struct node *n = arg;
+    return n->peers != NULL && peers_forward(n->peers, node_id, s, hello);
+}
+
+static unsigned clients_n_forwarding(void *arg)
+{
+    const struct node *n = arg;
+    return n->peers != NULL ? peers_n_tunnels(n->peers) : 0;
 }
 
 static void clients_members(void *arg, struct arena *arena, Hf__NodeHello *hello)
@@ -121,6 +134,8 @@ struct listener_config node_listener_config(struct node *n)
         .spans = n->config.spans,
         .arg = n,
         .leader = clients_leader,
+        .forward = clients_forward,
+        .n_forwarding = clients_n_forwarding,
         .members = clients_members,
         .submit = clients_submit,
         .read = clients_read,

@@ -382,6 +382,11 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
     listener_notify_level(n->listener); /* The snapshot may have raised the feature level. */
 }
 
+static void peer_client_forwarded(void *arg, struct stream *s)
+{
+    listener_adopt(((struct node *)arg)->listener, s);
+}
+
 struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint64_t cluster_id)
 {
     return (struct peers_config){
@@ -402,6 +407,7 @@ struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint
         .ended = peer_ended,
         .wiped = peer_wiped,
         .taken_over = node_taken_over,
+        .client_forwarded = peer_client_forwarded,
         .snapshot_wanted = peer_snapshot_wanted,
         /* Verify a received snapshot before it replaces the log. */
         .snapshot_file_check = snapshot_file_check,

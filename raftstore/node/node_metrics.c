@@ -355,6 +355,8 @@ static void add_clients(const struct node *n, struct buf *out)
     gauge(out, "holdfast_node_clients_output_bytes", "Output that clients have not read yet.",
           l.output_bytes);
     gauge(out, "holdfast_node_subscribers", "Clients subscribed to events.", l.subscribers);
+    gauge(out, "holdfast_node_clients_forwarded",
+          "Clients that reach this node only through another node.", n->hub.n_forwarded);
 }
 
 static void add_certificate(const struct node *n, struct buf *out)

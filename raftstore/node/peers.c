@@ -44,7 +44,7 @@ struct outlink *peers_link(const struct peers *p, uint64_t id)
     return NULL;
 }
 
-static struct inlink *inlink_of(const struct peers *p, uint64_t id)
+struct inlink *peers_inlink(const struct peers *p, uint64_t id)
 {
     struct inlink *in;
     LIST_FOREACH(in, &p->inlinks, entry)
@@ -220,7 +220,7 @@ static void link_dialled(void *arg, int status, struct stream *s)
     l->dial = NULL;
     if (status < 0) {
         link_failed(l, "peer unreachable", resolver_error_text(status), false);
-        if (status == UV_ECONNREFUSED && l->member && inlink_of(l->peers, l->id) == NULL)
+        if (status == UV_ECONNREFUSED && l->member && peers_inlink(l->peers, l->id) == NULL)
             l->peers->config.ended(l->peers->config.arg, l->id);
         return;
     }
@@ -305,7 +305,7 @@ void peers_set(struct peers *p, const struct peers_member *members, unsigned n)
         if (members[i].id != p->config.id)
             link_set(p, &members[i]);
     for (l = LIST_FIRST(&p->links); l != NULL; l = next) {
-        struct inlink *in = inlink_of(p, l->id);
+        struct inlink *in = peers_inlink(p, l->id);
         next = LIST_NEXT(l, entry);
         if (!l->member && in == NULL) {
             peers_snapshot_out_cancel(p, l->id);
@@ -325,7 +325,7 @@ bool peers_is_up(const struct peers *p, uint64_t id)
 struct peers_diagnosis peers_diagnosis(const struct peers *p, uint64_t id)
 {
     const struct outlink *l = peers_link(p, id);
-    const struct inlink *in = inlink_of(p, id);
+    const struct inlink *in = peers_inlink(p, id);
     int64_t ours_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS) - steady_ms();
     return (struct peers_diagnosis){
         .ahead_ms = l == NULL || !l->up || l->wall_ms == 0 ? 0 : l->wall_ms - ours_ms,
@@ -400,7 +400,7 @@ static void inlink_free(struct inlink *in)
     p->n_inlinks--;
     free(in);
     struct outlink *l = id != 0 && !image_stream ? peers_link(p, id) : NULL;
-    if (l != NULL && !l->member && inlink_of(p, id) == NULL)
+    if (l != NULL && !l->member && peers_inlink(p, id) == NULL)
         link_free(l); /* The outgoing link existed only to respond to this non-member. */
 }
 
@@ -452,7 +452,7 @@ static int inlink_hello(struct inlink *in, const Hf__PeerHello *h)
     if (code != 0)
         return inlink_refuse(in, h, code, why);
     peers_hello_accept(p, h);
-    struct inlink *old = h->image_stream ? NULL : inlink_of(p, h->node_id);
+    struct inlink *old = h->image_stream ? NULL : peers_inlink(p, h->node_id);
     in->id = h->node_id;
     in->image_stream = h->image_stream;
     if (old != NULL)
@@ -498,6 +498,8 @@ static int inlink_message(struct inlink *in, const Hf__PeerFrame *f)
     }
     if (in->id == 0)
         return -EPROTO;
+    if (f->body_case == HF__PEER_FRAME__BODY_FORWARD)
+        return peers_forward_accept(in, f->forward);
     if (f->body_case == HF__PEER_FRAME__BODY_IMAGE_CHUNK)
         return in->image_stream ? peers_snapshot_chunk(in, f->image_chunk) : -EPROTO;
     if (in->image_stream)
@@ -586,6 +588,7 @@ static void peers_sweep(uv_timer_t *timer)
             peers_snapshot_in_stuck(in, now_ms))
             inlink_free(in);
     }
+    peers_forward_sweep(p);
 }
 
 /* Creation and shutdown. ------------------------------------------------------------------- */
@@ -600,6 +603,8 @@ struct peers *peers_new(const struct peers_config *config)
     LIST_INIT(&p->links);
     LIST_INIT(&p->inlinks);
     LIST_INIT(&p->snapshots_out);
+    TAILQ_INIT(&p->queued_tunnels);
+    TAILQ_INIT(&p->tunnels);
     (void)uv_timer_init(config->hub->loop, &p->sweep); /* Cannot fail. */
     p->sweep.data = p;
     (void)uv_timer_start(&p->sweep, peers_sweep, SWEEP_MS, SWEEP_MS);
@@ -639,6 +644,7 @@ void peers_close(struct peers *p, void (*closed)(void *arg), void *arg)
     while ((in = LIST_FIRST(&p->inlinks)) != NULL)
         inlink_free(in);
     peers_snapshots_close(p);
+    peers_forward_sweep(p);
     while ((l = LIST_FIRST(&p->links)) != NULL)
         link_free(l);
     uv_close((uv_handle_t *)&p->sweep, sweep_closed);

@@ -76,6 +76,8 @@ struct peers_config {
     /* Member `by` now belongs to a restored cluster that has taken over from this one. May be
      * called repeatedly. */
     void (*taken_over)(void *arg, uint64_t by);
+    /* A member forwards a client.  The callee takes over the running stream.  May be NULL. */
+    void (*client_forwarded)(void *arg, struct stream *s);
 
     /* Return true to accept a snapshot, and set `ret_path` to the file that receives it. */
     bool (*snapshot_wanted)(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size);
@@ -122,6 +124,16 @@ int peers_send_snapshot(struct peers *p,
                         uint64_t term,
                         const struct replica_snapshot_info *image,
                         const char *path);
+
+/* Take over the running stream of a client, and forward it to node `id`, starting with the frame
+ * `hello`.  Return: false, without any effect, if that is not possible now. */
+bool peers_forward(struct peers *p, uint64_t id, struct stream *client, struct bytes hello);
+
+/* Return 1 + the age of the last message of node `id`, or 0 if peers_forward() would fail. */
+uint64_t peers_forward_heard_ms(const struct peers *p, uint64_t id);
+
+/* Return the number of clients that this node forwards. */
+unsigned peers_n_tunnels(const struct peers *p);
 
 /* The version and feature level that a peer advertises. */
 struct peers_level {

@@ -22,6 +22,7 @@
 
 struct snapshot_in;
 struct snapshot_out;
+TAILQ_HEAD(tunnel_list, tunnel);
 
 /* An outgoing connection to a peer, on which this node sends. */
 struct outlink {
@@ -85,7 +86,10 @@ struct peers {
     LIST_HEAD(, outlink) links;
     LIST_HEAD(, inlink) inlinks;
     LIST_HEAD(, snapshot_out) snapshots_out;
-    struct snapshot_in *snapshot_in; /* Snapshot being received; at most one. */
+    struct snapshot_in *snapshot_in;            /* Snapshot being received; at most one. */
+    struct tunnel_list queued_tunnels, tunnels; /* Clients that this node forwards. */
+    unsigned n_tunnels;
+    unsigned n_opening; /* Tunnels in their handshake. */
     unsigned n_inlinks;
     unsigned n_links;
     uint32_t level; /* Feature level that this node advertises. */
@@ -101,6 +105,7 @@ struct peers {
 };
 
 struct outlink *peers_link(const struct peers *p, uint64_t id);
+struct inlink *peers_inlink(const struct peers *p, uint64_t id);
 
 bool peers_is_member(const struct peers *p, uint64_t id);
 unsigned peers_n_nonmembers_linked(const struct peers *p);
@@ -146,6 +151,12 @@ int peers_validate_response(struct peers *p,
 /* Drop the reference of one handle or job. If `p` is closing, it is freed when its last reference
  * is dropped. */
 void peers_unref(struct peers *p);
+
+/* Hand an incoming connection over as a forwarded client's, and free `in`.  Return: 0, or a negative
+ * errno without either. */
+int peers_forward_accept(struct inlink *in, const Hf__Forward *forward);
+/* Close the tunnels that are stuck, or all if `p` is closing. */
+void peers_forward_sweep(struct peers *p);
 
 /* Snapshot transfer. */
 int peers_snapshot_chunk(struct inlink *in, const Hf__ImageChunk *chunk);

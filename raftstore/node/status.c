@@ -99,6 +99,7 @@ metrics_fill(struct node *n, struct arena *arena, const struct listener_stats *l
     metric(s, arena, "stall_cpu_max_us", n->stall.cpu_max_ns / NS_PER_US);
     metric(s, arena, "requests_inflight", l->requests);
     metric(s, arena, "subscribers", l->subscribers);
+    metric(s, arena, "forwarded_connections", n->hub.n_forwarded);
     metric(s, arena, "connections_accepted", l->accepted);
     metric(s, arena, "refused_busy", l->refused_busy);
     metric(s, arena, "denied", l->denied);

@@ -76,6 +76,8 @@ static void stream_closed(uv_handle_t *handle)
     buf_deinit(&s->out);
     buf_deinit(&s->writing);
     tls_session_free(s->tls);
+    hub->n_forwarded -= s->origin != NULL;
+    free(s->origin);
     LIST_REMOVE(s, hub_link);
     free(s);
     if (--hub->n_streams == 0 && hub->emptied != NULL)
@@ -455,10 +457,12 @@ int stream_start(struct stream *s,
                  size_t frame_bytes_max,
                  unsigned user_timeout_ms)
 {
-    assert(s->ops == NULL);
+    bool is_running = s->ops != NULL;
     s->ops = ops;
     s->arg = arg;
     s->frame_bytes_max = frame_bytes_max;
+    if (is_running)
+        return 0;
     if (!s->is_unix)
         set_tcp_options(s, user_timeout_ms);
     if (s->secure && s->role == TLS_CLIENT) {
@@ -483,8 +487,8 @@ char *stream_peer_name(const struct stream *s, char *out, size_t size)
     struct sockaddr_storage ss = {0};
     int ss_size = sizeof ss;
     char ip[INET6_ADDRSTRLEN] = "?";
-    if (s->is_unix) {
-        (void)snprintf(out, size, "unix");
+    if (s->is_unix || s->origin != NULL) {
+        (void)snprintf(out, size, "%s", s->is_unix ? "unix" : s->origin);
         return out;
     }
     if (uv_tcp_getpeername(&s->uv.tcp, (struct sockaddr *)&ss, &ss_size) < 0) {
@@ -514,4 +518,21 @@ const struct identity *stream_identity(const struct stream *s)
     if (!s->secure)
         return NULL;
     return s->tls != NULL ? tls_session_peer(s->tls) : &anonymous;
+}
+
+unsigned stream_chain(const struct stream *s, struct bytes ret[TLS_CHAIN_MAX])
+{
+    return s->tls != NULL ? tls_session_chain(s->tls, ret) : 0;
+}
+
+int stream_set_origin(struct stream *s, const char *address, const struct bytes *chain, unsigned n)
+{
+    assert(s->origin == NULL);
+    /* Log lines contain the address without quotes. */
+    s->origin = xasprintf("%.*s", (int)strspn(address, "0123456789abcdef.:[]"), address);
+    s->hub->n_forwarded++;
+    int rv = s->secure ? tls_session_set_origin(s->tls, s->hub->tls, chain, n) : 0;
+    if (rv < 0)
+        log_tls_failure(s);
+    return rv;
 }

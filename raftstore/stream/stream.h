@@ -63,6 +63,7 @@ struct stream_hub {
     size_t turn_bytes;          /* Shared read budget used or reserved in this loop iteration. */
     uint64_t n_rests;           /* Total reads deferred because the read budget was used up. */
     unsigned n_streams;         /* Streams not yet freed. */
+    unsigned n_forwarded;       /* Those of them that have an origin (stream_set_origin()). */
     void (*emptied)(void *arg); /* Called when n_streams drops to 0; may be NULL. */
     void *arg;
 };
@@ -102,7 +103,8 @@ void stream_hub_flush(struct stream_hub *hub);
 struct stream *stream_new(struct stream_hub *hub, bool is_unix, enum tls_role role);
 uv_stream_t *stream_handle(struct stream *s);
 
-/* Set the socket options of a connected stream and start reading.
+/* Set the socket options of a connected stream and start reading.  If the stream is already
+ * running, only hand it over to a new owner, which gets the next frame.
  * @user_timeout_ms: TCP_USER_TIMEOUT, after which unacknowledged data closes the connection; 0 =
  * the system default.
  * Return: 0, or a libuv error, after which the caller must call stream_close(). */
@@ -152,5 +154,12 @@ const struct identity *stream_identity(const struct stream *s);
 
 /* Return the peer's certificate in PEM, which the caller frees, or NULL if there is none. */
 char *stream_certificate(const struct stream *s);
+
+/* Get the peer's certificate chain in DER.  Return: its length; 0 for a plaintext stream. */
+unsigned stream_chain(const struct stream *s, struct bytes ret[TLS_CHAIN_MAX]);
+
+/* Report the address and identity of a client that the peer forwards, instead of the peer's own.
+ * Return: 0, or -EACCES if the stream uses TLS and the client's chain is not trusted. */
+int stream_set_origin(struct stream *s, const char *address, const struct bytes *chain, unsigned n);
 
 #endif

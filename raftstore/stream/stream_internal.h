@@ -23,6 +23,7 @@ struct stream {
     size_t writing_from;
     uv_write_t write;
     struct tls_session *tls; /* NULL for plaintext, or until a TLS client sends data. */
+    char *origin;            /* Owned: the address from stream_set_origin(), or NULL. */
     int end_status;          /* Error or EOF to report once delivery resumes; 0 = none. */
     LIST_ENTRY(stream) hub_link;
     TAILQ_ENTRY(stream) dirty_link;

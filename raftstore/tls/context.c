@@ -12,7 +12,6 @@
 #include <gnutls/x509.h>
 
 #define PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3"
-#define CHAIN_MAX  8
 
 int tls_fail(char **ret_message, const char *dir, const char *name, int error, const char *why)
 {
@@ -176,12 +175,12 @@ int tls_context_verify(const struct tls_context *c,
                        unsigned n,
                        unsigned *ret_status)
 {
-    gnutls_x509_crt_t crts[CHAIN_MAX];
+    gnutls_x509_crt_t crts[TLS_CHAIN_MAX];
     gnutls_x509_trust_list_t trust;
     unsigned n_crts = 0;
     int rv = n > 0 ? 0 : GNUTLS_E_NO_CERTIFICATE_FOUND;
     gnutls_certificate_get_trust_list(c->credentials, &trust);
-    while (rv == 0 && n_crts < n && n_crts < CHAIN_MAX) {
+    while (rv == 0 && n_crts < n && n_crts < TLS_CHAIN_MAX) {
         rv = gnutls_x509_crt_init(&crts[n_crts]);
         if (rv < 0)
             break;

@@ -20,6 +20,8 @@ struct tls_session {
     struct buf out;
     size_t n_handshake_bytes; /* Bytes received during the handshake. */
     struct identity peer;
+    gnutls_datum_t *origin; /* Owned: the chain from tls_session_set_origin(), or NULL. */
+    unsigned n_origin;
     gnutls_alert_description_t refusal; /* Alert to send for a rejected certificate. */
     bool refused;
     bool starved; /* GnuTLS tried to read beyond `in`. */
@@ -108,13 +110,12 @@ static int refuse_status(struct tls_session *s, unsigned status)
     return -1;
 }
 
-/* Verify the peer's certificate. Return: 0 with its identity in *ret, or -1 with the reason
- * recorded in the session. */
-static int verify_peer(struct tls_session *s, struct identity *ret)
+/* Take the peer's identity from a chain whose verification gave `rv` and `status`.
+ * Return: 0, or -1 with the reason recorded in the session. */
+static int
+accept_chain(struct tls_session *s, const gnutls_datum_t *list, unsigned n, int rv, unsigned status)
 {
-    unsigned status = 0, n = 0;
     gnutls_x509_crt_t crt;
-    int rv = gnutls_certificate_verify_peers2(s->gnutls, &status);
     if (rv < 0)
         return refuse(s, GNUTLS_A_BAD_CERTIFICATE, "the peer's certificate cannot be verified",
                       gnutls_strerror(rv));
@@ -123,12 +124,11 @@ static int verify_peer(struct tls_session *s, struct identity *ret)
     if (tls_revoked_outdated(s->context))
         return refuse(s, GNUTLS_A_CERTIFICATE_UNKNOWN, "all peers are rejected",
                       "our list of revoked certificates (ca.crl) is past its next update");
-    const gnutls_datum_t *list = gnutls_certificate_get_peers(s->gnutls, &n);
     if (list == NULL || n == 0 || gnutls_x509_crt_init(&crt) < 0)
         return refuse(s, GNUTLS_A_CERTIFICATE_REQUIRED, "the peer presented no certificate", "");
     rv = gnutls_x509_crt_import(crt, &list[0], GNUTLS_X509_FMT_DER);
     if (rv == 0)
-        rv = tls_certificate_identity(crt, ret);
+        rv = tls_certificate_identity(crt, &s->peer);
     gnutls_x509_crt_deinit(crt);
     if (rv != 0)
         return refuse(s, GNUTLS_A_ACCESS_DENIED,
@@ -139,7 +139,34 @@ static int verify_peer(struct tls_session *s, struct identity *ret)
 int tls_verify_peer(gnutls_session_t gnutls)
 {
     struct tls_session *s = gnutls_session_get_ptr(gnutls);
-    return verify_peer(s, &s->peer);
+    unsigned status = 0, n = 0;
+    int rv = gnutls_certificate_verify_peers2(gnutls, &status);
+    const gnutls_datum_t *list = gnutls_certificate_get_peers(gnutls, &n);
+    return accept_chain(s, list, n, rv, status);
+}
+
+unsigned tls_session_chain(const struct tls_session *s, struct bytes ret[TLS_CHAIN_MAX])
+{
+    unsigned n = 0, i = 0;
+    const gnutls_datum_t *list = gnutls_certificate_get_peers(s->gnutls, &n);
+    for (; i < n && i < TLS_CHAIN_MAX; i++)
+        ret[i] = bytes_of(list[i].data, list[i].size);
+    return i;
+}
+
+int tls_session_set_origin(struct tls_session *s,
+                           struct tls_context *context,
+                           const struct bytes *chain,
+                           unsigned n)
+{
+    unsigned status = 0;
+    s->origin = xcalloc(TLS_CHAIN_MAX, sizeof *s->origin);
+    s->n_origin = n;
+    for (unsigned i = 0; i < n; i++)
+        s->origin[i] =
+            (gnutls_datum_t){xmemdup(chain[i].data, chain[i].size), (unsigned)chain[i].size};
+    int rv = tls_context_verify(context, s->origin, n, &status);
+    return accept_chain(s, s->origin, n, rv, status) == 0 ? 0 : -EACCES;
 }
 
 /* Abort if a GnuTLS setup call fails; with valid arguments, only lack of memory causes that. */
@@ -184,6 +211,9 @@ void tls_session_free(struct tls_session *s)
     if (s == NULL)
         return;
     gnutls_deinit(s->gnutls);
+    for (unsigned i = 0; i < s->n_origin; i++)
+        free(s->origin[i].data);
+    free(s->origin);
     tls_context_unref(s->context);
     buf_deinit(&s->out);
     free(s);
@@ -333,7 +363,9 @@ const struct identity *tls_session_peer(const struct tls_session *s)
 const gnutls_datum_t *tls_session_peer_der(const struct tls_session *s)
 {
     unsigned n = 0;
-    return tls_session_open(s) ? gnutls_certificate_get_peers(s->gnutls, &n) : NULL;
+    if (!tls_session_open(s))
+        return NULL;
+    return s->origin != NULL ? s->origin : gnutls_certificate_get_peers(s->gnutls, &n);
 }
 
 void tls_session_close(struct tls_session *s)
@@ -350,6 +382,8 @@ int tls_session_recheck(struct tls_session *s, struct tls_context *context, char
         return 0;
     const gnutls_datum_t *list = gnutls_certificate_get_peers(s->gnutls, &n);
     int rv = tls_context_verify(context, list, n, &status);
+    if (rv == 0 && status == 0 && s->origin != NULL)
+        rv = tls_context_verify(context, s->origin, s->n_origin, &status);
     if (rv == 0 && status == 0)
         return 0;
     gnutls_datum_t text = {NULL, 0};

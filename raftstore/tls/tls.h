@@ -17,6 +17,8 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/tls/identity.h"
 
+#define TLS_CHAIN_MAX 8 /* Most certificates of a chain that are considered. */
+
 struct tls_context;
 struct tls_session;
 
@@ -67,6 +69,17 @@ bool tls_session_open(const struct tls_session *s);
 
 /* Return the peer's identity; its kind is IDENTITY_NONE until the handshake is complete. */
 const struct identity *tls_session_peer(const struct tls_session *s);
+
+/* Get the peer's certificate chain in DER, valid as long as the open session.  Return: its length. */
+unsigned tls_session_chain(const struct tls_session *s, struct bytes ret[TLS_CHAIN_MAX]);
+
+/* Verify the chain of a client that the peer has authenticated and forwards, and treat that client as
+ * the peer from now on.  Both chains must remain trusted.
+ * Return: 0, or -EACCES with details in tls_session_error(). */
+int tls_session_set_origin(struct tls_session *s,
+                           struct tls_context *context,
+                           const struct bytes *chain,
+                           unsigned n);
 
 /* Verify the peer's certificate against a reloaded context, which may have dropped a CA or revoked
  * the certificate. Validity periods are ignored.

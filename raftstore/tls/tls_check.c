@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define CHAIN_MAX 8
 /* Warn this long before a certificate expires, whatever its lifetime. */
 #define EXPIRY_WARNING_S (14 * 86400)
 
@@ -30,9 +29,9 @@ static void warn_if_expiring(const char *name, const char *path, int64_t expires
  * same CAs. */
 static void warn_if_untrusted(const char *name, const char *directory, const struct tls_context *c)
 {
-    gnutls_datum_t chain[CHAIN_MAX];
+    gnutls_datum_t chain[TLS_CHAIN_MAX];
     unsigned n = 0, status = 0;
-    while (n < CHAIN_MAX &&
+    while (n < TLS_CHAIN_MAX &&
            gnutls_certificate_get_crt_raw(c->credentials, 0, n, &chain[n]) == GNUTLS_E_SUCCESS)
         n++;
     if (tls_context_verify(c, chain, n, &status) == 0 && status != 0)

@@ -161,6 +161,8 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 #define WIRE_LEVEL_LEASE_SETS 6u
 /* Feature level that adds Command.session_number and WIRE_F_RELEASE. */
 #define WIRE_LEVEL_SHORT_SESSIONS 6u
+/* A node that supports this feature level accepts forwarded clients, at any level of the cluster. */
+#define WIRE_LEVEL_FORWARDING 7u
 /* Feature level from which a command can carry preconditions. */
 #define WIRE_LEVEL_PRECONDITIONS 7u
 #define WIRE_NO_ENTRY            UINT64_MAX /* Command.entry2_id: the rename may replace nothing. */
@@ -191,6 +193,9 @@ enum wire_node_type { WIRE_NODE_NONE = 0, WIRE_NODE_LOCK = 1, WIRE_NODE_DIRECTOR
 
 /* The token to show for a Hold or an Event: a renamed hold has a newer one than `token`. */
 #define WIRE_SHOWN_TOKEN(m) ((m)->fencing_token != 0 ? (m)->fencing_token : (m)->token)
+
+/* The node at the other end of the connection on which a NodeHello has arrived. */
+#define WIRE_HELLO_SENDER(m) ((m)->forwarded_by != 0 ? (m)->forwarded_by : (m)->node_id)
 
 /* Return an op's name ("acquire", "session-open", ...), or "?" if it is unknown. */
 const char *wire_op_name(uint32_t op);

@@ -266,3 +266,19 @@ struct stream *fuzz_stream(struct stream_hub *hub, unsigned i)
         s = TAILQ_NEXT(s, link);
     return s;
 }
+
+unsigned stream_chain(const struct stream *s, struct bytes ret[TLS_CHAIN_MAX])
+{
+    (void)s;
+    (void)ret;
+    return 0;
+}
+
+int stream_set_origin(struct stream *s, const char *address, const struct bytes *chain, unsigned n)
+{
+    (void)s;
+    (void)address;
+    (void)chain;
+    (void)n;
+    return 0;
+}

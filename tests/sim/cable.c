@@ -21,6 +21,7 @@ struct end {
 struct cable {
     struct world *world;
     unsigned app, node;
+    unsigned via; /* The node that the application connects to; it forwards to `node`. */
     struct end ends[2];
     unsigned n_refs; /* Calls on their way, and open ends. */
 };
@@ -39,6 +40,12 @@ static uint64_t delay_ns(struct world *w)
     return world_chance(w, world_is_healed(w) ? 0 : 30)
                ? world_between(w, NS_PER_MS, 60 * NS_PER_MS)
                : world_between(w, 50 * NS_PER_US, 400 * NS_PER_US);
+}
+
+static bool is_cut(const struct cable *c, enum cable_end from)
+{
+    return world_is_cut(c->world, c->app, c->via, from) ||
+           (c->via != c->node && !world_can_forward(c->world, c->via, c->node, from));
 }
 
 static void move(struct cable *c, enum cable_end from, uint64_t in_ns);
@@ -70,7 +77,7 @@ static void arrive(struct cable *c, enum cable_end from)
         move(c, from, awake_ns - now_ns);
         return;
     }
-    if (world_is_cut(w, c->app, c->node, from)) {
+    if (is_cut(c, from)) {
         if (e->stuck_ns == 0)
             e->stuck_ns = now_ns;
         if (now_ns - e->stuck_ns > PATIENCE) {
@@ -124,8 +131,7 @@ static void on_syn(struct call *call)
     struct world *w = c->world;
     if (c->ends[CABLE_APP].ops == NULL) {
         cable_unref(c);
-    } else if (world_is_cut(w, c->app, c->node, CABLE_APP) ||
-               world_is_cut(w, c->app, c->node, CABLE_NODE) ||
+    } else if (is_cut(c, CABLE_APP) || is_cut(c, CABLE_NODE) ||
                world_app_asleep_ns(w, c->app) > world_now_ns(w)) {
         world_call(w, RETRY_NS, on_syn, c); /* The reference goes on. */
     } else {
@@ -140,12 +146,17 @@ static void on_syn(struct call *call)
     }
 }
 
-struct cable *
-cable_connect(struct world *w, unsigned app, unsigned node, const struct cable_ops *ops, void *arg)
+struct cable *cable_connect(struct world *w,
+                            unsigned app,
+                            unsigned via,
+                            unsigned node,
+                            const struct cable_ops *ops,
+                            void *arg)
 {
     struct cable *c = xcalloc(1, sizeof *c);
     c->world = w;
     c->app = app;
+    c->via = via;
     c->node = node;
     c->ends[CABLE_APP].ops = ops;
     c->ends[CABLE_APP].arg = arg;

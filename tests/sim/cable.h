@@ -17,9 +17,13 @@ struct cable_ops {
     void (*lost)(void *arg, int error);           /* The end is closed by it. */
 };
 
-/* Connect to a node.  What comes of it is told later: connected() or lost(). */
-struct cable *
-cable_connect(struct world *w, unsigned app, unsigned node, const struct cable_ops *ops, void *arg);
+/* Connect to `node` through `via`, which may be the same.  connected() or lost() follows. */
+struct cable *cable_connect(struct world *w,
+                            unsigned app,
+                            unsigned via,
+                            unsigned node,
+                            const struct cable_ops *ops,
+                            void *arg);
 /* Take the node's end of a connection that was accepted. */
 void cable_take(struct cable *c, const struct cable_ops *ops, void *arg);
 void cable_send(struct cable *c, enum cable_end from, struct bytes bytes);
@@ -30,6 +34,8 @@ void cable_close(struct cable *c, enum cable_end end);
 
 /* Is the way from this end cut? */
 bool world_is_cut(const struct world *w, unsigned app, unsigned node, enum cable_end from);
+/* Can `via` pass data from this end between an application and `node`? */
+bool world_can_forward(const struct world *w, unsigned via, unsigned node, enum cable_end from);
 /* Hold back the responses of all nodes to an application for some time, or its requests too. */
 void world_cut_off(struct world *w, unsigned app, bool cuts_requests, uint64_t duration_ns);
 /* Until when is it stopped?  0: it runs. */

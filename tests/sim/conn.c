@@ -193,7 +193,9 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     /* Node N is at "nN:2". */
     unsigned long number = strtoul(config->address->host + 1, NULL, 10);
     k->n_refs = 2; /* The time-out. */
-    k->cable = cable_connect(k->site->world, k->site->number, (unsigned)number - 1, &ops, k);
+    k->cable = cable_connect(k->site->world, k->site->number, (unsigned)number - 1,
+                             (unsigned)(config->forward_to != 0 ? config->forward_to : number) - 1,
+                             &ops, k);
     world_call(k->site->world,
                sim_clock_delay_ns(&k->site->clock, config->connect_timeout_ms * NS_PER_MS),
                on_timeout, k);

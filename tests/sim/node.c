@@ -258,6 +258,12 @@ bool world_is_cut(const struct world *w, unsigned app, unsigned node, enum cable
            (!w->healed && w->now_ns < w->app_cut_until_ns[app][from]);
 }
 
+bool world_can_forward(const struct world *w, unsigned via, unsigned node, enum cable_end from)
+{
+    return w->nodes[via].up && w->nodes[via].paused_until_ns <= w->now_ns &&
+           !(from == CABLE_APP ? w->blocked[via][node] : w->blocked[node][via]);
+}
+
 void world_cut_off(struct world *w, unsigned app, bool cuts_requests, uint64_t duration_ns)
 {
     world_trace(w, "client %u loses its %s for %.3f s", app,

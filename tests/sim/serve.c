@@ -34,7 +34,9 @@ static struct listener_leader on_leader(void *arg)
     if (id != 0)
         (void)snprintf(s->leader_address, sizeof s->leader_address, "n%llu:2",
                        (unsigned long long)id);
-    return (struct listener_leader){id, s->leader_address};
+    bool forwards = id != 0 && id != s->number + 1 &&
+                    world_can_forward(s->world, s->number, (unsigned)id - 1, CABLE_NODE);
+    return (struct listener_leader){id, s->leader_address, forwards};
 }
 
 static void on_members(void *arg, struct arena *arena, Hf__NodeHello *hello)
