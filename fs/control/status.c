@@ -87,6 +87,8 @@ static void add_connection(const struct control *c,
     line_text(out, "connected", info->connected ? "yes" : "no");
     line_u64(out, "node", info->node_id);
     line_text(out, "address", info->address);
+    if (info->unreachable[0] != '\0')
+        line_text(out, "forwarded_to", info->unreachable);
     if (!info->connected)
         line_text(out, "error", info->error);
     line_text(out, "node_answers", status != NULL ? "yes" : "no");

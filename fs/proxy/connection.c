@@ -156,7 +156,7 @@ static const char *check_node(const struct proxy_connection *l, const Hf__NodeFr
         return "invalid handshake from the server; check that the address is the client port of a "
                "node";
     if (identity != NULL &&
-        (identity->kind != IDENTITY_NODE || identity->node_id != frame->hello->node_id))
+        (identity->kind != IDENTITY_NODE || identity->node_id != WIRE_HELLO_SENDER(frame->hello)))
         return "the node's certificate does not match its node ID";
     return NULL;
 }
@@ -362,6 +362,7 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
     hello.agent = h->agent;
     hello.host = l->user.is_owner && r->hub.tls == NULL ? h->host : (char *)(uintptr_t)r->host;
     hello.level = h->level;
+    hello.forward_to = h->forward_to;
     frame.body_case = HF__CLIENT_FRAME__BODY_HELLO;
     frame.hello = &hello;
     pack_add_frame(&l->hello, &frame.base);

@@ -349,6 +349,9 @@ struct client_info client_info(const struct client *c)
         info.refused_by_all &= c->route.peers[i]->refused;
     }
     (void)snprintf(info.address, sizeof info.address, "%s", p != NULL ? p->text : "");
+    const struct client_peer *leader = forward_unreachable(c);
+    if (leader != NULL && p == c->route.primary)
+        memcpy(info.unreachable, leader->text, sizeof info.unreachable);
     (void)snprintf(info.error, sizeof info.error, "%s", c->route.error);
     /* If no connection attempt has failed yet, for example because DNS is not responding, report
      * the current state of the nodes instead. */

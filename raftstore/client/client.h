@@ -322,9 +322,11 @@ struct client_info {
     uint64_t session_ttl_ms; /* Session ttl, excluding the grace period. */
     bool jeopardy;
     bool connected;
-    uint64_t leader_id;    /* 0 = unknown. */
-    uint64_t node_id;      /* The connected node; 0 = none. */
-    char address[300];     /* Address of the connected node. */
+    uint64_t leader_id; /* 0 = unknown. */
+    uint64_t node_id;   /* The connected node; 0 = none. */
+    char address[300];  /* Address of the connected node. */
+    /* If the node at `address` forwards the client to the leader: the leader's own address. */
+    char unreachable[300];
     char error[320];       /* Why the last connection attempt failed; "" = no failure. */
     bool refused;          /* No node is connected, and one refused the client permanently. */
     bool refused_by_all;   /* Every known node refused the client permanently. */

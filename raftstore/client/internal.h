@@ -65,12 +65,14 @@ struct client_peer {
     /* The current or next connection goes directly to the node instead of through the mount's
      * proxy. */
     bool direct;
-    uint32_t level;          /* Feature level that the node last reported (wire/level.h). */
-    uint32_t proxy_level;    /* NodeHello.proxy_level of the current connection. */
-    char why[180];           /* Last connection error; cleared when a connection succeeds. */
-    uint64_t tried_mono_ns;  /* Time of the last connection attempt. */
-    uint64_t pinged_mono_ns; /* Send time of the outstanding ping; 0 = none. */
-    uint64_t warm_mono_ns;   /* Earliest time to open a warm connection. */
+    uint32_t level;           /* Feature level that the node last reported (wire/level.h). */
+    uint32_t proxy_level;     /* NodeHello.proxy_level of the current connection. */
+    char why[180];            /* Last connection error; cleared when a connection succeeds. */
+    uint64_t tried_mono_ns;   /* Time of the last connection attempt. */
+    uint64_t pinged_mono_ns;  /* Send time of the outstanding ping; 0 = none. */
+    uint64_t warm_mono_ns;    /* Earliest time to open a warm connection. */
+    uint64_t leader_mono_ns;  /* When the node first reported `leader_id`. */
+    uint64_t forward_mono_ns; /* Earliest time to ask this node to forward the client. */
     /* NodeHello.next_session_number of the current connection. */
     uint64_t next_session_number;
 };
@@ -78,6 +80,7 @@ struct client_peer {
 struct route {
     struct client_peer *peers[PEERS_MAX];
     unsigned n_peers;
+    struct client_peer forwarded; /* The leader, reached through another node (forward.c). */
     /* The connected leader, which receives commands; NULL while searching. */
     struct client_peer *primary;
     struct boot_timer tick; /* Periodic check of all connections. */
@@ -121,6 +124,23 @@ void route_ping(struct client_peer *p, uint64_t now);
 
 /* Close the connection of a node that does not respond, and count that as a failure. */
 void route_drop_silent(struct client_peer *p);
+
+/* Find a node by its id.  If it is known under two addresses, prefer the connected one. */
+struct client_peer *route_find(const struct client *c, uint64_t node_id);
+
+/* ---- forward.c -------------------------------------------------------------------------- */
+
+/* Connect to the leader through `via` if its pong shows that only this client misses the leader. */
+void forward_on_pong(struct client_peer *via, const Hf__Pong *pong, uint64_t now);
+
+/* Return the leader's own address if the client is being forwarded, else NULL. */
+struct client_peer *forward_unreachable(const struct client *c);
+
+/* Return true if the client is being forwarded, and `p` may be a direct path to the leader. */
+bool forward_is_bypassed(const struct client_peer *p);
+
+/* If the client is being forwarded, try the direct path again when that is due. */
+void forward_try_direct(struct client *c, uint64_t now);
 
 /* ---- warm.c ----------------------------------------------------------------------------- */
 

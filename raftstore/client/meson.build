@@ -35,6 +35,7 @@ client_logic_sources = files(
   'command_send.c',
   'command_submit.c',
   'deadline.c',
+  'forward.c',
   'lease.c',
   'send_queue.c',
   'metrics.c',

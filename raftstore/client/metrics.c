@@ -28,8 +28,9 @@ static void add_refused(struct buf *out, const struct client_stats *s)
     }
 }
 
-static void add_nodes(struct buf *out, const struct route *r)
+static void add_nodes(struct buf *out, const struct client *c)
 {
+    const struct route *r = &c->route;
     struct prometheus p = prometheus_begin(out, "holdfast_client_breaker_state", "gauge",
                                            "1 for the current state of the node's circuit breaker, "
                                            "0 for the other states.");
@@ -48,6 +49,11 @@ static void add_nodes(struct buf *out, const struct route *r)
         prometheus_label(&p, "node", bytes_str(r->peers[i]->text));
         prometheus_u64(&p, r->peers[i]->breaker.n_opened);
     }
+    p = prometheus_begin(
+        out, "holdfast_client_forwarded", "gauge",
+        "1 if the leader is unreachable at this address, and another node forwards the client.");
+    for (unsigned i = 0; i < r->n_peers; i++)
+        prometheus_labelled(&p, "node", r->peers[i]->text, r->peers[i] == forward_unreachable(c));
 }
 
 static void add_latency(struct prometheus *p, const char *kind, const struct client_latency *l)
@@ -115,5 +121,5 @@ void client_metrics(const struct client *c, struct buf *out)
                       "Requests that were retried.", s.retries);
     prometheus_single(out, "holdfast_client_retries_refused_total", "counter",
                       "Retries denied by the retry budget.", s.retries_refused);
-    add_nodes(out, &c->route);
+    add_nodes(out, c);
 }

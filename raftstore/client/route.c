@@ -4,7 +4,7 @@
  * responsive primary, the client connects to all known nodes and pings them until one claims
  * leadership. An old and a new leader may briefly both do so. The client leaves the old one when it
  * steps down or stops responding. A wrong choice costs only time, because retries are deduplicated
- * by (session, seq).
+ * by (session, seq). forward.c handles a leader that only the other nodes can reach.
  *
  * Each node has a circuit breaker (breaker.h). Failed connects, broken connections and ping
  * timeouts open it; any response closes it, even "not leader" or "busy". Queries avoid a node with
@@ -62,8 +62,7 @@ static struct client_peer *peer_by_text(struct client *c, const char *text)
     return NULL;
 }
 
-/* Find a node by its id.  If it is known under two addresses, prefer the connected one. */
-static struct client_peer *peer_by_id(struct client *c, uint64_t node_id)
+struct client_peer *route_find(const struct client *c, uint64_t node_id)
 {
     struct client_peer *found = NULL;
     for (unsigned i = 0; node_id != 0 && i < c->route.n_peers; i++) {
@@ -119,13 +118,13 @@ static void peer_remove(struct client *c, unsigned at)
  * address, because the configured one may be the only one reachable from this host. */
 static struct client_peer *learn(struct client *c, uint64_t node_id, const char *text)
 {
-    struct client_peer *p = peer_by_id(c, node_id);
+    struct client_peer *p = route_find(c, node_id);
     if (p != NULL || text == NULL || text[0] == '\0')
         return p;
     p = peer_by_text(c, text);
     if (p == NULL && strncmp(text, "unix:", 5) != 0)
         p = peer_add(c, text, false);
-    if (p != NULL && p->conn == NULL)
+    if (p != NULL && (p->conn == NULL || p->node_id == 0))
         p->node_id = node_id;
     return p;
 }
@@ -140,7 +139,7 @@ static void learn_members(struct client *c, const Hf__NodeHello *hello)
         r->peers[i]->listed = false;
     for (size_t i = 0; i < hello->n_members; i++) {
         const Hf__Member *m = hello->members[i];
-        struct client_peer *p = peer_by_id(c, m->node_id);
+        struct client_peer *p = route_find(c, m->node_id);
         if (p != NULL && !p->seed && p->conn == NULL && strcmp(p->text, m->client_address) != 0)
             p->node_id = 0; /* The node moved: add its new address and remove the old one below. */
         p = learn(c, m->node_id, m->client_address);
@@ -211,17 +210,23 @@ static void drop_others(struct client *c)
     uint64_t now = now_mono(c);
     for (unsigned i = 0; i < c->route.n_peers; i++) {
         struct client_peer *p = c->route.peers[i];
-        if (p != c->route.primary && p->breaker.state != BREAKER_HALF_OPEN &&
-            !warm_keeps(c, p, now))
+        /* While the client is forwarded, only a new connection can prove that the direct path works. */
+        bool stays = forward_is_bypassed(p)
+                         ? !p->greeted
+                         : p->breaker.state == BREAKER_HALF_OPEN || warm_keeps(c, p, now);
+        if (p != c->route.primary && !stays)
             peer_drop_conn(p);
     }
+    if (c->route.primary != &c->route.forwarded)
+        peer_drop_conn(&c->route.forwarded);
 }
 
 static void set_error(struct client_peer *p, const char *why)
 {
     struct route *r = &p->client->route;
     (void)snprintf(p->why, sizeof p->why, "%s", why);
-    (void)snprintf(r->error, sizeof r->error, "%.120s: %s", p->text, p->why);
+    if (p != &r->forwarded) /* The failure of the direct path is the cause. */
+        (void)snprintf(r->error, sizeof r->error, "%.120s: %s", p->text, p->why);
 }
 
 static void trip(struct client *c, struct client_peer *p, uint64_t now)
@@ -288,6 +293,8 @@ static void on_leader_report(struct client *c,
                              struct client_peer *leader)
 {
     struct route *r = &c->route;
+    if (p->leader_id != leader_id)
+        p->leader_mono_ns = now_mono(c);
     p->leader_id = leader_id;
     p->claims_leader = leader_id != 0 && leader_id == p->node_id;
     /* A follower may lag behind, so its report does not override a responsive primary. */
@@ -300,7 +307,7 @@ static void on_leader_report(struct client *c,
         return;
     }
     if (p->claims_leader) {
-        if (r->primary == NULL || suspect(c, r->primary, now_mono(c)))
+        if (r->primary == NULL || forward_is_bypassed(p) || suspect(c, r->primary, now_mono(c)))
             promote(c, p);
         return;
     }
@@ -359,7 +366,8 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
     p->refused = p->over_quota = false;
     p->why[0] = '\0';
     breaker_succeed(&p->breaker);
-    drop_duplicates(c, p);
+    if (p != &c->route.forwarded)
+        drop_duplicates(c, p);
     if (!c->config.pinned)
         learn_members(c, hello);
     struct client_peer *leader =
@@ -394,7 +402,7 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
     p->pinged_mono_ns = 0;
     on_level(p, frame->pong->level);
     uint64_t leader_id = frame->pong->leader_id;
-    struct client_peer *leader = peer_by_id(c, leader_id);
+    struct client_peer *leader = route_find(c, leader_id);
     bool is_news = leader_id != 0 && leader_id != p->leader_id;
     on_leader_report(c, p, leader_id, leader);
     /* The leader joined after this connection was made. Reconnect to get its address from a hello.
@@ -404,6 +412,8 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
     read_quorum_on_pong(p, frame);
     if (c->route.primary == NULL && leader != NULL && leader != p && leader->over_quota)
         make_room_for(c, leader);
+    if (p->greeted)
+        forward_on_pong(p, frame->pong, now_mono(c));
 }
 
 /* Return true if the peer's address is the mount's proxy socket itself, which forwards to a node of
@@ -512,6 +522,7 @@ void route_connect(struct client_peer *p)
         .tls = c->config.tls,
         .arena = &c->arena,
         .handler = &peer_handler,
+        .forward_to = p == &c->route.forwarded ? p->node_id : 0,
         .arg = p,
         .freed_arg = c,
     };
@@ -651,6 +662,7 @@ static void on_tick(struct boot_timer *t)
         next_ms += random_below(&c->random, next_ms / 4);
     } else if (!c->config.pinned) {
         drop_others(c);
+        forward_try_direct(c, now);
         if (!warm_maintain(c, now))
             probe(c, now);
         prefetch_names(c, now);
@@ -679,6 +691,7 @@ int route_init(struct client *c, const char *addresses)
     int rc = 0;
     c->route.tick.cb = on_tick;
     c->route.tick.arg = c;
+    c->route.forwarded.client = c;
     c->relay.is_unix = true;
     c->has_relay = c->config.relay != NULL && strlen(c->config.relay) <= ADDRESS_HOST_BYTES_MAX;
     if (c->has_relay)
@@ -712,6 +725,7 @@ void route_stop(struct client *c)
     c->route.primary = NULL;
     for (unsigned i = 0; i < c->route.n_peers; i++)
         peer_drop_conn(c->route.peers[i]);
+    peer_drop_conn(&c->route.forwarded);
 }
 
 void route_deinit(struct client *c)
