@@ -77,6 +77,7 @@ static char *remedy_of(const char *word, const char *host)
         {"certificate", "on %s: holdfast cert renew; see "
                         "docs/operations/security.md#renew-a-certificate"},
         {"disk", "free up disk space on %s"},
+        {"forwarded", "open that port of %s to all clients, in its firewall and on the route"},
         {"versions", "install the newest version on all nodes, one at a time"},
     };
     for (unsigned i = 0; i < sizeof remedies / sizeof remedies[0]; i++) {

@@ -217,6 +217,20 @@ uint64_t health_metric(const Hf__Status *status, const char *name)
     return 0;
 }
 
+static void check_forwarded(const struct node_report *node, json_t *list)
+{
+    uint64_t n = health_metric(node->status, "forwarded_connections");
+    if (node->forwarded_by[0] != '\0')
+        add(list, "forwarded", node,
+            ": this host cannot reach its client port %s, and is forwarded by %s", node->address,
+            node->forwarded_by);
+    else if (n > 0)
+        add(list, "forwarded", node,
+            ": %" PRIu64
+            " client%s cannot reach its client port %s, and %s forwarded by other nodes",
+            n, n == 1 ? "" : "s", node->address, n == 1 ? "is" : "are");
+}
+
 static void check_certificate(json_t *list,
                               const struct node_report *node,
                               const char *whose,
@@ -302,6 +316,7 @@ json_t *health_problems(const struct nodes_report *s, int64_t now_s, const struc
             continue;
         check_certificate(list, node, ": its", now_s, certificate_of(node->status));
         check_disk(node, list);
+        check_forwarded(node, list);
     }
     if (own != NULL)
         check_certificate(list, NULL, "your own", now_s, *own);

@@ -129,6 +129,17 @@ static void on_status(void *arg, const struct client_reply *reply)
     node->report->done = --node->report->n_open == 0;
 }
 
+/* The response can come from another node if the leader has changed. */
+static void on_forwarded_status(void *arg, const struct client_reply *reply)
+{
+    struct node_report *node = arg;
+    if (reply->status != 0 || reply->query->status == NULL ||
+        reply->query->status->node_id != node->id)
+        return;
+    node->report->n_open++;
+    on_status(node, reply);
+}
+
 static void on_admin_reply(void *arg, const struct client_reply *reply)
 {
     struct node_report *node = arg;
@@ -213,6 +224,20 @@ static void query_discovered(struct cli *cli, struct nodes_report *s)
     finish(cli, s);
 }
 
+/* Query a leader that did not respond at its own address through the node that forwards to it. */
+static void query_forwarded(struct cli *cli, struct nodes_report *s)
+{
+    struct client_info info = client_info(cli->client);
+    struct node_report *leader = info.unreachable[0] != '\0' ? find(s, info.node_id) : NULL;
+    Hf__Query query = HF__QUERY__INIT;
+    if (leader == NULL || leader->status != NULL)
+        return;
+    query.what = HF__QUERY__WHAT__STATUS;
+    memcpy(leader->forwarded_by, info.address, sizeof info.address);
+    cli->end_mono_ns = clock_mono_ns(clock_system()) + NODE_TIMEOUT_MS * NS_PER_MS;
+    (void)cli_query(cli, &query, on_forwarded_status, leader);
+}
+
 struct nodes_report *query_nodes_at(struct cli *cli, const char *addresses)
 {
     struct nodes_report *s = xcalloc(1, sizeof *s);
@@ -243,6 +268,7 @@ int query_nodes_all(struct cli *cli, const char *what, struct nodes_report **ret
     else if (status != 0 || s->n == 0)
         nodes_of_addresses(s, cli->cluster);
     query_all(cli, s);
+    query_forwarded(cli, s);
     if (!s->majority)
         query_discovered(cli, s);
     if (health_best_node(s) == NULL) {

@@ -15,14 +15,15 @@ struct node_report {
     uint64_t id; /* 0 if only the address is known. */
     int role;    /* Hf__Member__Role; -1 = unknown. */
     char address[300];
-    struct client *client; /* Set while a request is in flight. */
-    Hf__QueryReply *reply; /* Owned: the node's status and member list; NULL = no response. */
-    Hf__Status *status;    /* Points into `reply`; NULL = no response. */
-    char error[300];       /* Error message of the last failed request. */
-    bool votes;            /* The node reports that it is a voter. */
-    bool cut_off;          /* The leader reports no connection to this node. */
-    uint64_t silent_ms;    /* Time since the leader last heard from this node. */
-    int admin_status;      /* Result of query_nodes_admin() for this node: 0 or a negative errno. */
+    struct client *client;  /* Set while a request is in flight. */
+    Hf__QueryReply *reply;  /* Owned: the node's status and member list; NULL = no response. */
+    Hf__Status *status;     /* Points into `reply`; NULL = no response. */
+    char error[300];        /* Error message of the last failed request. */
+    char forwarded_by[300]; /* If the node responds only through another one: that one's address. */
+    bool votes;             /* The node reports that it is a voter. */
+    bool cut_off;           /* The leader reports no connection to this node. */
+    uint64_t silent_ms;     /* Time since the leader last heard from this node. */
+    int admin_status; /* Result of query_nodes_admin() for this node: 0 or a negative errno. */
 };
 
 struct nodes_report {

@@ -246,11 +246,12 @@ static void print_counts(const Hf__Counts *c)
     status_quotas_print(c);
 }
 
-static void print_certificate_problems(const json_t *problems)
+static void print_warnings(const json_t *problems)
 {
     for (size_t i = 0; i < json_array_size(problems); i++) {
         const json_t *p = json_array_get(problems, i);
-        if (strcmp(json_string_value(json_object_get(p, "problem")), "certificate") == 0)
+        const char *type = json_string_value(json_object_get(p, "problem"));
+        if (strcmp(type, "certificate") == 0 || strcmp(type, "forwarded") == 0)
             print_wrapped("warning: %s", json_string_value(json_object_get(p, "text")));
     }
 }
@@ -298,7 +299,7 @@ print_status_text(const struct cli *cli, const struct nodes_report *s, const jso
     if (top->status->counts != NULL)
         print_counts(top->status->counts);
     print_mount(cli);
-    print_certificate_problems(problems);
+    print_warnings(problems);
     if (health_tables_differ(s))
         print_wrapped(
             "ALARM: nodes at the same log index have different digests of their lock tables");
