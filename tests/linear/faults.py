@@ -370,6 +370,20 @@ class CutClient(Cut):
         return text + (", only there" if way == 0 else ", only back"), pairs[way::2]
 
 
+class CutRoute(Cut):
+    """One client host, or all, from the leader only, so that the other nodes must forward."""
+
+    name = "cut-route"
+
+    def paths(self):
+        leader = self.leader()
+        if leader is None:
+            return None
+        hosts = self.rng.choice((self.client_hosts(), [self.rng.choice(self.client_hosts())]))
+        return (f"{'+'.join(h.name for h in hosts)} from node {leader.id}",
+                [p for h in hosts for p in self.both(h, leader.place)])
+
+
 class BadLink(Cut):
     """Packets that come late, twice, in another order, or not at all."""
 
@@ -586,7 +600,7 @@ class Snapshot(Command):
 KINDS = {c.name: c for c in (
     KillNode, KillAll, StopNode, KillMount, KillDaemon, StopDaemon, StopMount, KillGateway, StopGateway,
     KillClient, StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
-    ClockRate, DiskError, DiskFull, Transfer, Member, Hup, Snapshot)}
+    ClockRate, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute)}
 WEIGHTS = {"kill-node": 4, "stop-node": 2, "cut-node": 3, "kill-all": 1, "disk-full": 1,
            "disk-error": 1, "stop-daemon": 2}
 

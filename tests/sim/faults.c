@@ -104,6 +104,18 @@ static void apps_cut(struct world *w)
     world_trace(w, "applications cut off");
 }
 
+/* One application, or all, lose only their route to the leader, so other nodes must forward. */
+static void apps_cut_from_leader(struct world *w)
+{
+    unsigned leader = leader_node(w)->number, one = (unsigned)world_below(w, w->n_clients);
+    bool all = world_chance(w, 500);
+    for (unsigned i = 0; i < w->n_clients; i++) {
+        if (all || i == one)
+            w->app_cut[i][leader][CABLE_APP] = w->app_cut[i][leader][CABLE_NODE] = true;
+    }
+    world_trace(w, "%s cut from node %u", all ? "all clients" : "one client", leader + 1);
+}
+
 static void network_weather(struct world *w)
 {
     w->loss_permille = world_chance(w, 500) ? (unsigned)world_below(w, 100) : 0;
@@ -279,7 +291,7 @@ void fault_next(struct world *w, const struct event *e)
             network_open(w);
         return;
     }
-    switch (world_below(w, 20)) {
+    switch (world_below(w, 21)) {
     case 0:
         fault_crash(w, some_node(w));
         break;
@@ -335,6 +347,9 @@ void fault_next(struct world *w, const struct event *e)
         break;
     case 19: /* A firewall in between refuses new connections. */
         node_say_ended(leader_node(w));
+        break;
+    case 20:
+        apps_cut_from_leader(w);
         break;
     case 13:
         if (world_chance(w, 200)) {

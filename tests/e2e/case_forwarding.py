@@ -1,0 +1,147 @@
+#!/usr/bin/python3
+"""While a firewall closes the leader's client port, other nodes forward its clients, which keep their own rights."""
+# seconds: 30
+import contextlib
+import errno
+import fcntl
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from leader import STABLE_LEADER  # noqa: E402
+
+USER = 60001
+OPTIONS = "ttl=10m,timeout=60s,session_ttl=10m"
+POLICY = {"version": 1,
+          "roles": {"user": {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}],
+                             "deny": [{"verbs": ["acquire"], "paths": ["/denied"]}]},
+                    "admin": {"allow": [{"verbs": ["read", "acquire", "break", "admin"], "paths": ["/"]}]}},
+          "bindings": [{"certificate": "client/*", "roles": ["admin"]}, {"certificate": "node/*", "roles": ["admin"]},
+                       {"certificate": "mount/*", "roles": ["user"]}]}
+
+
+@contextlib.contextmanager
+def closed(node, action="drop"):
+    """Close a node's client port in the test's network namespace, except for USER."""
+    table = f"table inet port{node.client_port}"
+    rules = f"meta skuid {USER} accept; tcp dport {node.client_port} {action};"
+    subprocess.run(["nft", f"add {table} {{ chain out {{ type filter hook output priority 0; {rules} }}; }}"],
+                   check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["nft", f"delete {table}"], check=True)
+
+
+def read(path):
+    with open(path, encoding="utf-8") as f:
+        return f.read()
+
+
+def status(mount):
+    return dict(line.split("=", 1) for line in read(mount.path(".holdfast/status")).splitlines())
+
+
+def wait_for_path(mount, leader, is_forwarded):
+    sample = f'holdfast_client_forwarded{{node="{leader.client_address}"}} {int(is_forwarded)}'
+    began = time.monotonic()
+    wait_for(sample, 60, lambda: sample in read(mount.path(".holdfast/metrics")))
+    print(f"{sample} after {time.monotonic() - began:.2f} s")
+
+
+def as_user(c, *arguments):
+    return subprocess.run([os.path.join(c.test.directory, "holdfast"), "--timeout", "60s", *arguments],
+                          user=USER, group=USER, capture_output=True, text=True, check=False)
+
+
+def locks_and_queue_positions_survive(c, a, b):
+    leader, order = c.wait_leader(), os.path.join(c.test.directory, "order")
+    fd = os.open(a.path("job"), os.O_CREAT | os.O_RDWR)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    waiters = []
+    for command in (["flock", b.path("job")], [c.test.program("holdfast"), "run", "--ttl", "10m", a.path("job"), "--"],
+                    ["flock", a.path("job")]):
+        waiters.append(subprocess.Popen([*command, "sh", "-c", f"echo {len(waiters)} >>{order}"]))
+        wait_for("the waiter", 60, lambda: c.cli_json("show", "job")["n_waiters"] == len(waiters))
+    session = status(a)["session"]
+    with closed(leader):
+        wait_for_path(a, leader, True)
+        via = wait_for("the status", 60, lambda: (s := status(a)).get("forwarded_to") == leader.client_address and s)
+        with closed(next(node for node in c.nodes.values() if node.client_address == via["address"])):
+            a.acquire("through-the-last-node")
+            os.fsync(fd)
+            os.close(fd)
+            equal([waiter.wait(120) for waiter in waiters], [0, 0, 0], "the waiters")
+    equal(read(order).split(), ["0", "1", "2"], "the order of the grants")
+    wait_for_path(a, leader, False)
+    equal(status(a)["session"], session, "the session")
+
+
+def leader_authorizes_the_client(c, a, leader):
+    expect_errno(errno.EACCES, lambda: a.acquire("denied"), "a path that only the forwarding node may lock")
+    wait_for("the denial in the log", 60, lambda: "certificate=mount/host-a" in leader.process.text())
+    done = as_user(c, "run", "--ttl", "10m", a.path("new"), "--", "true")
+    equal(done.returncode, 0, f"a command that starts while the port is closed: {done.stderr}")
+
+
+def reports_name_the_port(c, leader):
+    def names_port(done):
+        return any("forwarded" in line and leader.client_address in line for line in done.stdout.splitlines())
+
+    for command in "status", "doctor":
+        wait_for(f"{command} to name the port", 60, lambda: names_port(c.cli(command, ok=False)))
+    tls = shutil.copytree(c.tls("client/test"), os.path.join(c.test.directory, "user-tls"))
+    subprocess.run(["chown", "-R", str(USER), tls], check=True)
+    wait_for("status to name a port that is open for the caller", 60,
+             lambda: names_port(as_user(c, "--cluster", c.addresses(), "--tls", tls, "status", "--check")))
+
+
+def large_response_arrives_whole(c, a):
+    for i in range(200):
+        with open(a.path(f"file{i}"), "wb") as f:
+            f.write(os.urandom(16000))
+    backup = os.path.join(c.test.directory, "backup.db")
+    c.cli("snapshot", "save", backup)
+    check(os.path.getsize(backup) > 200 * 16000, "the backup lacks the files")
+
+
+def leader_applies_its_own_crl(c, b, leader):
+    wait_for_path(b, leader, True)
+    subprocess.run("""printf '[crl]\\ndatabase = revoked\\n' >crl.cnf; touch revoked
+                      ca() { openssl ca -config crl.cnf -name crl -cert ca.crt -keyfile ca.key -md sha256 "$@"; }
+                      ca -revoke mount-host-b/tls.crt && ca -gencrl -crldays 30 -out """ + f"node-{leader.id}/ca.crl",
+                   shell=True, cwd=c.certificates, capture_output=True, check=True)
+    leader.process.signal(signal.SIGHUP)
+    wait_for_path(b, leader, False)
+    wait_for("a new tunnel to be refused", 60, lambda: any("TLS connection failed" in line and "revoked" in line
+                                                           for line in leader.process.text().splitlines()))
+
+
+def main(t):
+    t.need_root()
+    t.need_fuse()
+    check("HOLDFAST_TEST_OUTER_NET" in os.environ, "this test changes the firewall: run it with tests/isolate")
+    os.chmod(t.directory, 0o755)
+    shutil.copy(t.program("holdfast"), t.directory)
+    policy = os.path.join(t.directory, "policy.json")
+    with open(policy, "w", encoding="utf-8") as f:
+        json.dump(POLICY, f)
+    c = t.cluster(3, tls=True, options=[*STABLE_LEADER, "--policy", policy]).start()
+    a, b = c.mount("a", options=OPTIONS), c.mount("b", options=OPTIONS)
+    locks_and_queue_positions_survive(c, a, b)
+    leader = c.wait_leader()
+    with closed(leader, "reject with tcp reset"):
+        leader_authorizes_the_client(c, a, leader)
+        reports_name_the_port(c, leader)
+        large_response_arrives_whole(c, a)
+        leader_applies_its_own_crl(c, b, leader)
+    b.kill()
+
+
+run_case(main)
