@@ -9,6 +9,7 @@
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
 #include "fs/sys/host.h"
+#include "fs/sys/mount_point.h"
 #include "fs/sys/stderr_capture.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
@@ -326,6 +327,41 @@ static int begin(struct fuse_channel *c, int fd)
     return r;
 }
 
+/* Root mounts directly, because libfuse would run /bin/mount and /bin/umount, which some systems
+ * lack.  Without the privilege, libfuse mounts through fusermount3 or reports why it cannot.
+ *
+ * Return: the descriptor of /dev/fuse, or -EIO. */
+static int mount_device(struct fuse_channel *c, const char *dir, char **ret_message)
+{
+    static const struct fuse_lowlevel_ops no_operations;
+    int fd = geteuid() == 0 ? mount_point_mount(dir, c->fs->options) : -EPERM;
+    if (fd >= 0)
+        return fd;
+    c->mounter = new_session(c->fs->options, &no_operations, NULL);
+    if (c->mounter == NULL)
+        return fail("libfuse rejected the mount options", ret_message);
+    struct stderr_capture stderr_capture;
+    stderr_capture_begin(&stderr_capture);
+    int mounted = fuse_session_mount(c->mounter, dir);
+    stderr_capture_end(&stderr_capture, last_message, sizeof last_message);
+    if (mounted == 0)
+        return fuse_session_fd(c->mounter);
+    if (access("/dev/fuse", F_OK) == 0 || errno != ENOENT)
+        return fail("mount failed", ret_message);
+    *ret_message = xstrdup("mount failed: /dev/fuse is missing; run 'modprobe fuse', or in a "
+                           "container add --device /dev/fuse --cap-add SYS_ADMIN or use the "
+                           "HTTP gateway");
+    return -EIO;
+}
+
+static void unmount_device(struct fuse_channel *c, const char *dir)
+{
+    if (c->mounter == NULL)
+        fuse_channel_unmount(c->fd, dir);
+    else
+        fuse_session_unmount(c->mounter);
+}
+
 int fuse_channel_open(struct fuse_channel *c,
                       struct fs *fs,
                       const char *dir,
@@ -333,30 +369,19 @@ int fuse_channel_open(struct fuse_channel *c,
                       void *arg,
                       char **ret_message)
 {
-    static const struct fuse_lowlevel_ops no_operations;
     if (open_session(c, fs, on_gone, arg) < 0)
         return fail("cannot create the libfuse session", ret_message);
-    c->mounter = new_session(fs->options, &no_operations, NULL);
-    if (c->mounter == NULL)
-        return fail("libfuse rejected the mount options", ret_message);
-    struct stderr_capture stderr_capture;
-    stderr_capture_begin(&stderr_capture);
-    int mounted = fuse_session_mount(c->mounter, dir);
-    stderr_capture_end(&stderr_capture, last_message, sizeof last_message);
-    if (mounted != 0 && access("/dev/fuse", F_OK) < 0 && errno == ENOENT) {
-        *ret_message = xstrdup("mount failed: /dev/fuse is missing; run 'modprobe fuse', or in a "
-                               "container add --device /dev/fuse --cap-add SYS_ADMIN or use the "
-                               "HTTP gateway");
-    } else if (mounted != 0) {
-        (void)fail("mount failed", ret_message);
-    } else if (begin(c, fuse_session_fd(c->mounter)) < 0 || start_reading(c) < 0) {
-        (void)fail("cannot poll /dev/fuse", ret_message);
-        fuse_session_unmount(c->mounter);
-    } else {
+    int fd = mount_device(c, dir, ret_message);
+    if (fd < 0)
+        return fd;
+    if (begin(c, fd) == 0 && start_reading(c) == 0)
         return 0;
-    }
+    if (c->mounted)
+        fuse_channel_close(c);
+    else
+        unmount_device(c, dir);
     fs->fuse_fd = -1;
-    return -EIO;
+    return fail("cannot poll /dev/fuse", ret_message);
 }
 
 static void on_trial(uv_timer_t *timer);
@@ -432,10 +457,7 @@ void fuse_channel_close(struct fuse_channel *c)
     uv_close((uv_handle_t *)&c->poll, NULL);
     uv_close((uv_handle_t *)&c->before_wait, NULL);
     uv_close((uv_handle_t *)&c->trial, NULL);
-    if (c->mounter == NULL)
-        fuse_channel_unmount(c->fd, c->fs->dir);
-    else
-        fuse_session_unmount(c->mounter);
+    unmount_device(c, c->fs->dir);
 }
 
 void fuse_channel_deinit(struct fuse_channel *c)

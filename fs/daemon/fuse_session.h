@@ -15,10 +15,10 @@ struct fuse_channel {
     struct fs *fs;
     uv_loop_t *loop;
     struct fuse_session *session; /* Decodes requests and encodes replies (fs/core/reply.h). */
-    /* The session that mounted the file system and owns `fd`; NULL if a previous daemon mounted. */
+    /* The session that mounted and owns `fd`; NULL unless this daemon mounted through libfuse. */
     struct fuse_session *mounter;
     struct inflight *inflight; /* Owned; NULL before mounting. */
-    int fd;                    /* /dev/fuse, opened by libfuse or inherited. */
+    int fd;                    /* /dev/fuse. */
     struct fuse_stats *stats;  /* Counts requests and replies. */
     uv_poll_t poll;
     uv_prepare_t before_wait; /* Commits state and writes replies before the loop blocks. */
@@ -75,7 +75,7 @@ void fuse_channel_settle(struct fuse_channel *c);
  * fails all pending requests, but their objects stay valid until fuse_channel_deinit(). */
 void fuse_channel_close(struct fuse_channel *c);
 
-/* Unmount a file system that a previous daemon mounted.  If it is already unmounted, `dir` is left
+/* Unmount a file system that no libfuse session owns.  If it is already unmounted, `dir` is left
  * alone, because a new mount may be there.
  *
  * @fd: /dev/fuse; closed by this call. */

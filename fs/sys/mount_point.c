@@ -102,7 +102,7 @@ int mount_point_prepare(const char *dir, enum guard_mode guard, unsigned *ret_hi
     return guard == GUARD_REQUIRED ? r : 0;
 }
 
-int mount_point_remount(const char *dir, struct bytes options)
+static unsigned long mount_flags(struct bytes options)
 {
     static const struct {
         const char *name;
@@ -111,10 +111,7 @@ int mount_point_remount(const char *dir, struct bytes options)
         {"ro", MS_RDONLY},        {"noexec", MS_NOEXEC},   {"noatime", MS_NOATIME},
         {"sync", MS_SYNCHRONOUS}, {"dirsync", MS_DIRSYNC},
     };
-    /* libfuse always sets nosuid and nodev. */
-    unsigned long all = MS_REMOUNT | MS_NOSUID | MS_NODEV;
-    if (!host_is_holdfast(dir))
-        return -ENOENT;
+    unsigned long all = MS_NOSUID | MS_NODEV; /* fusermount3 always sets these too. */
     for (size_t at = 0; at < options.size;) {
         const char *word = (const char *)options.data + at;
         const char *comma = memchr(word, ',', options.size - at);
@@ -124,5 +121,28 @@ int mount_point_remount(const char *dir, struct bytes options)
                 all |= flags[i].flag;
         at += n + 1;
     }
-    return mount("none", dir, NULL, all, NULL) == 0 ? 0 : -errno;
+    return all;
+}
+
+int mount_point_mount(const char *dir, const struct options *o)
+{
+    int fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    char *data =
+        xasprintf("fd=%d,rootmode=%o,user_id=%u,group_id=%u,default_permissions%s", fd,
+                  (unsigned)S_IFDIR, getuid(), getgid(), o->allow_other ? ",allow_other" : "");
+    unsigned long flags = mount_flags(bytes_of(o->fuse.data, o->fuse.size));
+    int r = mount(o->source, dir, "fuse.holdfast", flags, data) == 0 ? fd : -errno;
+    free(data);
+    if (r < 0)
+        (void)close(fd);
+    return r;
+}
+
+int mount_point_remount(const char *dir, struct bytes options)
+{
+    if (!host_is_holdfast(dir))
+        return -ENOENT;
+    return mount("none", dir, NULL, MS_REMOUNT | mount_flags(options), NULL) == 0 ? 0 : -errno;
 }

@@ -1,4 +1,4 @@
-/* Protects the directory underneath a mount, and changes the flags of an existing mount.
+/* Mounts on a directory, changes the flags of the mount, and protects the directory underneath.
  *
  * While nothing is mounted, a program that locks a file in that directory gets a local lock, which
  * does not exclude other hosts.  To prevent files from being created there, the directory is made
@@ -17,6 +17,10 @@
  * with entries is not made immutable.
  * Return: 0.  With GUARD_REQUIRED, a negative errno on failure: -ENOTEMPTY if `dir` has entries. */
 int mount_point_prepare(const char *dir, enum guard_mode guard, unsigned *ret_hidden);
+
+/* Mount on `dir` with mount(2), which needs CAP_SYS_ADMIN.
+ * Return: the mount's descriptor of /dev/fuse, which the caller owns, or a negative errno. */
+int mount_point_mount(const char *dir, const struct options *o);
 
 /* Change the kernel's flags of an existing mount.
  *

@@ -165,3 +165,22 @@ def test_ordinary_user():
     """)
     assert [line[-1] for line in out.splitlines() if "mounted: " in line] == ["0", "1", "0"], out
     assert "mount.log" in out and "status" not in out, out
+
+
+def test_root_needs_no_mount_programs():
+    """Root mounts with the requested flags, and SIGTERM unmounts, although mount(8) and umount(8) cannot run."""
+    out = run("""
+        mkdir etc etc-work
+        touch etc/mtab  # Every version of libfuse runs both programs if this is a writable regular file.
+        mount -t overlay overlay -o "lowerdir=/etc,upperdir=$BASE/etc,workdir=$BASE/etc-work" /etc || exit 77
+        mount --bind /dev/null /bin/umount
+        mount --bind /dev/null /bin/mount
+        "$HELPER" local "$BASE/mnt" --foreground -o "noexec,timeout=60s,data=$BASE/data,log=$BASE/log" &
+        until [ -e mnt/.holdfast ]; do kill -0 $!; sleep 0.05; done
+        flock mnt/job grep " $BASE/mnt " /proc/self/mounts
+        kill $!
+        wait $!
+        echo "mounted: $(mounted)"
+    """)
+    assert re.search(r"^local \S+ fuse.holdfast rw,nosuid,nodev,noexec,.*default_permissions", out, re.M), out
+    assert "mounted: 0" in out, out
