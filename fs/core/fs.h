@@ -172,6 +172,7 @@ struct fs {
     void (*take_requests)(void *arg);
     void *take_arg;
     void (*on_wake)(void *arg); /* Called before a FUSE request is read. */
+    bool locks_stay_local;      /* The kernel does not forward flock or fcntl requests. */
     void (*on_init)(void *arg); /* Called when the mount is usable and can survive a restart. */
     void *arg;
 };

@@ -289,8 +289,17 @@ static void on_signal(void *arg, int number)
 
 static void on_unmounted(void *arg)
 {
+    struct daemon *d = arg;
+    if (d->fs.locks_stay_local) {
+        fail(d,
+             "cannot mount %s: this kernel or sandbox does not forward flock and fcntl requests, "
+             "so locks would not exclude other hosts; use the HTTP gateway or 'holdfast run "
+             "--cluster' here",
+             d->config->dir);
+        return;
+    }
     LOG_INFO("unmounted", "%s", "");
-    daemon_stop(arg);
+    daemon_stop(d);
 }
 
 /* Before handling an event, block while the supervisor process is stopped by a signal such as
@@ -319,6 +328,8 @@ static void on_mount_usable(void *arg)
                                        .tls = d->tls,
                                        .on_session = on_proxy_session,
                                        .arg = d};
+    if (d->fs.locks_stay_local)
+        return; /* The FUSE session has exited, and on_unmounted() reports the failure. */
     d->fs.certificate = tls_context_validity(d->tls);
     if (proxy.listen_fd >= 0)
         d->proxy = proxy_open(&d->fs, &proxy);

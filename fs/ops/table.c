@@ -5,6 +5,14 @@
 static void on_init(void *userdata, struct fuse_conn_info *conn)
 {
     struct fs *fs = userdata;
+    /* libfuse silently drops a capability that the kernel lacks. The kernel would then grant these
+     * locks itself, whatever other hosts hold. */
+    if ((conn->capable & FUSE_CAP_FLOCK_LOCKS) == 0 ||
+        (conn->capable & FUSE_CAP_POSIX_LOCKS) == 0) {
+        fs->locks_stay_local = true;
+        fuse_session_exit(fs->session);
+        return;
+    }
     /* The daemon receives requests with read(2) into a single buffer. */
     conn->want &= ~(unsigned)(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
                               FUSE_CAP_AUTO_INVAL_DATA);
