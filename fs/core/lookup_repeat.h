@@ -1,7 +1,7 @@
 /* Recognizes a LOOKUP that the kernel repeats within one system call, so that the call does not
  * wait for timeout= twice during an outage.
  *
- * If the LOOKUP that revalidates a cached name times out, Linux 6.1 and 6.12 drop the name and look
+ * If the LOOKUP that revalidates a cached name times out, kernels before 7.3 drop the name and look
  * it up again.  Linux 7.3 returns the error, and no kernel repeats the LOOKUP of an uncached name.
  * The thread's next LOOKUP can therefore also belong to a new system call, which must get the full
  * timeout.
