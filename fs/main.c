@@ -405,7 +405,7 @@ static int parse(struct program *p, int argc, char **argv, bool is_root, bool by
 {
     struct config_file config = {0};
     char *message = NULL, *path = options_config(argc, argv);
-    int r = path != NULL ? config_file_read(path, &config, &message) : 0;
+    int r = path != NULL ? config_file_read_mount(path, &config, &message) : 0;
     if (r == 0)
         r = options_parse(argc, argv, is_root, by_mount, path != NULL ? &config : NULL, &p->options,
                           &message);

@@ -16,7 +16,7 @@ static char *explain_name(const struct config_line *line)
         return xasprintf("'%s' %s", line->name,
                          wants_value ? "needs a value"
                                      : "takes no value: the name alone enables it");
-    buf_printf(&known, "source");
+    buf_printf(&known, "source cluster");
     options_add_names(&known);
     buf_add(&known, "", 1);
     char *message = config_unknown_name(line->name, (const char *)known.data);

@@ -126,6 +126,21 @@ int config_file_read(const char *path, struct config_file *ret, char **ret_messa
     return rv;
 }
 
+int config_file_read_mount(const char *path, struct config_file *ret, char **ret_message)
+{
+    int rv = config_file_read(path, ret, ret_message);
+    for (unsigned i = 0; i < ret->n_lines; i++) {
+        char *name = (char *)(uintptr_t)ret->lines[i].name; /* Points into ret->text. */
+        if (strcmp(name, "cluster") == 0)
+            ret->lines[i].name = "source";
+        if (strncmp(name, "x-", 2) == 0) /* The prefix of options that mounts ignore. */
+            continue;
+        for (char *at = name + strspn(name, "-"); (at = strchr(at, '-')) != NULL;)
+            *at = '_';
+    }
+    return rv;
+}
+
 const char *config_file_value(const struct config_file *file, const char *name)
 {
     for (unsigned i = file->n_lines; i > 0; i--)

@@ -44,6 +44,10 @@ const char *config_file_parse(struct buf *text, struct config_file *ret);
  * Return: 0; a negative errno, with a message in *ret_message that the caller frees. */
 int config_file_read(const char *path, struct config_file *ret, char **ret_message);
 
+/* Like config_file_read(), for a mount's file. Names in the spelling of the other daemons become
+ * mount options: `cluster` becomes `source`, and `log-level` becomes `log_level`. */
+int config_file_read_mount(const char *path, struct config_file *ret, char **ret_message);
+
 /* Return the value of the last line named `name`, or NULL if there is none. `file` owns it. */
 const char *config_file_value(const struct config_file *file, const char *name);
 

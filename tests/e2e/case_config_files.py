@@ -97,6 +97,20 @@ def use_mount(t, c):
     unmount(directory)
 
 
+def mount_accepts_daemon_spellings(t):
+    def result(text):
+        done = subprocess.run([t.program("mount.holdfast"), "--config", save(t, "spelled.conf", text), "--check"],
+                              capture_output=True, text=True, timeout=60, check=False)
+        return done.returncode, done.stdout
+
+    text = "source 127.0.0.1:1\nlog_level warn\nsession_ttl=7s\nhttp_insecure\nhost web-1\nx-systemd.automount\n"
+    status, settings = result(text)
+    check(status == 0 and "web-1" in settings, f"--check exited with {status}: {settings}")
+    equal(result(text.replace("source", "cluster").replace("_", "-")), (0, settings), "the daemons' spellings")
+    for repeated in ("cluster 127.0.0.1:2", "log-level info"):
+        equal(result(text + repeated)[0], 1, f"exit status if '{repeated}' repeats an option")
+
+
 def mistyped_option(t):
     done = subprocess.run([t.program("holdfastd"), "--data-dir", "x"], capture_output=True, text=True, timeout=60,
                           check=False)
@@ -107,6 +121,7 @@ def mistyped_option(t):
 def main(t):
     t.need_fuse()
     mistyped_option(t)
+    mount_accepts_daemon_spellings(t)
     c = t.cluster(1, tls=True)
     start_node(t, c)
     use_gateway(t, c)

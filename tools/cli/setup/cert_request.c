@@ -43,13 +43,14 @@ static void add_members(struct cert_client *c, const json_t *o)
         add_address(c, cert_string(json_array_get(members, i), "client"));
 }
 
-static void add_configured(struct cert_client *c, const char *path, const char *option)
+/* Add the nodes from the configuration file of a mount or a gateway. */
+static void add_configured(struct cert_client *c, const char *path)
 {
     struct config_file file;
     char *message = NULL;
     (void)config_file_read(path, &file, &message); /* A missing file has no lines. */
     for (unsigned i = 0; i < file.n_lines; i++)
-        if (strcmp(file.lines[i].name, option) == 0)
+        if (strcmp(file.lines[i].name, "source") == 0 || strcmp(file.lines[i].name, "cluster") == 0)
             add_list(c, file.lines[i].value);
     config_file_deinit(&file);
     free(message);
@@ -73,8 +74,8 @@ void cert_client_init(struct cert_client *c, struct cli *cli, const char *dir, j
     if (host_read_node(&node) == 0)
         add_list(c, node.clients);
     host_node_deinit(&node);
-    add_configured(c, HOST_MOUNT_CONF, "source");
-    add_configured(c, "/etc/holdfast/gateway.conf", "cluster");
+    add_configured(c, HOST_MOUNT_CONF);
+    add_configured(c, "/etc/holdfast/gateway.conf");
     if (json_object_size(c->nodes) > 0)
         return;
     char *mounted = cli_cluster_of(cli->mount != NULL ? cli->mount : HOST_MOUNT_POINT);
