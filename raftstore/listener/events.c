@@ -17,12 +17,12 @@
 
 #define FIELD_HEAD_BYTES_MAX 6u /* Space for the tag and length of an encoded event. */
 
-/* An effect in the ring buffer, followed by the bytes of its paths and owner. */
+/* An effect in the ring buffer, followed by the bytes of its strings. */
 struct event_record {
     uint64_t index;
     uint64_t stamp_ns;
     uint64_t size; /* Total size including the trailing bytes; a multiple of 8. */
-    /* The path and owner pointers are stale; read the effect with record_effect(). */
+    /* The string pointers are stale; read the effect with record_effect(). */
     struct lock_effect effect;
 };
 
@@ -183,7 +183,8 @@ static uint8_t *put_bytes(uint8_t *out, struct bytes b)
 static void
 ring_add(struct events *e, uint64_t index, uint64_t stamp_ns, const struct lock_effect *f)
 {
-    size_t size = sizeof(struct event_record) + f->path.size + f->path2.size + f->owner.size;
+    size_t size = sizeof(struct event_record) + f->path.size + f->path2.size + f->owner.size +
+                  f->broken_by.size;
     size = (size + 7) & ~(size_t)7;
     struct chunk *c = chunk_for(e, size);
     struct event_record *r = (struct event_record *)(c->data + c->size);
@@ -191,7 +192,8 @@ ring_add(struct events *e, uint64_t index, uint64_t stamp_ns, const struct lock_
     r->stamp_ns = stamp_ns;
     r->size = size;
     r->effect = *f;
-    (void)put_bytes(put_bytes(put_bytes((uint8_t *)(r + 1), f->path), f->path2), f->owner);
+    uint8_t *after_paths = put_bytes(put_bytes((uint8_t *)(r + 1), f->path), f->path2);
+    (void)put_bytes(put_bytes(after_paths, f->owner), f->broken_by);
     c->size += size;
     c->n++;
     c->last_ms = UNDATED;
@@ -200,7 +202,7 @@ ring_add(struct events *e, uint64_t index, uint64_t stamp_ns, const struct lock_
     e->n_records++;
 }
 
-/* Return the effect stored in a record, with its paths and owner pointing into the record. */
+/* Return the effect stored in a record, with its strings pointing into the record. */
 static struct lock_effect record_effect(const struct event_record *r)
 {
     struct lock_effect f = r->effect;
@@ -208,6 +210,7 @@ static struct lock_effect record_effect(const struct event_record *r)
     f.path.data = p;
     f.path2.data = p + f.path.size;
     f.owner.data = p + f.path.size + f.path2.size;
+    f.broken_by.data = p + f.path.size + f.path2.size + f.owner.size;
     return f;
 }
 

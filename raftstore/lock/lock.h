@@ -533,6 +533,9 @@ struct lock_effect {
      * with LOCK_F_LEAVE. The file remains as an ordinary, unlocked file. */
     bool left;
     struct bytes owner;
+    /* ENDED with LOCK_BROKEN: the requester, for the holder's log.  "USER on HOST", "OWNER via
+     * HOST" for an HTTP client, or only the host. */
+    struct bytes broken_by;
     uint32_t pid;
     uint32_t uid;
 };

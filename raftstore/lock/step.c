@@ -151,6 +151,35 @@ static enum lock_code run_meta(struct op *o)
     }
 }
 
+/* Describe the sender of a BREAK.  The result is valid until the next step. */
+static struct bytes describe_requester(const struct op *o)
+{
+    bool is_user = o->c->names.user.size > 0;
+    struct bytes name = is_user ? o->c->names.user : o->c->owner;
+    struct bytes separator = is_user ? bytes_of(" on ", 4) : bytes_of(" via ", 5);
+    char *text = o->t->broken_by;
+    size_t size = 0;
+    if (name.size > 0 && name.size <= LOCK_OWNER_BYTES_MAX) {
+        memcpy(text, name.data, name.size);
+        memcpy(text + name.size, separator.data, separator.size);
+        size = name.size + separator.size;
+    }
+    memcpy(text + size, o->s->host, o->s->host_size);
+    return bytes_of(text, size + o->s->host_size);
+}
+
+static enum lock_code run_break(struct op *o)
+{
+    struct bytes requester = describe_requester(o);
+    enum lock_code code = o->c->target_session != 0 ? op_session_break(o) : op_break(o);
+    for (size_t i = 0; i < o->t->n_effects; i++) {
+        struct lock_effect *e = &o->t->effects[i];
+        if (e->type == LOCK_EFFECT_ENDED && e->code == LOCK_BROKEN)
+            e->broken_by = requester;
+    }
+    return code;
+}
+
 static enum lock_code run(struct op *o)
 {
     if (o->c->subject.size > LOCK_SUBJECT_BYTES_MAX || !names_valid(o->t, o->c->names))
@@ -173,7 +202,7 @@ static enum lock_code run(struct op *o)
     case LOCK_OP_NOTE:
         return op_note(o);
     case LOCK_OP_BREAK:
-        return o->c->target_session != 0 ? op_session_break(o) : op_break(o);
+        return run_break(o);
     case LOCK_OP_MKDIR:
         return op_mkdir(o);
     case LOCK_OP_RMDIR:

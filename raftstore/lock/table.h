@@ -508,6 +508,8 @@ struct lock_table {
     SLIST_HEAD(, account) idle_accounts;
     struct lock_exceeded exceeded;
     uint64_t set_tokens[LOCK_PATHS_MAX]; /* Storage for lock_result.tokens. */
+    /* Storage for lock_effect.broken_by. */
+    char broken_by[LOCK_OWNER_BYTES_MAX + sizeof " via " + LOCK_HOST_BYTES_MAX];
     struct lock_effect *effects;
     size_t n_effects;
     size_t effects_alloc;

@@ -123,6 +123,7 @@ void translate_effect(const struct lock_effect *effect,
     ret->path = pack_binary(effect->path);
     ret->path2 = pack_binary(effect->path2);
     ret->owner = pack_binary(effect->owner);
+    ret->broken_by = pack_binary(effect->broken_by);
     ret->pid = effect->pid;
     ret->uid = effect->uid;
     ret->limit = effect->limit;

@@ -35,6 +35,8 @@ static void sink_deliver(void *arg, struct bytes field)
         s->first_index = e->index;
     assert_true(e->index >= s->last_index); /* In order. */
     s->last_index = e->index;
+    if (e->code == LOCK_BROKEN)
+        assert_true(bytes_equal(pack_bytes(e->broken_by), bytes_str("ann on a")));
     assert_true(e->path.len < sizeof s->last_path);
     if (e->path.len > 0)
         memcpy(s->last_path, e->path.data, e->path.len);
@@ -62,10 +64,11 @@ subscribe(struct events *e, struct sink *s, uint64_t session_id, const char *pre
 static void add(struct events *e, uint64_t index, uint64_t session_id, const char *path)
 {
     struct lock_effect effect = {.type = LOCK_EFFECT_ENDED,
-                                 .code = LOCK_EXPIRED,
+                                 .code = LOCK_BROKEN,
                                  .session_id = session_id,
                                  .path = bytes_str(path),
-                                 .owner = bytes_str("owner")};
+                                 .owner = bytes_str("owner"),
+                                 .broken_by = bytes_str("ann on a")};
     struct lock_effects effects = {.list = &effect, .n = 1};
     events_add(e, index, index, 0, &effects, 0);
 }
