@@ -89,6 +89,7 @@ fs_logic_sources = files(
   'flock/lease_rename.c',
   'lease/lease_record.c',
   'lease/lease_table.c',
+  'lease/loss_log.c',
   'flock/related_lock.c',
   'flock/stale_hold.c',
   'loss/lock_lost.c',

@@ -204,7 +204,7 @@ static void on_released(void *arg, const struct client_result *r)
                  release->token, r->status,
                  r->result != NULL ? wire_code_name(r->result->code) : "none");
     if (h != NULL)
-        leases_ended(h, false);
+        leases_ended(h);
     free(release->path);
     free(release);
 }

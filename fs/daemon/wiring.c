@@ -48,9 +48,9 @@ static void on_holder_gone(void *arg, struct lease *h)
     cluster_release(fs, h->at->path, h->token);
 }
 
-static void on_lease_lost(void *arg, struct lease *h)
+static void on_lease_lost(void *arg, struct lease *h, struct loss_cause cause)
 {
-    lease_lost(arg, h);
+    lease_report_loss(arg, h, cause);
     poll_wake_lease(arg, h);
     struct inode *inode = inode_get(&((struct fs *)arg)->inodes, inode_hold_number(h->token));
     if (inode != NULL) /* Notify inotify watchers when the cluster confirms the loss. */
@@ -157,12 +157,11 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
         bool entered = h->is_provisional_dir && event->code == WIRE_CODE_RELEASED;
         h->left = h->left || event->left;
         lease_changed(h);
-        bool lost = h->state == LEASE_LIVE && !entered &&
-                    !event->left; /* A release by another client also counts as a loss. */
-        if (lost)
-            LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s",
-                     log_quote(bytes_str(h->at->path)), h->token, wire_code_name(event->code));
-        leases_ended(h, lost);
+        if (entered || event->left)
+            leases_ended(h);
+        else /* A release by another client also counts as a loss. */
+            leases_gone(h, (struct loss_cause){loss_reason_of_code(event->code),
+                                               pack_bytes(event->broken_by)});
     } else if (event->type == WIRE_EFFECT_RENEWED) {
         leases_observed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms),
                         event->session_id, event->ttl_ms, event->deadline_ns);

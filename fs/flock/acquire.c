@@ -65,8 +65,10 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         lock_owner_changed(r->lock_owner);
     if (!granted)
         handle_end_conversion(r->handle, unknown);
-    if (granted || unknown)
-        leases_ended(lease, unknown);
+    if (unknown)
+        leases_lost(lease, loss_cause(LOSS_UNCONFIRMED));
+    else if (granted)
+        leases_ended(lease);
     else
         leases_not_released(lease);
     struct inode *i = inode_get(&lock_request_fs(r)->inodes, inode_hold_number(lease->token));

@@ -3,12 +3,10 @@
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_record.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/base/log.h"
 #include "raftstore/wire/codes.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 void leases_init(struct lease_table *t,
@@ -82,7 +80,7 @@ void leases_close(struct lease_table *t)
     t->closed = true;
     HASH_ITER(hh, t->by_token, h, next)
     {
-        leases_ended(h, false);
+        leases_ended(h);
     }
 }
 
@@ -122,11 +120,11 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 {
     struct lease *h = arg;
     (void)lease;
-    LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=%s kept=%d",
-             log_quote(bytes_str(h->at->path)), h->token, wire_code_name(reason),
-             auto_renew_is_active(h));
     /* A caller that is replacing its lease with a lock still relies on the lease. */
-    leases_ended(h, h->state == LEASE_LIVE || (h->left && h->for_request));
+    if (h->state == LEASE_LIVE || (h->left && h->for_request))
+        leases_lost(h, loss_cause(loss_reason_of_code(reason)));
+    else
+        leases_ended(h);
 }
 
 static void on_change(void *arg)
@@ -215,12 +213,8 @@ static struct lease *earlier(const struct lease *newest)
 void leases_end_earlier(const struct lease *newest)
 {
     struct lease *h;
-    while ((h = earlier(newest)) != NULL) {
-        if (h->state == LEASE_LIVE)
-            LOG_INFO("hold lost", "path=%s token=%" PRIu64 " reason=granted-anew",
-                     log_quote(bytes_str(h->at->path)), h->token);
-        leases_ended(h, h->state == LEASE_LIVE);
-    }
+    while ((h = earlier(newest)) != NULL)
+        leases_gone(h, loss_cause(LOSS_UNKNOWN));
 }
 
 struct lease *leases_find(const struct lease_table *t, uint64_t token)
@@ -409,7 +403,8 @@ void leases_shortened(struct lease *h, enum client_lease_outcome outcome)
         client_lease_shortened(h->deadline, outcome);
 }
 
-void leases_ended(struct lease *h, bool lost)
+/* End a lease.  `cause` is NULL unless the lease is lost. */
+static void end_lease(struct lease *h, const struct loss_cause *cause)
 {
     if (h->state == LEASE_ENDED)
         return;
@@ -418,15 +413,30 @@ void leases_ended(struct lease *h, bool lost)
     h->table->n_live -= h->state == LEASE_LIVE;
     h->state = LEASE_ENDED;
     h->for_request = false;
-    h->lost = lost;
+    h->lost = cause != NULL;
     lease_changed(h);
-    if (lost && h->table->on_lost != NULL)
-        h->table->on_lost(h->table->arg, h);
+    if (cause != NULL && h->table->on_lost != NULL)
+        h->table->on_lost(h->table->arg, h, *cause);
     auto_renew_stop(h);
     client_lease_free(h->deadline);
     h->deadline = NULL;
     if (h->n_refs == 0)
         lease_retire(h);
+}
+
+void leases_ended(struct lease *h)
+{
+    end_lease(h, NULL);
+}
+
+void leases_lost(struct lease *h, struct loss_cause cause)
+{
+    end_lease(h, &cause);
+}
+
+void leases_gone(struct lease *h, struct loss_cause cause)
+{
+    end_lease(h, h->state == LEASE_LIVE ? &cause : NULL);
 }
 
 struct process_id leases_successor(struct lease_table *t, const struct lease *h)

@@ -11,6 +11,7 @@
 #ifndef HOLDFAST_FS_LEASE_LEASE_TABLE_H
 #define HOLDFAST_FS_LEASE_LEASE_TABLE_H
 
+#include "fs/lease/loss_log.h"
 #include "fs/state/record.h"
 #include "fs/sys/process.h"
 #include "fs/sys/process_watch.h"
@@ -109,7 +110,7 @@ struct lease_table {
     struct process_table *processes;
     /* Called when an auto-renewed lease has no running holder left. */
     void (*on_holder_gone)(void *arg, struct lease *h);
-    void (*on_lost)(void *arg, struct lease *h); /* Called when a lease is lost; may be NULL. */
+    void (*on_lost)(void *arg, struct lease *h, struct loss_cause cause); /* May be NULL. */
     void *arg;
 };
 
@@ -214,9 +215,14 @@ bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)
 bool leases_shorten(struct lease *h, uint64_t ttl_ms);
 void leases_shortened(struct lease *h, enum client_lease_outcome outcome);
 
-/* End a lease.  A lost lease (expired or broken) is remembered for a while.  A released lease is
- * freed with its last reference, or immediately if it has none. */
-void leases_ended(struct lease *h, bool lost);
+/* End a released lease.  It is freed with its last reference, or immediately if it has none. */
+void leases_ended(struct lease *h);
+
+/* End a lease and report it as lost.  The table remembers it for a while. */
+void leases_lost(struct lease *h, struct loss_cause cause);
+
+/* End a lease that the cluster no longer has.  It is lost unless its holder is releasing it. */
+void leases_gone(struct lease *h, struct loss_cause cause);
 
 /* Return the process that acquired the lease if it still runs, else its nearest running ancestor
  * that may inherit the lease, else {0, 0}. */

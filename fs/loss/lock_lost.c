@@ -78,6 +78,13 @@ static void each(struct fs *fs, void (*visit)(struct pass *pass, struct lock_own
     }
 }
 
+static struct loss_cause session_loss_cause(const struct fs *fs)
+{
+    if (fs->closed)
+        return loss_cause(LOSS_UNMOUNTED);
+    return loss_cause(client_session_ended_early(fs->client) ? LOSS_UNKNOWN : LOSS_EXPIRED);
+}
+
 /* Mark an owner's locks as possibly lost, and signal or freeze its process as the mount option
  * `lost=` specifies, because the session's local deadline has passed. */
 static void on_lost(struct pass *pass, struct lock_owner *l)
@@ -97,7 +104,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
     fs->loss.on_lock_lost(fs, l);
     l->file->fs->loss.wake_pollers(l->handle);
     l->file->fs->loss.wake_pollers(l->latest);
-    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
+    loss_log_lock(bytes_str(l->path), l->token, process.pid, session_loss_cause(fs));
     process = signal_target(fs, process, l->uid);
     if (o->lost_freeze)
         freeze_process(fs, process, l->uid);
@@ -141,7 +148,7 @@ static void on_ended(struct pass *pass, struct lock_owner *l)
 
 static void revalidate(struct pass *pass, struct lock_owner *l)
 {
-    revalidate_lock_owner(pass->fs, l);
+    revalidate_lock_owner(pass->fs, l, LOSS_UNKNOWN);
 }
 
 void lock_lost_session(struct fs *fs, enum client_session_event event)
@@ -177,12 +184,12 @@ void lock_lost_restored(struct fs *fs)
         client_check_session(fs->client); /* Leads to lock_lost_session(). */
 }
 
-void lock_lost(struct fs *fs, struct lock_owner *l)
+void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
 {
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
     uid_t uid = l->uid;
-    LOG_WARN("lock lost", "path=%s pid=%u", log_quote(bytes_str(l->path)), process.pid);
+    loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
     process = signal_target(fs, process, uid);
     fs->loss.on_lock_lost(fs, l);
     mount_record_note_loss(fs);
@@ -209,7 +216,7 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name)
             continue;
         /* A frozen process has not been notified, so it must not continue without its lock. */
         if (!l->lost || fs->options->lost_freeze) {
-            lock_lost(fs, l);
+            lock_lost(fs, l, loss_cause(LOSS_UNCONFIRMED));
             continue;
         }
         l->loss_reported = true; /* A resumed session must not make the lock valid again. */
@@ -225,15 +232,15 @@ static void on_released(struct fs *fs, const Hf__Event *event)
 {
     struct lock_owner *l = lock_owner_find_holder(fs, pack_bytes(event->owner));
     if (l != NULL && byte_ranges_any(&l->ranges, event->start, UINT64_MAX - event->end_inverted))
-        revalidate_lock_owner(fs, l);
+        revalidate_lock_owner(fs, l, LOSS_RELEASED);
 }
 
-static void on_taken_away(struct fs *fs, const Hf__Event *event)
+static void on_taken_away(struct fs *fs, const Hf__Event *event, enum loss_reason reason)
 {
     struct lock_owner *l;
     while ((l = lock_owner_find_holder(fs, pack_bytes(event->owner))) != NULL)
         /* The next iteration finds any other local owner that relied on the same hold. */
-        lock_lost(fs, l);
+        lock_lost(fs, l, (struct loss_cause){reason, pack_bytes(event->broken_by)});
 }
 
 /* Handle the rename of a flock or fcntl hold of this mount. A hold that moved with its file is
@@ -258,7 +265,7 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
     char *path = pack_text(event->path2);
     cluster_release(fs, path, event->token);
     free(path);
-    on_taken_away(fs, event);
+    on_taken_away(fs, event, LOSS_RENAMED);
 }
 
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
@@ -267,7 +274,7 @@ void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
     if (ended && event->code == WIRE_CODE_RELEASED)
         on_released(fs, event);
     else if (ended && event->code == WIRE_CODE_BROKEN)
-        on_taken_away(fs, event);
+        on_taken_away(fs, event, LOSS_BROKEN);
     else if (event->type == WIRE_EFFECT_RENAMED)
         on_renamed(fs, event);
 }
@@ -294,9 +301,11 @@ void lock_lost_gap(struct fs *fs)
     each(fs, revalidate);
 }
 
-void lease_lost(struct fs *fs, struct lease *h)
+void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
     const struct options *o = fs->options;
+    loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
+                   cause);
     fs->loss.on_lease_lost(fs, h);
     if (o->lost_signal == 0 && !o->lost_freeze)
         return;
@@ -316,7 +325,7 @@ void lock_lost_close(struct fs *fs)
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
         if (h->state == LEASE_LIVE && auto_renew_is_active(h))
-            lease_lost(fs, h);
+            lease_report_loss(fs, h, loss_cause(LOSS_UNMOUNTED));
     }
     /* Kill the frozen processes, because no daemon will be left to resume them. */
     freeze_signal_all(fs, SIGKILL);

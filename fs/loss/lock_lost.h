@@ -26,7 +26,7 @@ void lock_lost_restored(struct fs *fs);
 void lock_lost_grace_ended(struct fs *fs);
 
 /* Handle the loss of one lock while the session is still alive. May free `l`. */
-void lock_lost(struct fs *fs, struct lock_owner *l);
+void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause);
 
 /* Give up the locks on a name at which no file is stored, because its rename has an unknown outcome.
  * The locks may have moved to the renamed file, and further requests by name would then be granted
@@ -40,7 +40,7 @@ void lock_lost_on_event(struct fs *fs, const Hf__Event *event);
 void lock_lost_gap(struct fs *fs);
 
 /* Report a lost lease, and signal its process if the mount option `lost=` is set. */
-void lease_lost(struct fs *fs, struct lease *h);
+void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause);
 
 /* At unmount, report as lost the session's locks, which other clients can acquire immediately, and
  * the auto-renewed leases. Call this before closing the client. A lease that its holder renews

@@ -23,14 +23,14 @@ struct revalidation {
     /* Owner string of the flock or fcntl lock to check (owned); NULL when checking a lease or the
      * whole session. */
     char *owner;
-    uint64_t token;    /* The lease's token, or the owner's latest token at query time. */
-    uint64_t file_id;  /* The owner's file ID at query time. */
-    uint64_t stamp_ns; /* Timestamp of the lease's latest update at query time. */
+    enum loss_reason reason; /* Reported if the owner's lock is gone. */
+    uint64_t token;          /* The lease's token, or the owner's latest token at query time. */
+    uint64_t file_id;        /* The owner's file ID at query time. */
+    uint64_t stamp_ns;       /* Timestamp of the lease's latest update at query time. */
     TAILQ_ENTRY(revalidation) link;
 };
 
-struct revalidation_queue *revalidate_new(struct fs *fs,
-                                          void (*on_gone)(struct fs *fs, struct lock_owner *l))
+struct revalidation_queue *revalidate_new(struct fs *fs, revalidate_gone_cb on_gone)
 {
     struct revalidation_queue *all = xmalloc(sizeof *all);
     *all = (struct revalidation_queue){.on_gone = on_gone};
@@ -126,7 +126,7 @@ static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply
         if (shows_all(reply->nodes[0], &l->ranges))
             return true;
         /* The next iteration checks any other owner that shared the lost hold. */
-        d->fs->revalidations->on_gone(d->fs, l);
+        d->fs->revalidations->on_gone(d->fs, l, loss_cause(d->reason));
     }
     return true;
 }
@@ -152,7 +152,7 @@ static void on_adopted(void *arg, const struct client_result *r)
     bool ended = r->status == 0 &&
                  (r->result->code == WIRE_CODE_NOT_HELD || r->result->code == WIRE_CODE_NOT_OWNER);
     if (h != NULL && ended) /* The lease ended between the query and the renewal. */
-        leases_ended(h, h->state == LEASE_LIVE);
+        leases_gone(h, loss_cause(LOSS_UNKNOWN));
     revalidation_free(d);
 }
 
@@ -187,7 +187,7 @@ static void check_lease(const struct revalidation *d, const Hf__QueryReply *repl
     if (h == NULL)
         return;
     if (reply->n_nodes == 0 || reply->nodes[0]->n_holds == 0) {
-        leases_ended(h, h->state == LEASE_LIVE);
+        leases_gone(h, loss_cause(LOSS_UNKNOWN));
         return;
     }
     const Hf__Hold *shown = reply->nodes[0]->holds[0];
@@ -290,11 +290,11 @@ static void add(struct revalidation *d)
     send_next(d->fs);
 }
 
-void revalidate_lock_owner(struct fs *fs, struct lock_owner *l)
+void revalidate_lock_owner(struct fs *fs, struct lock_owner *l, enum loss_reason reason)
 {
     struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
-
+    d->reason = reason;
     d->owner = xstrdup(l->text);
     add(d);
 }

@@ -2,9 +2,11 @@
  *
  * At most REVALIDATE_IN_FLIGHT_MAX queries are in flight. Each is retried until the cluster
  * responds, because a missing response does not show that the hold is valid. Losses are reported
- * through `on_gone` and leases_ended(). */
+ * through `on_gone` and leases_gone(). */
 #ifndef HOLDFAST_FS_LOSS_REVALIDATE_H
 #define HOLDFAST_FS_LOSS_REVALIDATE_H
+
+#include "fs/lease/loss_log.h"
 
 #include <bsd/sys/queue.h>
 #include <stdbool.h>
@@ -19,18 +21,19 @@ struct lease;
 struct lock_owner;
 TAILQ_HEAD(revalidation_list, revalidation);
 
+typedef void (*revalidate_gone_cb)(struct fs *fs, struct lock_owner *l, struct loss_cause cause);
+
 struct revalidation_queue {
     struct revalidation_list waiting; /* Checks that have not been sent yet. */
     unsigned n_in_flight;             /* Number of queries in flight. */
     uv_timer_t again;                 /* Retry delay; no query is sent while it runs. */
     bool closed;
     /* Called when the cluster lacks a range of this lock owner. May free `l`. */
-    void (*on_gone)(struct fs *fs, struct lock_owner *l);
+    revalidate_gone_cb on_gone;
 };
 
 /* The caller frees the result with free() once the loop has closed its timer. */
-struct revalidation_queue *revalidate_new(struct fs *fs,
-                                          void (*on_gone)(struct fs *fs, struct lock_owner *l));
+struct revalidation_queue *revalidate_new(struct fs *fs, revalidate_gone_cb on_gone);
 
 /* Stop sending queries. Call this before closing the client. */
 void revalidate_close(struct revalidation_queue *all);
@@ -40,7 +43,7 @@ void revalidate_clear(struct revalidation_queue *all);
 
 /* Queue a check of a lock owner's ranges. The check is skipped if the owner holds nothing when its
  * turn comes. */
-void revalidate_lock_owner(struct fs *fs, struct lock_owner *l);
+void revalidate_lock_owner(struct fs *fs, struct lock_owner *l, enum loss_reason reason);
 
 /* Queue a check that the cluster still has this lease. */
 void revalidate_lease(struct fs *fs, const struct lease *h);

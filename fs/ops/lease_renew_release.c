@@ -176,15 +176,15 @@ static void on_result(void *arg, const struct client_result *r)
     }
     if (error == 0 && is_release && h != NULL) {
         if (a->others)
-            lease_lost(a->request.fs, h);
-        leases_ended(h, false);
+            lease_report_loss(a->request.fs, h, loss_cause(LOSS_RELEASED));
+        leases_ended(h);
     } else if (is_release && !gone) {
         lease_change_release_failed(a, r);
     } else if (error == 0 &&
                (a->command.verb == COMMAND_RENEW || a->command.verb == COMMAND_KEEP)) {
         error = lease_change_renewed(a, r);
     } else if (h != NULL && gone) {
-        leases_ended(h, true);
+        leases_lost(h, loss_cause(LOSS_UNKNOWN));
     }
     lease_change_shortened(a, r);
     if (gone && a->command.verb == COMMAND_NOTE && r->result->repeated_)

@@ -119,7 +119,7 @@ static void on_file_renamed(struct file_change *c, int error)
     if (left != NULL && error != 0)
         leases_not_released(left);
     else if (left != NULL)
-        leases_ended(left, false); /* May free `left`. */
+        leases_ended(left); /* May free `left`. */
     if (error == 0)
         follow_rename(c);
     /* The name may also be locked through an inode from before this file had the name. */

@@ -189,7 +189,7 @@ static void on_changed(struct file_change *c, int error)
     }
     apply_attributes(c);
     if (was_lease) {
-        leases_ended(left, false);
+        leases_ended(left);
         bind_inode_to_file(c->request.fs, c->inode, c->file_id);
         c->inode->is_leased = false;
     }

@@ -130,7 +130,7 @@ static void finish(struct fs *fs, struct found_lockers *all)
 {
     for (size_t i = 0; i < all->n; i++) {
         if (all->list[i].is_unclear)
-            lock_lost(fs, all->list[i].lock_owner);
+            lock_lost(fs, all->list[i].lock_owner, loss_cause(LOSS_UNCONFIRMED));
     }
     for (size_t i = 0; i < all->n; i++)
         lock_owner_unref(all->list[i].lock_owner);

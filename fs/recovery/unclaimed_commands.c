@@ -25,7 +25,7 @@ static void settle_lock(struct fs *fs, const char *path, const Hf__Command *comm
         flock_release_owner(l);
     else if (!releases || l->covers != NULL ||
              byte_ranges_any(&l->ranges, command->start, UINT64_MAX - command->end_inverted))
-        lock_lost(fs, l);
+        lock_lost(fs, l, loss_cause(LOSS_UNCONFIRMED));
 }
 
 static void settle_lease(struct fs *fs, const char *path, const Hf__Command *command)

@@ -59,10 +59,19 @@ static void add(struct holders *h,
     added->successors = saved_successors_take(pids, n, starts, &added->n_successors);
 }
 
+static bool locker_holds(const Saved__Locker *m)
+{
+    return m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost;
+}
+
+static bool is_auto_renewed(const Saved__Lease *m)
+{
+    return m->keeper != NULL || m->has_succession;
+}
+
 static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadline_boot_ns)
 {
-    if (m != NULL && (m->n_ranges > 0 || m->range_records > 0) && m->adopted == 0 && !m->lost &&
-        m->n_heir_pids == m->n_heir_starts)
+    if (locker_holds(m) && m->n_heir_pids == m->n_heir_starts)
         add(h, HOLDER_SESSION, m->uid, deadline_boot_ns, h->options->grace_ms, m->heir_pids,
             m->heir_starts, m->n_heir_pids);
 }
@@ -72,7 +81,7 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
     if (m == NULL || m->state != LEASE_LIVE || m->n_heir_pids != m->n_heir_starts)
         return;
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
-    add(h, m->keeper != NULL || m->has_succession ? HOLDER_KEPT_LEASE : HOLDER_LEASE, m->uid,
+    add(h, is_auto_renewed(m) ? HOLDER_KEPT_LEASE : HOLDER_LEASE, m->uid,
         capped ? m->cap_boot_ns : m->until_boot_ns, m->grace_ms, m->heir_pids, m->heir_starts,
         m->n_heir_pids);
 }
@@ -134,6 +143,35 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
     arena_deinit(&arena);
     if (h->n > 0)
         qsort(h->list, h->n, sizeof h->list[0], compare);
+}
+
+static void log_locker(const Saved__Locker *m)
+{
+    if (locker_holds(m))
+        loss_log_lock(pack_bytes(m->path), m->token, m->n_heir_pids > 0 ? m->heir_pids[0] : 0,
+                      loss_cause(LOSS_UNMOUNTED));
+}
+
+static void log_lease(const Saved__Lease *m)
+{
+    if (m != NULL && m->state == LEASE_LIVE && is_auto_renewed(m))
+        loss_log_lease(pack_bytes(m->path), m->token, m->n_heir_pids > 0 ? m->heir_pids[0] : 0,
+                       loss_cause(LOSS_UNMOUNTED));
+}
+
+void lost_signal_log_final(const struct records *records)
+{
+    struct arena arena;
+    struct record r = {0};
+    arena_init(&arena);
+    while (records_next(records, r.place, &r)) {
+        if (r.kind == SAVED_LOCKER)
+            log_locker((Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content));
+        else if (r.kind == SAVED_LEASE)
+            log_lease((Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content));
+        arena_reset(&arena);
+    }
+    arena_deinit(&arena);
 }
 
 void lost_signal_clear(struct holders *h)

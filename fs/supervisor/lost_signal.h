@@ -26,6 +26,10 @@ struct holders {
  * holders are loaded or signaled. */
 bool lost_signal_is_enabled(const struct options *o);
 
+/* Log the locks that are lost because the mount ends without a daemon, also without the option
+ * `lost=`.  No daemon may be writing to `records`. */
+void lost_signal_log_final(const struct records *records);
+
 /* Replace the list of lock holders with those in the mount's saved state.  No daemon may be writing
  * to `records`. */
 void lost_signal_load(struct holders *h, const struct options *o, const struct records *records);

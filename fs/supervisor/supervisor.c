@@ -223,11 +223,27 @@ static void on_ready(struct supervisor *k, const struct daemon_link_message *m)
     k->mounted |= k->ready;
 }
 
+/* Open the saved state of a dead daemon.  Return: 0, or a negative errno. */
+static int open_records(const struct supervisor *k, struct records **ret_records)
+{
+    int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
+    int error = fd < 0 ? -errno : records_open(fd, ret_records);
+    if (error < 0)
+        close_fd(&fd);
+    return error;
+}
+
 /* Shut down the mount.  When the last /dev/fuse descriptor is closed, the kernel fails all pending
  * requests, including those of dead daemons' threads. */
 static void close_mount(struct supervisor *k)
 {
     lost_signal_send_final(&k->holders);
+    struct records *records = NULL;
+    /* A daemon that shuts down normally logs the lost locks itself. */
+    if (k->mounted && !k->over && open_records(k, &records) == 0) {
+        lost_signal_log_final(records);
+        records_close(records);
+    }
     if (k->restart || k->foreign)
         live_upgrade_unstore();
     close_fd(&k->fuse_fd);
@@ -334,12 +350,10 @@ static void on_takeover_request(struct supervisor *k)
 static int set_limit(struct supervisor *k)
 {
     struct records *r = NULL;
-    int fd = fcntl(k->records_fd, F_DUPFD_CLOEXEC, 0);
-    int error = fd < 0 ? -errno : records_open(fd, &r);
+    int error = open_records(k, &r);
     if (error < 0) {
         LOG_ERROR("cannot read the mount's saved state; shutting down the mount", "error=%d",
                   -error);
-        close_fd(&fd);
         return error;
     }
     uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r);

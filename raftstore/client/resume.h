@@ -64,6 +64,9 @@ int client_claim(
 /* Report CLIENT_SESSION_LOST synchronously if the session's local deadline has passed. */
 void client_check_session(struct client *c);
 
+/* During CLIENT_SESSION_ENDED, return true if the session ended before its local deadline. */
+bool client_session_ended_early(const struct client *c);
+
 /* Abandon the previous process's commands that no caller has claimed: waiters are canceled, granted
  * locks are released by token, and releases continue. Until this call, an unclaimed ACQUIRE blocks
  * other acquires of its owner.

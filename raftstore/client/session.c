@@ -363,6 +363,11 @@ uint64_t client_session_grace_end_boot_ns(const struct client *c)
     return deadline_grace_end(c->session.deadline_boot_ns, now_boot(c), c->session.grace_ms);
 }
 
+bool client_session_ended_early(const struct client *c)
+{
+    return c->session.ending_id != 0 && c->session.ends_early;
+}
+
 bool client_session_jeopardy(const struct client *c)
 {
     const struct client_session *s = &c->session;

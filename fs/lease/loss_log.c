@@ -1,0 +1,45 @@
+#include "fs/lease/loss_log.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/wire/codes.h"
+
+#include <inttypes.h>
+
+enum loss_reason loss_reason_of_code(uint32_t code)
+{
+    switch (code) {
+    case WIRE_CODE_EXPIRED:
+        return LOSS_EXPIRED;
+    case WIRE_CODE_BROKEN:
+        return LOSS_BROKEN;
+    case WIRE_CODE_RELEASED:
+        return LOSS_RELEASED;
+    default:
+        return LOSS_UNKNOWN;
+    }
+}
+
+static void log_loss(
+    const char *message, struct bytes path, uint64_t token, uint32_t pid, struct loss_cause cause)
+{
+    static const char *const names[] = {
+        [LOSS_UNKNOWN] = "unknown",         [LOSS_EXPIRED] = "expired",
+        [LOSS_BROKEN] = "broken",           [LOSS_RELEASED] = "released",
+        [LOSS_RENAMED] = "renamed",         [LOSS_UNMOUNTED] = "unmounted",
+        [LOSS_UNCONFIRMED] = "unconfirmed",
+    };
+    bool has_requester = cause.broken_by.size > 0;
+    LOG_WARN(message, "path=%s token=%" PRIu64 " reason=%s%s%s pid=%u", log_quote(path), token,
+             names[cause.reason], has_requester ? " by=" : "",
+             has_requester ? log_quote(cause.broken_by) : "", pid);
+}
+
+void loss_log_lock(struct bytes path, uint64_t token, uint32_t pid, struct loss_cause cause)
+{
+    log_loss("lock lost", path, token, pid, cause);
+}
+
+void loss_log_lease(struct bytes path, uint64_t token, uint32_t pid, struct loss_cause cause)
+{
+    log_loss("hold lost", path, token, pid, cause);
+}
