@@ -130,14 +130,14 @@ def of_mount_services(host, c, node_options):
     file = f"holdfast/mounts/{unit}.conf"
     service = f"'holdfast-mount@{unit}'"
 
-    def options(source):
-        host.write(file, f"# Locks\nsource {source}\ntls = {c.tls('mount/host-b')}\n")
+    def options(source, name="source"):
+        host.write(file, f"# Locks\n{name} {source}\ntls = {c.tls('mount/host-b')}\n")
 
     options(c.addresses())
     expect(host.doctor(mount=m.dir))
     expect(host.doctor(), not_mounted=f"systemctl enable --now {service}")  # And the cluster is found by that file.
     one, gone = c.nodes[1].client_address, f"127.0.0.1:{host.t.free_port('127.0.0.1')}"
-    options(one)
+    options(one, "cluster")
     expect(host.doctor(mount=m.dir), mount_nodes=[node.client_address for node in c.nodes.values()])
     descriptions = set()
     for source in (f"{one},{gone}", gone):

@@ -135,7 +135,7 @@ static unsigned read_units(struct doctor_mount *list, unsigned n)
         char *unit = xasprintf("%.*s", (int)(end - e->d_name), e->d_name), *dir = dir_of_unit(unit);
         unsigned i = find_dir(list, n, dir);
         /* The mount reports syntax errors itself. */
-        (void)config_file_read(path, &config, &message);
+        (void)config_file_read_mount(path, &config, &message);
         char *source = value_in(&config, "source");
         if (i == n)
             list[n++] = (struct doctor_mount){.dir = xstrdup(dir),

@@ -55,7 +55,8 @@ static bool is_configured_as_service(void)
 {
     struct config_file config;
     char *message = NULL;
-    (void)config_file_read(HOST_MOUNT_CONF, &config, &message); /* A missing file has no lines. */
+    (void)config_file_read_mount(HOST_MOUNT_CONF, &config,
+                                 &message); /* A missing file has no lines. */
     const char *source = config_file_value(&config, "source");
     bool is_local = source != NULL && strcmp(source, "local") == 0;
     config_file_deinit(&config);
