@@ -79,6 +79,7 @@ static int break_hold(struct cli *cli, const char *path, uint64_t token)
     ProtobufCBinaryData bytes = pack_binary(bytes_str(path));
     struct cli_result r;
     command.op = WIRE_OP_BREAK;
+    cli_set_names(&command, "");
     command.token = token;
     command.paths = &bytes;
     command.n_paths = 1;

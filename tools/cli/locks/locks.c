@@ -222,6 +222,7 @@ static int break_session(struct cli *cli, uint64_t id)
     if (code != EXIT_DONE)
         return code;
     command.op = WIRE_OP_BREAK;
+    cli_set_names(&command, "");
     command.target_session = id;
     cli_command(cli, &command, &r);
     if (r.status != 0)
@@ -257,6 +258,7 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
                         "saw (holdfast show %s)",
                         words[0]);
     command.op = WIRE_OP_BREAK;
+    cli_set_names(&command, "");
     command.token = opt->token;
     int code = run_command(cli, "break", words[0], &command, &r, &path);
     if (code == EXIT_DONE)

@@ -100,8 +100,7 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 {
     struct run_hold *h = arg;
     (void)lease;
-    run_lose(h->run,
-             reason == WIRE_CODE_EXPIRED ? run_lost_silence : "expired or released in the cluster");
+    run_lose(h->run, reason == WIRE_CODE_EXPIRED ? run_lost_silence(h->run) : run_lost_unknown);
 }
 
 static void on_kept(void *arg, const struct client_result *result)

@@ -6,6 +6,8 @@
  * grant an expired lock to another client. */
 #include "tools/cli/run/run.h"
 
+#include "raftstore/client/resume.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,6 +61,17 @@ static void begin_grace(struct run *r)
     boot_timer_set(client_timers(r->cli->client), &r->grace, run_hold_grace_end_boot_ns(r));
 }
 
+/* Return the locks' names and fencing tokens.  The caller frees the result. */
+static char *names_and_tokens(const struct run *r)
+{
+    char *names = run_names(r);
+    unsigned long long first = r->token;
+    char *text = r->n == 1 ? xasprintf("%s (token %llu)", names, first)
+                           : xasprintf("%s (tokens %llu to %llu)", names, first, first + r->n - 1);
+    free(names);
+    return text;
+}
+
 void run_lose(struct run *r, const char *why)
 {
     int number = loss_signal(r);
@@ -72,7 +85,7 @@ void run_lose(struct run *r, const char *why)
         begin_grace(r);
     else
         (void)uv_timer_start(&r->patience, on_late, LATE_MS, LATE_MS); /* Cannot fail. */
-    char *names = run_names(r);
+    char *names = names_and_tokens(r);
     if (known != NULL)
         (void)snprintf(name, sizeof name, "SIG%s", known);
     else
@@ -82,8 +95,14 @@ void run_lose(struct run *r, const char *why)
     free(names);
 }
 
-const char run_lost_silence[] =
-    "the cluster did not respond in time and may grant the locks to other clients";
+const char *run_lost_silence(const struct run *r)
+{
+    if (r->cli->socket != NULL && access(r->cli->socket, F_OK) < 0 && errno == ENOENT)
+        return "expired after the file system was unmounted";
+    return "expired because the cluster did not respond in time";
+}
+
+const char run_lost_unknown[] = "the cluster no longer has the lock";
 
 static void on_session(void *arg, enum client_session_event event)
 {
@@ -93,17 +112,29 @@ static void on_session(void *arg, enum client_session_event event)
     if (run_uses_leases(r)) /* Leases outlive the session. */
         return;
     if (event == CLIENT_SESSION_LOST)
-        run_lose(r, run_lost_silence);
+        run_lose(r, run_lost_silence(r));
     if (event == CLIENT_SESSION_ENDED)
-        run_lose(r, "the cluster ended the session");
+        run_lose(r, client_session_ended_early(r->cli->client) ? "the cluster ended the session"
+                                                               : "expired");
 }
 
 static void on_event(void *arg, const Hf__Event *e)
 {
     struct run *r = arg;
-    if (e->type == WIRE_EFFECT_ENDED && r->token != 0 && e->token - r->token < r->n)
-        run_lose(r, e->code == WIRE_CODE_BROKEN ? "broken by an operator"
-                                                : "expired or released in the cluster");
+    struct buf why = BUF_INIT;
+    if (e->type != WIRE_EFFECT_ENDED || r->token == 0 || e->token - r->token >= r->n)
+        return;
+    if (r->n > 1)
+        buf_printf(&why, "token %llu ", (unsigned long long)e->token);
+    if (e->code == WIRE_CODE_BROKEN) {
+        buf_printf(&why, "broken by ");
+        text_add(&why, e->broken_by.len > 0 ? pack_bytes(e->broken_by) : bytes_str("an operator"));
+    } else {
+        buf_printf(&why, e->code == WIRE_CODE_RELEASED ? "released by another process" : "expired");
+    }
+    buf_add(&why, "", 1);
+    run_lose(r, (const char *)why.data);
+    buf_deinit(&why);
 }
 
 static void on_retry(uv_timer_t *timer);
@@ -112,7 +143,7 @@ static void on_token(void *arg, const struct client_reply *reply)
 {
     struct run *r = arg;
     if (reply->status == 0 && reply->query->code == WIRE_CODE_NOT_FOUND)
-        run_lose(r, "expired or released in the cluster");
+        run_lose(r, run_lost_unknown);
     else if (reply->status == -EBUSY && relies(r))              /* The node is overloaded; retry. */
         (void)uv_timer_start(&r->retry, on_retry, RETRY_MS, 0); /* Cannot fail. */
 }
@@ -140,7 +171,7 @@ static void on_retry(uv_timer_t *timer)
 static void check_deadline(struct run *r)
 {
     if (!run_hold_is_live(r))
-        run_lose(r, run_lost_silence);
+        run_lose(r, run_lost_silence(r));
 }
 
 /* ---- Signals --------------------------------------------------------------------------------- */
@@ -264,9 +295,12 @@ static int hold_and_run_it(struct run *r)
     code = run_it(r, &ran);
     /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
-    if (overslept)
-        (void)cli_fail(0, "the locks were lost before %s exited: %s", r->command[0],
-                       run_lost_silence);
+    if (overslept) {
+        char *names = names_and_tokens(r);
+        (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0],
+                       run_lost_silence(r));
+        free(names);
+    }
     if (r->lost || overslept) {
         if (run_uses_leases(r)) /* Some of the leases may still be held. */
             run_release(r);

@@ -271,7 +271,9 @@ char *run_names(const struct run *r);
 
 /* Handle the loss of the locks: signal the command if it is still running. */
 void run_lose(struct run *r, const char *why);
-extern const char run_lost_silence[]; /* Reason for run_lose(): the cluster stopped responding. */
+/* Return the reason for run_lose() when the local deadline has passed. */
+const char *run_lost_silence(const struct run *r);
+extern const char run_lost_unknown[]; /* Reason for run_lose(): no event has reported why. */
 
 /* ---- arguments.c ----------------------------------------------------------------------------- */
 
