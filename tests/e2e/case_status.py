@@ -80,6 +80,8 @@ def stalled_nodes(c):
     wait_cluster(events, "one reachable node", lambda e: not e["majority"] and reachable(e) == [survivor.id])
     for node in stalled:
         node.process.cont()
+    events.close()  # The stream has ended if the outage was long.
+    events = Events(g.wait_ready(), "/events")
     wait_cluster(events, "recovery", lambda e: e["majority"] and reachable(e) == [1, 2, 3])
     equal(g.process.end(), 0, "the gateway's exit status with an open stream")
     events.close()

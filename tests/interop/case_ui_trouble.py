@@ -10,7 +10,7 @@ E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 import balancers  # noqa: E402
 from case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from page import open_page, shows, visit, wait_healthy  # noqa: E402
 from signer import Signer  # noqa: E402
@@ -57,6 +57,11 @@ def trouble(c, g, b):
     b.wait_text("#health-advice", c.nodes[2].client_address)
     is_of_the_past(b)
     b.picture("no-majority")
+    wait_for("the event stream to end", 60, lambda: g.metric("holdfast_gateway_event_streams") == 0, 0.2)
+    is_of_the_past(b)
+    b.open("about:blank")
+    b.open(f"http://127.0.0.1:{g.port}/ui")
+    wait_trouble(b, "the loss of quorum on a new page", "bad", away=[2, 3])
     for n in (2, 3):
         c.nodes[n].start()
     wait_healthy(b)

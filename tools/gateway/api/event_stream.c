@@ -25,6 +25,12 @@
  * queried. */
 #define HELD_BACK_MAX  1024u
 #define STATE_RETRY_NS NS_PER_S
+#define CHECK_NS       NS_PER_S /* Interval between checks of the contact with the cluster. */
+/* Open streams end after this many consecutive checks have found the cluster lost. */
+#define LOST_CHECKS 3u
+/* The cluster is lost if the streams' client has had no leader for this many consecutive checks,
+ * which is much longer than an election. */
+#define LEADERLESS_CHECKS 10u
 
 struct stream {
     TAILQ_ENTRY(stream) link; /* In topic.streams. */
@@ -68,14 +74,18 @@ struct topic {
 struct streams {
     struct gateway *gw;
     struct topic *topics;
-    /* Cluster client that receives the lock events; NULL while no stream is open. */
+    /* Cluster client that receives the lock events; NULL while no stream is open, except during
+     * an outage. */
     struct client *client;
     /* Version of the latest event subscription requested.  Each client_watch() call creates one. */
     uint64_t version;
     /* Version of the latest event subscription that the cluster has confirmed. */
     uint64_t active_version;
     struct boot_timer heartbeat;
-    /* Polls the cluster status while at least one stream watches all locks. */
+    struct boot_timer check; /* Runs while `client` exists. */
+    unsigned n_lost_checks, n_leaderless_checks;
+    /* Polls the cluster status for the streams that watch all locks, and during an outage for the
+     * responses that refuse them. */
     struct cluster_watch cluster;
     unsigned n;
     unsigned n_clients; /* Cluster clients that have not finished closing. */
@@ -163,6 +173,7 @@ static void subscribe(struct streams *ss)
         ss->version = client_watch(ss->client, paths, n);
 }
 
+static struct topic *find_topic(struct streams *ss, struct bytes path);
 static void on_event(void *arg, const Hf__Event *e);
 static void on_gap(void *arg);
 static void on_watch(void *arg, uint64_t version, uint64_t index);
@@ -183,11 +194,13 @@ static int open_client(struct streams *ss)
     if (ss->client != NULL)
         return 0;
     int rv = client_new(&config, &ss->client);
-    if (rv == 0)
-        ss->n_clients++;
+    if (rv < 0)
+        return rv;
+    ss->n_clients++;
+    boot_timer_set(&ss->gw->timers, &ss->check, clock_boot_ns(clock_system()) + CHECK_NS);
     /* A new cluster client numbers its event subscriptions from the start. */
     ss->version = ss->active_version = 0;
-    return rv;
+    return 0;
 }
 
 static void closed(struct streams *ss)
@@ -211,8 +224,33 @@ static void close_client(struct streams *ss)
 {
     if (ss->client == NULL)
         return;
+    boot_timer_stop(&ss->gw->timers, &ss->check);
+    cluster_watch_end(&ss->cluster);
     client_close(ss->client, 0, on_client_closed, ss);
     ss->client = NULL;
+    ss->n_lost_checks = ss->n_leaderless_checks = 0;
+}
+
+/* Return true if the cluster's events cannot reach the streams.  The gateway's session proves
+ * contact with a quorum, as for /readyz.  Until it has a session, a responsive leader suffices. */
+static bool is_cluster_lost(const struct streams *ss)
+{
+    const struct client *c = ss->gw->client;
+    if (ss->n_leaderless_checks >= LEADERLESS_CHECKS && !client_in_touch(ss->client))
+        return true;
+    return client_info(c).session_id != 0 ? !client_session_live(c) : !client_in_touch(c);
+}
+
+/* Stop the status polling and the cluster client if no stream needs them.  Both continue during an
+ * outage, to describe it and to detect its end. */
+static void close_unused(struct streams *ss)
+{
+    if (is_cluster_lost(ss))
+        return;
+    if (ss->n == 0)
+        close_client(ss); /* Closing also runs the callbacks of the queries in flight. */
+    else if (find_topic(ss, bytes_str("")) == NULL)
+        cluster_watch_end(&ss->cluster);
 }
 
 /* ---- Topics and streams ---------------------------------------------------------------- */
@@ -273,15 +311,12 @@ static void stream_end(struct stream *s)
     TAILQ_REMOVE(&t->list, s, link);
     s->topic = NULL;
     if (TAILQ_EMPTY(&t->list)) {
-        if (t->path_size == 0)
-            cluster_watch_end(&ss->cluster);
         HASH_DELETE(hh, ss->topics, t);
         free(t);
     }
-    if (ss->n == 0) {
+    if (ss->n == 0)
         boot_timer_stop(&ss->gw->timers, &ss->heartbeat);
-        close_client(ss); /* Closing also runs the callbacks of the queries in flight. */
-    }
+    close_unused(ss);
 }
 
 static void on_stream_gone(struct http_request *request)
@@ -527,6 +562,8 @@ static void on_cluster(void *arg, uint64_t index, struct bytes data)
 {
     struct topic *t = find_topic(arg, bytes_str(""));
     struct stream *s;
+    if (t == NULL)
+        return;
     TAILQ_FOREACH(s, &t->list, link)
     send_cluster(s, index, data);
 }
@@ -542,6 +579,36 @@ static void on_heartbeat(struct boot_timer *timer)
     struct streams *ss = timer->arg;
     boot_timer_set(&ss->gw->timers, timer, clock_boot_ns(clock_system()) + HEARTBEAT_NS);
     each_stream(ss, heartbeat);
+}
+
+/* ---- Outages ----------------------------------------------------------------------------- */
+
+static void on_check(struct boot_timer *timer)
+{
+    struct streams *ss = timer->arg;
+    boot_timer_set(&ss->gw->timers, timer, clock_boot_ns(clock_system()) + CHECK_NS);
+    ss->n_leaderless_checks = client_in_touch(ss->client) ? 0 : ss->n_leaderless_checks + 1;
+    ss->n_lost_checks = is_cluster_lost(ss) ? ss->n_lost_checks + 1 : 0;
+    if (ss->n_lost_checks == LOST_CHECKS && ss->n > 0)
+        LOG_WARN("ending the event streams because the cluster does not respond", "streams=%u",
+                 ss->n);
+    if (ss->n_lost_checks >= LOST_CHECKS)
+        each_stream(ss, stop);
+    close_unused(ss);
+}
+
+/* Refuse a stream during an outage.  For GET /events, the response carries the latest "cluster"
+ * event, from which the web UI shows which nodes are unreachable. */
+static void refuse_stream(struct streams *ss, struct http_request *request, bool is_all)
+{
+    struct buf o = problem_begin(&PROBLEM_NO_MAJORITY,
+                                 "cannot open the event stream: the gateway cannot reach a quorum "
+                                 "of the nodes; retry, or use another gateway");
+    if (is_all && ss->cluster.client == NULL && open_client(ss) == 0)
+        cluster_watch_begin(&ss->cluster, ss->client);
+    if (is_all && ss->cluster.last_event.size > 0)
+        json_add_raw(&o, "cluster", buf_bytes(&ss->cluster.last_event));
+    problem_respond_json(request, &PROBLEM_NO_MAJORITY, &o);
 }
 
 /* ---- Start and stop ---------------------------------------------------------------------- */
@@ -617,6 +684,11 @@ void handle_events(struct http_request *request)
     if (is_all ? !parse_prefix(request, &prefix)
                : !auth_require(request, POLICY_READ, buf_bytes(&request->lock_id)))
         return;
+    if (is_cluster_lost(ss)) {
+        refuse_stream(ss, request, is_all);
+        buf_deinit(&prefix);
+        return;
+    }
     /* libmicrohttpd 0.9.75 sends the final chunk of a stream even for HEAD. */
     if (request->head_only) {
         disable_proxy_buffering(request);
@@ -656,6 +728,7 @@ struct streams *event_streams_new(struct gateway *gw)
     struct streams *ss = xcalloc(1, sizeof *ss);
     ss->gw = gw;
     ss->heartbeat = (struct boot_timer){.cb = on_heartbeat, .arg = ss};
+    ss->check = (struct boot_timer){.cb = on_check, .arg = ss};
     ss->cluster = (struct cluster_watch){.gw = gw, .publish = on_cluster, .arg = ss};
     return ss;
 }
@@ -679,6 +752,7 @@ void event_streams_set_tls(struct streams *ss)
 void event_streams_close(struct streams *ss, void (*cb)(void *arg), void *arg)
 {
     assert(ss->n == 0);
+    close_client(ss);
     ss->on_closed = cb;
     ss->arg = arg;
     closed(ss);

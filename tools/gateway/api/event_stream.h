@@ -4,7 +4,10 @@
  * The streams share a dedicated cluster client, which exists while any stream is open.  It
  * subscribes to the watched paths, or to everything if they exceed one subscription.  A stream
  * starts with the lock's state from a query and continues with the events after that query's log
- * index.  If events are missed, the state is sent again. */
+ * index.  If events are missed, the state is sent again.
+ *
+ * An open stream implies that its client's view is current.  A gateway that has lost the cluster
+ * therefore ends its streams and refuses new ones. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_EVENT_STREAM_H
 #define HOLDFAST_TOOLS_GATEWAY_API_EVENT_STREAM_H
 

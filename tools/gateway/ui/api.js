@@ -26,11 +26,11 @@ export function watchSlowness(listener) {
 
 // An API error.  `type` is the NAME in the gateway's error type urn:holdfast:problem:NAME, "lost" if there was no
 // response, or "cut" if the event stream broke.  For a lock that is not held, `blocker` names another held lock that
-// prevents acquiring it, such as a lock on its directory.
+// prevents acquiring it, such as a lock on its directory.  `cluster` is the cluster's status during an outage.
 export class Problem extends Error {
-  constructor(type, status, detail, retryMs, blocker) {
+  constructor(type, status, detail, retryMs, blocker, cluster) {
     super(detail);
-    Object.assign(this, { type, status, retryMs, blocker });
+    Object.assign(this, { type, status, retryMs, blocker, cluster });
   }
 }
 
@@ -47,6 +47,7 @@ async function problemOf(answer) {
     document.detail ?? `The gateway responded with HTTP status ${answer.status}.`,
     seconds > 0 ? seconds * 1000 : undefined,
     document.blocked_by,
+    document.cluster,
   );
 }
 
@@ -113,7 +114,7 @@ export const breakHold = (name, version, reason) =>
   });
 
 // Yield the server-sent events of the locks whose names start with `prefix` as [type, data], and ["beat", null] for
-// each heartbeat.  The stream ends when the access token expires or the gateway shuts down.
+// each heartbeat.  The stream ends when the access token expires, or the gateway shuts down or loses the cluster.
 export async function* events(prefix, signal) {
   const silence = new AbortController();
   signal.addEventListener("abort", () => silence.abort(), { once: true });

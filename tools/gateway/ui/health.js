@@ -140,7 +140,7 @@ export function drawHealth(state, onAct) {
   button.hidden = !act;
   say(button, act ?? "");
   button.onclick = onAct;
-  drawNodes(state.cluster, state.link === "live");
+  drawNodes(state.cluster, ["live", "outage"].includes(state.link));
   return tone;
 }
 

@@ -235,12 +235,17 @@ async function follow() {
         if (signal.aborted) break;
         onEvent(type, event);
       }
-      if (!signal.aborted) await pause(TRY_MS[0]); // The access token expired, or the gateway is stopping.
+      if (!signal.aborted) await pause(TRY_MS[0]); // The gateway ended the stream; the next response gives the cause.
     } catch (problem) {
       if (!signal.aborted) {
         if (!(problem instanceof Problem)) throw problem;
         if (["cut", "lost"].includes(problem.type)) state.link = problem.type;
         else if (state.link === "live") state.link = "connecting";
+        if (problem.type === "no-majority") {
+          state.link = "outage";
+          state.cluster = { ...problem.cluster, majority: false };
+          failures = Math.min(failures, 1); // A refusal is cheap, and it updates the status of the nodes.
+        }
         onProblem(problem);
       }
     }
