@@ -49,7 +49,7 @@ def main(t):
         check_listings(t, c, m, g, name, is_http=name in ("live", "orphaned"))
     with g.send_acquire("live", "next", wait=600):
         equal(listed(c, "live", "waiters")["via"], HOST, "the waiter in show --json")
-        check(f"http//next via {HOST}" in c.cli("show", "live").stdout, "the waiter in show")
+        check(f"  next via {HOST}" in c.cli("show", "live").stdout, "the waiter in show")
         equal(g.get("/locks/live?details").json["queue"][0]["via"], HOST, "the waiter over HTTP")
     equal(break_host(c), ["cli", "disguised"], "the broken holds")
     done = c.cli("break", "--host", HOST, "--yes", "--timeout", "60s", ok=False)

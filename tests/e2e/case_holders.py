@@ -147,6 +147,25 @@ def through_cli(t, c, m, holdfast):
           [["HOST", "PID", "OWNER"], [socket.gethostname(), str(hold["pid"]), hold["owner"]]], "ls to a pipe")
 
 
+def paths_have_priority(t, c, m):
+    """At 80 columns, similar paths stay distinct and a truncated holder keeps its host."""
+    paths = [f"deploy/{stage}/payments-worker" for stage in ("production", "staging")]
+    for path in paths:
+        c.cli("acquire", path, "--ttl", "10m", "--note", "release 2026.12.3, ticket 4821")
+    with running("flock", m.path("deploy/z"), "cat"):
+        listed(c, "deploy/z")
+        lines = on_terminal(t, c, 80, "ls", "deploy/")
+        equal([line.split()[0] for line in lines[1:3]], paths, "the paths in ls")
+        check("WAITERS" in lines[0] and "release" in lines[1] and " web1" in lines[3], f"ls: {lines}")
+        with contextlib.closing(Screen([t.program("holdfast"), "top", "deploy/", "--cluster", c.addresses()],
+                                       width=80)) as s:
+            s.wait("the paths and the host in top",
+                   lambda s: all(text in s.text() for text in ("ion/payments", "ing/payments", "release", " web1")))
+    path = "long/" + "x" * 55
+    c.cli("acquire", path, "--ttl", "10m")
+    equal(on_terminal(t, c, 80, "ls", "long/")[1].split()[0], path, "a path of 60 characters")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -161,6 +180,7 @@ def main(t):
     through_mount(t, c, m)
     renamed_process(t, c, m)
     through_cli(t, c, m, holdfast)
+    paths_have_priority(t, c, m)
 
 
 if __name__ == "__main__":

@@ -156,7 +156,7 @@ static void cells_are_harmless(void **state)
 static void assert_table(size_t width, const char *expected)
 {
     static const char *const heading[] = {"PATH", "KIND", "N", "NOTE"};
-    static const struct table_fit fits[] = {{.min_width = 6, .keep_end = true},
+    static const struct table_fit fits[] = {{.min_width = 6, .cut = TEXT_CUT_BEGINNING},
                                             {.drop_order = 1},
                                             {0},
                                             {.min_width = 6, .drop_order = 2}};

@@ -7,6 +7,7 @@
 #define HOLDFAST_TOOLS_CLI_CORE_CLI_H
 
 #include "tools/cli/core/options.h"
+#include "tools/cli/term/text_width.h"
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
@@ -291,7 +292,7 @@ void table_deinit(struct table *t);
 struct table_fit {
     unsigned min_width;  /* Truncate cells to no less than this many columns; 0 = never truncate. */
     unsigned drop_order; /* Hide the columns in this order, starting at 1; 0 = never hide. */
-    bool keep_end;       /* Truncate the beginning of a cell instead of its end, as for a path. */
+    enum text_width_cut cut;
 };
 
 /* Return the width of the terminal on stdout, or 0 if stdout is not a terminal. */
@@ -339,8 +340,8 @@ bool holder_is_process(const struct holder *h);
 /* Return true unless a mount or the CLI generated the owner. */
 bool holder_chose_owner(const struct holder *h);
 
-/* Append "alice: backup.sh (4242) on web1", "OWNER via gw1" for an HTTP client, or else the
- * owner.  The text is not escaped. */
+/* Append "alice: backup.sh (4242) on web1", "SUBJECT: OWNER_ID via gw1" for an HTTP client, or
+ * else the owner.  The text is not escaped. */
 void holder_describe(struct buf *out, const struct holder *h);
 
 /* Add the host as a cell of one word: "web1", or "via:gw1" for an HTTP client. */

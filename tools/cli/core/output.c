@@ -305,8 +305,7 @@ void table_format(const struct table *t,
         for (unsigned i = 0; i < n; i++) {
             if (widths[i] == 0)
                 continue;
-            text_width_fit_escaped(out, bytes_str(t->cells[row + i]), widths[i],
-                                   fits[i].keep_end ? TEXT_CUT_BEGINNING : TEXT_CUT_END);
+            text_width_fit_escaped(out, bytes_str(t->cells[row + i]), widths[i], fits[i].cut);
             buf_printf(out, "%*s", (int)COLUMN_GAP, "");
         }
         while (out->size > start && out->data[out->size - 1] == ' ')

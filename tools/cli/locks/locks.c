@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define TTL_MS_DEFAULT 30000
@@ -323,9 +324,9 @@ static void print_waiters(const Hf__Node *node)
 {
     static const char *const heading[] = {"WAITER", "MODE", "HOST", "PID", "SINCE", "WHO"};
     /* WHO repeats the host and the pid. */
-    static const struct table_fit fits[] = {{.min_width = 12}, {.drop_order = 3},
-                                            {.drop_order = 2}, {.drop_order = 1},
-                                            {.drop_order = 4}, {.min_width = 32}};
+    static const struct table_fit fits[] = {
+        {.min_width = 12}, {.drop_order = 3}, {.drop_order = 2},
+        {.drop_order = 1}, {.drop_order = 4}, {.min_width = 32, .cut = TEXT_CUT_BEFORE_LAST_WORD}};
     struct table t;
     char since[32];
     if (node->n_waiters == 0)
@@ -431,6 +432,13 @@ int cli_show(struct cli *cli, const struct cli_options *options, int n, char **w
 }
 
 /* ---- ls -------------------------------------------------------------------------------------- */
+
+/* Column widths on a terminal. */
+#define PATH_WIDTH_MIN   33u
+#define PATH_WIDTH_MAX   80u /* A longer path does not displace other columns. */
+#define HOLDER_WIDTH     32u
+#define HOLDER_WIDTH_MIN 16u
+#define OTHERS_WIDTH     25u /* WAITERS, a short NOTE and the gaps between four columns. */
 
 struct listing {
     struct table table;
@@ -563,26 +571,44 @@ static int list_all(struct cli *cli, const char *prefix, struct listing *l)
     return cli_fail(EXIT_REFUSED, "ls %s: %s", prefix, wire_code_name(l->code));
 }
 
+/* Return the width of the longest path up to PATH_WIDTH_MAX. */
+static unsigned longest_path(const struct table *t)
+{
+    size_t longest = 0;
+    for (size_t i = 0; i < t->n_cells; i += t->n_columns) {
+        size_t n = text_width(bytes_str(t->cells[i]));
+        if (n <= PATH_WIDTH_MAX && n > longest)
+            longest = n;
+    }
+    return (unsigned)longest;
+}
+
 static void print_listing(struct listing *l)
 {
-    static const struct table_fit lock_fits[] = {
-        {.min_width = 16, .keep_end = true}, /* PATH */
-        {.drop_order = 4},                   /* MODE */
-        {.drop_order = 2},                   /* KIND */
-        {.drop_order = 3},                   /* TOKEN */
-        {.drop_order = 6},                   /* REMAINING */
-        {.drop_order = 5},                   /* WAITERS */
-        {.min_width = 32},                   /* HOLDER */
-        {.min_width = 16, .drop_order = 1},  /* OWNER */
-        {.min_width = 16, .drop_order = 7},  /* NOTE */
+    /* The paths get their full width first, and the holder gets what the other columns leave. */
+    unsigned width = (unsigned)stdout_width(), longest = longest_path(&l->table);
+    unsigned path = MAX(longest, PATH_WIDTH_MIN);
+    unsigned spare = width - MIN(width, longest + OTHERS_WIDTH);
+    unsigned holder = MIN(MAX(spare, HOLDER_WIDTH_MIN), HOLDER_WIDTH);
+    const struct table_fit lock_fits[] = {
+        {.min_width = path, .cut = TEXT_CUT_BEGINNING},          /* PATH */
+        {.drop_order = 4},                                       /* MODE */
+        {.drop_order = 2},                                       /* KIND */
+        {.drop_order = 3},                                       /* TOKEN */
+        {.drop_order = 5},                                       /* REMAINING */
+        {.drop_order = 6},                                       /* WAITERS */
+        {.min_width = holder, .cut = TEXT_CUT_BEFORE_LAST_WORD}, /* HOLDER */
+        {.min_width = 16, .drop_order = 1},                      /* OWNER */
+        {.min_width = 12, .drop_order = 7},                      /* NOTE */
     };
-    static const struct table_fit file_fits[] = {
-        {.min_width = 24, .keep_end = true}, /* FILE */
-        {.drop_order = 5},                   /* SIZE */
-        {.drop_order = 3},                   /* MODE */
-        {.drop_order = 2},                   /* UID */
-        {.drop_order = 1},                   /* GID */
-        {.drop_order = 4},                   /* WRITTEN */
+    unsigned file = longest_path(&l->files);
+    const struct table_fit file_fits[] = {
+        {.min_width = MAX(file, PATH_WIDTH_MIN), .cut = TEXT_CUT_BEGINNING}, /* FILE */
+        {.drop_order = 5},                                                   /* SIZE */
+        {.drop_order = 3},                                                   /* MODE */
+        {.drop_order = 2},                                                   /* UID */
+        {.drop_order = 1},                                                   /* GID */
+        {.drop_order = 4},                                                   /* WRITTEN */
     };
     table_print_fitted(&l->table, lock_fits);
     if (l->files.n_cells == l->files.n_columns)

@@ -5,7 +5,8 @@
 #include <stdbool.h>
 #include <uniwidth.h>
 
-#define ELLIPSIS "\xe2\x80\xa6"
+#define ELLIPSIS       "\xe2\x80\xa6"
+#define WORD_WIDTH_MIN 6u /* A word that is truncated to fewer columns counts as hidden. */
 
 /* Decode the `n`-byte UTF-8 character at `p`, which utf8_char() has validated. */
 static uint32_t decode(const uint8_t *p, size_t n)
@@ -68,13 +69,10 @@ static size_t fitting(struct bytes text, size_t width)
     return at;
 }
 
-void text_width_fit_escaped(struct buf *out,
-                            struct bytes all,
-                            size_t width,
-                            enum text_width_cut cut)
+static void fit(struct buf *out, struct bytes all, size_t width, enum text_width_cut cut)
 {
     size_t start = out->size;
-    if (width > 0 && text_width(all) > width && cut == TEXT_CUT_END) {
+    if (width > 0 && text_width(all) > width && cut != TEXT_CUT_BEGINNING) {
         buf_add(out, all.data, fitting(all, width - 1));
         buf_add(out, ELLIPSIS, sizeof ELLIPSIS - 1);
     } else if (width > 0 && text_width(all) > width) {
@@ -86,6 +84,25 @@ void text_width_fit_escaped(struct buf *out,
     }
     for (size_t n = text_width(bytes_of(out->data + start, out->size - start)); n < width; n++)
         buf_add(out, " ", 1);
+}
+
+void text_width_fit_escaped(struct buf *out,
+                            struct bytes all,
+                            size_t width,
+                            enum text_width_cut cut)
+{
+    bool keeps_word = cut == TEXT_CUT_BEFORE_LAST_WORD && text_width(all) > width;
+    const char *space = keeps_word ? memrchr(all.data, ' ', all.size) : NULL;
+    struct bytes head =
+        bytes_of(all.data, space != NULL ? (size_t)(space - (const char *)all.data) : 0);
+    if (space == NULL || text_width(head) + WORD_WIDTH_MIN <= width) {
+        fit(out, all, width, cut);
+        return;
+    }
+    struct bytes word = bytes_of(space, all.size - head.size);
+    size_t word_width = text_width(word) < width / 2 ? text_width(word) : width / 2;
+    fit(out, head, width - word_width, TEXT_CUT_END);
+    fit(out, word, word_width, TEXT_CUT_END);
 }
 
 void text_width_fit(struct buf *out, struct bytes value, size_t width, enum text_width_cut cut)

@@ -10,10 +10,16 @@
 /* Return the width in columns of text that is already escaped. */
 size_t text_width(struct bytes text);
 
-enum text_width_cut { TEXT_CUT_END, TEXT_CUT_BEGINNING };
+enum text_width_cut {
+    TEXT_CUT_END,
+    TEXT_CUT_BEGINNING,
+    /* Like TEXT_CUT_END, unless that hides the last word, such as a holder's host.  The word then
+     * gets up to half of the width. */
+    TEXT_CUT_BEFORE_LAST_WORD,
+};
 
 /* Append `value`, escaped and padded with spaces to exactly `width` columns.  Longer text is
- * truncated with an ellipsis at the end that `cut` selects. */
+ * truncated with an ellipsis at the place that `cut` selects. */
 void text_width_fit(struct buf *out, struct bytes value, size_t width, enum text_width_cut cut);
 
 /* Like text_width_fit(), for text that is already escaped. */

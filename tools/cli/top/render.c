@@ -15,6 +15,9 @@
 #define NOTED_MIN 40u
 /* An owner that the client chose is followed by the holder if the WHO column is this wide. */
 #define OWNER_AND_HOLDER_MIN 40u
+/* A long lock name can narrow the WHO and NOTE columns to these widths. */
+#define WHO_MIN  16u
+#define NOTE_MIN 10u
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
@@ -161,11 +164,13 @@ static void fit_columns(struct top_frame *p, size_t width)
 static void
 add_cell(const struct top_frame *p, struct buf *out, enum top_column c, struct bytes text)
 {
+    static const enum text_width_cut cuts[COLUMNS] = {
+        [COLUMN_LOCK] = TEXT_CUT_BEGINNING, [COLUMN_WHO] = TEXT_CUT_BEFORE_LAST_WORD};
     if (p->widths[c] == 0)
         return;
     if (out->size > 0 && c != COLUMN_LOCK)
         buf_add(out, " ", 1);
-    text_width_fit(out, text, p->widths[c], c == COLUMN_LOCK ? TEXT_CUT_BEGINNING : TEXT_CUT_END);
+    text_width_fit(out, text, p->widths[c], cuts[c]);
 }
 
 static void add_who(const struct top_frame *p, struct buf *out, const struct top_row *row)
@@ -312,6 +317,25 @@ static void draw_counts(struct buf *out,
     buf_deinit(&text);
 }
 
+/* Widen the LOCK column toward the longest name on the screen, at the expense of other columns. */
+static void widen_lock_column(struct top_frame *p, size_t height)
+{
+    const struct top_view *v = p->view;
+    size_t *widths = p->widths, longest = 0, first = v->first < v->n ? v->first : 0;
+    for (size_t i = first; i < v->n && i < first + height; i++) {
+        size_t n = text_width(bytes_of(v->order[i]->path, v->order[i]->size));
+        longest = n > longest ? n : longest;
+    }
+    for (; widths[COLUMN_LOCK] < longest; widths[COLUMN_LOCK]++) {
+        if (widths[COLUMN_NOTE] > NOTE_MIN)
+            widths[COLUMN_NOTE]--;
+        else if (widths[COLUMN_WHO] > WHO_MIN)
+            widths[COLUMN_WHO]--;
+        else
+            break;
+    }
+}
+
 void top_view_draw(struct top_view *v,
                    const struct top_model *b,
                    const struct top_frame_info *info,
@@ -323,6 +347,7 @@ void top_view_draw(struct top_view *v,
     for (size_t i = 0; i < height; i++)
         lines[i].size = 0;
     fit_columns(&p, width);
+    widen_lock_column(&p, height);
     if (height > 0)
         draw_text(&lines[p.n++], width, info->alarm ? REVERSED : "", "%s", info->health);
     if (height > 4)
