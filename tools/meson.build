@@ -96,6 +96,7 @@ holdfast = executable(
     'cli/term/terminal.c',
     'cli/top/top.c',
     'cli/core/tracing.c',
+    'cli/core/wait.c',
     'cli/core/walk.c',
   ),
   cli_acquire_files,

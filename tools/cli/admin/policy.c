@@ -28,7 +28,8 @@ static json_t *json_of(const struct cli_admin_options *opt,
                      "warnings", warnings);
 }
 
-/* Return the lock name that the cluster authorizes for PATH.  The caller frees it. */
+/* Return the lock name that the cluster authorizes for PATH.  The caller frees it.
+ * Return: NULL after printing an error if the mount does not respond. */
 static char *lock_name_of(const struct cli *cli, enum policy_verb verb, const char *path)
 {
     if (verb == POLICY_ADMIN) /* The nodes check this verb only on the root. */
@@ -38,6 +39,11 @@ static char *lock_name_of(const struct cli *cli, enum policy_verb verb, const ch
         return xstrdup(path);
     char *mount_point = xasprintf("%.*s", (int)size, path);
     char *name = cli_name_below(mount_point, path + size + strspn(path + size, "/"), NULL);
+    if (name == NULL) {
+        (void)cli_fail_mount(mount_point);
+        free(mount_point);
+        return NULL;
+    }
     (void)cli_without_slash(name);
     if (!cli->json)
         (void)fprintf(stderr, "holdfast: %s is a mount point, so the lock name is '%s'\n",
@@ -74,6 +80,10 @@ static int check(struct cli *cli, const struct cli_admin_options *opt, char **wo
     };
     struct buf why = BUF_INIT;
     char *name = lock_name_of(cli, verb, words[3]);
+    if (name == NULL) {
+        policy_free(policy);
+        return EXIT_UNAVAILABLE;
+    }
     bool allowed = policy_allows(policy, &subject, verb, bytes_str(name), &why);
     free(name);
     if (cli->json)

@@ -127,7 +127,8 @@ char *cli_cluster_of(const char *directory);
 /* Return the lock name for the path `rest`, relative to a directory on a mount.  The caller frees
  * it. The directory need not be the mount's root: a container may see only part of the mount.
  *
- * @ret_above: receives the length of the prefix that precedes `rest`; may be NULL. */
+ * @ret_above: receives the length of the prefix that precedes `rest`; may be NULL.
+ * Return: NULL with errno set if the mount timed out. */
 char *cli_name_below(const char *directory, const char *rest, size_t *ret_above);
 
 /* Close the client, and with it the session. */
@@ -139,6 +140,9 @@ uint64_t cli_left_ms(const struct cli *cli);
 /* Run the event loop until *done is true, a signal arrives, or every node has permanently rejected
  * the connection.  Return: *done. */
 bool cli_run(struct cli *cli, const bool *done);
+
+/* Like cli_run(), but for `ms` milliseconds at most. */
+bool cli_run_for(struct cli *cli, const bool *done, uint64_t ms);
 
 /* Return true if every node has permanently rejected the connection. */
 bool cli_is_refused(const struct cli *cli);
@@ -153,7 +157,7 @@ void cli_sleep(struct cli *cli, uint64_t ms);
  * cluster was given.
  *
  * @ret_path: freed by the caller.
- * Return: EXIT_DONE, or EXIT_USAGE after printing an error. */
+ * Return: EXIT_DONE, or another exit code after printing an error. */
 int cli_path(struct cli *cli, const char *argument, char **ret_path);
 
 /* Return true if `path` is a valid lock name. */
@@ -241,6 +245,9 @@ int cli_need_node(struct cli *cli, const char *what, uint64_t id, const char *ad
  * Return: the matching exit code. */
 int cli_fail_status(struct cli *cli, int status, const char *what, const char *text);
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path);
+
+/* Report that a system call on the mount at `path` failed with errno.  Return: EXIT_UNAVAILABLE. */
+int cli_fail_mount(const char *path);
 
 /* ---- tracing.c ------------------------------------------------------------------------------- */
 

@@ -1,6 +1,7 @@
 /* Locates the cluster, usually through a mount, and runs the CLI's client on the event loop. */
 #include "tools/cli/core/cli.h"
 #include "tools/cli/core/paths.h"
+#include "tools/cli/core/wait.h"
 
 #include "raftstore/base/version.h"
 
@@ -20,42 +21,39 @@
 
 /* ---- Finding the cluster --------------------------------------------------------------------- */
 
-char *cli_cluster_of(const char *directory)
+static char *read_xattr(const char *directory, const char *name)
 {
-    char value[4096];
-    ssize_t n = getxattr(directory, XATTR_CLUSTER, value, sizeof value - 1);
+    char value[PATH_MAX];
+    ssize_t n;
+    do
+        n = getxattr(directory, name, value, sizeof value - 1);
+    while (n < 0 && cli_wait_retries_call());
+    if (n == 0)
+        errno = ENODATA;
     if (n <= 0)
         return NULL;
     value[n] = '\0';
     return xstrdup(value);
+}
+
+char *cli_cluster_of(const char *directory)
+{
+    return read_xattr(directory, XATTR_CLUSTER);
 }
 
 char *cli_name_below(const char *directory, const char *rest, size_t *ret_above)
 {
-    char above[PATH_MAX];
-    struct buf name = BUF_INIT;
-    ssize_t n = getxattr(directory, XATTR_PATH, above, sizeof above);
     /* The attribute holds the directory's path within the mount.  Without it, assume the mount's
      * root, which is all that older mounts support. */
-    if (n > 0) {
-        buf_add(&name, above, (size_t)n);
-        if (rest[0] != '\0')
-            buf_add(&name, "/", 1);
-    }
-    if (ret_above != NULL)
-        *ret_above = name.size;
-    buf_add(&name, rest, strlen(rest) + 1);
-    return (char *)name.data;
-}
-
-static char *read_xattr(const char *directory, const char *name)
-{
-    char value[PATH_MAX];
-    ssize_t n = getxattr(directory, name, value, sizeof value - 1);
-    if (n <= 0)
+    char *above = read_xattr(directory, XATTR_PATH);
+    if (above == NULL && errno == ETIMEDOUT)
         return NULL;
-    value[n] = '\0';
-    return xstrdup(value);
+    char *name = above == NULL ? xstrdup(rest)
+                               : xasprintf("%s%s%s", above, rest[0] != '\0' ? "/" : "", rest);
+    if (ret_above != NULL)
+        *ret_above = strlen(name) - strlen(rest);
+    free(above);
+    return name;
 }
 
 static void forget_socket(struct cli *cli)
@@ -208,7 +206,7 @@ int cli_connect(struct cli *cli, bool with_session)
                         cli->cluster);
     if (rc < 0)
         return cli_fail(EXIT_UNAVAILABLE, "cannot create the client: %s", strerror(-rc));
-    cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+    cli_restart_timeout(cli);
     if (!cli->own_signals)
         watch_signals(cli);
     return EXIT_DONE;
@@ -256,9 +254,10 @@ bool cli_run(struct cli *cli, const bool *done)
     return *done;
 }
 
-static void on_slept(uv_timer_t *timer)
+static void on_time_over(uv_timer_t *timer)
 {
     *(bool *)timer->data = true;
+    uv_stop(timer->loop); /* Otherwise the loop could block before the caller sees the flag. */
 }
 
 static void on_timer_closed(uv_handle_t *handle)
@@ -266,14 +265,22 @@ static void on_timer_closed(uv_handle_t *handle)
     free(handle);
 }
 
-void cli_sleep(struct cli *cli, uint64_t ms)
+bool cli_run_for(struct cli *cli, const bool *done, uint64_t ms)
 {
     uv_timer_t *timer = xcalloc(1, sizeof *timer);
-    bool done = false;
+    bool is_over = false;
     (void)uv_timer_init(&cli->loop, timer);
-    timer->data = &done;
+    timer->data = &is_over;
     uv_update_time(&cli->loop);
-    (void)uv_timer_start(timer, on_slept, ms, 0);
-    (void)cli_run(cli, &done);
+    (void)uv_timer_start(timer, on_time_over, ms, 0);
+    while (!*done && !is_over && !cli->interrupted && !cli_is_refused(cli))
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
     uv_close((uv_handle_t *)timer, on_timer_closed);
+    return *done;
+}
+
+void cli_sleep(struct cli *cli, uint64_t ms)
+{
+    const bool never = false;
+    (void)cli_run_for(cli, &never, ms);
 }

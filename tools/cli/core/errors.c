@@ -55,6 +55,12 @@ int cli_fail_status(struct cli *cli, int status, const char *what, const char *t
     }
 }
 
+int cli_fail_mount(const char *path)
+{
+    return cli_fail(EXIT_UNAVAILABLE, "the mount at %s does not respond: %s", path,
+                    strerror(errno));
+}
+
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path)
 {
     switch (r->code) {

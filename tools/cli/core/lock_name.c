@@ -1,8 +1,10 @@
 /* Converts command-line arguments, either lock names or paths on a mount, to lock names. */
 #include "tools/cli/core/cli.h"
+#include "tools/cli/core/wait.h"
 
 #include "raftstore/base/lock_name.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -30,6 +32,7 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
     if (n >= sizeof directory)
         return cli_fail(EXIT_USAGE, "the path is too long");
     memcpy(directory, argument, n + 1);
+    bool timed_out = false;
     for (char *slash = directory + n; slash != NULL; slash = strrchr(directory, '/')) {
         *slash = '\0';
         char *cluster = cli_cluster_of(slash == directory ? "/" : directory);
@@ -44,8 +47,16 @@ static int through_mount(struct cli *cli, const char *argument, char **ret_path)
                 free(cluster);
             }
             *ret_path = cli_name_below(there, rest, NULL);
-            return EXIT_DONE;
+            return *ret_path != NULL ? EXIT_DONE : cli_fail_mount(there);
         }
+        /* The mount's root responds during an outage too, so a shorter prefix may still work. */
+        timed_out |= errno == ETIMEDOUT;
+        if (timed_out && cli_wait_is_over() && !cli->timeout_given)
+            break;
+    }
+    if (timed_out) {
+        errno = ETIMEDOUT;
+        return cli_fail_mount(argument);
     }
     return cli_fail(EXIT_USAGE,
                     "%s is not on a Holdfast mount; a lock name must not start with a slash",
@@ -83,8 +94,10 @@ static char *path_in_cwd(const struct cli *cli, const char *argument)
         getcwd(here, sizeof here) == NULL)
         return NULL;
     char *cluster = cli_cluster_of(here);
+    /* After a timeout, the argument must not be used as a name, which could be a different lock. */
+    bool on_mount = cluster != NULL || errno == ETIMEDOUT;
     free(cluster);
-    return cluster != NULL ? resolve_relative(here, argument) : NULL;
+    return on_mount ? resolve_relative(here, argument) : NULL;
 }
 
 int cli_fail_name(const char *argument)

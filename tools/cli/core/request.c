@@ -1,5 +1,6 @@
 /* Blocking wrappers around the asynchronous client library, for the CLI's subcommands. */
 #include "tools/cli/core/cli.h"
+#include "tools/cli/core/wait.h"
 
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/random.h"
@@ -42,7 +43,8 @@ struct call {
     struct cli *cli;
     bool done;
     bool abandoned;
-    /* For an acquire that was interrupted: the lock to release if it is granted anyway. */
+    uint64_t handle; /* Identifies a command for client_cancel(). */
+    /* For an acquire that was abandoned: the lock to release if it is granted anyway. */
     struct buf lease;
     int status;
     struct cli_result *result;
@@ -59,11 +61,11 @@ static void end_call(struct call *call)
         free(call);
 }
 
-/* Wait for a call and free it.  If the wait is aborted, the callback frees the call later. */
+/* Free a call after waiting for it.  If it is not done, the callback frees it later. */
 static int finish_call(struct cli *cli, struct call *call, char *text, size_t text_size)
 {
     int status;
-    if (cli_run(cli, &call->done)) {
+    if (call->done) {
         status = call->status;
         if (text != NULL)
             (void)snprintf(text, text_size, "%s", call->text);
@@ -95,7 +97,8 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r)
     struct buf holder = BUF_INIT;
     uint64_t now = clock_boot_ns(clock_system());
     cli_add_holder(&holder, pack_bytes(r->result->holder), pack_bytes(r->result->holder_path));
-    ret->code = r->result->code;
+    /* The only canceled requests whose result is reported are those that outlasted --wait. */
+    ret->code = r->result->code == WIRE_CODE_CANCELED ? WIRE_CODE_TIMEOUT : r->result->code;
     if (ret->code == WIRE_CODE_LIMIT)
         quota_message(r->result, ret->text);
     ret->token = r->result->token;
@@ -118,26 +121,32 @@ static void on_result(void *arg, const struct client_result *r)
     end_call(call);
 }
 
+static void cancel_call(void *arg)
+{
+    const struct call *call = arg;
+    client_cancel(call->cli->client, call->handle);
+}
+
 void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result *ret_result)
 {
     struct call *call = xcalloc(1, sizeof *call);
-    uint64_t handle;
     *ret_result = (struct cli_result){0};
     call->cli = cli;
     call->result = ret_result;
-    int rc = client_command(cli->client, command, cli_left_ms(cli), on_result, call, &handle);
+    int rc = client_command(cli->client, command, cli_left_ms(cli), on_result, call, &call->handle);
     if (rc < 0) {
         free(call);
         ret_result->status = rc;
         return;
     }
-    ret_result->status = finish_call(cli, call, NULL, 0);
-    /* Cancel an interrupted request for a lease, and release the lease if it is granted anyway.
+    bool done = cli_wait_run(cli, &call->done, cancel_call, call);
+    /* Cancel an abandoned request for a lease, and release the lease if it is granted anyway.
      * Unlike a lock bound to the session, it would stay held after this process exits. */
-    if (ret_result->status == -EINTR && command->op == WIRE_OP_ACQUIRE && command->ttl_ms != 0) {
+    if (!done && command->op == WIRE_OP_ACQUIRE && command->ttl_ms != 0) {
         buf_add(&call->lease, command->paths[0].data, command->paths[0].len);
-        client_cancel(cli->client, handle);
+        cancel_call(call);
     }
+    ret_result->status = finish_call(cli, call, NULL, 0);
 }
 
 void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token)
@@ -191,6 +200,7 @@ int cli_query(struct cli *cli, const Hf__Query *query, cli_reply_fn fn, void *ar
         free(call);
         return rc;
     }
+    (void)cli_run(cli, &call->done);
     return finish_call(cli, call, cli->query_text, sizeof cli->query_text);
 }
 
@@ -209,5 +219,6 @@ int cli_admin(struct cli *cli,
         free(call);
         return rc;
     }
+    (void)cli_run(cli, &call->done);
     return finish_call(cli, call, text, text_size);
 }

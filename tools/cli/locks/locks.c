@@ -1,6 +1,7 @@
 /* The lock subcommands: acquire, renew, release, break, show and ls. */
 #include "raftstore/client/session_retry.h"
 #include "tools/cli/core/cli.h"
+#include "tools/cli/core/wait.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -13,21 +14,36 @@
 
 /* ---- acquire, renew, release, break ---------------------------------------------------------- */
 
-/* Send a command.  Retry an acquire or renew if the session was lost or the grant expired before
- * the response arrived.  The retry is safe: an owner that already holds the lock gets the same
- * hold. */
+/* Return true if the grant arrived after its local deadline, so the lease may already have expired.
+ */
+static bool too_late(const struct cli_result *r)
+{
+    return r->status == 0 && r->code == WIRE_CODE_OK && r->remaining_ms == 0;
+}
+
+static bool should_retry(const struct cli_result *r, unsigned n_attempts)
+{
+    if (cli_wait_left_ms() == 0)
+        return r->status == 0 && client_should_retry(r->code, n_attempts);
+    return r->status == -EBUSY || too_late(r) ||
+           (r->status == 0 && client_is_session_loss(r->code));
+}
+
+/* Send a command, and retry an acquire or renew after a transient failure.  The retry is safe: an
+ * owner that already holds the lock gets the same hold. */
 static void send_with_retry(struct cli *cli, Hf__Command *command, struct cli_result *ret_result)
 {
     bool may_retry = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
-    uint64_t end_ns = clock_boot_ns(clock_system()) + command->wait_ms * NS_PER_MS;
-    cli_command(cli, command, ret_result);
-    for (unsigned n = 1;
-         may_retry && ret_result->status == 0 && client_should_retry(ret_result->code, n); n++) {
-        uint64_t now = clock_boot_ns(clock_system());
-        command->wait_ms = end_ns > now ? (end_ns - now) / NS_PER_MS : 0;
-        cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+    bool may_have_run = false;
+    for (unsigned n = 1;; n++) {
+        command->wait_ms = cli_wait_request_ms();
         cli_command(cli, command, ret_result);
-        ret_result->in_doubt = ret_result->status != 0;
+        ret_result->in_doubt = may_have_run && ret_result->status != 0;
+        if (!may_retry || !should_retry(ret_result, n))
+            return;
+        may_have_run |= ret_result->status == 0;
+        cli_sleep(cli, CLI_RETRY_MS);
+        cli_restart_timeout(cli);
     }
 }
 
@@ -90,13 +106,6 @@ static int print_done(struct cli *cli, const char *key, const char *path)
     return print_json(json_pack("{s:o, s:b}", "path", text_json(bytes_str(path)), key, 1));
 }
 
-/* Return true if the grant arrived after its local deadline, so the lease may already have expired.
- */
-static bool too_late(const struct cli_result *r)
-{
-    return r->status == 0 && r->code == WIRE_CODE_OK && r->remaining_ms == 0;
-}
-
 static int fail_too_late(const char *what, const char *path)
 {
     return cli_fail(EXIT_TIMED_OUT,
@@ -136,7 +145,6 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     command.mode = opt->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
     command.limit = (uint32_t)opt->limit;
     command.ttl_ms = opt->ttl_ms != 0 ? opt->ttl_ms : TTL_MS_DEFAULT;
-    command.wait_ms = opt->wait_ms;
     command.pid = (uint32_t)getpid();
     command.uid = (uint32_t)getuid();
     command.gid = (uint32_t)getgid();
@@ -144,6 +152,7 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     cli_set_names(&command, cli_calling_program(program));
     if (opt->note != NULL)
         command.note = pack_binary(bytes_str(opt->note));
+    cli_wait_begin(opt->wait_ms);
     int code = run_command(cli, "acquire", words[0], &command, &r, &path);
     if (code == EXIT_DONE && !too_late(&r)) {
         code = print_hold(cli, path, &r, owner);

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #define WAITING_MS 500 /* Delay before reporting which holder blocks the request. */
-#define RETRY_MS   50  /* Delay before retrying after a session is lost. */
 
 /* An acquire request in flight. */
 struct run_request {
@@ -111,7 +110,8 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     cli_set_names(&command, command_name(r));
     struct run_request *q = xcalloc(1, sizeof *q);
     *q = (struct run_request){.run = r, .first = first, .n = n, .is_pool = is_pool};
-    int rc = client_command(cli->client, &command, cli->timeout_ms, on_response, q, &q->handle);
+    cli_restart_timeout(cli);
+    int rc = client_command(cli->client, &command, cli_left_ms(cli), on_response, q, &q->handle);
     if (rc == 0) {
         TAILQ_INSERT_TAIL(&r->requests, q, entry);
         return;
@@ -123,43 +123,43 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     }
 }
 
+static void cancel_requests(void *arg)
+{
+    struct run *r = arg;
+    struct run_request *q;
+    TAILQ_FOREACH(q, &r->requests, entry)
+    client_cancel(r->cli->client, q->handle);
+}
+
 /* Wait for a grant, an error, or all requests to report a busy lock.  Cancel the remaining
  * requests. */
 static void await(struct run *r)
 {
     struct run_request *q;
-    if (!cli_run(r->cli, &r->decided))
+    if (!cli_wait_run(r->cli, &r->decided, cancel_requests, r))
         r->outcome = (struct cli_result){.status = r->cli->interrupted ? -EINTR : -ETIMEDOUT};
     r->decided = true;
+    cancel_requests(r);
     TAILQ_FOREACH(q, &r->requests, entry)
-    {
-        if (!q->unwanted)
-            client_cancel(r->cli->client, q->handle);
-        q->unwanted = true;
-    }
+    q->unwanted = true;
 }
 
-/* Return the milliseconds that remain of --wait. */
-static uint64_t wait_left(const struct run *r, uint64_t begin_ns)
+static uint64_t wait_left(const struct run *r)
 {
-    uint64_t gone_ms = (clock_boot_ns(clock_system()) - begin_ns) / NS_PER_MS;
-
-    if (!r->lock->wait_given)
-        return WIRE_WAIT_FOREVER;
-    return gone_ms < r->lock->wait_ms ? r->lock->wait_ms - gone_ms : 0;
+    return r->lock->wait_given ? cli_wait_request_ms() : WIRE_WAIT_FOREVER;
 }
 
-static void request_all(struct run *r, uint64_t begin_ns)
+static void request_all(struct run *r)
 {
     r->decided = false;
-    send_request(r, 0, r->n_words, wait_left(r, begin_ns));
+    send_request(r, 0, r->n_words, wait_left(r));
     await(r);
 }
 
 /* Acquire any one lock by trying each in turn and then, if all are busy, waiting for each.  The
  * tries are sequential because concurrent ones could all be granted, and another client would
  * briefly find no free lock. */
-static void request_each(struct run *r, uint64_t begin_ns)
+static void request_each(struct run *r)
 {
     for (unsigned i = 0; i < r->n_words; i++) {
         r->decided = false;
@@ -168,12 +168,9 @@ static void request_each(struct run *r, uint64_t begin_ns)
         if (!is_busy(&r->outcome))
             return;
     }
-    uint64_t wait_ms = wait_left(r, begin_ns);
-    if (wait_ms == 0) {
-        if (r->lock->wait_ms > 0) /* The tries used up --wait. */
-            r->outcome.code = WIRE_CODE_TIMEOUT;
+    uint64_t wait_ms = wait_left(r);
+    if (wait_ms == 0)
         return;
-    }
     r->decided = false;
     for (unsigned i = 0; i < r->n_words; i++)
         send_request(r, i, 1, wait_ms);
@@ -183,12 +180,12 @@ static void request_each(struct run *r, uint64_t begin_ns)
 /* Acquire any one of the locks (--any) with a single request, falling back to one request per lock.
  * The cluster or the mount may be too old for the single request, or a policy may allow only some
  * of the locks. */
-static void request_any(struct run *r, uint64_t begin_ns)
+static void request_any(struct run *r)
 {
-    request_all(r, begin_ns);
+    request_all(r);
     int status = r->outcome.status;
     if (r->n_words > 1 && (status == -EOPNOTSUPP || status == -EPERM || status == -EMSGSIZE))
-        request_each(r, begin_ns);
+        request_each(r);
 }
 
 /* ---- Results --------------------------------------------------------------------------------- */
@@ -251,17 +248,21 @@ static int begin_to_hold(struct run *r, bool *ret_retry)
     if (r->held)
         return EXIT_DONE;
     run_release(r);
+    if (r->timed_out && cli_wait_left_ms() > 0) {
+        /* The release may still take effect, so the retry must not be granted the same hold. */
+        run_release_grant(r, r->first, r->n, r->token);
+        cli_make_owner(r->owner);
+    }
     r->token = 0;
     if (status == -EINTR)
         return 128 + r->stop_signal;
-    *ret_retry = !r->timed_out;
-    return r->timed_out ? EXIT_UNAVAILABLE : EXIT_DONE;
+    *ret_retry = !r->timed_out || cli_wait_left_ms() > 0;
+    return EXIT_UNAVAILABLE;
 }
 
 static int acquire_them(struct run *r)
 {
     struct cli *cli = r->cli;
-    uint64_t begin_ns = clock_boot_ns(clock_system());
     for (;;) {
         unsigned n_ended = r->n_ended;
         r->first = 0;
@@ -271,21 +272,20 @@ static int acquire_them(struct run *r)
          * lost, but would return a lock that is still bound to a lost session. */
         if (r->owner[0] == '\0' || !run_uses_leases(r))
             cli_make_owner(r->owner);
-        cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
         if (r->opt->any)
-            request_any(r, begin_ns);
+            request_any(r);
         else
-            request_all(r, begin_ns);
+            request_all(r);
         /* Losing the session cancels its queued requests and releases its locks. */
         bool ended = r->outcome.status == 0 && (client_is_session_loss(r->outcome.code) ||
                                                 (!run_uses_leases(r) && n_ended != r->n_ended));
-        if (!ended && !is_granted(&r->outcome))
+        bool retry = ended || (r->outcome.status == -EBUSY && cli_wait_left_ms() > 0);
+        if (!retry && !is_granted(&r->outcome))
             return fail(r);
-        if (!ended) {
+        if (!retry) {
             /* The session's deadline may have passed while this process was stopped.  The cluster
              * keeps such a session's holds until another client wants them, so release them before
              * a retry, which would otherwise wait for its own lock. */
-            bool retry = false;
             r->token = r->outcome.token;
             int code = begin_to_hold(r, &retry);
             if (!retry)
@@ -295,7 +295,7 @@ static int acquire_them(struct run *r)
         if (!cli->interrupted && run_uses_leases(r))
             (void)cli_settle(cli);
         if (!cli->interrupted)
-            cli_sleep(cli, RETRY_MS);
+            cli_sleep(cli, CLI_RETRY_MS);
         if (cli->interrupted)
             return 128 + r->stop_signal;
     }

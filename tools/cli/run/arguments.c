@@ -90,9 +90,8 @@ static int resolve_path(struct run *r, unsigned i, dev_t *first_device)
     int code = place_find(r->words[i], r->opt->tree, p);
     if (code != EXIT_DONE)
         return code;
-    if (stat(p->root, &st) < 0)
-        return cli_fail(EXIT_UNAVAILABLE, "the mount at %s does not respond: %s", p->root,
-                        strerror(errno));
+    if (place_stat(p->root, &st) < 0)
+        return cli_fail_mount(p->root);
     if (i == 0)
         *first_device = st.st_dev;
     if (st.st_dev != *first_device)
@@ -133,7 +132,11 @@ static int check_pattern(const struct run *r, const char *word)
         return cli_fail(EXIT_USAGE,
                         "%s: patterns are not expanded in lock names; list each lock of the pool",
                         word);
-    if (stat(word, &st) < 0 && errno == ENOENT)
+    if (place_stat(word, &st) == 0)
+        return EXIT_DONE;
+    if (errno == ETIMEDOUT)
+        return cli_fail_mount(word);
+    if (errno == ENOENT)
         return cli_fail(EXIT_USAGE,
                         "%s: no such file, so the shell did not expand the pattern; make a file "
                         "for each lock of the pool",

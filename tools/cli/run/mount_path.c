@@ -41,10 +41,22 @@ void place_deinit(struct place *p)
     free(p->cluster);
 }
 
-static int fail_mount(const char *directory)
+int place_stat(const char *path, struct stat *ret)
 {
-    return cli_fail(EXIT_UNAVAILABLE, "the mount at %s does not respond: %s", directory,
-                    strerror(errno));
+    int rc;
+    do
+        rc = stat(path, ret);
+    while (rc < 0 && cli_wait_retries_call());
+    return rc;
+}
+
+/* Return 0 if the user has the access `mode`, or else a positive errno. */
+static int access_error(const char *path, int mode)
+{
+    while (faccessat(AT_FDCWD, path, mode, AT_EACCESS) < 0)
+        if (!cli_wait_retries_call())
+            return errno;
+    return 0;
 }
 
 /* Return true if this errno means that a directory is inaccessible or not on a Holdfast mount. */
@@ -55,12 +67,12 @@ static bool is_no_mount(int error)
 }
 
 /* Build the struct place (mount and lock name) for the path `rest`, relative to the directory
- * `root` on a mount.  Takes ownership of `root` and `cluster`. */
-static struct place place_on_mount(char *root, const char *rest, char *cluster)
+ * `root` on a mount.  Takes ownership of `root` and `cluster`.  Return: an exit code. */
+static int place_on_mount(char *root, const char *rest, char *cluster, struct place *ret)
 {
-    struct place p = {.root = root, .cluster = cluster};
-    p.path = cli_name_below(root, rest, &p.above);
-    return p;
+    *ret = (struct place){.root = root, .cluster = cluster};
+    ret->path = cli_name_below(root, rest, &ret->above);
+    return ret->path != NULL ? EXIT_DONE : cli_fail_mount(root);
 }
 
 /* Find the first component of an absolute path that is on a mount.  The search starts at "/", so it
@@ -74,11 +86,9 @@ static int find_root(const char *file, struct place *ret)
         char *directory = n == 0 ? xstrdup("/") : xmemdup(file, n + 1);
         directory[n == 0 ? 1 : n] = '\0';
         char *cluster = cli_cluster_of(directory);
-        if (cluster != NULL) {
-            *ret = place_on_mount(directory, file + n + 1, cluster);
-            return EXIT_DONE;
-        }
-        int code = is_no_mount(errno) ? EXIT_DONE : fail_mount(directory);
+        if (cluster != NULL)
+            return place_on_mount(directory, file + n + 1, cluster, ret);
+        int code = is_no_mount(errno) ? EXIT_DONE : cli_fail_mount(directory);
         free(directory);
         if (code != EXIT_DONE)
             return code;
@@ -86,7 +96,7 @@ static int find_root(const char *file, struct place *ret)
     }
     char *cluster = cli_cluster_of(file);
     if (cluster != NULL)
-        *ret = place_on_mount(xstrdup(file), "", cluster);
+        return place_on_mount(xstrdup(file), "", cluster, ret);
     return EXIT_DONE;
 }
 
@@ -101,7 +111,10 @@ static char *resolve_directory(const char *name)
                                       : xmemdup(name, (size_t)(slash - name) + 1);
     if (slash != NULL && slash != name)
         directory[slash - name] = '\0';
-    char *real = realpath(directory, NULL);
+    char *real;
+    do
+        real = realpath(directory, NULL);
+    while (real == NULL && cli_wait_retries_call());
     free(directory);
     char *file = real == NULL ? NULL : place_join(real, base);
     free(real);
@@ -162,7 +175,7 @@ static int search(const char *argument, const char *begin, bool required, struct
         if (next == NULL || n_links == LINKS_MAX) {
             free(next);
             if (!is_no_mount(error) && error != 0 && error != EISDIR)
-                code = fail_mount(argument);
+                code = cli_fail_mount(argument);
             else if (required)
                 code = fail_elsewhere(argument, error);
             break;
@@ -177,11 +190,11 @@ static int search(const char *argument, const char *begin, bool required, struct
     return code;
 }
 
-/* Return true if the file exists and the user may open it, and therefore lock it. */
-static bool opens(const char *file)
+/* Return 0 if the user may open the file, and therefore lock it, or else a positive errno. */
+static int open_error(const char *file)
 {
-    return faccessat(AT_FDCWD, file, R_OK, AT_EACCESS) == 0 ||
-           (errno == EACCES && faccessat(AT_FDCWD, file, W_OK, AT_EACCESS) == 0);
+    int error = access_error(file, R_OK);
+    return error == EACCES ? access_error(file, W_OK) : error;
 }
 
 /* Return true for another user's sticky directory, like /tmp.  Locking such a directory's whole
@@ -189,7 +202,7 @@ static bool opens(const char *file)
 static bool is_sticky_for_us(const char *directory)
 {
     struct stat st;
-    return geteuid() != 0 && stat(directory, &st) == 0 && (st.st_mode & S_ISVTX) != 0 &&
+    return geteuid() != 0 && place_stat(directory, &st) == 0 && (st.st_mode & S_ISVTX) != 0 &&
            st.st_uid != geteuid();
 }
 
@@ -197,19 +210,21 @@ static bool is_sticky_for_us(const char *directory)
 static int check_access(const char *argument, const struct place *p)
 {
     char *file = place_join(p->root, p->path + p->above);
-    int error = 0;
     if (file == NULL)
         return EXIT_DONE; /* Name validation rejects "..". */
     char *directory = xstrdup(file);
     strrchr(directory, '/')[1] = '\0'; /* Keep the slash to get ENOTDIR for a non-directory. */
-    if (faccessat(AT_FDCWD, directory, W_OK | X_OK, AT_EACCESS) < 0)
-        error = errno;
+    int error = access_error(directory, W_OK | X_OK);
     bool tree = lock_name_is_tree(bytes_str(p->path));
     bool is_others = tree && error == 0 && is_sticky_for_us(directory);
     free(directory);
-    if (error == EACCES && !tree && opens(file))
-        error = 0;
-    bool is_private = error == 0 && !tree && geteuid() != 0 && !opens(file) && errno == EACCES;
+    bool is_private = false;
+    if (!tree && (error == EACCES || (error == 0 && geteuid() != 0))) {
+        int file_error = open_error(file);
+        is_private = error == 0 && file_error == EACCES;
+        if (file_error == 0 || file_error == ETIMEDOUT)
+            error = file_error;
+    }
     free(file);
     if (is_private)
         return cli_fail(EXIT_NOT_ALLOWED,
@@ -236,7 +251,7 @@ static int check_access(const char *argument, const struct place *p)
     if (error == 0)
         return EXIT_DONE;
     errno = error;
-    return fail_mount(p->root);
+    return cli_fail_mount(p->root);
 }
 
 /* Return the path of the file that represents a directory's tree lock.  The caller frees it. */

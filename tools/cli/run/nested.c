@@ -21,7 +21,6 @@
 
 #define HELD       "HOLDFAST_HELD"
 #define TOKENS_MAX 64u /* Only this many of the newest tokens are kept. */
-#define RETRY_MS   50  /* Delay before retrying a query that failed with EBUSY. */
 
 /* Whether locks held by ancestor processes leave one requested lock available to this run. */
 struct rest {
@@ -194,7 +193,7 @@ static int send_request(struct above *a, uint64_t token)
     query.token = token;
     int status = cli_query(cli, &query, on_hold, a);
     while (status == -EBUSY && cli_left_ms(cli) > 0) { /* The node is overloaded; retry. */
-        cli_sleep(cli, RETRY_MS);
+        cli_sleep(cli, CLI_RETRY_MS);
         status = cli_query(cli, &query, on_hold, a);
     }
     return status;
@@ -207,7 +206,7 @@ int run_check_nested(struct run *r)
     tokens_add_inherited(&t);
     struct above a = {.run = r, .why = BUF_INIT};
     int status = 0;
-    cli->end_mono_ns = clock_mono_ns(clock_system()) + cli->timeout_ms * NS_PER_MS;
+    cli_restart_timeout(cli);
     for (unsigned i = 0; i < t.n && status != -EINTR && status != -ETIMEDOUT; i++)
         status = send_request(&a, t.list[i]);
     int code = status == -EINTR       ? 128 + r->stop_signal

@@ -360,6 +360,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
                     .n = (unsigned)n};
     const struct child_callbacks callbacks = {on_signal, on_continue, &r};
     TAILQ_INIT(&r.requests);
+    cli_wait_begin(r.lock->wait_ms);
     code = run_resolve_arguments(&r);
     if (code == EXIT_DONE)
         code = check_pgoptions(&r);

@@ -15,12 +15,14 @@
 #define HOLDFAST_TOOLS_CLI_RUN_RUN_H
 
 #include "tools/cli/core/cli.h"
+#include "tools/cli/core/wait.h"
 
 #include "raftstore/client/boot_timer.h"
 #include "raftstore/client/lease.h"
 
 #include <bsd/sys/queue.h>
 #include <signal.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 
 /* ---- mount_path.c ---------------------------------------------------------------------------- */
@@ -53,6 +55,9 @@ int place_probe(const char *argument, bool tree, bool *ret_on_mount);
  *
  * Return: EXIT_DONE, or EXIT_USAGE after printing an error. */
 int place_of_name(const char *name, bool tree, struct place *ret);
+
+/* Call stat() on a path on a mount, retrying during an outage until --wait is over. */
+int place_stat(const char *path, struct stat *ret);
 
 /* Return true if the lock name `lock` is inside `directory`, at any depth. */
 bool lock_is_below(struct bytes lock, struct bytes directory);

@@ -1,0 +1,58 @@
+#include "tools/cli/core/wait.h"
+
+#include <errno.h>
+
+/* Delay of a cancel after the deadline.  A request that was never queued must time out first, or
+ * an outage would be reported as a busy lock. */
+#define CANCEL_DELAY_MS 500
+
+static uint64_t begin_boot_ns, total_ms;
+
+void cli_wait_begin(uint64_t wait_ms)
+{
+    begin_boot_ns = clock_boot_ns(clock_system());
+    total_ms = wait_ms;
+}
+
+uint64_t cli_wait_left_ms(void)
+{
+    uint64_t elapsed_ms = (clock_boot_ns(clock_system()) - begin_boot_ns) / NS_PER_MS;
+    return elapsed_ms < total_ms ? total_ms - elapsed_ms : 0;
+}
+
+bool cli_wait_is_over(void)
+{
+    return total_ms > 0 && cli_wait_left_ms() == 0;
+}
+
+uint64_t cli_wait_request_ms(void)
+{
+    uint64_t left_ms = cli_wait_left_ms();
+    return total_ms > 0 && left_ms == 0 ? 1 : left_ms;
+}
+
+void cli_restart_timeout(struct cli *cli)
+{
+    uint64_t left_ms = cli_wait_left_ms();
+    uint64_t ms = left_ms > cli->timeout_ms ? left_ms : cli->timeout_ms;
+    cli->end_mono_ns = clock_mono_ns(clock_system()) + ms * NS_PER_MS;
+}
+
+bool cli_wait_retries_call(void)
+{
+    if (errno != ETIMEDOUT || cli_wait_left_ms() == 0)
+        return false;
+    uv_sleep(CLI_RETRY_MS);
+    errno = ETIMEDOUT;
+    return true;
+}
+
+bool cli_wait_run(struct cli *cli, const bool *done, void (*cancel)(void *arg), void *arg)
+{
+    if (total_ms == 0)
+        return cli_run(cli, done);
+    if (cli_run_for(cli, done, cli_left_ms(cli) + CANCEL_DELAY_MS) || cli->interrupted)
+        return *done;
+    cancel(arg);
+    return cli_run_for(cli, done, cli->timeout_ms);
+}
