@@ -293,8 +293,7 @@ static void on_unmounted(void *arg)
     if (d->fs.locks_stay_local) {
         fail(d,
              "cannot mount %s: this kernel or sandbox does not forward flock and fcntl requests, "
-             "so locks would not exclude other hosts; use the HTTP gateway or 'holdfast run "
-             "--cluster' here",
+             "so locks would not exclude other hosts; use the HTTP gateway instead",
              d->config->dir);
         return;
     }
