@@ -128,7 +128,7 @@ def test_run_reports_a_break():
         with Stopped("") as s, job(s.mount, *options) as (token, stderr):
             cli(s, "break", "job", "--token", token)
             text = stderr.read()
-            assert f"token {token}" in text and "broken by " + REQUESTER in text, text
+            assert f"token {token}" in text and "broken" in text and REQUESTER in text, text
 
 
 def test_run_reports_an_unmount():

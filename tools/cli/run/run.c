@@ -127,8 +127,8 @@ static void on_event(void *arg, const Hf__Event *e)
     if (r->n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
     if (e->code == WIRE_CODE_BROKEN) {
-        buf_printf(&why, "broken by ");
-        text_add(&why, e->broken_by.len > 0 ? pack_bytes(e->broken_by) : bytes_str("an operator"));
+        buf_printf(&why, "broken by an operator%s", e->broken_by.len > 0 ? ", " : "");
+        text_add(&why, pack_bytes(e->broken_by));
     } else {
         buf_printf(&why, e->code == WIRE_CODE_RELEASED ? "released by another process" : "expired");
     }
