@@ -167,7 +167,7 @@ static void explain_no_leader(const struct node *n, struct node_readiness *r)
     } else if (reachable <= voters / 2) {
         (void)snprintf(r->remedy, sizeof r->remedy,
                        "%u of %u voters are needed: start the unreachable nodes; if they are "
-                       "permanently lost, restore the cluster with --restore, see holdfastd(8)",
+                       "permanently lost, run 'holdfast cluster take-over' on a surviving node",
                        voters / 2 + 1, voters);
     } else if (one_way > 0 && reachable - one_way <= voters / 2) {
         (void)snprintf(r->why, sizeof r->why,

@@ -396,7 +396,7 @@ const struct command_row commands[] = {
         .run = cli_cluster_take_over,
         .group = CLUSTER,
         .arguments = "",
-        .summary = "recover here after losing the other region",
+        .summary = "recover from this node after losing the quorum",
         .text = "Create a new cluster from this host's node, with all the locks that it knows, "
                 "after the old cluster has lost its quorum permanently or for a long time.  The "
                 "command refuses if a voter responds, or if a reachable standby has a newer log.  "
