@@ -4,6 +4,7 @@
  * leader changes, the member list shows whether the change took effect; if not, it is retried until
  * --timeout. */
 #include "tools/cli/admin/members.h"
+#include "tools/cli/status/query_nodes.h"
 
 #include "raftstore/base/address.h"
 
@@ -528,6 +529,22 @@ static int do_one(struct cli *cli, const char *verb, int n, char **words)
     return remove_node(cli, id);
 }
 
+static void warn_if_two_voters(struct cli *cli)
+{
+    struct members all;
+    unsigned n_voters = 0;
+    /* A removed node does not respond, and may be the only one that the caller has named. */
+    uint64_t end_ns = cli->end_mono_ns;
+    if (cli_left_ms(cli) > SILENT_MS)
+        cli->end_mono_ns = clock_mono_ns(clock_system()) + SILENT_MS * NS_PER_MS;
+    (void)members_get(cli, &all); /* A failure leaves the list empty. */
+    cli->end_mono_ns = end_ns;
+    for (unsigned i = 0; i < all.n; i++)
+        n_voters += all.list[i].role == HF__MEMBER__ROLE__VOTER;
+    if (n_voters == 2)
+        (void)fprintf(stderr, "holdfast: " HEALTH_TWO_VOTERS_WARNING "\n");
+}
+
 int cli_member(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     int code;
@@ -559,6 +576,8 @@ int cli_member(struct cli *cli, const struct cli_options *options, int n, char *
                         "unknown command 'member %s': the verbs are list, check, add, promote, "
                         "demote, remove, replace, move",
                         verb);
+    if (code == EXIT_DONE && !cli->json)
+        warn_if_two_voters(cli);
     return code == EXIT_DONE && cli->json ? print_members(cli) : code;
 }
 

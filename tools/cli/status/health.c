@@ -30,6 +30,22 @@ const struct node_report *health_best_node(const struct nodes_report *s)
     return found;
 }
 
+const Hf__Member *health_member(const struct node_report *node, uint64_t id)
+{
+    for (size_t i = 0; node->reply != NULL && i < node->reply->n_members; i++)
+        if (node->reply->members[i]->node_id == id)
+            return node->reply->members[i];
+    return NULL;
+}
+
+bool health_has_two_voters(const struct nodes_report *s)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < s->n; i++)
+        n += s->nodes[i].role == HF__MEMBER__ROLE__VOTER;
+    return s->majority && n == 2;
+}
+
 bool health_tables_differ(const struct nodes_report *s)
 {
     for (unsigned i = 0; i < s->n; i++) {

@@ -64,11 +64,20 @@ void query_nodes_admin(struct cli *cli,
 /* Return the leader, or else the node with the highest applied index; NULL if none responded. */
 const struct node_report *health_best_node(const struct nodes_report *s);
 
+/* Return member `id` as `node` sees it; NULL if `node` did not respond or has no such member. */
+const Hf__Member *health_member(const struct node_report *node, uint64_t id);
+
 /* Return the named metric from a status response, or 0 if the node does not report it. */
 uint64_t health_metric(const Hf__Status *status, const char *name);
 
 /* Return true if the connection to a node failed because the node's certificate has expired. */
 bool health_certificate_expired(const struct node_report *node);
+
+/* Two voters are a warning and not one of health_problems(): the cluster works, and scripts wait
+ * for `status --check` to succeed in the middle of a membership change. */
+#define HEALTH_TWO_VOTERS         "two voters tolerate no failure, because a quorum needs both"
+#define HEALTH_TWO_VOTERS_WARNING "warning: " HEALTH_TWO_VOTERS ": add a third voter"
+bool health_has_two_voters(const struct nodes_report *s);
 
 /* Return true if a disk has less than 1 GB or 10% free. */
 bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes);
