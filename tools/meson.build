@@ -29,6 +29,7 @@ holdfast = executable(
   'holdfast',
   files(
     'cli/admin/cert.c',
+    'cli/setup/advice.c',
     'cli/setup/cert_command.c',
     'cli/setup/cert_files.c',
     'cli/setup/cert_list.c',
@@ -58,6 +59,7 @@ holdfast = executable(
     'cli/doctor/check_cluster.c',
     'cli/doctor/check_host.c',
     'cli/doctor/check_gateway.c',
+    'cli/doctor/check_members.c',
     'cli/doctor/check_mounts.c',
     'cli/doctor/check_options.c',
     'cli/core/probe.c',

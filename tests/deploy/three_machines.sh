@@ -63,9 +63,8 @@ on() { # NAME COMMAND
 with_node() { # NAME COMMAND
     local node
     said=$(on "$1" "$2 2>&1")
-    node=$(grep -o "runuser [^']*" <<<"$said") || { failed "$2 on $1: $said"; return 1; }
-    [ -e "$root/usr/sbin/runuser" ] || node="su -s /bin/sh holdfastd -c 'exec /usr/local/sbin/${node#* -- }'" # BusyBox.
-    # (In a file that $root does not have: another node's log says "serving", too.)
-    on "$1" "$node >/tmp/own-node 2>&1 & until grep -qs serving /tmp/own-node; do sleep 0.1; done"
+    node=$(grep 'holdfastd --config' <<<"$said") || { failed "$2 on $1: $said"; return 1; }
+    # $root may have the log of another node.
+    on "$1" "rm -f /var/log/holdfastd.log; $node until grep -qs serving /var/log/holdfastd.log; do sleep 0.1; done"
     said=$(on "$1" "$2 2>&1") || { failed "$2 on $1, again: $said"; return 1; }
 }

@@ -13,6 +13,7 @@ mount -t overlay overlay -o "lowerdir=$etc:/etc" /etc || exit 99
 mount --bind "$etc/holdfast/mounts" /etc/holdfast/mounts
 mount -t tmpfs -o mode=755 tmpfs /mnt
 mkdir /mnt/tls /mnt/data
+mkdir -p /run/systemd && mount -t tmpfs tmpfs /run/systemd && mkdir /run/systemd/system  # The remedies use systemd.
 [ ! -d "${SERVICE:-}" ] || { mount --bind "$SERVICE/tls" /mnt/tls; mount --bind "$SERVICE/data" /mnt/data; }
 # Their tests may end some meanwhile.
 awk '$3 == "fuse.holdfast" {print $2}' /proc/self/mounts | grep -vxF "$keep" | xargs -r -n 1 umount -c -l 2>/dev/null

@@ -1,4 +1,4 @@
-/* Cluster checks of `holdfast doctor`: node health, connectivity, clocks and membership. */
+/* Cluster checks of `holdfast doctor`: node health, connectivity and clocks. */
 #include "tools/cli/doctor/doctor.h"
 
 #include <inttypes.h>
@@ -16,36 +16,81 @@ static char *host_of(const char *address)
                      address);
 }
 
-/* Probe an unresponsive node's address and return a suitable remedy.  The caller frees it. */
-static char *remedy_for_address(const char *address, bool is_here)
+/* Return how to start this host's node.  The caller frees the result. */
+static char *remedy_to_start(const struct doctor *d)
 {
+    struct buf out = BUF_INIT;
+    char *start = advice_start(SERVICE_NODE), *log = advice_log(SERVICE_NODE);
+    if (d->node_args == NULL) {
+        buf_printf(&out,
+                   "start the node:" ADVICE_RUN "%s" ADVICE_TEXT
+                   "if it fails again, see:" ADVICE_RUN "%s",
+                   start, log);
+    } else {
+        buf_printf(&out, "start the node, as the user that owns its data:" ADVICE_RUN "holdfastd");
+        for (char **arg = d->node_args; *arg != NULL; arg++) {
+            char *word = advice_quote(*arg);
+            buf_printf(&out, " %s", word);
+            free(word);
+        }
+        buf_printf(&out, " &");
+        if (host_has_systemd())
+            buf_printf(&out, ADVICE_TEXT "or, if it is a service here: %s", start);
+    }
+    free(log);
+    free(start);
+    buf_add(&out, "", 1);
+    return (char *)out.data;
+}
+
+/* Probe an unresponsive node's address and return a suitable remedy.  The caller frees it. */
+static char *remedy_for_address(const struct doctor *d, const char *address, bool is_here)
+{
+    enum probe_result result = probe_finish(probe_address(address), NULL, NULL);
+    if (is_here && result == PROBE_REFUSED)
+        return remedy_to_start(d);
     char *host = host_of(address), *text;
-    enum probe_result result =
-        is_here ? PROBE_REFUSED : probe_finish(probe_address(address), NULL, NULL);
     switch (result) {
     case PROBE_NO_NAME:
-        text = xasprintf("the name %s does not resolve: add it to DNS or /etc/hosts, and check "
-                         "with: getent hosts %s",
-                         host, host);
+        text = xasprintf("the name %s does not resolve: add it to DNS or /etc/hosts", host);
         break;
     case PROBE_SILENT:
-        text =
-            xasprintf("%s is off or unreachable, or a firewall drops packets to port %s: ping %s",
-                      host, strrchr(address, ':') + 1, host);
+        text = xasprintf("%s is off or unreachable, or a firewall drops packets to port %s", host,
+                         strrchr(address, ':') + 1);
         break;
     case PROBE_REFUSED:
-        text = xasprintf("%s%s: systemctl start holdfastd; if it fails again, see: journalctl -u "
-                         "holdfastd -n 20",
-                         is_here ? "here" : "on ", is_here ? "" : host);
+        text = xasprintf(host_has_systemd()
+                             ? "on %s: systemctl start holdfastd" ADVICE_TEXT
+                               "if that fails, run 'holdfast doctor' there"
+                             : "start the node on %s; 'holdfast doctor' there prints the command",
+                         host);
         break;
     default:
-        text = xasprintf("%s accepts connections but does not respond as a node; see: journalctl "
-                         "-u holdfastd -n 20 (on %s)",
-                         address, host);
+        text = xasprintf(
+            "%s accepts connections but does not respond as a node; see the log of holdfastd on %s",
+            address, host);
         break;
     }
     free(host);
     return text;
+}
+
+/* Return true if `from` has no connection to the Raft port of `to`, although both have run for long
+ * enough.  Old versions do not report their connections. */
+static bool cannot_reach(const struct node_report *from, const struct node_report *to)
+{
+    const Hf__Member *m = health_member(from, to->id);
+    return m != NULL && !m->level_known && from->status->level_newest > 0 && to->status != NULL &&
+           from->status->uptime_ms >= SETTLED_MS && to->status->uptime_ms >= SETTLED_MS;
+}
+
+/* Return true if a problem of `node` only follows from what check_views() reports. */
+static bool
+is_symptom(const struct nodes_report *s, const struct node_report *node, const char *word)
+{
+    return s->majority && node != NULL && cannot_reach(health_best_node(s), node) &&
+           (strcmp(word, "silent") == 0 || strcmp(word, "leaderless") == 0 ||
+            strcmp(word, "lag") == 0);
 }
 
 /* ---- Problems that `status --check` also reports --------------------------------------------- */
@@ -63,18 +108,18 @@ static char *remedy_of(const char *word, const char *host)
 {
     static const char *const remedies[][2] = {
         {"majority",
-         "start the unreachable nodes; if they are permanently lost, restore the "
-         "cluster from a backup or the last node: docs/operations/disaster-recovery.md#restore"},
+         "start the unreachable nodes; if they are permanently lost, keep them off, and" ADVICE_TEXT
+         "recover on a surviving node (%s), whose data is newer than any backup:" ADVICE_RUN
+         "holdfast cluster take-over" ADVICE_TEXT
+         "see docs/operations/disaster-recovery.md#recover-from-a-surviving-node"},
         {"leader", "open the Raft ports between the nodes, as listed in the findings below"},
-        {"digests", "replace the node that differs: holdfast member replace OLDID "
-                    "NEWID=RAFTHOST:PORT,CLIENTHOST:PORT"},
-        {"old",
-         "upgrade %s to the other nodes' version, then run there: systemctl restart holdfastd"},
-        {"silent",
-         "check whether %s is overloaded, and see its log: journalctl -u holdfastd -n 20"},
-        {"leaderless", "see the node's log on %s: journalctl -u holdfastd -n 20"},
+        {"digests", "replace the node that differs: docs/operations/cluster.md#replace-a-node"},
+        {"old", "upgrade %s to the other nodes' version, and restart its holdfastd"},
+        {"silent", "check whether %s is overloaded, and see the log of its holdfastd"},
+        {"leaderless",
+         "check that the leader can reach the Raft port of %s, and see the log of its holdfastd"},
         {"lag", "the node should catch up automatically; if not, check the disk and load of %s"},
-        {"certificate", "on %s: holdfast cert renew; see "
+        {"certificate", "on %s: holdfast cert renew" ADVICE_TEXT "see "
                         "docs/operations/security.md#renew-a-certificate"},
         {"disk", "free up disk space on %s"},
         {"forwarded", "open that port of %s to all clients, in its firewall and on the route"},
@@ -110,12 +155,15 @@ static bool is_self(const struct doctor_node *node, const char *address)
     return self != NULL && strcmp(self->client, address) == 0;
 }
 
-/* Record the cluster's problems as findings.  @explained: a node has reported why it has no leader.
- */
+/* Record the cluster's problems as findings.
+ *
+ * @explained: a node has reported why it has no leader.
+ * @is_retired: the result of doctor_membership(). */
 static void take_problems(struct doctor *d,
                           const struct nodes_report *s,
                           const struct doctor_node *node,
-                          bool explained)
+                          bool explained,
+                          bool is_retired)
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     json_t *problems = health_problems(s, now_s, NULL);
@@ -126,14 +174,26 @@ static void take_problems(struct doctor *d,
         if (explained && strncmp(word, "leader", strlen("leader")) == 0)
             continue; /* The prefix also matches "leaderless". */
         const struct node_report *about = find_subject(s, p, text);
-        char *host = host_of(about != NULL ? about->address : "");
+        if (is_symptom(s, about, word) ||
+            (is_retired && strcmp(word, "away") == 0 && about != NULL && about->id == node->id))
+            continue;
+        char *host = host_of(about != NULL ? about->address : health_best_node(s)->address);
         doctor_report(d, word, xasprintf("In the cluster: %s", text),
                       strcmp(word, "away") == 0 && about != NULL
-                          ? remedy_for_address(about->address, is_self(node, about->address))
+                          ? remedy_for_address(d, about->address, is_self(node, about->address))
                           : remedy_of(word, host));
         free(host);
     }
     json_decref(problems);
+}
+
+/* Return the remedy that a node has sent, with the options that a command needs on this host. */
+static char *remedy_of_node(const struct doctor *d, const char *remedy)
+{
+    static const char program[] = "holdfast ";
+    if (strncmp(remedy, program, strlen(program)) != 0)
+        return xstrdup(remedy);
+    return doctor_remedy("run", doctor_admin_command(d, xstrdup(remedy + strlen(program))));
 }
 
 /* Record as findings the reasons that nodes give for not serving requests, which have the form
@@ -149,13 +209,18 @@ static bool take_reasons(struct doctor *d, const struct nodes_report *s)
         const char *reason = status != NULL ? status->reason : "";
         size_t n = strncmp(reason, leaderless, strlen(leaderless)) == 0 ? strlen(leaderless) : 0;
         const char *remedy = strstr(reason + n, "; ");
-        if (reason[0] == '\0' || (n > 0 && !s->majority))
-            continue; /* A lost quorum is reported once, by take_problems(). */
-        doctor_report(d, "node",
-                      xasprintf("Node %" PRIu64 " reports: %.*s", status->node_id,
-                                (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)),
-                                reason),
-                      xstrdup(remedy != NULL ? remedy + 2 : "wait a moment and check again"));
+        /* take_problems() and check_views() report a node that is partitioned.  Its own remedy
+         * assumes that the other nodes are down, or have not added it. */
+        if (reason[0] == '\0' ||
+            (n > 0 && (!s->majority || strstr(reason, "permanently lost") != NULL)) ||
+            is_symptom(s, &s->nodes[i], "leaderless") ||
+            (s->majority && s->nodes[i].reply->n_members == 0))
+            continue;
+        doctor_report(
+            d, "node",
+            xasprintf("Node %" PRIu64 " reports: %.*s", status->node_id,
+                      (int)(remedy != NULL ? remedy - reason : (long)strlen(reason)), reason),
+            remedy_of_node(d, remedy != NULL ? remedy + 2 : "wait a moment and check again"));
         reported = true;
     }
     return reported;
@@ -163,29 +228,27 @@ static bool take_reasons(struct doctor *d, const struct nodes_report *s)
 
 /* ---- Connectivity between nodes -------------------------------------------------------------- */
 
+/* Report each node whose Raft port other nodes cannot reach. */
 static void check_views(struct doctor *d, const struct nodes_report *s)
 {
-    for (unsigned i = 0; i < s->n; i++) {
-        const struct node_report *from = &s->nodes[i];
-        for (size_t k = 0; from->reply != NULL && k < from->reply->n_members; k++) {
-            const Hf__Member *m = from->reply->members[k];
-            const struct node_report *to = find_node(s, m->node_id);
-            if (m->level_known || from->status->level_newest == 0 || to == NULL ||
-                to->status == NULL || from->status->uptime_ms < SETTLED_MS ||
-                to->status->uptime_ms < SETTLED_MS)
-                /* The two nodes are connected, `from` is too old to report connections, `to` is
-                 * down, or one of them has just started. */
+    for (const struct node_report *to = s->nodes; to < s->nodes + s->n; to++) {
+        struct buf names = BUF_INIT;
+        const char *address = NULL;
+        for (const struct node_report *from = s->nodes; from < s->nodes + s->n; from++) {
+            if (!cannot_reach(from, to))
                 continue;
-            char *host = host_of(from->address);
-            doctor_report(d, "unheard",
-                          xasprintf("In the cluster: node %" PRIu64 " cannot reach node %" PRIu64
-                                    " at %s, although both are running",
-                                    from->id, m->node_id, m->raft_address),
-                          xasprintf("allow connections from %s to that port; see the node's log: "
-                                    "journalctl -u holdfastd -n 20",
-                                    host));
-            free(host);
+            buf_printf(&names, "%snode %" PRIu64, address != NULL ? ", " : "", from->id);
+            address = health_member(from, to->id)->raft_address;
         }
+        if (address != NULL)
+            doctor_report(
+                d, "unheard",
+                xasprintf("In the cluster: %.*s cannot reach node %" PRIu64
+                          " at %s, although it is running",
+                          (int)names.size, (char *)names.data, to->id, address),
+                xasprintf("allow TCP connections from the other nodes to %s in the firewall",
+                          address));
+        buf_deinit(&names);
     }
 }
 
@@ -208,7 +271,9 @@ static int64_t ahead_ms(const Hf__Status *status, int64_t begin_ms, int64_t end_
 static void
 check_clocks(struct doctor *d, const struct nodes_report *s, int64_t begin_ms, int64_t end_ms)
 {
-    static const char remedy[] = "timedatectl set-ntp true; timedatectl timesync-status";
+    const char *remedy = host_has_systemd() && host_has_program("timedatectl")
+                             ? "enable NTP:" ADVICE_RUN "timedatectl set-ntp true"
+                             : "start an NTP client, such as chronyd or ntpd";
     unsigned n_off = 0, n_there = 0;
     for (unsigned i = 0; i < s->n; i++) {
         const Hf__Status *status = s->nodes[i].status;
@@ -237,44 +302,6 @@ check_clocks(struct doctor *d, const struct nodes_report *s, int64_t begin_ms, i
     }
 }
 
-/* ---- Membership of this host's node ---------------------------------------------------------- */
-
-/* Find a member in the member list of the most up-to-date node. */
-static const Hf__Member *find_member(const struct nodes_report *s, uint64_t id)
-{
-    const Hf__QueryReply *reply = health_best_node(s)->reply;
-    for (size_t i = 0; reply != NULL && i < reply->n_members; i++)
-        if (reply->members[i]->node_id == id)
-            return reply->members[i];
-    return NULL;
-}
-
-static void
-check_membership(struct doctor *d, const struct nodes_report *s, const struct doctor_node *node)
-{
-    const struct doctor_member *self = doctor_node_self(node);
-    const Hf__Member *known = find_member(s, node->id);
-    if (self == NULL || health_best_node(s)->reply == NULL)
-        return;
-    if (known == NULL)
-        doctor_report(
-            d, "no-member",
-            xasprintf("This host's node %" PRIu64 " is not a member of the cluster", node->id),
-            xasprintf("holdfast member add %" PRIu64 "=%s,%s (node ids cannot be reused)", node->id,
-                      self->raft, self->client));
-    else if (strcmp(known->raft_address, self->raft) != 0 ||
-             strcmp(known->client_address, self->client) != 0)
-        doctor_report(
-            d, "member-address",
-            xasprintf("This host's node %" PRIu64
-                      " is at %s,%s in its options, but the cluster has it at %s,%s",
-                      node->id, self->raft, self->client, known->raft_address,
-                      known->client_address),
-            xasprintf("correct the option --member, or, if the options are right: holdfast member "
-                      "move %" PRIu64 "=%s,%s",
-                      node->id, self->raft, self->client));
-}
-
 /* ---- Running the checks ---------------------------------------------------------------------- */
 
 /* When no node responds, probe each address to find out why. */
@@ -286,28 +313,9 @@ static void check_addresses(struct doctor *d, const char *cluster, const struct 
         if (strchr(address, ':') != NULL && strncmp(address, "unix:", 5) != 0 &&
             (is_here || probe_finish(probe_address(address), NULL, NULL) != PROBE_FINE))
             doctor_report(d, "away", xasprintf("No node responds at %s", address),
-                          remedy_for_address(address, is_here));
+                          remedy_for_address(d, address, is_here));
     }
     free(list);
-}
-
-/* Report a stopped member whose data directory is empty, because starting it might bootstrap a new
- * cluster.  A running node reports data loss itself. */
-static void
-check_loss(struct doctor *d, const struct nodes_report *s, const struct doctor_node *node)
-{
-    const struct node_report *own = find_node(s, node->id);
-    if (own == NULL || own->status != NULL || !doctor_data_is_empty(node))
-        return;
-    doctor_report(
-        d, "data-lost",
-        xasprintf("The cluster has this host's node %" PRIu64
-                  " as a member, but its data directory %s is empty",
-                  node->id, node->data),
-        xasprintf("if a disk is missing, mount it; if the data is lost, replace the node: holdfast "
-                  "member replace %" PRIu64
-                  " NEWID=RAFTHOST:PORT,CLIENTHOST:PORT; if the node has never run, start it",
-                  node->id));
 }
 
 static void
@@ -335,15 +343,12 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
         int64_t end_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
         doctor_checked(d, xasprintf("the cluster of %u node%s", s->n, s->n == 1 ? "" : "s"));
         bool explained = take_reasons(d, s);
-        take_problems(d, s, node, explained);
+        take_problems(d, s, node, explained, doctor_membership(d, s, node));
         check_views(d, s);
         check_clocks(d, s, begin_ms, end_ms);
         if (s->majority) /* Without a quorum the member list is unknown. */
             doctor_next_start(d, s);
-        if (node->there) {
-            check_membership(d, s, node);
-            check_loss(d, s, node);
-        }
+        doctor_voters(d, s);
         query_nodes_free(s);
     } else {
         report_unreachable(d, message, node);

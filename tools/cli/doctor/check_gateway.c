@@ -7,10 +7,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define SEE_LOG                                                                                    \
-    "systemctl restart holdfast-gateway; if it fails again, see: journalctl -u holdfast-gateway "  \
-    "-n 20"
-
 static void check_listening(struct doctor *d, const char *address)
 {
     if (probe_finish(probe_address(address), NULL, NULL) != PROBE_FINE)
@@ -18,7 +14,7 @@ static void check_listening(struct doctor *d, const char *address)
                       xasprintf("The gateway is configured in " HOST_GATEWAY_CONF
                                 ", but nothing accepts connections on %s",
                                 address),
-                      xstrdup(SEE_LOG));
+                      doctor_remedy("start the gateway", advice_restart(SERVICE_GATEWAY)));
 }
 
 void doctor_gateway(struct doctor *d, struct doctor_route *route)
@@ -36,7 +32,7 @@ void doctor_gateway(struct doctor *d, struct doctor_route *route)
         check_listening(d, listen);
     }
     bool tls_works =
-        tls != NULL && doctor_certificate(d, tls, "gateway", "systemctl reload holdfast-gateway");
+        tls != NULL && doctor_certificate(d, tls, "gateway");
     if (cluster != NULL && route->mount == NULL && route->source == NULL)
         *route = (struct doctor_route){.source = xstrdup(cluster),
                                        .tls = tls != NULL ? xstrdup(tls) : NULL,

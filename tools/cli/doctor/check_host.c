@@ -54,25 +54,30 @@ static int access_as(const struct passwd *user, const char *path, int mode)
     return status > 0 ? status : 0;
 }
 
-/* Return a command that gives `user` access to `path`, which a parent directory may be blocking.
+/* Return a remedy that gives `user` access to `path`, which parent directories may be blocking.
  * The caller frees it.
  *
- * @dir: the directory that the user should own. */
+ * @dir: the directory that the user should own; NULL = `path` is not secret. */
 static char *access_remedy(const struct passwd *user, const char *path, const char *dir)
 {
-    const char *name = user != NULL ? user->pw_name : "USER";
-    for (const char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
-        char *above = xasprintf("%.*s", (int)(slash - path), path);
-        bool closed = strcmp(above, dir) != 0 && access_as(user, above, X_OK) == EACCES;
-        char *text =
-            closed
-                ? xasprintf("chmod a+x %s, or move the node's files out of that directory", above)
-                : NULL;
+    struct buf out = BUF_INIT;
+    const char *target = dir != NULL ? dir : path;
+    buf_printf(&out, "give the node's user access:");
+    for (const char *slash = strchr(target + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        char *above = xasprintf("%.*s", (int)(slash - target), target), *word = advice_quote(above);
+        if (access_as(user, above, X_OK) == EACCES)
+            buf_printf(&out, ADVICE_RUN "chmod a+x %s", word);
+        free(word);
         free(above);
-        if (closed)
-            return text;
     }
-    return xasprintf("chown -R %s %s/", name, dir);
+    char *word = advice_quote(target);
+    if (dir == NULL)
+        buf_printf(&out, ADVICE_RUN "chmod a+r %s", word);
+    else
+        buf_printf(&out, ADVICE_RUN "chown -R %s %s/ && chmod -R u+rwX %s/", user != NULL ? user->pw_name : SERVICE_USER, word, word);
+    free(word);
+    buf_add(&out, "", 1);
+    return (char *)out.data;
 }
 
 /* ---- Certificates ---------------------------------------------------------------------------- */
@@ -111,7 +116,7 @@ static bool is_renewed_automatically(const char *dir)
 }
 
 /* Return instructions for renewing the certificate in `dir`.  The caller frees them. */
-static char *renewal(const char *dir, const char *name, const char *reload)
+static char *renewal(const char *dir, const char *name)
 {
     if (is_renewed_automatically(dir))
         return xstrdup(
@@ -126,9 +131,8 @@ static char *renewal(const char *dir, const char *name, const char *reload)
     char *text = xasprintf("renew the certificate on the host that has %s/ca.key:\n"
                            "        mv %s/%s %s/%s-old\n"
                            "        holdfast cert %s %s\n"
-                           "    then copy %s/%s/* to %s on this host, and run:\n"
-                           "        %s",
-                           ca, ca, file, ca, file, ca, name, ca, file, dir, reload);
+                           "    then copy %s/%s/* to %s on this host; the files are reloaded within 30 s",
+                           ca, ca, file, ca, file, ca, name, ca, file, dir);
     free(file);
     return text;
 }
@@ -137,8 +141,7 @@ static char *renewal(const char *dir, const char *name, const char *reload)
 static bool check_times(struct doctor *d,
                         const char *dir,
                         const struct tls_context *context,
-                        const char *name,
-                        const char *reload)
+                        const char *name)
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     struct tls_validity validity = tls_context_validity(context);
@@ -149,28 +152,28 @@ static bool check_times(struct doctor *d,
     bool good = tls_context_check_time(context, now_s, &message) == 0;
     if (!good)
         doctor_report(d, "certificate-time", xasprintf("%s/tls.crt: %s", dir, message),
-                      renewal(dir, name, reload));
+                      renewal(dir, name));
     else if (tls_expiry_at(validity, now_s) == TLS_EXPIRY_SOON)
         doctor_report(d, "certificate-ends",
                       xasprintf("%s/tls.crt expires in %s", dir,
                                 text_of_duration((uint64_t)left_s * 1000, left)),
-                      renewal(dir, name, reload));
+                      renewal(dir, name));
     free(message);
     return good;
 }
 
 static void check_identity(
-    struct doctor *d, const char *dir, const char *who, const char *name, const char *reload)
+    struct doctor *d, const char *dir, const char *who, const char *name)
 {
     size_t n = strlen(name);
     if (strncmp(who, name, n) == 0 && (who[n] == '\0' || who[n] == '/'))
         return;
     doctor_report(d, "certificate-identity",
                   xasprintf("%s/tls.crt is for %s, and must be for %s", dir, who, name),
-                  renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
+                  renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
 }
 
-bool doctor_certificate(struct doctor *d, const char *dir, const char *name, const char *reload)
+bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
 {
     struct tls_context *context = NULL;
     char *message = NULL, uri[IDENTITY_URI_BYTES_MAX + 1];
@@ -179,13 +182,13 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name, con
         doctor_checked(d, xasprintf("the certificates in %s", dir));
     if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Only root can diagnose an unreadable key. */
         doctor_report(d, "certificate", xasprintf("Cannot load the certificates: %s", message),
-                      renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST", reload));
+                      renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
     free(message);
     if (rv < 0)
         return false;
     const char *who = strchr(identity_format(tls_context_identity(context), uri), ':') + 1;
-    check_identity(d, dir, who, name, reload);
-    bool good = check_times(d, dir, context, who, reload);
+    check_identity(d, dir, who, name);
+    bool good = check_times(d, dir, context, who);
     char *why = good ? try_handshake(context) : NULL;
     if (why != NULL)
         doctor_report(d, "certificate-refused",
@@ -233,14 +236,12 @@ check_policy(struct doctor *d, const struct doctor_node *node, const struct pass
         doctor_report(d, "policy-closed",
                       xasprintf("The policy %s cannot be read by the user %s, which runs the node",
                                 node->policy, user != NULL ? user->pw_name : "of this command"),
-                      xasprintf("chmod a+r %s, and a+x the directories above it", node->policy));
+                      access_remedy(user, node->policy, NULL));
     else if (rv < 0)
         doctor_report(
             d, "policy",
             xasprintf("The node cannot start with the policy %s: %s", node->policy, message),
-            xstrdup(node->is_service
-                        ? "correct the policy file and run: systemctl reload-or-restart holdfastd"
-                        : "correct the policy file, then send SIGHUP to the node or start it"));
+            node->is_service ? doctor_remedy("correct the policy file, and run", advice_reload(SERVICE_NODE)) : xstrdup("correct the policy file, then send SIGHUP to the node or start it"));
     free(message);
     policy_free(policy);
 }
@@ -260,7 +261,7 @@ static char *existing(const char *path)
 
 static void check_room(struct doctor *d, const char *data)
 {
-    char *there = existing(data);
+    char *there = existing(data), *word = advice_quote(there);
     struct statvfs v;
     if (statvfs(there, &v) == 0 &&
         health_disk_is_low((uint64_t)v.f_bavail * v.f_frsize, (uint64_t)v.f_blocks * v.f_frsize))
@@ -269,8 +270,8 @@ static void check_room(struct doctor *d, const char *data)
             xasprintf("Little room is left for the node's data in %s: %" PRIu64 " MB", there,
                       (uint64_t)v.f_bavail * v.f_frsize / 1000000),
             xasprintf(
-                "free up disk space; to find the largest directories: du -xh %s | sort -h | tail",
-                there));
+                "free up disk space; to find the largest directories:" ADVICE_RUN "du -xk %s | sort -n | tail", word));
+    free(word);
     free(there);
 }
 
@@ -315,13 +316,12 @@ static void check_files(struct doctor *d, struct doctor_node *node, const struct
             d, "user",
             xasprintf("The user %s does not exist, but is needed to run the node and read %s",
                       SERVICE_USER, node->tls),
-            xasprintf("useradd --system %s; chown -R %s %s", SERVICE_USER, SERVICE_USER,
-                      node->tls));
+            doctor_remedy("create the user, and run doctor again", advice_add_user(SERVICE_USER)));
     else if (node->tls != NULL)
         check_tls_files(d, node, user);
     if (node->tls != NULL)
         node->tls_works = doctor_certificate(
-            d, node->tls, name, node->is_service ? "systemctl reload holdfastd" : "kill -HUP PID");
+            d, node->tls, name);
     if (node->policy != NULL)
         check_policy(d, node, user);
     if (node->data != NULL)

@@ -165,11 +165,33 @@ static char *file_of(const struct doctor_mount *m)
     return m->unit != NULL ? xasprintf(UNIT_FILES "/%s" UNIT_END, m->unit) : xstrdup("/etc/fstab");
 }
 
-/* Return the command that restarts a mount.  The caller frees it. */
-static char *restart_command(const struct doctor_mount *m)
+/* Return the command that starts a configured mount, or replaces an active one.  The caller frees
+ * it. */
+static char *mount_command(const struct doctor_mount *m)
 {
-    return m->unit != NULL ? xasprintf("systemctl restart '" UNIT "%s'", m->unit)
-                           : xasprintf("mount %s", m->dir);
+    char *dir = advice_quote(m->dir), *file = file_of(m), *start;
+    bool is_active = m->probe != NULL;
+    if (m->unit == NULL)
+        start = xasprintf("mount %s", dir);
+    else if (host_has_systemd())
+        start = xasprintf("systemctl %s '" UNIT "%s'", is_active ? "restart" : "enable --now", m->unit);
+    else
+        start = advice_mount(file, m->dir);
+    char *command = m->unit != NULL || m->is_in_fstab
+        ? xasprintf("%s %s; %s", is_active ? "umount -l" : "mkdir -p", dir, start)
+        : xasprintf("umount -l %s" ADVICE_TEXT "then repeat the command that mounted it", dir);
+    free(start);
+    free(file);
+    free(dir);
+    return command;
+}
+
+/* Report a mount that the cluster's policy locks out. */
+static void check_binding(struct doctor *d, const struct doctor_mount *m)
+{
+    char *remedy = m->tls != NULL && strchr(m->source, ':') != NULL ? host_mount_denial(m->source, m->tls) : NULL;
+    if (remedy != NULL)
+        doctor_report(d, "mount-denied", xasprintf("The cluster's policy gives the mount %s no access", m->dir), remedy);
 }
 
 static unsigned count_files(const char *dir)
@@ -195,10 +217,7 @@ static void report_not_mounted(struct doctor *d, const struct doctor_mount *m)
         d, "not-mounted",
         xasprintf("%s is in %s, but not mounted: locks taken there are local to this host%s",
                   m->dir, place, files),
-        m->unit != NULL ? xasprintf("systemctl enable --now '" UNIT
-                                    "%s'; if it fails again, see: journalctl -u '" UNIT "%s' -n 20",
-                                    m->unit, m->unit)
-                        : xasprintf("mkdir -p %s; mount %s", m->dir, m->dir));
+        doctor_remedy("mount it", mount_command(m)));
     free(place);
 }
 
@@ -237,7 +256,7 @@ static bool check_text(struct doctor *d, const struct doctor_mount *m, const cha
 /* Check an active mount.  Return: true if it responds and is connected. */
 static bool check_mount(struct doctor *d, const struct doctor_mount *m)
 {
-    char *text = NULL, *back = restart_command(m);
+    char *text = NULL;
     int error = 0;
     enum probe_result result = probe_finish(m->probe, &text, &error);
     bool fine = result == PROBE_FINE && check_text(d, m, text);
@@ -249,15 +268,14 @@ static bool check_mount(struct doctor *d, const struct doctor_mount *m)
         doctor_report(
             d, "mount-hangs",
             xasprintf("The mount %s does not respond: its daemon is stopped or hangs", m->dir),
-            xasprintf("umount -l %s; %s (this releases the mount's locks)", m->dir, back));
+            doctor_remedy("replace the mount, which releases its locks", mount_command(m)));
     else if (result == PROBE_FAILED && (error == ENOTCONN || error == ECONNABORTED || error == EIO))
         doctor_report(
             d, "mount-dead",
             xasprintf(
                 "The mount %s is dead: its daemon has exited, and every operation on it fails",
                 m->dir),
-            xasprintf("umount -l %s; %s", m->dir, back));
-    free(back);
+            doctor_remedy("replace the mount", mount_command(m)));
     return fine;
 }
 
@@ -326,6 +344,23 @@ static unsigned count_found(const struct nodes_report *s, const char *source)
     return n;
 }
 
+/* Return a command that replaces the address list `old` in a file.  The caller frees it. */
+static char *replace_command(const char *file, const char *old, const char *new)
+{
+    struct buf script = BUF_INIT;
+    buf_printf(&script, "s/(^|[[:space:]=\"])");
+    for (; *old != '\0'; old++)
+        buf_printf(&script, "%s%c", strchr("./[", *old) != NULL ? "\\" : "", *old);
+    buf_printf(&script, "([[:space:]\"]|$)/\\1%s\\2/", new);
+    buf_add(&script, "", 1);
+    char *quoted = advice_quote((char *)script.data), *path = advice_quote(file);
+    char *command = xasprintf("sed -i -E %s %s", quoted, path);
+    free(path);
+    free(quoted);
+    buf_deinit(&script);
+    return command;
+}
+
 void doctor_next_start(struct doctor *d, const struct nodes_report *s)
 {
     struct buf all = BUF_INIT;
@@ -346,6 +381,8 @@ void doctor_next_start(struct doctor *d, const struct nodes_report *s)
         if (n > 1 || (n == 1 && s->n_voters < 3) || (n == 0 && !is_theirs))
             /* One address is enough if the cluster cannot survive a node failure anyway. */
             continue;
+        char *text = xasprintf("list the nodes %s (no restart is needed)", (char *)all.data);
+        char *remedy = doctor_remedy(text, replace_command(file, source, (char *)all.data));
         doctor_report(d, "mount-nodes",
                       n == 0 ? xasprintf("The mount %s will not find the cluster when it starts "
                                          "again: no node is at %s any more",
@@ -353,8 +390,8 @@ void doctor_next_start(struct doctor *d, const struct nodes_report *s)
                              : xasprintf("The mount %s depends on one node when it starts: its "
                                          "options list only that node (%s)",
                                          dir, source),
-                      xasprintf("in %s, replace %s with %s (no restart is needed)", file, source,
-                                (char *)all.data));
+                      remedy);
+        free(text);
     }
     buf_deinit(&all);
 }
@@ -393,13 +430,14 @@ void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doct
     *ret_route = (struct doctor_route){0};
     for (unsigned i = 0; i < n; i++) {
         struct doctor_mount *m = &list[i];
+        check_binding(d, m);
         if (m->probe == NULL)
             report_not_mounted(d, m);
         bool works = m->probe != NULL && check_mount(d, m);
         check_same_cluster(d, m, node, works);
         update_route(ret_route, m, works,
                      m->tls != NULL &&
-                         doctor_certificate(d, m->tls, "mount", "pkill -HUP -x mount.holdfast"));
+                         doctor_certificate(d, m->tls, "mount"));
         if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
             char *file = file_of(m);
             (void)json_array_append_new(d->starts,

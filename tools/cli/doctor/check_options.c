@@ -64,7 +64,10 @@ static void check_text(struct doctor *d, const struct buf *text)
 {
     static const char mark[] = "\xef\xbb\xbf", line_end[] = "\\\r";
     const char *wrong = NULL;
-    if (memchr(text->data, '\0', text->size) != NULL)
+    bool is_utf16 = memchr(text->data, '\0', text->size) != NULL;
+    const char *command = is_utf16 ? "text=$(tr -d '\\000\\r\\376\\377' <" FILE_NAME ") && printf '%s\\n' \"$text\" >" FILE_NAME
+        : "sed -i \"$(printf '1s/^\\357\\273\\277//; s/\\r$//')\" " FILE_NAME;
+    if (is_utf16)
         wrong = "the file is not UTF-8";
     else if (text->size >= sizeof mark - 1 && memcmp(text->data, mark, sizeof mark - 1) == 0)
         wrong = "the file begins with a byte-order mark";
@@ -72,8 +75,7 @@ static void check_text(struct doctor *d, const struct buf *text)
         wrong = "the file has Windows line endings";
     if (wrong != NULL)
         doctor_report(d, "options-file", xasprintf("systemd cannot parse %s: %s", FILE_NAME, wrong),
-                      xstrdup("convert the file with: dos2unix " FILE_NAME
-                              "; then run: systemctl restart holdfastd"));
+                      doctor_remedy("convert the file as dos2unix does", xstrdup(command)));
 }
 
 static char *read_options(struct doctor *d)
@@ -221,16 +223,13 @@ const struct doctor_member *doctor_node_self(const struct doctor_node *node)
 
 static void check_options(struct doctor *d, struct doctor_node *node, char **argv)
 {
-    const char *remedy = node->is_service ? "correct " CONFIG_NAME " or " FILE_NAME
-                                            " and run: systemctl restart holdfastd"
-                                          : "correct the options";
     char *output = xmalloc(FILE_BYTES_MAX);
     run_daemon(argv, output, FILE_BYTES_MAX);
     const char *error = take_output(node, output);
     if (error != NULL)
         doctor_report(d, "options",
                       xasprintf("This host's node cannot start with its options: %s", error),
-                      xstrdup(remedy));
+                      node->is_service ? doctor_remedy("correct " CONFIG_NAME " or " FILE_NAME ", and run", advice_restart(SERVICE_NODE)) : xstrdup("correct the options"));
     free(output);
 }
 

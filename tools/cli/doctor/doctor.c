@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 void doctor_report(struct doctor *d, const char *word, char *text, char *remedy)
 {
@@ -10,6 +11,39 @@ void doctor_report(struct doctor *d, const char *word, char *text, char *remedy)
                                                        text_json(bytes_str(remedy))));
     free(text);
     free(remedy);
+}
+
+char *doctor_remedy(const char *text, char *command)
+{
+    char *remedy = xasprintf("%s:" ADVICE_RUN "%s", text, command);
+    free(command);
+    return remedy;
+}
+
+static void add_option(struct buf *out, const char *name, const char *value)
+{
+    char *word = value != NULL ? advice_quote(value) : NULL;
+    if (word != NULL)
+        buf_printf(out, " --%s %s", name, word);
+    free(word);
+}
+
+char *doctor_admin_command(const struct doctor *d, char *arguments)
+{
+    struct buf out = BUF_INIT;
+    bool has_root_tls = !d->is_named && d->node_args == NULL && access(HOST_ROOT_TLS, F_OK) == 0;
+    buf_printf(&out, "holdfast %s", arguments);
+    if (!has_root_tls && d->cli->tls_dir != NULL &&
+        (strcmp(d->cli->tls_dir, HOST_MOUNT_TLS) == 0 ||
+         strcmp(d->cli->tls_dir, HOST_GATEWAY_TLS) == 0)) {
+        buf_printf(&out, "  # on a node");
+    } else if (!has_root_tls || !d->has_default_route) {
+        add_option(&out, "cluster", d->cli->cluster);
+        add_option(&out, "tls", has_root_tls ? HOST_ROOT_TLS : d->cli->tls_dir);
+    }
+    buf_add(&out, "", 1);
+    free(arguments);
+    return (char *)out.data;
 }
 
 void doctor_checked(struct doctor *d, char *text)
@@ -24,35 +58,21 @@ void doctor_skipped(struct doctor *d, char *text)
     free(text);
 }
 
-/* Join a JSON array of strings as "a, b and c".  The caller frees the result. */
-static char *list_of(const json_t *texts)
-{
-    struct buf out = BUF_INIT;
-    size_t n = json_array_size(texts);
-    for (size_t i = 0; i < n; i++)
-        buf_printf(&out, "%s%s",
-                   i == 0       ? ""
-                   : i + 1 == n ? " and "
-                                : ", ",
-                   json_string_value(json_array_get(texts, i)));
-    buf_add(&out, "", 1);
-    return (char *)out.data;
-}
-
 static void print_findings(const struct doctor *d)
 {
-    char *list = list_of(d->looked_at);
     for (size_t i = 0; i < json_array_size(d->findings); i++) {
         const json_t *f = json_array_get(d->findings, i);
         (void)printf("%s%s\n    %s\n", i > 0 ? "\n" : "",
                      json_string_value(json_object_get(f, "text")),
                      json_string_value(json_object_get(f, "remedy")));
     }
-    if (json_array_size(d->findings) == 0)
-        (void)printf("all is well: %s\n", list);
+    if (json_array_size(d->findings) == 0) {
+        (void)printf("all is well:\n");
+        for (size_t i = 0; i < json_array_size(d->looked_at); i++)
+            (void)printf("  %s\n", json_string_value(json_array_get(d->looked_at, i)));
+    }
     for (size_t i = 0; i < json_array_size(d->skipped); i++)
         (void)printf("%s\n", json_string_value(json_array_get(d->skipped, i)));
-    free(list);
 }
 
 static bool is_named(const struct doctor_node *node, const char *address)
@@ -151,6 +171,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     doctor_mounts(&d, &node, &route);
     doctor_gateway(&d, &route);
     choose_route(cli, &node, &route);
+    d.has_default_route = route.mount != NULL && strcmp(route.mount, HOST_MOUNT_POINT) == 0;
     cli->by_mount = true;
     if (cli->cluster != NULL || cli->mount != NULL)
         doctor_cluster(&d, &node);

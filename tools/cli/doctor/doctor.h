@@ -6,17 +6,20 @@
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
  *     check_gateway.c   the gateway that is configured on this host
- *     check_cluster.c   node status, connectivity and clocks */
+ *     check_cluster.c   node status, connectivity and clocks
+ *     check_members.c   the number of voters, and the membership of this host's node */
 #ifndef HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
 #define HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
 
 #include "tools/cli/core/probe.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/status/query_nodes.h"
 
 struct doctor {
     struct cli *cli;
-    char **node_args; /* Node options given after "--"; NULL = use those of the service. */
-    bool is_named;    /* The user specified a cluster or mount. */
+    char **node_args;       /* Node options given after "--"; NULL = use those of the service. */
+    bool is_named;          /* The user specified a cluster or mount. */
+    bool has_default_route; /* Commands find the cluster without options, through /locks. */
     json_t *findings;
     json_t *looked_at; /* Descriptions of the things checked. */
     json_t *skipped;   /* A message for each check that this user lacks the permission to run. */
@@ -28,8 +31,15 @@ struct doctor {
 /* Record a finding.  Takes ownership of `text` and `remedy`.
  *
  * @word: machine-readable type of the finding.
- * @remedy: commands or instructions that fix the problem. */
+ * @remedy: instructions that fix the problem, with commands as described in setup/advice.h. */
 void doctor_report(struct doctor *d, const char *word, char *text, char *remedy);
+
+/* Return a remedy that consists of `text` and a command.  Takes ownership of `command`. */
+char *doctor_remedy(const char *text, char *command);
+
+/* Return the command "holdfast ARGUMENTS" with the options that it needs to administer the cluster
+ * from this host.  Takes ownership of `arguments`. */
+char *doctor_admin_command(const struct doctor *d, char *arguments);
 
 /* Record that something was checked.  Takes ownership of `text`. */
 void doctor_checked(struct doctor *d, char *text);
@@ -73,9 +83,8 @@ bool doctor_data_is_empty(const struct doctor_node *node);
 /* Check that a certificate directory is complete, consistent and not about to expire.
  *
  * @name: the required identity, such as "node/1", or only its kind, such as "mount".
- * @reload: the command that makes the program reload the certificate.
  * Return: true if the certificate is usable. */
-bool doctor_certificate(struct doctor *d, const char *dir, const char *name, const char *reload);
+bool doctor_certificate(struct doctor *d, const char *dir, const char *name);
 
 /* ---- check_mounts.c -------------------------------------------------------------------------- */
 
@@ -105,5 +114,16 @@ void doctor_gateway(struct doctor *d, struct doctor_route *route);
 
 /* Check the cluster.  @node: this host's node, if node->there is set. */
 void doctor_cluster(struct doctor *d, const struct doctor_node *node);
+
+/* ---- check_members.c ------------------------------------------------------------------------- */
+
+void doctor_voters(struct doctor *d, const struct nodes_report *s);
+
+/* Check that this host's node is a member at its configured addresses.
+ *
+ * Return: true if the node must not simply be started, so that other advice about it is wrong. */
+bool doctor_membership(struct doctor *d,
+                       const struct nodes_report *s,
+                       const struct doctor_node *node);
 
 #endif

@@ -109,7 +109,7 @@ static char *check_clock(const struct admission *a, const struct join_request *q
         return NULL;
     return refuse(
         "the clocks differ by %" PRId64
-        " minutes (%s is %s): correct the wrong clock ('timedatectl set-ntp true') and retry",
+        " minutes (%s is %s): correct the wrong clock, for example with NTP, and retry",
         (ahead_s > 0 ? ahead_s : -ahead_s) / 60, q->host, ahead_s > 0 ? "ahead" : "behind");
 }
 
@@ -168,7 +168,7 @@ static char *add_certificate(const struct admission *a,
     free(message);
     return refuse(
         "another host has joined as '%s'.  If this host was reinstalled, remove %s/%s-%s on the "
-        "inviting host; otherwise rename this host ('hostnamectl hostname NAME').  Then retry",
+        "inviting host; otherwise rename this host.  Then retry",
         identity->name, a->dir, identity_kind_name(identity->kind), identity->name);
 }
 
@@ -182,8 +182,7 @@ static char *host_identity(const struct join_request *q, struct identity *ret)
     free(uri);
     if (rv == 0)
         return NULL;
-    return refuse("invalid host name '%.64s': use only letters, digits, '.' and '-' ('hostnamectl "
-                  "hostname NAME')",
+    return refuse("invalid host name '%.64s': use only letters, digits, '.' and '-'",
                   q->host);
 }
 

@@ -1,5 +1,6 @@
 /* `holdfast cert renew`: renews this host's certificates now, or with --watch when they are due. */
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/notify.h"
 
@@ -280,7 +281,6 @@ int cert_enable_renewal(struct cli *cli)
     }
     if (host_has_systemd())
         return host_start_service("holdfast-renew");
-    (void)fprintf(stderr, "systemd does not run here.  To renew this host's certificates, keep "
-                          "this running: holdfast cert renew --watch\n");
+    advice_print_start(SERVICE_RENEWAL, "renew this host's certificates");
     return EXIT_DONE;
 }

@@ -74,8 +74,7 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
     int code = EXIT_DONE;
     if (identity_parse(bytes_str(uri), &identity) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "invalid host name '%s': use only letters, digits, '.' and '-' "
-                        "('hostnamectl hostname NAME')",
+                        "invalid host name '%s': use only letters, digits, '.' and '-'",
                         name);
     if (code == EXIT_DONE)
         code = host_make_csr(dir, &request);

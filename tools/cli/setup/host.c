@@ -1,6 +1,7 @@
 #include "tools/cli/setup/host.h"
 
 #include "tools/cli/core/subprocess.h"
+#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/ca.h"
@@ -109,10 +110,10 @@ int host_need_user(const char *name)
 {
     if (getpwnam(name) != NULL)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED,
-                    "the system user '%s' does not exist: run 'systemd-sysusers', or 'useradd "
-                    "--system %s', then retry",
-                    name, name);
+    char *add = advice_add_user(name);
+    int code = cli_fail(EXIT_REFUSED, "the system user '%s' does not exist.  Create it, and retry:" ADVICE_RUN "%s", name, add);
+    free(add);
+    return code;
 }
 
 /* Let root, and the service that uses the certificate directory, read it and its key. */
@@ -161,18 +162,47 @@ void host_exec(const char *const *argv)
     _exit(127);
 }
 
-int host_need_program(const char *name)
+/* Search $PATH, followed by `more`.  Return: an owned path, or NULL. */
+static char *search_path(const char *name, const char *more)
 {
     const char *path = getenv("PATH"), *dir;
-    char *all = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", SBIN), *rest = all;
-    bool found = false;
-    while (!found && (dir = strsep(&rest, ":")) != NULL) {
+    char *all = xasprintf("%s%s", path != NULL ? path : "/usr/bin:/bin", more), *rest = all;
+    char *found = NULL;
+    while (found == NULL && (dir = strsep(&rest, ":")) != NULL) {
         char *file = xasprintf("%s/%s", dir, name);
-        found = access(file, X_OK) == 0;
-        free(file);
+        if (access(file, X_OK) == 0)
+            found = file;
+        else
+            free(file);
     }
     free(all);
-    return found ? EXIT_DONE
+    return found;
+}
+
+char *host_find_program(const char *name)
+{
+    return search_path(name, SBIN);
+}
+
+bool host_is_in_path(const char *name)
+{
+    char *path = search_path(name, "");
+    bool found = path != NULL;
+    free(path);
+    return found;
+}
+
+bool host_has_program(const char *name)
+{
+    char *path = host_find_program(name);
+    bool found = path != NULL;
+    free(path);
+    return found;
+}
+
+int host_need_program(const char *name)
+{
+    return host_has_program(name) ? EXIT_DONE
                  : cli_fail(EXIT_REFUSED, "%s is not installed: install it and retry", name);
 }
 

@@ -52,6 +52,11 @@ int host_start_service(const char *name);
  * Return: its exit status; -1 if it could not be forked or was killed. */
 int host_run(const char *const *argv);
 
+/* Return the path of a program in $PATH or an sbin directory, or NULL.  The caller frees it. */
+char *host_find_program(const char *name);
+bool host_has_program(const char *name);
+bool host_is_in_path(const char *name); /* Searches only $PATH. */
+
 /* Fail unless the program is installed in $PATH or an sbin directory. */
 int host_need_program(const char *name);
 
@@ -119,8 +124,8 @@ int host_make_data(void);
  */
 int host_start_node(const struct host_node *node);
 
-/* Disable and stop the node's service.  Without systemd, fail unless the node is already stopped.
- */
+/* Disable and stop the node's service.  Without systemd, terminate the node's process, and fail if
+ * a supervisor restarts it. */
 int host_stop_node(const struct host_node *node);
 
 /* Run a program as the node's user and wait for it.
@@ -163,6 +168,11 @@ bool host_data_swap_done(void);
  *
  * @source: comma-separated client addresses of the nodes. */
 int host_mount(const char *source);
+
+/* Test whether the cluster at `source` lets a mount with the certificate directory `tls` start.
+ *
+ * Return: if the policy denies it, an owned message with the remedy; otherwise NULL. */
+char *host_mount_denial(const char *source, const char *tls);
 
 /* Add a new node's client address to the mount's configuration, unless that was edited by hand. */
 void host_mount_add_node(const char *client);

@@ -1,7 +1,7 @@
 /* Configures and starts this host's gateway. */
 #include "tools/cli/setup/host.h"
+#include "tools/cli/setup/advice.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 int host_write_gateway(const char *clients)
@@ -23,9 +23,6 @@ int host_start_gateway(void)
 {
     if (host_has_systemd())
         return host_start_service("holdfast-gateway");
-    (void)fprintf(
-        stderr,
-        "systemd does not run here.  To start the gateway, run: runuser -u " HOST_GATEWAY_USER
-        " -- holdfast-gateway --config " HOST_GATEWAY_CONF "\n");
+    advice_print_start(SERVICE_GATEWAY, "start the gateway");
     return EXIT_DONE;
 }

@@ -2,6 +2,7 @@
 #include "tools/cli/setup/host.h"
 
 #include "tools/cli/core/probe.h"
+#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/text_file.h"
 
@@ -72,10 +73,60 @@ static int need_no_other_cluster(const char *source)
     return code;
 }
 
-int host_mount(const char *source)
+char *host_mount_denial(const char *source, const char *tls)
+{
+    struct cli cli = {.tls_dir = tls, .timeout_ms = PROBE_MS, .own_signals = true};
+    Hf__Query query = HF__QUERY__INIT;
+    char uri[IDENTITY_URI_BYTES_MAX + 1], *text = NULL, *message = NULL;
+    if (uv_loop_init(&cli.loop) < 0)
+        return NULL;
+    cli.cluster = xstrdup(source);
+    query.what = HF__QUERY__WHAT__SHOW; /* Of the root directory: a mount's first request. */
+    query.brief = true;
+    if (tls_context_load(tls, &cli.tls, &message) == 0 && cli_connect(&cli, false) == EXIT_DONE &&
+        cli_query(&cli, &query, NULL, NULL) == -EACCES)
+        text = xasprintf("add the binding {\"certificate\": \"%s\", \"roles\": [...]} to the "
+                         "policy file on every node, and send SIGHUP to each holdfastd",
+                         strchr(identity_format(tls_context_identity(cli.tls), uri), ':') + 1);
+    cli_disconnect(&cli);
+    (void)uv_loop_close(&cli.loop);
+    tls_context_unref(cli.tls);
+    free(cli.cluster);
+    free(message);
+    return text;
+}
+
+static int start_mount(void)
 {
     const char *const argv[] = {"mount.holdfast", "--config", HOST_MOUNT_CONF, HOST_MOUNT_POINT,
                                 NULL};
+    char *source = read_source();
+    char *denial = source != NULL ? host_mount_denial(source, HOST_MOUNT_TLS) : NULL;
+    char *command = advice_mount(HOST_MOUNT_CONF, HOST_MOUNT_POINT);
+    int code = EXIT_DONE;
+    if (denial != NULL)
+        code = cli_fail(EXIT_OS,
+                        "cannot mount " HOST_MOUNT_POINT
+                        ": the cluster's policy gives this host no access: %s.  Then retry",
+                        denial);
+    else if (host_has_systemd())
+        code = host_start_service("holdfast-mount@locks");
+    else if (host_run(argv) != 0)
+        code =
+            cli_fail(EXIT_OS, HOST_MOUNT_POINT " cannot be mounted: fix the error above and retry");
+    else
+        (void)fprintf(stderr,
+                      "systemd does not run here.  " HOST_MOUNT_POINT
+                      " is mounted; to mount it again, run this at every boot:" ADVICE_RUN "%s\n",
+                      command);
+    free(command);
+    free(denial);
+    free(source);
+    return code;
+}
+
+int host_mount(const char *source)
+{
     int code = local_mount_retire();
     if (code == EXIT_DONE && source != NULL)
         code = need_no_other_cluster(source);
@@ -93,13 +144,7 @@ int host_mount(const char *source)
     char *cluster = cli_cluster_of(HOST_MOUNT_POINT);
     bool mounted = cluster != NULL;
     free(cluster);
-    if (mounted)
-        return EXIT_DONE;
-    if (host_has_systemd())
-        return host_start_service("holdfast-mount@locks");
-    if (host_run(argv) == 0)
-        return EXIT_DONE;
-    return cli_fail(EXIT_OS, HOST_MOUNT_POINT " cannot be mounted: fix the error above and retry");
+    return mounted ? EXIT_DONE : start_mount();
 }
 
 static void write_source(const char *source)

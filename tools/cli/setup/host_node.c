@@ -3,6 +3,7 @@
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/status/query_nodes.h"
+#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/config_file.h"
@@ -28,6 +29,8 @@
 #include <unistd.h>
 
 #define BOOTSTRAP_MS      30000
+#define STOP_MS 30000
+#define RESPAWN_MS 3000 /* Longer than the restart delay of common supervisors. */
 #define CONF_BYTES_MAX    65536u
 #define OPTIONS_BYTES_MAX (1024u * 1024u)
 
@@ -293,9 +296,10 @@ int host_start_node(const struct host_node *node)
         return host_start_service("holdfastd");
     if (probe_finish(probe_address(node->client), NULL, NULL) == PROBE_FINE)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED,
-                    "systemd does not run here.  Start the node with 'runuser -u " HOST_NODE_USER
-                    " -- holdfastd --config " HOST_NODE_CONF "', leave it running and retry");
+    char *start = advice_start(SERVICE_NODE);
+    int code = cli_fail(EXIT_REFUSED, "systemd does not run here.  Start the node as follows, now and at every boot, and then repeat this command:" ADVICE_RUN "%s", start);
+    free(start);
+    return code;
 }
 
 int host_need_standard_setup(const struct host_node *node)
@@ -318,10 +322,15 @@ int host_stop_node(const struct host_node *node)
     if (host_has_systemd())
         return host_run(argv) == 0 ? EXIT_DONE
                                    : cli_fail(EXIT_OS, "cannot stop the service holdfastd");
-    if (probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
+    pid_t pid = service_pid(SERVICE_NODE);
+    if (pid != 0 && kill(pid, SIGTERM) == 0) {
+        for (unsigned ms = 0; ms < STOP_MS && service_pid(SERVICE_NODE) == pid; ms += 100)
+            uv_sleep(100);
+        uv_sleep(RESPAWN_MS);
+    }
+    if (service_pid(SERVICE_NODE) == 0 && probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED,
-                    "systemd does not run here.  Stop the node (holdfastd) manually and retry");
+    return cli_fail(EXIT_REFUSED, "cannot stop holdfastd: it still runs, or was restarted.  Stop it through its supervisor, and retry");
 }
 
 /* ---- Bootstrapping --------------------------------------------------------------------------- */

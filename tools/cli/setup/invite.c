@@ -1,6 +1,7 @@
 /* `holdfast cluster invite`: creates, lists and revokes join tokens. */
 #include "tools/cli/setup/invite.h"
 #include "tools/cli/setup/admission.h"
+#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/random.h"
 
@@ -124,12 +125,7 @@ int invite_serve(void)
 {
     const char *const argv[] = {"systemctl", "start", "holdfast-invitations", NULL};
     if (!host_has_systemd()) {
-        /* The notice on stderr must follow the join commands on stdout. */
-        (void)fflush(stdout);
-        (void)fprintf(
-            stderr,
-            "\n"
-            "systemd does not run here.  To let other hosts join, run: holdfast cluster serve\n");
+        advice_print_start(SERVICE_JOINS, "let other hosts join");
         return EXIT_DONE;
     }
     if (host_run(argv) == 0)

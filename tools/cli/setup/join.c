@@ -3,6 +3,7 @@
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/host.h"
+#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/text_file.h"
 #include "raftstore/net/connect.h"
@@ -121,6 +122,21 @@ static json_t *make_join_request(const struct join *j,
     return o;
 }
 
+/* Report the join server's refusal.  A host that has joined before may have to leave first, which
+ * only the text of the refusal shows. */
+static int fail_refused(const struct join *j, const char *error)
+{
+    char *advice = NULL;
+    if (j->renews && strstr(error, "another cluster") != NULL) {
+        advice = advice_leave();
+        (void)cli_fail(EXIT_REFUSED, "cannot join through %s: %s.  To abandon that cluster and this host's locks in it, run this, and retry:" ADVICE_RUN "%s", j->inviter, error, advice);
+    } else {
+        (void)cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
+    }
+    free(advice);
+    return EXIT_REFUSED;
+}
+
 static int parse_response(const struct join *j, struct buf *response, json_t **ret)
 {
     const char *error = NULL;
@@ -128,7 +144,7 @@ static int parse_response(const struct join *j, struct buf *response, json_t **r
     if (o == NULL)
         return cli_fail(EXIT_UNAVAILABLE, "invalid response from %s: " BEHIND, j->inviter);
     if (json_unpack(o, "{s:s}", "error", &error) == 0) {
-        int code = cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
+        int code = fail_refused(j, error);
         json_decref(o);
         return code;
     }
@@ -390,21 +406,18 @@ static int join_as_gateway(struct join *j, bool is_there)
 }
 
 /* Renew the certificates of a host that has joined before, if they have expired or the token names
- * another CA, as it does after a CA rotation.  @conf: the file that shows the earlier join. */
-static int renew_certificates(struct join *j, const char *conf)
+ * another CA, as it does after a CA rotation. */
+static int renew_certificates(struct join *j)
 {
     struct buf authority = BUF_INIT;
     json_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    bool same = is_same_cluster(j, tls_dir(j));
-    if (same && !cert_has_expired(&(struct cli){0}))
+    if (is_same_cluster(j, tls_dir(j)) && !cert_has_expired(&(struct cli){0}))
         return EXIT_DONE;
     j->renews = true;
     int code = request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE)
         code = cert_rejoin_install(response);
-    else if (!same)
-        code = cli_fail(EXIT_REFUSED, "this host belongs to another cluster: it has %s", conf);
     json_decref(response);
     buf_deinit(&authority);
     return code;
@@ -457,7 +470,7 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
                         "it, move that file away and retry",
                         conf);
     else if (is_there)
-        code = renew_certificates(&j, conf);
+        code = renew_certificates(&j);
     if (code == EXIT_DONE)
         code = is_node    ? join_as_node(&j, is_there)
                : is_mount ? join_as_mount(&j, is_there)

@@ -70,7 +70,7 @@ int local_mount_need_idle(void)
         return cli_fail(EXIT_REFUSED, HOST_MOUNT_CONF
                         " configures a local mount, whose locks are not shared with any cluster.  "
                         "Stop the programs that use it, remove it, and retry:\n"
-                        "    systemctl disable --now holdfast-mount@locks; rm " HOST_MOUNT_CONF);
+                        "    %s; rm " HOST_MOUNT_CONF, host_has_systemd() ? "systemctl disable --now holdfast-mount@locks" : "umount " HOST_MOUNT_POINT);
     return is_mounted_locally() ? need_empty() : EXIT_DONE;
 }
 

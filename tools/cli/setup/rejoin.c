@@ -2,6 +2,7 @@
  * typically after a take-over.  The node keeps its certificates and its ID, which is new to that
  * cluster. */
 #include "tools/cli/core/probe.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/join.h"
 #include "tools/cli/status/query_nodes.h"
 
@@ -84,9 +85,9 @@ static int need_no_quorum(struct cli *cli, const struct host_node *node)
     if (s->majority)
         code = cli_fail(EXIT_REFUSED,
                         "this node's current cluster still has a quorum.  To shut it down, stop "
-                        "its nodes ('systemctl stop holdfastd' on each); otherwise remove this "
+                        "its nodes (%s on each); otherwise remove this "
                         "node ('holdfast member remove %" PRIu64 "'), then retry",
-                        node->id);
+                        advice_stop_other_node(), node->id);
     query_nodes_free(s);
     cli_disconnect(cli);
     return code;

@@ -7,6 +7,7 @@
  * Until the new data is complete, an interrupted attempt starts over.  After that, the next attempt
  * resumes (see host_data.c). */
 #include "tools/cli/core/probe.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/join.h"
 #include "tools/cli/status/query_nodes.h"
 
@@ -44,13 +45,13 @@ static int fail_voter(const struct node_report *voter, const Hf__Status *own)
             EXIT_REFUSED,
             "node %" PRIu64
             " at %s is still running and has a newer log: run 'holdfast cluster take-over' there.  "
-            "If that is not possible, stop it ('systemctl stop holdfastd') and retry here",
-            voter->id, voter->address);
+            "If that is not possible, stop it (%s) and retry here",
+            voter->id, voter->address, advice_stop_other_node());
     return cli_fail(EXIT_REFUSED,
                     "node %" PRIu64
                     " at %s is still running and could form a quorum with voters that come back.  "
-                    "Stop it ('systemctl stop holdfastd') and retry",
-                    voter->id, voter->address);
+                    "Stop it (%s) and retry",
+                    voter->id, voter->address, advice_stop_other_node());
 }
 
 static bool is_member(const Hf__QueryReply *reply, uint64_t id)
@@ -267,6 +268,8 @@ static int prepare(struct take_over *t)
         code = host_data_make(&t->node, t->opt->wait_given ? wait : NULL);
     if (code == EXIT_DONE)
         code = need_no_voters(t);
+    if (code == EXIT_DONE) /* A supervisor may have started the node during the wait. */
+        code = host_stop_node(&t->node);
     if (code == EXIT_DONE)
         return code;
     (void)host_data_abort();
