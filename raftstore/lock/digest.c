@@ -26,6 +26,7 @@ enum object_type {
     OBJECT_FILE = 12,
     OBJECT_FILE_NAME = 13,
     OBJECT_ALIAS = 14,
+    OBJECT_RECORD = 15,
 };
 
 struct mix {
@@ -252,6 +253,18 @@ void digest_file_name(struct lock_table *t, const struct file_name *name, bool a
     mix_add(t, &m, add);
 }
 
+void digest_record(struct lock_table *t, const struct registry_record *r, bool add)
+{
+    if (t->mute)
+        return;
+    struct mix m = mix_begin(OBJECT_RECORD);
+    mix_pair(&m, r->node_id, r->state);
+    mix_bytes(&m, r->name);
+    mix_bytes(&m, r->key);
+    mix_bytes(&m, r->certificate);
+    mix_add(t, &m, add);
+}
+
 void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add)
 {
     if (t->mute)
@@ -315,6 +328,7 @@ unsigned __int128 digest_sum(const struct lock_table *t)
     sum_nodes(&sum, t->root);
     sum_nodes(&sum, t->removed->entries);
     aliases_digest(&sum, t);
+    registry_digest(&sum, t);
     sum_sessions(&sum, t);
     sum_files(&sum, t);
     TAILQ_FOREACH(w, &t->waiters, all_entry)

@@ -318,5 +318,7 @@ int lock_export(const struct lock_table *t,
         r = out_all_files(&o);
     if (r == 0)
         r = aliases_export(t, visit, arg);
+    if (r == 0)
+        r = registry_export(t, visit, arg);
     return r;
 }

@@ -395,14 +395,15 @@ void lock_import_reserve(struct lock_table *t, size_t n_holds)
 int lock_import_row(struct lock_table *t, const struct lock_row *row)
 {
     static int (*const in[])(struct lock_table *, const struct lock_row *) = {
-        [LOCK_ROW_META] = in_meta,       [LOCK_ROW_DIRECTORY] = in_directory,
-        [LOCK_ROW_SESSION] = in_session, [LOCK_ROW_RESULT] = in_result,
-        [LOCK_ROW_HOLD] = in_hold,       [LOCK_ROW_WAITER] = in_waiter,
-        [LOCK_ROW_DELAY] = in_delay,     [LOCK_ROW_NODE] = in_info,
-        [LOCK_ROW_FILE] = in_file,       [LOCK_ROW_ALIAS] = alias_import,
+        [LOCK_ROW_META] = in_meta,           [LOCK_ROW_DIRECTORY] = in_directory,
+        [LOCK_ROW_SESSION] = in_session,     [LOCK_ROW_RESULT] = in_result,
+        [LOCK_ROW_HOLD] = in_hold,           [LOCK_ROW_WAITER] = in_waiter,
+        [LOCK_ROW_DELAY] = in_delay,         [LOCK_ROW_NODE] = in_info,
+        [LOCK_ROW_FILE] = in_file,           [LOCK_ROW_ALIAS] = alias_import,
+        [LOCK_ROW_RECORD] = registry_import,
     };
     unsigned type = (unsigned)row->type;
-    if (type < LOCK_ROW_META || type > LOCK_ROW_ALIAS || type < t->import_type ||
+    if (type < LOCK_ROW_META || type > LOCK_ROW_RECORD || type < t->import_type ||
         (type != LOCK_ROW_META && !t->importing))
         return -EINVAL;
     t->import_type = type;

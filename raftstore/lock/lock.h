@@ -127,10 +127,11 @@ enum lock_op {
     LOCK_OP_TICK = 16,
     LOCK_OP_TERM_START = 17,
     LOCK_OP_NODE_INFO = 18,
-    LOCK_OP_EPOCH = 19,  /* Start a new cluster from this table (restore, forced recovery). */
-    LOCK_OP_LEVEL = 20,  /* Raise the feature level, once all nodes support it. */
-    LOCK_OP_WRITE = 21,  /* Create or modify the small file at a path. */
-    LOCK_OP_REMOVE = 22, /* Unlink a small file. */
+    LOCK_OP_EPOCH = 19,    /* Start a new cluster from this table (restore, forced recovery). */
+    LOCK_OP_LEVEL = 20,    /* Raise the feature level, once all nodes support it. */
+    LOCK_OP_WRITE = 21,    /* Create or modify the small file at a path. */
+    LOCK_OP_REMOVE = 22,   /* Unlink a small file. */
+    LOCK_OP_REGISTER = 23, /* Change the registry of identities (registry.h). */
 };
 
 enum lock_mode { LOCK_SHARED = 1, LOCK_EXCLUSIVE = 2 };

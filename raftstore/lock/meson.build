@@ -43,6 +43,7 @@ lock_lib = static_library(
     'precondition.c',
     'quota.c',
     'ranges.c',
+    'registry.c',
     'removed.c',
     'resolve.c',
     'results.c',

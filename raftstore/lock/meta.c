@@ -94,6 +94,7 @@ enum lock_code op_epoch(struct op *o)
         session_end(t, s);
     assert(t->n_waiters == 0 && t->n_reserved == 0 && t->n_sessions == 0);
     tokens_visit(&t->tokens, renew, t);
+    registry_unbind_nodes(t);
     return LOCK_OK;
 }
 

@@ -3,11 +3,12 @@
  * The caller stores the rows (the node uses SQLite).  An imported table has the same digest and
  * produces the same results and effects as the exported one.  Rows are exported, and must be
  * imported, in this order: meta, directories (parents first), sessions, results, holds, waiters,
- * delays, nodes, names of small files, reissued tokens. */
+ * delays, nodes, names of small files, reissued tokens, records of identities. */
 #ifndef HOLDFAST_LOCK_RESTORE_H
 #define HOLDFAST_LOCK_RESTORE_H
 
 #include "raftstore/lock/lock.h"
+#include "raftstore/lock/registry.h"
 
 enum lock_row_type {
     LOCK_ROW_META = 1,
@@ -20,6 +21,7 @@ enum lock_row_type {
     LOCK_ROW_NODE = 8,
     LOCK_ROW_FILE = 9,
     LOCK_ROW_ALIAS = 10,
+    LOCK_ROW_RECORD = 11,
 };
 
 /* One row.  Only the member named by `type` is valid.  Bytes are borrowed for the call. */
@@ -99,6 +101,7 @@ struct lock_row {
         struct {
             uint64_t token, hold_token;
         } alias;
+        struct registry_record record;
     };
 };
 

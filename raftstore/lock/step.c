@@ -58,6 +58,7 @@ void lock_table_free(struct lock_table *t)
     if (t == NULL)
         return;
     aliases_free(t);
+    registry_free(t);
     accounts_free(t);
     removed_deinit(t);
     free_tree(t->removed);
@@ -146,6 +147,8 @@ static enum lock_code run_meta(struct op *o)
         return op_epoch(o);
     case LOCK_OP_LEVEL:
         return op_level(o);
+    case LOCK_OP_REGISTER:
+        return registry_apply(o->t, o->c);
     default:
         return LOCK_INVALID;
     }
@@ -370,7 +373,8 @@ static void show_lease_path(struct op *o)
 static bool op_needs_session(enum lock_op op)
 {
     return op != LOCK_OP_SESSION_OPEN && op != LOCK_OP_TICK && op != LOCK_OP_TERM_START &&
-           op != LOCK_OP_NODE_INFO && op != LOCK_OP_EPOCH && op != LOCK_OP_LEVEL;
+           op != LOCK_OP_NODE_INFO && op != LOCK_OP_EPOCH && op != LOCK_OP_LEVEL &&
+           op != LOCK_OP_REGISTER;
 }
 
 static void dispatch(struct op *o, enum lock_code resolved)

@@ -22,6 +22,7 @@
 #define HOLDFAST_LOCK_TABLE_H
 
 #include "raftstore/lock/lock.h"
+#include "raftstore/lock/registry.h"
 #include "raftstore/lock/view.h"
 
 #include <bsd/sys/queue.h>
@@ -411,6 +412,7 @@ RB_HEAD(small_file_tree, small_file);
 RB_HEAD(directory_tree, directory);
 RB_HEAD(alias_tree, alias);
 RB_HEAD(hold_alias_tree, alias);
+RB_HEAD(registry_tree, registry_entry);
 
 struct node_info {
     uint64_t node_id;
@@ -453,6 +455,8 @@ struct lock_table {
     struct directory_tree directories; /* All directories except the root, by id. */
     struct alias_tree aliases;         /* Fencing tokens reissued for renamed holds (fencing.c). */
     struct hold_alias_tree hold_aliases;
+    struct registry_tree registry; /* Records of identities, by name and key (registry.c). */
+    unsigned n_records;
     /* Hidden directory that stores the locks of unlinked files (removed.c). */
     struct path_node *removed;
     /* Ring buffer with the contents of recently unlinked files; NULL until the first file is
@@ -934,6 +938,7 @@ void digest_kept(struct lock_table *t, const struct session *s, const struct kep
 void digest_directory(struct lock_table *t, const struct path_node *n, bool add);
 void digest_changed(struct lock_table *t, const struct path_node *n, bool add);
 void digest_delay(struct lock_table *t, const struct path_node *n, bool add);
+void digest_record(struct lock_table *t, const struct registry_record *r, bool add);
 void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add);
 void digest_info(struct lock_table *t, const struct node_info *i, bool add);
 void digest_file(struct lock_table *t, const struct small_file *f, bool add);

@@ -580,6 +580,11 @@ const struct raft_configuration *replica_members(const struct replica *r)
     return &r->core.configuration;
 }
 
+bool replica_members_are_changing(const struct replica *r)
+{
+    return r->core.configuration_uncommitted_index != 0 || r->admin.kind == ADMIN_CHANGE;
+}
+
 struct replica_view replica_view(const struct replica *r)
 {
     const struct log_entry *last = log_get(&r->log, log_last(&r->log));

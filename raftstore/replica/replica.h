@@ -168,6 +168,7 @@ struct replica_config {
     uint32_t level_newest; /* Highest feature level this program supports (wire/level.h). */
     /* How long all members must support a higher feature level before it is enabled. */
     uint64_t level_wait_ms;
+    bool registers_members; /* Note added and removed members in the registry (lock/registry.h). */
     /* Bootstrapping a cluster needs all initial members, not just a quorum. */
     bool bootstrap_needs_all;
     const struct replica_io *io;
@@ -350,6 +351,8 @@ struct replica_view {
     bool tables_differ;
     uint64_t dropped; /* Peer messages dropped as invalid, unexpected or from non-members. */
 };
+/* Return true while the latest membership change is not committed. */
+bool replica_members_are_changing(const struct replica *r);
 struct replica_view replica_view(const struct replica *r);
 
 /* Metrics accumulated since the replica started. */

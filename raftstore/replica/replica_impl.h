@@ -434,6 +434,8 @@ void propose_inflight_pop(struct replica *r);
 void propose_free(struct replica *r);
 /* Queue an internal command, whose result is not reported. */
 void propose_add_own(struct replica *r, struct bytes command);
+/* Propose an internal command ahead of the queue.  Return: false after a fatal error. */
+bool propose_own_now(struct replica *r, const Hf__Command *command);
 
 /* replica_apply.c */
 void apply_committed(struct replica *r);

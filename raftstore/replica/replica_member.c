@@ -5,6 +5,9 @@
  * voters responds. */
 #include "raftstore/replica/replica_impl.h"
 
+#include "raftstore/lock/registry.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -150,6 +153,23 @@ static void change_start(struct replica *r, const struct raft_configuration *c)
         admin_end(r, REPLICA_REFUSED, "Raft rejected the membership change: try again");
 }
 
+/* Tell the registry of identities about a new or removed member.  The command precedes the change
+ * in the log, so no failure can commit a removal that leaves the node its rights. */
+static bool register_member(struct replica *r, uint64_t id, bool remove)
+{
+    char name[32];
+    Hf__Command command = HF__COMMAND__INIT;
+    if (!r->config.registers_members || lock_level(r->table) < REGISTRY_LEVEL ||
+        (!remove && replica_member(r, id) != NULL))
+        return true;
+    (void)snprintf(name, sizeof name, "node/%llu", (unsigned long long)id);
+    command.op = LOCK_OP_REGISTER;
+    command.limit = remove ? REGISTRY_REMOVE_NODE : REGISTRY_ADD_NODE;
+    command.owner = pack_binary(bytes_str(name));
+    command.node_id = id;
+    return propose_own_now(r, &command);
+}
+
 static enum replica_status change_begin(
     struct replica *r, uint64_t request_id, uint64_t id, const char *address, int role, bool remove)
 {
@@ -157,7 +177,8 @@ static enum replica_status change_begin(
     if (!change_build(r, id, address, role, remove, &c))
         return refuse(r, request_id, "the address is in use by another node");
     r->admin = (struct admin){.request_id = request_id, .id = id, .term = r->core.current_term};
-    change_start(r, &c);
+    if (register_member(r, id, remove))
+        change_start(r, &c);
     raft_configuration_close(&c);
     return REPLICA_OK;
 }

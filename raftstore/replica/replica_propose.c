@@ -330,6 +330,11 @@ static bool propose_own(struct replica *r, const Hf__Command *command, uint64_t 
     return propose_chunk(r, chunk, f);
 }
 
+bool propose_own_now(struct replica *r, const Hf__Command *command)
+{
+    return propose_own(r, command, r->n_queue > 0 ? queue_at(r, 0)->stamp_ns : propose_stamp(r));
+}
+
 /* Return the lowest fencing token for this term. If this cluster took over from an unreachable one,
  * the old cluster may keep running and start later terms. Adding one year for each takeover keeps
  * this cluster's tokens above the old cluster's. */

@@ -39,7 +39,7 @@ void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret)
 
 int translate_command(const Hf__Command *command, struct lock_command *ret)
 {
-    if (command->op < LOCK_OP_SESSION_OPEN || command->op > LOCK_OP_REMOVE ||
+    if (command->op < LOCK_OP_SESSION_OPEN || command->op > LOCK_OP_REGISTER ||
         command->n_paths > translate_paths_max(command->op, command->flags))
         return -EINVAL;
     *ret = (struct lock_command){

@@ -347,6 +347,15 @@ static void row_file(struct snapshot_cursor *c, struct lock_row *r)
         bytes(c, &r->file.user);
 }
 
+static void row_record(struct snapshot_cursor *c, struct lock_row *r)
+{
+    bytes(c, &r->record.name);
+    bytes(c, &r->record.key);
+    bytes(c, &r->record.certificate);
+    u64(c, &r->record.node_id);
+    u32(c, &r->record.state);
+}
+
 static void row_alias(struct snapshot_cursor *c, struct lock_row *r)
 {
     u64(c, &r->alias.token);
@@ -449,6 +458,15 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
      "",
      {0, 0, 0, 0, 0, 2, 2, 2, 2},
      row_alias},
+    {LOCK_ROW_RECORD,
+     "identity",
+     "name, key_id, certificate, node_id INTEGER, state INTEGER",
+     "",
+     "",
+     "",
+     "",
+     {0, 0, 0, 0, 0, 0, 0, 0, 5},
+     row_record},
 };
 
 void snapshot_row(struct snapshot_cursor *c, const struct snapshot_table *t, struct lock_row *row)

@@ -10,7 +10,7 @@
 #include "raftstore/store/snapshot_file.h"
 #include "raftstore/store/store_sql.h"
 
-#define SNAPSHOT_TABLES 9
+#define SNAPSHOT_TABLES 10
 
 struct snapshot_cursor {
     sqlite3_stmt *stmt;
@@ -43,9 +43,7 @@ extern const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES];
 /* Return how many leading elements of snapshot_tables a format version has. */
 static inline unsigned snapshot_n_tables(int version)
 {
-    return version >= 6   ? SNAPSHOT_TABLES
-           : version == 5 ? SNAPSHOT_TABLES - 1
-                          : SNAPSHOT_TABLES - 2;
+    return version >= 9 ? SNAPSHOT_TABLES : version >= 6 ? 9 : version == 5 ? 8 : 7;
 }
 
 /* Bind or read one row. The statement must be reset (writing) or positioned on the row (reading).

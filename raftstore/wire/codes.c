@@ -32,6 +32,7 @@ const char *wire_op_name(uint32_t op)
         [WIRE_OP_LEVEL] = "level",
         [WIRE_OP_WRITE] = "write",
         [WIRE_OP_REMOVE] = "remove",
+        [WIRE_OP_REGISTER] = "register",
     };
     return name_of(names, sizeof names / sizeof names[0], op);
 }

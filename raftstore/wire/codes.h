@@ -31,6 +31,7 @@ enum wire_op {
     WIRE_OP_LEVEL = 20,
     WIRE_OP_WRITE = 21,
     WIRE_OP_REMOVE = 22,
+    WIRE_OP_REGISTER = 23,
 };
 
 /* Lock mode (Command.mode, Hold.mode, ...). The values equal enum lock_mode in lock/lock.h. */

@@ -21,6 +21,7 @@ static const uint8_t op_levels[] = {
     [WIRE_OP_TERM_START] = SINCE(0),    [WIRE_OP_NODE_INFO] = SINCE(0),
     [WIRE_OP_EPOCH] = SINCE(0),         [WIRE_OP_LEVEL] = SINCE(1),
     [WIRE_OP_WRITE] = SINCE(2),         [WIRE_OP_REMOVE] = SINCE(2),
+    [WIRE_OP_REGISTER] = SINCE(7),
 };
 
 /* Feature level of each command flag, indexed by bit number. */

@@ -311,6 +311,9 @@ static void rot_row(struct world *w, struct lock_row *r)
     case LOCK_ROW_NODE:
         rot_bytes(w, &r->node.node_id, sizeof r->node.node_id);
         break;
+    case LOCK_ROW_RECORD:
+        rot_bytes(w, &r->record.node_id, sizeof r->record.node_id);
+        break;
     case LOCK_ROW_ALIAS:
         rot_bytes(w, &r->alias.token, sizeof r->alias.token);
         break;

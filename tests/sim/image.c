@@ -61,6 +61,11 @@ static int image_visit(void *arg, const struct lock_row *row)
         r->file.text = keep(i, r->file.text);
         r->file.user = keep(i, r->file.user);
         break;
+    case LOCK_ROW_RECORD:
+        r->record.name = keep(i, r->record.name);
+        r->record.key = keep(i, r->record.key);
+        r->record.certificate = keep(i, r->record.certificate);
+        break;
     case LOCK_ROW_ALIAS:
     case LOCK_ROW_META:
     case LOCK_ROW_RESULT:

@@ -266,6 +266,7 @@ foreach name : [
   'paths',
   'pool',
   'quota',
+  'registry',
   'semaphore',
   'session',
   'sets',
