@@ -323,6 +323,19 @@ void listener_sweep(struct listener *l)
         conn_close(c);
 }
 
+const struct stream *listener_request_stream(const struct listener *l, uint64_t request_id)
+{
+    const struct request *r = request_find(&l->requests, request_id);
+    const struct conn *c = r != NULL ? r->owner : NULL;
+    return c != NULL ? c->stream : NULL;
+}
+
+bool listener_request_is_admin(const struct listener *l, uint64_t request_id)
+{
+    const struct request *r = request_find(&l->requests, request_id);
+    return r != NULL && r->kind == REQUEST_ADMIN;
+}
+
 void listener_drop_subscribers(struct listener *l)
 {
     struct conn *c, *next;

@@ -55,6 +55,7 @@ struct listener_leader {
 
 /* An Admin.CERTIFICATES request. */
 struct listener_certificates {
+    const struct stream *stream;
     struct bytes json;
     const char *certificate; /* The client's certificate in PEM; NULL without TLS. */
     const struct listener_requester *requester;
@@ -80,6 +81,8 @@ struct listener_config {
      * the n_forwarding() clients counts as two connections.  Both callbacks may be NULL. */
     bool (*forward)(void *arg, uint64_t node_id, struct stream *s, struct bytes hello);
     unsigned (*n_forwarding)(void *arg);
+    /* Return why a new client is refused, or NULL.  The callback may be NULL. */
+    const char *(*refusal)(void *arg, const struct stream *s);
     /* Fill in the member list of the hello, allocating from `arena`. */
     void (*members)(void *arg, struct arena *arena, Hf__NodeHello *hello);
     /* Submit a validated command. If this returns REPLICA_OK, listener_command_done() follows. */
@@ -154,6 +157,15 @@ void listener_requester(const struct listener *l,
                         struct listener_requester *ret);
 /* Append the client=, certificate= and trace_id= fields that are known. */
 void listener_add_requester(struct buf *line, const struct listener_requester *a);
+
+/* Return the connection of a pending request, or NULL if the client has disconnected. */
+const struct stream *listener_request_stream(const struct listener *l, uint64_t request_id);
+bool listener_request_is_admin(const struct listener *l, uint64_t request_id);
+/* Add a field to the audit record of a pending admin request. */
+void listener_audit_detail(struct listener *l,
+                           uint64_t request_id,
+                           const char *key,
+                           const char *text);
 
 /* Complete a request. The client may have disconnected in the meantime. */
 void listener_command_done(struct listener *l,

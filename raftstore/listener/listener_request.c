@@ -118,6 +118,15 @@ static int on_hello(struct conn *c, const Hf__ClientHello *h)
         conn_close(c); /* Closing flushes the response. */
         return 0;
     }
+    const char *why =
+        l->config.refusal != NULL ? l->config.refusal(l->config.arg, c->stream) : NULL;
+    if (why != NULL) {
+        LOG_WARN_LIMITED("client refused", "why=%s", log_quote(bytes_str(why)));
+        /* This is the only code that released clients treat as a permanent refusal. */
+        fail(c, 0, HF__FAILURE__CODE__VERSION, why);
+        conn_close(c); /* Closing flushes the response. */
+        return 0;
+    }
     if (h->forward_to != 0 && h->forward_to != l->config.node_id) {
         forward(c, h->forward_to);
         return 0;
@@ -517,6 +526,7 @@ static void on_certificates(struct conn *c, uint64_t frame_id, const Hf__Admin *
     char *certificate = stream_certificate(c->stream), *response = NULL;
     const char *text = NULL;
     const struct listener_certificates request = {
+        .stream = c->stream,
         .json = pack_bytes(a->request),
         .certificate = certificate,
         .requester = conn_requester(c),

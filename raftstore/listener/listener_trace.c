@@ -154,6 +154,20 @@ void conn_audit_admin(struct conn *c, struct request *r, const Hf__Admin *a)
     r->size = (uint32_t)pairs.size;
 }
 
+void listener_audit_detail(struct listener *l,
+                           uint64_t request_id,
+                           const char *key,
+                           const char *text)
+{
+    struct request *r = request_find(&l->requests, request_id);
+    if (r == NULL || r->body == NULL)
+        return;
+    struct buf pairs = {.data = r->body, .size = r->size, .size_alloc = r->size};
+    audit_text(&pairs, key, text);
+    r->body = pairs.data;
+    r->size = (uint32_t)pairs.size;
+}
+
 void request_audit_admin(struct listener *l,
                          const struct request *r,
                          enum replica_status status,

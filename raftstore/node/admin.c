@@ -5,6 +5,7 @@
  * directory. The worker pool reads each chunk after the client has consumed the previous one, and
  * the file is deleted at the end. Only one export runs at a time. */
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/node_trust.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
@@ -263,6 +264,13 @@ enum replica_status admin_begin(
     struct node *n = arg;
     if (!node_is_alive(n))
         return REPLICA_STOPPED;
+    *ret_text = node_trust_refusal(n, listener_request_stream(n->listener, request_id));
+    if (*ret_text == NULL && a->what == HF__ADMIN__WHAT__MEMBER_ADD)
+        *ret_text = node_trust_check_new_member(n, a->node_id);
+    if (*ret_text != NULL)
+        return REPLICA_REFUSED;
+    if (a->what == HF__ADMIN__WHAT__IDENTITIES)
+        return node_identities(n, request_id, pack_bytes(a->request), ret_text);
     LOG_INFO("admin request", "what=%d node=%llu", (int)a->what, (unsigned long long)a->node_id);
     switch (a->what) {
     case HF__ADMIN__WHAT__MEMBER_ADD:

@@ -1,4 +1,5 @@
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/node_trust.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
@@ -136,6 +137,7 @@ static void on_check(uv_check_t *check)
         flush_replica(n);
     stream_hub_flush(&n->hub);
     write_log(n);
+    node_trust_enforce(n);
     if (n->failure != NULL && !n->failure_reported) {
         n->failure_reported = true;
         listener_drain(n->listener);
@@ -172,6 +174,7 @@ static void on_sweep(uv_timer_t *timer)
     resume_shadow(n);
     node_snapshot_sweep(n);
     admin_sweep(n);
+    node_identities_sweep(n);
     node_level_report(n);
 }
 
@@ -232,6 +235,7 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                                     .epoch = clock_wall_ns(clock_system()) / 1000,
                                     .level_newest = LEVEL_NEWEST,
                                     .level_wait_ms = n->config.level_wait_ms,
+                                    .registers_members = n->config.tls != NULL,
                                     .bootstrap_needs_all = !n->config.found,
                                     .io = &node_replica_io,
                                     .io_arg = n};
@@ -436,6 +440,7 @@ static void maybe_free(struct node *n)
     stream_hub_deinit(&n->hub);
     free(n->failure);
     json_decref(n->certificates);
+    json_decref(n->trust.unrecorded);
     free(n->data);
     free(n);
     if (stopped != NULL)

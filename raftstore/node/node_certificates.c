@@ -3,17 +3,19 @@
  *
  * Request and response are JSON objects. A request has an `action` and the `generation` of the CA
  * that the client has installed. Every response has this node's `generation` (0 = it has no CA),
- * its `trust` bundle and the `members`.
+ * its `trust` bundle, the `members`, its `id`, and the `cluster` id with its `era` and `level`.
  *
  *   action     allowed for               additional response field
  *   check      any certificate           none; the node records the certificate and generation
  *   renew      one of the usual lifetime `certificate`: the client's own, signed again
  *   authority  a member's certificate    `authority`: the CA with its key, if the client's is older
- *   list       a member or administrator `certificates`: those recorded since this node started
+ *   list       a member or administrator `certificates`: those checked since this node started
+ *                                        `unrecorded`: other clients that the registry lacks
  *
  * The CA is read from CERTIFICATE_AUTHORITY_FILE for each request, because the renewal service
  * replaces that file. */
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/node_trust.h"
 
 #include "raftstore/base/log.h"
 #include "raftstore/base/text_file.h"
@@ -26,6 +28,7 @@
 #define REQUEST_BYTES_MAX   1024u
 #define RECORDS_MAX         2048u
 #define RECORD_BYTES_MAX    1800u /* All records must fit in one response frame. */
+#define LAG_ENTRIES_MAX     64u   /* A busy follower is always a few entries behind. */
 #define REQUESTS_PER_SECOND 100u  /* A request takes about a millisecond of the event loop. */
 
 struct certificate_call {
@@ -69,11 +72,32 @@ static json_int_t own_generation(const struct certificate_call *c)
 
 static bool is_member(const struct certificate_call *c)
 {
-    const struct raft_configuration *members = replica_members(c->node->replica);
-    for (unsigned i = 0; i < members->n && c->peer.identity.kind == IDENTITY_NODE; i++)
-        if (members->servers[i].id == c->peer.identity.node_id)
-            return true;
-    return false;
+    return node_is_member(c->node, c->peer.identity.node_id);
+}
+
+bool node_certificates_issued(const struct node *n, const char *pem)
+{
+    struct certificate_call c = {.authority = read_authority(n)};
+    bool is_issued =
+        c.authority != NULL && certificate_issuer(pem, authority_field(&c, "trust")) >= 0;
+    json_decref(c.authority);
+    return is_issued;
+}
+
+/* A signature of the old CA proves nothing during a rotation, because former nodes have its key.
+ * Return: NULL if the client may follow to a new CA, or the reason for a refusal. */
+static const char *check_recorded(const struct certificate_call *c)
+{
+    struct replica_view v = replica_view(c->node->replica);
+    if (v.leader_id == 0 || v.applied_index < c->node->stored_index ||
+        (v.state == RAFT_LEADER ? !v.ready
+                                : v.applied_index + LAG_ENTRIES_MAX < v.leader_commit_index))
+        return "the node is not up to date with a leader: retry when the cluster has a quorum";
+    if (lock_level(replica_table(c->node->replica)) >= REGISTRY_LEVEL &&
+        node_trust_state(c->node, &c->peer.identity, c->peer.key) != REGISTRY_RECORDED)
+        return "the cluster has not recorded this key: if it is trustworthy, name it with "
+               "'holdfast cert rotate --keep' on a node";
+    return NULL;
 }
 
 /* Check the client's certificate again, because the connection may be older than its expiry or
@@ -88,7 +112,7 @@ static const char *check_peer(const struct certificate_call *c)
         return "the certificate belongs to a node that is not a member of the cluster";
     if (node_removed_by(c->node) != 0)
         return "the responding node is not a member of the cluster";
-    return NULL;
+    return node_trust_refusal(c->node, c->request->stream);
 }
 
 static const char *check_issuer(const struct certificate_call *c)
@@ -105,15 +129,17 @@ static void record(const struct certificate_call *c)
 {
     struct node *n = c->node;
     char uri[IDENTITY_URI_BYTES_MAX + 1];
+    char id[sizeof uri + TLS_KEY_BYTES];
     if (strlen(c->request->certificate) > RECORD_BYTES_MAX)
         return;
     if (n->certificates == NULL)
         n->certificates = json_object();
-    (void)json_object_del(n->certificates, identity_format(&c->peer.identity, uri));
+    (void)snprintf(id, sizeof id, "%s %s", identity_name(&c->peer.identity, uri), c->peer.key);
+    (void)json_object_del(n->certificates, id);
     if (json_object_size(n->certificates) == RECORDS_MAX)
         (void)json_object_del(n->certificates,
                               json_object_iter_key(json_object_iter(n->certificates)));
-    (void)json_object_set_new(n->certificates, uri,
+    (void)json_object_set_new(n->certificates, id,
                               json_pack("{s:s, s:I, s:I}", "certificate", c->request->certificate,
                                         "generation", c->generation, "seen_s",
                                         (json_int_t)wall_s()));
@@ -130,6 +156,8 @@ static bool is_short_lived(const struct certificate_call *c)
 static const char *renew(const struct certificate_call *c)
 {
     const char *why = check_issuer(c);
+    if (why == NULL && certificate_issuer(c->request->certificate, authority_field(c, "trust")) > 0)
+        why = check_recorded(c);
     if (why != NULL)
         return why;
     if (is_short_lived(c))
@@ -147,6 +175,8 @@ static const char *renew(const struct certificate_call *c)
 static const char *send_authority(const struct certificate_call *c)
 {
     const char *why = is_member(c) ? check_issuer(c) : "only a member node may fetch the CA key";
+    if (why == NULL)
+        why = check_recorded(c);
     if (why == NULL && c->generation < own_generation(c))
         (void)json_object_set(c->response, "authority", c->authority);
     return why;
@@ -158,6 +188,8 @@ static const char *list(const struct certificate_call *c)
         return "listing certificates requires the admin right";
     if (c->node->certificates != NULL)
         (void)json_object_set(c->response, "certificates", c->node->certificates);
+    if (c->node->trust.unrecorded != NULL)
+        (void)json_object_set(c->response, "unrecorded", c->node->trust.unrecorded);
     return NULL;
 }
 
@@ -186,6 +218,7 @@ static const char *dispatch(const struct certificate_call *c, const char *action
         return why;
     if (strcmp(action, "check") == 0) {
         record(c);
+        node_identities_update(c->node, c->request->certificate, authority_field(c, "trust"));
         return NULL;
     }
     if (strcmp(action, "renew") == 0)
@@ -205,8 +238,12 @@ static json_t *begin_response(const struct certificate_call *c)
         (void)json_array_append_new(
             addresses, json_pack("{s:I, s:s}", "id", (json_int_t)members->servers[i].id, "client",
                                  node_client_address(members->servers[i].address)));
-    return json_pack("{s:I, s:s, s:o}", "generation", own_generation(c), "trust",
-                     authority_field(c, "trust"), "members", addresses);
+    return json_pack("{s:I, s:s, s:o, s:I, s:o, s:I, s:i}", "generation", own_generation(c),
+                     "trust", authority_field(c, "trust"), "members", addresses, "id",
+                     (json_int_t)c->node->config.id, "cluster",
+                     json_sprintf("%016llx", (unsigned long long)c->node->cluster_id), "era",
+                     (json_int_t)replica_era(replica_view(c->node->replica).last_index), "level",
+                     (int)lock_level(replica_table(c->node->replica)));
 }
 
 static bool is_over_limit(struct node *n)

@@ -1,5 +1,6 @@
 /* Callbacks through which the client listener reaches the node and its Raft replica. */
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/node_trust.h"
 
 #include <sys/resource.h>
 
@@ -50,6 +51,8 @@ static enum replica_status clients_submit(void *arg,
     /* Apply backpressure while the snapshot thread's copy of the lock table lags, for example
      * during a large snapshot, because the entries that it has not applied are kept in memory. */
     if (urgency == REPLICA_ORDINARY && shadow_backlog_bytes(n->shadow) > NODE_BACKLOG_BYTES_MAX)
+        return REPLICA_BUSY;
+    if (node_trust_is_stale(n))
         return REPLICA_BUSY;
     return replica_submit(n->replica, now_ns, request_id, urgency, command);
 }
@@ -134,6 +137,7 @@ struct listener_config node_listener_config(struct node *n)
         .spans = n->config.spans,
         .arg = n,
         .leader = clients_leader,
+        .refusal = node_trust_admit_client,
         .forward = clients_forward,
         .n_forwarding = clients_n_forwarding,
         .members = clients_members,

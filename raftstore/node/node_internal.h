@@ -114,6 +114,17 @@ struct node_readiness {
     bool refused;     /* A listed node is reachable, but the handshake was rejected. */
 };
 
+/* See node_trust.h. */
+struct node_trust {
+    uint64_t recheck_ms; /* uv_now() at which to check the open connections; 0 = none is due. */
+    bool is_urgent;      /* Check them before the next request is read. */
+    bool is_loaded;      /* The log from before the start has been applied. */
+    json_t *unrecorded;  /* Certificates without a record that have connected; or NULL. */
+    char swept_name[IDENTITY_URI_BYTES_MAX + 1],
+        swept_key[TLS_KEY_BYTES]; /* Last record examined. */
+    char refusal[200];            /* Result buffer of node_trust_refusal(). */
+};
+
 struct node {
     struct node_config config;
     const struct clock *clock;
@@ -146,6 +157,7 @@ struct node {
     json_t *certificates;   /* Certificates that clients have reported, by identity; or NULL. */
     uint64_t certificates_second; /* Second of uv_now() that the next field counts. */
     unsigned n_certificate_requests;
+    struct node_trust trust;
     /* Wall clock minus cluster time (the replicated clock for lease deadlines), as of the last loop
      * iteration. */
     int64_t wall_offset_ns;

@@ -4,6 +4,7 @@
  * occur inside those callbacks (removing a member closes its link), so they are queued, and
  * node_deliver_deferred() delivers them at the end of the loop iteration. */
 #include "raftstore/node/node_internal.h"
+#include "raftstore/node/node_trust.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
@@ -180,13 +181,10 @@ static bool node_is_blank(const struct node *n)
     return v.snapshot_index == 0 && v.last_index <= 1 && v.term <= 1;
 }
 
-static bool node_is_member(const struct node *n, uint64_t id)
+/* A joining node has no members yet and accepts any peer as one. */
+static bool may_be_member(const struct node *n, uint64_t id)
 {
-    const struct raft_configuration *c = replica_members(n->replica);
-    for (unsigned i = 0; i < c->n; i++)
-        if (c->servers[i].id == id)
-            return true;
-    return c->n == 0; /* A joining node has no members yet and accepts any peer as one. */
+    return node_is_member(n, id) || replica_members(n->replica)->n == 0;
 }
 
 /* Handle a report from peer `by` that the random id of this node's data directory (its incarnation)
@@ -198,7 +196,7 @@ static void peer_wiped(void *arg, uint64_t by)
 {
     struct node *n = arg;
     unsigned long long id = n->config.id;
-    if (!node_is_alive(n) || !node_is_member(n, by) || !node_is_blank(n))
+    if (!node_is_alive(n) || !may_be_member(n, by) || !node_is_blank(n))
         return; /* peers_refused_by() has logged the rejection. */
     LOG_ERROR("a node that has forgotten its votes must not return under its old id",
               "remedy=\"holdfast member remove %llu; holdfast member add NEWID RAFTADDR "
@@ -380,6 +378,7 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
      * event subscribers, so that they learn of the gap when they resubscribe. */
     listener_drop_subscribers(n->listener);
     listener_notify_level(n->listener); /* The snapshot may have raised the feature level. */
+    node_trust_changed(n, true);
 }
 
 static void peer_client_forwarded(void *arg, struct stream *s)
@@ -407,6 +406,7 @@ struct peers_config node_peers_config(struct node *n, uint64_t incarnation, uint
         .ended = peer_ended,
         .wiped = peer_wiped,
         .taken_over = node_taken_over,
+        .standing = node_trust_peer_standing,
         .client_forwarded = peer_client_forwarded,
         .snapshot_wanted = peer_snapshot_wanted,
         /* Verify a received snapshot before it replaces the log. */
@@ -427,12 +427,19 @@ static void io_command_done(void *arg,
     struct node *n = arg;
     if (status == REPLICA_OK)
         node_audit_set_requester(&n->audit, n->listener, request_id);
-    listener_command_done(n->listener, now(), request_id, status, result, index);
+    if (listener_request_is_admin(n->listener, request_id))
+        node_identities_done(n, request_id, status, result);
+    else
+        listener_command_done(n->listener, now(), request_id, status, result, index);
 }
 
 static void io_read_done(void *arg, uint64_t read_id, enum replica_status status)
 {
     struct node *n = arg;
+    /* The read may have waited for the entry that revokes its client. */
+    if (n->trust.is_urgent &&
+        node_trust_refusal(n, listener_request_stream(n->listener, read_id)) != NULL)
+        status = REPLICA_BUSY;
     if (!admin_read_done(n, read_id, status))
         listener_read_done(n->listener, read_id, status);
 }
@@ -464,6 +471,8 @@ static void io_effects(void *arg,
         node_audit_effects(&n->audit, index, replica_table(n->replica), command, effects);
     events_add(n->events, index, command->stamp_ns, command->session_id, effects,
                n->wall_offset_ns);
+    if (command->op == LOCK_OP_REGISTER && command->limit != REGISTRY_UPDATE)
+        node_trust_changed(n, command->limit == REGISTRY_REVOKE || index <= n->stored_index);
     if (command->op == LOCK_OP_LEVEL && n->listener != NULL)
         listener_notify_level(n->listener);
 }
@@ -498,6 +507,7 @@ static void io_members_changed(void *arg, const struct raft_configuration *c)
             n_members++;
     }
     LOG_INFO("members", "n=%u", c->n);
+    node_trust_changed(n, false);
     if (n->peers != NULL)
         peers_set(n->peers, members, n_members);
     for (unsigned i = 0; i < c->n; i++) /* Compare the options again if this node was moved. */

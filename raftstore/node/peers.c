@@ -316,6 +316,11 @@ void peers_set(struct peers *p, const struct peers_member *members, unsigned n)
     }
 }
 
+const struct stream *peers_stream(const struct peers *p, uint64_t id)
+{
+    return peers_is_up(p, id) ? peers_link(p, id)->stream : NULL;
+}
+
 bool peers_is_up(const struct peers *p, uint64_t id)
 {
     const struct outlink *l = peers_link(p, id);
@@ -500,6 +505,8 @@ static int inlink_message(struct inlink *in, const Hf__PeerFrame *f)
         return -EPROTO;
     if (f->body_case == HF__PEER_FRAME__BODY_FORWARD)
         return peers_forward_accept(in, f->forward);
+    if (!peers_is_member(p, in->id) && peers_standing(p, in->stream) != PEERS_TRUSTED)
+        return 0;
     if (f->body_case == HF__PEER_FRAME__BODY_IMAGE_CHUNK)
         return in->image_stream ? peers_snapshot_chunk(in, f->image_chunk) : -EPROTO;
     if (in->image_stream)

@@ -42,6 +42,12 @@
 
 struct peers;
 
+enum peers_standing {
+    PEERS_TRUSTED,
+    PEERS_REMOVED, /* The handshake tells the peer that it is no member.  Its frames are ignored. */
+    PEERS_UNTRUSTED, /* The peer's key is revoked, or is not that of the node that it names. */
+};
+
 struct peers_config {
     struct stream_hub *hub;
     uint64_t id;
@@ -76,6 +82,8 @@ struct peers_config {
     /* Member `by` now belongs to a restored cluster that has taken over from this one. May be
      * called repeatedly. */
     void (*taken_over)(void *arg, uint64_t by);
+    /* Check the peer's key.  NULL trusts all peers. */
+    enum peers_standing (*standing)(void *arg, const struct stream *s);
     /* A member forwards a client.  The callee takes over the running stream.  May be NULL. */
     void (*client_forwarded)(void *arg, struct stream *s);
 
@@ -124,6 +132,9 @@ int peers_send_snapshot(struct peers *p,
                         uint64_t term,
                         const struct replica_snapshot_info *image,
                         const char *path);
+
+/* Return the established outgoing connection to node `id`, or NULL. */
+const struct stream *peers_stream(const struct peers *p, uint64_t id);
 
 /* Take over the running stream of a client, and forward it to node `id`, starting with the frame
  * `hello`.  Return: false, without any effect, if that is not possible now. */

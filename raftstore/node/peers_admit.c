@@ -49,6 +49,11 @@ void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool imag
     peers_hello_send(p, s, to, image_stream, 0, "");
 }
 
+enum peers_standing peers_standing(const struct peers *p, const struct stream *s)
+{
+    return p->config.standing != NULL ? p->config.standing(p->config.arg, s) : PEERS_TRUSTED;
+}
+
 uint32_t peers_hello_validate(
     const struct peers *p, const struct stream *s, const Hf__PeerHello *h, char *out, size_t size)
 {
@@ -74,6 +79,13 @@ uint32_t peers_hello_validate(
                        (unsigned long long)h->node_id, (unsigned long long)h->cluster_id,
                        (unsigned long long)p->config.id, (unsigned long long)p->config.cluster_id);
         return PEERS_REFUSED_CLUSTER;
+    }
+    if (peers_standing(p, s) == PEERS_UNTRUSTED) {
+        (void)snprintf(out, size,
+                       "the key of node %llu is revoked, or is not the one that the cluster has "
+                       "recorded: remove that member, and join the host with a new token",
+                       (unsigned long long)h->node_id);
+        return PEERS_REFUSED_CERT;
     }
     if (h->node_id == 0 || h->node_id == p->config.id || h->incarnation == 0) {
         (void)snprintf(out, size, "peer id %llu is invalid or duplicates that of node %llu",
@@ -139,7 +151,8 @@ void peers_refused_by(struct peers *p, const struct stream *s, uint64_t id, cons
         l->has_rejection = true;
     }
     bool certain =
-        identity == NULL || (identity->kind == IDENTITY_NODE && identity->node_id == h->node_id);
+        identity == NULL || (identity->kind == IDENTITY_NODE && identity->node_id == h->node_id &&
+                             peers_standing(p, s) == PEERS_TRUSTED);
     bool ours = certain && (p->config.cluster_id == 0 || h->cluster_id == p->config.cluster_id);
     if (!peers_logged_recently(p, id, h->refused_code << 1))
         LOG_ERROR("a peer rejected this node in the handshake",

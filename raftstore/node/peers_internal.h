@@ -107,6 +107,7 @@ struct peers {
 struct outlink *peers_link(const struct peers *p, uint64_t id);
 struct inlink *peers_inlink(const struct peers *p, uint64_t id);
 
+enum peers_standing peers_standing(const struct peers *p, const struct stream *s);
 bool peers_is_member(const struct peers *p, uint64_t id);
 unsigned peers_n_nonmembers_linked(const struct peers *p);
 

@@ -531,8 +531,19 @@ int stream_set_origin(struct stream *s, const char *address, const struct bytes 
     /* Log lines contain the address without quotes. */
     s->origin = xasprintf("%.*s", (int)strspn(address, "0123456789abcdef.:[]"), address);
     s->hub->n_forwarded++;
+    s->forwarder = s->secure ? stream_identity(s)->node_id : 0;
     int rv = s->secure ? tls_session_set_origin(s->tls, s->hub->tls, chain, n) : 0;
     if (rv < 0)
         log_tls_failure(s);
     return rv;
+}
+
+const char *stream_key(const struct stream *s)
+{
+    return s->tls != NULL ? tls_session_key(s->tls) : "";
+}
+
+uint64_t stream_forwarder(const struct stream *s)
+{
+    return s->forwarder;
 }

@@ -155,6 +155,17 @@ const struct identity *stream_identity(const struct stream *s);
 /* Return the peer's certificate in PEM, which the caller frees, or NULL if there is none. */
 char *stream_certificate(const struct stream *s);
 
+/* Return the id of the peer's public key; "" for a plaintext stream. */
+const char *stream_key(const struct stream *s);
+
+/* Return the id of the node that forwards a TLS client on this stream, or 0. */
+uint64_t stream_forwarder(const struct stream *s);
+
+/* End each TLS stream for which `refusal` returns a reason instead of NULL. */
+void stream_hub_refuse(struct stream_hub *hub,
+                       const char *(*refusal)(void *arg, const struct stream *s),
+                       void *arg);
+
 /* Get the peer's certificate chain in DER.  Return: its length; 0 for a plaintext stream. */
 unsigned stream_chain(const struct stream *s, struct bytes ret[TLS_CHAIN_MAX]);
 

@@ -24,6 +24,7 @@ struct stream {
     uv_write_t write;
     struct tls_session *tls; /* NULL for plaintext, or until a TLS client sends data. */
     char *origin;            /* Owned: the address from stream_set_origin(), or NULL. */
+    uint64_t forwarder;      /* See stream_forwarder(). */
     int end_status;          /* Error or EOF to report once delivery resumes; 0 = none. */
     LIST_ENTRY(stream) hub_link;
     TAILQ_ENTRY(stream) dirty_link;

@@ -72,11 +72,9 @@ static int64_t lifetime_of(gnutls_x509_crt_t crt)
 int certificate_parse(const char *pem, struct certificate *ret)
 {
     struct crt_list l = list_parse(pem);
-    size_t size = sizeof ret->key_id;
     int rv = -EINVAL;
     *ret = (struct certificate){0};
-    if (l.n > 0 &&
-        gnutls_x509_crt_get_key_id(l.crts[0], GNUTLS_KEYID_USE_SHA256, ret->key_id, &size) == 0) {
+    if (l.n > 0 && tls_certificate_key(l.crts[0], ret->key) == 0) {
         (void)tls_certificate_identity(l.crts[0], &ret->identity); /* A CA has no identity. */
         ret->expires_s = (int64_t)gnutls_x509_crt_get_expiration_time(l.crts[0]);
         ret->lifetime_s = lifetime_of(l.crts[0]);
@@ -260,4 +258,13 @@ char *certificate_of_peer(const struct tls_session *s)
     gnutls_datum_t d;
     return der == NULL || gnutls_pem_base64_encode2("CERTIFICATE", der, &d) < 0 ? NULL
                                                                                 : string_of(&d);
+}
+
+char *certificate_of_context(const struct tls_context *c)
+{
+    gnutls_datum_t der, d;
+    if (gnutls_certificate_get_crt_raw(c->credentials, 0, 0, &der) < 0 ||
+        gnutls_pem_base64_encode2("CERTIFICATE", &der, &d) < 0)
+        return NULL;
+    return string_of(&d);
 }

@@ -24,7 +24,7 @@ struct certificate {
     int64_t expires_s;        /* Unix time. */
     int64_t lifetime_s;       /* From issue to expiry. */
     bool is_private;          /* The issuer is a CA that Holdfast created. */
-    uint8_t key_id[32];       /* Digest of the public key. */
+    char key[TLS_KEY_BYTES];  /* Id of the public key. */
 };
 
 /* Parse the first certificate in `pem`, which may be NULL. Return: 0 or -EINVAL. */
@@ -53,5 +53,8 @@ char *certificate_crls_of(const char *crls, const char *bundle);
 
 /* Return the peer's certificate, or NULL if the session is not open. */
 char *certificate_of_peer(const struct tls_session *s);
+
+/* Return this process's own certificate. */
+char *certificate_of_context(const struct tls_context *c);
 
 #endif

@@ -53,13 +53,21 @@ int tls_certificate_identity(gnutls_x509_crt_t crt, struct identity *ret)
     return -ENOENT;
 }
 
+int tls_certificate_key(gnutls_x509_crt_t crt, char ret[TLS_KEY_BYTES])
+{
+    uint8_t id[TLS_KEY_BYTES / 2];
+    size_t size = sizeof id, text_size = TLS_KEY_BYTES;
+    int rv = gnutls_x509_crt_get_key_id(crt, GNUTLS_KEYID_USE_SHA256, id, &size);
+    return rv < 0 ? rv : gnutls_hex_encode(&(gnutls_datum_t){id, sizeof id}, ret, &text_size);
+}
+
 /* Read the validity period and identity from this process's certificate. */
 static int
 load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **ret_message)
 {
     c->begins_s = (int64_t)gnutls_x509_crt_get_activation_time(crt);
     c->expires_s = (int64_t)gnutls_x509_crt_get_expiration_time(crt);
-    if (tls_certificate_identity(crt, &c->own) < 0)
+    if (tls_certificate_identity(crt, &c->own) < 0 || tls_certificate_key(crt, c->key) < 0)
         return tls_fail(ret_message, dir, "tls.crt", -EINVAL,
                         "names no Holdfast identity: it needs one subjectAltName URI such as "
                         "holdfast:mount/HOST (make one with: holdfast cert)");
@@ -144,6 +152,11 @@ void tls_context_unref(struct tls_context *c)
 const struct identity *tls_context_identity(const struct tls_context *c)
 {
     return &c->own;
+}
+
+const char *tls_context_key(const struct tls_context *c)
+{
+    return c->key;
 }
 
 int64_t tls_context_expires_s(const struct tls_context *c)

@@ -84,3 +84,8 @@ char *identity_format(const struct identity *identity, char *out)
                    identity_kind_name(identity->kind), identity->name);
     return out;
 }
+
+const char *identity_name(const struct identity *identity, char *out)
+{
+    return identity_format(identity, out) + strlen(SCHEME);
+}

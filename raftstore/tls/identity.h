@@ -37,6 +37,9 @@ struct identity {
  * Return: 0; -ENOENT if the scheme is not "holdfast:"; -EINVAL if the kind or name is invalid. */
 int identity_parse(struct bytes uri, struct identity *ret);
 
+/* Return KIND/NAME, which is the part of the URI in `out` (see below) that follows the scheme. */
+const char *identity_name(const struct identity *identity, char *out);
+
 /* Format an identity as a URI in `out`, which has room for IDENTITY_URI_BYTES_MAX + 1 bytes.
  *
  * Return: out. */

@@ -20,6 +20,7 @@ struct tls_session {
     struct buf out;
     size_t n_handshake_bytes; /* Bytes received during the handshake. */
     struct identity peer;
+    char key[TLS_KEY_BYTES];
     gnutls_datum_t *origin; /* Owned: the chain from tls_session_set_origin(), or NULL. */
     unsigned n_origin;
     gnutls_alert_description_t refusal; /* Alert to send for a rejected certificate. */
@@ -129,6 +130,8 @@ accept_chain(struct tls_session *s, const gnutls_datum_t *list, unsigned n, int 
     rv = gnutls_x509_crt_import(crt, &list[0], GNUTLS_X509_FMT_DER);
     if (rv == 0)
         rv = tls_certificate_identity(crt, &s->peer);
+    if (rv == 0)
+        rv = tls_certificate_key(crt, s->key);
     gnutls_x509_crt_deinit(crt);
     if (rv != 0)
         return refuse(s, GNUTLS_A_ACCESS_DENIED,
@@ -143,6 +146,11 @@ int tls_verify_peer(gnutls_session_t gnutls)
     int rv = gnutls_certificate_verify_peers2(gnutls, &status);
     const gnutls_datum_t *list = gnutls_certificate_get_peers(gnutls, &n);
     return accept_chain(s, list, n, rv, status);
+}
+
+const char *tls_session_key(const struct tls_session *s)
+{
+    return s->key;
 }
 
 unsigned tls_session_chain(const struct tls_session *s, struct bytes ret[TLS_CHAIN_MAX])

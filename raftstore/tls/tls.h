@@ -18,6 +18,8 @@
 #include "raftstore/tls/identity.h"
 
 #define TLS_CHAIN_MAX 8 /* Most certificates of a chain that are considered. */
+#define TLS_KEY_BYTES                                                                              \
+    65 /* Size of the id of a public key: its SHA-256 digest in hex, with a NUL. */
 
 struct tls_context;
 struct tls_session;
@@ -69,6 +71,10 @@ bool tls_session_open(const struct tls_session *s);
 
 /* Return the peer's identity; its kind is IDENTITY_NONE until the handshake is complete. */
 const struct identity *tls_session_peer(const struct tls_session *s);
+
+/* Return the id of the peer's public key, or of this process's own. */
+const char *tls_session_key(const struct tls_session *s);
+const char *tls_context_key(const struct tls_context *c);
 
 /* Get the peer's certificate chain in DER, valid as long as the open session.  Return: its length. */
 unsigned tls_session_chain(const struct tls_session *s, struct bytes ret[TLS_CHAIN_MAX]);

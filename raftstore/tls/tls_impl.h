@@ -12,6 +12,7 @@ struct tls_context {
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priorities;
     struct identity own;
+    char key[TLS_KEY_BYTES];
     int64_t begins_s, expires_s;
     int64_t lists_end_s; /* Earliest nextUpdate of the CRLs; INT64_MAX = never. */
 };
@@ -33,6 +34,9 @@ bool tls_revoked_outdated(const struct tls_context *c);
 /* Extract a certificate's identity. Return: 0; -ENOENT if it has none or several; -EINVAL if one is
  * malformed. */
 int tls_certificate_identity(gnutls_x509_crt_t crt, struct identity *ret);
+
+/* Compute the id of a certificate's public key. Return: 0 or a GnuTLS error. */
+int tls_certificate_key(gnutls_x509_crt_t crt, char ret[TLS_KEY_BYTES]);
 
 /* GnuTLS handshake callback that verifies the peer's certificate. Return: 0 to accept, -1 to
  * reject. */

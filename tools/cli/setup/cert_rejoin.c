@@ -70,8 +70,7 @@ static bool is_recorded(const struct certificate *crt, const char *pem)
     struct certificate recorded;
     char *dir = cert_record_dir(&crt->identity), *text = cert_read(dir, "tls.crt");
     char *previous = cert_read(HOST_CA_DIR, "previous.crt");
-    bool same = certificate_parse(text, &recorded) == 0 &&
-                memcmp(recorded.key_id, crt->key_id, sizeof crt->key_id) == 0 &&
+    bool same = certificate_parse(text, &recorded) == 0 && strcmp(recorded.key, crt->key) == 0 &&
                 certificate_issuer(pem, previous) == 0;
     free(previous);
     free(text);

@@ -56,8 +56,7 @@ static int install(struct renewal_job *j, const char *pem)
 {
     struct certificate crt;
     char when[32];
-    if (certificate_parse(pem, &crt) < 0 ||
-        memcmp(crt.key_id, j->crt.key_id, sizeof crt.key_id) != 0)
+    if (certificate_parse(pem, &crt) < 0 || strcmp(crt.key, j->crt.key) != 0)
         return fail_job(j, EXIT_REFUSED, "the CA did not return a certificate for this key");
     int code = cert_write(j->client.dir, "tls.crt", pem, 0644);
     if (code != EXIT_DONE)

@@ -1,0 +1,262 @@
+/* Lists and changes the registry of identities on the leader.
+ *
+ * An Admin.IDENTITIES request is a JSON object with an `action`:
+ *
+ *   action               other fields          effect
+ *   list                 name, key, only       returns a JSON array of the records after that key
+ *   import, issue, join  certificate, node     see enum registry_action
+ *   revoke               certificate or name   revokes one key, or all keys of a name */
+#include "raftstore/node/node_trust.h"
+
+#include "raftstore/base/log.h"
+#include "raftstore/tls/expiry.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PAGE_RECORDS   100u
+#define FORGET_AFTER_S (INT64_C(365) * 86400) /* How long an expired key stays recorded. */
+
+static char *certificate_of(const struct registry_record *r)
+{
+    return xasprintf("%.*s", (int)r->certificate.size, (const char *)r->certificate.data);
+}
+
+/* Propose a change.  @request_id: 0 if no client waits for the result. */
+static enum replica_status submit(struct node *n,
+                                  uint64_t request_id,
+                                  enum registry_action action,
+                                  const struct certificate *crt,
+                                  const char *pem,
+                                  uint64_t node_id)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    struct buf packed = BUF_INIT;
+    Hf__Command command = HF__COMMAND__INIT;
+    command.op = LOCK_OP_REGISTER;
+    command.limit = action;
+    command.owner = pack_binary(bytes_str(identity_name(&crt->identity, uri)));
+    command.host = pack_binary(bytes_str(crt->key));
+    command.note = pack_binary(bytes_str(pem));
+    command.node_id = crt->identity.kind == IDENTITY_NODE ? crt->identity.node_id : node_id;
+    pack_add(&packed, &command.base);
+    enum replica_status status = replica_submit(n->replica, clock_mono_ns(n->clock), request_id,
+                                                REPLICA_UPKEEP, bytes_of(packed.data, packed.size));
+    buf_deinit(&packed);
+    return status;
+}
+
+/* ---- Upkeep ---- */
+
+static bool can_record(const struct node *n)
+{
+    return n->hub.tls != NULL && replica_view(n->replica).ready &&
+           lock_level(replica_table(n->replica)) >= REGISTRY_LEVEL;
+}
+
+void node_identities_update(struct node *n, const char *pem, const char *trust)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    struct certificate crt, old;
+    if (!can_record(n) || certificate_parse(pem, &crt) < 0)
+        return;
+    const struct registry_record *r =
+        registry_find(replica_table(n->replica), bytes_str(identity_name(&crt.identity, uri)),
+                      bytes_str(crt.key));
+    if (r == NULL || bytes_equal(r->certificate, bytes_str(pem)))
+        return;
+    char *old_pem = certificate_of(r);
+    (void)certificate_parse(old_pem, &old); /* It is zeroed on failure. */
+    if (crt.expires_s > old.expires_s ||
+        (certificate_issuer(pem, trust) == 0 && certificate_issuer(old_pem, trust) != 0))
+        (void)submit(n, 0, REGISTRY_UPDATE, &crt, pem, 0); /* The next check repeats it. */
+    free(old_pem);
+}
+
+/* Record the key that a member presents at its configured address. */
+static void import_member(struct node *n, uint64_t id)
+{
+    char name[32];
+    struct certificate crt;
+    const struct stream *s = n->peers != NULL ? peers_stream(n->peers, id) : NULL;
+    if (s == NULL && id != n->config.id)
+        return;
+    (void)snprintf(name, sizeof name, "node/%" PRIu64, id);
+    const struct lock_table *t = replica_table(n->replica);
+    struct bytes key = bytes_str(s != NULL ? stream_key(s) : tls_context_key(n->hub.tls));
+    /* A restore can give a revoked id to this node, which has another key. */
+    bool is_successor = s == NULL && registry_find(t, bytes_str(name), key) == NULL &&
+                        registry_state(t, bytes_str(name), key) == REGISTRY_REVOKED;
+    if (!is_successor && !registry_may_import(t, bytes_str(name), key))
+        return;
+    char *pem = s != NULL ? stream_certificate(s) : certificate_of_context(n->hub.tls);
+    if (node_certificates_issued(n, pem) && certificate_parse(pem, &crt) == 0)
+        (void)submit(n, 0, is_successor ? REGISTRY_ISSUE : REGISTRY_IMPORT, &crt, pem, id);
+    free(pem);
+}
+
+/* Examine one record per call, so that hosts that come and go do not fill the registry. */
+static void forget_next_if_expired(struct node *n)
+{
+    struct certificate crt;
+    struct node_trust *t = &n->trust;
+    const struct registry_record *r =
+        registry_next(replica_table(n->replica), bytes_str(t->swept_name), bytes_str(t->swept_key));
+    t->swept_name[0] = '\0';
+    if (r == NULL)
+        return;
+    (void)snprintf(t->swept_name, sizeof t->swept_name, "%.*s", (int)r->name.size,
+                   (const char *)r->name.data);
+    (void)snprintf(t->swept_key, sizeof t->swept_key, "%.*s", (int)r->key.size,
+                   (const char *)r->key.data);
+    char *pem = certificate_of(r);
+    /* The date of the node's own certificate stays right if the wall clock jumps. */
+    if (r->state < REGISTRY_REMOVED && certificate_parse(pem, &crt) == 0 &&
+        crt.identity.kind != IDENTITY_NODE &&
+        crt.expires_s + FORGET_AFTER_S < tls_context_validity(n->hub.tls).begins_s)
+        (void)submit(n, 0, REGISTRY_FORGET, &crt, pem, 0);
+    free(pem);
+}
+
+void node_identities_sweep(struct node *n)
+{
+    if (!can_record(n))
+        return;
+    const struct raft_configuration *members = replica_members(n->replica);
+    for (unsigned i = 0; i < members->n; i++)
+        import_member(n, members->servers[i].id);
+    forget_next_if_expired(n);
+}
+
+/* ---- Requests ---- */
+
+static const char *field(const json_t *request, const char *name)
+{
+    const char *text = json_string_value(json_object_get(request, name));
+    return text != NULL ? text : "";
+}
+
+static json_t *record_json(const struct node *n, const struct registry_record *r)
+{
+    static const char *const states[] = {"", "recorded", "excluded", "removed", "revoked"};
+    char *pem = certificate_of(r);
+    json_t *o =
+        json_pack("{s:s%, s:s%, s:s, s:I, s:s, s:b}", "name", r->name.data, r->name.size, "key",
+                  r->key.data, r->key.size, "certificate", pem, "node", (json_int_t)r->node_id,
+                  "state", states[r->state], "crl", (int)certificate_is_revoked(pem, n->hub.tls));
+    free(pem);
+    return o;
+}
+
+static void list(struct node *n, uint64_t request_id, const json_t *request)
+{
+    const struct lock_table *t = replica_table(n->replica);
+    struct bytes only = bytes_str(field(request, "only")), name = bytes_str(field(request, "name"));
+    json_t *page = json_array();
+    const struct registry_record *r = name.size == 0 ? registry_find(t, only, bytes_str("")) : NULL;
+    if (r == NULL)
+        r = registry_next(t, name.size == 0 ? only : name, bytes_str(field(request, "key")));
+    while (r != NULL && json_array_size(page) < PAGE_RECORDS &&
+           (only.size == 0 || bytes_equal(r->name, only))) {
+        if (r->key.size > 0 || r->state >= REGISTRY_REMOVED)
+            (void)json_array_append_new(page, record_json(n, r));
+        r = registry_next(t, r->name, r->key);
+    }
+    char *text = json_dumps(page, JSON_COMPACT);
+    listener_admin_done(n->listener, request_id, REPLICA_OK, text, 0);
+    free(text);
+    json_decref(page);
+}
+
+static enum registry_action action_of(const char *text)
+{
+    return strcmp(text, "import") == 0   ? REGISTRY_IMPORT
+           : strcmp(text, "issue") == 0  ? REGISTRY_ISSUE
+           : strcmp(text, "join") == 0   ? REGISTRY_JOIN
+           : strcmp(text, "revoke") == 0 ? REGISTRY_REVOKE
+                                         : 0;
+}
+
+/* Parse the certificate of a request, or its name, which leaves the key empty. */
+static bool parse_subject(const json_t *request, struct certificate *ret)
+{
+    if (certificate_parse(field(request, "certificate"), ret) == 0)
+        return ret->identity.kind != IDENTITY_NONE;
+    char *uri = xasprintf("holdfast:%s", field(request, "name"));
+    int rv = identity_parse(bytes_str(uri), &ret->identity);
+    free(uri);
+    return rv == 0;
+}
+
+/* Return true if revoking `crt` would lock a member out. */
+static bool is_key_of_member(const struct node *n, const struct certificate *crt)
+{
+    return node_is_member(n, crt->identity.node_id) &&
+           (crt->key[0] == '\0' ||
+            node_trust_state(n, &crt->identity, crt->key) == REGISTRY_RECORDED);
+}
+
+static enum replica_status
+change(struct node *n, uint64_t request_id, const json_t *request, const char **ret_text)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    struct certificate crt;
+    const struct stream *caller = listener_request_stream(n->listener, request_id);
+    enum registry_action action = action_of(field(request, "action"));
+    if (action == 0 || !parse_subject(request, &crt))
+        *ret_text = "the action, name or certificate is invalid";
+    else if (action == REGISTRY_REVOKE && is_key_of_member(n, &crt))
+        *ret_text = "that node is a member: run 'holdfast member remove' first";
+    /* A former node can sign an administrator's certificate, which must not enlist further keys. */
+    else if (action != REGISTRY_REVOKE && stream_identity(caller) != NULL &&
+             strcmp(stream_key(caller), tls_context_key(n->hub.tls)) != 0 &&
+             node_trust_state(n, stream_identity(caller), stream_key(caller)) != REGISTRY_RECORDED)
+        *ret_text = "the caller's own certificate is not recorded: run the command on another node";
+    if (*ret_text != NULL)
+        return REPLICA_REFUSED;
+    listener_audit_detail(n->listener, request_id, "action", field(request, "action"));
+    listener_audit_detail(n->listener, request_id, "identity", identity_name(&crt.identity, uri));
+    LOG_INFO("identity request", "action=%s identity=%s", field(request, "action"),
+             identity_name(&crt.identity, uri));
+    if (action == REGISTRY_IMPORT && crt.identity.kind == IDENTITY_NODE) {
+        listener_admin_done(n->listener, request_id, REPLICA_OK, "", 0); /* See import_member(). */
+        return REPLICA_OK;
+    }
+    import_member(n, n->config.id); /* A new cluster must not wait for its first sweep. */
+    return submit(n, request_id, action, &crt, field(request, "certificate"),
+                  (uint64_t)json_integer_value(json_object_get(request, "node")));
+}
+
+enum replica_status
+node_identities(struct node *n, uint64_t request_id, struct bytes json, const char **ret_text)
+{
+    struct replica_view v = replica_view(n->replica);
+    if (!v.ready)
+        return v.state == RAFT_LEADER ? REPLICA_BUSY : REPLICA_NOT_LEADER;
+    if (!can_record(n))
+        return REPLICA_BAD; /* An older node gives the same response. */
+    enum replica_status status = REPLICA_OK;
+    json_t *request = json_loadb(json.data, json.size, 0, NULL);
+    if (strcmp(field(request, "action"), "list") == 0)
+        list(n, request_id, request);
+    else
+        status = change(n, request_id, request, ret_text);
+    json_decref(request);
+    return status;
+}
+
+void node_identities_done(struct node *n,
+                          uint64_t request_id,
+                          enum replica_status status,
+                          const struct lock_result *result)
+{
+    enum lock_code code = status == REPLICA_OK ? result->code : LOCK_OK;
+    const char *why = code == LOCK_OK       ? NULL
+                      : code == LOCK_BROKEN ? "that key is revoked, or its node was removed"
+                      : code == LOCK_EXISTS ? "the name is taken by another key or a removed node"
+                      : code == LOCK_LIMIT
+                          ? "the cluster has reached its limit of 100000 identities"
+                          : "the certificate is missing or larger than 8 KiB";
+    listener_admin_done(n->listener, request_id, why != NULL ? REPLICA_REFUSED : status, why, 0);
+}

@@ -1,0 +1,170 @@
+/* Refuses revoked identities, removed nodes, and certificates that impersonate a member. */
+#include "raftstore/node/node_trust.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define RECHECK_MS           200u /* Changes within this time share one check of all connections. */
+#define UNRECORDED_MAX       256u
+#define UNRECORDED_BYTES_MAX 1800u /* All certificates must fit in one response frame. */
+
+enum trust_verdict { TRUST_ACCEPTED, TRUST_REVOKED, TRUST_REMOVED, TRUST_WRONG_KEY };
+
+enum registry_state
+node_trust_state(const struct node *n, const struct identity *identity, const char *key)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    return registry_state(replica_table(n->replica), bytes_str(identity_name(identity, uri)),
+                          bytes_str(key));
+}
+
+bool node_is_member(const struct node *n, uint64_t id)
+{
+    const struct raft_configuration *members = replica_members(n->replica);
+    for (unsigned i = 0; i < members->n; i++)
+        if (members->servers[i].id == id)
+            return true;
+    return false;
+}
+
+/* Only keys from the cluster's own CA are bound, because an external CA changes them at renewal. */
+static bool has_wrong_key(const struct node *n, const struct stream *s)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    const struct lock_table *t = replica_table(n->replica);
+    struct bytes name = bytes_str(identity_name(stream_identity(s), uri));
+    const struct registry_record *r = registry_find(t, name, bytes_str(stream_key(s)));
+    if ((r != NULL && r->state < REGISTRY_REMOVED) || !registry_has_key(t, name, REGISTRY_RECORDED))
+        return false;
+    char *pem = stream_certificate(s);
+    bool is_wrong = node_certificates_issued(n, pem);
+    free(pem);
+    return is_wrong;
+}
+
+static enum trust_verdict verdict_of(const struct node *n, const struct stream *s)
+{
+    const struct identity *peer = s != NULL ? stream_identity(s) : NULL;
+    if (peer == NULL || peer->kind == IDENTITY_NONE || n->replica == NULL)
+        return TRUST_ACCEPTED;
+    /* The host of a removed node can still ask that node for its status. */
+    if (peer->node_id == n->config.id && strcmp(stream_key(s), tls_context_key(n->hub.tls)) == 0)
+        return TRUST_ACCEPTED;
+    enum registry_state state = node_trust_state(n, peer, stream_key(s));
+    if (peer->kind == IDENTITY_NODE && state >= REGISTRY_REMOVED &&
+        !node_is_member(n, peer->node_id))
+        return TRUST_REMOVED;
+    if (state == REGISTRY_REVOKED)
+        return TRUST_REVOKED;
+    return peer->kind == IDENTITY_NODE && has_wrong_key(n, s) ? TRUST_WRONG_KEY : TRUST_ACCEPTED;
+}
+
+const char *node_trust_refusal(struct node *n, const struct stream *s)
+{
+    static const char *const causes[] = {
+        [TRUST_REVOKED] = "is revoked: get a new one, or join with a new token",
+        [TRUST_REMOVED] =
+            "belongs to a node that was removed from the cluster: join with a new token",
+        [TRUST_WRONG_KEY] = "does not have the key that the cluster recorded for that node",
+    };
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    enum trust_verdict verdict = verdict_of(n, s);
+    if (verdict == TRUST_ACCEPTED)
+        return NULL;
+    (void)snprintf(n->trust.refusal, sizeof n->trust.refusal, "the certificate %s %s",
+                   identity_name(stream_identity(s), uri), causes[verdict]);
+    return n->trust.refusal;
+}
+
+/* Remember a certificate without a record, so that a rotation can show what it leaves behind. */
+static void note_unrecorded(struct node *n, const struct stream *s)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1], id[sizeof uri + TLS_KEY_BYTES];
+    const char *name = identity_name(stream_identity(s), uri);
+    if (registry_find(replica_table(n->replica), bytes_str(name), bytes_str(stream_key(s))) != NULL)
+        return;
+    if (n->trust.unrecorded == NULL)
+        n->trust.unrecorded = json_object();
+    json_t *seen = n->trust.unrecorded;
+    (void)snprintf(id, sizeof id, "%s %s", name, stream_key(s));
+    (void)json_object_del(seen, id);
+    if (json_object_size(seen) == UNRECORDED_MAX)
+        (void)json_object_del(seen, json_object_iter_key(json_object_iter(seen)));
+    char *pem = stream_certificate(s);
+    if (pem != NULL && strlen(pem) <= UNRECORDED_BYTES_MAX)
+        (void)json_object_set_new(
+            seen, id,
+            json_pack("{s:s, s:I}", "certificate", pem, "seen_s",
+                      (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S)));
+    free(pem);
+}
+
+const char *node_trust_admit_client(void *arg, const struct stream *s)
+{
+    struct node *n = arg;
+    const char *why = node_trust_refusal(n, s);
+    if (why == NULL && stream_identity(s) != NULL && n->replica != NULL)
+        note_unrecorded(n, s);
+    return why;
+}
+
+enum peers_standing node_trust_peer_standing(void *arg, const struct stream *s)
+{
+    enum trust_verdict verdict = verdict_of(arg, s);
+    return verdict == TRUST_ACCEPTED  ? PEERS_TRUSTED
+           : verdict == TRUST_REMOVED ? PEERS_REMOVED
+                                      : PEERS_UNTRUSTED;
+}
+
+const char *node_trust_check_new_member(const struct node *n, uint64_t id)
+{
+    char text[32];
+    const struct lock_table *t = replica_table(n->replica);
+    (void)snprintf(text, sizeof text, "node/%" PRIu64, id);
+    struct bytes name = bytes_str(text);
+    if (node_is_member(n, id) || registry_has_key(t, name, REGISTRY_RECORDED) ||
+        (!registry_has_key(t, name, REGISTRY_REMOVED) &&
+         registry_state(t, name, bytes_str("")) != REGISTRY_REVOKED))
+        return NULL;
+    return "a node with this id was removed or revoked: run 'holdfast cluster invite node', and "
+           "join the host with the new token";
+}
+
+bool node_trust_is_stale(struct node *n)
+{
+    if (n->hub.tls == NULL || n->trust.is_loaded)
+        return false;
+    struct replica_view v = replica_view(n->replica);
+    n->trust.is_loaded = (v.ready || v.applied_index >= n->stored_index) && !n->trust.is_urgent;
+    return !n->trust.is_loaded && v.state == RAFT_LEADER;
+}
+
+void node_trust_changed(struct node *n, bool is_urgent)
+{
+    if (is_urgent)
+        n->trust.is_urgent = true;
+    else if (n->trust.recheck_ms == 0)
+        n->trust.recheck_ms = uv_now(n->config.loop) + RECHECK_MS;
+}
+
+static const char *refusal_of_open_stream(void *arg, const struct stream *s)
+{
+    /* A node that forwards a connection could speak for any client. */
+    if (stream_forwarder(s) != 0 && !node_is_member(arg, stream_forwarder(s)))
+        return "the node that forwards the connection was removed from the cluster";
+    return node_trust_refusal(arg, s);
+}
+
+void node_trust_enforce(struct node *n)
+{
+    bool is_due = n->trust.recheck_ms != 0 && uv_now(n->config.loop) >= n->trust.recheck_ms;
+    /* A node that requests its own removal gets the response before it is disconnected. */
+    if (!n->trust.is_urgent &&
+        (!is_due || !node_is_alive(n) || replica_members_are_changing(n->replica)))
+        return;
+    n->trust.is_urgent = false;
+    if (is_due)
+        n->trust.recheck_ms = 0;
+    stream_hub_refuse(&n->hub, refusal_of_open_stream, n);
+}
