@@ -77,6 +77,7 @@ holdfast = executable(
     'cli/setup/host_data.c',
     'cli/setup/host_mount.c',
     'cli/setup/host_node.c',
+    'cli/setup/identities.c',
     'cli/main.c',
     'cli/status/member_check.c',
     'cli/admin/members.c',
