@@ -4,6 +4,7 @@
  * leader changes, the member list shows whether the change took effect; if not, it is retried until
  * --timeout. */
 #include "tools/cli/admin/members.h"
+#include "tools/cli/setup/cert_revoke.h"
 #include "tools/cli/status/query_nodes.h"
 
 #include "raftstore/base/address.h"
@@ -453,6 +454,17 @@ static int replace_node(struct cli *cli, uint64_t old_id, const struct member *f
     return code;
 }
 
+/* Remove a node, or replace it if `fresh` is not NULL, and list the other identities of its host. */
+static int retire_node(struct cli *cli, uint64_t id, const struct member *fresh)
+{
+    char *advice = cert_revoke_advice(cli, id);
+    int code = fresh != NULL ? replace_node(cli, id, fresh) : remove_node(cli, id);
+    if (code == EXIT_DONE && advice != NULL)
+        (void)fputs(advice, cli->json ? stderr : stdout);
+    free(advice);
+    return code;
+}
+
 static int connect_to_quorum(struct cli *cli, const char *what)
 {
     int code = cli_connect(cli, false);
@@ -475,7 +487,7 @@ static int do_replace(struct cli *cli, int n, char **words)
             "the new node needs a new id: %" PRIu64 " belongs to the node being replaced", old_id);
     if (code == EXIT_DONE)
         code = connect_to_quorum(cli, "member replace");
-    return code == EXIT_DONE ? replace_node(cli, old_id, &fresh) : code;
+    return code == EXIT_DONE ? retire_node(cli, old_id, &fresh) : code;
 }
 
 static int do_add(struct cli *cli, int n, char **words)
@@ -526,7 +538,7 @@ static int do_one(struct cli *cli, const char *verb, int n, char **words)
         return members_promote(cli, id);
     if (strcmp(verb, "demote") == 0)
         return change_node(cli, HF__ADMIN__WHAT__MEMBER_DEMOTE, id, "member demote");
-    return remove_node(cli, id);
+    return retire_node(cli, id, NULL);
 }
 
 static void warn_if_two_voters(struct cli *cli)

@@ -1,5 +1,6 @@
 /* `holdfast cert`: chooses between its verbs and issuing certificates from a CA directory. */
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/cert_revoke.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -47,6 +48,8 @@ int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, 
     for (unsigned i = 0; n > 0 && i < sizeof verbs / sizeof verbs[0]; i++)
         if (strcmp(words[0], verbs[i]) == 0)
             return run_verb(cli, &options->admin, n, words[0]);
+    if (n > 1 && strcmp(words[0], "revoke") == 0)
+        return cert_revoke(cli, options->admin.force, n - 1, words + 1);
     if (options->admin.watch)
         return cli_fail(EXIT_USAGE, "--watch applies only to 'holdfast cert renew'");
     int code = n < 2 || options->admin.force ? EXIT_DONE : check_new_ca(words[0]);
