@@ -406,6 +406,23 @@ static int load_request(struct work *w, struct bytes text)
     return must(w, rv, "invalid certificate signing request");
 }
 
+char *ca_request_key(struct bytes request, char **ret_message)
+{
+    struct work w = {.ret_message = ret_message};
+    uint8_t id[32];
+    size_t size = sizeof id;
+    *ret_message = NULL;
+    int rv = load_request(&w, request);
+    if (rv == 0)
+        rv = must(&w, gnutls_x509_crq_get_key_id(w.request, GNUTLS_KEYID_USE_SHA256, id, &size),
+                  "invalid certificate signing request");
+    char *key = rv == 0 ? xcalloc(1, 2 * sizeof id + 1) : NULL;
+    for (size_t i = 0; key != NULL && i < size; i++)
+        (void)snprintf(key + 2 * i, 3, "%02x", id[i]);
+    work_deinit(&w);
+    return key;
+}
+
 /* Read DIR/tls.crt, if it exists, into w->text.
  * Return: 1 if it is for the request's key; 0 if it is missing; -EEXIST, without a message, if it
  * is for another key; another negative errno. */

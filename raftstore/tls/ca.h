@@ -45,6 +45,10 @@ int ca_issue(const char *dir,
  * Return: 0, or a negative errno with a message that the caller frees. */
 int ca_request(const char *key_path, struct buf *ret_request, char **ret_message);
 
+/* Verify a request.  Return: the id of its key, as in struct certificate, which the caller frees;
+ * NULL with *ret_message set if the request is invalid. */
+char *ca_request_key(struct bytes request, char **ret_message);
+
 /* Sign a request and save the certificate as DIR/KIND-NAME/tls.crt. A retry with the same key
  * returns the same certificate, renewed if it has expired or another CA now signs.
  *

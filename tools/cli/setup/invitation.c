@@ -10,8 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <jansson.h>
-
 /* Expired join tokens stay on record this long, so that a late join is reported as expired. */
 #define ENDED_S 86400
 
@@ -33,12 +31,13 @@ void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOI
         (void)snprintf(invitation->name + 2 * i, 3, "%02x", digest[i]);
 }
 
-int invitation_save(const char *dir, const struct invitation *invitation)
+/* Write an invitation, and free `hosts`. */
+static int save(const char *dir, const struct invitation *invitation, json_t *hosts)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name), *new = xasprintf("%s.new", path);
-    json_t *o =
-        json_pack("{s:s, s:I, s:I}", "kind", identity_kind_name(invitation->kind), "ends_s",
-                  (json_int_t)invitation->ends_s, "uses_left", (json_int_t)invitation->uses_left);
+    json_t *o = json_pack("{s:s, s:I, s:I, s:o}", "kind", identity_kind_name(invitation->kind),
+                          "ends_s", (json_int_t)invitation->ends_s, "uses_left",
+                          (json_int_t)invitation->uses_left, "hosts", hosts);
     int rv = json_dump_file(o, new, JSON_COMPACT) < 0 || rename(new, path) < 0 ? -errno : 0;
     if (rv < 0)
         (void)unlink(new);
@@ -46,6 +45,32 @@ int invitation_save(const char *dir, const struct invitation *invitation)
     free(new);
     free(path);
     return rv;
+}
+
+int invitation_save(const char *dir, const struct invitation *invitation)
+{
+    return save(dir, invitation, json_array());
+}
+
+json_t *invitation_hosts(const char *dir, const struct invitation *invitation)
+{
+    char *path = xasprintf("%s/%s.json", dir, invitation->name);
+    json_t *o = json_load_file(path, 0, NULL), *hosts = json_array();
+    (void)json_array_extend(hosts, json_object_get(o, "hosts")); /* Older files have none. */
+    json_decref(o);
+    free(path);
+    return hosts;
+}
+
+int invitation_use(const char *dir,
+                   struct invitation *invitation,
+                   const char *name,
+                   const char *key)
+{
+    json_t *hosts = invitation_hosts(dir, invitation);
+    (void)json_array_append_new(hosts, json_pack("{s:s, s:s}", "name", name, "key", key));
+    invitation->uses_left--;
+    return save(dir, invitation, hosts);
 }
 
 static int load(const char *path, struct invitation *ret)

@@ -10,6 +10,8 @@
 
 #include <stdbool.h>
 
+#include <jansson.h>
+
 #define INVITATIONS_MAX     64u
 #define INVITATION_ID_CHARS 8u
 
@@ -28,8 +30,17 @@ struct invitation {
  * Return: a descriptor to close for unlocking, or a negative errno. */
 int invitation_lock(const char *dir);
 
-/* Write an invitation atomically.  Return: 0 or a negative errno. */
+/* Write a new invitation atomically.  Return: 0 or a negative errno. */
 int invitation_save(const char *dir, const struct invitation *invitation);
+
+/* Return the hosts that have used an invitation, as [{"name", "key"}], which the caller frees. */
+json_t *invitation_hosts(const char *dir, const struct invitation *invitation);
+
+/* Count one use by the identity KIND/NAME with this key.  Return: 0 or a negative errno. */
+int invitation_use(const char *dir,
+                   struct invitation *invitation,
+                   const char *name,
+                   const char *key);
 
 /* Set the invitation's name to the digest of `secret`. */
 void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOIN_SECRET_BYTES]);

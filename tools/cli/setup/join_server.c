@@ -6,6 +6,7 @@
 #include "tools/cli/admin/members.h"
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/invite.h"
 
 #include "raftstore/base/log.h"
@@ -94,6 +95,35 @@ static json_t *query_members(void *arg, char **ret_message)
     return list; /* The child process exits soon, so the client is not closed. */
 }
 
+static char *fail_registry(const struct identities *registry)
+{
+    return xasprintf("the inviting host cannot record this host in the cluster: %s.  Check "
+                     "'holdfast status' there, then retry",
+                     registry->error);
+}
+
+static json_t *query_rows(void *arg, char **ret_message)
+{
+    const struct host_node *node = arg;
+    struct identities *registry = identities_open(node->tls, node->clients, MEMBERS_MS);
+    json_t *rows;
+    int rv = identities_list(registry, NULL, &rows);
+    if (rv < 0 && rv != -ENOTSUP)
+        *ret_message = fail_registry(registry);
+    identities_close(registry);
+    return rows;
+}
+
+static char *record(void *arg, const char *action, const char *pem, uint64_t node_id)
+{
+    const struct host_node *node = arg;
+    struct identities *registry = identities_open(node->tls, node->clients, MEMBERS_MS);
+    char *why =
+        identities_record(registry, action, pem, node_id) < 0 ? fail_registry(registry) : NULL;
+    identities_close(registry);
+    return why;
+}
+
 static bool resolves(void *arg, const char *host)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
@@ -139,6 +169,8 @@ static void handle_join(int fd, const char *from)
                                   .members = query_members,
                                   .shared = read_shared,
                                   .resolves = resolves,
+                                  .rows = query_rows,
+                                  .record = record,
                                   .arg = &node};
     struct buf request = BUF_INIT;
     struct exchange *x;
