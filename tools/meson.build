@@ -33,6 +33,7 @@ holdfast = executable(
     'cli/setup/cert_command.c',
     'cli/setup/cert_files.c',
     'cli/setup/cert_inventory.c',
+    'cli/setup/cert_import.c',
     'cli/setup/cert_list.c',
     'cli/setup/cert_rejoin.c',
     'cli/setup/cert_renew.c',

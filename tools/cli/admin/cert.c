@@ -1,13 +1,17 @@
 /* `holdfast cert`: creates a private CA and issues certificates for a cluster. */
+#include "tools/cli/setup/cert.h"
 #include "tools/cli/core/cli.h"
+#include "tools/cli/setup/identities.h"
 
 #include "raftstore/tls/ca.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #define DAYS_CA   3650
+#define RECORD_MS 4000
 #define NAMES_MAX 16
 #define SCHEME    "holdfast:"
 #define EXAMPLE                                                                                    \
@@ -19,6 +23,48 @@ struct cert_spec {
     char *text; /* Owned buffer that `names` points into. */
     const char *names[NAMES_MAX + 1];
 };
+
+/* Records new certificates in the cluster of this host's node. */
+struct cert_recorder {
+    struct identities *registry; /* NULL if the certificates are issued offline. */
+    uint64_t node_id;
+    int status; /* Of the last request. */
+};
+
+static struct cert_recorder open_recorder(const struct cli *cli, const char *dir)
+{
+    struct cert_recorder r = {0};
+    struct stat given, own;
+    struct host_node node = {0};
+    if (stat(dir, &given) == 0 && stat(HOST_CA_DIR, &own) == 0 && given.st_dev == own.st_dev &&
+        given.st_ino == own.st_ino && host_read_node(&node) == 0) {
+        r.registry = identities_open(node.tls, cli->cluster,
+                                     cli->timeout_given ? cli->timeout_ms : RECORD_MS);
+        r.node_id = node.id;
+    }
+    host_node_deinit(&node);
+    return r;
+}
+
+/* Record the certificate in `dir`, or print a warning.  An unavailable cluster is tried once. */
+static void record(struct cert_recorder *r, const struct cert_spec *spec, const char *dir)
+{
+    char *pem = cert_read(dir, "tls.crt");
+    if (r->status == 0 || r->status == -EPERM)
+        r->status = identities_record(r->registry, "issue", pem, r->node_id);
+    free(pem);
+    if (r->status == 0 || r->status == -ENOTSUP)
+        return;
+    (void)fprintf(stderr,
+                  "holdfast: warning: cannot record %s in the cluster: %s.  %s %s away and issue "
+                  "it again when the cluster is available\n",
+                  spec->text, r->registry->error,
+                  spec->identity.kind == IDENTITY_NODE
+                      ? "Move"
+                      : "The renewal service records it later, unless the name is revoked: in "
+                        "that case, move",
+                  dir);
+}
 
 static int parse(const char *word, struct cert_spec *ret)
 {
@@ -62,6 +108,7 @@ static int issue(const struct cli *cli,
                  const struct cli_admin_options *opt,
                  const char *dir,
                  const char *word,
+                 struct cert_recorder *recorder,
                  json_t *made)
 {
     struct cert_spec cert_spec = {0};
@@ -78,6 +125,8 @@ static int issue(const struct cli *cli,
         (void)json_array_append_new(made, json_string(out));
     else
         (void)printf("made %s (ca.crt, tls.crt, tls.key)\n", out);
+    if (rv >= 0 && recorder->registry != NULL)
+        record(recorder, &cert_spec, out);
     free(message);
     free(out);
     free(cert_spec.text);
@@ -110,8 +159,10 @@ int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **w
         (void)printf("made %s/ca.crt and %s/ca.key (keep the key away from the nodes)\n", words[0],
                      words[0]);
     json_t *made = json_array();
+    struct cert_recorder recorder = open_recorder(cli, words[0]);
     for (int i = 1; i < n && code == EXIT_DONE; i++)
-        code = issue(cli, &options->admin, words[0], words[i], made);
+        code = issue(cli, &options->admin, words[0], words[i], &recorder, made);
+    identities_close(recorder.registry);
     if (cli->json && code == EXIT_DONE)
         return print_json(made);
     json_decref(made);

@@ -1,6 +1,7 @@
 /* `holdfast cert renew`: renews this host's certificates now, or with --watch when they are due. */
-#include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/advice.h"
+#include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/cert_import.h"
 
 #include "raftstore/base/notify.h"
 
@@ -173,11 +174,8 @@ static int renew_remotely(struct renewal_job *j)
     json_decref(responses);
     if (code == EXIT_DONE && j->changed)
         json_decref(cert_request(&j->client, NULL, "check", j->generation));
-    if (code == EXIT_DONE && is_own_node(j) && access(CERT_AUTHORITY, F_OK) == 0) {
-        responses = cert_request(&j->client, NULL, "list", j->generation);
-        code = cert_record(responses);
-        json_decref(responses);
-    }
+    if (code == EXIT_DONE && is_own_node(j))
+        code = cert_import(&j->client, j->crt.identity.node_id);
     return code;
 }
 
