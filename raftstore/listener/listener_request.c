@@ -18,6 +18,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <jansson.h>
+
 static void put(struct conn *c, const Hf__NodeFrame *frame)
 {
     struct buf *out = conn_out(c);
@@ -550,6 +552,19 @@ static void on_certificates(struct conn *c, uint64_t frame_id, const Hf__Admin *
     free(response);
 }
 
+/* Any node can admit hosts, whatever the policy allows it, so it can list and record identities. */
+static bool is_recording_by_node(const struct conn *c, const Hf__Admin *a)
+{
+    const struct identity *peer = stream_identity(c->stream);
+    if (a->what != HF__ADMIN__WHAT__IDENTITIES || peer == NULL || peer->kind != IDENTITY_NODE)
+        return false;
+    json_t *request = json_loadb((const char *)a->request.data, a->request.len, 0, NULL);
+    const char *action = json_string_value(json_object_get(request, "action"));
+    bool is_recording = action != NULL && strcmp(action, "revoke") != 0;
+    json_decref(request);
+    return is_recording;
+}
+
 static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
 {
     struct listener *l = c->listener;
@@ -561,7 +576,7 @@ static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
         on_certificates(c, frame_id, a);
         return;
     }
-    if (!conn_may_admin(c, &message)) {
+    if (!is_recording_by_node(c, a) && !conn_may_admin(c, &message)) {
         deny(c, frame_id, &message);
         return;
     }

@@ -197,6 +197,25 @@ static bool is_key_of_member(const struct node *n, const struct certificate *crt
             node_trust_state(n, &crt->identity, crt->key) == REGISTRY_RECORDED);
 }
 
+/* Return true if a member presents its own key, and the key is recorded for another identity of
+ * its host.  That is the state of a joined node that returns after a take-over or a restore. */
+static bool is_returning_member(const struct node *n,
+                                const struct stream *caller,
+                                const struct certificate *crt)
+{
+    const struct lock_table *t = replica_table(n->replica);
+    uint64_t id = stream_identity(caller)->node_id;
+    if (!node_is_member(n, id) || crt->identity.node_id != id ||
+        strcmp(crt->key, stream_key(caller)) != 0)
+        return false;
+    for (const struct registry_record *r = registry_next(t, bytes_str(""), bytes_str(""));
+         r != NULL; r = registry_next(t, r->name, r->key))
+        if (r->node_id == id && r->state == REGISTRY_RECORDED &&
+            bytes_equal(r->key, bytes_str(crt->key)))
+            return true;
+    return false;
+}
+
 static enum replica_status
 change(struct node *n, uint64_t request_id, const json_t *request, const char **ret_text)
 {
@@ -211,7 +230,9 @@ change(struct node *n, uint64_t request_id, const json_t *request, const char **
     /* A former node can sign an administrator's certificate, which must not enlist further keys. */
     else if (action != REGISTRY_REVOKE && stream_identity(caller) != NULL &&
              strcmp(stream_key(caller), tls_context_key(n->hub.tls)) != 0 &&
-             node_trust_state(n, stream_identity(caller), stream_key(caller)) != REGISTRY_RECORDED)
+             node_trust_state(n, stream_identity(caller), stream_key(caller)) !=
+                 REGISTRY_RECORDED &&
+             !(action == REGISTRY_JOIN && is_returning_member(n, caller, &crt)))
         *ret_text = "the caller's own certificate is not recorded: run the command on another node";
     if (*ret_text != NULL)
         return REPLICA_REFUSED;
