@@ -8,6 +8,37 @@
 
 #define NEW_ID "start it with a new id, an empty data directory and --join; see holdfastd(8)"
 
+static bool report_if_revoked(struct doctor *d, enum identity_kind kind)
+{
+    if (!join_is_barred(kind, NULL))
+        return false;
+    doctor_report(
+        d, "revoked",
+        xasprintf("The certificate of this host's %s is revoked", identity_kind_name(kind)),
+        advice_new_key(kind));
+    return true;
+}
+
+bool doctor_revocations(struct doctor *d)
+{
+    const char *dir = d->cli->tls_dir != NULL ? d->cli->tls_dir : "";
+    bool has_mount = access(HOST_MOUNT_TLS, F_OK) == 0;
+    if (strcmp(dir, HOST_NODE_TLS) == 0 && join_is_barred(IDENTITY_NODE, NULL)) {
+        if (has_mount && !join_is_barred(IDENTITY_MOUNT, NULL)) {
+            d->cli->tls_dir = HOST_MOUNT_TLS; /* doctor_membership() reports the removal. */
+            return true;
+        }
+        doctor_report(d, "no-member", xstrdup("This host's node was removed from the cluster"),
+                      has_mount ? advice_join_again()
+                                : xstrdup("keep the node stopped, or " NEW_ID));
+        return false;
+    }
+    bool is_mount_revoked = report_if_revoked(d, IDENTITY_MOUNT);
+    bool is_gateway_revoked = report_if_revoked(d, IDENTITY_GATEWAY);
+    return !(is_mount_revoked && strcmp(dir, HOST_MOUNT_TLS) == 0) &&
+           !(is_gateway_revoked && strcmp(dir, HOST_GATEWAY_TLS) == 0);
+}
+
 void doctor_voters(struct doctor *d, const struct nodes_report *s)
 {
     char *remedy;

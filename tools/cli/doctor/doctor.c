@@ -173,7 +173,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     choose_route(cli, &node, &route);
     d.has_default_route = route.mount != NULL && strcmp(route.mount, HOST_MOUNT_POINT) == 0;
     cli->by_mount = true;
-    if (cli->cluster != NULL || cli->mount != NULL)
+    if ((d.is_named || doctor_revocations(&d)) && (cli->cluster != NULL || cli->mount != NULL))
         doctor_cluster(&d, &node);
     else
         report_no_cluster(&d, &node, &route);

@@ -117,6 +117,12 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node);
 
 /* ---- check_members.c ------------------------------------------------------------------------- */
 
+/* Report the certificates of this host that the cluster refuses as revoked or removed.  A removed
+ * node's certificate in d->cli is replaced by the mount's.
+ *
+ * Return: false if no certificate is left for querying the cluster. */
+bool doctor_revocations(struct doctor *d);
+
 void doctor_voters(struct doctor *d, const struct nodes_report *s);
 
 /* Check that this host's node is a member at its configured addresses.

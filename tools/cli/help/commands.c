@@ -356,12 +356,14 @@ const struct command_row commands[] = {
         .verb = "join",
         .run = cli_cluster_join,
         .group = CLUSTER,
-        .arguments = "TOKEN|HOST:PORT",
+        .arguments = "TOKEN|FILE|-|HOST:PORT",
         .summary = "join a cluster as a node or with a mount only",
         .text = "Join the cluster that issued the join token TOKEN.  Depending on the token, this "
                 "host becomes a node with a mount on /locks, or gets only the mount.  The command "
                 "creates a private key that never leaves the host, obtains certificates from the "
                 "host named in TOKEN, and starts the services.  Requires root.\n"
+                "To hide the token from 'ps', pass a FILE that contains it, or '-' to read it from "
+                "standard input.\n"
                 "Nodes are promoted so that the number of voters stays odd: the second node is a "
                 "standby until a third joins.  With --standby, the node stays a standby until "
                 "'holdfast member promote' is run.\n"

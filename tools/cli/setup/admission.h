@@ -17,8 +17,9 @@
 #define ADMISSION_CLOCK_S_MAX 1800 /* Maximum clock skew; certificates are backdated by an hour. */
 #define ADMISSION_DAYS        825
 
-/* The joining host recognizes this refusal, and adds the commands that give it a new key. */
-#define ADMISSION_KEY_BARRED "this host's key is revoked, or its node was removed"
+/* The joining host follows a refusal that ends like this with the commands that replace its key. */
+#define ADMISSION_NEW_KEY    ", so this host needs a new key"
+#define ADMISSION_KEY_BARRED "the key is revoked or belongs to a removed node" ADMISSION_NEW_KEY
 
 struct admission {
     /* CA directory (raftstore/tls/ca.h), which also holds the invitations. */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #define PROC_BYTES_MAX 65536u
+#define OLD_DIR        " \"$(mktemp -d /var/lib/holdfast-old.XXXXXX)\""
 #define AND_THEN       " &&" ADVICE_RUN
 
 /* These must match the units in packaging/systemd. */
@@ -251,8 +252,7 @@ char *advice_add_user(const char *name)
 
 /* ---- Leaving a cluster ----------------------------------------------------------------------- */
 
-/* Append the commands that stop what `cluster create` and `join` have started. */
-static void add_stop_all(struct buf *out)
+static void add_unmount(struct buf *out)
 {
     char *mounted = cli_cluster_of(HOST_MOUNT_POINT);
     if (host_has_systemd() && exists(HOST_MOUNT_CONF))
@@ -260,6 +260,12 @@ static void add_stop_all(struct buf *out)
     else if (mounted != NULL)
         buf_printf(out, "umount " HOST_MOUNT_POINT AND_THEN);
     free(mounted);
+}
+
+/* Append the commands that stop what `cluster create` and `join` have started. */
+static void add_stop_all(struct buf *out)
+{
+    add_unmount(out);
     add_stop(out, SERVICE_RENEWAL, AND_THEN);
     if (exists(HOST_GATEWAY_TLS))
         add_stop(out, SERVICE_GATEWAY, AND_THEN);
@@ -286,7 +292,7 @@ char *advice_leave(void)
     if (glob(HOST_NODE_DATA "/*", 0, NULL, &data) == 0)
         buf_printf(&out, " " HOST_NODE_DATA "/*");
     globfree(&data);
-    buf_printf(&out, " \"$(mktemp -d /var/lib/holdfast-old.XXXXXX)\"");
+    buf_printf(&out, OLD_DIR);
     return finish(&out);
 }
 
@@ -303,4 +309,28 @@ char *advice_join_again(void)
     free(name);
     free(leave);
     return text;
+}
+
+char *advice_new_key(enum identity_kind kind)
+{
+    struct buf out = BUF_INIT;
+    bool is_mount = kind == IDENTITY_MOUNT;
+    const char *conf = is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
+    if (kind == IDENTITY_NODE)
+        return advice_join_again();
+    buf_printf(
+        &out,
+        "stop the programs that use the %s, and move its key and configuration away:" ADVICE_RUN,
+        identity_kind_name(kind));
+    if (is_mount)
+        add_unmount(&out);
+    else
+        add_stop(&out, SERVICE_GATEWAY, AND_THEN);
+    buf_printf(&out,
+               "mv %s %s" OLD_DIR ADVICE_TEXT "to join again with a new key, run this on a node, "
+                                              "and the command that it prints here:" ADVICE_RUN
+               "holdfast cluster invite %s",
+               is_mount ? HOST_MOUNT_TLS : HOST_GATEWAY_TLS, exists(conf) ? conf : "",
+               identity_kind_name(kind));
+    return finish(&out);
 }

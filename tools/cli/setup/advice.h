@@ -46,4 +46,7 @@ char *advice_leave(void);
 /* Return the steps that make this host, whose node is no longer a member, join with a new id. */
 char *advice_join_again(void);
 
+/* Return the steps that make this host's node, mount or gateway join again with a new key. */
+char *advice_new_key(enum identity_kind kind);
+
 #endif

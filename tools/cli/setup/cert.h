@@ -120,8 +120,12 @@ json_t *cert_rejoin_request(const struct cli *cli);
 /* Respond to a join request that has the field "certificates", by renewing them.
  *
  * @members: the cluster's members; NULL if the cluster is unreachable.
+ * @rows: the result of identities_list(); NULL if the cluster has no registry.
  * @ret_log: receives key=value pairs that describe the outcome. */
-json_t *cert_rejoin_respond(const json_t *request, const json_t *members, char **ret_log);
+json_t *cert_rejoin_respond(const json_t *request,
+                            const json_t *members,
+                            const json_t *rows,
+                            char **ret_log);
 
 /* Install the certificates of a response from cert_rejoin_respond(). */
 int cert_rejoin_install(const json_t *response);

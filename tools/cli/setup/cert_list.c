@@ -1,4 +1,5 @@
 /* `holdfast cert list`, and the records of the cluster's certificates in HOST_CA_DIR. */
+#include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/cert.h"
 
 #include <glob.h>
@@ -82,6 +83,7 @@ int cert_record(json_t *responses)
             code = record_one(cert_string(entry, "certificate"));
     }
     json_decref(known);
+    admission_note_certificates(HOST_CA_DIR);
     return code;
 }
 

@@ -5,6 +5,7 @@
 #include "tools/cli/setup/cert.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/tls/ca.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -45,6 +46,10 @@ int cert_rejoin_install(const json_t *response)
     unsigned n = cert_dirs(&(struct cli){0}, dirs);
     for (unsigned i = 0; i < n && code == EXIT_DONE; i++) {
         const char *pem = cert_string(json_object_get(response, "certificates"), dirs[i]);
+        const char *why = cert_string(json_object_get(response, "skipped"), dirs[i]);
+        if (why[0] != '\0')
+            (void)cli_fail(EXIT_DONE, "warning: cannot renew the certificate in %s: %s", dirs[i],
+                           why);
         if (pem[0] != '\0')
             code = cert_write_trust(dirs[i], cert_string(response, "trust"));
         if (pem[0] != '\0' && code == EXIT_DONE)
@@ -58,6 +63,9 @@ int cert_rejoin_install(const json_t *response)
 
 struct readmission {
     const json_t *members;
+    const json_t *rows;      /* The registry; NULL if the cluster has none. */
+    json_t *skipped;         /* Maps the directories that are not renewed to the reasons. */
+    struct certificate main; /* The renewed certificate of the join token's kind. */
     struct invitation invitation;
     struct tls_context *tls;
     char *trust, *key;
@@ -78,12 +86,24 @@ static bool is_recorded(const struct certificate *crt, const char *pem)
     return same;
 }
 
+/* Return the registry's copy of a certificate, or NULL.  @state: NULL = any. */
+static const char *
+find_copy(const struct readmission *r, const struct certificate *crt, const char *state)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    const json_t *row =
+        admission_find(r->rows, identity_name(&crt->identity, uri), crt->key, state);
+    return row != NULL ? cert_string(row, "certificate") : NULL;
+}
+
+/* Return NULL, or why a host with this certificate is refused. */
 static const char *check_certificate(const struct readmission *r, const char *pem)
 {
     struct certificate crt;
     bool is_member = false;
     if (certificate_parse(pem, &crt) < 0 || crt.identity.kind == IDENTITY_NONE ||
-        (certificate_issuer(pem, r->trust) < 0 && !is_recorded(&crt, pem)))
+        (certificate_issuer(pem, r->trust) < 0 && !is_recorded(&crt, pem) &&
+         find_copy(r, &crt, NULL) == NULL))
         return "this host belongs to another cluster";
     if (certificate_is_revoked(pem, r->tls))
         return "a certificate of this host is revoked";
@@ -95,12 +115,34 @@ static const char *check_certificate(const struct readmission *r, const char *pe
         is_member |=
             (uint64_t)cert_integer(json_array_get(r->members, i), "id") == crt.identity.node_id;
     if (crt.identity.kind == IDENTITY_NODE && !is_member)
-        return "this host's node is not a member: remove its configuration, certificates and data, "
-               "then join again";
+        return "this host's node is not a member" ADMISSION_NEW_KEY;
     return NULL;
 }
 
-static const char *renew_all(const struct readmission *r, json_t *certificates, json_t *renewed)
+/* Return NULL if the certificate may be renewed, or the reason why not.
+ *
+ * @pem: replaced by the registry's copy if an older CA signed it, because former nodes can sign any
+ * names and lifetime with that CA. */
+static const char *
+check_renewable(const struct readmission *r, const char **pem, struct certificate *ret)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    int64_t usual_s = ca_lifetime_s(HOST_CA_DIR);
+    struct certificate signed_copy;
+    (void)certificate_parse(*pem, ret); /* check_certificate() has parsed it. */
+    if (admission_is_barred(r->rows, identity_name(&ret->identity, uri), ret->key))
+        return ADMISSION_KEY_BARRED;
+    if (r->rows != NULL && certificate_issuer(*pem, r->trust) != 0)
+        *pem = find_copy(r, ret, "recorded");
+    if (certificate_parse(*pem, &signed_copy) < 0)
+        return "the CA rotation has left the certificate out" ADMISSION_NEW_KEY;
+    if (signed_copy.lifetime_s + 2 * CERTIFICATE_SKEW_S < (usual_s > 0 ? usual_s : CA_LIFETIME_S))
+        return "the certificate was issued with a shorter lifetime than usual (--days), so it is "
+               "not renewed: issue a new one with 'holdfast cert'";
+    return NULL;
+}
+
+static const char *renew_all(struct readmission *r, json_t *certificates, json_t *renewed)
 {
     const char *dir;
     json_t *value;
@@ -108,10 +150,20 @@ static const char *renew_all(const struct readmission *r, json_t *certificates, 
         return "invalid join request";
     json_object_foreach(certificates, dir, value)
     {
-        const char *why = check_certificate(r, json_string_value(value));
+        struct certificate crt;
+        const char *old = json_string_value(value), *why = check_certificate(r, old);
         if (why != NULL)
             return why;
-        char *pem = certificate_renew(json_string_value(value), r->trust, r->key, cert_now_s());
+        why = check_renewable(r, &old, &crt);
+        if (crt.identity.kind == r->invitation.kind) {
+            if (why != NULL)
+                return why;
+            r->main = crt;
+        } else if (why != NULL) { /* A revoked gateway must not keep its host's node down. */
+            (void)json_object_set_new(r->skipped, dir, json_string(why));
+            continue;
+        }
+        char *pem = certificate_renew(old, r->trust, r->key, cert_now_s());
         if (pem == NULL)
             return "the inviting host cannot sign with the CA in " HOST_CA_DIR;
         (void)json_object_set_new(renewed, dir, json_string(pem));
@@ -124,6 +176,7 @@ static const char *readmit(struct readmission *r, const json_t *request, json_t 
 {
     uint8_t secret[JOIN_SECRET_BYTES];
     char *dir = admission_invitations(HOST_CA_DIR), *message = NULL;
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
     const char *why;
     int fd = invitation_lock(dir);
     if (fd < 0 || !admission_read_secret(cert_string(request, "secret"), secret) ||
@@ -137,30 +190,35 @@ static const char *readmit(struct readmission *r, const json_t *request, json_t 
         why = "the inviting host cannot load its certificates: run 'holdfast doctor' there";
     else
         why = renew_all(r, json_object_get(request, "certificates"), renewed);
-    if (why == NULL) {
-        r->invitation.uses_left--;
-        if (invitation_save(dir, &r->invitation) < 0)
-            why = "the inviting host cannot update the join token's record";
-    }
+    if (why == NULL &&
+        invitation_use(dir, &r->invitation, identity_name(&r->main.identity, uri), r->main.key) < 0)
+        why = "the inviting host cannot update the join token's record";
     cert_unlock(fd);
     free(message);
     free(dir);
     return why;
 }
 
-json_t *cert_rejoin_respond(const json_t *request, const json_t *members, char **ret_log)
+json_t *cert_rejoin_respond(const json_t *request,
+                            const json_t *members,
+                            const json_t *rows,
+                            char **ret_log)
 {
     struct readmission r = {.members = members,
+                            .rows = rows,
+                            .skipped = json_object(),
                             .trust = cert_read(HOST_CA_DIR, "ca.crt"),
                             .key = cert_read(HOST_CA_DIR, "ca.key")};
     json_t *renewed = json_object();
     const char *why = readmit(&r, request, renewed);
-    json_t *response =
-        why != NULL ? json_pack("{s:i, s:s}", "format", ADMISSION_FORMAT, "error", why)
-                    : json_pack("{s:i, s:O}", "format", ADMISSION_FORMAT, "certificates", renewed);
+    json_t *response = why != NULL
+                           ? json_pack("{s:i, s:s}", "format", ADMISSION_FORMAT, "error", why)
+                           : json_pack("{s:i, s:O, s:O}", "format", ADMISSION_FORMAT,
+                                       "certificates", renewed, "skipped", r.skipped);
     *ret_log = xasprintf("host=%s renewal=%s", log_quote(bytes_str(cert_string(request, "host"))),
                          why != NULL ? log_quote(bytes_str(why)) : "done");
     json_decref(renewed);
+    json_decref(r.skipped);
     tls_context_unref(r.tls);
     free(r.key);
     free(r.trust);

@@ -16,7 +16,7 @@ struct identities_call {
     json_t *response;
 };
 
-static char *known_addresses(const char *tls_dir)
+char *identities_known_addresses(const char *tls_dir)
 {
     struct cli cli = {0};
     struct cert_client known;
@@ -38,7 +38,7 @@ struct identities *identities_open(const char *tls_dir, const char *addresses, u
     struct identities *c = xcalloc(1, sizeof *c);
     const char *dir = tls_dir != NULL ? tls_dir : HOST_NODE_TLS;
     char agent[VERSION_AGENT_BYTES], *message = NULL;
-    char *list = addresses != NULL ? xstrdup(addresses) : known_addresses(dir);
+    char *list = addresses != NULL ? xstrdup(addresses) : identities_known_addresses(dir);
     struct client_config config = {
         .loop = &c->loop, .addresses = list, .agent = version_agent("holdfast", agent)};
     c->timeout_ms = timeout_ms;

@@ -14,6 +14,9 @@ struct identities {
     char error[600]; /* Why the last call failed. */
 };
 
+/* Return the comma-separated addresses of the nodes that this host knows.  The caller frees them. */
+char *identities_known_addresses(const char *tls_dir);
+
 /* Prepare a connection.  The first call reports any failure.
  * @tls_dir: NULL = the certificate of this host's node.
  * @addresses: NULL = the nodes that this host knows. */

@@ -1,9 +1,10 @@
 /* `holdfast cluster join TOKEN`: sets up this host as a node, a mount-only client or a gateway. */
 #include "tools/cli/setup/join.h"
 #include "tools/cli/setup/admission.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/host.h"
-#include "tools/cli/setup/advice.h"
+#include "tools/cli/setup/identities.h"
 
 #include "raftstore/base/text_file.h"
 #include "raftstore/net/connect.h"
@@ -20,9 +21,10 @@
 
 #define CONNECT_MS 5000
 /* Timeout of the join request; the server may have to wait for its cluster. */
-#define RESPONSE_MS   40000
-#define KEY_BYTES_MAX 65536
-#define BEHIND        "try again"
+#define RESPONSE_MS          40000
+#define KEY_BYTES_MAX        65536
+#define TOKEN_FILE_BYTES_MAX 65536
+#define BEHIND               "try again"
 
 struct join {
     struct cli *cli;
@@ -90,14 +92,54 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     return EXIT_DONE;
 }
 
-/* ---- Join request ---------------------------------------------------------------------------- */
+/* ---- Revoked and removed hosts --------------------------------------------------------------- */
 
-static const char *tls_dir(const struct join *j)
+static const char *tls_dir(enum identity_kind kind)
 {
-    return j->token.kind == IDENTITY_NODE    ? HOST_NODE_TLS
-           : j->token.kind == IDENTITY_MOUNT ? HOST_MOUNT_TLS
-                                             : HOST_GATEWAY_TLS;
+    return kind == IDENTITY_NODE    ? HOST_NODE_TLS
+           : kind == IDENTITY_MOUNT ? HOST_MOUNT_TLS
+                                    : HOST_GATEWAY_TLS;
 }
+
+/* Only the text of a node's refusal tells its cause; see node_trust_refusal(). */
+static bool is_barred_by(const struct node_report *node)
+{
+    const char *refusal = strstr(node->error, "refused: the certificate ");
+    return refusal != NULL && (strstr(refusal, " is revoked") != NULL ||
+                               strstr(refusal, " was removed from the cluster") != NULL);
+}
+
+bool join_is_barred(enum identity_kind kind, const char *addresses)
+{
+    struct cli cli = {.timeout_ms = CONNECT_MS};
+    char *message = NULL, *known = identities_known_addresses(tls_dir(kind));
+    bool is_barred = false;
+    if (tls_context_load(tls_dir(kind), &cli.tls, &message) == 0 && uv_loop_init(&cli.loop) == 0) {
+        struct nodes_report *s = query_nodes_at(&cli, addresses != NULL ? addresses : known);
+        for (unsigned i = 0; i < s->n; i++)
+            is_barred |= is_barred_by(&s->nodes[i]);
+        query_nodes_free(s);
+        (void)uv_run(&cli.loop, UV_RUN_NOWAIT);
+        (void)uv_loop_close(&cli.loop);
+    }
+    tls_context_unref(cli.tls);
+    free(known);
+    free(message);
+    return is_barred;
+}
+
+int join_fail_barred(enum identity_kind kind)
+{
+    char *advice = advice_new_key(kind);
+    int code = cli_fail(
+        EXIT_REFUSED,
+        "cannot join: this host's %s was %s, and its key cannot be reused:" ADVICE_TEXT "%s",
+        identity_kind_name(kind), kind == IDENTITY_NODE ? "removed or revoked" : "revoked", advice);
+    free(advice);
+    return code;
+}
+
+/* ---- Join request ---------------------------------------------------------------------------- */
 
 static json_t *make_join_request(const struct join *j,
                                  const struct buf *request,
@@ -129,7 +171,14 @@ static int fail_refused(const struct join *j, const char *error)
     char *advice = NULL;
     if (j->renews && strstr(error, "another cluster") != NULL) {
         advice = advice_leave();
-        (void)cli_fail(EXIT_REFUSED, "cannot join through %s: %s.  To abandon that cluster and this host's locks in it, run this, and retry:" ADVICE_RUN "%s", j->inviter, error, advice);
+        (void)cli_fail(EXIT_REFUSED,
+                       "cannot join through %s: %s.  To abandon that cluster and this host's locks "
+                       "in it, run this, and retry:" ADVICE_RUN "%s",
+                       j->inviter, error, advice);
+    } else if (strstr(error, ADMISSION_NEW_KEY) != NULL) {
+        advice = advice_new_key(j->token.kind);
+        (void)cli_fail(EXIT_REFUSED, "cannot join through %s: %s:" ADVICE_TEXT "%s", j->inviter,
+                       error, advice);
     } else {
         (void)cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
     }
@@ -182,7 +231,7 @@ static int make_request(const struct join *j, struct buf *ret_request)
     int code = EXIT_DONE;
     if (j->token.kind == IDENTITY_NODE && access(HOST_MOUNT_TLS "/tls.key", F_OK) == 0)
         code = share_key(HOST_MOUNT_TLS, HOST_NODE_TLS);
-    return code == EXIT_DONE ? host_make_csr(tls_dir(j), ret_request) : code;
+    return code == EXIT_DONE ? host_make_csr(tls_dir(j->token.kind), ret_request) : code;
 }
 
 /* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
@@ -200,7 +249,8 @@ static int request_join(const struct join *j,
     if (code == EXIT_DONE && j->token.kind == IDENTITY_NODE && !j->renews)
         code = host_addresses(j->opt->name, near, port, ret_raft, ret_client);
     if (code == EXIT_DONE)
-        code = j->renews ? host_make_csr(tls_dir(j), &request) : make_request(j, &request);
+        code =
+            j->renews ? host_make_csr(tls_dir(j->token.kind), &request) : make_request(j, &request);
     if (code == EXIT_DONE) {
         json_t *o = make_join_request(j, &request, *ret_raft, *ret_client);
         char *text = json_dumps(o, JSON_COMPACT);
@@ -363,8 +413,8 @@ static int join_as_client(struct join *j, char **ret_clients)
     char *raft = NULL, *client = NULL;
     int code = request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE)
-        code =
-            write_certificate(response, identity_kind_name(j->token.kind), tls_dir(j), &authority);
+        code = write_certificate(response, identity_kind_name(j->token.kind),
+                                 tls_dir(j->token.kind), &authority);
     if (code == EXIT_DONE)
         free_members(members_of(response, NULL, 0, ret_clients), NULL);
     json_decref(response);
@@ -412,7 +462,7 @@ static int renew_certificates(struct join *j)
     struct buf authority = BUF_INIT;
     json_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    if (is_same_cluster(j, tls_dir(j)) && !cert_has_expired(&(struct cli){0}))
+    if (is_same_cluster(j, tls_dir(j->token.kind)) && !cert_has_expired(&(struct cli){0}))
         return EXIT_DONE;
     j->renews = true;
     int code = request_join(j, &response, &authority, &raft, &client);
@@ -439,25 +489,67 @@ static int check_machine(enum identity_kind kind)
     return code == EXIT_DONE && kind == IDENTITY_NODE ? host_need_user(HOST_NODE_USER) : code;
 }
 
+/* Read a join token from a file, or from standard input if `path` is "-". */
+static int read_token(const char *path, struct join_token *ret)
+{
+    struct buf text = BUF_INIT;
+    bool is_stdin = strcmp(path, "-") == 0;
+    FILE *file = is_stdin ? stdin : fopen(path, "re");
+    if (file == NULL)
+        return cli_fail(EXIT_USAGE, "cannot read the join token from %s: %s", path,
+                        strerror(errno));
+    int last = isatty(fileno(file)) ? '\n' : EOF;
+    if (last != EOF)
+        (void)fputs("Join token: ", stderr);
+    for (int c; text.size <= TOKEN_FILE_BYTES_MAX && (c = getc(file)) != EOF && c != last;)
+        buf_add(&text, &(char){(char)c}, 1);
+    const char *why = ferror(file)                       ? strerror(errno)
+                      : text.size > TOKEN_FILE_BYTES_MAX ? "the input is larger than 64 KiB"
+                      : text.size == 0                   ? "the input is empty"
+                                                         : text_file_clean(&text);
+    buf_add(&text, "", 1);
+    if (why == NULL)
+        why = join_token_find((char *)text.data, ret);
+    explicit_bzero(text.data, text.size);
+    buf_deinit(&text);
+    if (!is_stdin)
+        (void)fclose(file);
+    return why == NULL ? EXIT_DONE
+                       : cli_fail(EXIT_USAGE, "cannot read the join token from %s: %s",
+                                  is_stdin ? "standard input" : path, why);
+}
+
+/* Get the join token from an argument, which is the token, "-" or the name of a file. */
+static int get_token(const char *word, struct join_token *ret)
+{
+    const char *why = join_token_parse(word, ret);
+    if (why == NULL)
+        return EXIT_DONE;
+    if (strcmp(word, "-") == 0 || word[0] == '/' || word[0] == '.' || access(word, F_OK) == 0)
+        return read_token(word, ret);
+    return cli_fail(EXIT_USAGE, "invalid join token: %s", why);
+}
+
 int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     const struct cli_setup_options *opt = &options->setup;
     struct join j = {.cli = cli, .opt = opt};
     char text[300];
     if (n != 2)
-        return cli_fail(EXIT_USAGE, "usage: holdfast cluster join TOKEN (create a token with "
-                                    "'holdfast cluster invite' on a node)");
+        return cli_fail(EXIT_USAGE,
+                        "usage: holdfast cluster join TOKEN|FILE|- (create a token with "
+                        "'holdfast cluster invite' on a node)");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
         return rejoin_cluster(cli, opt, words[1]);
-    const char *wrong = join_token_parse(words[1], &j.token);
-    if (wrong != NULL)
-        return cli_fail(EXIT_USAGE, "invalid join token: %s", wrong);
+    int code = get_token(words[1], &j.token);
+    if (code != EXIT_DONE)
+        return code;
     bool is_node = j.token.kind == IDENTITY_NODE, is_mount = j.token.kind == IDENTITY_MOUNT;
     if (!is_node && opt->standby)
         return cli_fail(EXIT_USAGE,
                         "--standby applies only to nodes, but this join token is for a %s",
                         identity_kind_name(j.token.kind));
-    int code = check_machine(j.token.kind);
+    code = check_machine(j.token.kind);
     if (code != EXIT_DONE)
         return code;
     j.inviter = xstrdup(address_format(&j.token.address, text, sizeof text));
@@ -471,6 +563,8 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
                         conf);
     else if (is_there)
         code = renew_certificates(&j);
+    if (code == EXIT_DONE && is_there && !j.renews && join_is_barred(j.token.kind, NULL))
+        code = join_fail_barred(j.token.kind);
     if (code == EXIT_DONE)
         code = is_node    ? join_as_node(&j, is_there)
                : is_mount ? join_as_mount(&j, is_there)

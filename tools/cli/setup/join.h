@@ -17,6 +17,13 @@ int join_start_node(struct cli *cli, const struct cli_setup_options *opt);
  * @address: client address (HOST:PORT) of a node in that cluster. */
 int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const char *address);
 
+/* Return true if a node refuses the certificate of this host's node, mount or gateway as revoked or
+ * removed.  @addresses: the nodes to query; NULL = those that this host knows. */
+bool join_is_barred(enum identity_kind kind, const char *addresses);
+
+/* Print that the cluster refuses that certificate, and how to join again.  Return: EXIT_REFUSED. */
+int join_fail_barred(enum identity_kind kind);
+
 /* Return true if the node's client port accepts connections.  For a stopped node this fails
  * immediately, whereas a query would wait for its timeout. */
 bool join_node_runs(const struct host_node *node);

@@ -142,20 +142,31 @@ static void learn(const json_t *o)
         host_mount_add_node(client);
 }
 
+static json_t *renew(const struct admission *a, const json_t *request, char **ret_log)
+{
+    char *message = NULL;
+    json_t *rows = a->rows(a->arg, &message);
+    json_t *members = message == NULL ? a->members(a->arg, &message) : NULL;
+    json_t *reply = cert_rejoin_respond(request, members, rows, ret_log);
+    json_decref(members);
+    json_decref(rows);
+    free(message);
+    return reply;
+}
+
 /* Admit a new host, or renew the certificates of a host that has joined before. */
 static json_t *respond(const struct admission *a, struct bytes request, char **ret_log)
 {
-    char *message = NULL, *trust = cert_read(HOST_CA_DIR, "ca.crt");
+    char *trust = cert_read(HOST_CA_DIR, "ca.crt");
     json_t *o = json_loadb(request.data, request.size, 0, NULL);
     json_t *reply = json_object_get(o, "certificates") != NULL
-                        ? cert_rejoin_respond(o, a->members(a->arg, &message), ret_log)
+                        ? renew(a, o, ret_log)
                         : admission_respond(a, request, ret_log);
     /* During a CA rotation, the host must trust more than the CA of its join token. */
     if (trust != NULL && json_object_get(reply, "error") == NULL)
         (void)json_object_set_new(reply, "trust", json_string(trust));
     json_decref(o);
     free(trust);
-    free(message);
     return reply;
 }
 

@@ -122,3 +122,21 @@ const char *join_token_parse(const char *text, struct join_token *ret)
     memcpy(ret->secret, bytes + 1 + FINGERPRINT_BYTES, JOIN_SECRET_BYTES);
     return NULL;
 }
+
+const char *join_token_find(char *text, struct join_token *ret)
+{
+    const char *why = BAD_FORMAT, *found = NULL;
+    for (const char *word; (word = strsep(&text, " \t\n'\"`=")) != NULL;) {
+        struct join_token token;
+        const char *error = join_token_parse(word, &token);
+        if (error == NULL && found != NULL && strcmp(found, word) != 0)
+            return "there are several tokens: keep only the one for this host";
+        if (error == NULL) {
+            found = word;
+            *ret = token;
+        } else if (strcmp(error, BAD_FORMAT) != 0) {
+            why = error;
+        }
+    }
+    return found != NULL ? NULL : why;
+}

@@ -3,9 +3,12 @@
  * cluster. */
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/advice.h"
+#include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/join.h"
 #include "tools/cli/status/query_nodes.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -165,6 +168,31 @@ static int check_machine(const struct cli_setup_options *opt, struct host_node *
     return code;
 }
 
+/* Record the node's key again, which a take-over or restore has dropped.  The cluster requires a
+ * key that it still has: a joined node shares its mount's, and the first node has client/root. */
+static void record_node(struct cli *cli, const struct host_node *node, const char *address)
+{
+    const char *const dirs[] = {node->tls, HOST_ROOT_TLS};
+    struct certificate crt;
+    char *pem = cert_read(node->tls, "tls.crt");
+    bool is_pending =
+        certificate_parse(pem, &crt) == 0 && crt.is_private && access(HOST_MOUNT_TLS, F_OK) == 0;
+    for (unsigned i = 0; i < sizeof dirs / sizeof dirs[0] && is_pending; i++) {
+        struct identities *registry = identities_open(dirs[i], address, cli->timeout_ms);
+        int rv = identities_record(registry, "join", pem, node->id);
+        is_pending = rv < 0 && rv != -ENOTSUP;
+        identities_close(registry);
+    }
+    if (is_pending)
+        (void)cli_fail(EXIT_DONE,
+                       "warning: the cluster has not recorded the key of node %" PRIu64
+                       ", so the node cannot fetch the CA key.  If the host is trustworthy, pass "
+                       "'--keep node/%" PRIu64
+                       "' to the next 'holdfast cert rotate' on another node",
+                       node->id, node->id);
+    free(pem);
+}
+
 int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const char *address)
 {
     struct host_node node = {0};
@@ -181,7 +209,9 @@ int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const c
     struct nodes_report *s = query_nodes_at(cli, address);
     const struct node_report *there = &s->nodes[0];
     bool is_there = false;
-    if (there->status == NULL)
+    if (there->status == NULL && join_is_barred(IDENTITY_NODE, address))
+        code = join_fail_barred(IDENTITY_NODE);
+    else if (there->status == NULL)
         code = cli_fail(EXIT_UNAVAILABLE, "no node responds at %s: %s", address, there->error);
     else if (there->status->leader_id == 0)
         code = cli_fail(EXIT_UNAVAILABLE, "the node at %s has no leader: %s", address,
@@ -191,7 +221,11 @@ int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const c
     if (code == EXIT_DONE && !is_there)
         code = change(cli, opt, &node, there);
     query_nodes_free(s);
+    if (code == EXIT_DONE)
+        code = join_start_node(cli, opt);
+    if (code == EXIT_DONE)
+        record_node(cli, &node, address);
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     host_node_deinit(&node);
-    return code == EXIT_DONE ? join_start_node(cli, opt) : code;
+    return code;
 }
