@@ -274,6 +274,21 @@ def tls_and_credentials(t):
     check("certificate" in t.start(url, wait=600).expect("error 0"), "the error does not mention the certificate")
 
 
+def rotated_ca_is_reloaded(t):
+    directory = t.service.cluster.test.directory
+    cert, key = make_certificate(directory, t.name)
+    with START:
+        gateway = TlsGateway(t.service.cluster, t.name, (*PATIENT, "--tls-cert", cert, "--tls-key", key))
+    gateway.ca = cert
+    gateway.wait_ready()
+    holder = t.start(f"https://localhost:{gateway.port}", caFile=cert).held()
+    make_certificate(directory, t.name)
+    wait_for("the gateway's reload", LIMIT_S, lambda: "was reloaded" in gateway.process.text())
+    holder.release()
+    t.check_free()
+    t.start(f"https://localhost:{gateway.port}", caFile=t.service.ca).expect("error 0")
+
+
 def errors(t):
     check("HOLDFAST_URL" in t.start("").expect("error 0"), "the error does not name the variable")
     t.start(f"127.0.0.1:{t.gateway.port}").expect("error 0")
@@ -291,7 +306,8 @@ def errors(t):
 
 SCENARIOS = (contention, shared_and_limit, wait_above_gateway_limit, broken_lock, broken_before_release,
              frozen_gateway_while_holding, frozen_gateway_while_waiting, loss_precedes_next_grant, killed_leader,
-             lost_responses, used_up_lease, long_lease, expiring_token, tls_and_credentials, errors)
+             lost_responses, used_up_lease, long_lease, expiring_token, tls_and_credentials, rotated_ca_is_reloaded,
+             errors)
 
 
 def run_scenario(service, argv, language, scenario):

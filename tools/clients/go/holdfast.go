@@ -25,6 +25,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -74,7 +75,8 @@ type Config struct {
 	TokenFunc func(context.Context) (string, error)
 	// Username and Password select basic authentication.
 	Username, Password string
-	// CAFile is a PEM file with the CAs to trust instead of the system's.
+	// CAFile is a PEM file with the CAs to trust instead of the system's. It is reloaded if
+	// verification fails.
 	CAFile string
 	// Timeout is how long to retry an acquire (after its Wait) or a release while the service is
 	// unavailable. The default is 15 seconds.
@@ -100,7 +102,8 @@ type Options struct {
 // redirects.
 type Client struct {
 	urls          []string
-	transport     *http.Transport
+	caFile        string
+	transport     atomic.Pointer[http.Transport]
 	timeout       time.Duration
 	tokenFunc     func(context.Context) (string, error)
 	authorization atomic.Value // The header as a string; empty if tokenFunc must be called.
@@ -111,7 +114,7 @@ type Client struct {
 // New validates config and returns a Client. It makes no connection.
 func New(config Config) (*Client, error) {
 	c := &Client{timeout: config.Timeout, tokenFunc: config.TokenFunc}
-	c.transport = &http.Transport{DisableKeepAlives: true}
+	c.transport.Store(&http.Transport{DisableKeepAlives: true})
 	c.waitMax.Store(int64(time.Hour))
 	c.authorization.Store("")
 	if config.URL == "" {
@@ -145,17 +148,33 @@ func New(config Config) (*Client, error) {
 		c.urls = append(c.urls, text)
 	}
 	if config.CAFile != "" {
-		pem, err := os.ReadFile(config.CAFile)
-		if err != nil {
+		var err error
+		if c.caFile, err = filepath.Abs(config.CAFile); err != nil {
 			return nil, fmt.Errorf("cannot read CAFile: %w", err)
 		}
-		c.transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !c.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("invalid CAFile %q: expected PEM certificates", config.CAFile)
+		if err = c.loadCAs(); err != nil {
+			return nil, err
 		}
 	}
 	return c, nil
 }
+
+// loadCAs reads the CA file. After an error, the previous CAs remain in use.
+func (c *Client) loadCAs() error {
+	pem, err := os.ReadFile(c.caFile)
+	if err != nil {
+		return fmt.Errorf("cannot read CAFile: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return fmt.Errorf("invalid CAFile %q: expected PEM certificates", c.caFile)
+	}
+	c.transport.Store(&http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}})
+	return nil
+}
+
+// isUntrusted reports whether certificate verification failed. Go 1.19 has no common type for these errors.
+func isUntrusted(err error) bool { return err != nil && strings.Contains(err.Error(), "x509: ") }
 
 // Lock acquires the lock name. Locks are not reentrant: each call is a new owner. ctx cancels the
 // acquisition, and has no effect once the lock is held. The error wraps ErrBusy, ErrUnavailable, a
@@ -402,7 +421,7 @@ func (c *Client) post(
 		switch {
 		case err != nil:
 			cause = fmt.Sprintf("%s: %v", c.urls[index], err)
-			if untrusted++; !strings.Contains(err.Error(), "x509: ") { // Go 1.19 has no common type for these.
+			if untrusted++; !isUntrusted(err) {
 				untrusted = 0
 			} else if untrusted == count {
 				return nil, fmt.Errorf("%s: %w: check the URL and CAFile", c.urls[index], err)
@@ -475,7 +494,10 @@ func (c *Client) send(
 		req.Header.Set("Authorization", authorization)
 	}
 	r := &response{sent: now()}
-	res, err := c.transport.RoundTrip(req)
+	res, err := c.transport.Load().RoundTrip(req)
+	if isUntrusted(err) && c.caFile != "" && c.loadCAs() == nil { // The CA may have been rotated.
+		res, err = c.transport.Load().RoundTrip(req) // The failed handshake has not consumed the body.
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ export interface ClientOptions {
   token?: string | (() => string | Promise<string>);
   /** A user name and password, instead of a token. */
   basicAuth?: { username: string; password: string };
-  /** A PEM file with the CAs to trust instead of the default ones. */
+  /** A PEM file with the CAs to trust instead of the default ones.  It is reloaded if verification fails. */
   caFile?: string;
   /** How long to retry an acquire (after its `wait`) or a release while the service is unavailable.  Default: 15. */
   timeout?: number;

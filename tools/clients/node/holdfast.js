@@ -6,6 +6,7 @@ const { readFileSync } = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
 const os = require("node:os");
+const { resolve: resolvePath } = require("node:path");
 
 /** @typedef {import("./holdfast").Client} PublicClient */
 /** @typedef {import("./holdfast").Lock} PublicLock */
@@ -105,6 +106,7 @@ class Gateways {
       throw new RangeError(`invalid timeout ${timeout}: expected a positive number of seconds`);
     }
     this.urls = urls.map(parseUrl);
+    this.caFile = typeof caFile === "string" ? resolvePath(caFile) : caFile;
     this.ca = caFile === undefined ? undefined : readFileSync(caFile, "utf8");
     this.timeout = timeout;
     this.token = token;
@@ -135,6 +137,7 @@ class Gateways {
       const wait = Math.max(0, Math.min(waitEnd - now(), this.waitMax));
       // One unresponsive gateway must leave time for the others.
       const timeout = wait + Math.min(ATTEMPT, Math.max(0.05, (left - wait) / Math.max(2, count)));
+      const ca = this.ca;
       let pause = 0.05 + Math.random() * 0.2;
       try {
         const reply = await this.send(url, "/locks/" + operation, wait ? { ...body, wait } : body, timeout, signal);
@@ -156,12 +159,25 @@ class Gateways {
       } catch (error) {
         if (error instanceof HoldfastError) throw new HoldfastError(`${failed}: ${error.message}`, 0, { cause: error });
         cause = `${url}: ${messageOf(error)}`;
-        untrusted = /CERT|UNABLE_TO_VERIFY/.test(Object(error).code) ? untrusted + 1 : 0;
+        const unverified = /CERT|UNABLE_TO_VERIFY/.test(Object(error).code);
+        if (unverified && this.reloadCa() !== ca) continue;
+        untrusted = unverified ? untrusted + 1 : 0;
         if (untrusted === count) throw new HoldfastError(`${failed}: ${cause}: check the URL and caFile`);
       }
       refreshed = false;
       if (++failures % count === 0) await sleep(Math.min(pause, Math.max(0.05, (end - now()) / 2)), signal);
     }
+  }
+
+  /** Reads caFile again, because the CA may have been rotated.  Returns the CAs to trust. */
+  reloadCa() {
+    try {
+      // An empty string would select the system's CAs.
+      if (this.caFile !== undefined) this.ca = readFileSync(this.caFile, "utf8") || this.ca;
+    } catch {
+      // Keep the previous CAs while the file is being replaced.
+    }
+    return this.ca;
   }
 
   /** @returns {Promise<Record<string, string>>} */

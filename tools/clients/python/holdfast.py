@@ -98,7 +98,7 @@ class Client:
     token:      A bearer token, or a function that returns one.  The function is called from a background thread,
                 before the first request and whenever a gateway rejects the token.
     basic_auth: A user name and password, instead of a token.
-    ca_file:    A PEM file with the CAs to trust instead of the system's.
+    ca_file:    A PEM file with the CAs to trust instead of the system's.  It is reloaded if verification fails.
     timeout:    How long to retry an acquire (after its `wait`) or a release while the service is unavailable.
     """
 
@@ -113,9 +113,10 @@ class Client:
         if not 0 < timeout < math.inf:
             raise ValueError(f"invalid timeout {timeout!r}: expected a positive number of seconds")
         self._urls = [_parse_url(u) for u in (url.split(",") if isinstance(url, str) else url)]
+        self._ca_file = None if ca_file is None else os.path.abspath(ca_file)
         self._tls = None
         if ca_file is not None or any(u.scheme == "https" for u in self._urls):
-            self._tls = ssl.create_default_context(cafile=None if ca_file is None else os.fspath(ca_file))
+            self._tls = ssl.create_default_context(cafile=self._ca_file)
         self._token = token
         self._authorization = ""
         if basic_auth is not None:
@@ -181,7 +182,7 @@ class Client:
         stop = stop or threading.Event()
         first, count = self._gateway, len(self._urls)
         failures = untrusted = 0
-        refreshed = False
+        refreshed = reloaded = False
         while (left := end - _now()) > 0 and not stop.is_set():
             index = (first + failures) % count
             url, pause = self._urls[index], random.uniform(0.05, 0.25)
@@ -194,6 +195,11 @@ class Client:
                 raise Error(f"{failed}: {error}") from error.__cause__
             except (OSError, http.client.HTTPException) as error:
                 cause = f"{url.geturl()}: {error}"
+                if isinstance(error, ssl.SSLCertVerificationError) and self._ca_file and not reloaded:
+                    reloaded = True  # The CA may have been rotated.
+                    with contextlib.suppress(OSError):  # Keep the previous CAs if the file is missing or invalid.
+                        self._tls = ssl.create_default_context(cafile=self._ca_file)
+                    continue
                 untrusted = untrusted + 1 if isinstance(error, ssl.SSLCertVerificationError) else 0
                 if untrusted == count:
                     raise Error(f"{failed}: {cause}: check the URL and ca_file") from error
@@ -208,7 +214,7 @@ class Client:
                     self._gateway = index if response.status in (200, 409) else index + 1
                     return response._replace(retried=failures > 0)
                 cause, pause = f"{url.geturl()}: {response.detail()}", pause + response.retry_after
-            failures, refreshed = failures + 1, False
+            failures, refreshed, reloaded = failures + 1, False, False
             if failures % count == 0:
                 stop.wait(min(pause, max(0.05, (end - _now()) / 2)))
         raise Unavailable(f"{failed}: no gateway completed the request in time (last error: {cause})")
