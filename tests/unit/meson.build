@@ -22,7 +22,7 @@ unit_tests = {
   'cli_run': {'deps': [client_dep, jansson_dep, uv_dep, unistring_dep], 'sources': [cli_text_files, cli_run_files]},
   'cli_run_acquire': {
     'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
-    'sources': [cli_text_files, cli_acquire_files],
+    'sources': [cli_text_files, cli_acquire_files, '../../tools/cli/core/wait.c'],
   },
   'cli_text': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_text_files]},
   'cli_top': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_text_files, cli_top_files]},

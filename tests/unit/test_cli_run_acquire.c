@@ -154,6 +154,17 @@ bool cli_run(struct cli *cli, const bool *done)
     return *done;
 }
 
+bool cli_run_for(struct cli *cli, const bool *done, uint64_t ms)
+{
+    (void)ms;
+    return cli_run(cli, done);
+}
+
+uint64_t cli_left_ms(const struct cli *cli)
+{
+    return cli->timeout_ms;
+}
+
 void cli_sleep(struct cli *cli, uint64_t ms)
 {
     (void)cli;
