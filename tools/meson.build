@@ -35,6 +35,7 @@ holdfast = executable(
     'cli/setup/cert_inventory.c',
     'cli/setup/cert_import.c',
     'cli/setup/cert_list.c',
+    'cli/setup/cert_origin.c',
     'cli/setup/cert_rejoin.c',
     'cli/setup/cert_renew.c',
     'cli/setup/cert_request.c',

@@ -2,6 +2,7 @@
 #include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/cert_import.h"
+#include "tools/cli/setup/cert_origin.h"
 
 #include "raftstore/base/notify.h"
 
@@ -59,6 +60,11 @@ static int install(struct renewal_job *j, const char *pem)
     char when[32];
     if (certificate_parse(pem, &crt) < 0 || strcmp(crt.key, j->crt.key) != 0)
         return fail_job(j, EXIT_REFUSED, "the CA did not return a certificate for this key");
+    char *trust = cert_read(j->client.dir, "ca.crt");
+    bool is_trusted = j->pass->locally || certificate_issuer(pem, trust) >= 0;
+    free(trust);
+    if (!is_trusted)
+        return fail_job(j, EXIT_UNAVAILABLE, "the node signed with an unknown CA: retry later");
     int code = cert_write(j->client.dir, "tls.crt", pem, 0644);
     if (code != EXIT_DONE)
         return code;
@@ -122,14 +128,7 @@ static int adopt(struct renewal_job *j, const json_t *response)
         j->generation = cert_integer(response, "generation");
         j->changed = true;
     }
-    json_t *state = json_pack("{s:I, s:O?}", "generation", j->generation, "members",
-                              json_object_get(response, "members"));
-    char *text = json_dumps(state, JSON_COMPACT);
-    if (code == EXIT_DONE)
-        code = cert_write(j->client.dir, CERT_STATE_FILE, text, 0644);
-    free(text);
-    json_decref(state);
-    return code;
+    return code == EXIT_DONE ? cert_origin_save(j->client.dir, response, j->generation) : code;
 }
 
 /* Bring the directory up to date with the node at `address`, which has the newest CA. */

@@ -1,5 +1,6 @@
 /* Sends Admin.CERTIFICATES requests to individual nodes. */
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/cert_origin.h"
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/config_file.h"
@@ -68,14 +69,20 @@ void cert_client_init(struct cert_client *c, struct cli *cli, const char *dir, j
         add_list(c, cli->cluster);
         return;
     }
-    json_t *state = cert_read_json(dir, CERT_STATE_FILE);
+    json_t *state = cert_read_json(dir, CERT_STATE_FILE), *value;
+    const char *address;
     add_members(c, state);
-    json_decref(state);
     if (host_read_node(&node) == 0)
         add_list(c, node.clients);
     host_node_deinit(&node);
     add_configured(c, HOST_MOUNT_CONF);
     add_configured(c, "/etc/holdfast/gateway.conf");
+    /* Configuration files keep the addresses of removed nodes. */
+    json_object_foreach(json_object_get(state, "former"), address, value)
+    {
+        (void)json_object_del(c->nodes, address);
+    }
+    json_decref(state);
     if (json_object_size(c->nodes) > 0)
         return;
     char *mounted = cli_cluster_of(cli->mount != NULL ? cli->mount : HOST_MOUNT_POINT);
@@ -183,6 +190,11 @@ cert_request(struct cert_client *c, const char *only, const char *action, json_i
         client_close(calls[i].client, 0, on_closed, &calls[i]);
     }
     run_until_done(c->cli, &n_pending);
+    if (only == NULL) {
+        json_t *all = responses;
+        responses = cert_origin_select(c, all);
+        json_decref(all);
+    }
     json_object_foreach(responses, address, value)
     {
         add_members(c, value);
