@@ -133,9 +133,12 @@ static void status_text(struct control *c, const Hf__Status *status, struct buf 
     line_u64(out, "uptime_ms",
              (clock_boot_ns(clock_system()) - fs->life.began_boot_ns) / NS_PER_MS);
     add_connection(c, &info, status, out);
-    if (fs->certificate.expires_s != 0) {
-        line_u64(out, "certificate_begins_s", (uint64_t)fs->certificate.begins_s);
-        line_u64(out, "certificate_expires_s", (uint64_t)fs->certificate.expires_s);
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        struct tls_validity validity = fs->tls_periods[part];
+        if (validity.begins_s > 0)
+            line_u64(out, tls_parts[part].begins, (uint64_t)validity.begins_s);
+        if (validity.expires_s > 0)
+            line_u64(out, tls_parts[part].expires, (uint64_t)validity.expires_s);
     }
     add_session(&info, out);
     line_u64(out, "holds", n.leases + n.locks[LOCK_OWNER_FLOCK] + n.locks[LOCK_OWNER_FCNTL]);

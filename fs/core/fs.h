@@ -96,7 +96,7 @@ struct fs {
     const char *socket;      /* Path of the socket for local clients (fs/proxy/proxy.h), or NULL. */
     char *socket_key;        /* Key that clients of that socket present; owned by the proxy. */
 
-    struct tls_validity certificate; /* Of the mount's certificate; zeros without TLS. */
+    struct tls_validity tls_periods[TLS_PARTS]; /* Zeros without TLS. */
     struct fuse_stats stats;
     bool root_stale; /* The root's cached attributes may be stale (fs/ops/root_getattr.h). */
     /* Twice the latency of the last query of the root directory; a lower bound for the timeout of

@@ -27,6 +27,7 @@
 #include "raftstore/telemetry/observe.h"
 #include "raftstore/telemetry/otlp.h"
 #include "raftstore/telemetry/process.h"
+#include "raftstore/tls/certificate.h"
 #include "raftstore/tls/expiry.h"
 #include "raftstore/tls/renewal.h"
 #include "raftstore/wire/codes.h"
@@ -239,6 +240,7 @@ static int load_tls(struct daemon *d, char **ret_message)
         tls_context_unref(tls);
         return r;
     }
+    certificate_log_dropped_revocations(d->tls, tls);
     tls_context_unref(d->tls);
     d->tls = tls;
     renewal_end(&d->renewal);
@@ -258,7 +260,7 @@ static void reload(struct daemon *d)
     } else if (d->client != NULL) {
         client_set_tls(d->client, d->tls);
         proxy_set_tls(d->proxy, d->tls);
-        d->fs.certificate = tls_context_validity(d->tls);
+        memcpy(d->fs.tls_periods, tls_context_periods(d->tls), sizeof d->fs.tls_periods);
         LOG_INFO("certificates reloaded", "expires=%lld", (long long)tls_context_expires_s(d->tls));
     }
     free(message);
@@ -273,6 +275,8 @@ static void on_certificate_timer(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
     renewal_poll(&d->renewal, &d->loop);
+    for (enum tls_part part = 0; part < TLS_PARTS; part++)
+        tls_log_expiry(d->tls, part);
 }
 
 static void on_signal(void *arg, int number)
@@ -329,7 +333,7 @@ static void on_mount_usable(void *arg)
                                        .arg = d};
     if (d->fs.locks_stay_local)
         return; /* The FUSE session has exited, and on_unmounted() reports the failure. */
-    d->fs.certificate = tls_context_validity(d->tls);
+    memcpy(d->fs.tls_periods, tls_context_periods(d->tls), sizeof d->fs.tls_periods);
     if (proxy.listen_fd >= 0)
         d->proxy = proxy_open(&d->fs, &proxy);
     heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy);
@@ -624,8 +628,13 @@ static void on_metrics(void *arg, struct buf *out)
     struct daemon *d = arg;
     if (d->client != NULL)
         control_metrics(&d->fs, out);
-    struct certificate_end own = {"cluster", d->tls != NULL ? tls_context_expires_s(d->tls) : 0};
-    certificates_write(&own, 1, out);
+    const struct tls_validity *periods = tls_context_periods(d->tls);
+    const struct certificate_end ends[] = {
+        {"cluster", periods[TLS_PART_CERTIFICATE].expires_s},
+        {"ca", periods[TLS_PART_CA].expires_s},
+        {"crl", periods[TLS_PART_CRL].expires_s},
+    };
+    certificates_write(ends, sizeof ends / sizeof ends[0], out);
     observe_metrics(out, "mount", NULL, d->spans);
     if (d->node != NULL)
         node_metrics(d->node, out);

@@ -268,7 +268,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
+          description: '{{ if eq $labels.certificate "ca" }}Replace the CA. New connections fail once it expires.{{ else if eq $labels.certificate "crl" }}Install a new CRL. New connections fail once it expires.{{ else }}Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.{{ end }}'
           runbook_url: docs/alerts.md#holdfastcertificateends
 
       - alert: HoldfastCertificateEndsNow
@@ -276,7 +276,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }}: its certificate ({{ $labels.certificate }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
-          description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
+          description: '{{ if eq $labels.certificate "ca" }}Replace the CA. New connections fail once it expires.{{ else if eq $labels.certificate "crl" }}Install a new CRL. New connections fail once it expires.{{ else }}Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.{{ end }}'
           runbook_url: docs/alerts.md#holdfastcertificateends
 
       - alert: HoldfastDiskFull

@@ -20,7 +20,7 @@ const char *node_unready(const struct node *n)
     if (n->replica == NULL)
         return "this node is starting";
     if (tls_context_expiry(n->hub.tls, NULL) == TLS_EXPIRY_PAST)
-        return "this node's certificate has expired";
+        return "this node's certificate, CA or CRL has expired";
     if (n->install.installing)
         return "installing a snapshot from the leader";
     struct replica_view v = replica_view(n->replica);

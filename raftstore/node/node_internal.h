@@ -153,7 +153,6 @@ struct node {
     uint64_t cluster_id;    /* Id of the cluster; 0 = not known yet. */
     struct renewal renewal; /* Detects renewed certificate files. */
     uint64_t renewal_ms;    /* uv_now() of the next check of the certificate files. */
-    int64_t tls_warned_s;   /* Wall time of the last certificate expiry warning. */
     json_t *certificates;   /* Certificates that clients have reported, by identity; or NULL. */
     uint64_t certificates_second; /* Second of uv_now() that the next field counts. */
     unsigned n_certificate_requests;

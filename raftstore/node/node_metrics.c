@@ -8,6 +8,7 @@
 #include "raftstore/lock/view.h"
 #include "raftstore/telemetry/observe.h"
 #include "raftstore/telemetry/process.h"
+#include "raftstore/tls/expiry.h"
 #include "raftstore/wire/level.h"
 
 #include <inttypes.h>
@@ -361,9 +362,13 @@ static void add_clients(const struct node *n, struct buf *out)
 
 static void add_certificate(const struct node *n, struct buf *out)
 {
-    struct certificate_end own = {"cluster",
-                                  n->hub.tls != NULL ? tls_context_expires_s(n->hub.tls) : 0};
-    certificates_write(&own, 1, out);
+    const struct tls_validity *periods = tls_context_periods(n->hub.tls);
+    const struct certificate_end ends[] = {
+        {"cluster", periods[TLS_PART_CERTIFICATE].expires_s},
+        {"ca", periods[TLS_PART_CA].expires_s},
+        {"crl", periods[TLS_PART_CRL].expires_s},
+    };
+    certificates_write(ends, sizeof ends / sizeof ends[0], out);
 }
 
 void node_metrics(const struct node *n, struct buf *out)

@@ -3,12 +3,11 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/tls/certificate.h"
 #include "raftstore/tls/expiry.h"
 
 #include <errno.h>
 #include <stdlib.h>
-
-#define EXPIRY_WARN_INTERVAL_S 86400
 
 static int64_t wall_s(void)
 {
@@ -47,8 +46,8 @@ int node_load_tls(struct node *n, char **ret_message)
     if (rv == 0) /* Peers would reject an expired or not yet valid certificate. */
         rv = tls_context_check_time(tls, wall_s(), ret_message);
     if (rv == 0) {
+        certificate_log_dropped_revocations(n->hub.tls, tls);
         stream_hub_set_tls(&n->hub, tls);
-        n->tls_warned_s = 0;
         renewal_end(&n->renewal);
         LOG_INFO("certificate loaded", "node=%llu expires=%lld", (unsigned long long)n->config.id,
                  (long long)tls_context_expires_s(tls));
@@ -83,19 +82,6 @@ void node_tls_sweep(struct node *n)
         n->renewal_ms = uv_now(n->config.loop) + RENEWAL_POLL_MS;
         renewal_poll(&n->renewal, n->config.loop);
     }
-    struct tls_validity validity = tls_context_validity(n->hub.tls);
-    int64_t now_s = wall_s(), left_s = validity.expires_s - now_s;
-    enum tls_expiry expiry = tls_expiry_at(validity, now_s);
-    bool logged = n->tls_warned_s != 0 && tls_expiry_at(validity, n->tls_warned_s) == expiry &&
-                  now_s >= n->tls_warned_s && now_s - n->tls_warned_s < EXPIRY_WARN_INTERVAL_S;
-    if (expiry == TLS_EXPIRY_NONE || logged)
-        return;
-    n->tls_warned_s = now_s;
-    if (expiry == TLS_EXPIRY_SOON)
-        LOG_WARN("the certificate expires soon",
-                 "days=%lld remedy=\"renew the certificate in the --tls directory\"",
-                 (long long)(left_s / 86400));
-    else
-        LOG_ERROR("the certificate has expired: new connections are refused",
-                  "remedy=\"renew the certificate in the --tls directory\"");
+    for (enum tls_part part = 0; part < TLS_PARTS; part++)
+        tls_log_expiry(n->hub.tls, part);
 }

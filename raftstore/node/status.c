@@ -70,7 +70,7 @@ Hf__Counts *status_counts(struct node *n, struct arena *arena)
     return out;
 }
 
-#define METRICS_MAX 48
+#define METRICS_MAX 56
 /* Largest integer that all JSON parsers represent exactly. */
 #define JSON_INTEGER_MAX ((UINT64_C(1) << 53) - 1)
 
@@ -115,10 +115,12 @@ metrics_fill(struct node *n, struct arena *arena, const struct listener_stats *l
     metric(s, arena, "wall_clock_ms", clock_wall_ns(clock_system()) / NS_PER_MS);
     metric(s, arena, "store_free_bytes", st.free_bytes);
     metric(s, arena, "store_size_bytes", st.size_bytes);
-    if (n->hub.tls != NULL) {
-        struct tls_validity validity = tls_context_validity(n->hub.tls);
-        metric(s, arena, "certificate_begins_s", (uint64_t)validity.begins_s);
-        metric(s, arena, "certificate_expires_s", (uint64_t)validity.expires_s);
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        struct tls_validity validity = tls_context_periods(n->hub.tls)[part];
+        if (validity.begins_s > 0)
+            metric(s, arena, tls_parts[part].begins, (uint64_t)validity.begins_s);
+        if (validity.expires_s > 0)
+            metric(s, arena, tls_parts[part].expires, (uint64_t)validity.expires_s);
     }
     metric(s, arena, "shadow_backlog_bytes", shadow_backlog_bytes(n->shadow));
     metric(s, arena, "events_ring_bytes", events_bytes(n->events));

@@ -121,8 +121,9 @@ void certificates_write(const struct certificate_end *list, unsigned n, struct b
         if (list[i].expires_s <= 0)
             continue;
         if (p.out == NULL)
-            p = prometheus_begin(out, "holdfast_certificate_expiry_timestamp_seconds", "gauge",
-                                 "Expiry time of the program's own certificate, in Unix time.");
+            p = prometheus_begin(
+                out, "holdfast_certificate_expiry_timestamp_seconds", "gauge",
+                "Expiry time of the program's certificate, CA or CRL, in Unix time.");
         prometheus_labelled(&p, "certificate", list[i].name, (uint64_t)list[i].expires_s);
     }
 }

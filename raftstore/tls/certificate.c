@@ -108,7 +108,7 @@ bool certificate_is_revoked(const char *pem, const struct tls_context *context)
     const gnutls_datum_t text = datum_of(pem);
     gnutls_datum_t der;
     unsigned status = 0;
-    if (gnutls_pem_base64_decode2("CERTIFICATE", &text, &der) < 0)
+    if (context->revoked.size == 0 || gnutls_pem_base64_decode2("CERTIFICATE", &text, &der) < 0)
         return false;
     int rv = tls_context_verify(context, &der, 1, &status);
     gnutls_free(der.data);
@@ -136,7 +136,7 @@ static int copy_extensions(gnutls_x509_crt_t to, gnutls_x509_crt_t from)
     return rv;
 }
 
-static int copy_subject(gnutls_x509_crt_t to, gnutls_x509_crt_t from)
+static int copy_subject(gnutls_x509_crt_t to, gnutls_x509_crt_t from, bool new_serial)
 {
     uint8_t serial[64];
     char dn[1024];
@@ -146,7 +146,8 @@ static int copy_subject(gnutls_x509_crt_t to, gnutls_x509_crt_t from)
     if (rv >= 0)
         rv = gnutls_x509_crt_get_serial(from, serial, &serial_size);
     if (rv >= 0)
-        rv = gnutls_x509_crt_set_serial(to, serial, serial_size);
+        rv = new_serial ? tls_serial_renew(to, bytes_of(serial, serial_size))
+                        : gnutls_x509_crt_set_serial(to, serial, serial_size);
     if (rv >= 0)
         rv = gnutls_x509_crt_get_dn(from, dn, &dn_size);
     if (rv >= 0)
@@ -161,7 +162,8 @@ static int copy_subject(gnutls_x509_crt_t to, gnutls_x509_crt_t from)
     return rv >= 0 ? copy_extensions(to, from) : rv;
 }
 
-static char *sign_copy(gnutls_x509_crt_t old, gnutls_x509_crt_t ca, const char *key, int64_t now_s)
+static char *sign_copy(
+    gnutls_x509_crt_t old, gnutls_x509_crt_t ca, const char *key, int64_t now_s, bool new_serial)
 {
     const gnutls_datum_t key_text = datum_of(key);
     gnutls_x509_privkey_t ca_key = NULL;
@@ -174,7 +176,7 @@ static char *sign_copy(gnutls_x509_crt_t old, gnutls_x509_crt_t ca, const char *
     if (rv >= 0)
         rv = gnutls_x509_crt_init(&crt);
     if (rv >= 0)
-        rv = copy_subject(crt, old);
+        rv = copy_subject(crt, old, new_serial);
     if (rv >= 0)
         rv = gnutls_x509_crt_set_activation_time(crt, (time_t)(now_s - CERTIFICATE_SKEW_S));
     if (rv >= 0)
@@ -189,17 +191,33 @@ static char *sign_copy(gnutls_x509_crt_t old, gnutls_x509_crt_t ca, const char *
     return pem;
 }
 
-char *certificate_renew(const char *pem, const char *bundle, const char *key, int64_t now_s)
+static char *
+renew(const char *pem, const char *bundle, const char *key, int64_t now_s, bool new_serial)
 {
     struct crt_list l = list_parse(pem), cas = list_parse(bundle);
-    char *renewed =
-        l.n > 0 && cas.n > 0 && key != NULL ? sign_copy(l.crts[0], cas.crts[0], key, now_s) : NULL;
+    char *renewed = l.n > 0 && cas.n > 0 && key != NULL
+                        ? sign_copy(l.crts[0], cas.crts[0], key, now_s, new_serial)
+                        : NULL;
     list_deinit(&l);
     list_deinit(&cas);
     if (certificate_issuer(renewed, bundle) == 0) /* Signing succeeds even with the wrong key. */
         return renewed;
     free(renewed);
     return NULL;
+}
+
+char *certificate_renew(const char *pem, const char *bundle, const char *key, int64_t now_s)
+{
+    struct certificate old;
+    return certificate_parse(pem, &old) < 0
+               ? NULL
+               : renew(pem, bundle, key, now_s, old.identity.kind == IDENTITY_GATEWAY);
+}
+
+char *
+certificate_renew_same_serial(const char *pem, const char *bundle, const char *key, int64_t now_s)
+{
+    return renew(pem, bundle, key, now_s, false);
 }
 
 char *certificate_bundle_get(const char *bundle, unsigned index)

@@ -1,6 +1,6 @@
 /* Inspects and renews certificates, CA bundles and CRLs that are given as PEM strings.
  *
- * No function performs I/O. The caller frees every returned string. A bundle is a list of CA
+ * No function accesses files. The caller frees every returned string. A bundle is a list of CA
  * certificates, of which the first signs new certificates. */
 #ifndef HOLDFAST_TLS_CERTIFICATE_H
 #define HOLDFAST_TLS_CERTIFICATE_H
@@ -37,10 +37,21 @@ int certificate_issuer(const char *pem, const char *bundle);
 /* Return true if a CRL of the context revokes the certificate. */
 bool certificate_is_revoked(const char *pem, const struct tls_context *context);
 
-/* Sign a copy of a certificate with the first CA in `bundle`. The copy has the same key, names,
- * lifetime and serial number, so one CRL entry revokes all renewals.
+/* Log a warning if the reloaded context `c` lacks CRL entries that `old` has for a CA that is still
+ * trusted. `old` may be NULL. */
+void certificate_log_dropped_revocations(const struct tls_context *old,
+                                         const struct tls_context *c);
+
+/* Sign a copy of a certificate with the first CA in `bundle`. The copy has the same key, names and
+ * lifetime. Only a gateway's certificate gets a new serial number, because it can serve HTTPS and
+ * Firefox rejects a reused one. Either way, one CRL entry revokes all renewals.
  * Return: the new certificate; NULL if an input is invalid or `key` is not that CA's key. */
 char *certificate_renew(const char *pem, const char *bundle, const char *key, int64_t now_s);
+
+/* Like certificate_renew(), but always keep the serial number. Nodes up to version 0.3.0 apply a CRL
+ * entry only to that exact number. */
+char *
+certificate_renew_same_serial(const char *pem, const char *bundle, const char *key, int64_t now_s);
 
 /* Return the CA at position `index` of a bundle, or NULL. */
 char *certificate_bundle_get(const char *bundle, unsigned index);

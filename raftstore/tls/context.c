@@ -61,12 +61,10 @@ int tls_certificate_key(gnutls_x509_crt_t crt, char ret[TLS_KEY_BYTES])
     return rv < 0 ? rv : gnutls_hex_encode(&(gnutls_datum_t){id, sizeof id}, ret, &text_size);
 }
 
-/* Read the validity period and identity from this process's certificate. */
+/* Read the identity and key id from this process's certificate. */
 static int
 load_own(struct tls_context *c, gnutls_x509_crt_t crt, const char *dir, char **ret_message)
 {
-    c->begins_s = (int64_t)gnutls_x509_crt_get_activation_time(crt);
-    c->expires_s = (int64_t)gnutls_x509_crt_get_expiration_time(crt);
     if (tls_certificate_identity(crt, &c->own) < 0 || tls_certificate_key(crt, c->key) < 0)
         return tls_fail(ret_message, dir, "tls.crt", -EINVAL,
                         "names no Holdfast identity: it needs one subjectAltName URI such as "
@@ -89,6 +87,7 @@ static int load_pair(struct tls_context *c, const char *dir, char **ret_message)
         rv = tls_fail(ret_message, dir, "tls.crt and tls.key", -EINVAL, gnutls_strerror(error));
     else
         rv = load_own(c, own.chain[0], dir, ret_message);
+    tls_expiry_load(c, &own);
     pem_pair_deinit(&own);
     return rv;
 }
@@ -105,8 +104,11 @@ static int load(struct tls_context *c, const char *dir, struct buf *ca, char **r
     if (n <= 0)
         return tls_fail(ret_message, dir, "ca.crt", -EINVAL,
                         n < 0 ? gnutls_strerror(n) : "holds no certificate");
+    rv = gnutls_x509_crt_list_import2(&c->cas, &c->n_cas, &d, GNUTLS_X509_FMT_PEM, 0);
+    if (rv < 0)
+        return tls_fail(ret_message, dir, "ca.crt", -EINVAL, gnutls_strerror(rv));
     rv = load_pair(c, dir, ret_message);
-    return rv == 0 ? tls_revoked_load(c, dir, ca, ret_message) : rv;
+    return rv == 0 ? tls_revoked_load(c, dir, ret_message) : rv;
 }
 
 int tls_context_load(const char *dir, struct tls_context **ret, char **ret_message)
@@ -144,6 +146,10 @@ void tls_context_unref(struct tls_context *c)
 {
     if (c == NULL || --c->n_refs > 0)
         return;
+    for (unsigned i = 0; i < c->n_cas; i++)
+        gnutls_x509_crt_deinit(c->cas[i]);
+    gnutls_free(c->cas);
+    buf_deinit(&c->revoked);
     gnutls_certificate_free_credentials(c->credentials);
     gnutls_priority_deinit(c->priorities); /* NULL is accepted. */
     free(c);
@@ -161,7 +167,7 @@ const char *tls_context_key(const struct tls_context *c)
 
 int64_t tls_context_expires_s(const struct tls_context *c)
 {
-    return c->expires_s;
+    return tls_context_validity(c).expires_s;
 }
 
 int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **ret_message)
@@ -169,10 +175,11 @@ int tls_context_check_time(const struct tls_context *c, int64_t now_s, char **re
     char uri[IDENTITY_URI_BYTES_MAX + 1], when[32];
     struct buf text = BUF_INIT;
     struct tm tm;
-    bool late = now_s > c->expires_s;
-    time_t limit = (time_t)(late ? c->expires_s : c->begins_s);
+    struct tls_validity own = tls_context_validity(c);
+    bool late = now_s > own.expires_s;
+    time_t limit = (time_t)(late ? own.expires_s : own.begins_s);
     *ret_message = NULL;
-    if (now_s >= c->begins_s && !late)
+    if (now_s >= own.begins_s && !late)
         return 0;
     if (gmtime_r(&limit, &tm) == NULL || strftime(when, sizeof when, "%F %T UTC", &tm) == 0)
         (void)snprintf(when, sizeof when, "%lld", (long long)limit);
@@ -205,6 +212,8 @@ int tls_context_verify(const struct tls_context *c,
                                                 GNUTLS_VERIFY_DISABLE_TIME_CHECKS |
                                                     GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS,
                                                 ret_status, NULL);
+    if (rv == 0)
+        *ret_status |= tls_revoked_status(c, &chain[0]);
     for (unsigned i = 0; i < n_crts; i++)
         gnutls_x509_crt_deinit(crts[i]);
     return rv;

@@ -145,6 +145,8 @@ int tls_verify_peer(gnutls_session_t gnutls)
     unsigned status = 0, n = 0;
     int rv = gnutls_certificate_verify_peers2(gnutls, &status);
     const gnutls_datum_t *list = gnutls_certificate_get_peers(gnutls, &n);
+    if (list != NULL && n > 0)
+        status |= tls_revoked_status(s->context, &list[0]);
     return accept_chain(s, list, n, rv, status);
 }
 

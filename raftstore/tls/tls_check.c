@@ -25,6 +25,20 @@ static void warn_if_expiring(const char *name, const char *path, int64_t expires
                     (long long)(left_s / 86400));
 }
 
+static void
+check_part(const char *name, const char *directory, const struct tls_context *c, enum tls_part part)
+{
+    int64_t expires_s = c->periods[part].expires_s, left_s = expires_s - wall_s();
+    if (expires_s <= 0)
+        return;
+    if (left_s < 0)
+        (void)option_refuse("%s: the %s in %s has expired: %s", name, tls_parts[part].noun,
+                            directory, tls_parts[part].remedy);
+    else if (left_s < EXPIRY_WARNING_S)
+        option_warn("%s: the %s in %s expires in %lld days: %s", name, tls_parts[part].noun,
+                    directory, (long long)(left_s / 86400), tls_parts[part].remedy);
+}
+
 /* Warn if the certificate does not verify against its own ca.crt, since peers usually trust the
  * same CAs. */
 static void warn_if_untrusted(const char *name, const char *directory, const struct tls_context *c)
@@ -61,6 +75,8 @@ struct tls_context *tls_check_directory(const char *name, const char *directory)
     option_check_result(name, rv, &message);
     if (c != NULL) {
         warn_if_expiring(name, crt, tls_context_expires_s(c));
+        check_part(name, directory, c, TLS_PART_CA);
+        check_part(name, directory, c, TLS_PART_CRL);
         warn_if_untrusted(name, directory, c);
     }
     free(crt);
@@ -81,6 +97,11 @@ void tls_check_pair(const char *name, const char *crt_path, const char *key_path
     if (ends_s < wall_s())
         (void)option_refuse("%s: the certificate in %s has expired", name, crt_path);
     warn_if_expiring(name, crt_path, ends_s);
+    /* This is only a warning, because an HTTPS client may find another path to a trusted CA. */
+    int64_t chain_s = tls_chain_validity(&pair).expires_s;
+    if (chain_s < ends_s && chain_s - wall_s() < EXPIRY_WARNING_S)
+        option_warn("%s: a CA in %s %s: install a new certificate chain", name, crt_path,
+                    chain_s < wall_s() ? "has expired" : "expires soon");
     pem_pair_deinit(&pair);
 }
 

@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_TLS_TLS_IMPL_H
 #define HOLDFAST_TLS_TLS_IMPL_H
 
+#include "raftstore/tls/expiry.h"
 #include "raftstore/tls/tls.h"
 
 #include <gnutls/gnutls.h>
@@ -13,19 +14,30 @@ struct tls_context {
     gnutls_priority_t priorities;
     struct identity own;
     char key[TLS_KEY_BYTES];
-    int64_t begins_s, expires_s;
-    int64_t lists_end_s; /* Earliest nextUpdate of the CRLs; INT64_MAX = never. */
+    gnutls_x509_crt_t *cas; /* The certificates in ca.crt. */
+    unsigned n_cas;
+    struct buf revoked; /* Sorted array of the CRLs' entries; see revoked.c. */
+    struct tls_validity periods[TLS_PARTS];
+    int64_t logged_s[TLS_PARTS]; /* Time of the last message from tls_log_expiry(). */
 };
+
+/* Set the validity periods of the local certificate and its CA. Requires c->cas. */
+void tls_expiry_load(struct tls_context *c, const struct pem_pair *own);
 
 /* Set *ret_message to "DIR/NAME: WHY", using strerror() if `why` is NULL. Return: error. */
 int tls_fail(char **ret_message, const char *dir, const char *name, int error, const char *why);
 
-/* Load the optional DIR/ca.crl, which a CA in `ca` (PEM) must have signed.
+/* Load the optional DIR/ca.crl, which a CA in c->cas must have signed.
  * Return: 0, or a negative errno with an error message. */
-int tls_revoked_load(struct tls_context *c,
-                     const char *dir,
-                     const struct buf *ca,
-                     char **ret_message);
+int tls_revoked_load(struct tls_context *c, const char *dir, char **ret_message);
+
+/* Return the GnuTLS status bits of a revoked certificate if a CRL lists the certificate or any
+ * earlier or later renewal of it, otherwise 0. */
+unsigned tls_revoked_status(const struct tls_context *c, const gnutls_datum_t *der);
+
+/* Give `crt` a new serial number that tls_revoked_status() treats as equal to `old`.
+ * Return: 0 or a GnuTLS error. */
+int tls_serial_renew(gnutls_x509_crt_t crt, struct bytes old);
 
 /* Return true if a CRL is past its next update. It may miss recent revocations, so all peers are
  * then rejected. */

@@ -58,7 +58,8 @@ static void set_up(struct cluster *c)
 static void assert_problem_own(
     const struct cluster *c, int64_t own_s, const char *type, int node, const char *keywords)
 {
-    json_t *list = health_problems(&c->s, NOW_S, &(struct tls_validity){.expires_s = own_s});
+    json_t *list =
+        health_problems(&c->s, NOW_S, (struct tls_validity[TLS_PARTS]){{.expires_s = own_s}});
     const json_t *problem = json_array_get(list, 0);
     assert_int_equal(json_array_size(list), 1);
     assert_string_equal(json_string_value(json_object_get(problem, "problem")), type);
@@ -75,7 +76,8 @@ assert_problem(const struct cluster *c, const char *type, int node, const char *
 
 static void assert_healthy(const struct cluster *c, int64_t own_s)
 {
-    json_t *list = health_problems(&c->s, NOW_S, &(struct tls_validity){.expires_s = own_s});
+    json_t *list =
+        health_problems(&c->s, NOW_S, (struct tls_validity[TLS_PARTS]){{.expires_s = own_s}});
     assert_int_equal(json_array_size(list), 0);
     json_decref(list);
 }

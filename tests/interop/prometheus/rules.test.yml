@@ -238,6 +238,26 @@ tests:
               description: Install a new certificate and send SIGHUP. Connections with an expired certificate are rejected.
               runbook_url: docs/alerts.md#holdfastcertificateends
 
+  - name: an expired CA and an expired CRL have their own remedies
+    interval: 5m
+    input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="ca",cluster="main",instance="a"}', values: "3600x30"}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{certificate="crl",cluster="main",instance="a"}', values: "3600x30"}
+    alert_rule_test:
+      - eval_time: 2h
+        alertname: HoldfastCertificateEndsNow
+        exp_alerts:
+          - exp_labels: {severity: page, certificate: ca, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: its certificate (ca) has expired"
+              description: Replace the CA. New connections fail once it expires.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+          - exp_labels: {severity: page, certificate: crl, cluster: main, instance: a}
+            exp_annotations:
+              summary: "a: its certificate (crl) has expired"
+              description: Install a new CRL. New connections fail once it expires.
+              runbook_url: docs/alerts.md#holdfastcertificateends
+
   - name: disks and the lock table fill up
     interval: 1m
     input_series:

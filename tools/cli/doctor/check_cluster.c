@@ -121,6 +121,8 @@ static char *remedy_of(const char *word, const char *host)
         {"lag", "the node should catch up automatically; if not, check the disk and load of %s"},
         {"certificate", "on %s: holdfast cert renew" ADVICE_TEXT "see "
                         "docs/operations/security.md#renew-a-certificate"},
+        {"ca", "replace the CA; for the commands, run 'holdfast doctor' as root on %s"},
+        {"crl", "replace ca.crl on %s with a new CRL from the CA"},
         {"disk", "free up disk space on %s"},
         {"forwarded", "open that port of %s to all clients, in its firewall and on the route"},
         {"versions", "install the newest version on all nodes, one at a time"},
@@ -323,12 +325,13 @@ report_unreachable(struct doctor *d, const char *message, const struct doctor_no
 {
     const char *why = strstr(message, ": ");
     bool wants_tls = strstr(message, "certificate") != NULL;
-    doctor_report(
-        d, "cluster",
-        xasprintf("The cluster does not respond: %s", why != NULL ? why + 2 : message),
-        xstrdup(wants_tls
-                    ? "pass a certificate directory that you can read: holdfast doctor --tls DIR"
-                    : "see the findings about the cluster's nodes"));
+    doctor_report(d, "cluster",
+                  xasprintf("The cluster does not respond: %s", why != NULL ? why + 2 : message),
+                  xstrdup(wants_tls ? "pass a certificate directory that you can read: holdfast "
+                                      "doctor --tls DIR" ADVICE_TEXT
+                                      "if the nodes reject a valid certificate, their CA or CRL "
+                                      "may have expired: run 'holdfast doctor' as root on a node"
+                                    : "see the findings about the cluster's nodes"));
     check_addresses(d, d->cli->cluster, node);
 }
 

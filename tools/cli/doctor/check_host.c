@@ -63,7 +63,8 @@ static char *access_remedy(const struct passwd *user, const char *path, const ch
     struct buf out = BUF_INIT;
     const char *target = dir != NULL ? dir : path;
     buf_printf(&out, "give the node's user access:");
-    for (const char *slash = strchr(target + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (const char *slash = strchr(target + 1, '/'); slash != NULL;
+         slash = strchr(slash + 1, '/')) {
         char *above = xasprintf("%.*s", (int)(slash - target), target), *word = advice_quote(above);
         if (access_as(user, above, X_OK) == EACCES)
             buf_printf(&out, ADVICE_RUN "chmod a+x %s", word);
@@ -74,7 +75,8 @@ static char *access_remedy(const struct passwd *user, const char *path, const ch
     if (dir == NULL)
         buf_printf(&out, ADVICE_RUN "chmod a+r %s", word);
     else
-        buf_printf(&out, ADVICE_RUN "chown -R %s %s/ && chmod -R u+rwX %s/", user != NULL ? user->pw_name : SERVICE_USER, word, word);
+        buf_printf(&out, ADVICE_RUN "chown -R %s %s/ && chmod -R u+rwX %s/",
+                   user != NULL ? user->pw_name : SERVICE_USER, word, word);
     free(word);
     buf_add(&out, "", 1);
     return (char *)out.data;
@@ -128,20 +130,19 @@ static char *renewal(const char *dir, const char *name)
     if (slash != NULL)
         *slash = '-';
     const char *ca = "CA_DIR";
-    char *text = xasprintf("renew the certificate on the host that has %s/ca.key:\n"
-                           "        mv %s/%s %s/%s-old\n"
-                           "        holdfast cert %s %s\n"
-                           "    then copy %s/%s/* to %s on this host; the files are reloaded within 30 s",
-                           ca, ca, file, ca, file, ca, name, ca, file, dir);
+    char *text =
+        xasprintf("renew the certificate on the host that has %s/ca.key:\n"
+                  "        mv %s/%s %s/%s-old\n"
+                  "        holdfast cert %s %s\n"
+                  "    then copy %s/%s/* to %s on this host; the files are reloaded within 30 s",
+                  ca, ca, file, ca, file, ca, name, ca, file, dir);
     free(file);
     return text;
 }
 
 /* Report a certificate that is not valid now or expires soon.  Return: true if it is valid now. */
-static bool check_times(struct doctor *d,
-                        const char *dir,
-                        const struct tls_context *context,
-                        const char *name)
+static bool
+check_times(struct doctor *d, const char *dir, const struct tls_context *context, const char *name)
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     struct tls_validity validity = tls_context_validity(context);
@@ -162,8 +163,45 @@ static bool check_times(struct doctor *d,
     return good;
 }
 
-static void check_identity(
-    struct doctor *d, const char *dir, const char *who, const char *name)
+/* Return instructions for replacing the CA or CRL in `dir`.  The caller frees them. */
+static char *replacement(const char *dir, enum tls_part part, bool expired)
+{
+    if (part == TLS_PART_CRL)
+        return xasprintf("issue a new CRL from the CA, and copy it to %s/ca.crl and to the other "
+                         "hosts that have one." ADVICE_TEXT
+                         "Revocations with 'holdfast cert revoke' need no CRL and never expire",
+                         dir);
+    if (is_renewed_automatically(dir) && !expired) /* A rotation needs working connections. */
+        return xstrdup("rotate the CA: run this on a node, and follow its instructions:" ADVICE_RUN
+                       "holdfast cert rotate" ADVICE_TEXT
+                       "see docs/operations/security.md#rotate-the-ca");
+    return xasprintf("add a renewed or new CA to ca.crt on every host, then install a certificate "
+                     "chain from that CA in %s",
+                     dir);
+}
+
+/* Report a CA or CRL that has expired or expires soon.  Return: true unless it has expired. */
+static bool
+check_part(struct doctor *d, const char *dir, const struct tls_context *context, enum tls_part part)
+{
+    int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+    struct tls_validity validity = tls_context_periods(context)[part];
+    enum tls_expiry expiry = tls_expiry_at(validity, now_s);
+    const char *type = part == TLS_PART_CA ? "ca-expiry" : "crl-expiry";
+    char left[32];
+    if (expiry == TLS_EXPIRY_PAST)
+        doctor_report(d, type, xasprintf("The %s in %s has expired", tls_parts[part].noun, dir),
+                      replacement(dir, part, true));
+    else if (expiry == TLS_EXPIRY_SOON)
+        doctor_report(
+            d, type,
+            xasprintf("The %s in %s expires in %s", tls_parts[part].noun, dir,
+                      text_of_duration((uint64_t)(validity.expires_s - now_s) * 1000, left)),
+            replacement(dir, part, false));
+    return expiry != TLS_EXPIRY_PAST;
+}
+
+static void check_identity(struct doctor *d, const char *dir, const char *who, const char *name)
 {
     size_t n = strlen(name);
     if (strncmp(who, name, n) == 0 && (who[n] == '\0' || who[n] == '/'))
@@ -182,13 +220,17 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
         doctor_checked(d, xasprintf("the certificates in %s", dir));
     if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Only root can diagnose an unreadable key. */
         doctor_report(d, "certificate", xasprintf("Cannot load the certificates: %s", message),
-                      renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
+                      strstr(message, "/ca.crl") != NULL
+                          ? replacement(dir, TLS_PART_CRL, true)
+                          : renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
     free(message);
     if (rv < 0)
         return false;
     const char *who = strchr(identity_format(tls_context_identity(context), uri), ':') + 1;
     check_identity(d, dir, who, name);
     bool good = check_times(d, dir, context, who);
+    good &= check_part(d, dir, context, TLS_PART_CA);
+    good &= check_part(d, dir, context, TLS_PART_CRL);
     char *why = good ? try_handshake(context) : NULL;
     if (why != NULL)
         doctor_report(d, "certificate-refused",
@@ -241,7 +283,9 @@ check_policy(struct doctor *d, const struct doctor_node *node, const struct pass
         doctor_report(
             d, "policy",
             xasprintf("The node cannot start with the policy %s: %s", node->policy, message),
-            node->is_service ? doctor_remedy("correct the policy file, and run", advice_reload(SERVICE_NODE)) : xstrdup("correct the policy file, then send SIGHUP to the node or start it"));
+            node->is_service
+                ? doctor_remedy("correct the policy file, and run", advice_reload(SERVICE_NODE))
+                : xstrdup("correct the policy file, then send SIGHUP to the node or start it"));
     free(message);
     policy_free(policy);
 }
@@ -265,12 +309,12 @@ static void check_room(struct doctor *d, const char *data)
     struct statvfs v;
     if (statvfs(there, &v) == 0 &&
         health_disk_is_low((uint64_t)v.f_bavail * v.f_frsize, (uint64_t)v.f_blocks * v.f_frsize))
-        doctor_report(
-            d, "disk",
-            xasprintf("Little room is left for the node's data in %s: %" PRIu64 " MB", there,
-                      (uint64_t)v.f_bavail * v.f_frsize / 1000000),
-            xasprintf(
-                "free up disk space; to find the largest directories:" ADVICE_RUN "du -xk %s | sort -n | tail", word));
+        doctor_report(d, "disk",
+                      xasprintf("Little room is left for the node's data in %s: %" PRIu64 " MB",
+                                there, (uint64_t)v.f_bavail * v.f_frsize / 1000000),
+                      xasprintf("free up disk space; to find the largest directories:" ADVICE_RUN
+                                "du -xk %s | sort -n | tail",
+                                word));
     free(word);
     free(there);
 }
@@ -320,8 +364,7 @@ static void check_files(struct doctor *d, struct doctor_node *node, const struct
     else if (node->tls != NULL)
         check_tls_files(d, node, user);
     if (node->tls != NULL)
-        node->tls_works = doctor_certificate(
-            d, node->tls, name);
+        node->tls_works = doctor_certificate(d, node->tls, name);
     if (node->policy != NULL)
         check_policy(d, node, user);
     if (node->data != NULL)

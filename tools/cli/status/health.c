@@ -247,30 +247,37 @@ static void check_forwarded(const struct node_report *node, json_t *list)
             n, n == 1 ? "" : "s", node->address, n == 1 ? "is" : "are");
 }
 
-static void check_certificate(json_t *list,
-                              const struct node_report *node,
-                              const char *whose,
-                              int64_t now_s,
-                              struct tls_validity validity)
+static void check_expiry(json_t *list,
+                         const struct node_report *node,
+                         const char *whose,
+                         int64_t now_s,
+                         const struct tls_validity *periods)
 {
-    enum tls_expiry expiry = tls_expiry_at(validity, now_s);
-    char left[32];
-    if (expiry == TLS_EXPIRY_PAST)
-        add(list, "certificate", node, "%s certificate has expired", whose);
-    else if (expiry == TLS_EXPIRY_SOON)
-        add(list, "certificate", node, "%s certificate expires in %s", whose,
-            text_of_duration((uint64_t)(validity.expires_s - now_s) * 1000, left));
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        const struct tls_part_names *names = &tls_parts[part];
+        enum tls_expiry expiry = tls_expiry_at(periods[part], now_s);
+        char left[32];
+        if (expiry == TLS_EXPIRY_PAST)
+            add(list, names->id, node, "%s %s has expired", whose, names->noun);
+        else if (expiry == TLS_EXPIRY_SOON)
+            add(list, names->id, node, "%s %s expires in %s", whose, names->noun,
+                text_of_duration((uint64_t)(periods[part].expires_s - now_s) * 1000, left));
+    }
 }
 
-void health_check_mount(json_t *list, int64_t now_s, struct tls_validity certificate)
+void health_check_mount(json_t *list, int64_t now_s, const struct tls_validity *periods)
 {
-    check_certificate(list, NULL, "the mount's", now_s, certificate);
+    check_expiry(list, NULL, "the mount's", now_s, periods);
 }
 
-static struct tls_validity certificate_of(const Hf__Status *status)
+static void check_node_expiry(json_t *list, const struct node_report *node, int64_t now_s)
 {
-    return (struct tls_validity){(int64_t)health_metric(status, "certificate_begins_s"),
-                                 (int64_t)health_metric(status, "certificate_expires_s")};
+    struct tls_validity periods[TLS_PARTS];
+    for (enum tls_part part = 0; part < TLS_PARTS; part++)
+        periods[part] =
+            (struct tls_validity){(int64_t)health_metric(node->status, tls_parts[part].begins),
+                                  (int64_t)health_metric(node->status, tls_parts[part].expires)};
+    check_expiry(list, node, ": its", now_s, periods);
 }
 
 bool health_disk_is_low(uint64_t free_bytes, uint64_t size_bytes)
@@ -330,12 +337,12 @@ json_t *health_problems(const struct nodes_report *s, int64_t now_s, const struc
         check_presence(s, node, list);
         if (node->status == NULL)
             continue;
-        check_certificate(list, node, ": its", now_s, certificate_of(node->status));
+        check_node_expiry(list, node, now_s);
         check_disk(node, list);
         check_forwarded(node, list);
     }
     if (own != NULL)
-        check_certificate(list, NULL, "your own", now_s, *own);
+        check_expiry(list, NULL, "your own", now_s, own);
     check_versions(s, list);
     return list;
 }

@@ -100,11 +100,11 @@ void health_print_level(const struct nodes_report *s);
  * Cluster-wide problems have no "node".
  *
  * @now_s: Unix time.
- * @own: validity of the client's certificate; NULL = none. */
+ * @own: the client's tls_context_periods(); NULL = none. */
 json_t *
 health_problems(const struct nodes_report *s, int64_t now_s, const struct tls_validity *own);
 
-/* Add a problem to the result of health_problems() if the mount's certificate needs renewal. */
-void health_check_mount(json_t *list, int64_t now_s, struct tls_validity certificate);
+/* Add the mount's expiring certificate, CA and CRL to the result of health_problems(). */
+void health_check_mount(json_t *list, int64_t now_s, const struct tls_validity *periods);
 
 #endif

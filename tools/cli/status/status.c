@@ -88,8 +88,18 @@ struct mount_status {
     char version[96];
     uint64_t restarts;
     bool is_local; /* The mount has an embedded store instead of a cluster. */
-    struct tls_validity certificate;
+    struct tls_validity periods[TLS_PARTS];
 };
+
+static void parse_period(char *line, struct tls_validity periods[TLS_PARTS])
+{
+    const char *name = strsep(&line, "=");
+    for (enum tls_part part = 0; line != NULL && part < TLS_PARTS; part++)
+        if (strcmp(name, tls_parts[part].begins) == 0)
+            periods[part].begins_s = strtoll(line, NULL, 10);
+        else if (strcmp(name, tls_parts[part].expires) == 0)
+            periods[part].expires_s = strtoll(line, NULL, 10);
+}
 
 /* Read the mount's .holdfast/status.  Return: false if there is no mount or it reports no version.
  */
@@ -110,10 +120,8 @@ static bool read_mount(const struct cli *cli, struct mount_status *ret)
                 ret->restarts = strtoull(line + 9, NULL, 10);
             else if (strcmp(line, "source=local") == 0 || strcmp(line, "source=local:") == 0)
                 ret->is_local = true;
-            else if (strncmp(line, "certificate_begins_s=", 21) == 0)
-                ret->certificate.begins_s = strtoll(line + 21, NULL, 10);
-            else if (strncmp(line, "certificate_expires_s=", 22) == 0)
-                ret->certificate.expires_s = strtoll(line + 22, NULL, 10);
+            else
+                parse_period(line, ret->periods);
     }
     free(path);
     buf_deinit(&text);
@@ -251,7 +259,8 @@ static void print_warnings(const json_t *problems)
     for (size_t i = 0; i < json_array_size(problems); i++) {
         const json_t *p = json_array_get(problems, i);
         const char *type = json_string_value(json_object_get(p, "problem"));
-        if (strcmp(type, "certificate") == 0 || strcmp(type, "forwarded") == 0)
+        if (strcmp(type, "certificate") == 0 || strcmp(type, "ca") == 0 ||
+            strcmp(type, "crl") == 0 || strcmp(type, "forwarded") == 0)
             print_wrapped("warning: %s", json_string_value(json_object_get(p, "text")));
     }
 }
@@ -324,11 +333,10 @@ int cli_status(struct cli *cli, const struct cli_options *options, int n, char *
     if (code != EXIT_DONE)
         return code;
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
-    struct tls_validity own = tls_context_validity(cli->tls);
-    json_t *problems = health_problems(s, now_s, &own);
+    json_t *problems = health_problems(s, now_s, tls_context_periods(cli->tls));
     struct mount_status mount;
     if (read_mount(cli, &mount))
-        health_check_mount(problems, now_s, mount.certificate);
+        health_check_mount(problems, now_s, mount.periods);
     bool wrong = json_array_size(problems) > 0;
     if (cli->json)
         (void)print_json(status_json(cli, s, problems));

@@ -141,14 +141,19 @@ static bool has_quorum(const Hf__QueryReply *q)
     return strcmp(q->status->state, "leader") == 0 && 2 * n_reached > n_voters;
 }
 
-/* Add the member `name` if the certificate is expiring or expired. */
-static void add_certificate(struct buf *o, const char *name, struct tls_validity validity)
+/* Add the member `name` if a certificate, its CA or the CRL is expiring or expired. */
+static void
+add_certificate(struct buf *o, const char *name, const struct tls_validity periods[TLS_PARTS])
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+    enum tls_part part = tls_most_urgent(periods, now_s);
+    struct tls_validity validity = periods[part];
     enum tls_expiry expiry = tls_expiry_at(validity, now_s);
     if (expiry == TLS_EXPIRY_NONE)
         return;
     json_open_object(o, name);
+    if (part != TLS_PART_CERTIFICATE)
+        json_add_text(o, "part", tls_parts[part].id);
     json_add_bool(o, "expired", expiry == TLS_EXPIRY_PAST);
     json_add_instant(o, "expires_at", (uint64_t)validity.expires_s * 1000);
     json_close(o, '}');
@@ -166,7 +171,7 @@ static void add_node(struct buf *list, const struct watched_node *n)
         json_add_bool(list, "unknown", true);
     if (n->version[0] != '\0')
         json_add_text(list, "version", n->version);
-    add_certificate(list, "certificate", n->probe->certificate);
+    add_certificate(list, "certificate", n->probe->tls_periods);
     json_close(list, '}');
 }
 
@@ -180,8 +185,9 @@ static void publish(struct cluster_watch *w, struct buf event)
     for (size_t i = 0; i < w->n_nodes; i++)
         add_node(&event, &w->nodes[i]);
     json_close(&event, ']');
-    add_certificate(&event, "gateway_certificate", tls_context_validity(w->gw->tls));
-    add_certificate(&event, "https_certificate", certificate_validity());
+    add_certificate(&event, "gateway_certificate", tls_context_periods(w->gw->tls));
+    add_certificate(&event, "https_certificate",
+                    (struct tls_validity[TLS_PARTS]){certificate_validity()});
     json_close(&event, '}');
     bool changed = !bytes_equal(buf_bytes(&event), buf_bytes(&w->last_event));
     buf_deinit(&w->last_event);

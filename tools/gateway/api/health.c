@@ -116,9 +116,12 @@ static void respond_metrics(struct http_request *request, const struct process_s
     struct gateway *gw = request->gw;
     struct buf out = BUF_INIT;
     const char *detail;
+    const struct tls_validity *periods = tls_context_periods(gw->tls);
     const struct certificate_end ends[] = {
         {"https", certificate_validity().expires_s},
-        {"cluster", gw->tls != NULL ? tls_context_expires_s(gw->tls) : 0},
+        {"cluster", periods[TLS_PART_CERTIFICATE].expires_s},
+        {"ca", periods[TLS_PART_CA].expires_s},
+        {"crl", periods[TLS_PART_CRL].expires_s},
     };
     gw->process_start_ns = process->start_wall_ns;
     build_info_write("gateway", &out);
@@ -128,7 +131,7 @@ static void respond_metrics(struct http_request *request, const struct process_s
     prometheus_single(&out, "holdfast_gateway_ready", "gauge",
                       "1 if /readyz reports ready, otherwise 0.", unready(gw, &detail) == NULL);
     write_keys(gw, &out);
-    certificates_write(ends, 2, &out);
+    certificates_write(ends, sizeof ends / sizeof ends[0], &out);
     process_stats_write(process, &out);
     request_respond_text(request, 200, "text/plain; version=0.0.4; charset=utf-8", &out);
 }

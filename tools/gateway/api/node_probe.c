@@ -32,8 +32,10 @@ static void on_status(void *arg, const struct client_reply *reply)
     p->state = s != NULL ? NODE_STATE_UP : NODE_STATE_DOWN;
     if (s == NULL)
         return;
-    p->certificate.begins_s = (int64_t)node_status_metric(s, "certificate_begins_s", 0);
-    p->certificate.expires_s = (int64_t)node_status_metric(s, "certificate_expires_s", 0);
+    for (enum tls_part part = 0; part < TLS_PARTS; part++)
+        p->tls_periods[part] =
+            (struct tls_validity){(int64_t)node_status_metric(s, tls_parts[part].begins, 0),
+                                  (int64_t)node_status_metric(s, tls_parts[part].expires, 0)};
 }
 
 void node_probe_poll(struct node_probe *p)

@@ -16,7 +16,7 @@ struct node_probe {
     bool in_flight;
     enum node_state state; /* Outcome of the last query; unknown until the first one completes. */
     /* The node's certificate as of its last response; zeros before that or without TLS. */
-    struct tls_validity certificate;
+    struct tls_validity tls_periods[TLS_PARTS];
 };
 
 /* Create a probe for the node that serves clients at `address`.  Never fails. */

@@ -51,16 +51,13 @@ int certificate_load(const char *cert, const char *key, char **ret_message)
         return rv;
     struct pair *p = xcalloc(1, sizeof *p);
     int error = import_pair(p, &files);
-    time_t begin_s = gnutls_x509_crt_get_activation_time(files.chain[0]);
-    time_t end_s = gnutls_x509_crt_get_expiration_time(files.chain[0]);
+    p->validity = tls_chain_validity(&files);
     pem_pair_deinit(&files);
     if (error < 0) {
         *ret_message = xasprintf("%s: %s", cert, gnutls_strerror(error));
         pair_free(p);
         return -EINVAL;
     }
-    p->validity.begins_s = begin_s > 0 ? (int64_t)begin_s : 0;
-    p->validity.expires_s = end_s > 0 ? (int64_t)end_s : 0;
     p->next = newest;
     newest = p;
     return 0;

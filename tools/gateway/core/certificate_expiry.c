@@ -34,6 +34,8 @@ static void on_check(struct boot_timer *timer)
     struct tls_validity https = {.expires_s = certificate_validity().expires_s};
     check_expiry("https", https, &gw->https_expiry);
     check_expiry("cluster", tls_context_validity(gw->tls), &gw->cluster_expiry);
+    tls_log_expiry(gw->tls, TLS_PART_CA);
+    tls_log_expiry(gw->tls, TLS_PART_CRL);
     boot_timer_set(&gw->timers, timer, clock_boot_ns(clock_system()) + CHECK_NS);
 }
 

@@ -4,6 +4,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/version.h"
+#include "raftstore/tls/certificate.h"
 #include "raftstore/tls/pem.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/event_stream.h"
@@ -54,6 +55,7 @@ static int load_cluster_tls(struct gateway *gw, char **ret_message)
         tls_context_unref(tls);
         return rv;
     }
+    certificate_log_dropped_revocations(gw->tls, tls);
     tls_context_unref(gw->tls);
     gw->tls = tls;
     renewal_end(&gw->cluster_renewal);

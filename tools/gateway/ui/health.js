@@ -19,9 +19,10 @@ function awayOf(cluster) {
 
 // Return the certificates that are expiring or expired, each with its name, the earliest expiry first.
 function certificatesOf(cluster) {
+  const noun = (certificate) => certificate?.part?.toUpperCase() ?? "certificate";
   return [
-    ...(cluster?.nodes ?? []).map((node) => [`the certificate of ${nameOf(node)}`, node.certificate]),
-    ["the gateway's certificate", cluster?.gateway_certificate],
+    ...(cluster?.nodes ?? []).map((node) => [`the ${noun(node.certificate)} of ${nameOf(node)}`, node.certificate]),
+    [`the gateway's ${noun(cluster?.gateway_certificate)}`, cluster?.gateway_certificate],
     ["the gateway's HTTPS certificate", cluster?.https_certificate],
   ]
     .filter(([, certificate]) => certificate)
@@ -35,7 +36,7 @@ function certificateProblem(certificates) {
   return [
     expired ? "bad" : "warn",
     `${capital(name)} ${expired ? "has expired" : "expires soon"}`,
-    `${capital(times.join("; "))}. New connections fail with an expired certificate. ` +
+    `${capital(times.join("; "))}. New connections fail after the expiry. ` +
       "Renew it; “holdfast doctor” on its host shows how.",
   ];
 }
