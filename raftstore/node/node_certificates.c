@@ -163,8 +163,12 @@ static const char *renew(const struct certificate_call *c)
     if (is_short_lived(c))
         return "the certificate was issued with a shorter lifetime than usual (--days), so it is "
                "not renewed: issue a new one with 'holdfast cert'";
-    char *pem = certificate_renew(c->request->certificate, authority_field(c, "trust"),
-                                  authority_field(c, "key"), wall_s());
+    const char *old = c->request->certificate;
+    const char *trust = authority_field(c, "trust"), *key = authority_field(c, "key");
+    /* Older nodes would not apply a CRL entry to a renewal with a new serial number. */
+    char *pem = lock_level(replica_table(c->node->replica)) >= REGISTRY_LEVEL
+                    ? certificate_renew(old, trust, key, wall_s())
+                    : certificate_renew_same_serial(old, trust, key, wall_s());
     if (pem == NULL)
         return "the node cannot sign: its " CERTIFICATE_AUTHORITY_FILE " is corrupt";
     (void)json_object_set_new(c->response, "certificate", json_string(pem));
