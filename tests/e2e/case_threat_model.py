@@ -18,6 +18,8 @@ gateway user
     keep a stream with invalid credentials     case_stream_credentials; case_oauth.time_passes
 gateway user without authentication
     read private contents or notes             case_http_private
+root on a node
+    connect after the host is excluded         case_compromised_node
 """
 # seconds: 3
 import os

@@ -33,6 +33,15 @@ static int set_count(const char *name, const char *text, uint64_t max, unsigned 
     return EXIT_DONE;
 }
 
+/* Append the argument of an option that may be repeated. */
+static int add_value(const char *name, const char **values, unsigned *n, unsigned max)
+{
+    if (*n == max)
+        return cli_fail(EXIT_USAGE, "--%s: more than %u values", name, max);
+    values[(*n)++] = optarg;
+    return EXIT_DONE;
+}
+
 static int set_busy_status(struct cli_options *options)
 {
     uint64_t number;
@@ -165,10 +174,9 @@ static int set_option(struct cli *cli, struct cli_options *options, int id)
         options->lock.note = optarg;
         return EXIT_DONE;
     case OPTION_ROLE:
-        if (options->admin.n_roles == CLI_ROLES_MAX)
-            return cli_fail(EXIT_USAGE, "--role: more than %d roles", CLI_ROLES_MAX);
-        options->admin.roles[options->admin.n_roles++] = optarg;
-        return EXIT_DONE;
+        return add_value("role", options->admin.roles, &options->admin.n_roles, CLI_ROLES_MAX);
+    case OPTION_KEEP:
+        return add_value("keep", options->admin.keep, &options->admin.n_keep, CLI_KEEP_MAX);
     case OPTION_CERTIFICATE:
         options->admin.certificate = true;
         return EXIT_DONE;
@@ -376,7 +384,7 @@ static int choose_command(struct cli *cli,
     for (char **word = row->takes_command_line ? NULL : options->command;
          word != NULL && *word != NULL;)
         words[n++] = *word++; /* Overwrites the "--". */
-    if (row->verb != NULL && n > 1)
+    if (n > 1 && (row->verb != NULL || command_find(words[0], words[1]) != NULL))
         row = command_find(words[0], words[1]);
     if (row == NULL)
         return suggest_verb(words[0], words[1]);

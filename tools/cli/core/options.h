@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #define CLI_ROLES_MAX 64
+#define CLI_KEEP_MAX  256
 
 /* Options of acquire, renew, release and break.  `run` shares all but `token` and `owner`. */
 struct cli_lock_options {
@@ -55,6 +56,8 @@ struct cli_admin_options {
     unsigned days; /* Validity of new certificates. */
     bool watch;    /* cert renew --watch: keep running, and renew certificates when they are due. */
     bool force;    /* cert --force: override the safety check of the operation. */
+    const char *keep[CLI_KEEP_MAX]; /* cert rotate --keep: names or paths of certificates. */
+    unsigned n_keep;
     const char *roles[CLI_ROLES_MAX];
     unsigned n_roles;
     bool certificate; /* The policy subject is a certificate name. */

@@ -72,8 +72,24 @@ static const struct option_row run_options[] = {
 
 static const struct option_row cert_options[] = {
     {OPTION_DAYS, "days", "N", "set the validity period in days (825)"},
+    {OPTION_FORCE, "force", NULL, "create a CA although this host has a cluster"},
+    {0},
+};
+
+static const struct option_row cert_renew_options[] = {
     {OPTION_WATCH, "watch", NULL, "keep running, and renew certificates when due"},
-    {OPTION_FORCE, "force", NULL, "create a CA, renew locally, or rotate anyway"},
+    {OPTION_FORCE, "force", NULL, "sign with this node's CA key, even after expiry"},
+    {0},
+};
+
+static const struct option_row cert_revoke_options[] = {
+    {OPTION_FORCE, "force", NULL, "revoke a name that the cluster does not know"},
+    {0},
+};
+
+static const struct option_row cert_rotate_options[] = {
+    {OPTION_KEEP, "keep", "NAME", "also move this certificate; may be repeated"},
+    {OPTION_FORCE, "force", NULL, "continue although some hosts are behind"},
     {0},
 };
 
@@ -564,18 +580,66 @@ const struct command_row commands[] = {
         .name = "cert",
         .run = cli_cert_command,
         .group = CLUSTER,
-        .arguments = "DIR KIND/NAME[=DNS,IP,...]...|renew|list|rotate",
-        .summary = "issue, renew and list certificates; rotate the CA",
+        .arguments = "DIR KIND/NAME[=DNS,IP,...]...",
+        .summary = "issue certificates from the CA in DIR",
         .text = "Issue certificates for node/ID, mount/HOST, gateway/NAME or client/NAME.  Each "
                 "gets a directory DIR/KIND-NAME, with ca.crt, tls.crt and tls.key.  The private CA "
                 "(DIR/ca.crt, DIR/ca.key) is created if it does not exist; on a host that belongs "
-                "to a cluster, that requires --force.  No file is overwritten.\n"
-                "'cert renew' renews this host's certificates now, or the one in the --tls "
-                "directory.  The service 'holdfast-renew' does so at half of their lifetime.\n"
-                "'cert list' shows every known certificate with its expiry.\n"
-                "'cert rotate', on a node, takes the next of three steps that replace the CA.",
+                "to a cluster, that requires --force.  No file is overwritten.",
         .instead = " certs certificate certificates ca tls ",
         .options = cert_options,
+        .is_offline = true,
+    },
+    {
+        .name = "cert",
+        .verb = "list",
+        .run = cli_cert_verb,
+        .group = CLUSTER,
+        .arguments = "",
+        .summary = "list the certificates and their states",
+        .text = "Show the trusted CAs and every known certificate, with its expiry, state and key.",
+        .instead = "",
+        .options = no_options,
+        .is_offline = true,
+    },
+    {
+        .name = "cert",
+        .verb = "renew",
+        .run = cli_cert_verb,
+        .group = CLUSTER,
+        .arguments = "",
+        .summary = "renew this host's certificates",
+        .text = "Renew this host's certificates now, or the one in the --tls directory.  The "
+                "service 'holdfast-renew' does so at half of their lifetime.",
+        .instead = "",
+        .options = cert_renew_options,
+        .is_offline = true,
+    },
+    {
+        .name = "cert",
+        .verb = "revoke",
+        .run = cli_cert_verb,
+        .group = CLUSTER,
+        .arguments = "KIND/NAME...",
+        .summary = "revoke certificates on all nodes",
+        .text = "Permanently revoke all certificates with these names, including their renewals.  "
+                "All nodes close their connections.  Run it on a node, or with an administrator's "
+                "certificate in --tls.",
+        .instead = "",
+        .options = cert_revoke_options,
+        .is_offline = true,
+    },
+    {
+        .name = "cert",
+        .verb = "rotate",
+        .run = cli_cert_verb,
+        .group = CLUSTER,
+        .arguments = "",
+        .summary = "take the next of three steps that replace the CA",
+        .text = "On a node, show which certificates move to a new CA and which are left behind, "
+                "and take the next of the three steps that replace the CA.",
+        .instead = "",
+        .options = cert_rotate_options,
         .is_offline = true,
     },
     {
@@ -633,8 +697,11 @@ const struct exit_row command_exits[] = {
      "owner."},
     {"1", "policy check", "The policy denies the request."},
     {"1", "member check", "Stopping the node would cost the cluster its quorum."},
-    {"1", "cert",
-     "The certificate already exists, or a new CA, a renewal or a rotation step was refused."},
+    {"1", "cert", "The certificate already exists, or a new CA was refused."},
+    {"1", "cert list", "This host has no certificates."},
+    {"1", "cert renew", "The renewal was refused."},
+    {"1", "cert revoke", "A name is unknown or belongs to a member, or the cluster refused."},
+    {"1", "cert rotate", "A host is behind, or the step was refused for another reason."},
     {"1", "cluster create", "The host has a conflicting setup, or the node failed to start."},
     {"1", "cluster join",
      "The join was refused: the token is used up or has expired, or this host has a conflicting "
@@ -661,7 +728,9 @@ const struct exit_row command_exits[] = {
     {"66", "policy check", "The file cannot be read."},
     {"69", EXIT_OF_ONLINE, "No node is reachable, or the cluster has no leader."},
     {"69", "dev", "The cluster failed to start, or its node, gateway or mount died."},
-    {"69", "cert", "No node is reachable for a renewal or rotation."},
+    {"69", "cert renew", "No node is reachable."},
+    {"69", "cert revoke", "No node is reachable, or the cluster has no leader."},
+    {"69", "cert rotate", "No node is reachable, or the cluster has no leader."},
     {"69", "run", "The cluster is unreachable, has no leader, or is too busy."},
     {"70", "status", "Nodes at the same index have different digests."},
     {"71", "run", "The process cannot be created."},
@@ -676,7 +745,10 @@ const struct exit_row command_exits[] = {
      "The locks are held by others (--wait 0), or did not become free in time.  "
      "--conflict-exit-code sets another status."},
     {"77", EXIT_OF_ONLINE, "You are not authorized."},
-    {"77", "cert", "You are not root, and did not specify --tls."},
+    {"77", "cert list", "You are not root, and did not specify --tls."},
+    {"77", "cert renew", "You are not root, and did not specify --tls."},
+    {"77", "cert revoke", "You are not root, and did not specify --tls."},
+    {"77", "cert rotate", "You are not root."},
     {"77", "cluster create", "You are not root."},
     {"77", "cluster invite", "You are not root."},
     {"77", "cluster serve", "You are not root."},

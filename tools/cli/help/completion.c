@@ -54,6 +54,8 @@ static void each_argument(const struct command_row *row, const char *key, word_f
 {
     if (strcmp(row->arguments, "[COMMAND]") == 0)
         each_name(key, fn);
+    if (row->verb == NULL)
+        each_verb(row->name, fn);
     if (islower((unsigned char)row->arguments[0]) == 0)
         return;
     char *list = xstrdup(row->arguments), *rest = list, *word;
@@ -86,12 +88,12 @@ static void print_options_with(bool directory, const char *between)
         print_rows_with(row->options, directory, between, &seen);
 }
 
-/* Print the commands that require a verb. */
+/* Print the commands that have verbs. */
 static void print_names_with_verbs(const char *between)
 {
     const char *before = "";
     for (const struct command_row *row = commands; row->name != NULL; row++) {
-        if (row->verb == NULL || !begins_name(row))
+        if (row->verb == NULL || (!begins_name(row) && row[-1].verb != NULL))
             continue;
         (void)printf("%s%s", before, row->name);
         before = between;

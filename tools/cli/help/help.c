@@ -76,9 +76,8 @@ void help_print_all(void)
 
 static void print_verbs(const char *name)
 {
-    (void)printf("Usage: holdfast %s VERB ...\n\n", name);
     for (const struct command_row *row = commands; row->name != NULL; row++)
-        if (strcmp(row->name, name) == 0)
+        if (strcmp(row->name, name) == 0 && row->verb != NULL)
             print_summary(row);
     (void)printf("\n'holdfast help %s VERB' describes one verb.\n", name);
 }
@@ -117,12 +116,13 @@ static void print_exits(const struct command_row *row)
 
 static bool has_others(const struct command_row *row)
 {
-    return row->verb != NULL && row[1].name != NULL && strcmp(row[1].name, row->name) == 0;
+    return row[1].name != NULL && strcmp(row[1].name, row->name) == 0;
 }
 
 void help_print(const struct command_row *row, bool with_verb)
 {
-    if (!with_verb && has_others(row)) {
+    if (!with_verb && row->verb != NULL && has_others(row)) {
+        (void)printf("Usage: holdfast %s VERB ...\n\n", row->name);
         print_verbs(row->name);
         return;
     }
@@ -133,6 +133,10 @@ void help_print(const struct command_row *row, bool with_verb)
                  row->takes_command_line ? "" : options);
     free(name);
     print_wrapped(row->text, 0);
+    if (row->verb == NULL && has_others(row)) {
+        (void)fputs("\nSubcommands:\n", stdout);
+        print_verbs(row->name);
+    }
     print_options(row);
     print_exits(row);
 }

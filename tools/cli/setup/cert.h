@@ -95,19 +95,16 @@ int cert_enable_renewal(struct cli *cli);
 
 /* ---- cert_list.c ----------------------------------------------------------------------------- */
 
-/* Return an object that maps KIND/NAME to {certificate, generation, seen_s}, from HOST_CA_DIR and
- * the responses to a "list" request.  Only `certificate` is always present. */
-json_t *cert_known(json_t *responses);
-
 /* Copy recently seen certificates to HOST_CA_DIR, so that this host does not give their names or
- * node IDs to joining hosts. */
+ * node IDs to joining hosts.  That directory is imported into the registry, so from feature level 7
+ * on, the caller removes the unrecorded certificates from the "list" responses first. */
 int cert_record(json_t *responses);
 
 int cert_list(struct cli *cli);
 
 /* ---- cert_rotate.c --------------------------------------------------------------------------- */
 
-int cert_rotate(struct cli *cli, bool force);
+int cert_rotate(struct cli *cli, const struct cli_admin_options *opt);
 
 /* ---- cert_rejoin.c --------------------------------------------------------------------------- */
 
@@ -132,7 +129,10 @@ int cert_rejoin_install(const json_t *response);
 
 /* ---- cert_command.c -------------------------------------------------------------------------- */
 
-/* `holdfast cert`: runs a verb, or issues certificates with cli_cert(). */
+/* `holdfast cert list`, `renew`, `revoke` and `rotate`. */
+int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, char **words);
+
+/* `holdfast cert DIR`: issues certificates with cli_cert(). */
 int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, char **words);
 
 #endif

@@ -1,4 +1,4 @@
-/* `holdfast cert`: chooses between its verbs and issuing certificates from a CA directory. */
+/* `holdfast cert`: checks the arguments of its subcommands. */
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/cert_revoke.h"
 
@@ -22,36 +22,35 @@ static int check_new_ca(const char *dir)
                     dir);
 }
 
-static int run_verb(struct cli *cli, const struct cli_admin_options *opt, int n, const char *verb)
+int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    bool is_renew = strcmp(verb, "renew") == 0, is_list = strcmp(verb, "list") == 0;
-    if (n > 1)
+    const struct cli_admin_options *opt = &options->admin;
+    const char *verb = words[0];
+    bool is_revoke = strcmp(verb, "revoke") == 0, is_rotate = strcmp(verb, "rotate") == 0;
+    if (is_revoke && n == 1)
+        return cli_fail(EXIT_USAGE, "cert revoke needs a name, such as client/ann or mount/web1");
+    if (!is_revoke && n > 1)
         return cli_fail(EXIT_USAGE, "cert %s takes no arguments (for a CA directory, write ./%s)",
                         verb, verb);
-    if (opt->days != 0 || (opt->watch && (!is_renew || opt->force || cli->json)) ||
-        (opt->force && is_list))
-        return cli_fail(EXIT_USAGE, "usage: holdfast cert renew [--watch|--force], holdfast cert "
-                                    "list, or holdfast cert rotate [--force]");
-    if (!is_renew && !is_list)
+    /* A script for an earlier release can mean a CA directory with this name. */
+    if (is_revoke && access("revoke/ca.key", F_OK) == 0)
+        return cli_fail(EXIT_USAGE, "cert revoke is ambiguous here: write ./revoke to issue from "
+                                    "that CA directory, or revoke from another working directory");
+    if (opt->watch && (opt->force || cli->json))
+        return cli_fail(EXIT_USAGE, "cert renew --watch cannot be used with --force or --json");
+    if (is_rotate)
         cli->tls_dir = NULL; /* Rotation always uses the node's certificate. */
     int code = cli->tls_dir == NULL ? host_need_root("cert") : EXIT_DONE;
     if (code != EXIT_DONE)
         return code;
-    return is_renew  ? cert_renew(cli, opt)
-           : is_list ? cert_list(cli)
-                     : cert_rotate(cli, opt->force);
+    return is_revoke                   ? cert_revoke(cli, opt->force, n - 1, words + 1)
+           : is_rotate                 ? cert_rotate(cli, opt)
+           : strcmp(verb, "list") == 0 ? cert_list(cli)
+                                       : cert_renew(cli, opt);
 }
 
 int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    static const char *const verbs[] = {"renew", "list", "rotate"};
-    for (unsigned i = 0; n > 0 && i < sizeof verbs / sizeof verbs[0]; i++)
-        if (strcmp(words[0], verbs[i]) == 0)
-            return run_verb(cli, &options->admin, n, words[0]);
-    if (n > 1 && strcmp(words[0], "revoke") == 0)
-        return cert_revoke(cli, options->admin.force, n - 1, words + 1);
-    if (options->admin.watch)
-        return cli_fail(EXIT_USAGE, "--watch applies only to 'holdfast cert renew'");
     int code = n < 2 || options->admin.force ? EXIT_DONE : check_new_ca(words[0]);
     return code == EXIT_DONE ? cli_cert(cli, options, n, words) : code;
 }

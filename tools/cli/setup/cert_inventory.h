@@ -5,6 +5,8 @@
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 
+#define CERT_KEY_DIGITS 16 /* Tables show this much of a key id. */
+
 /* The nodes accept the states up to CERT_UNRECORDED.  A rotation moves only CERT_CURRENT. */
 enum cert_state {
     CERT_CURRENT,

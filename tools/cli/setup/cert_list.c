@@ -1,71 +1,26 @@
 /* `holdfast cert list`, and the records of the cluster's certificates in HOST_CA_DIR. */
 #include "tools/cli/setup/admission.h"
-#include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/cert_inventory.h"
 
-#include <glob.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Add {certificate, ...} to `known`, unless that has a more recent entry for the same name. */
-static void merge(json_t *known, json_t *entry)
-{
-    struct certificate crt, old_crt;
-    if (certificate_parse(cert_string(entry, "certificate"), &crt) < 0 ||
-        crt.identity.kind == IDENTITY_NONE)
-        return;
-    char *name = xasprintf("%s/%s", identity_kind_name(crt.identity.kind), crt.identity.name);
-    const json_t *old = json_object_get(known, name);
-    (void)certificate_parse(cert_string(old, "certificate"), &old_crt); /* Zeroed if absent. */
-    int64_t later_s = (crt.expires_s - crt.lifetime_s) - (old_crt.expires_s - old_crt.lifetime_s);
-    if (later_s == 0)
-        later_s = cert_integer(entry, "seen_s") - cert_integer(old, "seen_s");
-    if (later_s == 0)
-        later_s = cert_integer(entry, "generation") - cert_integer(old, "generation");
-    if (later_s > 0)
-        (void)json_object_set(known, name, entry);
-    free(name);
-}
-
-static json_t *entry_of(const char *dir)
-{
-    char *pem = cert_read(dir, "tls.crt");
-    json_t *entry = json_pack("{s:s?}", "certificate", pem);
-    free(pem);
-    return entry;
-}
-
-json_t *cert_known(json_t *responses)
-{
-    json_t *known = json_object(), *response, *entry;
-    const char *address, *name;
-    glob_t found = {0};
-    (void)glob(HOST_CA_DIR "/*-*", GLOB_ONLYDIR, NULL, &found);
-    for (size_t i = 0; i < found.gl_pathc; i++) {
-        entry = entry_of(found.gl_pathv[i]);
-        merge(known, entry);
-        json_decref(entry);
-    }
-    globfree(&found);
-    json_object_foreach(responses, address, response)
-    {
-        json_object_foreach(json_object_get(response, "certificates"), name, entry)
-        {
-            merge(known, entry);
-        }
-    }
-    return known;
-}
-
 static int record_one(const char *pem)
 {
-    struct certificate crt;
-    (void)certificate_parse(pem, &crt); /* merge() has validated it. */
+    struct certificate crt, old;
+    if (certificate_parse(pem, &crt) < 0 || crt.identity.kind == IDENTITY_NONE)
+        return EXIT_DONE;
     char *dir = cert_record_dir(&crt.identity), *key = xasprintf("%s/tls.key", dir);
+    char *old_pem = cert_read(dir, "tls.crt");
+    (void)certificate_parse(old_pem, &old); /* It is zeroed on failure. */
     int code = host_make_dir(dir, 0755);
     /* A directory with a key was issued by `holdfast cert DIR` and belongs to the administrator. */
-    if (code == EXIT_DONE && access(key, F_OK) < 0)
+    if (code == EXIT_DONE && access(key, F_OK) < 0 &&
+        crt.expires_s - crt.lifetime_s >= old.expires_s - old.lifetime_s)
         code = cert_write(dir, "tls.crt", pem, 0644);
+    free(old_pem);
     free(key);
     free(dir);
     return code;
@@ -73,95 +28,90 @@ static int record_one(const char *pem)
 
 int cert_record(json_t *responses)
 {
-    json_t *known = cert_known(responses), *entry;
-    const char *name;
+    json_t *response, *entry;
+    const char *address, *id;
     int code = EXIT_DONE;
-    json_object_foreach(known, name, entry)
+    json_object_foreach(responses, address, response)
     {
-        /* The administrator may have removed the record of a host that is gone. */
-        if (code == EXIT_DONE && cert_integer(entry, "seen_s") > cert_now_s() - 2 * CERT_INTERVAL_S)
-            code = record_one(cert_string(entry, "certificate"));
+        json_object_foreach(json_object_get(response, "certificates"), id, entry)
+        {
+            /* The administrator may have removed the record of a host that is gone. */
+            if (code == EXIT_DONE &&
+                cert_integer(entry, "seen_s") > cert_now_s() - 2 * CERT_INTERVAL_S)
+                code = record_one(cert_string(entry, "certificate"));
+        }
     }
-    json_decref(known);
     admission_note_certificates(HOST_CA_DIR);
     return code;
 }
 
-static void add_row(json_t *rows, const char *name, const json_t *entry)
+static void
+add_row(json_t *rows, const char *name, const struct cert_entry *e, enum cert_state state)
 {
-    struct certificate crt;
     char expires[32], seen[32];
-    json_int_t seen_s = cert_integer(entry, "seen_s");
-    if (certificate_parse(cert_string(entry, "certificate"), &crt) < 0)
-        return;
     (void)json_array_append_new(
-        rows, json_pack("{s:s, s:s, s:b, s:s?, s:O?}", "name", name, "expires",
-                        text_of_wall((uint64_t)crt.expires_s * 1000, expires), "expired",
-                        (int)(crt.expires_s < cert_now_s()), "seen",
-                        seen_s > 0 ? text_of_wall((uint64_t)seen_s * 1000, seen) : NULL,
-                        "directory", json_object_get(entry, "directory")));
+        rows,
+        json_pack("{s:s, s:s, s:b, s:s?, s:s?, s:s, s:s}", "name", name, "expires",
+                  text_of_wall((uint64_t)e->crt.expires_s * 1000, expires), "expired",
+                  (int)(e->crt.expires_s < cert_now_s()), "seen",
+                  e->seen_s > 0 ? text_of_wall((uint64_t)e->seen_s * 1000, seen) : NULL,
+                  "directory", e->directory, "state", cert_state_name(state), "key", e->crt.key));
 }
 
-static void add_ca_rows(json_t *rows, const char *dir)
+static json_t *rows_of(const struct cert_inventory *v)
 {
-    char *bundle = cert_read(dir, "ca.crt"), *pem;
-    for (unsigned i = 0; (pem = certificate_bundle_get(bundle, i)) != NULL; i++) {
-        json_t *entry = json_pack("{s:s}", "certificate", pem);
-        add_row(rows, "CA", entry);
-        json_decref(entry);
-        free(pem);
+    json_t *rows = json_array();
+    struct cert_entry ca = {0};
+    for (unsigned i = 0; (ca.pem = certificate_bundle_get(v->trust, i)) != NULL; i++) {
+        if (certificate_parse(ca.pem, &ca.crt) == 0)
+            add_row(rows, "CA", &ca, ca.crt.expires_s < cert_now_s() ? CERT_EXPIRED : CERT_CURRENT);
+        free(ca.pem);
     }
-    free(bundle);
-}
-
-/* Add the certificate in `dir` to `known`.  The file takes precedence over what the nodes saw. */
-static void add_own(json_t *known, const char *dir)
-{
-    json_t *own = json_object(), *entry = entry_of(dir);
-    merge(own, entry);
-    const char *name = json_object_iter_key(json_object_iter(own));
-    if (name != NULL) {
-        (void)json_object_set_new(entry, "directory", json_string(dir));
-        (void)json_object_update_missing(entry, json_object_get(known, name));
-        (void)json_object_set(known, name, entry);
+    for (size_t i = 0; i < v->n; i++) {
+        const struct cert_entry *e = &v->entries[i];
+        /* A file that only this host's CA directory has would make the nodes' lists differ. */
+        if (v->status != 0 || e->record != NULL || e->seen_s > 0 || e->directory != NULL)
+            add_row(rows, e->name, e, cert_state_of(v, e));
     }
-    json_decref(entry);
-    json_decref(own);
+    return rows;
 }
 
-static int compare_names(const void *a, const void *b)
+/* Return the revoked names that have no row, because none of their certificates is known. */
+static json_t *other_revoked_names(const struct cert_inventory *v, const json_t *rows)
 {
-    return strverscmp(*(const char *const *)a, *(const char *const *)b);
-}
-
-static void add_sorted_rows(json_t *rows, json_t *known)
-{
-    const char **names = xcalloc(json_object_size(known) + 1, sizeof *names), *name;
-    json_t *entry;
-    size_t n = 0;
-    json_object_foreach(known, name, entry)
+    json_t *names = json_array(), *others = json_copy(v->closed_names), *record;
+    const char *name;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        (void)json_object_del(others, cert_string(json_array_get(rows, i), "name"));
+    json_object_foreach(others, name, record)
     {
-        names[n++] = name;
+        if (strcmp(cert_string(record, "state"), "revoked") == 0)
+            (void)json_array_append_new(names, json_string(name));
     }
-    qsort(names, n, sizeof *names, compare_names);
-    for (size_t i = 0; i < n; i++)
-        add_row(rows, names[i], json_object_get(known, names[i]));
-    free(names);
+    json_decref(others);
+    return names;
 }
 
-static void print_rows(const json_t *rows)
+static void print_rows(const json_t *rows, const json_t *revoked_names)
 {
-    static const char *const heading[] = {"NAME", "EXPIRES", "STATE", "SEEN", "DIRECTORY"};
+    static const char *const heading[] = {"NAME", "EXPIRES", "STATE", "SEEN", "DIRECTORY", "KEY"};
     struct table t;
-    table_init(&t, 5, heading);
+    table_init(&t, 6, heading);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         const char *seen = cert_string(row, "seen"), *dir = cert_string(row, "directory");
         table_addf(&t, "%s", cert_string(row, "name"));
         table_addf(&t, "%s", cert_string(row, "expires"));
-        table_addf(&t, "%s", json_is_true(json_object_get(row, "expired")) ? "expired" : "current");
+        table_addf(&t, "%s", cert_string(row, "state"));
         table_addf(&t, "%s", seen[0] != '\0' ? seen : "-");
         table_addf(&t, "%s", dir[0] != '\0' ? dir : "-");
+        table_addf(&t, "%.*s", CERT_KEY_DIGITS, cert_string(row, "key"));
+    }
+    for (size_t i = 0; i < json_array_size(revoked_names); i++) {
+        const char *cells[] = {
+            json_string_value(json_array_get(revoked_names, i)), "-", "revoked", "-", "-", "-"};
+        for (unsigned k = 0; k < sizeof cells / sizeof cells[0]; k++)
+            table_addf(&t, "%s", cells[k]);
     }
     table_print(&t);
     table_deinit(&t);
@@ -170,30 +120,25 @@ static void print_rows(const json_t *rows)
 int cert_list(struct cli *cli)
 {
     const char *dirs[CERT_DIRS_MAX];
-    struct cert_client client;
-    unsigned n = cert_dirs(cli, dirs);
-    if (n == 0)
+    struct cert_inventory v;
+    if (cert_dirs(cli, dirs) == 0)
         return cli_fail(EXIT_REFUSED, "cannot list certificates: this host has none in "
                                       "/etc/holdfast; specify a directory with --tls");
-    json_t *unreachable = json_object(), *rows = json_array();
-    cert_client_init(&client, cli, dirs[0], unreachable);
-    json_t *responses = cert_request(&client, NULL, "list", 0), *known = cert_known(responses);
-    bool complete = json_object_size(responses) > 0;
+    cert_inventory_init(&v, cli, dirs[0]);
+    json_t *rows = rows_of(&v), *names = other_revoked_names(&v, rows);
+    bool complete = v.status == 0 || v.status == -ENOTSUP;
     if (!complete && !cli->json)
-        cli_report("listing only the certificates known to this host: %s", client.error);
-    for (unsigned i = 0; i < n; i++)
-        add_own(known, dirs[i]);
-    add_ca_rows(rows, dirs[0]);
-    add_sorted_rows(rows, known);
+        cli_report(
+            "listing only the certificates known to %s, without the cluster's revocations: %s",
+            v.members != NULL ? "the reachable nodes" : "this host", v.registry->error);
     int code = EXIT_DONE;
     if (cli->json)
-        code = print_json(json_pack("{s:O, s:b}", "certificates", rows, "complete", (int)complete));
+        code = print_json(json_pack("{s:O, s:b, s:O}", "certificates", rows, "complete",
+                                    (int)complete, "revoked_names", names));
     else
-        print_rows(rows);
-    json_decref(known);
-    json_decref(responses);
-    cert_client_deinit(&client);
+        print_rows(rows, names);
+    json_decref(names);
     json_decref(rows);
-    json_decref(unreachable);
+    cert_inventory_deinit(&v);
     return code;
 }

@@ -6,12 +6,17 @@
  *   3     new       new      every certificate is from the new CA
  *
  * The CAs have path length 0, so the old one cannot sign the new one.  A step only writes this
- * node's copy of the CA with a higher generation; the renewal services distribute it. */
-#include "tools/cli/setup/cert.h"
+ * node's copy of the CA with a higher generation; the renewal services distribute it.  The nodes
+ * sign with the new CA only for recorded keys.
+ *
+ * Step 1 stores the names of the former nodes in the field `former_nodes` of the CA.  A node that is
+ * removed later has the new CA's key. */
+#include "tools/cli/setup/cert_inventory.h"
 
 #include "raftstore/tls/ca.h"
 #include "raftstore/tls/renewal.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -29,68 +34,155 @@ static int next_step(const json_t *authority)
     return step;
 }
 
-static bool has_member(const json_t *members, uint64_t id)
+/* ---- What moves to the new CA ---------------------------------------------------------------- */
+
+/* Find the key that the argument of --keep denotes.  Return: NULL, or the reason for a refusal. */
+static const char *
+find_kept(struct cert_inventory *v, const char *word, const struct cert_entry **ret)
 {
-    for (size_t i = 0; i < json_array_size(members); i++)
-        if ((uint64_t)cert_integer(json_array_get(members, i), "id") == id)
+    unsigned n_accepted = 0;
+    *ret = NULL;
+    for (size_t i = 0; i < v->n; i++) {
+        if (strcmp(v->entries[i].name, word) != 0)
+            continue;
+        bool is_accepted = cert_state_of(v, &v->entries[i]) <= CERT_UNRECORDED;
+        n_accepted += is_accepted;
+        if (is_accepted || *ret == NULL)
+            *ret = &v->entries[i];
+    }
+    if (n_accepted > 1)
+        return "several keys have this name: specify the path of the certificate instead";
+    if (*ret == NULL) {
+        char *pem = cert_read(word, "tls.crt");
+        pem = pem != NULL ? pem : cert_read(word[0] == '/' ? "" : ".", word);
+        *ret = cert_inventory_add(v, pem);
+        free(pem);
+    }
+    if (*ret == NULL)
+        return "it is neither a name from 'holdfast cert list' nor the path of a certificate";
+    if (cert_state_of(v, *ret) > CERT_UNRECORDED)
+        return "the certificate is revoked, removed, expired or untrusted: issue a new one";
+    return (*ret)->crt.is_private ? NULL : "a rotation does not affect an external CA: omit it";
+}
+
+static int keep_keys(struct cert_inventory *v, const struct cli_admin_options *opt)
+{
+    const struct cert_entry *e;
+    if (v->status != 0)
+        return cert_inventory_fail(v, v->status, "keep", opt->keep[0]);
+    for (unsigned i = 0; i < opt->n_keep; i++) {
+        const char *why = find_kept(v, opt->keep[i], &e);
+        if (why != NULL)
+            return cli_fail(EXIT_REFUSED, "cannot keep %s: %s", opt->keep[i], why);
+        if (cert_state_of(v, e) == CERT_CURRENT)
+            continue;
+        /* "import" leaves the other keys of the name recorded, but only adds new clients. */
+        bool is_new = e->record == NULL && e->crt.identity.kind != IDENTITY_NODE;
+        int rv = identities_record(v->registry, is_new ? "import" : "issue", e->pem,
+                                   (uint64_t)cert_integer(e->record, "node"));
+        if (rv < 0)
+            return cert_inventory_fail(v, rv, "keep", opt->keep[i]);
+    }
+    return EXIT_DONE;
+}
+
+/* Copy the CRL's revocations to the registry, because step 3 removes the old CA's CRL. */
+static int carry_crl(const struct cert_inventory *v)
+{
+    for (size_t i = 0; i < v->n; i++) {
+        const struct cert_entry *e = &v->entries[i];
+        if (!e->is_in_crl || !e->crt.is_private ||
+            strcmp(cert_string(e->record, "state"), "revoked") == 0)
+            continue;
+        int rv = identities_record(v->registry, "revoke", e->pem, 0);
+        if (rv < 0)
+            return cert_inventory_fail(v, rv, "record the CRL entry of", e->name);
+    }
+    return EXIT_DONE;
+}
+
+static bool moves(const struct cert_inventory *v, const struct cert_entry *e)
+{
+    return e->crt.is_private && cert_state_of(v, e) == CERT_CURRENT &&
+           (e->crt.identity.kind != IDENTITY_NODE ||
+            cert_inventory_has_member(v, e->crt.identity.node_id));
+}
+
+/* Return {moved, left, gateways}, as holdfast-json(5) describes them. */
+static json_t *plan_of(const struct cert_inventory *v, const json_t *authority)
+{
+    json_t *moved = json_array(), *left = json_array(), *gateways = json_array();
+    for (size_t i = 0; i < v->n; i++) {
+        const struct cert_entry *e = &v->entries[i];
+        if (certificate_issuer(e->pem, cert_string(authority, "trust")) < 0)
+            continue;
+        enum cert_state state = cert_state_of(v, e);
+        (void)json_array_append_new(moves(v, e) ? moved : left,
+                                    json_pack("{s:s, s:s, s:s}", "name", e->name, "key", e->crt.key,
+                                              "state", cert_state_name(state)));
+        if (e->crt.identity.kind == IDENTITY_GATEWAY && state <= CERT_UNRECORDED)
+            (void)json_array_append_new(gateways, json_string(e->name));
+    }
+    return json_pack("{s:o, s:o, s:o}", "moved", moved, "left", left, "gateways", gateways);
+}
+
+static void print_keys(const char *heading, const json_t *keys)
+{
+    if (json_array_size(keys) > 0)
+        (void)puts(heading);
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        const json_t *key = json_array_get(keys, i);
+        (void)printf("    %-24s  %.*s  %s\n", cert_string(key, "name"), CERT_KEY_DIGITS,
+                     cert_string(key, "key"), cert_string(key, "state"));
+    }
+    (void)fflush(stdout);
+}
+
+/* ---- Preconditions --------------------------------------------------------------------------- */
+
+/* Return true if the certificate moves and its host has not completed the previous step. */
+static bool
+is_behind(const struct cert_inventory *v, const struct cert_entry *e, const json_t *authority)
+{
+    /* Without a registry, only the newest key of a name counts. */
+    for (size_t i = 0; i < v->n && v->status != 0; i++) {
+        const struct cert_entry *other = &v->entries[i];
+        if (strcmp(other->name, e->name) == 0 &&
+            other->crt.expires_s - other->crt.lifetime_s > e->crt.expires_s - e->crt.lifetime_s)
+            return false;
+    }
+    return moves(v, e) && (certificate_issuer(e->pem, cert_string(authority, "trust")) > 0 ||
+                           e->generation != cert_integer(authority, "generation"));
+}
+
+/* Return true if the rotation does not lock a member out. */
+static bool keeps_member(const struct cert_inventory *v, uint64_t id)
+{
+    for (size_t i = 0; i < v->n; i++)
+        if (v->entries[i].crt.identity.node_id == id &&
+            (v->status != 0 || !v->entries[i].crt.is_private || moves(v, &v->entries[i])))
             return true;
     return false;
 }
 
-/* Return true if the certificate is in use and its host has not completed the previous step. */
-static bool is_behind(const json_t *entry,
-                      const json_t *authority,
-                      const json_t *members,
-                      const struct tls_context *tls)
+static int check_hosts(const struct cert_inventory *v, const json_t *authority)
 {
-    struct certificate crt;
-    const char *pem = cert_string(entry, "certificate");
-    int issuer = certificate_issuer(pem, cert_string(authority, "trust"));
-    if (issuer < 0 || certificate_parse(pem, &crt) < 0 || crt.expires_s < cert_now_s() ||
-        certificate_is_revoked(pem, tls) ||
-        (crt.identity.kind == IDENTITY_NODE && !has_member(members, crt.identity.node_id)))
-        return false;
-    return issuer > 0 || cert_integer(entry, "generation") != cert_integer(authority, "generation");
-}
-
-static void
-add_behind(struct buf *out, json_t *responses, const json_t *authority, struct tls_context *tls)
-{
-    const json_t *members =
-        json_object_get(json_object_get(responses, cert_newest(responses)), "members");
-    json_t *known = cert_known(responses), *entry;
-    const char *name;
-    json_object_foreach(known, name, entry)
-    {
-        if (is_behind(entry, authority, members, tls))
-            buf_printf(out, " %s", name);
-    }
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        char *node =
-            xasprintf("node/%lld", (long long)cert_integer(json_array_get(members, i), "id"));
-        if (json_object_get(known, node) == NULL)
-            buf_printf(out, " %s", node);
-        free(node);
-    }
-    json_decref(known);
-}
-
-static int check_hosts(struct cli *cli, const json_t *authority)
-{
-    struct cert_client client;
-    struct tls_context *tls = NULL;
     struct buf behind = BUF_INIT;
-    char *message = NULL;
-    json_t *unreachable = json_object();
-    cert_client_init(&client, cli, HOST_NODE_TLS, unreachable);
-    json_t *responses = cert_request(&client, NULL, "list", 0);
     int code = EXIT_DONE;
-    if (json_object_size(responses) == 0)
-        code = cli_fail(client.code, "cannot rotate the CA: %s", client.error);
-    else if (tls_context_load(HOST_NODE_TLS, &tls, &message) < 0)
-        code = cli_fail(EXIT_REFUSED, "cannot rotate the CA: %s", message);
-    else
-        add_behind(&behind, responses, authority, tls);
+    for (size_t i = 0; i < json_array_size(v->members); i++) {
+        long long id = cert_integer(json_array_get(v->members, i), "id");
+        if (keeps_member(v, (uint64_t)id))
+            continue;
+        if (v->status == 0)
+            return cli_fail(EXIT_REFUSED,
+                            "cannot continue the CA rotation: the member node/%lld has no current, "
+                            "recorded key.  Name it with --keep, or remove the member",
+                            id);
+        buf_printf(&behind, " node/%lld", id);
+    }
+    for (size_t i = 0; i < v->n; i++)
+        if (is_behind(v, &v->entries[i], authority))
+            buf_printf(&behind, " %s", v->entries[i].name);
     if (behind.size > 0)
         code = cli_fail(EXIT_REFUSED,
                         "cannot continue the CA rotation: these certificates have not completed "
@@ -98,13 +190,33 @@ static int check_hosts(struct cli *cli, const json_t *authority)
                         "on their hosts.  --force continues and locks them out",
                         (int)behind.size, (const char *)behind.data);
     buf_deinit(&behind);
-    free(message);
-    tls_context_unref(tls);
-    json_decref(responses);
-    cert_client_deinit(&client);
-    json_decref(unreachable);
     return code;
 }
+
+/* Return an object whose keys are the names of the removed and revoked nodes. */
+static json_t *former_nodes(const struct cert_inventory *v)
+{
+    json_t *names = json_object(), *record;
+    const char *name;
+    json_object_foreach(v->closed_names, name, record)
+    {
+        if (strncmp(name, "node/", strlen("node/")) == 0)
+            (void)json_object_set_new(names, name, json_true());
+    }
+    return names;
+}
+
+/* Return true if a node was removed after step 1. */
+static bool is_new_ca_exposed(const struct cert_inventory *v, const json_t *authority)
+{
+    json_t *before = json_object_get(authority, "former_nodes"), *all = former_nodes(v);
+    (void)json_object_update(all, before);
+    bool is_exposed = json_object_size(all) > json_object_size(before);
+    json_decref(all);
+    return is_exposed;
+}
+
+/* ---- Steps ----------------------------------------------------------------------------------- */
 
 static void set_trust(json_t *authority, const char *first, const char *second)
 {
@@ -166,41 +278,116 @@ static int advance(json_t *authority, int step)
     return code == EXIT_DONE ? cert_authority_write(authority) : code;
 }
 
-static int print_step(const struct cli *cli, int step)
+static void print_step(int step, const json_t *gateways)
 {
     static const char *const texts[] = {
         "a new CA was created, and hosts begin to trust it",
         "the new CA signs, and hosts renew their certificates",
         "hosts stop trusting the old CA",
     };
-    if (cli->json)
-        return print_json(json_pack("{s:i, s:b}", "step", step, "done", (int)(step == 3)));
     (void)printf("Step %d of 3: %s.  %s\n", step, texts[step - 1],
                  step < 3 ? "Run 'holdfast cert rotate' again in five minutes."
                           : "The rotation completes within five minutes.");
-    return EXIT_DONE;
+    if (json_array_size(gateways) == 0)
+        return;
+    (void)fputs("These gateways may serve HTTPS with their cluster certificate:", stdout);
+    for (size_t i = 0; i < json_array_size(gateways); i++)
+        (void)printf(" %s", json_string_value(json_array_get(gateways, i)));
+    (void)printf("\nGive their HTTPS clients " HOST_CA_DIR "/ca.crt %s.\n",
+                 step == 1   ? "before step 2, or they cannot renew their locks"
+                 : step == 2 ? "now if they lack it, or they cannot renew their locks"
+                             : "again, so that they stop trusting the old CA");
 }
 
-int cert_rotate(struct cli *cli, bool force)
+static int take_step(struct cli *cli, const struct cert_inventory *v, json_t *authority, bool force)
 {
-    int fd = cert_lock(), code = cert_refresh(cli); /* Another node may have taken a step. */
-    json_t *authority = cert_authority_read();
-    int step = next_step(authority);
-    if (force)
-        code = EXIT_DONE;
-    if (code == EXIT_DONE && authority == NULL)
-        code = cli_fail(EXIT_REFUSED, "cannot rotate the CA: this host does not have the CA key.  "
-                                      "Run 'holdfast cert renew' and this command on a node");
+    int step = next_step(authority), code = v->status == 0 ? carry_crl(v) : EXIT_DONE;
+    bool is_exposed = step > 1 && is_new_ca_exposed(v, authority);
+    if (is_exposed && step == 2)
+        step = 1; /* The exposed CA has signed nothing, so another one can replace it. */
     if (code == EXIT_DONE && step > 1 && !force)
-        code = check_hosts(cli, authority);
-    if (code == EXIT_DONE && step > 1)
+        code = check_hosts(v, authority);
+    if (code != EXIT_DONE)
+        return code;
+    json_t *plan = plan_of(v, authority);
+    if (!cli->json) {
+        print_keys("Moving to the new CA:", json_object_get(plan, "moved"));
+        print_keys("Left behind (--keep NAME moves an unrecorded or excluded key):",
+                   json_object_get(plan, "left"));
+    }
+    if (step > 1)
         uv_sleep(RELOAD_MS);
-    if (code == EXIT_DONE)
-        code = advance(authority, step);
+    else
+        (void)json_object_set_new(authority, "former_nodes", former_nodes(v));
+    code = advance(authority, step);
     if (code == EXIT_DONE) {
         (void)cert_refresh(cli); /* The step is stored, and the service retries after a failure. */
-        code = print_step(cli, step);
+        (void)json_object_update_new(plan, json_pack("{s:i, s:b, s:b}", "step", step, "done",
+                                                     (int)(step == 3), "exposed",
+                                                     (int)(is_exposed && step == 3)));
+        if (cli->json)
+            code = print_json(json_incref(plan));
+        else
+            print_step(step, json_object_get(plan, "gateways"));
+        if (is_exposed && !cli->json)
+            cli_report(
+                "warning: a node was removed during the rotation and has the key of its CA%s",
+                step == 1 ? ", so the rotation has restarted with another CA"
+                          : ".  To exclude that host, take all three steps again");
     }
+    json_decref(plan);
+    return code;
+}
+
+/* Fetch a step that another node has taken.  Only the node's own directory must succeed, because
+ * the other certificates of this host may be left behind. */
+static int catch_up(struct cli *cli)
+{
+    int code = cert_refresh(cli);
+    if (code != EXIT_DONE && access(CERT_AUTHORITY, F_OK) == 0) {
+        cli->tls_dir = HOST_NODE_TLS;
+        code = cert_refresh(cli);
+        cli->tls_dir = NULL;
+    }
+    return code;
+}
+
+static int rotate(struct cli *cli, const struct cli_admin_options *opt, json_t *authority)
+{
+    struct cert_inventory v;
+    int code = EXIT_DONE;
+    if (opt->n_keep > 0) {
+        cert_inventory_init(&v, cli, HOST_NODE_TLS);
+        code = keep_keys(&v, opt);
+        cert_inventory_deinit(&v);
+    }
+    if (code != EXIT_DONE)
+        return code;
+    cert_inventory_init(&v, cli, HOST_NODE_TLS);
+    if (v.status != 0 && v.status != -ENOTSUP && !opt->force)
+        code = cert_inventory_fail(&v, v.status, "rotate", "the CA");
+    else if (v.status != 0 && !cli->json)
+        cli_report("warning: %s: %s",
+                   v.status == -ENOTSUP ? "this rotation moves every certificate of the old CA, so "
+                                          "it cannot exclude a compromised host"
+                                        : "cannot check which certificates move",
+                   v.registry->error);
+    if (code == EXIT_DONE)
+        code = take_step(cli, &v, authority, opt->force);
+    cert_inventory_deinit(&v);
+    return code;
+}
+
+int cert_rotate(struct cli *cli, const struct cli_admin_options *opt)
+{
+    int fd = cert_lock(), code = catch_up(cli);
+    json_t *authority = cert_authority_read();
+    if (code == EXIT_DONE || opt->force)
+        code = authority != NULL
+                   ? rotate(cli, opt, authority)
+                   : cli_fail(EXIT_REFUSED,
+                              "cannot rotate the CA: this host does not have the CA key.  "
+                              "Run 'holdfast cert renew' and this command on a node");
     json_decref(authority);
     cert_unlock(fd);
     return code;
