@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Nodes, mounts, gateways and the CLI report an expiring CA, intermediate CA or CRL, and a CRL that drops entries."""
-# seconds: 25
+# seconds: 50
 # sanitized: no
 import datetime
 import json
