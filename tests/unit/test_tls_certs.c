@@ -469,7 +469,7 @@ static void test_lists(void **state)
     put_list("lists", &other, &root, &root, HOUR_S);
     welcome("client", "lists");
     struct tls_context *c = must_load("lists");
-    c->lists_end_s = now_s() - 1; /* It ended while it was in use. */
+    c->periods[TLS_PART_CRL].expires_s = now_s() - 1; /* The CRL expires while in use. */
     struct tls_context *client = must_load("client");
     m = (struct meeting){
         .side = {tls_session_new(client, TLS_CLIENT), tls_session_new(c, TLS_SERVER)}};

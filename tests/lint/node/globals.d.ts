@@ -44,3 +44,6 @@ declare const process: {
 interface AbortSignal {
   throwIfAborted(): void;
 }
+declare module "node:path" {
+  function resolve(path: string): string;
+}
