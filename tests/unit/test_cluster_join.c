@@ -136,6 +136,34 @@ static bool resolves(void *arg, const char *host)
     return strcmp(host, "nowhere") != 0;
 }
 
+/* A mock of the cluster's registry. */
+static struct {
+    json_t *rows;  /* NULL = the cluster has no registry. */
+    json_t *rival; /* A row that another node records just before the next request. */
+    bool is_down;
+} registry;
+
+static json_t *list_rows(void *arg, char **ret_message)
+{
+    (void)arg;
+    (void)ret_message;
+    return json_deep_copy(registry.rows);
+}
+
+static char *record(void *arg, const char *action, const char *pem, uint64_t node_id)
+{
+    (void)arg;
+    (void)pem;
+    (void)node_id;
+    assert_non_null(registry.rows);
+    assert_string_equal(action, "join");
+    if (registry.rival == NULL)
+        return registry.is_down ? xstrdup("no quorum") : NULL;
+    assert_int_equal(json_array_append_new(registry.rows, registry.rival), 0);
+    registry.rival = NULL;
+    return xstrdup("the name is taken");
+}
+
 /* A machine with a key of its own. */
 struct machine {
     const char *dir, *host;
@@ -150,6 +178,8 @@ static json_t *ask(const struct machine *m, const char *address)
                           .members = members,
                           .shared = shared,
                           .resolves = resolves,
+                          .rows = list_rows,
+                          .record = record,
                           .arg = m->members};
     struct buf request = BUF_INIT;
     char hex[2 * JOIN_SECRET_BYTES + 1], *sentence = NULL, *told = NULL;
@@ -246,6 +276,55 @@ static void a_word_lets_in_whom_it_is_for(void **state)
     free(sub);
     check_refused(&d, NULL, "valid");
     json_decref(all);
+    free(dir);
+}
+
+static json_t *rival_row(const char *name, int node_id)
+{
+    return json_pack("{s:s, s:s, s:s, s:i}", "name", name, "key", "00", "state", "recorded", "node",
+                     node_id);
+}
+
+static void a_join_succeeds_only_if_the_cluster_records_it(void **state)
+{
+    (void)state;
+    char *dir = new_authority("registry");
+    json_t *all = json_pack("[{s:i}]", "id", 1);
+    struct machine b = {dir, "b", all, 0}, c = {dir, "c", all, 0};
+    registry.rows = json_array();
+    (void)invite(dir, IDENTITY_NODE, 1, now_s() + 3600);
+    registry.is_down = true;
+    check_refused(&c, "c:7000", "no quorum");
+    registry.is_down = false;
+    registry.rival = rival_row("node/2", 2);
+    assert_int_equal(check_admitted(&b, "b:7000"), 3);
+
+    (void)invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
+    registry.rival = rival_row("mount/c", 0);
+    check_refused(&c, NULL, "another host");
+    check_refused(&c, NULL, "another host");
+    json_decref(registry.rows);
+    registry.rows = NULL;
+    json_decref(all);
+    free(dir);
+}
+
+static void a_join_does_not_extend_a_short_lived_certificate(void **state)
+{
+    (void)state;
+    char *dir = new_authority("brief"), *key = xasprintf("%s/guest.key", base), *message = NULL;
+    struct machine guest = {dir, "guest", json_array(), 0};
+    struct identity identity = {.kind = IDENTITY_MOUNT, .name = "guest"};
+    struct buf request = BUF_INIT, crt = BUF_INIT;
+    assert_int_equal(ca_request(key, &request, &message), 0);
+    assert_int_equal(
+        ca_sign(dir, &identity, bytes_of(request.data, request.size), 1, &crt, &message), 0);
+    (void)invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
+    check_refused(&guest, NULL, "--days");
+    buf_deinit(&request);
+    buf_deinit(&crt);
+    json_decref(guest.members);
+    free(key);
     free(dir);
 }
 
@@ -380,6 +459,8 @@ int main(void)
         cmocka_unit_test(a_word_is_read_as_it_was_written),
         cmocka_unit_test(typing_errors_are_found),
         cmocka_unit_test(a_word_lets_in_whom_it_is_for),
+        cmocka_unit_test(a_join_succeeds_only_if_the_cluster_records_it),
+        cmocka_unit_test(a_join_does_not_extend_a_short_lived_certificate),
         cmocka_unit_test(nonsense_is_refused),
         cmocka_unit_test(only_a_node_of_the_right_authority_is_trusted),
     };

@@ -119,6 +119,15 @@ bool admission_is_barred(const json_t *rows, const char *name, const char *key)
     return has_barred_row(rows, name, admission_find(rows, name, key, NULL) != NULL ? key : "");
 }
 
+const char *admission_check_lifetime(const char *dir, int64_t lifetime_s)
+{
+    int64_t usual_s = ca_lifetime_s(dir);
+    if (lifetime_s + 2 * CERTIFICATE_SKEW_S >= (usual_s > 0 ? usual_s : CA_LIFETIME_S))
+        return NULL;
+    return "the certificate was issued with a shorter lifetime than usual (--days), so it is not "
+           "renewed: issue a new one with 'holdfast cert'";
+}
+
 static char *certificate_path(const struct admission *a, const struct identity *identity)
 {
     return xasprintf("%s/%s-%s/tls.crt", a->dir, identity_kind_name(identity->kind),
@@ -272,11 +281,14 @@ static char *claim_name(const struct admission *a, const struct join_request *q)
     bool is_holder = admission_find(q->rows, q->name, q->key, "recorded") != NULL;
     bool has_old = read_certificate(path, &old), is_own = has_old && strcmp(old.key, q->key) == 0;
     bool is_old_barred = has_old && admission_is_barred(q->rows, q->name, old.key);
+    const char *too_short = is_own ? admission_check_lifetime(a->dir, old.lifetime_s) : NULL;
     note_certificate(a->dir, path);
     /* The mount of a removed node has the node's key, and stays valid until it is revoked. */
     if ((is_own && is_old_barred) ||
         ((!is_holder || q->kind == IDENTITY_NODE) && has_barred_row(q->rows, NULL, q->key)))
         why = refuse(ADMISSION_KEY_BARRED);
+    else if (too_short != NULL) /* ca_sign() would renew it. */
+        why = xstrdup(too_short);
     else if (has_old && !is_own && !is_holder && !is_old_barred)
         why = refuse("another host has joined as '%s'.  If this host was reinstalled, %s%s%sremove "
                      "%s/%s-%s on the inviting host; otherwise rename this host.  Then retry",

@@ -55,6 +55,10 @@ admission_find(const json_t *rows, const char *name, const char *key, const char
 /* Return true if an existing certificate is revoked or belongs to a removed node. */
 bool admission_is_barred(const json_t *rows, const char *name, const char *key);
 
+/* Return NULL, or a static error message if a certificate must not be renewed because the
+ * administrator has limited its lifetime.  @dir: the CA directory. */
+const char *admission_check_lifetime(const char *dir, int64_t lifetime_s);
+
 /* Remember which certificates the CA directory has.  An administrator frees a host's name by
  * deleting DIR/KIND-NAME, which must not be confused with a name that only other nodes know. */
 void admission_note_certificates(const char *dir);

@@ -5,7 +5,6 @@
 #include "tools/cli/setup/cert.h"
 
 #include "raftstore/base/log.h"
-#include "raftstore/tls/ca.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -127,7 +126,6 @@ static const char *
 check_renewable(const struct readmission *r, const char **pem, struct certificate *ret)
 {
     char uri[IDENTITY_URI_BYTES_MAX + 1];
-    int64_t usual_s = ca_lifetime_s(HOST_CA_DIR);
     struct certificate signed_copy;
     (void)certificate_parse(*pem, ret); /* check_certificate() has parsed it. */
     if (admission_is_barred(r->rows, identity_name(&ret->identity, uri), ret->key))
@@ -136,10 +134,7 @@ check_renewable(const struct readmission *r, const char **pem, struct certificat
         *pem = find_copy(r, ret, "recorded");
     if (certificate_parse(*pem, &signed_copy) < 0)
         return "the CA rotation has left the certificate out" ADMISSION_NEW_KEY;
-    if (signed_copy.lifetime_s + 2 * CERTIFICATE_SKEW_S < (usual_s > 0 ? usual_s : CA_LIFETIME_S))
-        return "the certificate was issued with a shorter lifetime than usual (--days), so it is "
-               "not renewed: issue a new one with 'holdfast cert'";
-    return NULL;
+    return admission_check_lifetime(HOST_CA_DIR, signed_copy.lifetime_s);
 }
 
 static const char *renew_all(struct readmission *r, json_t *certificates, json_t *renewed)
