@@ -88,7 +88,7 @@ def renewal(typist):
         typist.type("b", f"runuser -u holdfastd -- test -r {path} && ! runuser -u holdfast-gateway -- test -r {path}")
     typist.type("web1", f"test ! -e {CA} && ! grep -rl PRIVATE /etc/holdfast --exclude tls.key")
     equal(set(listed(typist, "a")), {"CA", "node/1", "node/2", "mount/a", "mount/b", "mount/web1", "client/root@a",
-                                     "client/ann"}, "certificates known to a")
+                                     "client/ann", "client/bob"}, "certificates known to a")
     equal(set(listed(typist, "web1")), {"CA", "mount/web1"}, "certificates that a mount may list")
 
 
