@@ -3,7 +3,7 @@
 
 No firewall blocks the removed host, which tries to renew its certificates after each step.
 """
-# seconds: 70
+# seconds: 90
 # sanitized: no
 import json
 import os
@@ -40,7 +40,7 @@ def accepted(typist, command):
     """Run a command with each certificate of host c, and return the directories with which it succeeds."""
     return set(typist.type("c", f"""for d in {' '.join(DIRECTORIES)}; do
         scp a:{CA}/ca.crt $d/ca.crt  # The bundle is public, and the nodes must be the side that refuses.
-        holdfast --tls $d --cluster a:7100,b:7100 --timeout 3s {command} >/dev/null 2>&1 && echo $d &
+        holdfast --tls $d --cluster a:7100,b:7100 {command} >/dev/null 2>&1 && echo $d &
         done; wait""").split())
 
 
@@ -54,15 +54,15 @@ def procedure_excludes_the_host(typist):
     check(revoke.split("#")[0].strip() + "\n" in output, f"the removal does not print the next command: {output}")
     typist.type("a", revoke)
     typist.type("c", f"mkdir forged && cp {CA}/ca.* forged/ && holdfast cert forged {' '.join(FORGED)}")
-    typist.type("c", "holdfast --tls forged/client-spare --cluster a:7100 ls")
+    check("forged/client-spare" in accepted(typist, "ls --timeout 5s"), "the forged certificate never worked")
     for step in steps:
         output = typist.type("a", step)
         check("client/spare" in output.split("Left behind")[1], output)
         renew(typist, OTHERS)
-        accepted(typist, "cert renew")
+        accepted(typist, "cert renew --timeout 500ms")  # Each refused handshake lasts until the timeout.
     for node in ("a", "b"):  # Wait until the node has reloaded its CAs.
         typist.type("c", f"while holdfast --tls forged/client-spare --cluster {node}:7100 --timeout 2s ls; do :; done")
-    equal(accepted(typist, "ls"), set(), "certificates of the removed host that still work")
+    equal(accepted(typist, "ls --timeout 5s"), set(), "certificates of the removed host that still work")
     key = typist.type("a", f"grep -A2 BEGIN {CA}/ca.key | tail -n 1").strip()
     typist.type("c", f"grep -rF '{key}' /etc/holdfast forged", 1)
     equal(tokens(typist), before, "fencing tokens of the other hosts")
@@ -75,7 +75,9 @@ def removal_during_a_rotation_is_detected(typist):
         result = typist.ask("cert rotate", "a", "holdfast cert rotate --force")
         return result["step"], result["exposed"]
 
-    typist.type("d", commands(typist.type("a", "holdfast cluster invite node"))[0])
+    typist.type("c", "systemctl stop holdfastd holdfast-renew")
+    for host in ("d", "web2"):
+        typist.type(host, commands(typist.type("a", "holdfast cluster invite node"))[0] + " --standby")
     typist.type("a", f"holdfast cert {CA} gateway/d")
     equal(rotate(), (1, False), "first step")
     exposed = typist.type("a", f"cat {CA}/ca.crt")
@@ -86,12 +88,12 @@ def removal_during_a_rotation_is_detected(typist):
     renew(typist, OTHERS)
     equal(rotate(), (2, False), "second step")
     renew(typist, OTHERS)
-    typist.type("a", "holdfast member remove 2")
+    typist.type("a", "holdfast member remove 5")
     equal(rotate(), (3, True), "step after a removal that follows step 2")
 
 
 def main(t):
-    with Machines(t, [*OTHERS, "c", "d"]) as machines:
+    with Machines(t, [*OTHERS, "c", "d", "web2"]) as machines:
         typist = Typist(t, machines)
         for_nodes, for_mounts = commands(typist.type("a", "holdfast cluster create"))
         for host, join in (("b", for_nodes), ("c", for_nodes), ("web1", for_mounts)):

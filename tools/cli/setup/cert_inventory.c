@@ -1,11 +1,11 @@
 #include "tools/cli/setup/cert_inventory.h"
 
-#include "raftstore/lock/registry.h"
-
 #include <errno.h>
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#define REGISTRY_LEVEL 7 /* The feature level that adds the registry. */
 
 /* Return the position of a key, or the position at which to insert it. */
 static size_t
@@ -155,8 +155,10 @@ void cert_inventory_init(struct cert_inventory *v, struct cli *cli, const char *
     cert_client_init(&client, cli, dir, unreachable);
     size_t n_known = json_object_size(client.nodes);
     v->responses = cert_request(&client, NULL, "list", 0);
-    if (json_object_size(client.nodes) > n_known) /* The responses named other members. */
-        (void)json_object_update_new(v->responses, cert_request(&client, NULL, "list", 0));
+    if (json_object_size(client.nodes) > n_known) { /* The responses named other members. */
+        json_decref(v->responses);
+        v->responses = cert_request(&client, NULL, "list", 0);
+    }
     const json_t *newest = json_object_get(v->responses, cert_newest(v->responses));
     v->members = json_object_get(newest, "members");
     char *own = cert_read(dir, "ca.crt");
