@@ -156,6 +156,24 @@ static void run_until_done(struct cli *cli, const unsigned *n_pending)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
 }
 
+/* Skip the addresses that failed and belong to no member.  After a CA rotation, each request to a
+ * removed node that is still running would otherwise last until its timeout. */
+static void skip_failed_non_members(struct cert_client *c, json_t *responses)
+{
+    const json_t *members =
+        json_object_get(json_object_get(responses, cert_newest(responses)), "members");
+    const char *address;
+    json_t *value;
+    json_object_foreach(c->nodes, address, value)
+    {
+        bool is_needed = members == NULL || json_object_get(responses, address) != NULL;
+        for (size_t i = 0; i < json_array_size(members); i++)
+            is_needed |= strcmp(cert_string(json_array_get(members, i), "client"), address) == 0;
+        if (!is_needed)
+            (void)json_object_set_new(c->unreachable, address, json_true());
+    }
+}
+
 json_t *
 cert_request(struct cert_client *c, const char *only, const char *action, json_int_t generation)
 {
@@ -193,6 +211,7 @@ cert_request(struct cert_client *c, const char *only, const char *action, json_i
     if (only == NULL) {
         json_t *all = responses;
         responses = cert_origin_select(c, all);
+        skip_failed_non_members(c, responses);
         json_decref(all);
     }
     json_object_foreach(responses, address, value)
