@@ -1,43 +1,33 @@
 #!/usr/bin/python3
-"""Conformance suite for the Python, Node.js and Go clients, installed from a checkout and from a git URL.
+"""Conformance suite for the Python, Node.js and Go clients, installed from a checkout.
 
 A driver (tests/e2e/clients) takes a JSON job as its argument and the gateways from HOLDFAST_URL.  It prints
 "held TOKEN OWNER", and "lost" if the client reports a loss.  At the end of its input it releases the lock and prints
 "released".  Any failure is "error KIND MESSAGE".  SIGINT cancels an acquisition.
+case_client_calls.py describes the other jobs.
 
 The scenarios mostly wait for renewals, so they all run concurrently."""
 # seconds: 40
 # sanitized: no
 import json
 import os
-import re
 import signal
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from case_http_tls import TlsGateway, make_certificate  # noqa: E402
-from client_drivers import INSTALLERS, LIMIT_S, ROOT, Driver, install, make_repository, run  # noqa: E402
-from cluster import Failed, check, equal, run_case, wait_for  # noqa: E402
+from client_drivers import LANGUAGES, LIMIT_S, install_drivers, run  # noqa: E402
+from client_scenarios import (START, run_concurrently, run_scenario, start_gateway, url_of,  # noqa: E402
+                              wait_renewal, wait_waiters)
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 from faulty_proxy import FaultyProxy  # noqa: E402
-from gateway import LONG_TIMEOUT, PATIENT, Gateway  # noqa: E402
+from gateway import LONG_TIMEOUT, PATIENT  # noqa: E402
 from signer import Signer  # noqa: E402
 
 PASSWORD = "correct:horse-battery"
-START = threading.Lock()  # Choosing a free port is not thread-safe.
-
-
-def url_of(*gateways):
-    return ",".join(f"http://127.0.0.1:{gateway.port}" for gateway in gateways)
-
-
-def start_gateway(cluster, name, options=PATIENT):
-    with START:
-        gateway = Gateway(cluster, name, options)
-    return gateway.wait_ready()
 
 
 class Service:
@@ -62,42 +52,7 @@ class Service:
             self.replicated.add_node(number)
         self.replicated.start()
         self.replicated_gateway = start_gateway(self.replicated, "replicated")
-        self.leader_death = threading.Barrier(len(INSTALLERS), lambda: self.replicated.wait_leader().kill(), LIMIT_S)
-
-
-class Trial:
-    """One scenario in one language, with a lock name of its own."""
-
-    def __init__(self, service, argv, name):
-        self.service, self.argv, self.name = service, argv, name
-        self.gateway = service.gateway
-        self.drivers = []
-
-    def start(self, url=None, **job):
-        self.drivers.append(Driver(self.argv, url_of(self.gateway) if url is None else url, self.name, **job))
-        return self.drivers[-1]
-
-    def own_gateway(self, *options):
-        return start_gateway(self.service.cluster, self.name, (*PATIENT, *options))
-
-    def show(self):
-        return self.gateway.get(f"/locks/{self.name}?details=true")
-
-    def check_free(self):
-        equal(self.show().status, 404, "status of the released lock")
-
-    def break_lock(self):
-        equal(self.gateway.post("break", {"lock_id": self.name}).status, 200, "status of the break")
-
-
-def wait_waiters(gateway, n):
-    wait_for(f"{n} waiters", LIMIT_S, lambda: gateway.metric("holdfast_gateway_waiting") == n)
-
-
-def wait_renewal(proxy):
-    """Wait for a renewal that succeeds after this call."""
-    seen = len(proxy.statuses)
-    wait_for("a renewal", LIMIT_S, lambda: ("renew", 200) in proxy.statuses[seen:])
+        self.leader_death = threading.Barrier(len(LANGUAGES), lambda: self.replicated.wait_leader().kill(), LIMIT_S)
 
 
 def contention(t):
@@ -194,7 +149,7 @@ def killed_leader(t):
     proxy = FaultyProxy(t.gateway)
     holder = t.start(proxy.url).held()
     waiter = t.start(wait=600)
-    wait_waiters(t.gateway, len(INSTALLERS))
+    wait_waiters(t.gateway, len(LANGUAGES))
     t.service.leader_death.wait()
     wait_renewal(proxy)
     check(waiter.lines.empty(), "the waiter returned while the lock was held")
@@ -310,33 +265,6 @@ SCENARIOS = (contention, shared_and_limit, wait_above_gateway_limit, broken_lock
              errors)
 
 
-def run_scenario(service, argv, language, scenario):
-    """Return a description of the failure, or None."""
-    trial = Trial(service, argv, f"{language}-{scenario.__name__}")
-    try:
-        scenario(trial)
-    except Failed as error:
-        return f"{trial.name}: {error}"
-    finally:
-        for driver in trial.drivers:
-            driver.process.kill()
-            driver.process.wait()
-    return None
-
-
-def check_packages(t, service, repository):
-    version = re.search(r"version: '(.*?)'", (ROOT / "meson.build").read_text())[1]
-    for language in INSTALLERS:
-        Trial(service, install(t, language, repository, from_git=True), language).start().held().release()
-    python, node = Path(t.directory, "python-git"), Path(t.directory, "node-git")
-    for path in (python / "holdfast/py.typed", python / f"holdfast-{version}.dist-info",
-                 node / "node_modules/holdfast/tools/clients/node/holdfast.d.ts"):
-        check(path.exists(), f"{path} was not installed")
-    for path in ("package.json", "tools/clients/node/package.json"):
-        equal(json.loads((ROOT / path).read_text())["version"], version, f"the version in {path}")
-    run(["node", "--input-type=module", "-e", 'import { Client } from "holdfast"'], node)
-
-
 def check_python_fork(t, service):
     """A forked child that leaves the block must not release the lock; the parent would then raise LockLost."""
     program = """if True:
@@ -350,16 +278,11 @@ def check_python_fork(t, service):
 
 
 def main(t):
-    os.environ["GOCACHE"] = os.path.join(t.build, "tests/e2e/go-cache")
-    repository = make_repository(t)
-    commands = {language: install(t, language, repository) for language in INSTALLERS}
+    commands = install_drivers(t)
     service = Service(t)
-    with ThreadPoolExecutor(len(SCENARIOS) * len(commands)) as pool:
-        results = [pool.submit(run_scenario, service, argv, language, scenario)
-                   for scenario in SCENARIOS for language, argv in commands.items()]
-        check_packages(t, service, repository)
+    failures = run_concurrently(service, commands, SCENARIOS)
+    if "python" in commands:
         check_python_fork(t, service)
-    failures = [result.result() for result in results]
     # A client spends only a second on this release, so the scenario does not compete with the others for the CPU.
     failures += [run_scenario(service, argv, language, abandoned_grant) for language, argv in commands.items()]
     check(not any(failures), "\n".join(filter(None, failures)))

@@ -1,4 +1,6 @@
-"""Install the Python, Node.js and Go clients as a user would, and run their drivers (tests/e2e/clients)."""
+"""Install the Python, Node.js and Go clients as a user would, and run their drivers (tests/e2e/clients).
+
+HOLDFAST_TEST_CLIENTS selects drivers, for example "python,async".  "async" is Python's AsyncClient."""
 import json
 import os
 import queue
@@ -14,6 +16,7 @@ ROOT = Path(__file__).resolve().parents[3]
 DRIVERS = ROOT / "tests/e2e/clients"
 LIMIT_S = 90
 GO_MODULE = "holdfast.invalid/holdfast"
+LANGUAGES = os.environ.get("HOLDFAST_TEST_CLIENTS", "python,async,node,go").split(",")
 
 
 def run(argv, cwd, **env):
@@ -26,7 +29,8 @@ def run(argv, cwd, **env):
 def make_repository(test):
     """Return a git repository with the working tree's clients, including uncommitted changes."""
     repository = Path(test.directory, "holdfast")
-    shutil.copytree(ROOT / "tools/clients", repository / "tools/clients")
+    shutil.copytree(ROOT / "tools/clients", repository / "tools/clients",
+                    ignore=shutil.ignore_patterns("__pycache__", "*.egg-info", "build"))
     shutil.copy(ROOT / "package.json", repository)
     for command in ("init -b main", "add .", "-c user.name=test -c user.email=test@holdfast.invalid commit -m test"):
         run(["git", *command.split()], repository)
@@ -37,8 +41,14 @@ def install_python(project, source, from_git):
     if subprocess.run([sys.executable, "-c", "import pip"], capture_output=True, check=False).returncode != 0:
         raise Missing("python3-pip", "e2e")
     what = f"git+file://{source}#subdirectory=tools/clients/python" if from_git else f"{source}/tools/clients/python"
-    run([sys.executable, "-m", "pip", "install", "--no-index", "--no-cache-dir", "--target", project, what], project)
+    run([sys.executable, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
+         "--target", project, what], project)
     return [sys.executable, shutil.copy(DRIVERS / "driver.py", project)]
+
+
+def install_async(project, source, from_git):
+    install_python(project, source, from_git)
+    return [sys.executable, shutil.copy(DRIVERS / "driver_async.py", project)]
 
 
 def install_node(project, source, from_git):
@@ -63,7 +73,7 @@ def install_go(project, source, from_git):
     return [str(project / "driver")]
 
 
-INSTALLERS = {"python": install_python, "node": install_node, "go": install_go}
+INSTALLERS = {"python": install_python, "async": install_async, "node": install_node, "go": install_go}
 
 
 def install(test, language, source, from_git=False):
@@ -71,17 +81,24 @@ def install(test, language, source, from_git=False):
     for program, package in {"node": "nodejs", "npm": "npm", "go": "golang-go"}.items():
         if not shutil.which(program):
             raise Missing(package, "e2e")
+    os.environ["GOCACHE"] = os.path.join(test.build, "tests/e2e/go-cache")
     project = Path(test.directory, language + ("-git" if from_git else ""))
     project.mkdir()
     return INSTALLERS[language](project, source, from_git)
 
 
+def install_drivers(test):
+    """Install the selected clients from a checkout.  Return the command of each language's driver."""
+    repository = make_repository(test)
+    return {language: install(test, language, repository) for language in LANGUAGES}
+
+
 class Driver:
-    """A process that takes one lock.  `job` has the options of the client and of the lock."""
+    """A process that runs one job.  `job` has the options of the client and of the call."""
 
     def __init__(self, argv, url, name, env=None, **job):
         self.name = name
-        self.token = self.owner = None
+        self.token = self.tokens = self.owner = None
         self.lines = queue.Queue()
         self.process = subprocess.Popen([*argv, json.dumps({"name": name, "ttl": 600, "timeout": 60, **job})],
                                         env={**os.environ, "HOLDFAST_URL": url, **(env or {})}, text=True,
@@ -105,9 +122,18 @@ class Driver:
         return line
 
     def held(self):
-        _, token, self.owner = self.expect("held").split()
-        self.token = int(token)
+        _, tokens, self.owner = self.expect("held").split()
+        self.tokens = [int(token) for token in tokens.split(",")]
+        self.token = self.tokens[0]
         return self
+
+    def value(self, word):
+        """Return the JSON value of the next line, which must begin with `word`."""
+        return json.loads(self.expect(word)[len(word):])
+
+    def set_note(self, text, outcome="noted"):
+        print(f"note {text}".strip(), file=self.process.stdin, flush=True)
+        return self.expect(outcome, skip=None if outcome == "noted" else "lost")
 
     def release(self, outcome="released"):
         """Make the driver release its lock, and check that no thread or timer then keeps it alive."""
