@@ -257,7 +257,7 @@ queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const stru
     if (r->agent_number != 0)
         w->agent = agent_need(t, o->s->id, r->agent_number);
     waiter_enqueue(t, w, nodes);
-    if (deadlock_on_upgrade(w) || deadlock_closes(t, w, places)) {
+    if (deadlock_on_upgrade(t, w) || deadlock_closes(t, w, places)) {
         waiter_dequeue(t, w);
         for (unsigned i = 0; i < r->n_paths; i++) {
             if (nodes[i] != NULL)

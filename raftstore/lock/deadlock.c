@@ -336,22 +336,38 @@ bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct 
     return whole && origin_is_stuck(&s);
 }
 
-/* Detect an upgrade deadlock: this waiter and an earlier one both wait to upgrade, and each one's
- * hold blocks the other. */
-bool deadlock_on_upgrade(const struct waiter *w)
+/* Return true if two waiters for one lock both hold it, and each one's hold blocks the other. */
+static bool block_each_other(const struct link *l, const struct link *other)
 {
-    if ((w->flags & WAITER_F_FRONT) == 0)
+    struct claim c = waiter_claim(l->waiter), o = waiter_claim(other->waiter);
+    return other != l && claims_conflict(&o, &c) && node_owner_blocks(l->node, c.owner, &o) &&
+           node_owner_blocks(l->node, o.owner, &c);
+}
+
+/* Detect an upgrade deadlock between a new waiter and an earlier one.  The upgrade of a single lock
+ * waits in the front queue, but a lease set waits in the ordinary one. */
+bool deadlock_on_upgrade(const struct lock_table *t, const struct waiter *w)
+{
+    uint32_t sets = t->level >= LOCK_LEVEL_PRECONDITIONS ? WAITER_F_LEASE_SET : 0;
+    if ((w->flags & (WAITER_F_FRONT | sets)) == 0)
         return false;
-    const struct link *l = &w->links[0], *other;
-    struct claim c = waiter_claim(w);
-    TAILQ_FOREACH(other, &l->node->contention->front, entry)
-    {
-        if (other == l)
-            return false;
-        struct claim o = waiter_claim(other->waiter);
-        if (claims_conflict(&o, &c) && node_owner_blocks(l->node, c.owner, &o) &&
-            node_owner_blocks(l->node, o.owner, &c))
-            return true;
+    for (unsigned i = 0; i < w->n_paths; i++) {
+        const struct link *l = &w->links[i], *other;
+        if (l->node == NULL)
+            continue;
+        struct owner_cursor own = owner_holds(l->node, waiter_owner(w));
+        if (owner_next(&own) == NULL)
+            continue;
+        TAILQ_FOREACH(other, &l->node->contention->front, entry)
+        {
+            if (block_each_other(l, other))
+                return true;
+        }
+        TAILQ_FOREACH(other, &l->node->contention->queue, entry)
+        {
+            if ((other->waiter->flags & sets) != 0 && block_each_other(l, other))
+                return true;
+        }
     }
     return false;
 }

@@ -512,7 +512,7 @@ struct lock_table {
     SLIST_HEAD(, account) idle_accounts;
     struct lock_exceeded exceeded;
     uint64_t set_tokens[LOCK_PATHS_MAX]; /* Storage for lock_result.tokens. */
-    /* Storage for lock_effect.broken_by. */
+    /* Storage for lock_effect.text of a break. */
     char broken_by[LOCK_OWNER_BYTES_MAX + sizeof " via " + LOCK_HOST_BYTES_MAX];
     struct lock_effect *effects;
     size_t n_effects;
@@ -1029,7 +1029,7 @@ void waiters_follow_convert(struct lock_table *t, const struct hold *h, uint64_t
 struct agent *agent_need(struct lock_table *t, uint64_t session_id, uint64_t number);
 void agent_drop(struct lock_table *t, struct agent *a);
 bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct place *places);
-bool deadlock_on_upgrade(const struct waiter *w);
+bool deadlock_on_upgrade(const struct lock_table *t, const struct waiter *w);
 
 /* grant.c */
 void grant(struct lock_table *t,
@@ -1063,6 +1063,7 @@ struct hold *hold_renew(struct lock_table *t,
                         uint64_t mtime_ns,
                         uint64_t session_id,
                         bool no_less);
+struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note);
 struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive);
 void hold_made(struct lock_table *t, const struct hold *h);
 void result_of_hold(const struct hold *h, struct lock_result *ret);

@@ -225,6 +225,19 @@ def older_nodes(t):
     equal(holders(g, ["a", "b"]), {}, "holders after a refusal")
 
 
+def second_upgrade_is_a_deadlock(g, h):
+    for number, sizes in enumerate(((2, 2), (1, 2), (2, 1))):
+        name = f"upgrade/{number}"
+        first, second = ([f"{name}{owner}", name][-size:] for owner, size in zip("ab", sizes))
+        for owner in "ab":
+            g.acquire(name, owner, mode="shared")
+        waiter = send(g, first, "a")
+        wait_for("the first upgrade to wait", SECONDS, lambda: g.get(f"/locks/{name}").json["waiters"])
+        problem(take(h, second, "b", wait=600), 409, "deadlock", f"the second upgrade, with sets of {sizes}")
+        equal(h.release(name, "b").status, 200, "the release of the shared hold that stayed")
+        equal(list(tokens(receive(waiter))), first, "the first upgrade")
+
+
 def main(t):
     c = t.cluster(3, options=STABLE_LEADER).start()
     c.wait_leader()
@@ -232,7 +245,7 @@ def main(t):
     g, h = (Gateway(c, name, options).wait_ready() for name in ("1", "2"))
     for gateway in (g, h):
         wait_level(gateway)
-    for test in (all_or_none, already_held, waiting, repeated, shutdown):
+    for test in (all_or_none, already_held, waiting, repeated, second_upgrade_is_a_deadlock, shutdown):
         test(g, h)
     for test in (changed_while_waiting, undone, invalid, null_members, root):
         test(g)
