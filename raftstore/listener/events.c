@@ -183,8 +183,8 @@ static uint8_t *put_bytes(uint8_t *out, struct bytes b)
 static void
 ring_add(struct events *e, uint64_t index, uint64_t stamp_ns, const struct lock_effect *f)
 {
-    size_t size = sizeof(struct event_record) + f->path.size + f->path2.size + f->owner.size +
-                  f->broken_by.size;
+    size_t size =
+        sizeof(struct event_record) + f->path.size + f->path2.size + f->owner.size + f->text.size;
     size = (size + 7) & ~(size_t)7;
     struct chunk *c = chunk_for(e, size);
     struct event_record *r = (struct event_record *)(c->data + c->size);
@@ -193,7 +193,7 @@ ring_add(struct events *e, uint64_t index, uint64_t stamp_ns, const struct lock_
     r->size = size;
     r->effect = *f;
     uint8_t *after_paths = put_bytes(put_bytes((uint8_t *)(r + 1), f->path), f->path2);
-    (void)put_bytes(put_bytes(after_paths, f->owner), f->broken_by);
+    (void)put_bytes(put_bytes(after_paths, f->owner), f->text);
     c->size += size;
     c->n++;
     c->last_ms = UNDATED;
@@ -210,7 +210,7 @@ static struct lock_effect record_effect(const struct event_record *r)
     f.path.data = p;
     f.path2.data = p + f.path.size;
     f.owner.data = p + f.path.size + f.path2.size;
-    f.broken_by.data = p + f.path.size + f.path2.size + f.owner.size;
+    f.text.data = p + f.path.size + f.path2.size + f.owner.size;
     return f;
 }
 

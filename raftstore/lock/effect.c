@@ -2,11 +2,14 @@
 #include "raftstore/lock/table.h"
 
 #include "raftstore/lock/identity.h"
+#include "raftstore/lock/small_file.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#define CHUNK_BYTES 16384
+#define CHUNK_BYTES        16384
+#define PERM_OTHERS_READ   04u
+#define PERM_OTHERS_SEARCH 01u
 
 /* Discard the effects (events) of the previous command. One arena chunk is kept for reuse. */
 void effects_begin(struct lock_table *t)
@@ -72,6 +75,17 @@ struct lock_effect *effect_add(struct lock_table *t, enum lock_effect_type type)
     return e;
 }
 
+/* Events are not filtered by file mode, so they carry only the notes that all users may read. */
+static bool note_is_public(const struct lock_table *t, const struct hold *h)
+{
+    const struct file_name *name = node_name_of_file(h->node);
+    for (const struct path_node *d = h->node->parent; d != NULL; d = d->parent) {
+        if (d == t->removed || (d->directory->perm & PERM_OTHERS_SEARCH) == 0)
+            return false;
+    }
+    return ((name != NULL ? name->file->perm : h->node->holds->perm) & PERM_OTHERS_READ) != 0;
+}
+
 struct lock_effect *
 effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold *h)
 {
@@ -92,6 +106,9 @@ effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold 
     e->owner = effects_keep(t, hold_owner(h));
     e->pid = h->pid;
     e->uid = h->uid;
+    if ((type == LOCK_EFFECT_GRANTED || type == LOCK_EFFECT_NOTED) && hold_note(h).size > 0 &&
+        note_is_public(t, h))
+        e->text = effects_keep(t, hold_note(h));
     return e;
 }
 

@@ -208,6 +208,19 @@ struct hold *hold_renew(struct lock_table *t,
     return h;
 }
 
+/* Store the note of a request that renews or upgrades an API hold, unless the note is empty.
+ * Return: the hold, which may have been reallocated. */
+struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note)
+{
+    if (t->level < LOCK_LEVEL_PRECONDITIONS || h->kind != LOCK_KIND_API || note.size == 0 ||
+        note.size > LOCK_NOTE_BYTES_MAX || bytes_equal(note, hold_note(h)))
+        return h;
+    struct hold *d = hold_dup(h, false, false, note);
+    hold_replace(t, h, d);
+    effect_hold(t, LOCK_EFFECT_NOTED, d);
+    return d;
+}
+
 /* Convert a hold between shared and exclusive.  An upgrade gets a new token; a downgrade does not.
  */
 struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
@@ -326,6 +339,7 @@ grant_one_again(struct lock_table *t, const struct acquisition *r, struct hold *
     if (h->ttl_ms != 0 && r->ttl_ms != 0) {
         h = hold_renew(t, h, r->ttl_ms, r->mtime_ns, r->session->id, r->no_less);
         effect_hold(t, LOCK_EFFECT_RENEWED, h);
+        h = r->no_less ? hold_update_note(t, h, r->note) : h;
     }
     if (waited)
         emit_granted(t, r, h, waited)->grant = LOCK_GRANT_REPEATED;
@@ -430,7 +444,7 @@ void grant(struct lock_table *t,
     if (r->n_paths == 1 && !kind_is_posix(r->kind))
         h = own_exact(nodes[0], r, true);
     if (h != NULL && hold_limit(h) == 0 && r->claim.limit == 0) {
-        h = hold_set_mode(t, h, r->claim.exclusive);
+        h = hold_update_note(t, hold_set_mode(t, h, r->claim.exclusive), r->note);
         if (waited)
             emit_granted(t, r, h, waited);
         result_of_hold(h, ret);
@@ -453,7 +467,7 @@ void grant_convert(struct lock_table *t,
 {
     assert(h != NULL);
     if (!h->exclusive)
-        h = hold_set_mode(t, h, true);
+        h = hold_update_note(t, hold_set_mode(t, h, true), r->note);
     emit_granted(t, r, h, true);
     result_of_hold(h, ret);
 }

@@ -98,6 +98,8 @@ enum lock_code op_renew(struct op *o)
     }
     h = first;
     effect_hold(o->t, LOCK_EFFECT_RENEWED, h);
+    if ((o->c->flags & LOCK_F_NO_LESS) != 0)
+        h = hold_update_note(o->t, h, o->c->note);
     if ((o->c->flags & LOCK_F_TOUCH) != 0)
         lease_file_touch(o->t, h, o->c->mtime_ns);
     result_of_hold(h, o->r);
@@ -287,12 +289,15 @@ enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive)
         .kind = (enum lock_kind)h->kind,
     };
     r.claim.exclusive = true;
+    if (o->t->level >= LOCK_LEVEL_PRECONDITIONS && o->c->op == LOCK_OP_ACQUIRE &&
+        (o->c->flags & LOCK_F_NO_LESS) != 0)
+        r.note = o->c->note;
     struct place place = {.node = h->node};
     if (owner_is_other_user(o->t, &place, &r))
         return LOCK_NOT_OWNER;
     enum lock_code code = check_upgrade(h, &r);
     if (code == LOCK_OK) {
-        result_of_hold(hold_set_mode(o->t, h, true), o->r);
+        result_of_hold(hold_update_note(o->t, hold_set_mode(o->t, h, true), r.note), o->r);
         return LOCK_OK;
     }
     if (o->c->wait_ms != 0)

@@ -535,8 +535,9 @@ struct lock_effect {
     bool left;
     struct bytes owner;
     /* ENDED with LOCK_BROKEN: the requester, for the holder's log.  "USER on HOST", "OWNER via
-     * HOST" for an HTTP client, or only the host. */
-    struct bytes broken_by;
+     * HOST" for an HTTP client, or only the host.
+     * GRANTED, NOTED: the hold's note, if all users may read it. */
+    struct bytes text;
     uint32_t pid;
     uint32_t uid;
 };

@@ -178,7 +178,7 @@ static enum lock_code run_break(struct op *o)
     for (size_t i = 0; i < o->t->n_effects; i++) {
         struct lock_effect *e = &o->t->effects[i];
         if (e->type == LOCK_EFFECT_ENDED && e->code == LOCK_BROKEN)
-            e->broken_by = requester;
+            e->text = requester;
     }
     return code;
 }

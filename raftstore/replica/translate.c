@@ -123,7 +123,10 @@ void translate_effect(const struct lock_effect *effect,
     ret->path = pack_binary(effect->path);
     ret->path2 = pack_binary(effect->path2);
     ret->owner = pack_binary(effect->owner);
-    ret->broken_by = pack_binary(effect->broken_by);
+    if (effect->type == LOCK_EFFECT_ENDED)
+        ret->broken_by = pack_binary(effect->text);
+    else
+        ret->note = pack_binary(effect->text);
     ret->pid = effect->pid;
     ret->uid = effect->uid;
     ret->limit = effect->limit;

@@ -68,7 +68,7 @@ static void add(struct events *e, uint64_t index, uint64_t session_id, const cha
                                  .session_id = session_id,
                                  .path = bytes_str(path),
                                  .owner = bytes_str("owner"),
-                                 .broken_by = bytes_str("ann on a")};
+                                 .text = bytes_str("ann on a")};
     struct lock_effects effects = {.list = &effect, .n = 1};
     events_add(e, index, index, 0, &effects, 0);
 }

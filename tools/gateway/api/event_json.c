@@ -48,6 +48,8 @@ static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Event *e
         json_add_text(o, "mode", wire_mode_name(e->mode));
     if (e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_QUEUED)
         json_add_text(o, "kind", wire_kind_name(e->kind));
+    if (e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_NOTED)
+        json_add_bytes(o, "note", pack_bytes(e->note));
     if (e->pid != 0)
         json_add_u64(o, "pid", e->pid);
     if (e->limit != 0)

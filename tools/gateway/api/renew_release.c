@@ -5,6 +5,7 @@
  *                                   owner's holds, then RELEASE
  *     release with a token:         RELEASE, if the token is this owner's
  *     renew:                        RENEW the owner's hold, or the token if it is this owner's
+ *     renew with a note:            the same, after a NOTE if the RENEW cannot carry it
  *     no such hold:                 query all holds to choose 404 or 409, or 403 if another
  *                                   subject holds the lock with the same owner_id
  *
@@ -28,7 +29,7 @@
 struct hold_op {
     struct gateway *gw;
     struct http_request *request; /* NULL after the client disconnects. */
-    struct buf path, owner;
+    struct buf path, owner, note;
     uint64_t token; /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
     /* Sends the Terraform or FleetLock error response; NULL for the standard API response. */
@@ -37,6 +38,8 @@ struct hold_op {
      * lock. */
     bool any;
     bool renew;
+    bool has_note;
+    bool sends_note; /* The command in flight is the NOTE that precedes the renewal. */
     /* `token` comes from the gateway's cache of recent grants, not from the client, and may be
      * stale. */
     bool token_cached;
@@ -55,6 +58,7 @@ static void hold_op_free(struct hold_op *x)
 {
     buf_deinit(&x->path);
     buf_deinit(&x->owner);
+    buf_deinit(&x->note);
     free(x);
 }
 
@@ -80,7 +84,7 @@ static int send_command(struct hold_op *x)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&x->path));
-    c.op = x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
+    c.op = x->sends_note ? WIRE_OP_NOTE : x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
     c.flags = x->token != 0 ? WIRE_F_OWNER : 0;
     /* A cached fencing token may be stale.  With WIRE_F_UNTOUCHED, the nodes do not record the
      * resulting failure in their audit log. */
@@ -91,6 +95,7 @@ static int send_command(struct hold_op *x)
     c.owner = pack_binary(buf_bytes(&x->owner));
     c.token = x->token;
     c.ttl_ms = x->ttl_ms;
+    c.note = pack_binary(buf_bytes(&x->note));
     x->n_attempts++;
     return client_command_traced(x->gw->client, &c, &x->request->trace, x->gw->options->timeout_ms,
                                  on_result, x, NULL);
@@ -230,6 +235,8 @@ static void respond_done(struct hold_op *x, const struct client_result *r)
             return;
         }
     }
+    if (x->has_note)
+        json_add_bytes(&o, "note", buf_bytes(&x->note));
     request_respond_json(x->request, 200, &o);
 }
 
@@ -261,6 +268,12 @@ static void on_result(void *arg, const struct client_result *r)
     uint32_t code = r->status == 0 ? r->result->code : 0;
     if (r->status < 0) {
         problem_respond_errno(x->request, r->status);
+    } else if (code == WIRE_CODE_OK && x->sends_note) {
+        x->sends_note = false;
+        int rv = send_command(x);
+        if (rv == 0)
+            return;
+        problem_respond_errno(x->request, rv);
     } else if (code == WIRE_CODE_OK) {
         respond_done(x, r);
     } else if (code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER) {
@@ -325,13 +338,18 @@ static void handle_hold_op(struct http_request *request, bool renew)
     unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
     if (renew)
         required |= FIELD_BIT(FIELD_TTL);
-    if (!request_body_parse(request, required, FIELD_BIT(FIELD_TOKEN), &f))
+    unsigned optional = FIELD_BIT(FIELD_TOKEN) | (renew ? FIELD_BIT(FIELD_NOTE) : 0);
+    if (!request_body_parse(request, required, optional, &f))
         return;
     if (auth_require_change(request, f.lock_id, f.owner_id)) {
         struct hold_op *x = hold_op_new(request, f.lock_id, f.owner_id);
         x->renew = renew;
         x->token = f.token;
         x->ttl_ms = f.ttl_ms;
+        buf_set(&x->note, f.note);
+        x->has_note = (f.present & FIELD_BIT(FIELD_NOTE)) != 0;
+        x->sends_note = x->has_note && (f.note.size == 0 ||
+                                        client_level(x->gw->client) < WIRE_LEVEL_PRECONDITIONS);
         begin(x);
     }
     request_body_deinit(&f);
