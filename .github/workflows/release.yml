@@ -66,6 +66,29 @@ jobs:
           path: built
           if-no-files-found: error
 
+  clients:
+    name: Wheel and npm tarball
+    needs: tag
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    container: debian:13
+    permissions:
+      contents: read
+    steps:
+      - name: Install the build tools
+        run: |
+          apt-get update -q
+          apt-get install -q -y --no-install-recommends ca-certificates git npm python3-pip python3-setuptools python3-wheel
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: packaging/release/clients built
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: built-clients
+          path: built
+          if-no-files-found: error
+
   packages:
     name: Packages for Debian ${{ matrix.debian }}, ${{ matrix.processor }}
     needs: tag
@@ -98,7 +121,7 @@ jobs:
 
   image:
     name: Push the image
-    needs: [tag, tests, slow-tests, source, packages]
+    needs: [tag, tests, slow-tests, source, clients, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
