@@ -4,6 +4,7 @@ HOLDFAST_TEST_CLIENTS selects drivers, for example "python,async".  "async" is P
 import json
 import os
 import queue
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,8 @@ from cluster import Failed, Missing, equal
 ROOT = Path(__file__).resolve().parents[3]
 DRIVERS = ROOT / "tests/e2e/clients"
 LIMIT_S = 90
+VERSION = re.search(r"version: '(.*?)'", (ROOT / "meson.build").read_text())[1]
+GUIDE = (ROOT / "docs/guides/without-a-mount.md").read_text()
 GO_MODULE = "holdfast.invalid/holdfast"
 LANGUAGES = os.environ.get("HOLDFAST_TEST_CLIENTS", "python,async,node,go").split(",")
 
@@ -37,54 +40,65 @@ def make_repository(test):
     return repository
 
 
-def install_python(project, source, from_git):
+def install_python(project, source, origin):
     if subprocess.run([sys.executable, "-c", "import pip"], capture_output=True, check=False).returncode != 0:
         raise Missing("python3-pip", "e2e")
-    what = f"git+file://{source}#subdirectory=tools/clients/python" if from_git else f"{source}/tools/clients/python"
+    what = {"checkout": f"{source}/tools/clients/python", "package": f"{source}/holdfast-{VERSION}-py3-none-any.whl",
+            "git": f"git+file://{source}#subdirectory=tools/clients/python"}[origin]
     run([sys.executable, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
          "--target", project, what], project)
     return [sys.executable, shutil.copy(DRIVERS / "driver.py", project)]
 
 
-def install_async(project, source, from_git):
-    install_python(project, source, from_git)
+def install_async(project, source, origin):
+    install_python(project, source, origin)
     return [sys.executable, shutil.copy(DRIVERS / "driver_async.py", project)]
 
 
-def install_node(project, source, from_git):
+def install_node(project, source, origin):
     (project / "package.json").write_text("{}")
-    what = f"git+file://{source}" if from_git else f"{source}/tools/clients/node"
+    what = {"checkout": f"{source}/tools/clients/node", "package": f"{source}/holdfast-{VERSION}.tgz",
+            "git": f"git+file://{source}"}[origin]
     run(["npm", "install", "--offline", "--no-audit", "--no-fund", "--cache", project / "cache", what], project,
         npm_config_update_notifier="false")
     return ["node", shutil.copy(DRIVERS / "driver.js", project)]
 
 
-def install_go(project, source, from_git):
+def run_go(arguments, project, **env):
+    run(["go", *arguments], project, **{"GOPATH": str(project.parent / "gopath"), "GOPROXY": "off", "GOSUMDB": "off",
+                                        "GOFLAGS": "-modcacherw -buildvcs=false", **env})
+
+
+def install_go(project, source, origin):
     shutil.copy(DRIVERS / "driver.go", project)
-    # Go accepts only host names in module paths, so git maps one to the local repository.
-    env = {"GOPATH": str(project.parent / "gopath"), "GOPROXY": "off",
-           "GOFLAGS": "-modcacherw -buildvcs=false", "GOPRIVATE": "holdfast.invalid",
-           "GIT_ALLOW_PROTOCOL": "file:https", "GIT_CONFIG_COUNT": "1",
-           "GIT_CONFIG_KEY_0": f"url.file://{source}/.insteadOf", "GIT_CONFIG_VALUE_0": "https://holdfast.invalid/src"}
-    what = "holdfast.invalid/src.git/tools/clients/go@main" if from_git else f"{source}/tools/clients/go"
-    for command in (["mod", "init", "driver"], ["mod", "edit", f"-replace={GO_MODULE}={what}"], ["mod", "tidy"],
-                    ["build", "-o", "driver"]):
-        run(["go", *command], project, **env)
+    edit, env = f"-replace={GO_MODULE}={source}/tools/clients/go", {}
+    if origin == "package":
+        edit, env = f"-require={GO_MODULE}@v{VERSION}", {"GOPROXY": f"file://{source}"}
+    elif origin == "git":
+        # git maps the guide's module path to the local repository, and may use no other protocol.
+        edit = f"-replace={GO_MODULE}=" + re.search(r"`(github\.com/\S+@main)`", GUIDE)[1]
+        env = {"GOPRIVATE": "github.com/OWNER", "GIT_ALLOW_PROTOCOL": "file", "GIT_CONFIG_COUNT": "1",
+               "GIT_CONFIG_KEY_0": f"url.file://{source}/.insteadOf",
+               "GIT_CONFIG_VALUE_0": "https://github.com/OWNER/holdfast"}
+    for command in (["mod", "init", "driver"], ["mod", "edit", edit], ["mod", "tidy"], ["build", "-o", "driver"]):
+        run_go(command, project, **env)
     return [str(project / "driver")]
 
 
 INSTALLERS = {"python": install_python, "async": install_async, "node": install_node, "go": install_go}
 
 
-def install(test, language, source, from_git=False):
-    """Install a client into a new project, without network access.  Return the command that runs its driver."""
+def install(test, language, source, origin="checkout"):
+    """Install a client into a new project, without network access.  Return the command that runs its driver.
+
+    `source` is a repository if `origin` is "checkout" or "git", and a directory of packages if it is "package"."""
     for program, package in {"node": "nodejs", "npm": "npm", "go": "golang-go"}.items():
         if not shutil.which(program):
             raise Missing(package, "e2e")
     os.environ["GOCACHE"] = os.path.join(test.build, "tests/e2e/go-cache")
-    project = Path(test.directory, language + ("-git" if from_git else ""))
+    project = Path(test.directory, language + ("" if origin == "checkout" else f"-{origin}"))
     project.mkdir()
-    return INSTALLERS[language](project, source, from_git)
+    return INSTALLERS[language](project, source, origin)
 
 
 def install_drivers(test):
@@ -93,17 +107,22 @@ def install_drivers(test):
     return {language: install(test, language, repository) for language in LANGUAGES}
 
 
-class Driver:
-    """A process that runs one job.  `job` has the options of the client and of the call."""
+class Program:
+    """A process that uses the gateways at `url`, and whose output the test reads line by line."""
 
-    def __init__(self, argv, url, name, env=None, **job):
+    def __init__(self, argv, url, name, env=None):
         self.name = name
-        self.token = self.tokens = self.owner = None
         self.lines = queue.Queue()
-        self.process = subprocess.Popen([*argv, json.dumps({"name": name, "ttl": 600, "timeout": 60, **job})],
-                                        env={**os.environ, "HOLDFAST_URL": url, **(env or {})}, text=True,
+        self.process = subprocess.Popen(argv, env={**os.environ, "HOLDFAST_URL": url, **(env or {})}, text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         threading.Thread(target=self.read, daemon=True).start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
 
     def read(self):
         for line in self.process.stdout:
@@ -120,6 +139,14 @@ class Driver:
             return self.expect(start)
         equal(line.split()[:len(start.split())], start.split(), f"{self.name}: output {line!r}")
         return line
+
+
+class Driver(Program):
+    """A process that runs one job.  `job` has the options of the client and of the call."""
+
+    def __init__(self, argv, url, name, env=None, **job):
+        super().__init__([*argv, json.dumps({"name": name, "ttl": 600, "timeout": 60, **job})], url, name, env)
+        self.token = self.tokens = self.owner = None
 
     def held(self):
         _, tokens, self.owner = self.expect("held").split()
