@@ -72,7 +72,7 @@ def procedure_excludes_the_host(typist):
 
 def removal_during_a_rotation_is_detected(typist):
     def rotate():
-        result = typist.ask("cert rotate", "a", "holdfast cert rotate --force")
+        result = typist.ask("cert rotate", "a", "holdfast --cluster a:7100 cert rotate --force")
         return result["step"], result["exposed"]
 
     typist.type("c", "systemctl stop holdfastd holdfast-renew")
@@ -85,9 +85,9 @@ def removal_during_a_rotation_is_detected(typist):
     check("holdfast cert revoke gateway/d mount/d\n" in output, output)
     equal(rotate(), (1, False), "step after a removal that precedes step 2")
     check(typist.type("a", f"cat {CA}/ca.crt") != exposed, "the exposed CA is still trusted")
-    renew(typist, OTHERS)
+    renew(typist, [*OTHERS, "web2"])
     equal(rotate(), (2, False), "second step")
-    renew(typist, OTHERS)
+    renew(typist, [*OTHERS, "web2"])
     typist.type("a", "holdfast member remove 5")
     equal(rotate(), (3, True), "step after a removal that follows step 2")
 
