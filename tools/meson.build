@@ -41,6 +41,7 @@ holdfast = executable(
     'cli/setup/cert_request.c',
     'cli/setup/cert_revoke.c',
     'cli/setup/cert_rotate.c',
+    'cli/setup/gateway_user.c',
     'cli/setup/host_gateway.c',
     'cli/setup/local_mount.c',
     'cli/setup/rejoin.c',

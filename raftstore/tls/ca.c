@@ -504,28 +504,35 @@ static int refresh_issued(struct work *w, const char *dir)
 static int issue_for(struct work *w,
                      const char *dir,
                      const struct identity *identity,
+                     const char *const *names,
                      unsigned days,
                      const char *out)
 {
     int rv = find_issued(w, out);
     int64_t lifetime_s = ca_lifetime_s(dir);
-    if (rv > 0)
+    if (rv > 0 && names == NULL)
         return refresh_issued(w, dir);
     if (rv == -EEXIST)
         return fail(w, rv, out, "a certificate with that name was already issued for another key");
-    if (rv == 0)
+    if (rv >= 0)
         rv = load_ca(w, dir);
     if (rv == 0)
-        rv = sign(w, identity, NULL, lifetime_s > 0 ? lifetime_s : days * DAY_S);
+        rv = sign(w, identity, names, lifetime_s > 0 ? lifetime_s : days * DAY_S);
     if (rv == 0)
         rv = make_dir(w, out);
     if (rv == 0)
         rv = put_crt(w, w->crt);
+    if (rv == 0 && names != NULL) {
+        char *old = join(out, "tls.crt");
+        (void)unlink(old); /* On failure, file_write() reports the conflict. */
+        free(old);
+    }
     return rv == 0 ? file_write(w, out, "tls.crt", 0644) : rv;
 }
 
 int ca_sign(const char *dir,
             const struct identity *identity,
+            const char *const *names,
             struct bytes request,
             unsigned days,
             struct buf *ret_crt,
@@ -536,7 +543,7 @@ int ca_sign(const char *dir,
     *ret_message = NULL;
     int rv = load_request(&w, request);
     if (rv == 0)
-        rv = issue_for(&w, dir, identity, days, out);
+        rv = issue_for(&w, dir, identity, names, days, out);
     if (rv < 0)
         remove_created_files(&w);
     else

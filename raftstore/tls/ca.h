@@ -2,7 +2,7 @@
  *
  * The CA consists of DIR/ca.crt and DIR/ca.key. Each issued certificate
  * gets its own directory, with its key and a copy of ca.crt, for use with --tls. Keys are EC P-256
- * and readable only by their owner. Existing files are never overwritten. */
+ * and readable only by their owner. Existing keys are never overwritten. */
 #ifndef HOLDFAST_TLS_CA_H
 #define HOLDFAST_TLS_CA_H
 
@@ -52,11 +52,13 @@ char *ca_request_key(struct bytes request, char **ret_message);
 /* Sign a request and save the certificate as DIR/KIND-NAME/tls.crt. A retry with the same key
  * returns the same certificate, renewed if it has expired or another CA now signs.
  *
+ * @names: as for ca_issue(). Unless NULL, a new certificate replaces the one for the same key.
  * @ret_crt: the PEM certificate is appended.
  * Return: 0; -EEXIST if the name was issued for another key; another negative errno. Failure sets
  * *ret_message. */
 int ca_sign(const char *dir,
             const struct identity *identity,
+            const char *const *names,
             struct bytes request,
             unsigned days,
             struct buf *ret_crt,

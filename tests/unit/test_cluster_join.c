@@ -318,7 +318,7 @@ static void a_join_does_not_extend_a_short_lived_certificate(void **state)
     struct buf request = BUF_INIT, crt = BUF_INIT;
     assert_int_equal(ca_request(key, &request, &message), 0);
     assert_int_equal(
-        ca_sign(dir, &identity, bytes_of(request.data, request.size), 1, &crt, &message), 0);
+        ca_sign(dir, &identity, NULL, bytes_of(request.data, request.size), 1, &crt, &message), 0);
     (void)invite(dir, IDENTITY_MOUNT, 1, now_s() + 3600);
     check_refused(&guest, NULL, "--days");
     buf_deinit(&request);

@@ -101,7 +101,7 @@ static int set_joining_option(struct cli_options *options, int id)
     switch (id) {
     case OPTION_NAME:
         options->setup.name = optarg;
-        return EXIT_DONE;
+        return add_value("name", options->setup.names, &options->setup.n_names, CLI_NAMES_MAX);
     case OPTION_PORT:
         return set_count("port", optarg, HOST_PORT_MAX, &options->setup.port);
     case OPTION_FOR:

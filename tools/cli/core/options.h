@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #define CLI_ROLES_MAX 64
+#define CLI_NAMES_MAX 16
 #define CLI_KEEP_MAX  256
 
 /* Options of acquire, renew, release and break.  `run` shares all but `token` and `owner`. */
@@ -65,8 +66,10 @@ struct cli_admin_options {
 
 /* Options of cluster create, join, invite and take-over. */
 struct cli_setup_options {
-    const char *name;          /* Name or address at which other hosts reach this one. */
-    unsigned port;             /* Raft port. */
+    const char *name;                 /* Name or address at which other hosts reach this one. */
+    const char *names[CLI_NAMES_MAX]; /* invite gateway: every --name. */
+    unsigned n_names;
+    unsigned port;             /* Raft port, or a gateway's HTTPS port. */
     uint64_t cert_lifetime_ms; /* Lifetime of the certificates of a new cluster. */
     uint64_t for_ms;           /* Lifetime of a join token. */
     unsigned uses;             /* Number of hosts that may join with one token. */

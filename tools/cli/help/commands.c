@@ -1,5 +1,6 @@
 #include "tools/cli/help/commands.h"
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/gateway.h"
 
 #include <stdio.h>
 
@@ -142,7 +143,13 @@ static const struct option_row take_over_options[] = {
     {0},
 };
 
+static const struct option_row add_user_options[] = {
+    {OPTION_ROLE, "role", "ROLE", "bind this role of the policy (user); repeatable"},
+    {0},
+};
+
 static const struct option_row invite_options[] = {
+    {OPTION_NAME, "name", "NAME", "gateway: serve HTTPS under this name; repeatable"},
     {OPTION_FOR, "for", "DURATION", "expire the join token after this long (1h)"},
     {OPTION_USES, "uses", "N", "admit at most N hosts (2 nodes, 100 mounts)"},
     {OPTION_LISTED, "list", NULL, "list the unexpired join tokens"},
@@ -361,7 +368,10 @@ const struct command_row commands[] = {
             "Create a cluster with this host as its first node: a private CA in /etc/holdfast/ca, "
             "certificates, /etc/holdfast/node.conf, the service 'holdfastd', and a mount on "
             "/locks.  Then print the commands to run on the other hosts.  Requires root.\n"
-            "No file is overwritten.  After a failure, run the same command again to resume.",
+            "A gateway's token sets up an HTTP gateway.  If the token has names, the gateway "
+            "serves HTTPS on port 8443 or --port, and the command prints the password of its first "
+            "user.  This also converts a gateway that has joined before; see holdfast-gateway(8).\n"
+            "No other file is overwritten.  After a failure, run the same command again to resume.",
         .instead = " new init bootstrap start setup found make ",
         .options = create_options,
         .refused = NO_CLUSTER,
@@ -373,7 +383,7 @@ const struct command_row commands[] = {
         .run = cli_cluster_join,
         .group = CLUSTER,
         .arguments = "TOKEN|FILE|-|HOST:PORT",
-        .summary = "join a cluster as a node or with a mount only",
+        .summary = "join a cluster as a node, mount or gateway",
         .text = "Join the cluster that issued the join token TOKEN.  Depending on the token, this "
                 "host becomes a node with a mount on /locks, or gets only the mount.  The command "
                 "creates a private key that never leaves the host, obtains certificates from the "
@@ -396,13 +406,16 @@ const struct command_row commands[] = {
         .verb = "invite",
         .run = cli_cluster_invite,
         .group = CLUSTER,
-        .arguments = "[node|mount|gateway]",
+        .arguments = "[node|mount|gateway [NAME...]]",
         .summary = "create, list or revoke join tokens",
         .text =
             "Print a command that joins other hosts to the cluster, as nodes, with a mount only, "
             "or as gateways. "
             " Run it as root on any node.  "
-            "A join token grants access until it expires, so protect it like a password.",
+            "A join token grants access until it expires, so protect it like a password.\n"
+            "Give a gateway the DNS names and IP addresses under which clients reach it, as "
+            "arguments or with --name, separately or with commas.  Without names, it serves only "
+            "its own host, without authentication.",
         .instead = " token word invitation ticket ",
         .options = invite_options,
         .refused = NO_CLUSTER,
@@ -643,6 +656,22 @@ const struct command_row commands[] = {
         .is_offline = true,
     },
     {
+        .name = "gateway",
+        .verb = "add-user",
+        .run = cli_gateway_add_user,
+        .group = POLICY,
+        .arguments = "NAME",
+        .summary = "add a user to this host's gateway",
+        .text = "Add a user with a generated password, reload the gateway, and print "
+                "NAME:PASSWORD.  Requires root.\n"
+                "Without --role, a name that no binding of the gateway's policy matches gets the "
+                "role 'user', which initially may read and acquire all locks.",
+        .instead = " user adduser useradd passwd ",
+        .options = add_user_options,
+        .refused = NO_CLUSTER,
+        .is_offline = true,
+    },
+    {
         .name = "policy",
         .verb = "check",
         .run = cli_policy,
@@ -696,6 +725,8 @@ const struct exit_row command_exits[] = {
      "The request was refused, for example because a lock is busy, is not held, or has another "
      "owner."},
     {"1", "policy check", "The policy denies the request."},
+    {"1", "gateway add-user",
+     "The user exists, a role is unknown, or the gateway has no password file."},
     {"1", "member check", "Stopping the node would cost the cluster its quorum."},
     {"1", "cert", "The certificate already exists, or a new CA was refused."},
     {"1", "cert list", "This host has no certificates."},
@@ -752,6 +783,7 @@ const struct exit_row command_exits[] = {
     {"77", "cluster create", "You are not root."},
     {"77", "cluster invite", "You are not root."},
     {"77", "cluster serve", "You are not root."},
+    {"77", "gateway add-user", "You are not root."},
     {"77", "run", "A directory is not writable, or you are not authorized."},
     {"78", "run", "A path is not on a Holdfast mount, and cannot be used as a lock name."},
     {"79", "run", "The locks were lost before CMD and its descendants exited."},

@@ -336,10 +336,12 @@ static uint64_t next_id(const struct admission *a, const struct join_request *q)
 
 /* Sign a certificate, record it in the cluster and add it to the response.
  *
+ * @https_names: from the invitation, because the joining host must not choose them.
  * Return: NULL, or an owned error message. */
 static char *add_certificate(const struct admission *a,
                              const struct join_request *q,
                              const struct identity *identity,
+                             const char *https_names,
                              uint64_t node_id,
                              json_t *response)
 {
@@ -357,7 +359,14 @@ static char *add_certificate(const struct admission *a,
         else if (node_id == 0)
             node_id = node_of(row);
     }
-    int rv = ca_sign(a->dir, identity, bytes_str(q->request), ADMISSION_DAYS, &crt, &why);
+    const char *names[INVITATION_NAMES_MAX + 1] = {NULL};
+    bool is_loopback = is_new && identity->kind == IDENTITY_GATEWAY && https_names[0] == '\0';
+    char *list = xstrdup(is_loopback ? "localhost,127.0.0.1,::1" : https_names), *rest = list;
+    for (unsigned i = 0; i < INVITATION_NAMES_MAX && list[0] != '\0'; i++)
+        names[i] = strsep(&rest, ",");
+    int rv = ca_sign(a->dir, identity, names[0] != NULL ? names : NULL, bytes_str(q->request),
+                     ADMISSION_DAYS, &crt, &why);
+    free(list);
     buf_add(&crt, "", 1);
     if (rv == 0 && q->rows != NULL)
         why = a->record(a->arg, replaces ? "issue" : "join", (const char *)crt.data, node_id);
@@ -442,10 +451,12 @@ static char *admit(const struct admission *a, const struct join_request *q, json
         why = claim_name(a, q);
     if (why == NULL && q->raft != NULL) {
         (void)json_object_set_new(response, "id", json_integer((json_int_t)node.node_id));
-        why = add_certificate(a, q, &node, node.node_id, response);
+        why = add_certificate(a, q, &node, "", node.node_id, response);
     }
     if (why == NULL)
-        why = add_certificate(a, q, &q->identity, node.node_id, response);
+        why = add_certificate(a, q, &q->identity, invitation.https_names, node.node_id, response);
+    if (why == NULL && invitation.https_names[0] != '\0')
+        (void)json_object_set_new(response, "names", json_string(invitation.https_names));
     if (why != NULL || is_retry)
         return why;
     char *dir = admission_invitations(a->dir);

@@ -74,12 +74,12 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
     int code = EXIT_DONE;
     if (identity_parse(bytes_str(uri), &identity) < 0)
         code = cli_fail(EXIT_REFUSED,
-                        "invalid host name '%s': use only letters, digits, '.' and '-'",
-                        name);
+                        "invalid host name '%s': use only letters, digits, '.' and '-'", name);
     if (code == EXIT_DONE)
         code = host_make_csr(dir, &request);
-    if (code == EXIT_DONE && ca_sign(HOST_CA_DIR, &identity, bytes_of(request.data, request.size),
-                                     DAYS, &crt, &message) < 0)
+    if (code == EXIT_DONE &&
+        ca_sign(HOST_CA_DIR, &identity, NULL, bytes_of(request.data, request.size), DAYS, &crt,
+                &message) < 0)
         code = cli_fail(EXIT_REFUSED, "%s", message);
     if (code == EXIT_DONE && ca_read(HOST_CA_DIR, &authority, &message) < 0)
         code = cli_fail(EXIT_REFUSED, "%s", message);
@@ -149,7 +149,7 @@ static int invite(const struct cli *cli,
     int code = EXIT_DONE;
     for (unsigned i = 0; i < 2 && code == EXIT_DONE; i++) {
         json_t *one = NULL;
-        code = invite_make(opt, node, kinds[i], &one);
+        code = invite_make(opt, node, kinds[i], "", &one);
         if (code == EXIT_DONE && !cli->json)
             invite_print(one);
         if (code == EXIT_DONE)
@@ -167,6 +167,7 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast cluster create [--name HOST] [--port N] [--for DURATION]");
     int code = host_need_root("cluster create");
+    (void)umask(022); /* The services run as other users, and must read the new files. */
     if (code == EXIT_DONE)
         code = local_mount_need_idle();
     int rv = code == EXIT_DONE ? host_read_node(&node) : 0;

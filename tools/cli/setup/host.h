@@ -15,7 +15,8 @@
 #define HOST_PORT_JOIN    101u
 #define HOST_PORT_MAX     (65535u - HOST_PORT_JOIN)
 
-#define HOST_NODE_USER "holdfastd"
+#define HOST_NODE_USER    "holdfastd"
+#define HOST_GATEWAY_USER "holdfast-gateway"
 
 /* ---- host.c: files, users and services ------------------------------------------------------- */
 
@@ -189,18 +190,5 @@ int local_mount_need_idle(void);
 
 /* Unmount a local mount from /locks, and disable its line in /etc/fstab. */
 int local_mount_retire(void);
-
-/* ---- host_gateway.c -------------------------------------------------------------------------- */
-
-#define HOST_GATEWAY_USER   "holdfast-gateway"
-#define HOST_GATEWAY_LISTEN "127.0.0.1:8080"
-
-/* Write gateway.conf for a gateway that serves only this host.
- *
- * @clients: comma-separated client addresses of the nodes. */
-int host_write_gateway(const char *clients);
-
-/* Enable and start the gateway's service.  Without systemd, print the command that starts it. */
-int host_start_gateway(void);
 
 #endif

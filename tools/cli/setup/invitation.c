@@ -35,9 +35,10 @@ void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOI
 static int save(const char *dir, const struct invitation *invitation, json_t *hosts)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name), *new = xasprintf("%s.new", path);
-    json_t *o = json_pack("{s:s, s:I, s:I, s:o}", "kind", identity_kind_name(invitation->kind),
+    json_t *o = json_pack("{s:s, s:I, s:I, s:o, s:s}", "kind", identity_kind_name(invitation->kind),
                           "ends_s", (json_int_t)invitation->ends_s, "uses_left",
-                          (json_int_t)invitation->uses_left, "hosts", hosts);
+                          (json_int_t)invitation->uses_left, "hosts", hosts, "names",
+                          invitation->https_names);
     int rv = json_dump_file(o, new, JSON_COMPACT) < 0 || rename(new, path) < 0 ? -errno : 0;
     if (rv < 0)
         (void)unlink(new);
@@ -76,15 +77,16 @@ int invitation_use(const char *dir,
 static int load(const char *path, struct invitation *ret)
 {
     json_int_t ends_s = 0, uses_left = 0;
-    const char *kind = "", *name = strrchr(path, '/');
+    const char *kind = "", *names = "", *name = strrchr(path, '/');
     json_t *o = json_load_file(path, 0, NULL);
     int rv = o == NULL ? -ENOENT : 0;
-    if (rv == 0 && json_unpack(o, "{s:s, s:I, s:I}", "kind", &kind, "ends_s", &ends_s, "uses_left",
-                               &uses_left) < 0)
+    if (rv == 0 && json_unpack(o, "{s:s, s:I, s:I, s?s}", "kind", &kind, "ends_s", &ends_s,
+                               "uses_left", &uses_left, "names", &names) < 0)
         rv = -EINVAL;
     *ret = (struct invitation){
         .kind = join_token_kind(kind), .ends_s = ends_s, .uses_left = (unsigned)uses_left};
     (void)snprintf(ret->name, sizeof ret->name, "%s", name + 1);
+    (void)snprintf(ret->https_names, sizeof ret->https_names, "%s", names);
     json_decref(o);
     return rv;
 }

@@ -12,8 +12,10 @@
 
 #include <jansson.h>
 
-#define INVITATIONS_MAX     64u
-#define INVITATION_ID_CHARS 8u
+#define INVITATIONS_MAX        64u
+#define INVITATION_ID_CHARS    8u
+#define INVITATION_NAMES_MAX   16u
+#define INVITATION_NAMES_BYTES 768u
 
 struct invitation {
     /* SHA-256 of the join token's secret, in hex.  Its first INVITATION_ID_CHARS digits are the ID
@@ -22,6 +24,8 @@ struct invitation {
     enum identity_kind kind;
     int64_t ends_s;     /* Expiry, in Unix time. */
     unsigned uses_left; /* Number of hosts that may still join. */
+    /* Comma-separated DNS names and IP addresses for a gateway's certificate; may be empty. */
+    char https_names[INVITATION_NAMES_BYTES];
 };
 
 /* Lock the invitations directory exclusively, blocking if necessary.

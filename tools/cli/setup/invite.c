@@ -5,6 +5,8 @@
 
 #include "raftstore/base/random.h"
 
+#include <arpa/inet.h>
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -34,6 +36,57 @@ int invite_address(const struct host_node *node, struct address *ret)
 }
 
 /* ---- Creating tokens ------------------------------------------------------------------------- */
+
+/* Return true for a DNS name or an IP address that a client can connect to. */
+static bool is_host_name(const char *name)
+{
+    struct in6_addr ip = IN6ADDR_ANY_INIT;
+    if (inet_pton(AF_INET, name, &ip) == 1 || inet_pton(AF_INET6, name, &ip) == 1)
+        return !IN6_IS_ADDR_UNSPECIFIED(&ip);
+    for (const char *label = name;;) {
+        size_t n = 0;
+        while (isalnum((unsigned char)label[n]) || label[n] == '-' || label[n] == '_')
+            n++;
+        if (n == 0 || n > 63 || label[0] == '-' || label[n - 1] == '-')
+            return false;
+        if (label[n] != '.') /* A numeric last label indicates a mistyped IP address. */
+            return label[n] == '\0' && strspn(label, "0123456789") < n && strlen(name) <= 253;
+        label += n + 1;
+    }
+}
+
+/* Validate the names in --name and in `words`, and join them with commas. */
+static int collect_names(const struct cli_setup_options *opt,
+                         int n,
+                         char **words,
+                         char out[INVITATION_NAMES_BYTES])
+{
+    struct buf all = BUF_INIT;
+    int code = EXIT_DONE;
+    for (unsigned i = 0; i < opt->n_names; i++)
+        buf_printf(&all, "%s,", opt->names[i]);
+    for (int i = 0; i < n; i++)
+        buf_printf(&all, "%s,", words[i]);
+    char *rest = (char *)all.data;
+    if (rest == NULL)
+        return EXIT_DONE;
+    rest[all.size - 1] = '\0';
+    (void)snprintf(out, INVITATION_NAMES_BYTES, "%s", rest);
+    for (unsigned i = 0; rest != NULL && code == EXIT_DONE; i++) {
+        const char *name = strsep(&rest, ",");
+        if (!is_host_name(name))
+            code = cli_fail(EXIT_USAGE,
+                            "invalid gateway name '%s': use a DNS name or an IP address, without "
+                            "scheme, port or wildcard",
+                            name);
+        else if (i == INVITATION_NAMES_MAX || all.size > INVITATION_NAMES_BYTES)
+            code =
+                cli_fail(EXIT_USAGE, "too many gateway names: the limit is %u names and %u bytes",
+                         INVITATION_NAMES_MAX, INVITATION_NAMES_BYTES);
+    }
+    buf_deinit(&all);
+    return code;
+}
 
 static int fill_token(const struct host_node *node, struct join_token *token)
 {
@@ -85,9 +138,10 @@ static json_t *describe(const struct invitation *invitation)
 int invite_make(const struct cli_setup_options *opt,
                 const struct host_node *node,
                 enum identity_kind kind,
+                const char *https_names,
                 json_t **ret)
 {
-    struct join_token token = {.kind = kind};
+    struct join_token token = {.kind = kind, .is_https = https_names[0] != '\0'};
     unsigned uses = kind == IDENTITY_NODE ? USES_NODE : USES_OTHER;
     uint64_t for_ms = opt->for_ms != 0 ? opt->for_ms : FOR_MS;
     struct invitation invitation = {.kind = kind,
@@ -95,6 +149,7 @@ int invite_make(const struct cli_setup_options *opt,
                                     .uses_left = opt->uses != 0 ? opt->uses : uses};
     char text[JOIN_TOKEN_BYTES];
     int code = fill_token(node, &token);
+    (void)snprintf(invitation.https_names, sizeof invitation.https_names, "%s", https_names);
     invitation_set_name(&invitation, token.secret);
     if (code == EXIT_DONE)
         code = save(&invitation);
@@ -196,10 +251,14 @@ int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n
     const struct cli_setup_options *opt = &options->setup;
     struct host_node node;
     json_t *invitation = NULL;
-    enum identity_kind kind = n == 2 ? join_token_kind(words[1]) : IDENTITY_NODE;
-    if (n > 2 || kind == IDENTITY_NONE)
-        return cli_fail(EXIT_USAGE, "usage: holdfast cluster invite [node|mount|gateway]");
-    int code = host_need_root("cluster invite");
+    char names[INVITATION_NAMES_BYTES] = "";
+    enum identity_kind kind = n >= 2 ? join_token_kind(words[1]) : IDENTITY_NODE;
+    if (kind == IDENTITY_NONE || (kind != IDENTITY_GATEWAY && (n > 2 || opt->n_names > 0)))
+        return cli_fail(EXIT_USAGE,
+                        "usage: holdfast cluster invite [node|mount|gateway [NAME...]]");
+    int code = collect_names(opt, n - 2, words + 2, names);
+    if (code == EXIT_DONE)
+        code = host_need_root("cluster invite");
     if (code != EXIT_DONE)
         return code;
     if (opt->list || opt->end != NULL)
@@ -207,7 +266,7 @@ int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF
                                       ": run this on a node");
-    code = invite_make(opt, &node, kind, &invitation);
+    code = invite_make(opt, &node, kind, names, &invitation);
     host_node_deinit(&node);
     if (code == EXIT_DONE && !cli->json)
         invite_print(invitation);

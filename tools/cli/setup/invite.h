@@ -7,13 +7,15 @@
 #include "raftstore/base/address.h"
 #include "raftstore/tls/identity.h"
 
-/* Create a join token for nodes or mounts, limited by --for and --uses.
+/* Create a join token, limited by --for and --uses.
  *
+ * @https_names: as in struct invitation.
  * @ret: receives its JSON description (holdfast-json(5)), which the caller owns.
  * Return: EXIT_DONE, or another exit code after printing an error. */
 int invite_make(const struct cli_setup_options *opt,
                 const struct host_node *node,
                 enum identity_kind kind,
+                const char *https_names,
                 json_t **ret);
 
 /* Print the join command to run on the other hosts. */

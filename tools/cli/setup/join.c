@@ -3,6 +3,7 @@
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/gateway.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/setup/identities.h"
 
@@ -17,6 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define CONNECT_MS 5000
@@ -24,6 +26,7 @@
 #define RESPONSE_MS          40000
 #define KEY_BYTES_MAX        65536
 #define TOKEN_FILE_BYTES_MAX 65536
+#define JOIN_STATE_FILE      "join.json" /* The invitation and the names of a completed HTTPS setup. */
 #define BEHIND               "try again"
 
 struct join {
@@ -451,7 +454,60 @@ static int join_as_gateway(struct join *j, bool is_there)
         (void)printf("The gateway is configured in " HOST_GATEWAY_CONF ".\n");
     else if (code == EXIT_DONE)
         (void)printf("The web UI is at http://" HOST_GATEWAY_LISTEN "/ui, for every user of this "
-                     "host.  To serve other hosts, edit " HOST_GATEWAY_CONF ".\n");
+                     "host.  To serve other hosts, join again with a token from 'holdfast cluster "
+                     "invite gateway --name NAME'.\n");
+    return code;
+}
+
+/* Obtain a certificate with the invitation's names, and add them to `state`.  A gateway that has
+ * joined before keeps its key. */
+static int request_names(struct join *j, bool is_there, json_t *state, char **ret_clients)
+{
+    struct buf authority = BUF_INIT;
+    json_t *response = NULL;
+    char *raft = NULL, *client = NULL;
+    j->renews = false;
+    int code = request_join(j, &response, &authority, &raft, &client);
+    const char *crt = cert_string(response, "gateway"), *names = cert_string(response, "names");
+    if (code == EXIT_DONE && (crt[0] == '\0' || names[0] == '\0'))
+        code = cli_fail(EXIT_REFUSED,
+                        "cannot join through %s: an older version of 'holdfast cluster serve' runs "
+                        "there.  Restart it, and create a new join token",
+                        j->inviter);
+    int fd = cert_lock();
+    if (code == EXIT_DONE && (is_there || is_same_cluster(j, HOST_GATEWAY_TLS)))
+        code = cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644);
+    if (code == EXIT_DONE && !is_there)
+        code = write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority);
+    cert_unlock(fd);
+    free_members(members_of(response, NULL, 0, ret_clients), NULL);
+    (void)json_object_set_new(state, "names", json_string(names));
+    json_decref(response);
+    buf_deinit(&authority);
+    return code;
+}
+
+/* Repeating a completed join sends no request, so it also works after the token has expired. */
+static int join_as_https_gateway(struct join *j, bool is_there)
+{
+    struct invitation invitation;
+    char *clients = NULL;
+    int code = EXIT_DONE;
+    json_t *state = cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);
+    invitation_set_name(&invitation, j->token.secret);
+    if (!is_there || strcmp(cert_string(state, "invitation"), invitation.name) != 0) {
+        json_decref(state);
+        state = json_pack("{s:s}", "invitation", invitation.name);
+        code = request_names(j, is_there, state, &clients);
+    }
+    if (code == EXIT_DONE)
+        code = host_serve_https(j->cli, cert_string(state, "names"), j->opt->port, clients);
+    char *text = json_dumps(state, JSON_COMPACT);
+    if (code == EXIT_DONE)
+        code = cert_write(HOST_GATEWAY_TLS, JOIN_STATE_FILE, text, 0600);
+    free(text);
+    free(clients);
+    json_decref(state);
     return code;
 }
 
@@ -552,6 +608,7 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     code = check_machine(j.token.kind);
     if (code != EXIT_DONE)
         return code;
+    (void)umask(022); /* The services run as other users, and must read the new files. */
     j.inviter = xstrdup(address_format(&j.token.address, text, sizeof text));
     const char *conf = is_node ? HOST_NODE_CONF : is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
     bool is_there = access(conf, F_OK) == 0;
@@ -566,9 +623,10 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     if (code == EXIT_DONE && is_there && !j.renews && join_is_barred(j.token.kind, NULL))
         code = join_fail_barred(j.token.kind);
     if (code == EXIT_DONE)
-        code = is_node    ? join_as_node(&j, is_there)
-               : is_mount ? join_as_mount(&j, is_there)
-                          : join_as_gateway(&j, is_there);
+        code = is_node            ? join_as_node(&j, is_there)
+               : is_mount         ? join_as_mount(&j, is_there)
+               : j.token.is_https ? join_as_https_gateway(&j, is_there)
+                                  : join_as_gateway(&j, is_there);
     if (code == EXIT_DONE)
         code = cert_enable_renewal(cli);
     free(j.inviter);

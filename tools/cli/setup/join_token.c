@@ -13,8 +13,9 @@
 
 /* The first byte of a token is an index in this table.  Other values are reserved. */
 static const enum identity_kind kinds[] = {IDENTITY_NONE, IDENTITY_NODE, IDENTITY_MOUNT,
-                                           IDENTITY_GATEWAY};
-#define N_KINDS (sizeof kinds / sizeof kinds[0])
+                                           IDENTITY_GATEWAY, IDENTITY_GATEWAY};
+#define KIND_HTTPS 4u
+#define N_KINDS    (sizeof kinds / sizeof kinds[0])
 
 enum identity_kind join_token_kind(const char *name)
 {
@@ -41,7 +42,7 @@ char *join_token_format(const struct join_token *token, char out[JOIN_TOKEN_BYTE
     uint8_t bytes[BYTES];
     char address[300], text[N_SYMBOLS + N_SYMBOLS / GROUP + 1];
     unsigned bits = 0, n_bits = 0, n = 0;
-    bytes[0] = N_KINDS - 1;
+    bytes[0] = token->is_https ? KIND_HTTPS : KIND_HTTPS - 1;
     while (bytes[0] > 0 && kinds[bytes[0]] != token->kind)
         bytes[0]--;
     memcpy(bytes + 1, token->fingerprint, FINGERPRINT_BYTES);
@@ -118,6 +119,7 @@ const char *join_token_parse(const char *text, struct join_token *ret)
     if (bytes[0] == 0 || bytes[0] >= N_KINDS)
         return "the token was created by a later version of Holdfast: upgrade this host";
     ret->kind = kinds[bytes[0]];
+    ret->is_https = bytes[0] == KIND_HTTPS;
     memcpy(ret->fingerprint, bytes + 1, FINGERPRINT_BYTES);
     memcpy(ret->secret, bytes + 1 + FINGERPRINT_BYTES, JOIN_SECRET_BYTES);
     return NULL;

@@ -17,7 +17,8 @@
 
 struct join_token {
     struct address address;  /* Address of the join server. */
-    enum identity_kind kind; /* IDENTITY_NODE or IDENTITY_MOUNT. */
+    enum identity_kind kind; /* Node, mount or gateway. */
+    bool is_https; /* The invitation has names, under which a gateway serves other hosts. */
     uint8_t fingerprint[FINGERPRINT_BYTES];
     uint8_t secret[JOIN_SECRET_BYTES];
 };
