@@ -37,7 +37,8 @@ def read_page():
 
 SHAPES = read_page()
 # case_join.py, case_cert_renewal.py and case_cert_revoke.py check these.
-MACHINES = ["cluster create", "cluster join", "cluster invite", "invitation", "cert renew", "cert list", "cert rotate",
+MACHINES = ["gateway add-user",
+            "cluster create", "cluster join", "cluster invite", "invitation", "cert renew", "cert list", "cert rotate",
             "cert revoke", "known certificate", "rotation key", "break --host", "broken hold"]
 SEEN = set()
 
