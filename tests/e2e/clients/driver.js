@@ -2,30 +2,62 @@
 "use strict";
 
 const { readFileSync } = require("node:fs");
+const { createInterface } = require("node:readline");
 const holdfast = require("holdfast");
 
+/** @type {Record<string, string>} */
+const KINDS = { LockBusyError: "busy", LockLostError: "lost", UnavailableError: "unavailable", AbortError: "aborted" };
+
+/** @param {holdfast.HoldfastError} error */
+const report = (error) => console.log(`error ${KINDS[error.name] || error.status || 0} ${error.message}`);
+
+/** @param {holdfast.Lease} lock @param {unknown[]} tokens */
+async function hold(lock, tokens) {
+  console.log(`held ${tokens} ${lock.owner}`);
+  lock.signal.addEventListener("abort", () => {
+    if (lock.signal.reason instanceof holdfast.LockLostError) console.log("lost");
+  });
+  for await (const line of createInterface({ input: process.stdin })) {
+    if (line.startsWith("note")) await lock.setNote(line.slice(5)).then(() => console.log("noted"), report);
+  }
+}
+
 async function main() {
-  const { name, tokenFile, token, username, password, caFile, timeout, ...options } = JSON.parse(process.argv[2]);
+  const { op, name, names, prefix, tokenFile, token, username, password, caFile, timeout, ...options } =
+    JSON.parse(process.argv[2]);
   const client = new holdfast.Client(undefined, {
     token: tokenFile ? async () => readFileSync(tokenFile, "utf8") : token,
     basicAuth: username ? { username, password } : undefined,
     caFile,
     timeout,
   });
-  const interrupt = new AbortController();
+  const interrupt = new AbortController(), { signal } = interrupt;
   process.on("SIGINT", () => interrupt.abort());
-  await client.withLock(name, { ...options, signal: interrupt.signal }, async (lock) => {
-    console.log(`held ${lock.token} ${lock.owner}`);
-    lock.signal.addEventListener("abort", () => {
-      if (lock.signal.reason instanceof holdfast.LockLostError) console.log("lost");
-    });
-    await new Promise((resolve) => process.stdin.on("end", resolve).resume());
-  });
+  if (op === "get") {
+    const info = await client.get(name, { signal });
+    return "info " + JSON.stringify(info && { name: info.name, holders: info.holders });
+  }
+  if (op === "watch") {
+    process.stdin.on("end", () => interrupt.abort()).resume();
+    try {
+      for await (const state of client.watch(name, { prefix, signal })) {
+        const locks = Object.fromEntries([...state.locks].map(([key, info]) => [key, info.holders]));
+        console.log("state " + JSON.stringify({ current: state.current, locks }));
+      }
+    } catch (error) {
+      process.stdin.destroy();
+      if (error !== signal.reason) throw error;
+    }
+    return "closed";
+  }
+  if (op === "lock_all") {
+    const locks = await client.lockAll(names, { ...options, signal });
+    await hold(locks, [...names].map((member) => locks.tokens.get(member)));
+    await locks[Symbol.asyncDispose]();
+  } else {
+    await client.withLock(name, { ...options, signal }, (lock) => hold(lock, [lock.token]));
+  }
+  return "released";
 }
 
-/** @type {Record<string, string>} */
-const KINDS = { LockBusyError: "busy", LockLostError: "lost", UnavailableError: "unavailable", AbortError: "aborted" };
-main().then(
-  () => console.log("released"),
-  (error) => console.log(`error ${KINDS[error.name] || error.status || 0} ${error.message}`)
-);
+main().then(console.log, report);

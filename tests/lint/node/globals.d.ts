@@ -3,6 +3,16 @@
 declare module "node:crypto" {
   function randomUUID(): string;
 }
+declare module "node:events" {
+  function once(target: EventTarget, event: string, options: { signal: AbortSignal }): Promise<unknown[]>;
+  function setMaxListeners(limit: number, target: EventTarget): void;
+}
+declare module "node:readline" {
+  function createInterface(options: { input: unknown }): AsyncIterable<string>;
+}
+declare module "node:util" {
+  function isDeepStrictEqual(a: unknown, b: unknown): boolean;
+}
 declare module "node:fs" {
   function readFileSync(path: string, encoding: "utf8"): string;
 }
@@ -37,8 +47,8 @@ declare const process: {
   argv: string[];
   env: Record<string, string | undefined>;
   pid: number;
-  stdin: { on(event: "end", listener: (value?: unknown) => void): { resume(): void } };
-  on(event: "SIGINT", listener: () => void): void;
+  stdin: { on(event: "end", listener: (value?: unknown) => void): { resume(): void }; destroy(): void };
+  on(event: "SIGINT" | "SIGTERM", listener: () => void): void;
   emitWarning(warning: Error): void;
 };
 interface AbortSignal {

@@ -7,8 +7,17 @@
  *
  * A lock is a lease that is renewed on the event loop, so blocking the loop for most of `ttl` loses it.  Pass
  * `lock.token` to the protected resource, because a paused process can miss any notification.  All durations are in
- * seconds.
+ * seconds.  Options that are not an object, and unknown options, cause a TypeError.
  */
+
+/// <reference lib="es2018" />
+
+// Only the library "esnext.disposable" of TypeScript 5.2 and later declares this symbol.
+declare global {
+  interface SymbolConstructor {
+    readonly asyncDispose: unique symbol;
+  }
+}
 
 export interface ClientOptions {
   /** A bearer token, or a function that is called before the first request and whenever the token is rejected. */
@@ -17,7 +26,7 @@ export interface ClientOptions {
   basicAuth?: { username: string; password: string };
   /** A PEM file with the CAs to trust instead of the default ones.  It is reloaded if verification fails. */
   caFile?: string;
-  /** How long to retry an acquire (after its `wait`) or a release while the service is unavailable.  Default: 15. */
+  /** How long to retry a request (an acquire: after its `wait`) while the service is unavailable.  Default: 15. */
   timeout?: number;
 }
 
@@ -36,13 +45,10 @@ export interface LockOptions {
   signal?: AbortSignal;
 }
 
-/** A held lock.  It keeps the process alive until it is released or lost. */
-export interface Lock {
-  readonly name: string;
+/** The members common to Lock and LockSet.  A lease keeps the process alive until it is released or lost. */
+export interface Lease {
   /** The unique owner ID, as shown to other clients. */
   readonly owner: string;
-  /** The fencing token, which increases with every grant.  Tokens stay below 2^53, so the number is exact. */
-  readonly token: number;
   /**
    * Aborted when the lock is released, or with a LockLostError when it is lost.  If renewals fail, that is a tenth of
    * `ttl` before the lease can expire.  A break is noticed at the next renewal: after a third of `ttl`, or 10 seconds
@@ -56,6 +62,54 @@ export interface Lock {
    * other error, the lease expires within `ttl`.
    */
   release(): Promise<void>;
+  /**
+   * Replaces the note (at most 256 bytes); "" clears it.  Needs a gateway of version 0.4 or later.  After an
+   * UnavailableError, the note may or may not have changed.
+   */
+  setNote(note: string): Promise<void>;
+  /** Releases the lock at the end of an `await using` block, as withLock() does.  Needs Node.js 18.18 or 20.5. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** A held lock. */
+export interface Lock extends Lease {
+  readonly name: string;
+  /** The fencing token, which increases with every grant.  Tokens stay below 2^53, so the number is exact. */
+  readonly token: number;
+}
+
+/** Locks that are held together.  If one is lost, the set is lost, and the others are no longer renewed. */
+export interface LockSet extends Lease {
+  /** The fencing token of each name. */
+  readonly tokens: ReadonlyMap<string, number>;
+}
+
+export interface Holder {
+  readonly owner: string;
+  readonly token: number;
+  readonly shared: boolean;
+  readonly note: string;
+}
+
+/** A lock with at least one holder.  `owner`, `token` and `note` are those of the first. */
+export interface LockInfo extends Omit<Holder, "shared"> {
+  readonly name: string;
+  readonly holders: readonly Holder[];
+}
+
+export interface WatchOptions {
+  /** Watch all locks whose names start with the given text. */
+  prefix?: boolean;
+  /** Stops the watch: the loop throws the signal's reason. */
+  signal?: AbortSignal;
+}
+
+export interface State {
+  /** False while the watch has no contact with the cluster.  `locks` is then empty, and `error` has the cause. */
+  readonly current: boolean;
+  /** The held locks by name.  Different names may have been read at slightly different times. */
+  readonly locks: ReadonlyMap<string, LockInfo>;
+  readonly error: HoldfastError | null;
 }
 
 /** A client of one cluster.  It uses no proxy and follows no redirects. */
@@ -72,6 +126,16 @@ export class Client {
    * `work` throws its own error.  Any other failure to release is only a process warning.
    */
   withLock<T>(name: string, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
+  /** Acquires up to 16 locks, all or none.  The order of the names cannot cause a deadlock.  Fails like lock(). */
+  lockAll(names: readonly string[], options?: LockOptions): Promise<LockSet>;
+  /** Reads the holders of a lock.  Resolves to null if it is free. */
+  get(name: string, options?: { signal?: AbortSignal }): Promise<LockInfo | null>;
+  /**
+   * Yields the present state, and then the newest state after each change; short-lived states can be skipped.  About 5
+   * seconds after losing the cluster at the latest, it yields a state that is not `current`, and tries all gateways
+   * until one responds.  Throws HoldfastError on status 400, 401 or 403.  Leaving the loop stops the watch.
+   */
+  watch(name: string, options?: WatchOptions): AsyncIterableIterator<State>;
 }
 
 /** Base class of the client's errors. */

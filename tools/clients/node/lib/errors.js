@@ -1,0 +1,32 @@
+// Error classes and argument checks.
+"use strict";
+
+class HoldfastError extends Error {
+  /** @param {string} message @param {number} status @param {ErrorOptions} [options] */
+  constructor(message, status = 0, options) {
+    super(message, options);
+    this.name = this.constructor.name;
+    this.status = status;
+  }
+}
+class LockBusyError extends HoldfastError {}
+class LockLostError extends HoldfastError {}
+class UnavailableError extends HoldfastError {}
+
+/** @param {unknown} error */
+const messageOf = (error) => (error instanceof Error && error.message) || String(Object(error).code || error);
+
+/**
+ * Throws unless `options` is an object with only `known` keys.  A misspelled option would otherwise be ignored.
+ * @param {object} options @param {string[]} known
+ */
+function checkOptions(options, known) {
+  // Unlike typeof, the tag also distinguishes null, an array, a promise and an AbortSignal.
+  if (Object.prototype.toString.call(options) !== "[object Object]") {
+    throw new TypeError(`invalid options: expected an object with any of ${known.join(", ")}`);
+  }
+  const name = Object.keys(options).find((key) => !known.includes(key));
+  if (name !== undefined) throw new TypeError(`unknown option "${name}": expected one of ${known.join(", ")}`);
+}
+
+module.exports = { HoldfastError, LockBusyError, LockLostError, UnavailableError, checkOptions, messageOf };

@@ -1,0 +1,221 @@
+// HTTP requests, credentials and failover.
+"use strict";
+
+const { readFileSync } = require("node:fs");
+const http = require("node:http");
+const https = require("node:https");
+const { resolve: resolvePath } = require("node:path");
+const { now, sleep } = require("./clock");
+const { HoldfastError, UnavailableError, checkOptions, messageOf } = require("./errors");
+
+/** @typedef {Record<string, unknown>} Fields */
+/**
+ * @typedef {{status: number, body: Fields, retryAfter: number, sent: number, events?: AsyncIterable<string>}} Reply
+ */
+
+const FREE = "urn:holdfast:problem:free";
+const ATTEMPT = 5; // Longest time that one gateway may take to respond, in addition to a wait.
+const PROBE = 2; // Interval and timeout of the readiness probes during a wait.
+
+/** @param {Reply} reply */
+const detailOf = ({ body, status }) =>
+  String(body.detail || `unexpected response (HTTP ${status}): check the gateway URL`);
+
+/** @param {unknown} error */
+const isUntrusted = (error) => /CERT|UNABLE_TO_VERIFY/.test(Object(error).code);
+
+/** @param {string} text */
+function parseUrl(text) {
+  if (text.includes("@")) {
+    throw new TypeError("invalid gateway URL: pass credentials as token or basicAuth, not in the URL");
+  }
+  if (!/^https?:\/\/[^\s/?#][^\s?#]*$/i.test(text.trim())) {
+    throw new TypeError(`invalid gateway URL "${text}": expected http://HOST:PORT or https://HOST:PORT`);
+  }
+  return new URL(text.trim()).href.replace(/\/+$/, "");
+}
+
+/** Sends requests to the gateways of one cluster, with retries and failover. */
+class Gateways {
+  /** @param {readonly string[]} urls @param {import("../holdfast").ClientOptions} options */
+  constructor(urls, options) {
+    checkOptions(options, ["token", "basicAuth", "caFile", "timeout"]);
+    const { token, basicAuth, caFile, timeout = 15 } = options;
+    if (token !== undefined && basicAuth) throw new TypeError("conflicting credentials: pass token or basicAuth");
+    if (!(Number.isFinite(timeout) && timeout > 0)) {
+      throw new RangeError(`invalid timeout ${timeout}: expected a positive number of seconds`);
+    }
+    this.urls = urls.map(parseUrl);
+    this.caFile = typeof caFile === "string" ? resolvePath(caFile) : caFile;
+    this.ca = caFile === undefined ? undefined : readFileSync(caFile, "utf8");
+    this.timeout = timeout;
+    this.token = token;
+    this.authorization = "";
+    if (basicAuth) {
+      this.authorization = "Basic " + Buffer.from(`${basicAuth.username}:${basicAuth.password}`).toString("base64");
+    }
+    this.first = 0; // Index of the gateway to try first.
+    this.waitMax = 3600; // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
+  }
+
+  /**
+   * Sends a request to each gateway in turn, until one gives a final response or the time `end` is reached.
+   * `retried` in the result means that an earlier attempt may have taken effect.
+   * @param {string} failed The start of an error message.
+   * @param {string} path @param {Fields | null} body @param {number} end @param {AbortSignal} [signal]
+   */
+  async request(failed, path, body, end, signal, waitEnd = -Infinity) {
+    const first = this.first, count = this.urls.length;
+    let cause = "timed out", failures = 0, untrusted = 0, refreshed = false;
+    for (;;) {
+      if (signal) signal.throwIfAborted();
+      const left = end - now();
+      if (left <= 0) {
+        throw new UnavailableError(`${failed}: no gateway completed the request in time (last error: ${cause})`);
+      }
+      const index = (first + failures) % count, url = this.urls[index];
+      const wait = Math.max(0, Math.min(waitEnd - now(), this.waitMax));
+      // One unresponsive gateway must leave time for the others.
+      const timeout = wait + Math.min(ATTEMPT, Math.max(0.05, (left - wait) / Math.max(2, count)));
+      const ca = this.ca;
+      let pause = 0.05 + Math.random() * 0.2;
+      try {
+        const reply = await this.send(url, path, wait ? { ...body, wait } : body, timeout, signal);
+        if (!refreshed && this.discardRejectedToken(reply)) {
+          refreshed = true;
+          continue;
+        }
+        if (reply.status === 400 && reply.body.field === "wait" && wait > 0.1) {
+          this.waitMax = wait / 2;
+          continue;
+        }
+        if (reply.status !== 429 && reply.status < 500) {
+          this.first = reply.status === 200 || reply.status === 409 || reply.body.type === FREE ? index : index + 1;
+          return { ...reply, retried: failures > 0 };
+        }
+        cause = `${url}: ${detailOf(reply)}`;
+        pause += reply.retryAfter;
+      } catch (error) {
+        if (error instanceof HoldfastError) throw new HoldfastError(`${failed}: ${error.message}`, 0, { cause: error });
+        cause = `${url}: ${messageOf(error)}`;
+        const unverified = isUntrusted(error);
+        if (unverified && this.reloadCa() !== ca) continue;
+        untrusted = unverified ? untrusted + 1 : 0;
+        if (untrusted === count) throw new HoldfastError(`${failed}: ${cause}: check the URL and caFile`);
+      }
+      refreshed = false;
+      if (++failures % count === 0) await sleep(Math.min(pause, Math.max(0.05, (end - now()) / 2)), signal);
+    }
+  }
+
+  /**
+   * Returns true if the request should be retried with a new token.
+   * @param {Reply} reply
+   */
+  discardRejectedToken(reply) {
+    if (reply.status !== 401 || typeof this.token !== "function") return false;
+    this.authorization = "";
+    return true;
+  }
+
+  /** Reads caFile again, because the CA may have been rotated.  Returns the CAs to trust. */
+  reloadCa() {
+    try {
+      // An empty string would select the system's CAs.
+      if (this.caFile !== undefined) this.ca = readFileSync(this.caFile, "utf8") || this.ca;
+    } catch {
+      // Keep the previous CAs while the file is being replaced.
+    }
+    return this.ca;
+  }
+
+  /** @returns {Promise<Record<string, string>>} */
+  async credentials() {
+    if (!this.authorization && this.token !== undefined) {
+      let token;
+      try {
+        token = (typeof this.token === "function" ? await this.token() : this.token).trim();
+      } catch (cause) {
+        throw new HoldfastError(`cannot get the access token: ${messageOf(cause)}`, 0, { cause });
+      }
+      if (!/^[!-~]+$/.test(token)) {
+        throw new HoldfastError("invalid access token: expected printable ASCII without spaces");
+      }
+      this.authorization = "Bearer " + token;
+    }
+    return this.authorization ? { Authorization: this.authorization } : {};
+  }
+
+  /**
+   * Makes one request: a POST, or a GET if `body` is null.
+   * @param {string} url @param {string} path @param {Fields | null} body @param {number} timeout
+   * @param {AbortSignal} [signal] @returns {Promise<Reply>}
+   */
+  async send(url, path, body, timeout, signal) {
+    if (signal) signal.throwIfAborted();
+    const attempt = new AbortController();
+    const abort = () => attempt.abort();
+    if (signal) signal.addEventListener("abort", abort);
+    const limits = [sleep(timeout, attempt.signal)];
+    if (body && body.wait) limits.push(this.probe(url, attempt.signal));
+    try {
+      const reply = await Promise.race([this.exchange(url, path, body, attempt.signal), ...limits]);
+      if (!reply) throw new Error("timed out");
+      return reply;
+    } finally {
+      abort(); // Disconnecting leaves the queue.
+      if (signal) signal.removeEventListener("abort", abort);
+    }
+  }
+
+  /**
+   * Resolves when the gateway has failed two readiness probes in a row.  A waiting request is silent, and probing
+   * detects a frozen gateway without leaving the queue.
+   * @param {string} url @param {AbortSignal} signal
+   */
+  async probe(url, signal) {
+    for (let missed = 0; missed < 2; ) {
+      await sleep(PROBE, signal);
+      if (signal.aborted) return;
+      const ready = await this.send(url, "/readyz", null, PROBE, signal).then((r) => r.status < 500, () => false);
+      missed = ready ? 0 : missed + 1;
+    }
+  }
+
+  /**
+   * Makes one request without a timeout.  An event stream stays open until `signal` is aborted.
+   * @param {string} url @param {string} path @param {Fields | null} body @param {AbortSignal} signal
+   * @returns {Promise<Reply>}
+   */
+  async exchange(url, path, body, signal) {
+    const headers = path === "/readyz" ? {} : await this.credentials();
+    if (body) headers["Content-Type"] = "application/json";
+    // The path is passed separately, because the URL parser would resolve the lock name "..".
+    const target = new URL(url).pathname.replace(/\/$/, "") + path;
+    signal.throwIfAborted();
+    const sent = now();
+    /** @type {import("node:http").IncomingMessage} */
+    const response = await new Promise((resolve, reject) => {
+      // Without autoSelectFamily, Node.js 18 tries only the first address of a name such as localhost.
+      const method = body ? "POST" : "GET";
+      const options = { method, path: target, headers, signal, agent: false, autoSelectFamily: true, ca: this.ca };
+      const request = (url.startsWith("https:") ? https : http).request(url, options, resolve);
+      request.on("error", reject).end(body ? JSON.stringify(body) : undefined);
+    });
+    response.setEncoding("utf8");
+    if (response.statusCode === 200 && String(response.headers["content-type"]).startsWith("text/event-stream")) {
+      return { status: 200, body: {}, retryAfter: 0, sent, events: response };
+    }
+    let text = "", parsed;
+    for await (const chunk of response) text += chunk;
+    try {
+      parsed = JSON.parse(text);
+    } catch (_) {
+      // A proxy's error page is not JSON.
+    }
+    const retryAfter = Math.max(0, Number(response.headers["retry-after"]) || 0);
+    return { status: response.statusCode || 0, body: Object(parsed), retryAfter, sent };
+  }
+}
+
+module.exports = { FREE, Gateways, detailOf, isUntrusted };

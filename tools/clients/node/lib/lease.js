@@ -1,0 +1,198 @@
+// Held locks: renewal, loss, notes and release.
+"use strict";
+
+const { setMaxListeners } = require("node:events");
+const { TICK, now, sleep } = require("./clock");
+const { HoldfastError, LockLostError, messageOf } = require("./errors");
+const { detailOf } = require("./gateways");
+
+/** @typedef {import("./gateways").Gateways} Gateways */
+/** @typedef {{lock_id: string, owner_id: string, token: number}} Hold */
+/** @typedef {{holds: Hold[], ttl: number, expiry: number}} Grant */
+
+const CLEANUP = 1; // Time allowed for releasing a lock that is probably not held.
+const RENEWAL = 10; // Longest interval between renewals, which bounds the time to notice a break.
+
+/** @param {readonly string[]} names */
+const quote = (names) => names.map((name) => `"${name}"`).join(", ");
+
+/**
+ * Returns the end of the lease, or undefined unless the response is a valid grant or renewal.
+ * @param {import("./gateways").Reply} reply @param {string} flag
+ */
+function expiryOf({ status, body, sent }, flag) {
+  const ms = body.expires_from_request_ms;
+  return status === 200 && body[flag] === true && typeof ms === "number" ? sent + ms / 1000 : undefined;
+}
+
+/**
+ * Waits for all requests to finish, and then throws if any has failed.  A loss takes precedence over other errors.
+ * @param {Promise<void>[]} requests
+ */
+async function finishAll(requests) {
+  const errors = (await Promise.allSettled(requests)).flatMap((r) => (r.status === "rejected" ? [r.reason] : []));
+  if (errors.length) throw errors.find((error) => error instanceof LockLostError) || errors[0];
+}
+
+/**
+ * Releases a lock at the end of a block.  Only a loss is an error: after any other failure, the lease expires.
+ * @param {{release(): Promise<void>}} lock
+ */
+async function dispose(lock) {
+  await lock.release().catch((error) => {
+    if (error instanceof LockLostError) throw error;
+    process.emitWarning(error);
+  });
+}
+
+/** One or more locks that are renewed, lost and released together. */
+class Lease {
+  /** @param {Gateways} gateways @param {Grant} grant */
+  constructor(gateways, { holds, ttl, expiry }) {
+    this.owner = holds[0].owner_id;
+    this._gateways = gateways;
+    Object.defineProperty(this, "_gateways", { enumerable: false }); // Logging a lock must not print credentials.
+    this._holds = holds;
+    this._label = quote(holds.map((hold) => hold.lock_id));
+    this._ttl = ttl;
+    this._deadlines = holds.map(() => expiry - ttl / 10);
+    this._done = new AbortController();
+    setMaxListeners(0, this._done.signal); // Each member's request adds a listener.
+    this._released = false;
+    this._renewalError = "no response";
+    /** @type {string | undefined} */
+    this._note = undefined;
+    this._queue = Promise.resolve();
+    this._watchDeadline();
+    this._keepAlive();
+  }
+
+  get signal() {
+    this._remaining();
+    return this._done.signal;
+  }
+
+  check() {
+    this.signal.throwIfAborted();
+  }
+
+  /** @param {string} note */
+  async setNote(note) {
+    const failed = `cannot set the note of ${this._label}`;
+    if (typeof note !== "string") throw new TypeError(`${failed}: expected a string`);
+    await this._serialize(async () => {
+      // A failing request must leave time for an automatic renewal.
+      const end = now() + Math.min(this._remaining() / 2, this._gateways.timeout);
+      await finishAll(this._holds.map(async (_, index) => {
+        const reply = await this._renew(failed, index, note, end);
+        if (reply.status !== 200) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+        if (typeof reply.body.note !== "string") {
+          throw new HoldfastError(`${failed}: the gateway ignored the note: upgrade the gateway`);
+        }
+      })).finally(() => this.check());
+      this._note = note;
+    });
+  }
+
+  async release() {
+    if (this._released) return;
+    this._released = true;
+    const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this._gateways.timeout));
+    const loss = this._done.signal.reason;
+    this._done.abort(new HoldfastError(`lock ${this._label} has been released`));
+    await finishAll(this._holds.map(async (hold) => {
+      const failed = `cannot release "${hold.lock_id}"`;
+      const reply = await this._gateways.request(failed, "/locks/release", hold, end);
+      if (reply.body.released === true) return;
+      if (reply.body.type !== "urn:holdfast:problem:not-held") {
+        throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+      }
+      if (!reply.retried) throw new LockLostError(`lost lock "${hold.lock_id}": ${detailOf(reply)}`);
+    })).catch((error) => Promise.reject(loss || error));
+    if (loss) throw loss;
+  }
+
+  [Symbol.asyncDispose]() {
+    return dispose(this);
+  }
+
+  /** Returns the time until the deadline, or 0 if the lock is not held.  A passed deadline is final. */
+  _remaining() {
+    const left = Math.min(...this._deadlines) - now();
+    if (left <= 0) {
+      const cause = `the lease was not renewed in time: ${this._renewalError}`;
+      this._done.abort(new LockLostError(`lost lock ${this._label}: ${cause}`));
+    }
+    return this._done.signal.aborted ? 0 : left;
+  }
+
+  /**
+   * Runs renewals one after another, so that an automatic one cannot overwrite a newer note.
+   * @param {() => Promise<void>} task
+   */
+  _serialize(task) {
+    const result = this._queue.then(task);
+    this._queue = result.catch(() => {});
+    return result;
+  }
+
+  /**
+   * Renews one member, and records its new deadline or its loss.
+   * @param {string} failed @param {number} index @param {string | undefined} note @param {number} end
+   */
+  async _renew(failed, index, note, end) {
+    const body = { ...this._holds[index], ttl: this._ttl, note };
+    const reply = await this._gateways.request(failed, "/locks/renew", body, end, this.signal);
+    this.check();
+    if (reply.status === 409) this._done.abort(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
+    const expiry = reply.body.token === body.token ? expiryOf(reply, "renewed") : undefined;
+    if (expiry !== undefined) this._deadlines[index] = Math.max(this._deadlines[index], expiry - this._ttl / 10);
+    return { ...reply, renewed: expiry !== undefined };
+  }
+
+  async _watchDeadline() {
+    for (let left; (left = this._remaining()); ) await sleep(Math.min(left, TICK), this._done.signal);
+  }
+
+  async _keepAlive() {
+    const ttl = this._ttl, { signal } = this._done;
+    const due = ttl * 0.9 - ttl / 3; // Time remaining at which a renewal is due.
+    while (!signal.aborted) {
+      await sleep(Math.min(RENEWAL, Math.max(this._remaining() - due, Math.min(ttl / 20, 1))), signal);
+      try {
+        await this._serialize(() => finishAll(this._holds.map(async (hold, index) => {
+          const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
+          // Repeating the note corrects the effect of a delayed request.  An older gateway rejects the field.
+          let reply = await this._renew(failed, index, this._note, end);
+          if (reply.status === 400 && this._note !== undefined) {
+            reply = await this._renew(failed, index, undefined, end);
+          }
+          if (!reply.renewed) throw new Error(detailOf(reply));
+        })));
+        this._renewalError = "no response";
+      } catch (error) {
+        // The lease outlives an error such as 401, so the loop keeps trying.
+        this._renewalError = messageOf(error);
+      }
+    }
+  }
+}
+
+class Lock extends Lease {
+  /** @param {Gateways} gateways @param {Grant} grant */
+  constructor(gateways, grant) {
+    super(gateways, grant);
+    this.name = grant.holds[0].lock_id;
+    this.token = grant.holds[0].token;
+  }
+}
+
+class LockSet extends Lease {
+  /** @param {Gateways} gateways @param {Grant} grant */
+  constructor(gateways, grant) {
+    super(gateways, grant);
+    this.tokens = new Map(grant.holds.map((hold) => [hold.lock_id, hold.token]));
+  }
+}
+
+module.exports = { CLEANUP, Lock, LockSet, dispose, expiryOf, quote };

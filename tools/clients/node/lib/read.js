@@ -1,0 +1,53 @@
+// Reads the holders of one lock, or of all locks with a prefix.
+"use strict";
+
+const { HoldfastError } = require("./errors");
+const { FREE, detailOf } = require("./gateways");
+
+/** @typedef {import("../holdfast").LockInfo} LockInfo */
+/** @typedef {(path: string) => Promise<import("./gateways").Reply>} Get */
+
+/** @param {string} name */
+function lockPath(name) {
+  if (typeof name !== "string" || !name) throw new TypeError("invalid lock name: expected a non-empty string");
+  return "/locks/" + encodeURIComponent(name);
+}
+
+/** @param {string} prefix @param {number} limit */
+const listPath = (prefix, limit) => `/locks?prefix=${encodeURIComponent(prefix)}&limit=${limit}`;
+
+/** @param {import("./gateways").Fields} lock @returns {LockInfo} */
+function infoOf(lock) {
+  const holders = (Array.isArray(lock.holds) ? lock.holds : [lock]).map((hold) =>
+    Object.freeze({ owner: hold.owner_id || "", token: hold.version, shared: hold.mode === "shared", note: hold.note })
+  );
+  const { owner, token, note } = holders[0];
+  // Successive states of a watch share these objects.
+  return Object.freeze({ name: String(lock.lock_id), owner, token, note, holders: Object.freeze(holders) });
+}
+
+/** @param {Get} get @param {string} name */
+async function readLock(get, name) {
+  const reply = await get(lockPath(name));
+  if (reply.body.type === FREE) return null;
+  if (reply.status === 200 && reply.body.version) return infoOf(reply.body);
+  throw new HoldfastError(`cannot read "${name}": ${detailOf(reply)}`, reply.status);
+}
+
+/** @param {Get} get @param {string} prefix @returns {Promise<Map<string, LockInfo>>} */
+async function readPrefix(get, prefix) {
+  const locks = new Map();
+  for (let cursor = ""; ; ) {
+    const reply = await get(listPath(prefix, 1000) + cursor);
+    if (!Array.isArray(reply.body.locks)) throw new HoldfastError(detailOf(reply), reply.status);
+    for (const lock of reply.body.locks) {
+      // A listing has only the first holder.  It escapes invalid UTF-8, and a read does not find the escaped name.
+      const info = lock.n_holds > 1 && (await readLock(get, lock.lock_id));
+      locks.set(lock.lock_id, info || infoOf(lock));
+    }
+    if (!reply.body.cursor) return locks;
+    cursor = "&cursor=" + encodeURIComponent(String(reply.body.cursor));
+  }
+}
+
+module.exports = { listPath, lockPath, readLock, readPrefix };
