@@ -2,6 +2,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"time"
 
 	"holdfast.invalid/holdfast"
@@ -18,10 +20,11 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 
 func run() error {
 	var job struct {
-		Name, Note, Token, TokenFile, Username, Password, CAFile string
-		TTL, Wait, Timeout                                       float64
-		Shared                                                   bool
-		Limit                                                    int
+		Names                                                        []string
+		Op, Name, Note, Token, TokenFile, Username, Password, CAFile string
+		TTL, Wait, Timeout                                           float64
+		Shared, Prefix                                               bool
+		Limit                                                        int
 	}
 	if err := json.Unmarshal([]byte(os.Args[1]), &job); err != nil {
 		return err
@@ -41,29 +44,110 @@ func run() error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	lock, err := client.Lock(ctx, job.Name, holdfast.Options{
+	options := holdfast.Options{
 		TTL: seconds(job.TTL), Wait: seconds(job.Wait), Shared: job.Shared, Limit: job.Limit, Note: job.Note,
-	})
+	}
+	switch job.Op {
+	case "get":
+		info, err := client.Get(ctx, job.Name)
+		if err != nil {
+			return err
+		} else if info == nil {
+			return printJSON("info", nil)
+		}
+		return printJSON("info", object{"name": info.Name, "holders": holders(info)})
+	case "watch":
+		return follow(client.Watch(ctx, job.Name, holdfast.WatchOptions{Prefix: job.Prefix}))
+	case "lock_all":
+		set, err := client.LockAll(ctx, job.Names, options)
+		if err != nil {
+			return err
+		}
+		var tokens []string
+		for _, name := range job.Names {
+			tokens = append(tokens, fmt.Sprint(set.Tokens()[name]))
+		}
+		return hold(set, strings.Join(tokens, ","))
+	}
+	lock, err := client.Lock(ctx, job.Name, options)
 	if err != nil {
 		return err
 	}
-	fmt.Println("held", lock.Token(), lock.Owner())
+	return hold(lock, fmt.Sprint(lock.Token()))
+}
+
+type object = map[string]any
+
+func printJSON(word string, value object) error {
+	fmt.Print(word, " ")
+	return json.NewEncoder(os.Stdout).Encode(value)
+}
+
+func holders(info *holdfast.LockInfo) (list []object) {
+	for _, h := range info.Holders {
+		list = append(list, object{"owner": h.Owner, "token": h.Token, "shared": h.Shared, "note": h.Note})
+	}
+	return list
+}
+
+func follow(watch *holdfast.Watch) error {
+	go func() {
+		_, _ = io.ReadAll(os.Stdin)
+		watch.Close()
+	}()
+	for {
+		state, err := watch.Next()
+		if err != nil {
+			return err
+		}
+		locks := object{}
+		for name, info := range state.Locks {
+			locks[name] = holders(info)
+		}
+		if err := printJSON("state", object{"current": state.Current, "locks": locks}); err != nil {
+			return err
+		}
+	}
+}
+
+type lease interface {
+	Owner() string
+	Context() context.Context
+	Err() error
+	SetNote(context.Context, string) error
+	Release() error
+}
+
+func hold(lock lease, tokens string) error {
+	fmt.Println("held", tokens, lock.Owner())
 	go func() {
 		<-lock.Context().Done()
 		if errors.Is(lock.Err(), holdfast.ErrLost) {
 			fmt.Println("lost")
 		}
 	}()
-	_, _ = io.ReadAll(os.Stdin)
-	return lock.Release()
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		if command, text, _ := strings.Cut(lines.Text(), " "); command == "note" {
+			report(lock.SetNote(context.Background(), text), "noted")
+		}
+	}
+	report(lock.Release(), "released")
+	return nil
 }
 
 func main() {
-	err := run()
+	if err := run(); err != nil {
+		report(err, "")
+	}
+}
+
+func report(err error, success string) {
 	rejected := &holdfast.StatusError{}
 	switch {
 	case err == nil:
-		fmt.Println("released")
+		fmt.Println(success)
+	case errors.Is(err, holdfast.ErrClosed):
+		fmt.Println("closed")
 	case errors.Is(err, holdfast.ErrBusy):
 		fmt.Println("error busy", err)
 	case errors.Is(err, holdfast.ErrLost):

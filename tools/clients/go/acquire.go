@@ -1,0 +1,140 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Options configures one lock. The zero value takes an exclusive lock without waiting.
+type Options struct {
+	// TTL is the length of the lease: at least 100 ms, and 30 seconds by default. The lock outlives
+	// a crashed holder by at most this long.
+	TTL time.Duration
+	// Wait is how long to wait in the lock's queue.
+	Wait time.Duration
+	// Shared takes a shared lock instead of an exclusive one.
+	Shared bool
+	// Limit takes one of this many semaphore slots.
+	Limit int
+	// Note is text that other clients see with the lock (at most 256 bytes).
+	Note string
+}
+
+// Lock acquires the lock name. Locks are not reentrant: each call is a new owner. ctx cancels the
+// acquisition, but does not release a lock that is held. The error wraps ErrBusy, ErrUnavailable, a
+// *StatusError or the error of ctx, if one of them applies.
+func (c *Client) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
+	l, err := c.acquire(ctx, "/locks/acquire", request{LockID: name}, []string{name}, options)
+	if err != nil {
+		return nil, fmt.Errorf("cannot acquire %q: %w", name, err)
+	}
+	return &Lock{l}, nil
+}
+
+// LockAll acquires up to 16 locks, all or none. The order of the names cannot cause a deadlock. In
+// other respects it is like Lock.
+func (c *Client) LockAll(ctx context.Context, names []string, options Options) (*LockSet, error) {
+	l, err := c.acquire(ctx, "/locks/acquire-all", request{LockIDs: names}, names, options)
+	if err != nil {
+		return nil, fmt.Errorf("cannot acquire %q: %w", names, err)
+	}
+	return &LockSet{l}, nil
+}
+
+// detached has the values of a context, but not its deadline or cancellation. Go 1.19 has no
+// context.WithoutCancel.
+type detached struct{ context.Context }
+
+func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (detached) Done() <-chan struct{}       { return nil }
+func (detached) Err() error                  { return nil }
+
+func (c *Client) acquire(
+	ctx context.Context, path string, body request, names []string, options Options,
+) (*lease, error) {
+	if options.TTL == 0 {
+		options.TTL = 30 * time.Second
+	}
+	if options.TTL < 100*time.Millisecond || options.Wait < 0 {
+		return nil, errors.New("TTL must be at least 100ms and Wait at least 0")
+	}
+	if !utf8.ValidString(strings.Join(names, " ")) { // JSON encoding would substitute another name.
+		return nil, errors.New("the name must be valid UTF-8")
+	}
+	// The owner is never reused, so a delayed request cannot affect a later lock.
+	var id [16]byte
+	if _, err := rand.Read(id[:]); err != nil {
+		return nil, err
+	}
+	host, _ := os.Hostname()
+	body.OwnerID = fmt.Sprintf("%.24s-%d-%x", host, os.Getpid(), id)
+	l := &lease{client: c, ttl: options.TTL, turn: make(chan struct{}, 1)}
+	for _, name := range names {
+		l.members = append(l.members, &member{hold: request{LockID: name, OwnerID: body.OwnerID}})
+	}
+	grant, err := c.awaitGrant(ctx, path, body, options)
+	if err != nil {
+		if !errors.Is(err, ErrBusy) && !errors.As(err, new(*StatusError)) {
+			// A request without a response may have been granted.
+			_ = l.releaseMembers(detached{ctx}, now()+cleanupTime)
+		}
+		return nil, err
+	}
+	if grant.Locks == nil {
+		grant.Locks = []lockFields{grant.lockFields}
+	}
+	for i, m := range l.members {
+		if i >= len(grant.Locks) || grant.Locks[i].Token <= 0 {
+			return nil, grant.err()
+		}
+		m.hold.Token, m.deadline = grant.Locks[i].Token, grant.expiry()-l.ttl/10
+	}
+	l.ctx, l.cancel = context.WithCancel(detached{ctx})
+	go l.watchDeadline()
+	go l.keepAlive()
+	return l, nil
+}
+
+func (c *Client) awaitGrant(ctx context.Context, path string, body request, options Options) (*response, error) {
+	body.TTL, body.Limit, body.Note = options.TTL.Seconds(), options.Limit, &options.Note
+	if options.Shared {
+		body.Mode = "shared"
+	}
+	waitEnd := now() + clamp(options.Wait, 0, forever)
+	var queueEnd time.Duration // The first request does not wait, so a lost response is noticed quickly.
+	for end := waitEnd + c.timeout; now() < end; {
+		r, err := c.call(ctx, path, &body, end, queueEnd)
+		switch {
+		case err != nil:
+			return nil, err
+		case r.Acquired && r.hasLease():
+			if r.expiry()-now() >= options.TTL/2 {
+				return r, nil
+			}
+			queueEnd = 0 // A long wait or a slow response used up the lease. Acquiring again renews it.
+		case r.status != http.StatusConflict:
+			return nil, r.err()
+		case now() < waitEnd:
+			if queueEnd != 0 { // Some conflicts, such as a directory of that name, are reported without waiting.
+				sleep(ctx, clamp(waitEnd-now(), 0, time.Second/2))
+			}
+			queueEnd = waitEnd
+		case r.Detail != "":
+			return nil, fmt.Errorf("%w: %s", ErrBusy, r.Detail)
+		case r.OwnerID != "" && r.LockID != "":
+			return nil, fmt.Errorf("%w: %q is held by %s", ErrBusy, r.LockID, r.OwnerID)
+		case r.OwnerID != "":
+			return nil, fmt.Errorf("%w: held by %s", ErrBusy, r.OwnerID)
+		default:
+			return nil, ErrBusy
+		}
+	}
+	return nil, fmt.Errorf("%w: each grant arrived with under half of its lease left: use a longer TTL", ErrUnavailable)
+}

@@ -1,0 +1,66 @@
+package holdfast
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+const (
+	notHeld = "urn:holdfast:problem:not-held"
+	free    = "urn:holdfast:problem:free"
+)
+
+type request struct {
+	LockID  string   `json:"lock_id,omitempty"`
+	LockIDs []string `json:"lock_ids,omitempty"`
+	OwnerID string   `json:"owner_id"`
+	Token   int64    `json:"token,omitempty"`
+	TTL     float64  `json:"ttl,omitempty"`
+	Wait    float64  `json:"wait,omitempty"`
+	Mode    string   `json:"mode,omitempty"`
+	Limit   int      `json:"limit,omitempty"`
+	Note    *string  `json:"note,omitempty"`
+}
+
+// lockFields describes a lock or one of its holds in a response.
+type lockFields struct {
+	LockID         string `json:"lock_id"`
+	OwnerID        string `json:"owner_id"`
+	HoldCount      int    `json:"n_holds"`
+	Token, Version int64
+	Mode           string
+	Note           *string
+	Holds          []lockFields
+}
+
+type response struct {
+	lockFields
+	Acquired            bool  `json:"lock_acquired"`
+	ExpiresMs           int64 `json:"expires_from_request_ms"`
+	Renewed, Released   bool
+	Locks               []lockFields
+	Cursor              string
+	Type, Detail, Field string
+
+	status           int
+	events           io.ReadCloser // The body, if it is an event stream.
+	sent, retryAfter time.Duration
+	retried          bool // An earlier attempt may have taken effect.
+}
+
+func (r *response) hasLease() bool {
+	return r.status == http.StatusOK && r.ExpiresMs > 0
+}
+
+func (r *response) expiry() time.Duration {
+	return r.sent + time.Duration(r.ExpiresMs)*time.Millisecond
+}
+
+func (r *response) err() error {
+	if r.Detail == "" {
+		return &StatusError{r.status, fmt.Sprintf("unexpected response (HTTP %d): check the gateway URL", r.status)}
+	}
+	return &StatusError{r.status, r.Detail}
+}

@@ -1,0 +1,100 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+)
+
+// Holder is one holder of a lock.
+type Holder struct {
+	Owner  string
+	Token  int64
+	Shared bool
+	Note   string
+}
+
+// LockInfo describes a lock with at least one holder. Owner, Token and Note are those of the first.
+type LockInfo struct {
+	Name    string
+	Owner   string
+	Token   int64
+	Note    string
+	Holders []Holder
+}
+
+// Get reads the holders of the lock name. It returns nil if the lock is free.
+func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
+	info, err := readLock(func(path string) (*response, error) { return c.call(ctx, path, nil, now()+c.timeout, 0) }, name)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read %q: %w", name, err)
+	}
+	return info, nil
+}
+
+// getter makes a GET request.
+type getter func(path string) (*response, error)
+
+func lockPath(name string) string { return "/locks/" + url.PathEscape(name) }
+
+func listPath(prefix string, limit int) string {
+	return fmt.Sprintf("/locks?prefix=%s&limit=%d", url.QueryEscape(prefix), limit)
+}
+
+func (f lockFields) info() *LockInfo {
+	if len(f.Holds) == 0 {
+		f.Holds = []lockFields{f}
+	}
+	holders := make([]Holder, len(f.Holds))
+	for i, hold := range f.Holds {
+		holders[i] = Holder{Owner: hold.OwnerID, Token: hold.Version, Shared: hold.Mode == "shared"}
+		if hold.Note != nil {
+			holders[i].Note = *hold.Note
+		}
+	}
+	return &LockInfo{f.LockID, holders[0].Owner, holders[0].Token, holders[0].Note, holders}
+}
+
+func readLock(get getter, name string) (*LockInfo, error) {
+	if name == "" { // The path would be that of the listing.
+		return nil, errors.New("the name must not be empty")
+	}
+	r, err := get(lockPath(name))
+	if err != nil || r.Type == free {
+		return nil, err
+	}
+	if r.status != http.StatusOK || r.Version == 0 {
+		return nil, r.err()
+	}
+	return r.info(), nil
+}
+
+func readPrefix(get getter, prefix string) (map[string]*LockInfo, error) {
+	locks := map[string]*LockInfo{}
+	for cursor := ""; ; {
+		r, err := get(listPath(prefix, 1000) + cursor)
+		if err != nil {
+			return nil, err
+		}
+		if r.Locks == nil {
+			return nil, r.err()
+		}
+		for _, lock := range r.Locks {
+			locks[lock.LockID] = lock.info()
+			// A listing has only the first holder. It escapes invalid UTF-8, and a read does not find the escaped name.
+			if lock.HoldCount > 1 {
+				if info, err := readLock(get, lock.LockID); err != nil {
+					return nil, err
+				} else if info != nil {
+					locks[lock.LockID] = info
+				}
+			}
+		}
+		if r.Cursor == "" {
+			return locks, nil
+		}
+		cursor = "&cursor=" + url.QueryEscape(r.Cursor)
+	}
+}
