@@ -1,39 +1,90 @@
-"""Drive the Python client for case_clients.py, which describes the protocol."""
+"""Drive the blocking Python client for case_clients.py, which describes the protocol."""
+from __future__ import annotations
+
+import dataclasses
 import json
-import os
 import signal
 import sys
 import threading
 from pathlib import Path
+from typing import Any
 
 import holdfast
 
+JOB = json.loads(sys.argv[1])
+OPTIONS = {key: JOB[key] for key in ("ttl", "wait", "shared", "limit", "note") if key in JOB}
+CONFIG: dict[str, Any] = {
+    "token": Path(JOB["tokenFile"]).read_text if "tokenFile" in JOB else JOB.get("token"),
+    "basic_auth": (JOB["username"], JOB["password"]) if "username" in JOB else None,
+    "ca_file": JOB.get("caFile"),
+    "timeout": JOB["timeout"],
+}
 
-def report_loss(lock: holdfast.Lock) -> None:
-    lock.lost.wait()
-    os.write(1, b"lost\n")
+
+def report(line: str) -> None:
+    with open(1, "w", encoding="utf-8", closefd=False) as output:  # Each line is one write, from any thread.
+        output.write(line + "\n")
+
+
+def report_error(error: Exception) -> None:
+    kinds = {"LockBusy": "busy", "LockLost": "lost", "Unavailable": "unavailable"}
+    report(f"error {kinds.get(type(error).__name__, getattr(error, 'status', 0))} {error}")
+
+
+def report_json(kind: str, value: object) -> None:
+    report(f"{kind} {json.dumps(value, default=dataclasses.asdict)}")
+
+
+def report_state(state: holdfast.State) -> None:
+    report_json("state", {"current": state.current, "locks": {k: v.holders for k, v in state.locks.items()}})
+
+
+def report_loss(lost: threading.Event) -> None:
+    lost.wait()
+    report("lost")
+
+
+def close_at_eof(watch: holdfast.Watch) -> None:
+    with open(0, "rb", buffering=0, closefd=False) as stdin:  # A daemon thread must not hold the lock of sys.stdin.
+        stdin.read()
+    watch.close()
+
+
+def hold(lock: holdfast.Lock | holdfast.LockSet) -> None:
+    with lock:
+        tokens = [lock.token] if isinstance(lock, holdfast.Lock) else list(lock.tokens.values())
+        report(f"held {','.join(map(str, tokens))} {lock.owner}")
+        threading.Thread(target=report_loss, args=(lock.lost,), daemon=True).start()
+        for line in sys.stdin:
+            try:
+                lock.set_note(line.rstrip("\n").partition(" ")[2])
+                report("noted")
+            except holdfast.Error as error:
+                report_error(error)
+    report("released")
 
 
 def main() -> None:
-    job = json.loads(sys.argv[1])
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
-    token = Path(job["tokenFile"]).read_text if "tokenFile" in job else job.get("token")
-    basic_auth = (job["username"], job["password"]) if "username" in job else None
-    client = holdfast.Client(token=token, basic_auth=basic_auth, ca_file=job.get("caFile"), timeout=job["timeout"])
-    options = {key: job[key] for key in ("ttl", "wait", "shared", "limit", "note") if key in job}
-    with client.lock(job["name"], **options) as lock:
-        print("held", lock.token, lock.owner, flush=True)
-        threading.Thread(target=report_loss, args=(lock,), daemon=True).start()
-        sys.stdin.read()
+    client, operation = holdfast.Client(**CONFIG), JOB.get("op")
+    if operation == "get":
+        report_json("info", client.get(JOB["name"]))
+    elif operation == "watch":
+        with client.watch(JOB["name"], prefix=JOB.get("prefix", False)) as watch:
+            threading.Thread(target=close_at_eof, args=(watch,), daemon=True).start()
+            for state in watch:
+                report_state(state)
+        report("closed")
+    elif operation == "lock_all":
+        hold(client.lock_all(JOB["names"], **OPTIONS))
+    else:
+        hold(client.lock(JOB["name"], **OPTIONS))
 
 
 if __name__ == "__main__":
     try:
         main()
     except KeyboardInterrupt:
-        print("error aborted")
-    except (holdfast.Error, ValueError) as error:
-        kinds = {"LockBusy": "busy", "LockLost": "lost", "Unavailable": "unavailable"}
-        sys.stdout.write(f"error {kinds.get(type(error).__name__, getattr(error, 'status', 0))} {error}\n")
-    else:
-        print("released")
+        report("error aborted")
+    except (holdfast.Error, ValueError) as failure:
+        report_error(failure)

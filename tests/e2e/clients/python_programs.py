@@ -1,0 +1,184 @@
+"""Programs for case_client_python.py.  The argument names the function to run, which is also the name of its lock."""
+import asyncio
+import contextlib
+import gc
+import inspect
+import os
+import signal
+import sys
+import threading
+import time
+import unittest
+
+import holdfast
+
+NAME = sys.argv[1]
+LONG = 600  # No lease or wait of this length expires during the test.
+client, aclient = holdfast.Client(timeout=60), holdfast.AsyncClient(timeout=60)
+raises = unittest.TestCase().assertRaises
+
+
+def unreferenced_lock_is_held_until_exit():
+    client.lock(NAME, ttl=LONG)
+    gc.collect()
+    assert client.get(NAME)
+
+
+def exit_cancels_waiting_daemon_thread():
+    client.lock(NAME, ttl=LONG)
+    threading.Thread(target=lambda: client.lock(NAME, ttl=LONG, wait=LONG), daemon=True).start()
+    time.sleep(0.5)
+
+
+def exit_releases_lock_of_closed_loop():
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(aclient.lock(NAME, ttl=LONG))
+
+
+def client_works_after_main_thread_returns():
+    def work():
+        threading.main_thread().join()
+        holdfast.Client(os.environ["HOLDFAST_URL"].replace("127.0.0.1", "localhost")).lock(NAME, ttl=LONG)
+
+    client.get(NAME)
+    threading.Thread(target=work).start()
+
+
+def locks_share_one_thread():
+    for i in range(100):
+        client.lock(f"{NAME}/{i}", ttl=LONG)
+    assert threading.active_count() == 2
+
+
+def forked_child_loses_inherited_lock():
+    with client.lock(NAME, ttl=LONG) as lock, client.watch(NAME) as watch:
+        next(watch)
+        if os.fork() == 0:
+            assert lock.lost.is_set() and lock.lost.wait()
+            raises(holdfast.LockLost, lock.check)
+            raises(holdfast.LockLost, lock.set_note, "child")
+            raises(holdfast.Error, next, watch)
+            client.lock(NAME + "-child", ttl=LONG).check()
+            sys.exit()
+        assert os.wait()[1] == 0
+        lock.set_note("parent")
+        assert next(state for state in watch if state.current and state.locks[NAME].note).locks[NAME].note == "parent"
+
+
+def loss_is_reported_without_scheduler():
+    lock = client.lock(NAME, ttl=4)
+    assert isinstance(lock.lost, threading.Event)
+    sys.setswitchinterval(LONG)  # The loop below then keeps the interpreter lock.
+    time.sleep(0.1)
+    end = time.monotonic() + 4
+    while time.monotonic() < end:
+        pass
+    assert lock.lost.is_set()
+    raises(holdfast.LockLost, lock.check)
+
+
+def signal_handler_can_release():
+    for _ in range(20):
+        lock = client.lock(NAME, ttl=LONG)
+        signal.signal(signal.SIGALRM, lambda *_: lock.release())
+        with raises(holdfast.Error):
+            signal.setitimer(signal.ITIMER_REAL, 0.002)
+            while True:
+                lock.check()
+
+
+def lock_all_rejects_a_string():
+    raises(TypeError, client.lock_all, NAME)
+    raises(TypeError, client.lock, [NAME])
+
+
+async def blocking_client_rejects_async_with():
+    with client.lock(NAME, ttl=LONG):  # An attempt to acquire would raise LockBusy.
+        with raises(TypeError):
+            async with client.lock(NAME):
+                pass
+        with raises(TypeError):
+            await client.lock_all([NAME], **{"ttl": LONG})
+    with raises(TypeError):
+        async with (lambda: client.lock(NAME, ttl=LONG))():
+            pass
+    assert not client.get(NAME)
+
+
+async def waiters_need_no_threads():
+    async def work():
+        async with aclient.lock(NAME, ttl=LONG, wait=LONG) as lock:
+            assert (await aclient.get(NAME)).token == lock.token
+            assert threading.active_count() == 1
+
+    await asyncio.gather(*(work() for _ in range(100)))
+
+
+async def loss_is_reported_on_blocked_loop():
+    lock = await asyncio.create_task(aclient.lock(NAME, ttl=4))
+    time.sleep(4)
+    assert lock.lost.is_set() and await lock.lost.wait()
+    with raises(holdfast.LockLost):
+        await lock.release()
+
+
+async def repeated_cancellation_leaves_no_lock():
+    async def work(names):
+        async with aclient.lock_all(names, ttl=LONG):
+            await asyncio.sleep(0)
+
+    for steps in range(1, 70):
+        task = asyncio.create_task(work([f"{NAME}/{steps}a", f"{NAME}/{steps}b"]))
+        for _ in range(steps):
+            time.sleep(0.001)
+            await asyncio.sleep(0)
+        for other in asyncio.all_tasks() - {asyncio.current_task()} if steps % 2 else ():
+            other.cancel()
+        running = not task.done()
+        while task.cancel():
+            await asyncio.sleep(0.001)
+        assert task.cancelled() == running
+    async for state in aclient.watch(NAME, prefix=True):
+        if state.current and not state.locks:
+            break
+
+
+def loop_shutdown_releases_after_task_cleanup():
+    async def work(held):
+        lock = await aclient.lock(NAME, ttl=LONG, wait=LONG)
+        try:
+            held.set()
+            await asyncio.sleep(LONG)
+        finally:
+            await lock.set_note("still held")
+
+    async def main():
+        held = asyncio.Event()
+        tasks = [asyncio.create_task(work(held)) for _ in range(5)]
+        await held.wait()
+        return tasks
+
+    for _ in range(2):
+        assert all(task.cancelled() for task in asyncio.run(main()))
+        client.lock(NAME, wait=60).release()
+
+
+async def closing_client_releases_its_locks():
+    async def token():
+        return "unused"
+
+    async with aclient.lock(NAME + "-other", ttl=LONG):
+        async with holdfast.AsyncClient(token=token) as closed:
+            lock = await closed.lock(NAME, ttl=LONG)
+        assert lock.lost.is_set() and not await aclient.get(NAME)
+
+
+async def unreferenced_watch_stops():
+    async for _ in aclient.watch(NAME):
+        break
+    while len(asyncio.all_tasks()) > 1:
+        await asyncio.sleep(0.05)
+
+
+if inspect.iscoroutine(result := globals()[NAME]()):
+    asyncio.run(result)

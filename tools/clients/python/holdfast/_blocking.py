@@ -1,0 +1,202 @@
+"""The blocking client, which runs the asynchronous implementation on the scheduler thread."""
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import sys
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, TypeVar
+
+from . import _scheduler
+from ._gateways import Gateways
+from ._lease import Lease, leaving_block, name_list, one_name
+from ._misuse import async_error, reject_async_caller
+from ._tasks import TICK, now
+from ._types import Error, LockInfo, State
+from ._watch import Watcher, read
+
+H = TypeVar("H", bound="_Held")
+
+
+class Client:
+    """A thread-safe client of one cluster.  It uses no proxy and follows no redirects.
+
+    url:        A gateway URL, or several as a list or separated by commas.  The default is $HOLDFAST_URL.
+    token:      A bearer token, or a function that returns one.  The function is called from a background thread,
+                before the first request and whenever a gateway rejects the token.
+    basic_auth: A user name and password, instead of a token.
+    ca_file:    A PEM file with the CAs to trust instead of the system's.  It is reloaded if verification fails.
+    timeout:    How long to retry a request (an acquire after its `wait`) while the service is unavailable.
+    """
+
+    def __init__(self, url: str | Sequence[str] | None = None, *, token: str | Callable[[], str] | None = None,
+                 basic_auth: tuple[str, str] | None = None, ca_file: str | os.PathLike[str] | None = None,
+                 timeout: float = 15) -> None:
+        self._gateways = Gateways(url, token, basic_auth, ca_file, timeout)
+
+    def lock(self, name: str, *, ttl: float = 30, wait: float = 0, shared: bool = False, limit: int | None = None,
+             note: str = "") -> Lock:
+        """Acquire the lock `name` and return it.  Locks are not reentrant: each call is a new owner.
+
+        ttl:    Length of the lease (at least 0.1).  The lock outlives a crashed holder by at most this long.
+        wait:   How long to wait in the lock's queue.  math.inf waits indefinitely.
+        shared: Take a shared lock instead of an exclusive one.
+        limit:  Take one of this many semaphore slots.
+        note:   Text that other clients see with the lock (at most 256 bytes).
+
+        Raises LockBusy, Unavailable, or Error if the gateway rejects the request.
+        """
+        reject_async_caller(name)
+        return _acquire(Lock, Lease(self._gateways, one_name(name), ttl, wait, shared, limit, note))
+
+    def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
+                 limit: int | None = None, note: str = "") -> LockSet:
+        """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
+        reject_async_caller(names)
+        return _acquire(LockSet, Lease(self._gateways, name_list(names), ttl, wait, shared, limit, note))
+
+    def get(self, name: str) -> LockInfo | None:
+        """Return the holders of the lock `name`, or None if it is free."""
+        return _scheduler.run(read(self._gateways, name))
+
+    def watch(self, name: str, prefix: bool = False) -> Watch:
+        """Watch the lock `name`, or with `prefix` all locks whose names start with `name`."""
+        return Watch(Watcher(self._gateways, name, prefix))
+
+
+def _acquire(kind: type[H], lease: Lease) -> H:
+    try:
+        _scheduler.run(lease.acquire())
+        return kind(lease)
+    except BaseException:
+        _scheduler.run(lease.abandon())  # An exception from a signal handler leaves the acquisition running.
+        raise
+
+
+class _Lost(threading.Event):
+    """An event that reads the clock, so it does not depend on the scheduler thread."""
+
+    def __init__(self, lease: Lease) -> None:
+        super().__init__()
+        self._lease = lease
+        lease.on_loss = self.set
+
+    def is_set(self) -> bool:
+        return self._lease.is_lost() or super().is_set()
+
+    def wait(self, timeout: float | None = None) -> bool:
+        end = math.inf if timeout is None else now() + timeout
+        while True:
+            step = min(self._lease.remaining() or TICK, TICK, end - now())
+            if self.is_set() or step <= 0:
+                return self.is_set()
+            super().wait(step)
+
+
+class _Held:
+    def __init__(self, lease: Lease) -> None:
+        self.owner = lease.owner
+        self.lost: threading.Event = _Lost(lease)
+        self._lease = lease
+
+    def check(self) -> None:
+        """Raise LockLost if the lock is lost, or Error if it has been released."""
+        self._lease.check()
+
+    def set_note(self, note: str) -> None:
+        """Replace the text that other clients see with the lock.  After Unavailable, they may see either text."""
+        _scheduler.run(self._lease.set_note(note))
+
+    def release(self) -> None:
+        """Release the lock.  Further calls, and calls in a forked child, do nothing.
+
+        Raises LockLost if the lock was lost earlier.  After any other Error, the lease expires within `ttl`.
+        """
+        # A finalizer can call this method on the scheduler thread, or after that thread has stopped.
+        if sys.is_finalizing() or self._lease.is_inherited():
+            return
+        if _scheduler.is_current():
+            _scheduler.submit(self._lease.release())
+        else:
+            _scheduler.run(self._lease.release())
+
+    def __enter__(self: H) -> H:
+        self.check()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        """Release the lock.  Raise LockLost if it was lost, unless the block raised; only log other failures."""
+        with leaving_block(kind):
+            self.release()
+
+    if not TYPE_CHECKING:  # Type checkers must still reject `async with`.
+        def __aenter__(self, *_):
+            with contextlib.suppress(Error):
+                self.release()
+            raise async_error(", ".join(self._lease.names))
+
+        __aexit__ = __aenter__
+
+
+class Lock(_Held):
+    """A held lock, returned by Client.lock().  Release it with a `with` statement or release().
+
+    name:  The name of the lock.
+    owner: The unique owner ID, as shown to other clients.
+    token: The fencing token, which increases with every grant.
+    lost:  An event that is set when the lock is lost.  If renewals fail, it is set a tenth of `ttl` before the lease
+           can expire.  A break is noticed at the next renewal: after a third of `ttl`, or 10 seconds if that is less.
+    """
+
+    def __init__(self, lease: Lease) -> None:
+        super().__init__(lease)
+        self.name = lease.names[0]
+        self.token = lease.tokens[self.name]
+
+
+class LockSet(_Held):
+    """The locks of Client.lock_all(), used like one Lock.  Losing one of them loses the set.
+
+    tokens: The fencing token of each name.
+    """
+
+    def __init__(self, lease: Lease) -> None:
+        super().__init__(lease)
+        self.names = tuple(lease.names)
+        self.tokens = dict(lease.tokens)
+
+
+class Watch:
+    """An iterator that yields the present State, and then one after each change.  A slow consumer gets the newest.
+
+    Within 5 seconds of losing contact with the cluster, it yields a state that is not `current`.  It then retries all
+    gateways indefinitely.  It raises Error if a gateway rejects the name or the credentials.
+    """
+
+    def __init__(self, watcher: Watcher) -> None:
+        self._watcher = watcher
+
+    def close(self) -> None:
+        """Stop the watch and end the iteration.  Any thread can call this method."""
+        self._watcher.close()
+
+    def __iter__(self) -> Watch:
+        return self
+
+    def __next__(self) -> State:
+        while not self._watcher.closed:
+            if state := self._watcher.take():
+                return state
+            _scheduler.run(self._watcher.wait())
+        raise StopIteration
+
+    def __enter__(self) -> Watch:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        self.close()

@@ -1,0 +1,58 @@
+"""The scheduler thread, whose event loop runs the requests and renewals of all blocking clients in a process."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import queue
+import selectors
+import threading
+from collections.abc import Coroutine
+from typing import Any
+
+from ._tasks import T, spawn
+
+# Both are keyed by process ID, because a forked child inherits the loop but not its thread.
+_loops: dict[int, asyncio.AbstractEventLoop] = {}
+_mutexes: dict[int, threading.RLock] = {}
+
+
+class _Thread(threading.Thread):
+    """A distinct type by which is_current() recognizes the scheduler thread."""
+
+
+def is_started() -> bool:
+    return os.getpid() in _loops
+
+
+def is_current() -> bool:
+    return isinstance(threading.current_thread(), _Thread)
+
+
+def submit(work: Coroutine[Any, Any, T]) -> queue.SimpleQueue[asyncio.Task[T]]:
+    """Start `work` on the scheduler thread, in the order of submission.  The queue receives the finished task."""
+    pid = os.getpid()
+    with _mutexes.setdefault(pid, threading.RLock()):
+        if pid not in _loops:
+            # A forked child would share an epoll instance, and could unregister its parent's sockets.
+            loop = (asyncio.SelectorEventLoop(selectors.PollSelector()) if hasattr(selectors, "PollSelector")
+                    else asyncio.new_event_loop())
+            loop.set_exception_handler(
+                lambda loop, context: loop.default_exception_handler(context) if os.getpid() == pid else None)
+            _Thread(target=loop.run_forever, name="holdfast-scheduler", daemon=True).start()
+            _loops[pid] = loop
+    # A future has a mutex, which could block the scheduler while a signal handler waits for a release.
+    finished: queue.SimpleQueue[asyncio.Task[T]] = queue.SimpleQueue()
+    _loops[pid].call_soon_threadsafe(lambda: spawn(work).add_done_callback(finished.put))
+    return finished
+
+
+def run(work: Coroutine[Any, Any, T]) -> T:
+    """Return the result of `work`.  If a signal handler raises an exception, `work` continues in the background."""
+    finished, result = submit(work), None
+    while result is None:
+        with contextlib.suppress(queue.Empty):
+            result = finished.get(timeout=1)  # On Windows, a signal does not interrupt the wait.
+    if result.cancelled():  # The program is exiting, so the calling daemon thread stops without a traceback.
+        raise SystemExit
+    return result.result()

@@ -1,0 +1,100 @@
+"""The clock, and timeouts and cancellation for asyncio."""
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable, Coroutine, Hashable
+from concurrent import futures
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+TICK = 0.25  # Timers stop during suspend, so a wait for a deadline reads the clock at least this often.
+_STALLED = 2.0  # Age at which a blocking call is no longer shared with new callers.
+
+_tasks: set[asyncio.Task[Any]] = set()  # An event loop keeps only weak references to its tasks.
+_calls: dict[Hashable, tuple[float, futures.Future[Any]]] = {}
+
+
+def now() -> float:
+    """Read a monotonic clock that includes suspend, unlike time.monotonic() on Linux and macOS."""
+    if sys.platform == "win32":
+        return time.monotonic()
+    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    """Start a task whose result the caller may ignore."""
+    def forget(task: asyncio.Task[T]) -> None:
+        _tasks.discard(task)
+        if not task.cancelled():
+            task.exception()
+
+    task = asyncio.create_task(work, name="holdfast")
+    _tasks.add(task)
+    task.add_done_callback(forget)
+    return task
+
+
+async def bounded(work: Coroutine[Any, Any, T], timeout: float) -> T:
+    """Run `work` or raise TimeoutError.  Before Python 3.12, asyncio.wait_for() can swallow a cancellation."""
+    task = spawn(work)
+    try:
+        await asyncio.wait([task], timeout=timeout)
+        if not task.done():
+            raise TimeoutError("timed out")
+        return task.result()
+    finally:
+        task.cancel()
+
+
+async def uninterrupted(start: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Run start() to completion, and only then deliver a cancellation.
+
+    Shutdown code cancels all tasks, including shielded ones.  start() is then called again, so it must be idempotent.
+    """
+    task, cancellation = spawn(start()), None
+    while not task.done():
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError as error:
+            cancellation = error
+        if task.cancelled():
+            task = spawn(start())
+    if cancellation:
+        raise cancellation
+    task.result()
+
+
+async def in_thread(key: Hashable, function: Callable[[], T]) -> T:
+    """Call a blocking function in a temporary thread.  Concurrent callers with the same key share one call.
+
+    The loop's executor is unsuitable: the application can fill it, and it stops when the main thread returns.
+    """
+    def call() -> None:
+        try:
+            try:
+                value = function()
+            finally:
+                _calls.pop(key, None)
+            result.set_result(value)
+        except Exception as error:
+            result.set_exception(error)
+
+    key = os.getpid(), key
+    shared = _calls.get(key)
+    result: futures.Future[T]
+    if shared and now() - shared[0] < _STALLED:
+        result = shared[1]
+    else:
+        result = futures.Future()
+        result.set_running_or_notify_cancel()  # One caller's cancellation must not affect the others.
+        _calls[key] = now(), result
+        try:
+            threading.Thread(target=call, name="holdfast-call", daemon=True).start()
+        except RuntimeError:  # Python 3.12 starts no threads during exit.
+            call()
+    return await asyncio.wrap_future(result)

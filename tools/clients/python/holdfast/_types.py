@@ -1,0 +1,66 @@
+"""The errors and values that the clients return."""
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+
+class Error(Exception):
+    """Base class of the client's errors.  `status` is the HTTP status if a gateway rejected the request, else 0."""
+
+    def __init__(self, message: str, status: int = 0) -> None:
+        super().__init__(message)
+        self.status = status
+
+
+class LockBusy(Error):
+    """The lock did not become available within `wait`."""
+
+
+class LockLost(Error):
+    """The lock was broken or could not be renewed in time.  Another client may hold it."""
+
+
+class Unavailable(Error):
+    """No gateway completed the request in time."""
+
+
+@dataclass(frozen=True)
+class Holder:
+    """One holder of a lock, with its fencing token."""
+
+    owner: str
+    token: int
+    shared: bool
+    note: str
+
+
+@dataclass(frozen=True)
+class LockInfo:
+    """A held lock.  `owner`, `token` and `note` describe the first of its holders."""
+
+    name: str
+    holders: tuple[Holder, ...]
+
+    @property
+    def owner(self) -> str:
+        return self.holders[0].owner
+
+    @property
+    def token(self) -> int:
+        return self.holders[0].token
+
+    @property
+    def note(self) -> str:
+        return self.holders[0].note
+
+
+@dataclass(frozen=True)
+class State:
+    """The held locks that a watch covers, by name.
+
+    If `current` is false, the watch has lost contact with the cluster: `locks` is empty and `error` is the cause.
+    """
+
+    current: bool
+    locks: dict[str, LockInfo]
+    error: Error | None = field(default=None, compare=False)
