@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -117,8 +118,8 @@ func (l *lease) SetNote(ctx context.Context, note string) error {
 	end := now() + clamp(left/2, 0, l.client.timeout) // A failing request must leave time for an automatic renewal.
 	err = l.each(func(m *member) error {
 		r, err := l.renew(ctx, m, &note, end)
-		if err == nil && r.Note == nil {
-			err = errors.New("the gateway ignored the note: upgrade the gateway")
+		if err == nil && r.Note == nil || r != nil && strings.Contains(r.Detail, "is not a known field") {
+			err = errors.New("the gateway cannot change notes: upgrade the gateway")
 		}
 		if err != nil {
 			return fmt.Errorf("cannot set the note of %q: %w", m.hold.LockID, err)

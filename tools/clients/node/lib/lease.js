@@ -85,10 +85,10 @@ class Lease {
       const end = now() + Math.min(this._remaining() / 2, this._gateways.timeout);
       await finishAll(this._holds.map(async (_, index) => {
         const reply = await this._renew(failed, index, note, end);
-        if (reply.status !== 200) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
-        if (typeof reply.body.note !== "string") {
-          throw new HoldfastError(`${failed}: the gateway ignored the note: upgrade the gateway`);
+        if (reply.renewed ? reply.body.note === undefined : detailOf(reply).includes("is not a known field")) {
+          throw new HoldfastError(`${failed}: the gateway cannot change notes: upgrade the gateway`);
         }
+        if (!reply.renewed) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
       })).finally(() => this.check());
       this._note = note;
     });

@@ -1,0 +1,76 @@
+// Checks of the Node.js client that the shared scenarios cannot express.  case_client_node.py runs them.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import os from "node:os";
+import test from "node:test";
+import { inspect } from "node:util";
+import { Client, LockLostError, UnavailableError } from "holdfast";
+
+const client = new Client(undefined, { timeout: 60 });
+const LONG = { ttl: 600 };
+
+async function nextCurrent(watch) {
+  for (;;) {
+    const { value } = await watch.next();
+    if (value.current) return value;
+  }
+}
+
+test("invalid options throw before anything is acquired", async () => {
+  for (const options of [5000, "", true, null, [], () => {}, new AbortController().signal, { tll: 5 }]) {
+    const expected = { name: "TypeError", message: /^(invalid options|unknown option "tll")/ };
+    assert.throws(() => new Client(undefined, options), expected);
+    assert.throws(() => client.watch("options", options), expected);
+    await assert.rejects(client.get("options", options), expected);
+    await assert.rejects(client.lock("options", options), expected);
+    await assert.rejects(client.lockAll(["options"], options), expected);
+    await assert.rejects(client.withLock("options", options, () => {}), expected);
+  }
+  await assert.rejects(client.lockAll("options"), TypeError);
+  assert.equal(await client.get("options"), null);
+});
+
+test("disposal releases a lock, and reports a loss", async () => {
+  await (await client.lock("dispose", LONG))[Symbol.asyncDispose]();
+  const lock = await client.lock("dispose", LONG);
+  await fetch(`${process.env.HOLDFAST_URL}/locks/break`, { method: "POST", body: '{"lock_id": "dispose"}' });
+  await assert.rejects(lock[Symbol.asyncDispose](), LockLostError);
+});
+
+test("concurrent notes on the largest set apply in order, without a warning", async () => {
+  process.on("warning", (warning) => assert.notEqual(warning.name, "MaxListenersExceededWarning"));
+  const names = Array.from({ length: 16 }, (_, index) => `set/${index}`);
+  const locks = await client.lockAll(names, LONG);
+  await Promise.all(["a", "b", "c"].map((note) => locks.setNote(note)));
+  for (const name of names) assert.equal((await client.get(name)).note, "c");
+  assert.doesNotMatch(inspect(locks), /authorization/);
+  await locks.release();
+  await assert.rejects(locks.setNote("d"), /has been released/);
+});
+
+test("a gateway that rejects notes still renews the lock", async () => {
+  // The proxy accepts one note, rejects the others, and breaks the lock at the first renewal without a note.
+  const lock = await new Client(process.env.DOWNGRADED_URL, { timeout: 60 }).lock("downgraded", LONG);
+  await lock.setNote("first");
+  await assert.rejects(lock.setNote("second"), /upgrade the gateway/);
+  await once(lock.signal, "abort");
+  assert.match(lock.signal.reason.message, /renewal without a note/);
+});
+
+test("a signal interrupts a watch that waits for a change", async () => {
+  const stop = new AbortController(), watch = client.watch("abort", { signal: stop.signal });
+  await nextCurrent(watch);
+  const pending = watch.next();
+  stop.abort();
+  await assert.rejects(pending, { name: "AbortError" });
+});
+
+test("a watch is not current after a suspend, and then recovers", async () => {
+  const watch = client.watch("suspend", { prefix: true }), { uptime } = os;
+  await nextCurrent(watch);
+  os.uptime = () => uptime() + 60;
+  const { value } = await watch.next();
+  assert.ok(!value.current && value.error instanceof UnavailableError);
+  await nextCurrent(watch);
+  await watch.return(); // The process would not exit if the watch continued.
+});
