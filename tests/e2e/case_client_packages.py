@@ -1,0 +1,125 @@
+#!/usr/bin/python3
+"""Each client, installed offline from a built package and from a git URL, runs the examples of the guides.
+
+The examples run in another host's network, against an HTTPS gateway from `holdfast cluster invite gateway` and `join`.
+They are changed only as the guide instructs: the client gets the CA and the credentials."""
+# seconds: 25
+# sanitized: no
+import json
+import os
+import re
+import shutil
+import signal
+import sys
+import zipfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from client_drivers import GO_MODULE, GUIDE, ROOT, VERSION, Program, install, make_repository, run  # noqa: E402
+from client_examples import EXAMPLES, Candidate, build_program  # noqa: E402
+from cluster import check, equal, run_case  # noqa: E402
+from gateway_join import join_gateway  # noqa: E402
+from machines import Machines  # noqa: E402
+from typist import Typist  # noqa: E402
+
+ORIGINS = "package", "git"
+# For each language: the tag of its code blocks, its name in the guide, and the client without credentials.
+SYNTAX = {"python": ("python", "Python", "Client()"), "node": ("js", "Node.js", "Client()"),
+          "go": ("go", "Go", "Config{}")}
+GO_PROGRAM = """package main
+import ("context"; "fmt"; "time"; "%s")
+func work(_ context.Context, token any) { fmt.Println(token) }
+func main() {
+ctx := context.Background()
+%s
+if err != nil { panic(err) }
+}
+"""
+
+
+def code_blocks(page, tag):
+    blocks = re.findall(rf"^```{tag}\n(.*?)^```", page, re.M | re.S)
+    check(blocks, f"the guide has no {tag} example")
+    return [GO_PROGRAM % (GO_MODULE, block) if tag == "go" else block for block in blocks]
+
+
+def build_packages(t):
+    """Return a directory that has the release's client packages and is also a Go module proxy."""
+    packages, source = Path(t.directory, "packages"), ROOT / "tools/clients/go"
+    run([ROOT / "packaging/release/clients", packages], t.directory)
+    versions = packages / GO_MODULE / "@v"
+    versions.mkdir(parents=True)
+    shutil.copy(source / "go.mod", versions / f"v{VERSION}.mod")
+    with zipfile.ZipFile(versions / f"v{VERSION}.zip", "w") as module:
+        for path in filter(Path.is_file, source.rglob("*")):
+            module.write(path, f"{GO_MODULE}@v{VERSION}/{path.relative_to(source)}")
+    return packages
+
+
+def check_installed_files(t, origin):
+    python, node = Path(t.directory, f"python-{origin}"), Path(t.directory, f"node-{origin}")
+    manifest = json.loads((node / "node_modules/holdfast/package.json").read_text())
+    equal(manifest["version"], VERSION, f"the version of the Node.js client from {origin}")
+    for path in (python / "holdfast/py.typed", python / f"holdfast-{VERSION}.dist-info",
+                 node / "node_modules/holdfast" / manifest["types"]):
+        check(path.exists(), f"{path} was not installed")
+    run(["node", "--input-type=module", "-e", 'import { Client } from "holdfast"'], node)
+
+
+def check_election_guide(build, url):
+    campaign, follow = code_blocks((ROOT / "docs/guides/leader-election.md").read_text(), "python")
+
+    def wait_line(program, wanted):
+        while (line := program.expect("").strip()) != wanted:
+            check(line in ("", "none", "unknown", "10.0.0.5:8080"), f"the follower printed {line!r}")
+
+    with Program(build("follow", follow), url, "follower") as follower:
+        wait_line(follower, "none")
+        with Program(build("campaign", campaign), url, "candidate") as candidate:
+            candidate.expect("leading")
+            wait_line(follower, "10.0.0.5:8080")
+            candidate.process.send_signal(signal.SIGINT)
+            wait_line(follower, "none")
+
+
+def check_examples(language, driver, gateway, host):
+    tag, title, anonymous = SYNTAX[language]
+    authenticated = re.search(rf"^- {title}: `(.*)`$", GUIDE, re.M)[1]
+    for placeholder, value in {"ca.pem": gateway.ca_file, "USER": gateway.user, "PASSWORD": gateway.password}.items():
+        authenticated = authenticated.replace(f'"{placeholder}"', json.dumps(value))
+
+    def build(name, source):
+        return host.argv(build_program(driver, name, source.replace(anonymous, authenticated)))
+
+    for source in code_blocks(GUIDE, tag):
+        output = run(build("job", source), "/", HOLDFAST_URL=gateway.url)
+        check(output.strip().isdigit(), f"the {title} example printed {output!r} instead of a token")
+    with Candidate(build("leader", EXAMPLES[language].read_text()), gateway.url, f"{language}:80") as candidate:
+        candidate.wait_leader(candidate.name)
+        candidate.step_down()
+    if language == "python":
+        check_election_guide(build, gateway.url)
+
+
+def main(t):
+    os.environ["PYTHONUNBUFFERED"] = "1"
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # In a background job, children would inherit SIG_IGN.
+    with Machines(t, ["a", "gw", "app"]) as machines:
+        sources = {"package": build_packages(t), "git": make_repository(t)}
+        with ThreadPoolExecutor(2) as pool:
+            drivers = [(language, pool.submit(install, t, language, sources[origin], origin))
+                       for origin in ORIGINS for language in EXAMPLES]
+            typist = Typist(t, machines)
+            typist.type("a", "holdfast cluster create")
+            gateway = join_gateway(typist, "a", "gw", [machines["gw"].host.address])
+        ca_file = Path(t.directory, "ca.pem")
+        ca_file.write_text(typist.type("gw", f"cat {gateway.ca_file}"))
+        for language, driver in drivers:
+            check_examples(language, driver.result(), gateway._replace(ca_file=str(ca_file)), machines["app"].host)
+    for origin in ORIGINS:
+        check_installed_files(t, origin)
+
+
+if __name__ == "__main__":
+    run_case(main)
