@@ -53,6 +53,12 @@ class Response(NamedTuple):
         return Error(f"{failed}: {self.detail()}", self.status)
 
 
+def slots(*key: Hashable) -> asyncio.Semaphore:
+    """Return the semaphore that limits the running loop's concurrent requests with this key."""
+    key = id(asyncio.get_running_loop()), key
+    return _slots.get(key) or _slots.setdefault(key, asyncio.Semaphore(_CONNECTIONS))
+
+
 def parse_object(data: bytes) -> dict[str, Any]:
     """Return a JSON object, or an empty one for other data such as a proxy's error page."""
     try:
@@ -196,16 +202,13 @@ class Gateways:
         url, tls, pool = self._urls[index], self._tls, request.pool
         connection, keep = Connection(url, tls), False
         waits = "wait" in (request.body or {})
-        slots = asyncio.Semaphore(_CONNECTIONS)
-        if not waits:
-            slots = _slots.setdefault((id(asyncio.get_running_loop()), url, pool is None), slots)
 
         async def exchange() -> Response:
             nonlocal connection
             headers = {} if request.path == "/readyz" else await self._credentials()
             if pool is None:
                 headers["Connection"] = "close"
-            async with slots:
+            async with asyncio.Semaphore() if waits else slots(url, pool is None):  # Waiters have no shared limit.
                 if pool and pool.get((url, tls)) and pool[url, tls][-1].is_reusable():
                     connection = pool[url, tls].pop()
                 data = json.dumps(request.body).encode() if request.body else b""

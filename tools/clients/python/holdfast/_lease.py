@@ -12,12 +12,13 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from typing import Any
 
 from . import _scheduler
-from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response
+from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response, slots
 from ._registry import Registry
 from ._tasks import now, spawn, uninterrupted
 from ._types import Error, LockBusy, LockLost, Unavailable
 
 _RENEWAL = 10.0  # Longest interval between renewals, which bounds the time to notice a break.
+_NO_NOTES = "the gateway cannot change notes: upgrade the gateway"
 
 
 def one_name(name: str) -> str:
@@ -114,6 +115,8 @@ class Lease:
 
     async def _each(self, operation: Callable[[str], Coroutine[Any, Any, None]]) -> None:
         """Run an operation on all names concurrently, and then raise the first error."""
+        if len(self.names) == 1:
+            return await operation(self.names[0])
         for result in await asyncio.gather(*map(operation, self.names), return_exceptions=True):
             if result is not None:
                 raise result
@@ -209,12 +212,16 @@ class Lease:
 
     async def _renew(self, failed: str, name: str, note: str | None, timeout: float) -> Response:
         body: dict[str, Any] = {**self._hold(name), "ttl": self._ttl, **({} if note is None else {"note": note})}
-        response = await self.gateways.call(failed, Request("/locks/renew", body, pool=self._registry.pool),
-                                            now() + min(timeout, self.remaining()))
+        request = Request("/locks/renew", body, pool=self._registry.pool)
+        # A backlog of renewals queues here, where it causes no timeouts and retries that would add to the load.
+        async with slots(self.gateways, self._ttl, timeout):
+            response = await self.gateways.call(failed, request, now() + min(timeout, self.remaining()))
         expiry = _expiry(response, "renewed")
         if self.remaining() and response.status == 409:
             self._lose(response.detail())
         self.check()
+        if response.status == 400 and "is not a known field" in response.detail():
+            raise Error(f"{failed}: {_NO_NOTES}", 400)
         if expiry is None or response.body.get("token") != self.tokens[name]:
             raise response.error(failed)
         self._deadlines[name] = max(self._deadlines[name], expiry - self._ttl / 10)
@@ -224,7 +231,7 @@ class Lease:
         async def send(name: str) -> None:
             failed = f"cannot set the note of {name!r}"
             if "note" not in (await self._renew(failed, name, note, self.gateways.timeout)).body:
-                raise Error(f"{failed}: the gateway does not support changing notes: upgrade it")
+                raise Error(f"{failed}: {_NO_NOTES}")
 
         if not isinstance(note, str):
             raise TypeError(f"cannot set the note of {self._target!r}: expected a string, got {note!r}")
