@@ -90,7 +90,7 @@ def cut_off_leader(w):
     equal(w.reads(8), {404}, "reads while it is found out")
     wait_for("the breaker of the node that is cut off", 60, lambda: w.breaker(leader) != "closed")
     w.reads_avoid("silent")
-    problem(impatient.acquire("cut/y", "me"), 503, "no-majority", "an acquire without the leader")
+    wait_for("an acquire through a follower", 60, lambda: impatient.acquire("cut/y", "me").status == 200)
     equal(impatient.process.end(), 0, "a clean end")
     w.heal(leader)
     wait_for("the breaker to close", 60, lambda: w.breaker(leader) == "closed")
