@@ -3,9 +3,9 @@
 
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_table.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/trace.h"
 #include "raftstore/client/client.h"
-#include "raftstore/wire/codes.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -276,9 +276,9 @@ parse_value(struct options *o, const struct option_row *row, const char *value, 
     const char *name = row->name;
     switch (row->id) {
     case OPT_TTL:
-        return parse_time(name, value, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &o->ttl_ms, ret_message);
+        return parse_time(name, value, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &o->ttl_ms, ret_message);
     case OPT_SESSION_TTL:
-        return parse_time(name, value, 100, WIRE_TTL_MS_MAX, &o->session_ttl_ms, ret_message);
+        return parse_time(name, value, 100, LOCK_TTL_MS_MAX, &o->session_ttl_ms, ret_message);
     case OPT_GRACE:
         return parse_time(name, value, 0, CLIENT_GRACE_MS_MAX, &o->grace_ms, ret_message);
     case OPT_TIMEOUT:
@@ -298,11 +298,11 @@ parse_value(struct options *o, const struct option_row *row, const char *value, 
     case OPT_HOST:
         /* A value of the form ":NAME" is a suffix for this machine's host name.  It may exceed the
          * length limit, as Kubernetes names do, and is truncated later. */
-        if ((value[0] != ':' && strlen(value) > WIRE_HOST_BYTES_MAX) ||
+        if ((value[0] != ':' && strlen(value) > LOCK_HOST_BYTES_MAX) ||
             strchr(value, '/') != NULL || strcmp(value, ":") == 0)
             return options_refuse(ret_message,
                                   "host= must be a name of at most %u bytes without slashes",
-                                  WIRE_HOST_BYTES_MAX);
+                                  LOCK_HOST_BYTES_MAX);
         return options_set_text(name, value, &o->host, ret_message);
     default:
         return parse_word(o, row->id, value, ret_message);

@@ -15,7 +15,7 @@
 #include "fs/core/path.h"
 #include "fs/core/reply.h"
 #include "fs/view/attr.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <assert.h>
@@ -136,7 +136,7 @@ static bool attr_of(const struct fs *fs, const Hf__Node *node, struct stat *ret)
     const Hf__File *file = node->file;
     struct stat st = {.st_nlink = 1, .st_blksize = 4096};
     uint64_t ms = 0;
-    if (node->type == WIRE_NODE_DIRECTORY) {
+    if (node->type == LOCK_NODE_DIRECTORY) {
         st.st_ino = CONTROL_INO_DIRECTORY(node->directory_id);
         st.st_mode = S_IFDIR | (node->perm & 0555u);
         st.st_uid = node->uid;
@@ -371,7 +371,7 @@ static void readdir_continue(struct view_readdir *r)
 /* Return the inode number of the directory whose path is the first @size bytes of @path. */
 static ino_t directory_ino(const struct control *c, const char *path, size_t size)
 {
-    char key[WIRE_PATH_BYTES_MAX + 2];
+    char key[LOCK_PATH_BYTES_MAX + 2];
     const struct control_view *v;
     (void)snprintf(key, sizeof key, "%.*s/", (int)size, path);
     HASH_FIND(hh_key, c->views_by_key, key, strlen(key), v);

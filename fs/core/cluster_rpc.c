@@ -5,8 +5,8 @@
 #include "fs/core/quota_log.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <assert.h>
@@ -45,7 +45,7 @@ static uint64_t remaining_ms(const struct cluster_command *c)
 /* Return true if the command changes a file or directory, as opposed to a hold. */
 static bool is_change(uint32_t op)
 {
-    return op != WIRE_OP_ACQUIRE && op != WIRE_OP_RENEW && op != WIRE_OP_RELEASE;
+    return op != LOCK_OP_ACQUIRE && op != LOCK_OP_RENEW && op != LOCK_OP_RELEASE;
 }
 
 static int send_command(struct cluster_command *c, const Hf__Command *command)
@@ -69,7 +69,7 @@ static void ignore_result(void *arg, const struct client_result *r)
 static void release_by_owner(struct fs *fs, const Hf__Command *acquire)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    command.op = WIRE_OP_RELEASE;
+    command.op = LOCK_OP_RELEASE;
     command.paths = acquire->paths;
     command.n_paths = 1;
     command.parent_id = acquire->parent_id;
@@ -84,8 +84,8 @@ static int on_session_ended(struct cluster_command *c, const struct client_resul
 {
     /* A second renewal or release is harmless.  But if the response to a release may have been lost
      * until the session expired, a second one would tell its caller that the lease was lost. */
-    bool is_repeatable = c->op == WIRE_OP_RENEW ||
-                         (c->op == WIRE_OP_RELEASE && (c->request == NULL || r->ended_early));
+    bool is_repeatable = c->op == LOCK_OP_RENEW ||
+                         (c->op == LOCK_OP_RELEASE && (c->request == NULL || r->ended_early));
     Hf__Command *command = hf__command__unpack(NULL, c->packed.size, c->packed.data);
     int status = -EAGAIN;
     assert(command != NULL); /* This module packed it. */
@@ -94,7 +94,7 @@ static int on_session_ended(struct cluster_command *c, const struct client_resul
         status = send_command(c, command);
     if (status != 0 && r->may_have_run)
         status = -ETIMEDOUT;
-    if (status == -ETIMEDOUT && c->op == WIRE_OP_ACQUIRE)
+    if (status == -ETIMEDOUT && c->op == LOCK_OP_ACQUIRE)
         release_by_owner(c->fs, command);
     hf__command__free_unpacked(command, NULL);
     return status;
@@ -115,7 +115,7 @@ static void on_result(void *arg, const struct client_result *r)
     if (c->request != NULL) {
         c->request->command = NULL;
         c->request->try_cancel = NULL;
-        if (result.status != 0 || r->result->code != WIRE_CODE_OK)
+        if (result.status != 0 || r->result->code != LOCK_OK)
             fuse_request_uncommit(c->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
     }
     quota_log(c->fs, &result);
@@ -131,7 +131,7 @@ static int start(struct cluster_command *c, const Hf__Command *command)
 {
     c->op = command->op;
     c->grants_lease =
-        c->op == WIRE_OP_ACQUIRE || (c->op == WIRE_OP_LINK && (command->flags & WIRE_F_FILE) == 0);
+        c->op == LOCK_OP_ACQUIRE || (c->op == LOCK_OP_LINK && (command->flags & LOCK_F_FILE) == 0);
     pack_add(&c->packed, &command->base);
     int r = c->fs->failed ? -EIO : send_command(c, command);
     if (r < 0) {
@@ -144,7 +144,7 @@ static int start(struct cluster_command *c, const Hf__Command *command)
 static void try_cancel(struct fuse_request *request)
 {
     struct cluster_command *c = request->command;
-    if (c->op == WIRE_OP_RELEASE)
+    if (c->op == LOCK_OP_RELEASE)
         return; /* The mount has already given up the lock. */
     c->canceled = true;
     client_cancel(c->fs->client, c->handle);
@@ -195,14 +195,13 @@ static void on_released(void *arg, const struct client_result *r)
 {
     struct release *release = arg;
     struct lease *h = leases_find(&release->fs->leases, release->token);
-    bool gone = r->status == 0 &&
-                (r->result->code == WIRE_CODE_OK || r->result->code == WIRE_CODE_NOT_HELD ||
-                 r->result->code == WIRE_CODE_NOT_OWNER);
+    bool gone = r->status == 0 && (r->result->code == LOCK_OK || r->result->code == LOCK_NOT_HELD ||
+                                   r->result->code == LOCK_NOT_OWNER);
     if (!gone)
         LOG_WARN("the cluster did not confirm the release of a lock",
                  "path=%s token=%" PRIu64 " status=%d code=%s", log_quote(bytes_str(release->path)),
                  release->token, r->status,
-                 r->result != NULL ? wire_code_name(r->result->code) : "none");
+                 r->result != NULL ? lock_code_name(r->result->code) : "none");
     if (h != NULL)
         leases_ended(h);
     free(release->path);
@@ -218,12 +217,12 @@ static void release_hold(struct fs *fs, const char *path, uint64_t token, uint32
     release->fs = fs;
     release->path = xstrdup(path);
     release->token = token;
-    command.op = WIRE_OP_RELEASE;
+    command.op = LOCK_OP_RELEASE;
     command.paths = &target;
     command.n_paths = 1;
     command.token = token;
     /* Find the hold by its token, because a rename in flight may change its path. */
-    command.flags = flags | WIRE_F_ANYWHERE;
+    command.flags = flags | LOCK_F_ANYWHERE;
     int error = cluster_command(fs, &command, CLIENT_NO_TIMEOUT, on_released, release);
     if (error != 0) {
         LOG_WARN("cannot send the release of a lease; it stays held until it expires",
@@ -245,7 +244,7 @@ void cluster_release(struct fs *fs, const char *path, uint64_t token)
 
 void cluster_leave(struct fs *fs, const char *path, uint64_t token)
 {
-    release_hold(fs, path, token, WIRE_F_LEAVE);
+    release_hold(fs, path, token, LOCK_F_LEAVE);
 }
 
 enum show_detail { SHOW_BRIEF, SHOW_TEXT, SHOW_WAITERS };
@@ -294,7 +293,7 @@ int cluster_show_waiters(const struct fuse_request *request,
 
 bool cluster_event_is_of_file(const Hf__Event *e)
 {
-    return e->type == WIRE_EFFECT_FILE || e->type == WIRE_EFFECT_REMOVED;
+    return e->type == LOCK_EFFECT_FILE || e->type == LOCK_EFFECT_REMOVED;
 }
 
 bool cluster_did_to_file(const struct fs *fs, const Hf__Event *e)
@@ -322,7 +321,7 @@ void cluster_command_set_names(struct fs *fs,
 {
     /* Below this level a rollback is possible, and the older daemon would resend a saved command
      * with names that the nodes reject. */
-    if (client_level(fs->client) < WIRE_LEVEL_NAMES)
+    if (client_level(fs->client) < LOCK_LEVEL_NAMES)
         return;
     command->user = pack_binary(bytes_str(user_names_get(fs->user_names, uid)));
     command->program = pack_binary(bytes_str(process_name(fs->processes, process)));

@@ -13,7 +13,7 @@ struct cluster_command;
 struct fuse_request;
 
 /* Send the command of a FUSE request, which from then on waits for the result or its timeout.  A
- * signal only cancels a command that has certainly not run, with WIRE_CODE_CANCELED.  `cb` is called
+ * signal only cancels a command that has certainly not run, with LOCK_CANCELED.  `cb` is called
  * exactly once, and `request` must stay valid until then.
  *
  * @command: copied.

@@ -1,38 +1,38 @@
 #include "fs/core/errno_table.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 
-/* Rows: enum wire_code.  Columns: enum errno_context.  A 0 marks a code that the operation cannot
+/* Rows: enum lock_code.  Columns: enum errno_context.  A 0 marks a code that the operation cannot
  * return. */
 /* clang-format off */
 static const int table[][ERRNO_CONTEXTS] = {
     /*                           ACQUIRE  CHANGE   RELEASE    HANDLE   TOKEN    MKDIR    RMDIR      DIRECTORY  LOCK     RENAME   LINK     FILE */
-    [WIRE_CODE_CONFLICT] =      {EEXIST,  0,       0,         0,       0,       EEXIST,  0,         0,         EAGAIN,  EBUSY,   EEXIST,  EBUSY},
-    [WIRE_CODE_DELAYED] =       {EEXIST,  0,       0,         0,       0,       EEXIST,  0,         0,         EAGAIN,  EEXIST,  EEXIST,  EBUSY},
-    [WIRE_CODE_DEADLOCK] =      {0,       0,       0,         0,       0,       0,       0,         0,         EDEADLK, 0,       0,       0},
-    [WIRE_CODE_NOT_HELD] =      {0,       ESTALE,  ENOENT,    ESTALE,  ENOENT,  0,       0,         0,         0,       ENOENT,  ENOENT,  ESTALE},
-    [WIRE_CODE_NOT_OWNER] =     {0,       EPERM,   EPERM,   ESTALE, EPERM,   0,       EPERM,         EPERM,     EACCES,  EPERM,   EPERM,   EPERM},
-    [WIRE_CODE_LIMIT] =         {ENOSPC,  ENOSPC,  ENOSPC,    ENOSPC,  ENOSPC,  ENOSPC,  ENOSPC,    ENOSPC,    ENOLCK,  ENOSPC,  ENOSPC,  ENOSPC},
-    [WIRE_CODE_INVALID] =       {EINVAL,  EINVAL,  EINVAL,    EINVAL,  EINVAL,  EINVAL,  EINVAL,    EINVAL,    EINVAL,  EBUSY,   EPERM,   EINVAL},
-    [WIRE_CODE_EXISTS] =        {EEXIST,  0,       0,         0,       0,       EEXIST,  0,         0,         0,       EEXIST,  EEXIST,  EEXIST},
-    [WIRE_CODE_NOT_FOUND] =     {ENOENT,  ENOENT,  ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT,    ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT},
-    [WIRE_CODE_NOT_DIR] =       {ENOTDIR, ENOTDIR, ENOTDIR,   ESTALE,  ENOTDIR, ENOTDIR, ENOTDIR,   ENOTDIR,   ESTALE,  ENOTDIR, ENOTDIR, ENOTDIR},
-    [WIRE_CODE_IS_DIR] =        {EEXIST,  EISDIR,  EISDIR,    ESTALE,  EISDIR,  EEXIST,  0,         0,         ESTALE,  EEXIST,  EEXIST,  EISDIR},
-    [WIRE_CODE_NOT_EMPTY] =     {0,       0,       ENOTEMPTY, 0,       0,       0,       ENOTEMPTY, 0,       0,       ENOTEMPTY, 0,     ENOTEMPTY},
-    [WIRE_CODE_NO_PARENT] =     {ENOENT,  ENOENT,  ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT,    ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT},
-    [WIRE_CODE_TOO_BIG]       = {0,       0,       0,       0,      0,       0,       0,         0,       0,       ENAMETOOLONG, 0,  EFBIG},
+    [LOCK_CONFLICT] =      {EEXIST,  0,       0,         0,       0,       EEXIST,  0,         0,         EAGAIN,  EBUSY,   EEXIST,  EBUSY},
+    [LOCK_DELAYED] =       {EEXIST,  0,       0,         0,       0,       EEXIST,  0,         0,         EAGAIN,  EEXIST,  EEXIST,  EBUSY},
+    [LOCK_DEADLOCK] =      {0,       0,       0,         0,       0,       0,       0,         0,         EDEADLK, 0,       0,       0},
+    [LOCK_NOT_HELD] =      {0,       ESTALE,  ENOENT,    ESTALE,  ENOENT,  0,       0,         0,         0,       ENOENT,  ENOENT,  ESTALE},
+    [LOCK_NOT_OWNER] =     {0,       EPERM,   EPERM,   ESTALE, EPERM,   0,       EPERM,         EPERM,     EACCES,  EPERM,   EPERM,   EPERM},
+    [LOCK_LIMIT] =         {ENOSPC,  ENOSPC,  ENOSPC,    ENOSPC,  ENOSPC,  ENOSPC,  ENOSPC,    ENOSPC,    ENOLCK,  ENOSPC,  ENOSPC,  ENOSPC},
+    [LOCK_INVALID] =       {EINVAL,  EINVAL,  EINVAL,    EINVAL,  EINVAL,  EINVAL,  EINVAL,    EINVAL,    EINVAL,  EBUSY,   EPERM,   EINVAL},
+    [LOCK_EXISTS] =        {EEXIST,  0,       0,         0,       0,       EEXIST,  0,         0,         0,       EEXIST,  EEXIST,  EEXIST},
+    [LOCK_NOT_FOUND] =     {ENOENT,  ENOENT,  ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT,    ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT},
+    [LOCK_NOT_DIR] =       {ENOTDIR, ENOTDIR, ENOTDIR,   ESTALE,  ENOTDIR, ENOTDIR, ENOTDIR,   ENOTDIR,   ESTALE,  ENOTDIR, ENOTDIR, ENOTDIR},
+    [LOCK_IS_DIR] =        {EEXIST,  EISDIR,  EISDIR,    ESTALE,  EISDIR,  EEXIST,  0,         0,         ESTALE,  EEXIST,  EEXIST,  EISDIR},
+    [LOCK_NOT_EMPTY] =     {0,       0,       ENOTEMPTY, 0,       0,       0,       ENOTEMPTY, 0,       0,       ENOTEMPTY, 0,     ENOTEMPTY},
+    [LOCK_NO_PARENT] =     {ENOENT,  ENOENT,  ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT,    ENOENT,    ESTALE,  ENOENT,  ENOENT,  ENOENT},
+    [LOCK_TOO_BIG]       = {0,       0,       0,       0,      0,       0,       0,         0,       0,       ENAMETOOLONG, 0,  EFBIG},
 };
 /* clang-format on */
 
 int errno_of_code(enum errno_context context, uint32_t code)
 {
-    if (code == WIRE_CODE_OK)
+    if (code == LOCK_OK)
         return 0;
-    if (code == WIRE_CODE_CANCELED)
+    if (code == LOCK_CANCELED)
         return EINTR;
-    if (code == WIRE_CODE_BROKEN) /* The kernel would retry the call after ESTALE. */
+    if (code == LOCK_BROKEN) /* The kernel would retry the call after ESTALE. */
         return EAGAIN;
     if (code >= sizeof table / sizeof table[0] || table[code][context] == 0)
         return EIO;

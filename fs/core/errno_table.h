@@ -24,7 +24,7 @@ enum errno_context {
     ERRNO_CONTEXTS,
 };
 
-/* Map a result code of the lock table (enum wire_code) to a positive errno; 0 for OK. */
+/* Map a result code of the lock table (enum lock_code) to a positive errno; 0 for OK. */
 int errno_of_code(enum errno_context context, uint32_t code);
 
 /* Map client_result.status or client_reply.status to a positive errno; 0 for success. */

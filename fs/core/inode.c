@@ -3,7 +3,7 @@
 #include "fs/core/path.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -30,7 +30,7 @@ uint64_t inode_public_number(uint64_t number)
 {
     if ((number & INODE_FREE_BIT) != 0)
         return PUBLIC_NAMES + number % PUBLIC_NAMES_MAX;
-    return number & ~(INODE_HOLD_BIT | WIRE_LEASE_DIRECTORY);
+    return number & ~(INODE_HOLD_BIT | LOCK_LEASE_DIRECTORY);
 }
 
 uint64_t inode_st_ino(const struct inode *i)
@@ -42,7 +42,7 @@ uint64_t inode_directory_id(const struct inode *directory)
 {
     if (directory == NULL)
         return 0;
-    return directory->kind == INODE_HOLD ? WIRE_LEASE_DIRECTORY | directory->id : directory->id;
+    return directory->kind == INODE_HOLD ? LOCK_LEASE_DIRECTORY | directory->id : directory->id;
 }
 
 struct inode *inode_get(struct inode_table *t, uint64_t number)
@@ -284,7 +284,7 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
     /* A cluster at feature level 4 or higher derives a directory's ID from the mkdir lease that
      * created it, so the ID shows whether this directory came from the inode's lease. */
     bool is_other =
-        (directory_id & WIRE_LEASE_DIRECTORY) != 0 && directory_id != inode_directory_id(i);
+        (directory_id & LOCK_LEASE_DIRECTORY) != 0 && directory_id != inode_directory_id(i);
     if (is_other || i->kind != INODE_HOLD || !i->is_provisional_dir || i->ended || i->unlinked ||
         (known != NULL && known->kind == INODE_DIRECTORY && known->id == directory_id))
         return;
@@ -300,8 +300,8 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
 struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, const char *path)
 {
     uint64_t number = inode_directory_number(directory_id);
-    struct inode *i = (directory_id & WIRE_LEASE_DIRECTORY) != 0
-                          ? inode_get(t, inode_hold_number(directory_id & ~WIRE_LEASE_DIRECTORY))
+    struct inode *i = (directory_id & LOCK_LEASE_DIRECTORY) != 0
+                          ? inode_get(t, inode_hold_number(directory_id & ~LOCK_LEASE_DIRECTORY))
                           : NULL;
     if (i == NULL)
         i = inode_directory_at(t, path);

@@ -1,6 +1,6 @@
 #include "fs/core/pending_commands.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <inttypes.h>
@@ -80,7 +80,7 @@ void pending_commands_end(struct fs *fs)
 
 bool pending_commands_is_lock(const Hf__Command *command)
 {
-    return command->kind == WIRE_KIND_FLOCK || command->kind == WIRE_KIND_POSIX;
+    return command->kind == LOCK_KIND_FLOCK || command->kind == LOCK_KIND_POSIX;
 }
 
 static bool same_lock(const Hf__Command *a, const Hf__Command *b)
@@ -107,11 +107,11 @@ struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Comm
 }
 
 /* Return whether `command` performs `op` on a name, with the destination `to` unless that is NULL.
- * Commands that the daemon sends in the background address a hold by its token (WIRE_F_ANYWHERE)
+ * Commands that the daemon sends in the background address a hold by its token (LOCK_F_ANYWHERE)
  * and never match. */
 static bool does(const Hf__Command *command, uint32_t op, const char *to)
 {
-    bool by_name = !pending_commands_is_lock(command) && (command->flags & WIRE_F_ANYWHERE) == 0;
+    bool by_name = !pending_commands_is_lock(command) && (command->flags & LOCK_F_ANYWHERE) == 0;
     bool is_there = to == NULL || (command->n_paths > 1 &&
                                    bytes_equal(pack_bytes(command->paths[1]), bytes_str(to)));
     return command->op == op && by_name && is_there;

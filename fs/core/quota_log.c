@@ -1,13 +1,13 @@
 #include "fs/core/quota_log.h"
 
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/quota.h"
 
 void quota_log(struct fs *fs, const struct client_result *r)
 {
     char message[QUOTA_MESSAGE_BYTES];
-    if (r->status != 0 || r->result->code != WIRE_CODE_LIMIT || r->result->exceeded_limit == 0)
+    if (r->status != 0 || r->result->code != LOCK_LIMIT || r->result->exceeded_limit == 0)
         return;
     uint64_t now_ns = clock_mono_ns(clock_system());
     if (now_ns < fs->quota_log_due_ns)

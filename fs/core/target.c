@@ -1,24 +1,22 @@
 #include "fs/core/target.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <stdlib.h>
 #include <sys/stat.h>
 
 /* No directory has this id.  It lets a command name a file whose directory is unknown. */
-#define NO_DIRECTORY WIRE_LEASE_DIRECTORY
-
-#define LEVEL_FILES 2u /* First feature level with small files (raftstore/wire/level.h). */
+#define NO_DIRECTORY LOCK_LEASE_DIRECTORY
 
 bool fs_has_identity(const struct fs *fs)
 {
-    return client_level(fs->client) >= WIRE_LEVEL_IDENTITY;
+    return client_level(fs->client) >= LOCK_LEVEL_IDENTITY;
 }
 
 bool fs_has_preconditions(const struct fs *fs)
 {
-    return client_level(fs->client) >= WIRE_LEVEL_PRECONDITIONS;
+    return client_level(fs->client) >= LOCK_LEVEL_PRECONDITIONS;
 }
 
 uint64_t fs_entry_at(const struct fs *fs, const char *path)
@@ -119,5 +117,5 @@ struct lease *target_lease(struct fs *fs, const struct target *target)
  * level, because a rejected release would leave its lock held. */
 bool fs_has_files(const struct fs *fs)
 {
-    return client_level(fs->client) >= LEVEL_FILES || !fs->had_session;
+    return client_level(fs->client) >= LOCK_LEVEL_FILES || !fs->had_session;
 }

@@ -18,6 +18,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/url.h"
 #include "raftstore/base/version.h"
 #include "raftstore/client/outage.h"
@@ -30,7 +31,6 @@
 #include "raftstore/tls/certificate.h"
 #include "raftstore/tls/expiry.h"
 #include "raftstore/tls/renewal.h"
-#include "raftstore/wire/codes.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -705,7 +705,7 @@ static void choose_host(struct daemon *d)
         (void)snprintf(d->host, sizeof d->host, "%s", requested + (requested[0] == ':'));
     else if (gethostname(d->host, sizeof d->host - 1) < 0)
         (void)snprintf(d->host, sizeof d->host, "localhost");
-    d->host[WIRE_HOST_BYTES_MAX] = '\0';
+    d->host[LOCK_HOST_BYTES_MAX] = '\0';
 }
 
 static int start(struct daemon *d)

@@ -21,7 +21,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -147,14 +147,14 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
     }
     /* A pending FUSE request caused this event, and its response applies the same change. Until
      * then the lease must remain unchanged, because a restarted daemon would replay the request. */
-    if ((event->type == WIRE_EFFECT_ENDED && event->code == WIRE_CODE_RELEASED && h->for_request) ||
-        (event->type == WIRE_EFFECT_RENAMED && h->moves_to != NULL &&
+    if ((event->type == LOCK_EFFECT_ENDED && event->code == LOCK_RELEASED && h->for_request) ||
+        (event->type == LOCK_EFFECT_RENAMED && h->moves_to != NULL &&
          bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to))))
         return;
-    if (event->type == WIRE_EFFECT_ENDED) {
+    if (event->type == LOCK_EFFECT_ENDED) {
         /* The lease that mkdir takes on a directory is released when an entry is created in that
          * directory.  That is not a loss. */
-        bool entered = h->is_provisional_dir && event->code == WIRE_CODE_RELEASED;
+        bool entered = h->is_provisional_dir && event->code == LOCK_RELEASED;
         h->left = h->left || event->left;
         lease_changed(h);
         if (entered || event->left)
@@ -162,17 +162,17 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
         else /* A release by another client also counts as a loss. */
             leases_gone(h, (struct loss_cause){loss_reason_of_code(event->code),
                                                pack_bytes(event->broken_by)});
-    } else if (event->type == WIRE_EFFECT_RENEWED) {
+    } else if (event->type == LOCK_EFFECT_RENEWED) {
         leases_observed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms),
                         event->session_id, event->ttl_ms, event->deadline_ns);
-    } else if (event->type == WIRE_EFFECT_RENAMED) {
+    } else if (event->type == LOCK_EFFECT_RENAMED) {
         lease_renamed(fs, event->token, pack_bytes(event->path2), event->index, true);
     }
 }
 
 void fs_on_event(struct fs *fs, const Hf__Event *event)
 {
-    if (event->type == WIRE_EFFECT_WANTED && event->code == WIRE_CODE_CONFLICT) {
+    if (event->type == LOCK_EFFECT_WANTED && event->code == LOCK_CONFLICT) {
         holder_probe_respond(fs, event);
         return;
     }

@@ -9,13 +9,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define LEVEL_TREES 3u /* The first feature level with tree locks (raftstore/wire/level.h). */
-
 /* Return whether the cluster supports tree locks. Its feature level is unknown before the first
  * session, so assume support until then. */
 static bool has_trees(const struct fs *fs)
 {
-    return client_level(fs->client) >= LEVEL_TREES || !fs->had_session;
+    return client_level(fs->client) >= LOCK_LEVEL_TREES || !fs->had_session;
 }
 
 bool tree_lock_is_at(const char *path)

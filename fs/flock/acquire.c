@@ -10,8 +10,8 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/related_lock.h"
 #include "fs/flock/request_internal.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include "fs/core/reply.h"
@@ -50,7 +50,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     r->handle->is_converting |= r->handle->lease == lease;
     handle_changed(r->handle);
     command->token = lease->token;
-    command->flags |= WIRE_F_LEAVE;
+    command->flags |= LOCK_F_LEAVE;
 }
 
 /* Finish an attempt to replace the caller's O_EXCL lease with a flock or fcntl lock. Mark the lease
@@ -140,7 +140,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         l->by_path = true;
         lock_owner_changed(l);
     }
-    lock_command_fill(&command, &path, l, releases ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
+    lock_command_fill(&command, &path, l, releases ? LOCK_OP_RELEASE : LOCK_OP_ACQUIRE,
                       r->want.start, r->want.end);
     if (!releases) {
         command.mode = (uint32_t)r->want.mode;
@@ -161,7 +161,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         /* A restarted daemon does not know what happened after the first attempt. */
         r->is_doubted = lock_request_fs(r)->pending_commands != NULL && !r->handle->is_converting;
         bool may_overtake =
-            command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= WIRE_LEVEL_FAIRNESS;
+            command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= LOCK_LEVEL_FAIRNESS;
         if (command.token == 0 && !may_overtake)
             command.token =
                 related_lock_token(lock_request_fs(r), l->path, command.uid, r->process);
@@ -336,7 +336,7 @@ static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
 static void handle_upgrade_failure(struct lock_request *r, const Hf__Result *result)
 {
     uint32_t code = result->code;
-    if (code != WIRE_CODE_CONFLICT && code != WIRE_CODE_DELAYED) {
+    if (code != LOCK_CONFLICT && code != LOCK_DELAYED) {
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     } else if (r->orphan) {
         lock_request_fail(r, EAGAIN);
@@ -479,29 +479,29 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
 static void on_response(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
-    uint32_t code = result->status == 0 ? result->result->code : WIRE_CODE_INVALID;
+    uint32_t code = result->status == 0 ? result->result->code : LOCK_INVALID;
     bool locks = r->step == STEP_TRY_UPGRADE || r->step == STEP_ACQUIRE;
     struct fs *fs = lock_request_fs(r);
     quota_log(fs, result);
     /* The conflicting lock may be a local one whose RELEASE is waiting in the kernel. */
-    if (code == WIRE_CODE_CONFLICT && !fs->closed && fs->take_requests != NULL &&
+    if (code == LOCK_CONFLICT && !fs->closed && fs->take_requests != NULL &&
         owner_is_of(&fs->namer, pack_bytes(result->result->holder)))
         fs->take_requests(fs->take_arg);
     r->sent = false;
-    if (locks && code != WIRE_CODE_OK)
+    if (locks && code != LOCK_OK)
         fuse_request_uncommit(&r->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
     /* The lock replaces the caller's O_EXCL lease only if it was granted on the lease's own
      * file. */
-    bool has_left = code == WIRE_CODE_OK && r->lease != NULL &&
+    bool has_left = code == LOCK_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     /* The lock may have replaced the lease, and then ended with its session. */
     bool may_have_left = client_is_session_loss(code) &&
-                         (r->lease != NULL ? result->may_have_run || code == WIRE_CODE_SESSION_ENDED
+                         (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED
                                            : r->handle->is_converting);
     settle_lease(r, has_left, result->status != 0 || may_have_left);
-    r->is_granted = locks && code == WIRE_CODE_OK;
+    r->is_granted = locks && code == LOCK_OK;
     r->may_hold |= r->is_granted;
-    if (code == WIRE_CODE_OK)
+    if (code == LOCK_OK)
         lock_request_doubt_others(r);
     if (r->restart) {
         if (r->is_granted)
@@ -522,19 +522,19 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (r->step == STEP_DROP_SHARED) {
         handle_shared_dropped(r);
     } else if (r->step == STEP_UNLOCK) {
-        bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
+        bool gone = code == LOCK_NOT_HELD || code == LOCK_NOT_OWNER;
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
         lock_request_finish(r, gone ? 0 : errno_of_code(ERRNO_LOCK, code));
-    } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_DELAYED) {
+    } else if (code == LOCK_CONFLICT || code == LOCK_DELAYED) {
         if (!retry_conflict(r, result->result))
             lock_request_fail(r, EAGAIN);
-    } else if (code == WIRE_CODE_DEADLOCK && !r->orphan && !r->retried) {
+    } else if (code == LOCK_DEADLOCK && !r->orphan && !r->retried) {
         retry_deadlock(r);
-    } else if (code == WIRE_CODE_LIMIT && !r->orphan && r->lock_owner->by_path &&
+    } else if (code == LOCK_LIMIT && !r->orphan && r->lock_owner->by_path &&
                r->lock_owner->ranges.n == 0 && fs_has_identity(fs)) {
         /* The level has risen, and a path cannot wait for a file with several names. */
         flock_release_owner(r->lock_owner); /* Restarts the request, which then names the file. */
-    } else if (code == WIRE_CODE_CANCELED && !r->orphan && r->request.grace == NULL) {
+    } else if (code == LOCK_CANCELED && !r->orphan && r->request.grace == NULL) {
         /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
         lock_request_send_step(r, STEP_ACQUIRE);
     } else {

@@ -12,7 +12,7 @@
 
 #define RANGE_END UINT64_MAX /* Last byte of a whole-file range. */
 
-/* The values match enum wire_mode. */
+/* The values match enum lock_mode. */
 enum range_mode { RANGE_NONE = 0, RANGE_SHARED = 1, RANGE_EXCLUSIVE = 2 };
 
 /* The bounds and the mode never change: byte_ranges_set() replaces the range instead. */

@@ -10,7 +10,7 @@
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/cluster_rpc.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -119,7 +119,7 @@ static bool shows_grant(const Hf__Node *node, uint64_t token)
         if (node->holds[i]->token == token)
             return true;
     }
-    return node->n_holds >= WIRE_LIST_MAX; /* A withdrawal could release a hold that is in use. */
+    return node->n_holds >= LOCK_LIST_MAX; /* A withdrawal could release a hold that is in use. */
 }
 
 /* Continue with the owner's holds on the descriptor's file, which `node` shows. */

@@ -2,7 +2,7 @@
  * (raftstore/listener/holder_probe.h). */
 #include "fs/flock/request_internal.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 /* Timeout for sending the response to a probe. The leader has stopped waiting by then. */
@@ -24,8 +24,8 @@ void holder_probe_respond(struct fs *fs, const Hf__Event *event)
     /* Respond with a renewal if the lock owner still exists, and with a release otherwise. Never
      * release for an existing owner, even an idle one: the release could hit the owner's next
      * lock. */
-    command.op = lock_owner_with_text(fs, pack_bytes(event->owner)) != NULL ? WIRE_OP_RENEW
-                                                                            : WIRE_OP_RELEASE;
+    command.op = lock_owner_with_text(fs, pack_bytes(event->owner)) != NULL ? LOCK_OP_RENEW
+                                                                            : LOCK_OP_RELEASE;
     command.paths = &path;
     command.n_paths = 1;
     command.owner = event->owner;

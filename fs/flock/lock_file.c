@@ -4,7 +4,7 @@
 #include "fs/file/handle.h"
 #include "fs/flock/request_internal.h"
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -47,8 +47,8 @@ struct lock_file *lock_file_at(const struct fs *fs, const char *path)
 static struct inode *directory_inode(struct fs *fs, uint64_t id)
 {
     struct inode *lease =
-        (id & WIRE_LEASE_DIRECTORY) != 0
-            ? inode_get(&fs->inodes, inode_hold_number(id & ~WIRE_LEASE_DIRECTORY))
+        (id & LOCK_LEASE_DIRECTORY) != 0
+            ? inode_get(&fs->inodes, inode_hold_number(id & ~LOCK_LEASE_DIRECTORY))
             : NULL;
     return lease != NULL ? lease : inode_get(&fs->inodes, inode_directory_number(id));
 }

@@ -5,7 +5,7 @@
 #include "fs/core/pending_commands.h"
 #include "fs/core/target.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -52,9 +52,9 @@ void lock_command_fill(Hf__Command *command,
      * name. The removed file itself can be locked only with `-o files`, because other programs rely
      * on the lock's name. */
     if (command->file_id != 0)
-        command->flags = !l->is_of_file ? WIRE_F_OR_NAME : fs->options->files ? WIRE_F_REMOVED : 0;
+        command->flags = !l->is_of_file ? LOCK_F_OR_NAME : fs->options->files ? LOCK_F_REMOVED : 0;
     command->owner = pack_binary(bytes_str(l->text));
-    command->kind = l->kind == LOCK_OWNER_FLOCK ? WIRE_KIND_FLOCK : WIRE_KIND_POSIX;
+    command->kind = l->kind == LOCK_OWNER_FLOCK ? LOCK_KIND_FLOCK : LOCK_KIND_POSIX;
     command->start = start;
     command->end_inverted = UINT64_MAX - end;
 }
@@ -102,7 +102,7 @@ void flock_send_release(const struct lock_owner *l, uint64_t start, uint64_t end
     ProtobufCBinaryData path;
     struct lock_file *f = l->file;
     struct lock_release *release = xcalloc(1, sizeof *release);
-    lock_command_fill(&command, &path, l, WIRE_OP_RELEASE, start, end);
+    lock_command_fill(&command, &path, l, LOCK_OP_RELEASE, start, end);
 
     int error = lock_command_send_release(f->fs, &command, on_released, release);
     if (error != 0) {

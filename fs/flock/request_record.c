@@ -10,7 +10,7 @@
 #include "fs/core/target.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/state/record_fields.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <stdlib.h>
 
@@ -102,7 +102,7 @@ bool lock_request_was_sent(const struct lock_request *r, bool waits)
     ProtobufCBinaryData path;
     if (fs->pending_commands == NULL)
         return false;
-    lock_command_fill(&command, &path, r->lock_owner, unlocks ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE,
+    lock_command_fill(&command, &path, r->lock_owner, unlocks ? LOCK_OP_RELEASE : LOCK_OP_ACQUIRE,
                       r->want.start, r->want.end);
     if (!unlocks) {
         command.mode = (uint32_t)r->want.mode;
@@ -123,7 +123,7 @@ static void reattach_command(struct lock_request *r)
 {
     Hf__Command command;
     ProtobufCBinaryData path;
-    lock_command_fill(&command, &path, r->lock_owner, WIRE_OP_ACQUIRE, r->want.start, r->want.end);
+    lock_command_fill(&command, &path, r->lock_owner, LOCK_OP_ACQUIRE, r->want.start, r->want.end);
     command.mode = (uint32_t)r->want.mode;
     command.wait_ms = r->want.sleep ? UINT64_MAX : 0;
     command.agent = lock_request_agent(r);
@@ -151,12 +151,12 @@ static void release_renamed(const struct lock_request *r)
 {
     struct fs *fs = lock_request_fs(r);
     const struct pending_command *renamed =
-        pending_commands_find(fs, WIRE_OP_RENAME, r->lock_owner->path, NULL);
+        pending_commands_find(fs, LOCK_OP_RENAME, r->lock_owner->path, NULL);
     Hf__Command command;
     ProtobufCBinaryData path;
     if (renamed == NULL || renamed->command->n_paths < 2 || r->lock_owner->file->file_id != 0)
         return;
-    lock_command_fill(&command, &path, r->lock_owner, WIRE_OP_RELEASE, r->want.start, r->want.end);
+    lock_command_fill(&command, &path, r->lock_owner, LOCK_OP_RELEASE, r->want.start, r->want.end);
     path = renamed->command->paths[1];
     command.parent_id = renamed->command->parent2_id;
     /* Best effort: the lock is also released when the session closes or expires. */

@@ -2,7 +2,7 @@
 #include "fs/flock/request_internal.h"
 
 #include "fs/core/cluster_rpc.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 static void on_undone(void *arg, const struct client_result *result)
 {
@@ -64,7 +64,7 @@ static void send_undo(struct lock_request *r)
         Hf__Command command;
         ProtobufCBinaryData path;
         lock_command_fill(&command, &path, r->lock_owner,
-                          mode == RANGE_NONE ? WIRE_OP_RELEASE : WIRE_OP_ACQUIRE, at, end);
+                          mode == RANGE_NONE ? LOCK_OP_RELEASE : LOCK_OP_ACQUIRE, at, end);
         command.mode = (uint32_t)mode;
         if (mode != RANGE_NONE)
             describe_holder(r, &command);
@@ -84,8 +84,8 @@ bool flock_restore_rollback(struct lock_owner *l, const Hf__Command *command)
     struct lock_request *r = TAILQ_FIRST(&l->requests);
     while (r != NULL && r->n_undo == 0)
         r = TAILQ_NEXT(r, link);
-    if (r == NULL || command->op != WIRE_OP_ACQUIRE || command->wait_ms != 0 ||
-        command->mode != WIRE_MODE_SHARED ||
+    if (r == NULL || command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 ||
+        command->mode != LOCK_SHARED ||
         byte_ranges_piece(&l->ranges, command->start, last, &end) != RANGE_SHARED || end != last ||
         lock_command_send_release(l->file->fs, command, on_undone, r) != 0)
         return false;

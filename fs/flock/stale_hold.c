@@ -3,7 +3,7 @@
 #include "fs/core/target.h"
 #include "fs/flock/lock_owner.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <inttypes.h>
@@ -20,12 +20,12 @@ static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
     ProtobufCBinaryData path = node->path;
     LOG_INFO("releasing a stale lock that no process holds", "path=%s token=%" PRIu64,
              log_quote(pack_bytes(node->path)), h->token);
-    command.op = WIRE_OP_RELEASE;
+    command.op = LOCK_OP_RELEASE;
     command.paths = &path;
     command.n_paths = 1;
     command.token = h->token;
     /* Match the hold under any name, because a rename may be in progress. */
-    command.flags = WIRE_F_ANYWHERE;
+    command.flags = LOCK_F_ANYWHERE;
     (void)client_upkeep(fs->client, &command, CLIENT_NO_TIMEOUT, on_released, NULL, NULL);
 }
 

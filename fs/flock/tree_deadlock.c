@@ -3,7 +3,7 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/sys/open_files.h"
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <stdlib.h>
@@ -23,7 +23,7 @@ struct tree_check {
  * if its client chose the name, that of the machine. */
 static bool is_this_host(const struct fs *fs, struct bytes host)
 {
-    char machine[WIRE_HOST_BYTES_MAX + 1] = "";
+    char machine[LOCK_HOST_BYTES_MAX + 1] = "";
     (void)gethostname(machine, sizeof machine - 1);
     return bytes_equal(host, bytes_str(fs->namer.host)) || bytes_equal(host, bytes_str(machine));
 }
@@ -43,7 +43,7 @@ static bool is_held_by_caller(const struct tree_check *c, const Hf__Hold *h)
     struct lineage caller;
     if (!process_lineage(fs->processes, c->process, &caller))
         return false;
-    if (h->kind == WIRE_KIND_API)
+    if (h->kind == LOCK_KIND_API)
         return is_run_above(c, h, &caller);
     const struct lock_owner *lock_owner = lock_owner_find_holder(fs, pack_bytes(h->owner));
     const struct lease *lease = leases_find(&fs->leases, h->token);
@@ -80,7 +80,7 @@ static void on_reply(void *arg, const struct client_reply *reply)
     const Hf__Hold *h = tree != NULL && tree->n_holds > 0 ? tree->holds[0] : NULL;
     bool is_above = h != NULL && lock_name_is_tree(pack_bytes(tree->path)) &&
                     tree_contains(pack_bytes(tree->path), &c->path);
-    if (is_above && !c->fs->closed && (c->exclusive || h->mode == WIRE_MODE_EXCLUSIVE) &&
+    if (is_above && !c->fs->closed && (c->exclusive || h->mode == LOCK_EXCLUSIVE) &&
         is_held_by_caller(c, h))
         c->on_deadlock(c->fs, c->unique);
     check_free(c);

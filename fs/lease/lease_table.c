@@ -3,7 +3,7 @@
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_record.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -237,7 +237,7 @@ bool lease_is_live(struct lease *h)
     if (!lease_is_over(h))
         return true;
     lease_ref(h);
-    client_lease_ended(h->deadline, WIRE_CODE_EXPIRED);
+    client_lease_ended(h->deadline, LOCK_EXPIRED);
     lease_unref(h);
     return false;
 }

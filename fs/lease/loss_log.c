@@ -1,18 +1,18 @@
 #include "fs/lease/loss_log.h"
 
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <inttypes.h>
 
 enum loss_reason loss_reason_of_code(uint32_t code)
 {
     switch (code) {
-    case WIRE_CODE_EXPIRED:
+    case LOCK_EXPIRED:
         return LOSS_EXPIRED;
-    case WIRE_CODE_BROKEN:
+    case LOCK_BROKEN:
         return LOSS_BROKEN;
-    case WIRE_CODE_RELEASED:
+    case LOCK_RELEASED:
         return LOSS_RELEASED;
     default:
         return LOSS_UNKNOWN;

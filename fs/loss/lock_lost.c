@@ -6,8 +6,8 @@
 #include "fs/loss/freeze.h"
 #include "fs/loss/revalidate.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -270,12 +270,12 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
 
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event)
 {
-    bool ended = event->type == WIRE_EFFECT_ENDED; /* Session loss is reported separately. */
-    if (ended && event->code == WIRE_CODE_RELEASED)
+    bool ended = event->type == LOCK_EFFECT_ENDED; /* Session loss is reported separately. */
+    if (ended && event->code == LOCK_RELEASED)
         on_released(fs, event);
-    else if (ended && event->code == WIRE_CODE_BROKEN)
+    else if (ended && event->code == LOCK_BROKEN)
         on_taken_away(fs, event, LOSS_BROKEN);
-    else if (event->type == WIRE_EFFECT_RENAMED)
+    else if (event->type == LOCK_EFFECT_RENAMED)
         on_renamed(fs, event);
 }
 

@@ -5,7 +5,7 @@
 #include "fs/flock/request.h"
 #include "fs/flock/stale_hold.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -101,7 +101,7 @@ static bool shows_byte(const Hf__Node *node, uint64_t at, uint64_t *ret_end)
 
 static bool shows_all(const Hf__Node *node, const struct byte_ranges *held)
 {
-    if (node->n_holds >= WIRE_LIST_MAX)
+    if (node->n_holds >= LOCK_LIST_MAX)
         return true; /* The list may be truncated, so assume that all ranges exist. */
     for (struct byte_range *r = byte_ranges_from(held, 0); r != NULL; r = byte_ranges_next(r)) {
         uint64_t at = r->start, end;
@@ -149,8 +149,8 @@ static void on_adopted(void *arg, const struct client_result *r)
 {
     struct revalidation *d = arg;
     struct lease *h = leases_find(&d->fs->leases, d->token);
-    bool ended = r->status == 0 &&
-                 (r->result->code == WIRE_CODE_NOT_HELD || r->result->code == WIRE_CODE_NOT_OWNER);
+    bool ended =
+        r->status == 0 && (r->result->code == LOCK_NOT_HELD || r->result->code == LOCK_NOT_OWNER);
     if (h != NULL && ended) /* The lease ended between the query and the renewal. */
         leases_gone(h, loss_cause(LOSS_UNKNOWN));
     revalidation_free(d);
@@ -167,12 +167,12 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
     if (h->state != LEASE_LIVE || (shown->mtime_ns != 0 && !fs_has_identity(fs)) ||
         shown->session_id == client_info(fs->client).session_id)
         return;
-    command.op = WIRE_OP_RENEW;
+    command.op = LOCK_OP_RENEW;
     command.paths = &path;
     command.n_paths = 1;
     command.token = h->token;
-    command.ttl_ms = WIRE_TTL_MS_MIN;
-    command.flags = WIRE_F_ANYWHERE | WIRE_F_NO_LESS | (fs_has_identity(fs) ? WIRE_F_SAME_TIME : 0);
+    command.ttl_ms = LOCK_TTL_MS_MIN;
+    command.flags = LOCK_F_ANYWHERE | LOCK_F_NO_LESS | (fs_has_identity(fs) ? LOCK_F_SAME_TIME : 0);
     struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->token = h->token;

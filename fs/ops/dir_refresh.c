@@ -3,7 +3,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #define TIMER_SLACK_NS (2 * NS_PER_MS) /* A libuv timer has a resolution of 1 ms. */
 #define READ_COST_NS   (NS_PER_S / DIR_REFRESH_PER_S)
@@ -122,7 +122,7 @@ static void on_response(void *arg, const struct client_reply *reply)
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
     d->is_in_flight = false;
-    if (node != NULL && inode != NULL && node->type == WIRE_NODE_DIRECTORY &&
+    if (node != NULL && inode != NULL && node->type == LOCK_NODE_DIRECTORY &&
         node->directory_id == inode->id) {
         dir_refresh_on_read(r, d->asked_mono_ns);
         update_inode(d, inode, node);

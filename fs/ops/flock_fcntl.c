@@ -8,7 +8,7 @@
 #include "fs/flock/request.h"
 #include "fs/ops/flock_fcntl.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -144,7 +144,7 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
         if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
-            (h->mode == WIRE_MODE_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
+            (h->mode == LOCK_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
             is_own(covering, h) ||
             (h->session_bound && lock_owner_is_closed(g->request.fs, pack_bytes(h->owner))))
             continue;
@@ -168,7 +168,7 @@ static void on_getlk(void *arg, const struct client_reply *reply)
         const Hf__Hold *h = find_conflict(g, node);
         if (h != NULL) {
             uint64_t end = UINT64_MAX - h->end_inverted;
-            lock.l_type = h->mode == WIRE_MODE_EXCLUSIVE ? F_WRLCK : F_RDLCK;
+            lock.l_type = h->mode == LOCK_EXCLUSIVE ? F_WRLCK : F_RDLCK;
             lock.l_start = (off_t)h->start;
             lock.l_len = end >= INT64_MAX ? 0 : (off_t)(end - h->start + 1);
             lock.l_pid = local_pid(fs, h);

@@ -12,7 +12,7 @@
 #include "fs/view/attr.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -71,13 +71,13 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         getattr_done(g, error, 0);
         return;
     }
-    if (node->type == WIRE_NODE_DIRECTORY && attr_hold(g->request.fs, node) == NULL)
+    if (node->type == LOCK_NODE_DIRECTORY && attr_hold(g->request.fs, node) == NULL)
         inode_entered(&g->request.fs->inodes, g->inode, node->directory_id);
     if (g->inode->kind == INODE_DIRECTORY) {
         if (node->directory_id != g->inode->id) {
             /* The directory was removed. If its name has been reused, fail on a cluster without
              * directory IDs, which would resolve the path to the replacement. */
-            bool is_replaced = node->type != WIRE_NODE_NONE && !fs_has_identity(g->request.fs);
+            bool is_replaced = node->type != LOCK_NODE_NONE && !fs_has_identity(g->request.fs);
             getattr_done(g, is_replaced ? ENOENT : 0, 0);
             return;
         }

@@ -8,7 +8,7 @@
 #include "fs/flock/related_lock.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -33,7 +33,7 @@ lease_acquire_new(fuse_req_t req,
 {
     struct inode *directory;
     char *path;
-    bool may_be_tree = kind == WIRE_KIND_EXCL || kind == WIRE_KIND_SYMLINK;
+    bool may_be_tree = kind == LOCK_KIND_EXCL || kind == LOCK_KIND_SYMLINK;
     struct fs *fs = fuse_request_fs(req);
     int r = may_be_tree ? tree_lock_child(fs, parent, name, &directory, &path)
                         : inode_child(&fs->inodes, parent, name, &directory, &path);
@@ -76,7 +76,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     target_correct_path(&a->path, r->result);
     struct lease *l = leases_add(&fs->leases, a->path, token, a->request.caller.uid, &a->lineage,
                                  r->result->ttl_ms, r->deadline_boot_ns);
-    l->is_provisional_dir = a->kind == WIRE_KIND_DIRECTORY;
+    l->is_provisional_dir = a->kind == LOCK_KIND_DIRECTORY;
     l->is_private = (a->perm & 077u) == 0;
     l->grace_ms = fs->options->grace_ms;
     leases_end_earlier(l);
@@ -93,10 +93,10 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     inode->perm = a->perm;
     inode->changed_ns = clock_wall_ns(clock_system());
     inode->time_ns = a->mtime_ns != 0 ? a->mtime_ns : inode->changed_ns;
-    inode->size = a->kind == WIRE_KIND_SYMLINK ? (off_t)a->note.size : 0;
+    inode->size = a->kind == LOCK_KIND_SYMLINK ? (off_t)a->note.size : 0;
     inode_changed(inode);
     LOG_DEBUG("acquired", "path=%s kind=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
-              wire_kind_name(a->kind), token);
+              lock_kind_name(a->kind), token);
     inode_entries_changed(&fs->inodes, a->parent);
     if (a->reply(a, inode, l))
         fuse_request_set_grant(&a->request, (struct reply_grant){.lease = token});
@@ -111,7 +111,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
  * directory tree that another client has locked, where no name can succeed. */
 static bool is_futile_mkstemp(const struct lease_acquire *a, const Hf__Result *r)
 {
-    bool is_in_tree = r->code == WIRE_CODE_CONFLICT && r->holder_path.len > 0;
+    bool is_in_tree = r->code == LOCK_CONFLICT && r->holder_path.len > 0;
     return is_in_tree && (a->perm & 077u) == 0 &&
            mkstemp_guard_count(&a->request.fs->mkstemp_guard, (uint32_t)a->request.caller.pid,
                                a->path);
@@ -122,14 +122,14 @@ static void on_acquire(void *arg, const struct client_result *r)
     struct lease_acquire *a = arg;
     int error = errno_of_status(r->status);
     /* Above a denied path, the access policy allows a directory but no lease. */
-    bool is_refused = error == 0 ? r->result->code == WIRE_CODE_CONFLICT : error == EACCES;
+    bool is_refused = error == 0 ? r->result->code == LOCK_CONFLICT : error == EACCES;
     if (a->on_conflict != NULL && is_refused && fuse_request_waiting(&a->request))
         a->on_conflict(a);
     else if (error != 0)
         lease_acquire_done(a, error);
     else if (is_futile_mkstemp(a, r->result))
         lease_acquire_done(a, EBUSY);
-    else if (r->result->code != WIRE_CODE_OK)
+    else if (r->result->code != LOCK_OK)
         lease_acquire_done(a, errno_of_code(ERRNO_ACQUIRE, r->result->code));
     else
         acquired(a, r);
@@ -151,14 +151,14 @@ void lease_acquire_start(struct lease_acquire *a)
     target_command(fs, &(struct target){.path = a->path, .parent_id = a->parent_id}, &command,
                    &path);
     owner_format(&fs->namer, process, a->request.unique, &owner);
-    command.op = WIRE_OP_ACQUIRE;
+    command.op = LOCK_OP_ACQUIRE;
     command.token = related_lock_token(fs, a->path, a->request.caller.uid, process);
     if (fs_has_identity(fs) && a->mtime_ns == 0)
         a->mtime_ns = clock_wall_ns(clock_system());
-    if (fs_has_identity(fs) && fs->options->files && a->kind == WIRE_KIND_EXCL)
-        command.flags = WIRE_F_MAKE;
+    if (fs_has_identity(fs) && fs->options->files && a->kind == LOCK_KIND_EXCL)
+        command.flags = LOCK_F_MAKE;
     command.owner = pack_binary(bytes_of(owner.data, owner.size));
-    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.mode = LOCK_EXCLUSIVE;
     command.kind = a->kind;
     command.ttl_ms = fs->options->ttl_ms;
     command.lock_delay_ms = fs->options->grace_ms;

@@ -13,7 +13,7 @@ struct lease_acquire {
     char *path; /* Owned. */
     uint64_t parent_id;
     fuse_ino_t parent;
-    uint32_t kind; /* enum wire_kind. */
+    uint32_t kind; /* enum lock_kind. */
     uint32_t perm;
     gid_t gid;
     struct bytes note;        /* Must stay valid until lease_acquire_start() returns. */

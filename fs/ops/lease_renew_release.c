@@ -9,8 +9,8 @@
 #include "fs/loss/lock_lost.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -142,7 +142,7 @@ static void lease_change_shortened(struct lease_change *a, const struct client_r
     enum client_lease_outcome outcome = CLIENT_LEASE_NOT_RENEWED;
     if (r->status != 0)
         outcome = CLIENT_LEASE_UNKNOWN;
-    else if (r->result->code == WIRE_CODE_OK)
+    else if (r->result->code == LOCK_OK)
         outcome = CLIENT_LEASE_RENEWED;
     if (a->shortens)
         leases_shortened(a->lease, outcome);
@@ -165,7 +165,7 @@ static void on_result(void *arg, const struct client_result *r)
     }
     uint32_t code = r->result->code;
     int error = errno_of_code(context_of(a), code);
-    bool gone = code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER;
+    bool gone = code == LOCK_NOT_HELD || code == LOCK_NOT_OWNER;
     if (gone && !follows_rename(a) && a->lease != NULL &&
         strcmp(a->lease->at->path, a->path) != 0) {
         /* The lease was renamed concurrently, and the request applies only to the old path. */
@@ -195,9 +195,9 @@ static void on_result(void *arg, const struct client_result *r)
 }
 
 static const uint32_t ops[] = {
-    [COMMAND_NOTE] = WIRE_OP_NOTE,     [COMMAND_RENEW] = WIRE_OP_RENEW,
-    [COMMAND_KEEP] = WIRE_OP_RENEW,    [COMMAND_RELEASE] = WIRE_OP_RELEASE,
-    [COMMAND_RENAME] = WIRE_OP_RENAME, [COMMAND_LINK] = WIRE_OP_LINK,
+    [COMMAND_NOTE] = LOCK_OP_NOTE,     [COMMAND_RENEW] = LOCK_OP_RENEW,
+    [COMMAND_KEEP] = LOCK_OP_RENEW,    [COMMAND_RELEASE] = LOCK_OP_RELEASE,
+    [COMMAND_RENAME] = LOCK_OP_RENAME, [COMMAND_LINK] = LOCK_OP_LINK,
 };
 
 /* Send the command for the hold that a->token identifies. */
@@ -230,16 +230,16 @@ static void lease_change_send(struct lease_change *a)
     command.op = ops[a->command.verb];
     command.n_paths = has_two_paths(a) ? 2 : 1;
     command.kind = a->command.kind;
-    command.flags = follows_rename(a) ? WIRE_F_ANYWHERE : 0;
-    command.flags |= a->command.touches_file ? WIRE_F_TOUCH : 0;
+    command.flags = follows_rename(a) ? LOCK_F_ANYWHERE : 0;
+    command.flags |= a->command.touches_file ? LOCK_F_TOUCH : 0;
     command.token = a->token;
     if (a->lock_owner != NULL && a->token == 0)
         command.owner = pack_binary(bytes_str(a->lock_owner->text));
     command.ttl_ms = a->command.ttl_ms;
     command.mtime_ns = a->command.mtime_ns;
     if (a->lock_owner != NULL && command.file_id != 0 && !a->lock_owner->is_of_file)
-        command.flags |= WIRE_F_OR_NAME;
-    if (command.op == WIRE_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
+        command.flags |= LOCK_F_OR_NAME;
+    if (command.op == LOCK_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
         /* An explicit renewal updates the file's mtime, unlike an automatic one. */
         command.mtime_ns = clock_wall_ns(clock_system());
     command.note = pack_binary(bytes_of(a->note.data, a->note.size));
@@ -254,10 +254,10 @@ static void lease_change_send(struct lease_change *a)
         a->holder = leases_successor(&fs->leases, h);
     if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
         a->shortens = leases_shorten(h, a->command.ttl_ms);
-    else if (h != NULL && command.op == WIRE_OP_RENEW && h->deadline != NULL &&
+    else if (h != NULL && command.op == LOCK_OP_RENEW && h->deadline != NULL &&
              client_lease_state(h->deadline).cap_boot_ns != 0)
         /* The result of this renewal also ends the doubt about an earlier change of the TTL. */
-        a->shortens = leases_shorten(h, WIRE_TTL_MS_MAX);
+        a->shortens = leases_shorten(h, LOCK_TTL_MS_MAX);
     int error = cluster_request(&a->request, &command, on_result, a);
     if (error != 0) {
         if (a->shortens)
@@ -332,7 +332,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
         lease_change_done(a, error);
         return;
     }
-    if (node->type == WIRE_NODE_DIRECTORY) {
+    if (node->type == LOCK_NODE_DIRECTORY) {
         /* Commands other than these two address a file that the directory has replaced. */
         error = a->command.verb == COMMAND_RELEASE ? EISDIR : ESTALE;
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EPERM : error);
@@ -445,7 +445,7 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
 static bool lease_change_inherit(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
-    if (client_claimable_of_call(fs->client, a->request.unique, WIRE_OP_NOTE) != 0) {
+    if (client_claimable_of_call(fs->client, a->request.unique, LOCK_OP_NOTE) != 0) {
         /* The note may have been written, and its lease is gone. */
         lease_change_done(a, ETIMEDOUT);
         return true;
@@ -507,7 +507,7 @@ static void on_token_shown(void *arg, const struct client_reply *reply)
         uint64_t token = WIRE_SHOWN_TOKEN(hold);
         /* A user who shares a lock with `holdfast run` can put a file at its name. */
         is_others_job |= hold->token <= a->token && a->token <= token &&
-                         hold->kind == WIRE_KIND_API && hold->session_bound &&
+                         hold->kind == LOCK_KIND_API && hold->session_bound &&
                          hold->uid != a->request.caller.uid;
         newest = token > newest ? token : newest;
     }

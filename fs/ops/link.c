@@ -16,7 +16,7 @@
 #include "fs/view/attr.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -110,10 +110,10 @@ static void on_file_linked(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     struct fuse_entry_param entry = {.ino = c->inode->number};
-    if (c->code == WIRE_CODE_LIMIT && c->inode->n_links >= WIRE_FILE_LINKS_MAX)
+    if (c->code == LOCK_LIMIT && c->inode->n_links >= LOCK_FILE_LINKS_MAX)
         fuse_request_reply_errno(&c->request, EMLINK);
     /* Below level 7, a link to the name that its file has just been renamed to is invalid. */
-    if (c->code == WIRE_CODE_DELAYED || (c->code == WIRE_CODE_INVALID && !fs_has_preconditions(fs)))
+    if (c->code == LOCK_DELAYED || (c->code == LOCK_INVALID && !fs_has_preconditions(fs)))
         fuse_request_reply_errno(&c->request, EEXIST);
     if (error != 0)
         return;
@@ -139,8 +139,8 @@ link_file(fuse_req_t req, struct inode *inode, const struct target *to, fuse_ino
     struct file_change *c = file_change_new(req, &from, inode, NULL, on_file_linked);
     c->to = target_copy(to);
     c->context = parent;
-    command.op = WIRE_OP_LINK;
-    command.flags = WIRE_F_FILE | WIRE_F_MAKE;
+    command.op = LOCK_OP_LINK;
+    command.flags = LOCK_F_FILE | LOCK_F_MAKE;
     struct ownership o = name_access_creator(req, inode);
     command.uid = o.uid;
     command.gid = o.gid;
@@ -183,12 +183,12 @@ void ops_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t new_parent, const char 
     command.to = path;
     command.to_parent_id = to.parent_id;
     command.only = inode->id;
-    command.kind = inode->type == S_IFLNK ? WIRE_KIND_SYMLINK : WIRE_KIND_EXCL;
+    command.kind = inode->type == S_IFLNK ? LOCK_KIND_SYMLINK : LOCK_KIND_EXCL;
     if (!name_access_may_change(req, inode))
         (void)fs_reply_err(req, EPERM);
     else if (inode->type != S_IFDIR && fs_has_files(fs) && !is_leased(fs, inode))
         link_file(req, inode, &to, new_parent);
-    else if (inode->kind != INODE_HOLD || inode->n_links >= WIRE_LINKS_MAX)
+    else if (inode->kind != INODE_HOLD || inode->n_links >= LOCK_LINKS_MAX)
         (void)fs_reply_err(req, inode->kind != INODE_HOLD ? EPERM : EMLINK);
     else
         lease_change_start(req, &from, NULL, &command, new_parent, on_linked);

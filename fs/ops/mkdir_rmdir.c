@@ -17,8 +17,8 @@
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -110,7 +110,7 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
         dir_not_shown(d);
         return;
     }
-    bool other = node->type != WIRE_NODE_DIRECTORY ||
+    bool other = node->type != LOCK_NODE_DIRECTORY ||
                  (d->number != 0 && (d->number & INODE_HOLD_BIT) == 0 &&
                   inode_directory_number(node->directory_id) != d->number);
     if (other || attr_entry(fs, inode_get(&fs->inodes, d->parent), reply->query, d->asked_mono_ns,
@@ -198,13 +198,13 @@ static void on_draft_refused(struct lease_acquire *a)
 /* Acquire a lease that appears as an empty directory, for programs that lock with mkdir(2). */
 static void mkdir_lock(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-    uint32_t kind = path_names_lock(name) ? WIRE_KIND_MKDIR : WIRE_KIND_DIRECTORY;
+    uint32_t kind = path_names_lock(name) ? LOCK_KIND_MKDIR : LOCK_KIND_DIRECTORY;
     struct lease_acquire *a =
         lease_acquire_new(req, parent, name, kind, mode, lease_acquire_reply_entry);
     if (a == NULL)
         return;
     a->mtime_ns = clock_wall_ns(clock_system());
-    a->on_conflict = kind == WIRE_KIND_DIRECTORY ? on_draft_refused : NULL;
+    a->on_conflict = kind == LOCK_KIND_DIRECTORY ? on_draft_refused : NULL;
     lease_acquire_start(a);
 }
 
@@ -214,7 +214,7 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
     bool is_lock = path_names_lock(name) || (fs->options->files && fs_has_files(fs));
     /* A replayed call must continue as it began, although the known level may have changed. */
     bool was_sent = request_progress(fs) != 0 ||
-                    client_claimable_of_call(fs->client, fs->current.unique, WIRE_OP_MKDIR) != 0;
+                    client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_MKDIR) != 0;
     if (inotify_is_replay_request(req))
         inotify_reply_create(req, parent, name, S_IFDIR);
     else if (!was_sent && fs->options->persist && !fs_may_have_identity(fs))
@@ -237,7 +237,7 @@ static void mkdir_directory(fuse_req_t req, fuse_ino_t parent, const char *name,
         return;
     }
     directory->asked_mono_ns = 0; /* The parent's cached times become stale. */
-    command.op = WIRE_OP_MKDIR;
+    command.op = LOCK_OP_MKDIR;
     command.uid = caller->uid;
     command.gid = inode_group_for(directory, caller->gid);
     command.perm = ((uint32_t)mode & 07777u) | (directory->perm & S_ISGID);
@@ -250,7 +250,7 @@ static void rmdir_directory(fuse_req_t req, const struct target *name)
 {
     Hf__Command command = HF__COMMAND__INIT;
     const struct fs *fs = fuse_request_fs(req);
-    command.op = WIRE_OP_RMDIR;
+    command.op = LOCK_OP_RMDIR;
     command.entry_id = fs_has_preconditions(fs) ? fs_entry_at(fs, name->path) : 0;
     dir_start(req, name, &command, ERRNO_RMDIR, 0);
 }
@@ -313,7 +313,7 @@ void ops_setattr_dir(
         (void)fs_reply_err(req, EPERM);
         return;
     }
-    command.op = WIRE_OP_SETATTR;
+    command.op = LOCK_OP_SETATTR;
     /* Change only the directory whose mode the kernel checked, not one that has replaced it. */
     command.token = inode->id;
     command.uid = (to_set & FUSE_SET_ATTR_UID) != 0 ? attr->st_uid : UINT32_MAX;

@@ -14,7 +14,7 @@
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -82,7 +82,7 @@ void ops_create(
         return;
     }
     struct lease_acquire *a =
-        lease_acquire_new(req, parent, name, WIRE_KIND_EXCL, mode, reply_create);
+        lease_acquire_new(req, parent, name, LOCK_KIND_EXCL, mode, reply_create);
     if (a == NULL)
         return;
     a->fi = *fi;

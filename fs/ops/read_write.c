@@ -12,8 +12,8 @@
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"
 #include "fs/watch/poller.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
-#include "raftstore/wire/codes.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -162,7 +162,7 @@ void ops_write(fuse_req_t req,
         return;
     /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
     bool was_note = fs_has_files(fs) &&
-                    client_claimable_of_call(fs->client, fs->current.unique, WIRE_OP_NOTE) != 0;
+                    client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_NOTE) != 0;
     if (is_plain(handle) && fs_has_files(fs) && !was_note) {
         small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
         return;

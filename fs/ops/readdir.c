@@ -9,7 +9,7 @@
 #include "fs/file/dir_handle.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -106,7 +106,7 @@ static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryRep
         if (node->file != NULL &&
             (hold == NULL || hold->session_bound || attr_type_of_kind(hold->kind) == S_IFREG))
             *e = (struct dir_entry){node->file->id, node->file->symlink ? S_IFLNK : S_IFREG, NULL};
-        else if (node->type == WIRE_NODE_DIRECTORY && hold == NULL)
+        else if (node->type == LOCK_NODE_DIRECTORY && hold == NULL)
             *e = (struct dir_entry){directory_number(fs, node), S_IFDIR, NULL};
         else
             *e = (struct dir_entry){hold != NULL ? hold_number(fs, node, hold) : 0,
@@ -131,7 +131,7 @@ static void on_page(void *arg, const struct client_reply *reply)
     int error = errno_of_status(reply->status);
     /* A lock that appears as an empty directory has no entries. */
     bool is_lock =
-        r->dir->inode->kind == INODE_HOLD && error == 0 && reply->query->code == WIRE_CODE_NOT_DIR;
+        r->dir->inode->kind == INODE_HOLD && error == 0 && reply->query->code == LOCK_NOT_DIR;
     if (error == 0 && !is_lock)
         error = errno_of_code(ERRNO_DIRECTORY, reply->query->code);
     if (error != 0 || is_lock || !fuse_request_waiting(&r->request)) {

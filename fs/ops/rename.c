@@ -19,7 +19,7 @@
 #include "fs/ops/ops.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/watch/inotify_replies.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -29,7 +29,7 @@ static int outcome(const struct lease_change *a, int error)
 {
     if (error == ETIMEDOUT)
         return -1;
-    return a->result != NULL && a->result->status == 0 && a->result->result->code == WIRE_CODE_OK;
+    return a->result != NULL && a->result->status == 0 && a->result->result->code == LOCK_OK;
 }
 
 /* Return true if the renamed lease is certainly still held. If it may have expired, the rename must
@@ -136,11 +136,11 @@ static void on_file_renamed(struct file_change *c, int error)
     }
     if (error == 0 && c->file_id != 0)
         flock_resume_after_rename(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
-    if (c->code == WIRE_CODE_TOO_BIG)
+    if (c->code == LOCK_TOO_BIG)
         fuse_request_reply_errno(&c->request, errno_of_code(ERRNO_RENAME, c->code));
     /* The cluster refused to rename the source as a file because it is a lease, perhaps one that
      * the caller acquired through an earlier mount. Retry as the rename of a lease. */
-    if (c->code == WIRE_CODE_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
+    if (c->code == LOCK_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
         request_progress_set(fs, c->request.unique, 1);
         rename_lock(fuse_request_hand_over(&c->request),
                     &(struct names){c->target, c->to, c->new_parent, false});
@@ -219,7 +219,7 @@ static void require_entries(fuse_req_t req, const struct names *n, Hf__Command *
     /* Only in a sticky directory does the permission depend on which entry is replaced. */
     if (n->replaces && (to->perm & S_ISVTX) != 0 && uid != 0 && uid != to->uid) {
         uint64_t replaced = fs_entry_at(fs, n->to.path);
-        command->entry2_id = replaced != 0 ? replaced : WIRE_NO_ENTRY;
+        command->entry2_id = replaced != 0 ? replaced : LOCK_NO_ENTRY;
     }
 }
 
@@ -241,16 +241,16 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     struct file_change *c = file_change_new(req, &n->from, source, NULL, on_file_renamed);
     c->to = target_copy(&n->to);
     c->new_parent = n->new_parent;
-    command.op = WIRE_OP_RENAME;
-    command.flags = WIRE_F_FILE | (n->replaces ? WIRE_F_REPLACE : 0);
+    command.op = LOCK_OP_RENAME;
+    command.flags = LOCK_F_FILE | (n->replaces ? LOCK_F_REPLACE : 0);
     command.replaced_token = replaced != NULL ? replaced->token : 0;
     if (lease != NULL) {
         command.token = lease->token;
-        command.flags |= WIRE_F_LEAVE;
+        command.flags |= LOCK_F_LEAVE;
         leases_leaving(lease);
     } else if (source != NULL && source->n_open > 0 && source->file_id == 0) {
         /* Create the source: it was opened with O_CREAT, but is not stored in the cluster yet. */
-        command.flags |= WIRE_F_MAKE;
+        command.flags |= LOCK_F_MAKE;
         command.uid = source->uid;
         command.gid = source->gid;
         command.perm = source->perm;
@@ -280,9 +280,9 @@ static void rename_names(fuse_req_t req,
     struct fs *fs = fuse_request_fs(req);
     struct lease *lease = lease_to_publish(req, n);
     const struct pending_command *old =
-        pending_commands_find(fs, WIRE_OP_RENAME, n->from.path, n->to.path);
+        pending_commands_find(fs, LOCK_OP_RENAME, n->from.path, n->to.path);
     bool is_lease = lease == NULL && leases_find_live(&fs->leases, n->from.path) != NULL;
-    if (request_progress(fs) == 0 && old != NULL && (old->command->flags & WIRE_F_FILE) != 0)
+    if (request_progress(fs) == 0 && old != NULL && (old->command->flags & LOCK_F_FILE) != 0)
         rename_file(req, n, leases_find(&fs->leases, old->command->token), old->command);
     else if (request_progress(fs) != 0 || old != NULL || is_lease || !fs_has_files(fs))
         rename_lock(req, n);

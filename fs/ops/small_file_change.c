@@ -10,7 +10,7 @@
 #include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -73,7 +73,7 @@ static void on_response(void *arg, const struct client_result *r)
         c->file_id = r->result->file_id != 0 ? r->result->file_id : r->result->token;
         error = errno_of_code(ERRNO_FILE, c->code);
     }
-    if (c->code == WIRE_CODE_NOT_OWNER && c->handle != NULL)
+    if (c->code == LOCK_NOT_OWNER && c->handle != NULL)
         error = EACCES; /* The opener has no access to the file that has taken the name. */
     /* The kernel would retry a removal or rename after ESTALE. */
     if (error == EAGAIN && c->is_fenced && !lock_owner_check(c->holder))
@@ -138,14 +138,14 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
      * gone, and that has since locked the name with flock or fcntl, refers to the name. */
     bool is_name =
         i->kind == INODE_FREE || (c->handle != NULL && lock_owner_of_handle(c->handle) != NULL);
-    command->op = WIRE_OP_WRITE;
+    command->op = LOCK_OP_WRITE;
     command->uid = command->gid = command->perm = UINT32_MAX;
     file_change_require(c, NEEDS_WRITE, command);
     if (i->file_id != 0 && fs_has_identity(c->request.fs))
         return;
     if (i->file_id != 0 || !is_name) { /* Address the file by ID, under any name. */
         command->token = i->file_id != 0 ? i->file_id : i->id;
-        command->flags |= WIRE_F_ANYWHERE;
+        command->flags |= LOCK_F_ANYWHERE;
         /* A renamed lease may have left the file with that ID at its old name. */
         if (i->file_id == 0 && i->file != i->number && fs_has_preconditions(c->request.fs))
             command->held_token = i->id;
@@ -156,7 +156,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         target_free(&c->target);
         c->target = target_copy(&locked);
     }
-    command->flags |= WIRE_F_MAKE;
+    command->flags |= LOCK_F_MAKE;
     struct ownership o =
         c->handle != NULL ? c->handle->ownership : name_access_creator(c->request.req, i);
     command->uid = o.uid;
@@ -197,12 +197,12 @@ void file_change_send(struct file_change *c, Hf__Command *command)
         command->n_paths = 2;
         command->parent2_id = command->parent_id != 0 ? c->to.parent_id : 0;
     }
-    if (c->text.size > 0 || (command->flags & WIRE_F_CUT) != 0) {
+    if (c->text.size > 0 || (command->flags & LOCK_F_CUT) != 0) {
         /* Set mtime from the local clock: a time derived from cluster time would shift with every
          * outage. */
         if (command->mtime_ns == 0)
             command->mtime_ns = clock_wall_ns(clock_system());
-        if ((command->flags & WIRE_F_APPEND) == 0)
+        if ((command->flags & LOCK_F_APPEND) == 0)
             file_change_check_overwrite(c->inode);
     }
     if (c->text.size > 0)

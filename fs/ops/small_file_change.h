@@ -34,7 +34,7 @@ struct file_change {
     uint64_t mtime_ns; /* SETATTR: the new mtime, or 0. */
     int to_set;        /* SETATTR: the FUSE_SET_ATTR_* bits of those that change. */
     uint64_t index;    /* The change has not run before this log index. */
-    uint32_t code;     /* The response's enum wire_code. */
+    uint32_t code;     /* The response's enum lock_code. */
     uint64_t file_id;  /* The file's ID, if the response has one. */
     /* Completion callback, called with 0 or a positive errno. If it sends no FUSE reply, `error` is
      * sent as the reply. */

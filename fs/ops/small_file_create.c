@@ -12,7 +12,7 @@
 #include "fs/file/permission.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -79,7 +79,7 @@ static void on_truncated(void *arg, const struct client_result *r)
 {
     struct creation *c = arg;
     struct inode *inode = c->existing;
-    if (r->status == 0 && r->result->code == WIRE_CODE_NOT_FOUND) {
+    if (r->status == 0 && r->result->code == LOCK_NOT_FOUND) {
         c->existing = NULL;
         inode_unref(&c->request.fs->inodes, inode);
         send_create(c);
@@ -101,8 +101,8 @@ static void truncate_existing(struct creation *c)
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path;
     target_command(c->request.fs, &file, &command, &path);
-    command.op = WIRE_OP_WRITE;
-    command.flags = WIRE_F_CUT;
+    command.op = LOCK_OP_WRITE;
+    command.flags = LOCK_F_CUT;
     command.token = command.file_id == 0 ? file.file_id : 0;
     command.uid = command.gid = command.perm = UINT32_MAX;
     command.mtime_ns = c->mtime_ns;
@@ -193,12 +193,12 @@ static void send_create(struct creation *c)
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path;
     target_command(fs, &c->name, &command, &path);
-    command.op = WIRE_OP_WRITE;
-    command.flags = WIRE_F_MAKE;
+    command.op = LOCK_OP_WRITE;
+    command.flags = LOCK_F_MAKE;
     if (fs_has_identity(fs) || fs->options->persist)
-        command.flags |= WIRE_F_CREATE;
+        command.flags |= LOCK_F_CREATE;
     if (c->link_text != NULL) {
-        command.kind = WIRE_KIND_SYMLINK;
+        command.kind = LOCK_KIND_SYMLINK;
         command.note = pack_binary(bytes_str(c->link_text));
     }
     command.uid = c->request.caller.uid;

@@ -9,7 +9,7 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/sys/open_files.h"
 #include "fs/view/attr.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -38,8 +38,8 @@ static void on_written(struct file_change *c, int error)
         fuse_req_t request = fuse_request_take(&c->request);
         if (request != NULL)
             (void)fs_reply_write(request, c->context);
-    } else if ((c->code == WIRE_CODE_CONFLICT ||
-                (c->code == WIRE_CODE_NOT_FOUND && inode_is_lease(c->inode))) &&
+    } else if ((c->code == LOCK_CONFLICT ||
+                (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode))) &&
                !fs->options->files && fuse_request_waiting(&c->request)) {
         struct target target = target_of_inode(c->inode);
         /* The name is held as a lease, perhaps the caller's from an earlier mount. Store the data
@@ -48,9 +48,9 @@ static void on_written(struct file_change *c, int error)
                                        .note = bytes_of(c->text.data, c->text.size)};
         lease_change_start(fuse_request_hand_over(&c->request), &target, c->handle, &note,
                            c->context, on_noted);
-    } else if (c->code == WIRE_CODE_CONFLICT) {
+    } else if (c->code == LOCK_CONFLICT) {
         fuse_request_reply_errno(&c->request, EPERM);
-    } else if (c->code == WIRE_CODE_NOT_FOUND || c->code == WIRE_CODE_NO_PARENT) {
+    } else if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT) {
         fuse_request_reply_errno(&c->request, ESTALE); /* The file was removed after the open. */
     }
 }
@@ -72,11 +72,11 @@ void small_file_ops_write(
 {
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t at = off > 0 ? (uint64_t)off : 0;
-    if (!is_append && at >= WIRE_FILE_BYTES_MAX) {
+    if (!is_append && at >= LOCK_FILE_BYTES_MAX) {
         (void)fs_reply_err(req, EFBIG);
         return;
     }
-    size_t room = WIRE_FILE_BYTES_MAX - (is_append ? 0 : (size_t)at);
+    size_t room = LOCK_FILE_BYTES_MAX - (is_append ? 0 : (size_t)at);
     if (text.size > room)
         text.size = room; /* A short write; the next write fails with EFBIG. */
     struct target target = target_of_inode(handle->inode);
@@ -93,18 +93,18 @@ void small_file_ops_write(
     }
     file_change_fill(c, &command);
     if (inode_is_lease(handle->inode) && !handle->fs->options->files &&
-        (command.flags & WIRE_F_MAKE) == 0) {
+        (command.flags & LOCK_F_MAKE) == 0) {
         /* Only the holder may write to a lease, and the data becomes the lease's note. Send no
          * token, so that the cluster rejects the write and on_written() retries it as a note. With
          * the token set, the cluster would treat the data as file content. */
         command.token = 0;
-        command.flags &= ~WIRE_F_ANYWHERE;
+        command.flags &= ~LOCK_F_ANYWHERE;
         if (fs_has_identity(handle->fs)) { /* Never write to a replacement of the file. */
-            command.flags |= WIRE_F_OR_NAME;
+            command.flags |= LOCK_F_OR_NAME;
             c->target.file_id = c->target.file_id != 0 ? c->target.file_id : handle->inode->id;
         }
     }
-    command.flags |= is_append ? WIRE_F_APPEND : 0;
+    command.flags |= is_append ? LOCK_F_APPEND : 0;
     command.start = is_append ? 0 : at;
     file_change_send(c, &command);
 }
@@ -116,7 +116,7 @@ static void on_emptied(struct file_change *c, int error)
     struct fs *fs = c->request.fs;
     fuse_req_t request = fuse_request_take(&c->request);
     /* If the file was removed since the lookup, the open counts as preceding the removal. */
-    if (error == 0 || c->code == WIRE_CODE_NOT_FOUND || c->code == WIRE_CODE_NOT_HELD) {
+    if (error == 0 || c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD) {
         c->inode->size = 0;
         if (fs_reply_open(request, &c->fi) == 0)
             return;
@@ -138,7 +138,7 @@ bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct
     struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_emptied);
     c->fi = *fi;
     file_change_fill(c, &command);
-    command.flags |= WIRE_F_CUT;
+    command.flags |= LOCK_F_CUT;
     file_change_send(c, &command);
     return true;
 }
@@ -180,10 +180,10 @@ static void on_changed(struct file_change *c, int error)
     if (error != 0) {
         if (was_lease)
             leases_not_released(left);
-        if (c->code == WIRE_CODE_NOT_FOUND)
+        if (c->code == LOCK_NOT_FOUND)
             /* The file was removed after the open. */
             fuse_request_reply_errno(&c->request, ESTALE);
-        if (c->code == WIRE_CODE_CONFLICT) /* Another process has leased the name since. */
+        if (c->code == LOCK_CONFLICT) /* Another process has leased the name since. */
             fuse_request_reply_errno(&c->request, EPERM);
         return;
     }
@@ -242,7 +242,7 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
         command->gid = attr->st_gid;
     if ((to_set & FUSE_SET_ATTR_SIZE) != 0) {
         command->start = (uint64_t)attr->st_size;
-        command->flags |= WIRE_F_CUT;
+        command->flags |= LOCK_F_CUT;
     }
     bool sets_time =
         (to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) == FUSE_SET_ATTR_MTIME;
@@ -292,7 +292,7 @@ bool small_file_ops_setattr(
         return false;
     if (is_file && inode->file_id == 0 && (to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size == 0)
         return false; /* Nothing to truncate: no file is stored at the name yet. */
-    if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size > (off_t)WIRE_FILE_BYTES_MAX) {
+    if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size > (off_t)LOCK_FILE_BYTES_MAX) {
         (void)fs_reply_err(req, EFBIG);
         return true;
     }
@@ -318,7 +318,7 @@ bool small_file_ops_setattr(
         if (is_creator(c, lease) && lease->n_adopters == 0) {
             leases_leaving(lease);
             c->context = command.token = lease->token;
-            command.flags |= WIRE_F_LEAVE | WIRE_F_ANYWHERE;
+            command.flags |= LOCK_F_LEAVE | LOCK_F_ANYWHERE;
         }
     }
     fill_attributes(c, attr, to_set, &command);
@@ -391,7 +391,7 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
         return true;
     }
     file_change_fill(c, &command);
-    command.flags |= fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0;
+    command.flags |= fs_has_identity(handle->fs) ? LOCK_F_CREATE : 0;
     command.mtime_ns = i->time_ns;
     file_change_send(c, &command);
     return true;
@@ -411,8 +411,8 @@ void small_file_ops_release(const struct handle *handle)
     ProtobufCBinaryData path;
     if (!makes_file(handle) || handle->fs->closed)
         return;
-    command.op = WIRE_OP_WRITE;
-    command.flags = WIRE_F_MAKE | (fs_has_identity(handle->fs) ? WIRE_F_CREATE : 0);
+    command.op = LOCK_OP_WRITE;
+    command.flags = LOCK_F_MAKE | (fs_has_identity(handle->fs) ? LOCK_F_CREATE : 0);
     target_command(handle->fs, &target, &command, &path);
     command.mtime_ns = i->time_ns;
     command.uid = handle->ownership.uid;

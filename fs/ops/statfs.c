@@ -6,7 +6,7 @@
 #include "fs/core/fuse_request.h"
 #include "fs/core/reply.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -29,7 +29,7 @@ static void on_counts(void *arg, const struct client_reply *reply)
         uint64_t used = (counts->file_bytes + st.f_bsize - 1) / st.f_bsize;
         uint64_t total = counts->limits != NULL ? counts->limits->file_bytes_max : 0;
         /* Older nodes do not report their limit on file contents, so assume the default. */
-        st.f_blocks = (total != 0 ? total : WIRE_FILES_BYTES_MAX) / st.f_bsize;
+        st.f_blocks = (total != 0 ? total : LOCK_FILES_BYTES_MAX) / st.f_bsize;
         st.f_bfree = st.f_bavail = used < st.f_blocks ? st.f_blocks - used : 0;
         (void)fs_reply_statfs(request, &st);
     }

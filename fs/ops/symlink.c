@@ -10,7 +10,7 @@
 #include "fs/ops/small_file_create.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -27,12 +27,12 @@ void ops_symlink(fuse_req_t req, const char *text, fuse_ino_t parent, const char
         small_file_create_symlink(req, parent, name, text);
         return;
     }
-    if (note.size > WIRE_NOTE_BYTES_MAX) {
+    if (note.size > LOCK_NOTE_BYTES_MAX) {
         (void)fs_reply_err(req, ENAMETOOLONG);
         return;
     }
     struct lease_acquire *a =
-        lease_acquire_new(req, parent, name, WIRE_KIND_SYMLINK, 0777, lease_acquire_reply_entry);
+        lease_acquire_new(req, parent, name, LOCK_KIND_SYMLINK, 0777, lease_acquire_reply_entry);
     if (a == NULL)
         return;
     a->note = note;

@@ -10,7 +10,7 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -49,7 +49,7 @@ static bool is_on_name(const struct lock_owner *l)
 static void on_removed(struct file_change *c, int error)
 {
     struct inode *i = c->inode;
-    if (c->code == WIRE_CODE_NOT_HELD) /* The kernel would retry the call after ESTALE. */
+    if (c->code == LOCK_NOT_HELD) /* The kernel would retry the call after ESTALE. */
         error = EPERM;
     if (c->unlocks)
         c->holder->n_unlinks--;
@@ -94,11 +94,11 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
         lock_owner_ref(holder);
         holder->n_unlinks++;
     }
-    command.op = WIRE_OP_REMOVE;
+    command.op = LOCK_OP_REMOVE;
     if (fs_has_preconditions(fs)) {
         command.entry_id = unlocks ? 0 : file_id;
-        command.flags = unlocks                                 ? WIRE_F_UNLOCK
-                        : holder == NULL && !fs->options->files ? WIRE_F_UNLOCKED
+        command.flags = unlocks                                 ? LOCK_F_UNLOCK
+                        : holder == NULL && !fs->options->files ? LOCK_F_UNLOCKED
                                                                 : 0;
         if (unlocks || (holder != NULL && !fs->options->files))
             command.held_by = pack_binary(bytes_str(holder->text));

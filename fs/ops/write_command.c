@@ -1,7 +1,7 @@
 #include "fs/ops/write_command.h"
 
 #include "raftstore/base/duration.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <errno.h>
 
@@ -33,7 +33,7 @@ static int parse_arguments(struct bytes rest, struct written_command *c)
             return -EINVAL;
         if (duration_parse(word, false, &c->ttl_ms) < 0)
             return -EINVAL;
-        if (c->ttl_ms < WIRE_TTL_MS_MIN || c->ttl_ms > WIRE_TTL_MS_MAX)
+        if (c->ttl_ms < LOCK_TTL_MS_MIN || c->ttl_ms > LOCK_TTL_MS_MAX)
             return -EINVAL;
     }
     return 0;
@@ -59,7 +59,7 @@ int command_parse(struct bytes text, struct written_command *ret_command)
         if (bytes_equal(first, bytes_str(verbs[i].word)))
             c.verb = verbs[i].verb;
     if (c.verb == COMMAND_NOTE) {
-        if (text.size > WIRE_NOTE_BYTES_MAX)
+        if (text.size > LOCK_NOTE_BYTES_MAX)
             return -EFBIG;
     } else {
         c.note = bytes_of(NULL, 0);

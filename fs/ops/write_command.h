@@ -29,7 +29,7 @@ struct written_command {
     uint64_t mtime_ns;     /* RENEW: the new mtime; 0 means the time of the renewal. */
     uint64_t to_parent_id; /* ID of the directory of `to`. */
     const char *to;        /* RENAME, LINK: the destination path. */
-    uint32_t kind;         /* LINK: the new hold's enum wire_kind. */
+    uint32_t kind;         /* LINK: the new hold's enum lock_kind. */
     uint64_t only;         /* The hold must have this token; 0 accepts any. */
     bool touches_file;     /* RENEW: also set the mtime of the lease's file. */
 };

@@ -12,8 +12,8 @@
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"
 #include "raftstore/base/duration.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -86,7 +86,7 @@ static void format_value(const Hf__Hold *h, enum xattr what, struct buf *out)
         buf_printf(out, "%" PRIu64, h->remaining_ms);
         break;
     case XATTR_MODE:
-        buf_printf(out, "%s", wire_hold_mode_name(h->mode, h->limit));
+        buf_printf(out, "%s", lock_hold_mode_name(h->mode, h->limit));
         break;
     case XATTR_REPORT:
     case XATTR_COUNT:
@@ -260,7 +260,7 @@ void ops_setxattr(
     else if (what != XATTR_TTL)
         error = EPERM;
     else if (number_parse(bytes_of(value, size), &renew.ttl_ms) < 0 ||
-             renew.ttl_ms < WIRE_TTL_MS_MIN || renew.ttl_ms > WIRE_TTL_MS_MAX)
+             renew.ttl_ms < LOCK_TTL_MS_MIN || renew.ttl_ms > LOCK_TTL_MS_MAX)
         error = EINVAL;
     else if ((flags & XATTR_CREATE) != 0)
         error = EEXIST;

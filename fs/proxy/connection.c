@@ -72,7 +72,7 @@ static void refuse(struct proxy_connection *l, Hf__Failure__Code code, const cha
 
 void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms)
 {
-    if (ttl_ms == 0 || ttl_ms > WIRE_TTL_MS_MAX)
+    if (ttl_ms == 0 || ttl_ms > LOCK_TTL_MS_MAX)
         return;
     l->session_ttl_ms = ttl_ms > TTL_MIN_MS ? ttl_ms : TTL_MIN_MS;
     l->proxy->on_session(l->proxy->arg);

@@ -52,7 +52,7 @@ static void learn_place(struct proxy_fact *f, const Hf__Node *node)
     f->uid = node->uid;
     f->gid = node->gid;
     f->perm = node->perm;
-    if (node->type == WIRE_NODE_DIRECTORY)
+    if (node->type == LOCK_NODE_DIRECTORY)
         return;
     f->stands = node->file != NULL || node->n_holds > 0;
     if (node->file != NULL) {
@@ -64,10 +64,10 @@ static void learn_place(struct proxy_fact *f, const Hf__Node *node)
         f->gid = node->holds[0]->gid;
         f->perm = node->holds[0]->perm;
     }
-    uint32_t kind = node->n_holds > 0 ? node->holds[0]->kind : WIRE_KIND_API;
-    if (kind == WIRE_KIND_DIRECTORY || kind == WIRE_KIND_MKDIR)
+    uint32_t kind = node->n_holds > 0 ? node->holds[0]->kind : LOCK_KIND_API;
+    if (kind == LOCK_KIND_DIRECTORY || kind == LOCK_KIND_MKDIR)
         /* A lock created with mkdir(2) counts as an empty directory. */
-        f->type = WIRE_NODE_DIRECTORY;
+        f->type = LOCK_NODE_DIRECTORY;
 }
 
 static void learn_uid(struct proxy_fact *f, const struct access_user *u, uint32_t uid)

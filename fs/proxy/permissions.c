@@ -16,7 +16,7 @@ static const char no_search_permission[] = "no search permission on a parent dir
 
 bool proxy_user_may_read(const struct access_user *u, const Hf__Node *node)
 {
-    if (node->type == WIRE_NODE_DIRECTORY)
+    if (node->type == LOCK_NODE_DIRECTORY)
         return user_access_allowed(u, node->uid, node->gid, node->perm, USER_ACCESS_READ);
     if (node->file != NULL && !user_access_allowed(u, node->file->uid, node->file->gid,
                                                    node->file->perm, USER_ACCESS_READ))
@@ -97,13 +97,13 @@ void proxy_lookups_for_command(const struct access_user *u,
     ret->n = 0;
     for (size_t i = 0; i < c->n_paths; i++) {
         struct bytes path = pack_bytes(c->paths[i]);
-        if (c->op == WIRE_OP_ACQUIRE) {
+        if (c->op == LOCK_OP_ACQUIRE) {
             add_ancestor_lookups(ret, path);
             add_lookup(ret, (struct proxy_lookup){.path = path});
         }
-        if (c->op == WIRE_OP_CANCEL)
+        if (c->op == LOCK_OP_CANCEL)
             continue;
-        if (c->token != 0 && c->op != WIRE_OP_ACQUIRE)
+        if (c->token != 0 && c->op != LOCK_OP_ACQUIRE)
             add_lookup(ret, (struct proxy_lookup){PROXY_LOOKUP_HOLD, path, {0}, c->token});
         else if (!own)
             add_lookup(ret,
@@ -154,7 +154,7 @@ static bool walk(const struct access_user *u,
     *ret_whole = false;
     for (size_t size = SIZE_MAX; next_directory(path, &size);) {
         const struct proxy_fact *f = fact_of(facts, PROXY_LOOKUP_PATH, bytes_of(path.data, size));
-        if (f == NULL || f->type != WIRE_NODE_DIRECTORY)
+        if (f == NULL || f->type != LOCK_NODE_DIRECTORY)
             return *ret_last != NULL;
         if (!user_access_allowed(u, f->uid, f->gid, f->perm, USER_ACCESS_EXECUTE))
             return false;
@@ -238,7 +238,7 @@ static bool authorize_hold(const struct proxy_facts *facts, Hf__Command *c, cons
      * retried command. */
     if (none) {
         c->owner = pack_binary(bytes_of(no_owner, sizeof no_owner - 1));
-        c->flags |= c->token != 0 ? WIRE_F_OWNER : 0;
+        c->flags |= c->token != 0 ? LOCK_F_OWNER : 0;
     }
     return true;
 }
@@ -269,25 +269,25 @@ bool proxy_allows_query(const Hf__Query *q)
 
 bool proxy_allows_command(const Hf__Command *c, const char **ret_why)
 {
-    const uint32_t flags = WIRE_F_PARENTS | WIRE_F_ANYWHERE | WIRE_F_UNTOUCHED | WIRE_F_OWNER |
-                           WIRE_F_NO_LESS | WIRE_F_ANY | WIRE_F_RELEASE;
-    size_t n_paths_max = (c->flags & WIRE_F_ANY) != 0 ? WIRE_POOL_MAX : WIRE_PATHS_MAX;
+    const uint32_t flags = LOCK_F_PARENTS | LOCK_F_ANYWHERE | LOCK_F_UNTOUCHED | LOCK_F_OWNER |
+                           LOCK_F_NO_LESS | LOCK_F_ANY | LOCK_F_RELEASE;
+    size_t n_paths_max = (c->flags & LOCK_F_ANY) != 0 ? LOCK_POOL_MAX : LOCK_PATHS_MAX;
     bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c) &&
                  c->subject.len == 0;
     *ret_why = "through a mount's socket, only root or the mount's owner may send this request";
     switch (c->op) {
-    case WIRE_OP_SESSION_OPEN:
-        return known && (c->session_number == 0 || c->n_paths <= WIRE_PATHS_MAX);
-    case WIRE_OP_SESSION_KEEPALIVE:
-    case WIRE_OP_SESSION_CLOSE:
-    case WIRE_OP_CANCEL:
+    case LOCK_OP_SESSION_OPEN:
+        return known && (c->session_number == 0 || c->n_paths <= LOCK_PATHS_MAX);
+    case LOCK_OP_SESSION_KEEPALIVE:
+    case LOCK_OP_SESSION_CLOSE:
+    case LOCK_OP_CANCEL:
         return known;
-    case WIRE_OP_ACQUIRE:
-        return known && c->kind == WIRE_KIND_API && c->n_paths > 0 && c->n_paths <= n_paths_max;
-    case WIRE_OP_RENEW:
-    case WIRE_OP_RELEASE:
-    case WIRE_OP_CONVERT:
-    case WIRE_OP_NOTE:
+    case LOCK_OP_ACQUIRE:
+        return known && c->kind == LOCK_KIND_API && c->n_paths > 0 && c->n_paths <= n_paths_max;
+    case LOCK_OP_RENEW:
+    case LOCK_OP_RELEASE:
+    case LOCK_OP_CONVERT:
+    case LOCK_OP_NOTE:
         return known && c->n_paths == 1;
     default:
         return false;
@@ -300,9 +300,9 @@ enum proxy_verdict proxy_authorize_command(const struct access_user *u,
                                            const char **ret_why)
 {
     enum proxy_verdict verdict = check_facts(facts, ret_why);
-    if (verdict != PROXY_ALLOW || c->op == WIRE_OP_CANCEL)
+    if (verdict != PROXY_ALLOW || c->op == LOCK_OP_CANCEL)
         return verdict;
-    bool yes = c->op == WIRE_OP_ACQUIRE ? authorize_acquire(u, facts, c, ret_why)
+    bool yes = c->op == LOCK_OP_ACQUIRE ? authorize_acquire(u, facts, c, ret_why)
                                         : authorize_hold(facts, c, ret_why);
     return yes ? PROXY_ALLOW : PROXY_DENY;
 }
@@ -323,7 +323,7 @@ enum proxy_verdict proxy_authorize_query(const struct access_user *u,
         return PROXY_DENY;
     }
     itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, PROXY_LOOKUP_PATH, path) : NULL;
-    if (itself != NULL && itself->type == WIRE_NODE_DIRECTORY &&
+    if (itself != NULL && itself->type == LOCK_NODE_DIRECTORY &&
         !user_access_allowed(u, itself->uid, itself->gid, itself->perm,
                              USER_ACCESS_READ | USER_ACCESS_EXECUTE)) {
         *ret_why = "the directory is not readable";

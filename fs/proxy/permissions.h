@@ -26,7 +26,7 @@
 #include "fs/core/user_access.h"
 #include "holdfast.pb-c.h"
 #include "raftstore/base/bytes.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <stdbool.h>
 #include <sys/types.h>
@@ -46,7 +46,7 @@ enum proxy_lookup_type {
 
 /* Maximum number of lookups for one command.  Each of its paths needs one for every ancestor, one
  * for the path itself, and one for the lock's owner. */
-#define PROXY_FACTS_MAX (WIRE_POOL_MAX * 18u)
+#define PROXY_FACTS_MAX (LOCK_POOL_MAX * 18u)
 
 struct proxy_lookup {
     enum proxy_lookup_type question;
@@ -71,7 +71,7 @@ struct proxy_fact {
     char *path; /* Owned. */
     enum proxy_lookup_type question;
     int status;    /* 0 if the lookup succeeded; otherwise a negative errno. */
-    uint32_t type; /* PROXY_LOOKUP_PATH: enum wire_node_type. */
+    uint32_t type; /* PROXY_LOOKUP_PATH: enum lock_node_type. */
     bool stands;   /* PROXY_LOOKUP_PATH: a stored file or a held lock exists at the path. */
     uint32_t uid, gid, perm;
     bool is_there; /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */

@@ -55,18 +55,18 @@ static void forward_awaited(struct proxy_connection *l,
 /* Return true for a SESSION_OPEN that also acquires locks (lock_command.session_number). */
 static bool opens_and_acquires(const Hf__Command *c)
 {
-    return c->op == WIRE_OP_SESSION_OPEN && c->session_number != 0 && c->n_paths > 0;
+    return c->op == LOCK_OP_SESSION_OPEN && c->session_number != 0 && c->n_paths > 0;
 }
 
 /* Overwrite the command's identity fields with the credentials that the kernel reported. */
 static void set_user(const struct proxy_connection *l, Hf__Command *c)
 {
     const struct proxy *r = l->proxy;
-    if (c->op == WIRE_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
+    if (c->op == LOCK_OP_SESSION_OPEN && (!l->user.is_owner || r->hub.tls != NULL))
         /* The mount's certificate is valid only for this host. */
         c->host = pack_binary(bytes_str(r->host));
-    bool opens_for_user = c->op == WIRE_OP_SESSION_OPEN && !l->user.is_owner;
-    if (c->op != WIRE_OP_ACQUIRE && c->session_number == 0 && !opens_for_user)
+    bool opens_for_user = c->op == LOCK_OP_SESSION_OPEN && !l->user.is_owner;
+    if (c->op != LOCK_OP_ACQUIRE && c->session_number == 0 && !opens_for_user)
         return;
     c->uid = l->user.uid;
     c->gid = l->user.gid;
@@ -144,7 +144,7 @@ static Hf__Command *command_to_check(Hf__Command *c, Hf__Command *room)
     if (!opens_and_acquires(c))
         return c;
     *room = *c;
-    room->op = WIRE_OP_ACQUIRE;
+    room->op = LOCK_OP_ACQUIRE;
     room->token = room->ttl_ms = 0;
     return room;
 }
@@ -163,7 +163,7 @@ static void settle_command(struct proxy_connection *l,
     enum proxy_verdict verdict = proxy_authorize_command(&l->user, facts, checked, &why);
     struct buf credentials = BUF_INIT;
     /* A file can be created after the lookups, so the lock table checks again. */
-    if (checked->op == WIRE_OP_ACQUIRE && fs_has_preconditions(l->proxy->fs)) {
+    if (checked->op == LOCK_OP_ACQUIRE && fs_has_preconditions(l->proxy->fs)) {
         user_access_credentials(&l->user, &credentials);
         c->credentials = pack_binary(bytes_of(credentials.data, credentials.size));
         c->needs = NEEDS_LOCK;
@@ -257,7 +257,7 @@ static void no_session(struct proxy_connection *l, uint64_t id)
 {
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__Result result = HF__RESULT__INIT;
-    result.code = WIRE_CODE_NO_SESSION;
+    result.code = LOCK_NO_SESSION;
     frame.id = id;
     frame.body_case = HF__NODE_FRAME__BODY_RESULT;
     frame.result = &result;
@@ -283,28 +283,28 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
         proxy_fail(l, frame->id, HF__FAILURE__CODE__BAD_REQUEST, "malformed request");
         return;
     }
-    if (c->op == WIRE_OP_ACQUIRE && !user_rate_allows(fs->rate, l->user.uid)) {
+    if (c->op == LOCK_OP_ACQUIRE && !user_rate_allows(fs->rate, l->user.uid)) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__BUSY,
                    "lock requests exceed the mount's rate= limit; retry later");
         return;
     }
-    if (c->op == WIRE_OP_ACQUIRE && l->proxy->read_only) {
+    if (c->op == LOCK_OP_ACQUIRE && l->proxy->read_only) {
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED,
                    "cannot acquire a lock through a read-only mount");
         return;
     }
     /* A retried open returns the session that holds the owner's locks, so the owner must be the
      * user's. */
-    if (c->op == WIRE_OP_SESSION_OPEN && !l->user.is_owner &&
+    if (c->op == LOCK_OP_SESSION_OPEN && !l->user.is_owner &&
         !proxy_is_own_owner(&l->user, pack_bytes(c->owner)))
         c->session_number = 0;
     /* Without the paths, the client sends a separate acquire.  That one is refused above, or counts
      * exactly once against rate=. */
     if (opens_and_acquires(c) && (l->proxy->read_only || fs->rate != NULL))
         c->n_paths = 0;
-    if (c->op == WIRE_OP_SESSION_OPEN && l->session_ttl_ms == 0)
+    if (c->op == LOCK_OP_SESSION_OPEN && l->session_ttl_ms == 0)
         proxy_connection_set_ttl(l, c->ttl_ms);
-    if (l->user.is_owner && c->op == WIRE_OP_SESSION_KEEPALIVE) {
+    if (l->user.is_owner && c->op == LOCK_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
     } else if (l->user.is_owner) {
         set_user(l, c);
@@ -313,14 +313,14 @@ on_command(struct proxy_connection *l, Hf__ClientFrame *frame, Hf__Command *c, s
         proxy_fail(l, frame->id, HF__FAILURE__CODE__DENIED, why);
     } else if (opens_and_acquires(c)) {
         enqueue(l, body);
-    } else if (c->op == WIRE_OP_SESSION_OPEN) {
+    } else if (c->op == LOCK_OP_SESSION_OPEN) {
         set_user(l, c);
         open_session(l, frame, c);
     } else if (!proxy_session_is_own(l->proxy, c->session_id, l->user.uid)) {
         no_session(l, frame->id);
-    } else if (c->op == WIRE_OP_SESSION_KEEPALIVE) {
+    } else if (c->op == LOCK_OP_SESSION_KEEPALIVE) {
         keep_session(l, frame, c);
-    } else if (c->op == WIRE_OP_SESSION_CLOSE) {
+    } else if (c->op == LOCK_OP_SESSION_CLOSE) {
         forward_awaited(l, frame, PROXY_CLOSE, c->session_id);
     } else {
         enqueue(l, body);

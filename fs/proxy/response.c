@@ -65,7 +65,7 @@ filter(const struct access_user *u, enum proxy_awaited_what what, Hf__QueryReply
             return "the hold with this token belongs to another user";
         if (proxy_user_may_read(u, node))
             continue;
-        if (what == PROXY_SHOW && node->type != WIRE_NODE_DIRECTORY)
+        if (what == PROXY_SHOW && node->type != LOCK_NODE_DIRECTORY)
             return "no read permission on the lock file";
         if (what == PROXY_LIST)
             blank(node);
@@ -87,7 +87,7 @@ bool proxy_intercept_response(struct proxy_connection *l, struct bytes body)
         proxy_connection_set_ttl(l, frame->result->ttl_ms);
     else if (is_result && awaited.what == PROXY_CLOSE)
         proxy_session_on_closed(l->proxy, awaited.argument);
-    else if (is_result && frame->result->code == WIRE_CODE_OK)
+    else if (is_result && frame->result->code == LOCK_OK)
         proxy_session_on_opened(l->proxy, frame->result->session_id, l->user.uid, awaited.argument);
     if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_QUERY)
         why = filter(&l->user, awaited.what, frame->query);

@@ -109,7 +109,7 @@ static void drop_surplus(struct proxy *r)
 void proxy_session_on_opened(struct proxy *r, uint64_t id, uid_t uid, uint64_t ttl_ms)
 {
     /* A retried open can return an existing session.  If a session is not recorded, its commands
-     * fail with WIRE_CODE_NO_SESSION. */
+     * fail with LOCK_NO_SESSION. */
     if (id == 0 || find_session(r, id) != NULL || HASH_COUNT(r->sessions) >= SESSIONS_MAX)
         return;
     add_session(r, id, uid, ttl_ms, 0);

@@ -4,7 +4,7 @@
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <inttypes.h>
@@ -16,7 +16,7 @@
 static void settle_lock(struct fs *fs, const char *path, const Hf__Command *command)
 {
     struct lock_owner *l = lock_owner_with_text(fs, pack_bytes(command->owner));
-    bool releases = command->op == WIRE_OP_RELEASE;
+    bool releases = command->op == LOCK_OP_RELEASE;
     if (releases)
         flock_restore_release(fs, path, command);
     if (l == NULL || l->lost || flock_restore_rollback(l, command))
@@ -31,8 +31,8 @@ static void settle_lock(struct fs *fs, const char *path, const Hf__Command *comm
 static void settle_lease(struct fs *fs, const char *path, const Hf__Command *command)
 {
     struct lease *h = leases_find(&fs->leases, command->token);
-    bool ends = command->op == WIRE_OP_RELEASE || command->op == WIRE_OP_RENAME ||
-                (command->flags & WIRE_F_LEAVE) != 0;
+    bool ends = command->op == LOCK_OP_RELEASE || command->op == LOCK_OP_RENAME ||
+                (command->flags & LOCK_F_LEAVE) != 0;
     if (h == NULL || !ends || h->state == LEASE_ENDED ||
         (h->state == LEASE_RELEASING && !h->for_request && !h->left))
         return; /* Nothing to release, or a release is already in flight. */
@@ -44,10 +44,10 @@ static void settle_lease(struct fs *fs, const char *path, const Hf__Command *com
 
 static void settle(struct fs *fs, const Hf__Command *command)
 {
-    if (command->op == WIRE_OP_RENEW)
+    if (command->op == LOCK_OP_RENEW)
         return; /* A renewal does not change what a lock owner holds. */
     char *path = pack_text(command->paths[0]);
-    if (command->op == WIRE_OP_RENAME && (command->flags & WIRE_F_FILE) != 0)
+    if (command->op == LOCK_OP_RENAME && (command->flags & LOCK_F_FILE) != 0)
         lock_lost_by_rename(fs, &(struct target){path, command->parent_id, 0, false});
     if (pending_commands_is_lock(command) && command->owner.len > 0)
         settle_lock(fs, path, command);

@@ -2,7 +2,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <pthread.h>
 #include <pwd.h>
@@ -20,7 +20,7 @@
 struct user_name {
     uint32_t uid;
     uint64_t refresh_ns; /* Monotonic time from which a lookup starts an NSS query. */
-    char text[WIRE_NAME_BYTES_MAX + 1];
+    char text[LOCK_NAME_BYTES_MAX + 1];
     UT_hash_handle hh;
 };
 
@@ -31,7 +31,7 @@ struct user_query {
      * frees the query. */
     atomic_bool released;
     uint32_t uid;
-    char text[WIRE_NAME_BYTES_MAX + 1]; /* Empty if the user was not found. */
+    char text[LOCK_NAME_BYTES_MAX + 1]; /* Empty if the user was not found. */
 };
 
 struct user_names {

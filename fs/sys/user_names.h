@@ -15,7 +15,7 @@ struct user_names *user_names_new(void);
 /* Free the cache without waiting for a running NSS query.  NULL is accepted. */
 void user_names_free(struct user_names *names);
 
-/* Return the name of a user, truncated to WIRE_NAME_BYTES_MAX, or the uid in decimal.  The string
+/* Return the name of a user, truncated to LOCK_NAME_BYTES_MAX, or the uid in decimal.  The string
  * is valid until the next call. */
 const char *user_names_get(struct user_names *names, uint32_t uid);
 

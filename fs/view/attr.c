@@ -3,7 +3,7 @@
 #include "fs/file/name_access.h"
 #include "fs/flock/request.h"
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -33,8 +33,8 @@ const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node)
 
 mode_t attr_type_of_kind(uint32_t kind)
 {
-    return kind == WIRE_KIND_MKDIR || kind == WIRE_KIND_DIRECTORY ? S_IFDIR
-           : kind == WIRE_KIND_SYMLINK                            ? S_IFLNK
+    return kind == LOCK_KIND_MKDIR || kind == LOCK_KIND_DIRECTORY ? S_IFDIR
+           : kind == LOCK_KIND_SYMLINK                            ? S_IFLNK
                                                                   : S_IFREG;
 }
 
@@ -49,13 +49,13 @@ void attr_update_hold(struct fs *fs,
                       const Hf__Hold *hold)
 {
     bool is_directory = inode->kind == INODE_HOLD && attr_type_of_kind(hold->kind) == S_IFDIR;
-    if (is_directory && node->type == WIRE_NODE_DIRECTORY) {
+    if (is_directory && node->type == LOCK_NODE_DIRECTORY) {
         inode_set_ownership(inode, (struct ownership){node->uid, node->gid, node->perm & 07777u});
     } else if (node->file == NULL) {
         /* Only a directory can be setuid, setgid or sticky. */
         uint32_t perm = hold->perm & (is_directory ? 07777u : 0777u);
         inode_set_ownership(inode, (struct ownership){hold->uid, hold->gid, perm});
-        inode->is_api_lock = hold->kind == WIRE_KIND_API && fs_has_preconditions(fs);
+        inode->is_api_lock = hold->kind == LOCK_KIND_API && fs_has_preconditions(fs);
     }
     inode->changed_ns = hold->renewed_wall_ms * NS_PER_MS;
     inode->time_ns = hold->mtime_ns != 0 ? hold->mtime_ns : inode->changed_ns;
@@ -247,7 +247,7 @@ int attr_entry(struct fs *fs,
 {
     const Hf__Node *node = reply->nodes[0];
     const Hf__Hold *hold = attr_hold(fs, node);
-    char path[WIRE_PATH_BYTES_MAX + 1];
+    char path[LOCK_PATH_BYTES_MAX + 1];
     struct inode *inode;
     if (node->path.len >= sizeof path)
         return -ENOENT;
@@ -257,7 +257,7 @@ int attr_entry(struct fs *fs,
     follow_directory(fs, directory, path);
     if (node->file == NULL && fs->inodes.vacant_index < reply->index)
         fs->inodes.vacant_index = reply->index;
-    if (hold == NULL && node->type == WIRE_NODE_DIRECTORY) {
+    if (hold == NULL && node->type == LOCK_NODE_DIRECTORY) {
         inode = inode_directory(&fs->inodes, node->directory_id, path);
         inode_found(&fs->inodes, inode, directory, path);
         attr_update_directory(inode, node, asked_mono_ns);
@@ -273,7 +273,7 @@ int attr_entry(struct fs *fs,
     if (hold != NULL)
         attr_update_hold(fs, inode, node, hold);
     attr_update_file(fs, inode, node);
-    if (hold != NULL && hold->kind == WIRE_KIND_DIRECTORY && inode->kind == INODE_HOLD)
+    if (hold != NULL && hold->kind == LOCK_KIND_DIRECTORY && inode->kind == INODE_HOLD)
         inode_set_provisional_dir(&fs->inodes, inode);
     inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
     inode->state = attr_lock_state(NULL, node);

@@ -1,8 +1,9 @@
 #include "fs/view/lock_report.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/utf8.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/holder.h"
+#include "raftstore/wire/pack.h"
 
 #include <inttypes.h>
 #include <time.h>
@@ -36,7 +37,7 @@ static void lock_report_hold(const Hf__Hold *h, const Hf__Node *node, struct buf
     buf_printf(out, "pid=%" PRIu32 "\n", h->pid);
     buf_printf(out, "host=%s", wire_origin_prefix(origin));
     utf8_escape(out, origin.host);
-    buf_printf(out, "\nmode=%s\n", wire_hold_mode_name(h->mode, h->limit));
+    buf_printf(out, "\nmode=%s\n", lock_hold_mode_name(h->mode, h->limit));
     buf_printf(out, "token=%" PRIu64 "\n", WIRE_SHOWN_TOKEN(h));
     buf_printf(out, "since=");
     lock_report_time(h->since_wall_ms, out);

@@ -5,7 +5,7 @@
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
@@ -228,7 +228,7 @@ static bool still_exists(const struct inode *i, const Hf__Node *node)
 {
     if (node->n_holds < node->holds_total)
         return true; /* The list of holds is truncated. */
-    if (node->type == WIRE_NODE_DIRECTORY && (i->is_provisional_dir || i->kind == INODE_DIRECTORY))
+    if (node->type == LOCK_NODE_DIRECTORY && (i->is_provisional_dir || i->kind == INODE_DIRECTORY))
         return true; /* The lock directory became a real directory. */
     if (node->file != NULL && (i->kind == INODE_FREE || node->file->id == i->id))
         return true; /* The file remains when the lock is free. */
@@ -297,13 +297,13 @@ static void on_file_event(struct subscriber *f, const Hf__Event *e)
     struct inode *i = inotify_inode(fs, one->number);
     if (i == NULL || i->kind == INODE_DIRECTORY) {
         unwatch(fs->inotify_state, one);
-    } else if (i->kind == INODE_FREE || (i->is_provisional_dir && e->type == WIRE_EFFECT_ENDED)) {
-        if (e->type == WIRE_EFFECT_ENDED || e->type == WIRE_EFFECT_REMOVED)
+    } else if (i->kind == INODE_FREE || (i->is_provisional_dir && e->type == LOCK_EFFECT_ENDED)) {
+        if (e->type == LOCK_EFFECT_ENDED || e->type == LOCK_EFFECT_REMOVED)
             file_query(one); /* Other holders may remain. */
-    } else if (e->token == i->id && e->type == WIRE_EFFECT_ENDED) {
+    } else if (e->token == i->id && e->type == LOCK_EFFECT_ENDED) {
         inotify_report_deleted(fs, one->number, i->path, i->type);
         unwatch(fs->inotify_state, one);
-    } else if (e->token == i->id && e->type == WIRE_EFFECT_RENAMED) {
+    } else if (e->token == i->id && e->type == LOCK_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
         inode_moved(&fs->inodes, i, to);
         subscriptions_stop(&fs->subscriptions, f);
@@ -478,7 +478,7 @@ bool inotify_is_own_event(const struct fs *fs, const Hf__Event *e)
 void inotify_on_own_event(struct fs *fs, const Hf__Event *e)
 {
     struct inotify_state *w = fs->inotify_state;
-    if (w->closed || e->type != WIRE_EFFECT_ENDED || e->deadline_ns == 0 ||
+    if (w->closed || e->type != LOCK_EFFECT_ENDED || e->deadline_ns == 0 ||
         !inotify_is_own_event(fs, e))
         /* Only the end of this mount's leases matters: an flock or fcntl lock has no file of its
          * own. */
@@ -487,7 +487,7 @@ void inotify_on_own_event(struct fs *fs, const Hf__Event *e)
     if (lease != NULL && lease->left)
         return; /* The lease's file still exists. */
     if (lease != NULL && lease->is_provisional_dir && lease->state == LEASE_LIVE &&
-        e->code == WIRE_CODE_RELEASED)
+        e->code == LOCK_RELEASED)
         return; /* The directory still exists, because an entry was created in it. */
     uint64_t number = inode_hold_number(e->token);
     struct inode *i = inotify_inode(fs, number);
@@ -499,9 +499,9 @@ void inotify_on_own_event(struct fs *fs, const Hf__Event *e)
         i->ended = true;
         inode_changed(i);
     }
-    if (e->code == WIRE_CODE_RELEASED && fs->options->dirwatch)
+    if (e->code == LOCK_RELEASED && fs->options->dirwatch)
         add_candidate(w, number, path, mode); /* Delay: the kernel reports an unlink(2) itself. */
-    else if (e->code == WIRE_CODE_RELEASED)
+    else if (e->code == LOCK_RELEASED)
         inotify_add_candidate(fs, i);
     else if (fs->options->dirwatch || i->n_open == 0)
         inotify_report_deleted(fs, number, path, mode);

@@ -6,7 +6,7 @@
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
@@ -169,11 +169,11 @@ static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path
     struct tracked_path *c = tracked_find(w, path);
     if (c == NULL) {
         c = tracked_add(w, path);
-        if (e->type == WIRE_EFFECT_GRANTED && !exists_locally(fs, path) &&
+        if (e->type == LOCK_EFFECT_GRANTED && !exists_locally(fs, path) &&
             inotify_directory_is_known(fs, path))
             inotify_thread_created(fs->inotify_thread, path, INODE_FREE_BIT, S_IFREG, e->uid);
     }
-    if (e->type == WIRE_EFFECT_ENDED)
+    if (e->type == LOCK_EFFECT_ENDED)
         tracked_query(fs, c);
 }
 
@@ -182,7 +182,7 @@ static void on_tracked_event(struct fs *fs, const Hf__Event *e, const char *path
 static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
     struct tracked_path *c = tracked_find(fs->inotify_state, path);
-    if (e->type == WIRE_EFFECT_REMOVED) {
+    if (e->type == LOCK_EFFECT_REMOVED) {
         const struct inode *i = inode_free_lock_at(&fs->inodes, path);
         /* Use the lease's inode number, so that a lease that ended with the file is reported once.
          */
@@ -204,20 +204,20 @@ static void file_event(struct fs *fs, const Hf__Event *e, const char *path)
 
 static bool needs_tracking(const Hf__Event *e)
 {
-    return e->deadline_ns == 0 || e->mode != WIRE_MODE_EXCLUSIVE || e->limit != 0 ||
-           e->start != 0 || e->end_inverted != 0;
+    return e->deadline_ns == 0 || e->mode != LOCK_EXCLUSIVE || e->limit != 0 || e->start != 0 ||
+           e->end_inverted != 0;
 }
 
 static void lease_event(struct fs *fs, const Hf__Event *e, const char *path)
 {
     uint64_t number = inode_hold_number(e->token);
     mode_t mode = attr_type_of_kind(e->kind);
-    if (e->type == WIRE_EFFECT_ENDED) {
+    if (e->type == LOCK_EFFECT_ENDED) {
         inotify_report_deleted(fs, number, path, mode);
-    } else if (e->type == WIRE_EFFECT_GRANTED) {
+    } else if (e->type == LOCK_EFFECT_GRANTED) {
         if (inotify_directory_is_known(fs, path))
             inotify_thread_created(fs->inotify_thread, path, number, mode, e->uid);
-    } else if (e->type == WIRE_EFFECT_RENAMED) {
+    } else if (e->type == LOCK_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
         struct inode *i = inotify_inode(fs, number);
         if (i != NULL)
@@ -234,8 +234,8 @@ void inotify_dir_on_event(struct subscriber *f, const Hf__Event *e)
         (struct inotify_state *)((char *)f - offsetof(struct inotify_state, all));
     struct fs *fs = w->fs;
     bool is_file = cluster_event_is_of_file(e);
-    bool changes = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_ENDED ||
-                   e->type == WIRE_EFFECT_RENAMED || is_file;
+    bool changes = e->type == LOCK_EFFECT_GRANTED || e->type == LOCK_EFFECT_ENDED ||
+                   e->type == LOCK_EFFECT_RENAMED || is_file;
     if (!changes || (is_file ? cluster_did_to_file(fs, e) : inotify_is_own_event(fs, e)))
         return; /* The kernel saw the change, or inotify_on_own_event() reports it. */
     char *path = pack_text(e->path);

@@ -6,7 +6,7 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <fcntl.h>
@@ -42,7 +42,7 @@ static bool is_wanted(const struct handle *h, const Hf__Node *node)
             const Hf__Waiter *w = node->waiters[k];
             bool overlap = w->start <= UINT64_MAX - held->end_inverted &&
                            held->start <= UINT64_MAX - w->end_inverted;
-            bool exclusive = w->mode == WIRE_MODE_EXCLUSIVE || held->mode == WIRE_MODE_EXCLUSIVE;
+            bool exclusive = w->mode == LOCK_EXCLUSIVE || held->mode == LOCK_EXCLUSIVE;
             if (overlap && exclusive && !handle_owns(h, 0, pack_bytes(w->owner)))
                 return true;
         }
@@ -155,9 +155,9 @@ static void on_news(struct subscriber *f, enum subscriptions_status news, uint64
 
 static bool is_change(uint32_t type)
 {
-    return type == WIRE_EFFECT_GRANTED || type == WIRE_EFFECT_ENDED ||
-           type == WIRE_EFFECT_CONVERTED || type == WIRE_EFFECT_NOTED ||
-           type == WIRE_EFFECT_RENAMED || type == WIRE_EFFECT_FILE || type == WIRE_EFFECT_REMOVED;
+    return type == LOCK_EFFECT_GRANTED || type == LOCK_EFFECT_ENDED ||
+           type == LOCK_EFFECT_CONVERTED || type == LOCK_EFFECT_NOTED ||
+           type == LOCK_EFFECT_RENAMED || type == LOCK_EFFECT_FILE || type == LOCK_EFFECT_REMOVED;
 }
 
 static void on_event(struct subscriber *f, const Hf__Event *e)
@@ -165,13 +165,13 @@ static void on_event(struct subscriber *f, const Hf__Event *e)
     struct poller *p = (struct poller *)((char *)f - offsetof(struct poller, subscriber));
     struct handle *h = p->handle;
     bool own = handle_owns(h, e->token, pack_bytes(e->owner)) || cluster_did_to_file(h->fs, e);
-    if (own && e->type == WIRE_EFFECT_WANTED) {
+    if (own && e->type == LOCK_EFFECT_WANTED) {
         h->wanted = true;
         wake(p);
-    } else if (own && e->type == WIRE_EFFECT_ENDED) {
+    } else if (own && e->type == LOCK_EFFECT_ENDED) {
         h->wanted = false;
         wake(p); /* The lock may have been lost. */
-    } else if (own && e->type == WIRE_EFFECT_RENAMED) {
+    } else if (own && e->type == LOCK_EFFECT_RENAMED) {
         wake(p); /* The next poll subscribes to the new name. */
     } else if (!own && is_change(e->type) && e->index > h->seen_index) {
         h->has_news = true;
@@ -179,7 +179,7 @@ static void on_event(struct subscriber *f, const Hf__Event *e)
         wake(p);
     }
     handle_changed(h);
-    if (h->wanted && (e->type == WIRE_EFFECT_REFUSED || e->type == WIRE_EFFECT_GRANTED))
+    if (h->wanted && (e->type == LOCK_EFFECT_REFUSED || e->type == LOCK_EFFECT_GRANTED))
         query_lock(p); /* A waiter has left the queue. */
 }
 

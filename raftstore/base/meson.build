@@ -34,6 +34,7 @@ base_lib = static_library(
     'option_value.c',
     'option_table.c',
     'prometheus.c',
+    'protocol.c',
     'random.c',
     'records.c',
     'suggest.c',

@@ -17,22 +17,22 @@
 #include <errno.h>
 
 /* The packed replacement of a revoked change: a cancel that names no command. */
-static const uint8_t no_op[] = {1 << 3, WIRE_OP_CANCEL};
+static const uint8_t no_op[] = {1 << 3, LOCK_OP_CANCEL};
 
 static bool is_change(const Hf__Command *command)
 {
     switch (command->op) {
-    case WIRE_OP_WRITE:
-    case WIRE_OP_REMOVE:
-    case WIRE_OP_RENAME:
-    case WIRE_OP_MKDIR:
-    case WIRE_OP_RMDIR:
-    case WIRE_OP_SETATTR:
-    case WIRE_OP_NOTE:
+    case LOCK_OP_WRITE:
+    case LOCK_OP_REMOVE:
+    case LOCK_OP_RENAME:
+    case LOCK_OP_MKDIR:
+    case LOCK_OP_RMDIR:
+    case LOCK_OP_SETATTR:
+    case LOCK_OP_NOTE:
         return true;
-    case WIRE_OP_LINK: /* A link of a lease is a grant, which orphan.c can undo. */
-        return (command->flags & WIRE_F_FILE) != 0;
-    case WIRE_OP_CANCEL: /* The replacement of a change that the previous process revoked. */
+    case LOCK_OP_LINK: /* A link of a lease is a grant, which orphan.c can undo. */
+        return (command->flags & LOCK_F_FILE) != 0;
+    case LOCK_OP_CANCEL: /* The replacement of a change that the previous process revoked. */
         return command->cancel_seq == 0;
     default:
         return false;
@@ -57,7 +57,7 @@ void commands_learn_index(struct client *c, uint64_t index)
 /* Renewals and cancels give up nothing, and must not wait for a change that the leader rejects. */
 static bool follows_changes(const struct command *k)
 {
-    return k->is_change || (k->op != WIRE_OP_RENEW && k->op != WIRE_OP_CANCEL);
+    return k->is_change || (k->op != LOCK_OP_RENEW && k->op != LOCK_OP_CANCEL);
 }
 
 /* Return the newest pending change with a lower sequence number than `k`, or NULL. */
@@ -73,7 +73,7 @@ static const struct command *change_before(const struct client *c, const struct 
 size_t change_pack_conditions(const struct client *c, const struct command *k, uint8_t *out)
 {
     if (!c->config.orders_changes || !follows_changes(k) ||
-        client_level(c) < WIRE_LEVEL_PRECONDITIONS)
+        client_level(c) < LOCK_LEVEL_PRECONDITIONS)
         return 0;
     const struct command *before = change_before(c, k);
     const uint64_t values[] = {before != NULL ? before->seq : 0, k->known_index};
@@ -106,11 +106,11 @@ void changes_resend_early(struct client *c)
 
 void change_revoke(struct client *c, struct command *k, int status)
 {
-    if (k->op == WIRE_OP_CANCEL)
+    if (k->op == LOCK_OP_CANCEL)
         return;
     assert(k->is_change && k->body_bytes >= sizeof no_op);
     k->revoked_status = command_may_have_run(k) ? -ETIMEDOUT : status;
-    k->op = WIRE_OP_CANCEL;
+    k->op = LOCK_OP_CANCEL;
     k->level = 0;
     k->known_index = 0;
     k->names_bytes = 0;
@@ -121,7 +121,7 @@ void change_revoke(struct client *c, struct command *k, int status)
 
 static void revoke_now(struct client *c, struct command *k)
 {
-    if (!k->is_change || k->op == WIRE_OP_CANCEL || k->state == COMMAND_ANSWERED)
+    if (!k->is_change || k->op == LOCK_OP_CANCEL || k->state == COMMAND_ANSWERED)
         return;
     change_revoke(c, k, -EAGAIN);
     k->deadline_ns = 0; /* The timer runs the callback. */

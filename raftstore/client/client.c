@@ -199,7 +199,7 @@ static void client_free(struct client *c)
 int client_new(const struct client_config *config, struct client **ret_client)
 {
     uint64_t ttl_ms = config->session_ttl_ms;
-    if (ttl_ms != 0 && (ttl_ms < WIRE_TTL_MS_MIN || ttl_ms > WIRE_TTL_MS_MAX))
+    if (ttl_ms != 0 && (ttl_ms < LOCK_TTL_MS_MIN || ttl_ms > LOCK_TTL_MS_MAX))
         return -EINVAL;
     if (config->grace_ms > CLIENT_GRACE_MS_MAX)
         return -EINVAL;

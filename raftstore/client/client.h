@@ -24,11 +24,11 @@
 
 #include "raftstore/base/bytes.h"
 #include "raftstore/base/clock.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/trace.h"
 #include "raftstore/client/class.h"
 #include "raftstore/telemetry/span.h"
 #include "raftstore/tls/tls.h"
-#include "raftstore/wire/members.h"
 
 #include "holdfast.pb-c.h"
 
@@ -36,7 +36,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#define CLIENT_ADDRESSES_MAX WIRE_MEMBERS_MAX
+#define CLIENT_ADDRESSES_MAX LOCK_MEMBERS_MAX
 /* Path prefixes per event subscription; nodes enforce the same limit. */
 #define CLIENT_PREFIXES_MAX 256
 #define CLIENT_NO_TIMEOUT   UINT64_MAX /* As timeout_ms: retry indefinitely. */

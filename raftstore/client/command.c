@@ -83,13 +83,13 @@ uint64_t commands_order_key(const Hf__Command *command)
 
 bool command_makes_hold(const struct command *k)
 {
-    return k->op == WIRE_OP_ACQUIRE || k->op == WIRE_OP_LINK;
+    return k->op == LOCK_OP_ACQUIRE || k->op == LOCK_OP_LINK;
 }
 
 static enum client_class class_of(const Hf__Command *command, bool waits)
 {
-    if (command->op == WIRE_OP_RELEASE || command->op == WIRE_OP_RENEW ||
-        command->op == WIRE_OP_CANCEL)
+    if (command->op == LOCK_OP_RELEASE || command->op == LOCK_OP_RENEW ||
+        command->op == LOCK_OP_CANCEL)
         return CLIENT_UPKEEP;
     return waits ? CLIENT_WAIT : CLIENT_WRITE;
 }
@@ -113,7 +113,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
     struct command *k = xmalloc(sizeof *k + size);
     uint64_t owner_key = hash_owner(command);
     bool waits =
-        command->wait_ms != 0 && (command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_CONVERT);
+        command->wait_ms != 0 && (command->op == LOCK_OP_ACQUIRE || command->op == LOCK_OP_CONVERT);
     *k = (struct command){
         .id = c->id_next++,
         .state = COMMAND_UNSENT,
@@ -121,11 +121,11 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         .waits = waits,
         .class = class_of(command, waits),
         .order_key = order_key(command, owner_key),
-        .shortens = command->op == WIRE_OP_RENEW && command->ttl_ms != 0,
+        .shortens = command->op == LOCK_OP_RENEW && command->ttl_ms != 0,
         .by_token = command->token != 0,
         .many = command->n_paths > 1,
         .owner_key =
-            command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RELEASE ? owner_key : 0,
+            command->op == LOCK_OP_ACQUIRE || command->op == LOCK_OP_RELEASE ? owner_key : 0,
         .deadline_ns = UINT64_MAX,
         .timer = {.cb = command_on_timer, .arg = k},
         .trace = trace,
@@ -286,7 +286,7 @@ struct command *commands_new_internal(struct client *c, const Hf__Command *comma
  * Leases outlive the session, and such a release is idempotent. */
 static bool outlives_session(const struct command *k)
 {
-    return k->op == WIRE_OP_RELEASE && k->by_token && k->cb == NULL && k->state != COMMAND_ANSWERED;
+    return k->op == LOCK_OP_RELEASE && k->by_token && k->cb == NULL && k->state != COMMAND_ANSWERED;
 }
 
 /* After a session has ended, move its commands that were certainly not executed to the next
@@ -301,7 +301,7 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
         if (k->session_id != session_id)
             continue;
         if (!outlives_session(k) && (k->n_unresolved > 0 || k->state == COMMAND_QUEUED ||
-                                     k->op == WIRE_OP_CANCEL || k->orphan))
+                                     k->op == LOCK_OP_CANCEL || k->orphan))
             continue;
         command_unassign(c, k);
         commands_set_state(c, k, COMMAND_UNSENT);
@@ -315,7 +315,7 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
            ((k = TAILQ_FIRST(&all->parked)) != NULL && k->session_id == session_id)) {
         if (k->granted_token != 0) /* Release a lock whose grant was never reported to a caller. */
             commands_undo_grant(c, k, k->granted_token, NULL);
-        command_finish_code(c, k, WIRE_CODE_NO_SESSION);
+        command_finish_code(c, k, LOCK_NO_SESSION);
     }
 }
 

@@ -48,8 +48,8 @@ static void on_cancel_done(struct client *c, uint64_t target_id, uint32_t code)
         k->cancel_sent = false;
         return;
     }
-    if (code == WIRE_CODE_OK)
-        command_finish_code(c, k, WIRE_CODE_CANCELED);
+    if (code == LOCK_OK)
+        command_finish_code(c, k, LOCK_CANCELED);
     else if (!k->parked)
         boot_timer_set(&c->timers, &k->timer, client_after_ms(c, CANCEL_POLL_MS));
 }
@@ -64,8 +64,8 @@ static Hf__Grant grant_of(const struct command *k, const Hf__Result *r)
 
 static void on_final(struct client *c, struct command *k, const Hf__Result *r)
 {
-    bool granted = r->code == WIRE_CODE_OK && command_makes_hold(k);
-    uint64_t target = k->op == WIRE_OP_CANCEL ? k->target_id : 0;
+    bool granted = r->code == LOCK_OK && command_makes_hold(k);
+    uint64_t target = k->op == LOCK_OP_CANCEL ? k->target_id : 0;
     uint32_t code = r->code;
     Hf__Result result = *r;
     result.grant = grant_of(k, r);
@@ -104,13 +104,13 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
         return true; /* Ignore a stale or duplicate response. */
     deadline_learn(&c->pair, k->sent_boot_ns, r->stamp_ns);
     commands_learn_index(c, r->index);
-    if (r->code == WIRE_CODE_QUEUED) {
+    if (r->code == LOCK_QUEUED) {
         on_queued(c, k);
-    } else if (r->code == WIRE_CODE_EARLY) {
+    } else if (r->code == LOCK_EARLY) {
         on_not_done(c, k, RETRY_TIMEOUT_MS);
         k->is_early = c->commands.has_early = k->state != COMMAND_QUEUED;
         commands_pump(c);
-    } else if (r->code == WIRE_CODE_NO_SESSION && k->session_id == c->session.id) {
+    } else if (r->code == LOCK_NO_SESSION && k->session_id == c->session.id) {
         k->no_session = true;
         k->n_no_session++;
         if (k->state != COMMAND_QUEUED)
@@ -118,7 +118,7 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
         /* The keepalive's result leads to commands_on_session_kept() or
          * commands_on_session_ended(). */
         session_verify(c);
-    } else if (r->code == WIRE_CODE_STALE_SEQ && k->parked) {
+    } else if (r->code == LOCK_STALE_SEQ && k->parked) {
         /* The cluster no longer caches this command's result, because the client has acknowledged
          * its sequence number. The response belongs to a retry that was sent before that. */
         commands_resubmit(c, k);
@@ -132,11 +132,11 @@ bool commands_on_result(struct client *c, uint64_t id, const Hf__Result *r)
 void commands_on_event(struct client *c, const Hf__Event *e)
 {
     struct command *k = NULL;
-    bool granted = e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_CONVERTED;
+    bool granted = e->type == LOCK_EFFECT_GRANTED || e->type == LOCK_EFFECT_CONVERTED;
     if (e->session_id == c->session.id)
         commands_learn_index(c, e->index);
     if (e->seq == 0 || e->session_id != c->session.id || e->session_id == 0 ||
-        (!granted && e->type != WIRE_EFFECT_REFUSED) || !e->waited)
+        (!granted && e->type != LOCK_EFFECT_REFUSED) || !e->waited)
         return;
     HASH_FIND(hh_seq, c->commands.by_seq, &e->seq, sizeof e->seq, k);
     if (k == NULL || k->state == COMMAND_ANSWERED)
@@ -150,7 +150,7 @@ void commands_on_event(struct client *c, const Hf__Event *e)
         return;
     }
     Hf__Result r = HF__RESULT__INIT;
-    r.code = granted ? WIRE_CODE_OK : e->code;
+    r.code = granted ? LOCK_OK : e->code;
     r.stamp_ns = e->stamp_ns;
     r.token = granted ? e->token : 0;
     r.deadline_ns = granted ? e->deadline_ns : 0;
@@ -184,7 +184,7 @@ static void on_rejected(struct client *c, struct command *k, int status, const c
 {
     if (k->n_unresolved > 0)
         k->n_unresolved--;
-    if (k->is_change && k->op != WIRE_OP_CANCEL && command_may_have_run(k)) {
+    if (k->is_change && k->op != LOCK_OP_CANCEL && command_may_have_run(k)) {
         command_give_up(c, k, status);
         return;
     }

@@ -34,7 +34,7 @@ uint64_t commands_ack_seq(const struct client *c)
 static struct bytes body_for(const struct client_peer *p, const struct command *k)
 {
     bool proxied = p->client->has_relay && !p->direct;
-    bool named = p->level >= WIRE_LEVEL_NAMES && (!proxied || p->proxy_level >= WIRE_LEVEL_NAMES);
+    bool named = p->level >= LOCK_LEVEL_NAMES && (!proxied || p->proxy_level >= LOCK_LEVEL_NAMES);
     return bytes_of(k->body, k->body_bytes - (named ? 0 : k->names_bytes));
 }
 
@@ -147,7 +147,7 @@ void commands_on_primary(struct client *c)
 void commands_resubmit(struct client *c, struct command *k)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    command.op = WIRE_OP_CANCEL;
+    command.op = LOCK_OP_CANCEL;
     command.cancel_seq = k->seq;
     k->resubmitted = true;
     command_unassign(c, k);
@@ -209,7 +209,7 @@ void command_on_timer(struct boot_timer *t)
     struct client *c = k->client;
     uint64_t now = now_boot(c);
     if (k->canceled && k->n_unresolved == 0 && k->state != COMMAND_QUEUED) {
-        command_finish_code(c, k, WIRE_CODE_CANCELED);
+        command_finish_code(c, k, LOCK_CANCELED);
     } else if (k->too_new) {
         command_finish_with(c, k, -EOPNOTSUPP, NULL,
                             "some nodes of the cluster are too old for this request; upgrade them");

@@ -7,8 +7,8 @@
 
 static bool for_clients(uint32_t op)
 {
-    return (op >= WIRE_OP_ACQUIRE && op <= WIRE_OP_RENAME) || op == WIRE_OP_WRITE ||
-           op == WIRE_OP_REMOVE;
+    return (op >= LOCK_OP_ACQUIRE && op <= LOCK_OP_RENAME) || op == LOCK_OP_WRITE ||
+           op == LOCK_OP_REMOVE;
 }
 
 static int check(const struct client *c, const Hf__Command *command)
@@ -31,7 +31,7 @@ static int command_submit(struct client *c,
     if (rv < 0)
         return rv;
     struct bytes path = command->n_paths > 0 ? pack_bytes(command->paths[0]) : bytes_of(NULL, 0);
-    struct client_trace *place = client_trace_new(c, wire_op_name(command->op), trace, path);
+    struct client_trace *place = client_trace_new(c, lock_op_name(command->op), trace, path);
     struct command *k = commands_new(c, command, place);
     if (k == NULL) {
         client_trace_end(place, -EMSGSIZE, NULL);

@@ -1,10 +1,11 @@
 #include "raftstore/client/conn.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/net/connect.h"
 #include "raftstore/net/resolver.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <linux/sockios.h>

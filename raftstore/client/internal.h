@@ -22,6 +22,7 @@
 #ifndef HOLDFAST_CLIENT_INTERNAL_H
 #define HOLDFAST_CLIENT_INTERNAL_H
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
 #include "raftstore/client/boot_timer.h"
 #include "raftstore/client/breaker.h"
@@ -31,7 +32,6 @@
 #include "raftstore/client/deadline.h"
 #include "raftstore/client/read_quorum.h"
 #include "raftstore/client/retry_budget.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <bsd/sys/queue.h>
@@ -181,7 +181,7 @@ struct open_acquire {
     uint64_t sent_boot_ns;
     uint32_t uid;
     size_t owner_size;
-    uint8_t owner[WIRE_OWNER_BYTES_MAX];
+    uint8_t owner[LOCK_OWNER_BYTES_MAX];
 };
 
 struct client_session {
@@ -253,7 +253,7 @@ void session_on_ended(struct client *c, uint64_t id);
 bool session_close(struct client *c);
 
 /* Return true if the leader, and the mount's proxy if one is used, support
- * WIRE_LEVEL_SHORT_SESSIONS. */
+ * LOCK_LEVEL_SHORT_SESSIONS. */
 bool session_may_be_short(const struct client *c);
 
 /* ---- open_acquire.c --------------------------------------------------------------------- */

@@ -99,8 +99,8 @@ static void release_lost(struct client *c, struct bytes path, uint64_t token)
     if (c->config.grace_ms != 0)
         /* A release would let another client take the lock during the holder's grace period. */
         return;
-    command.op = WIRE_OP_RELEASE;
-    command.flags = WIRE_F_ANYWHERE;
+    command.op = LOCK_OP_RELEASE;
+    command.flags = LOCK_F_ANYWHERE;
     command.paths = &packed;
     command.n_paths = 1;
     command.token = token;
@@ -121,7 +121,7 @@ static void lose(struct client_lease *l, uint32_t reason)
         l->renewal->path_bytes = l->path_bytes;
     }
     l->renewal = NULL;
-    if (reason == WIRE_CODE_EXPIRED && (l->uncertain || resume_renews(l->client, l->token)))
+    if (reason == LOCK_EXPIRED && (l->uncertain || resume_renews(l->client, l->token)))
         release_lost(l->client, bytes_of(l->path, l->path_bytes), l->token);
     l->on_lost(l->arg, l, reason);
 }
@@ -130,7 +130,7 @@ static void on_end(struct boot_timer *t)
 {
     struct client_lease *l = t->arg;
     if (clock_boot_ns(l->client->config.clock) >= l->deadline_boot_ns)
-        lose(l, WIRE_CODE_EXPIRED);
+        lose(l, LOCK_EXPIRED);
     else
         boot_timer_set(&l->client->timers, t, l->deadline_boot_ns);
 }
@@ -235,7 +235,7 @@ static void on_renewed(void *arg, const struct client_result *r)
     struct lease_renewal *n = arg;
     struct client_lease *l = n->lease;
     bool was_later = n->resolves_uncertainty && l != NULL && n->n_uncertain == l->n_uncertain;
-    if (n->path != NULL && r->status == 0 && r->result->code == WIRE_CODE_OK)
+    if (n->path != NULL && r->status == 0 && r->result->code == LOCK_OK)
         release_lost(n->client, bytes_of(n->path, n->path_bytes), n->token);
     renewal_free(n);
     if (l == NULL)
@@ -246,7 +246,7 @@ static void on_renewed(void *arg, const struct client_result *r)
         return;
     }
     switch (r->result->code) {
-    case WIRE_CODE_OK:
+    case LOCK_OK:
         extend(l, client_lease_start_ns(r->result->deadline_ns, r->result->ttl_ms),
                r->result->ttl_ms, r->deadline_boot_ns);
         if (was_later)
@@ -254,9 +254,9 @@ static void on_renewed(void *arg, const struct client_result *r)
         else if (l->uncertain)
             schedule_renewal(l, retry_ms(l));
         break;
-    case WIRE_CODE_NOT_HELD:
-    case WIRE_CODE_NOT_OWNER:
-    case WIRE_CODE_INVALID:
+    case LOCK_NOT_HELD:
+    case LOCK_NOT_OWNER:
+    case LOCK_INVALID:
         lose(l, r->result->code);
         break;
     default: /* Transient, for example an ended session or a limit: retry. */
@@ -271,11 +271,11 @@ static void on_renew(struct boot_timer *t)
     struct lease_renewal *n = xcalloc(1, sizeof *n);
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = {l->path_bytes, l->path};
-    command.op = WIRE_OP_RENEW;
+    command.op = LOCK_OP_RENEW;
     /* Find the lease by its token, because its path may be renamed meanwhile. */
-    command.flags = WIRE_F_ANYWHERE;
-    if (!l->client->config.renewals_touch && client_level(l->client) >= WIRE_LEVEL_IDENTITY)
-        command.flags |= WIRE_F_SAME_TIME;
+    command.flags = LOCK_F_ANYWHERE;
+    if (!l->client->config.renewals_touch && client_level(l->client) >= LOCK_LEVEL_IDENTITY)
+        command.flags |= LOCK_F_SAME_TIME;
     command.paths = &path;
     command.n_paths = 1;
     command.token = l->token;

@@ -24,16 +24,16 @@ static const struct command *find_candidate(const struct client *c)
         !session_may_be_short(c) || c->route.primary->next_session_number == 0 ||
         c->watch.acked != NULL || c->watch.wanted->n > 0)
         return NULL;
-    bool fits = k->op == WIRE_OP_ACQUIRE && k->body_bytes <= BODY_BYTES_MAX;
+    bool fits = k->op == LOCK_OP_ACQUIRE && k->body_bytes <= BODY_BYTES_MAX;
     return fits && !k->canceled && k->trace == NULL ? k : NULL;
 }
 
 /* Return true if SESSION_OPEN can express this acquire (see lock_opening_acquire()). */
 static bool is_expressible(const Hf__Command *acquire)
 {
-    return acquire->kind == WIRE_KIND_API && acquire->ttl_ms == 0 && acquire->token == 0 &&
-           acquire->agent == 0 && acquire->n_paths <= WIRE_PATHS_MAX && acquire->owner.len > 0 &&
-           acquire->owner.len <= WIRE_OWNER_BYTES_MAX;
+    return acquire->kind == LOCK_KIND_API && acquire->ttl_ms == 0 && acquire->token == 0 &&
+           acquire->agent == 0 && acquire->n_paths <= LOCK_PATHS_MAX && acquire->owner.len > 0 &&
+           acquire->owner.len <= LOCK_OWNER_BYTES_MAX;
 }
 
 /* Append `open` combined with the command `k`.  Return: false if they cannot be combined. */

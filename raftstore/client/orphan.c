@@ -51,7 +51,7 @@ void commands_unbar_owner(struct client *c, struct command *k)
 void commands_cancel(struct client *c, struct command *k)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    command.op = WIRE_OP_CANCEL;
+    command.op = LOCK_OP_CANCEL;
     command.cancel_seq = k->seq;
     k->cancel_sent = true;
     struct command *cancel = commands_new_internal(c, &command);
@@ -83,28 +83,28 @@ void commands_undo_grant(struct client *c,
 {
     Hf__Command *was = hf__command__unpack(NULL, k->body_bytes, k->body);
     assert(was != NULL); /* This client packed the body. */
-    bool lease = was->ttl_ms != 0 || k->op == WIRE_OP_LINK;
-    /* WIRE_F_ANYWHERE finds a lock by its token even if it has since been renamed. The release of a
+    bool lease = was->ttl_ms != 0 || k->op == LOCK_OP_LINK;
+    /* LOCK_F_ANYWHERE finds a lock by its token even if it has since been renamed. The release of a
      * lock that is a directory omits the flag, because the directory must remain if it is not
      * empty. */
-    bool is_directory = was->kind == WIRE_KIND_MKDIR || was->kind == WIRE_KIND_DIRECTORY;
-    size_t first = k->op == WIRE_OP_LINK ? 1 : 0; /* The first path of a link is its source. */
-    /* An acquire of any one of several paths (WIRE_F_ANY) was granted only one lock, which the
+    bool is_directory = was->kind == LOCK_KIND_MKDIR || was->kind == LOCK_KIND_DIRECTORY;
+    size_t first = k->op == LOCK_OP_LINK ? 1 : 0; /* The first path of a link is its source. */
+    /* An acquire of any one of several paths (LOCK_F_ANY) was granted only one lock, which the
      * token identifies. */
-    size_t end = (was->flags & WIRE_F_ANY) != 0 ? 1 : was->n_paths;
+    size_t end = (was->flags & LOCK_F_ANY) != 0 ? 1 : was->n_paths;
     /* The tokens of a lease set are not consecutive.  Without their list, let the leases expire,
      * because a guessed token could belong to another owner. */
     bool is_set =
-        lease && end > 1 && (was->flags & WIRE_F_NO_LESS) != 0 && k->op == WIRE_OP_ACQUIRE;
+        lease && end > 1 && (was->flags & LOCK_F_NO_LESS) != 0 && k->op == LOCK_OP_ACQUIRE;
     if (is_set && (r == NULL || r->n_tokens != end))
         end = 0;
     for (size_t i = first; i < end && token > k->token_before; i++) {
         Hf__Command command = HF__COMMAND__INIT;
-        command.op = WIRE_OP_RELEASE;
+        command.op = LOCK_OP_RELEASE;
         command.paths = &was->paths[i];
         command.n_paths = 1;
         command.token = is_set ? r->tokens[i] : token + i - first;
-        command.flags = (lease ? WIRE_F_UNTOUCHED : 0) | (is_directory ? 0 : WIRE_F_ANYWHERE);
+        command.flags = (lease ? LOCK_F_UNTOUCHED : 0) | (is_directory ? 0 : LOCK_F_ANYWHERE);
         /* A directory lock is found only by its path, which may be stale, so also send the id of
          * the parent directory. */
         if (is_directory)

@@ -9,11 +9,11 @@
 #ifndef HOLDFAST_CLIENT_READ_QUORUM_H
 #define HOLDFAST_CLIENT_READ_QUORUM_H
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/boot_timer.h"
-#include "raftstore/wire/members.h"
 #include "raftstore/wire/pack.h"
 
-#define READ_QUORUM_VOTERS_MAX WIRE_MEMBERS_MAX
+#define READ_QUORUM_VOTERS_MAX LOCK_MEMBERS_MAX
 
 struct client;
 struct client_peer;

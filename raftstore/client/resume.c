@@ -106,7 +106,7 @@ static void pack_content(const Hf__Command *command, struct buf *out)
     bare.session_id = bare.seq = bare.ack_seq = bare.mtime_ns = 0;
     bare.user.len = bare.program.len = bare.held_by.len = bare.credentials.len = 0;
     bare.held_token = bare.entry_id = bare.entry2_id = bare.needs = 0;
-    bare.flags &= ~(WIRE_F_UNLOCKED | WIRE_F_UNLOCK | WIRE_F_TOUCH);
+    bare.flags &= ~(LOCK_F_UNLOCKED | LOCK_F_UNLOCK | LOCK_F_TOUCH);
     pack_add(out, &bare.base);
 }
 
@@ -225,7 +225,7 @@ take_subscription(struct client *c, const Resume__Subscription *m, const Resume_
 static void find_target(struct client *c, struct command *k, const Hf__Command *command)
 {
     struct command *target = NULL;
-    if (command->op != WIRE_OP_CANCEL || c->commands.by_seq == NULL)
+    if (command->op != LOCK_OP_CANCEL || c->commands.by_seq == NULL)
         return;
     HASH_FIND(hh_seq, c->commands.by_seq, &command->cancel_seq, sizeof target->seq, target);
     if (target == NULL)
@@ -240,7 +240,7 @@ static void find_target(struct client *c, struct command *k, const Hf__Command *
  * that executes after that acquire would undo it. */
 static bool must_come_first(const struct command *k)
 {
-    return command_makes_hold(k) || k->shortens || (k->op == WIRE_OP_RELEASE && !k->by_token);
+    return command_makes_hold(k) || k->shortens || (k->op == LOCK_OP_RELEASE && !k->by_token);
 }
 
 static void take_command(struct client *c, const struct found_command *found)
@@ -253,7 +253,7 @@ static void take_command(struct client *c, const struct found_command *found)
     struct command *k = commands_new(c, command, NULL);
     /* A release by token is still needed after its session has ended, because leases outlive
      * sessions. */
-    bool outlives = command->op == WIRE_OP_RELEASE && command->token != 0;
+    bool outlives = command->op == LOCK_OP_RELEASE && command->token != 0;
     if (k == NULL || (gone && !outlives)) {
         /* Drop the command: its outcome can no longer be reported. */
         records_remove(c->config.records, &place);
@@ -368,7 +368,7 @@ bool resume_renews(struct client *c, uint64_t token)
     bool renews = false;
     for (uint64_t id = c->resume.first_id; id < c->resume.end_id && !renews; id++) {
         const struct command *k = commands_find(c, id);
-        renews = k != NULL && k->op == WIRE_OP_RENEW && k->order_key == commands_hold_key(token);
+        renews = k != NULL && k->op == LOCK_OP_RENEW && k->order_key == commands_hold_key(token);
     }
     return renews;
 }
@@ -382,7 +382,7 @@ void resume_on_answer(struct client *c, struct command *k, uint64_t granted_toke
         return;
     }
     k->granted_token = granted_token;
-    if (k->op == WIRE_OP_RELEASE)
+    if (k->op == LOCK_OP_RELEASE)
         commands_unbar_owner(c, k); /* The release has executed. */
     commands_set_state(c, k, COMMAND_ANSWERED);
     boot_timer_stop(&c->timers, &k->timer);
@@ -428,7 +428,7 @@ uint64_t resume_match(struct client *c, const Hf__Command *command)
      * resubmitted in any order. */
     for (k = handle == 0 ? TAILQ_FIRST(&l->list) : NULL; k != NULL; k = next) {
         next = TAILQ_NEXT(k, match_link);
-        if (k->op != WIRE_OP_ACQUIRE || command->op != WIRE_OP_ACQUIRE)
+        if (k->op != LOCK_OP_ACQUIRE || command->op != LOCK_OP_ACQUIRE)
             match_remove(c, k); /* Removing the last entry frees the list. */
     }
     return handle;

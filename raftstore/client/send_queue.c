@@ -58,9 +58,9 @@ static void key_remove(struct client *c, struct command *k)
  * gets a higher sequence number. */
 static unsigned queue_of(const struct command *k, bool follows_change)
 {
-    if (k->op == WIRE_OP_CANCEL && !k->is_change)
+    if (k->op == LOCK_OP_CANCEL && !k->is_change)
         return SEND_QUEUE_CANCELS;
-    return follows_change && k->op != WIRE_OP_RENEW ? CLIENT_WRITE : (unsigned)k->class;
+    return follows_change && k->op != LOCK_OP_RENEW ? CLIENT_WRITE : (unsigned)k->class;
 }
 
 static struct command_list *enter(struct client *c, struct command *k, bool follows_change)
@@ -108,7 +108,7 @@ static bool has_room(const struct client *c, const struct command *k)
     uint64_t span = first != NULL ? c->session.seq_next - first->seq : 0;
     if (span >= (k->class == CLIENT_UPKEEP ? RESULTS_WINDOW : RESULTS_WINDOW - UPKEEP_WINDOW))
         return false;
-    return k->op == WIRE_OP_CANCEL || bulkhead_has_room(&c->bulkhead, k->class);
+    return k->op == LOCK_OP_CANCEL || bulkhead_has_room(&c->bulkhead, k->class);
 }
 
 /* Return true if the command is an acquire that must wait until an abandoned command of the same
@@ -116,7 +116,7 @@ static bool has_room(const struct client *c, const struct command *k)
 static bool held_back(const struct client *c, const struct command *k)
 {
     /* An abandoned command that is resubmitted must not block itself. */
-    return k->op == WIRE_OP_ACQUIRE && !k->bars_owner && commands_owner_busy(c, k->owner_key);
+    return k->op == LOCK_OP_ACQUIRE && !k->bars_owner && commands_owner_busy(c, k->owner_key);
 }
 
 static bool can_send(const struct client *c)

@@ -47,7 +47,7 @@ static void send_frame(struct client *c, const Hf__Command *command, uint64_t se
     struct client_session *s = &c->session;
     struct buf body = BUF_INIT;
     uint64_t ack_seq = commands_ack_seq(c);
-    if (command->op == WIRE_OP_SESSION_OPEN)
+    if (command->op == LOCK_OP_SESSION_OPEN)
         open_acquire_pack(c, command, &body);
     else
         pack_add(&body, &command->base);
@@ -92,7 +92,7 @@ static void send_open(struct client *c)
     struct client_session *s = &c->session;
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t now = now_boot(c);
-    command.op = WIRE_OP_SESSION_OPEN;
+    command.op = LOCK_OP_SESSION_OPEN;
     command.ttl_ms = s->ttl_ms + c->config.grace_ms;
     command.agent = random_next(&c->random); /* Makes the session id unique across clusters. */
     command.host = pack_binary(bytes_str(c->host));
@@ -110,7 +110,7 @@ static void send_keepalive(struct client *c)
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t now = now_boot(c);
     uint64_t again_ms = s->granted_ttl_ms / 3;
-    command.op = WIRE_OP_SESSION_KEEPALIVE;
+    command.op = LOCK_OP_SESSION_KEEPALIVE;
     if (s->frame_id != 0) /* The previous keepalive has no response yet: send more often. */
         again_ms = s->granted_ttl_ms / 10;
     send_frame(c, &command, session_take_seq(c), now);
@@ -124,8 +124,8 @@ static void send_close(struct client *c)
 {
     struct client_session *s = &c->session;
     Hf__Command command = HF__COMMAND__INIT;
-    command.op = WIRE_OP_SESSION_CLOSE;
-    command.flags = s->released != NULL ? WIRE_F_RELEASE : 0;
+    command.op = LOCK_OP_SESSION_CLOSE;
+    command.flags = s->released != NULL ? LOCK_F_RELEASE : 0;
     send_frame(c, &command, session_take_seq(c), now_boot(c));
     if (s->released != NULL)
         boot_timer_set(&c->timers, &s->keepalive, client_after_ms(c, RELEASE_TIMEOUT_MS));
@@ -312,17 +312,16 @@ bool session_on_result(struct client *c,
     if (!take_frame(s, id, &frame))
         return false;
     bool back =
-        r->code == WIRE_CODE_OK && s->state != SESSION_CLOSING && time_went_backwards(c, &frame, r);
+        r->code == LOCK_OK && s->state != SESSION_CLOSING && time_went_backwards(c, &frame, r);
     if (s->state == SESSION_CLOSING)
         on_closed(c);
-    else if (s->state == SESSION_OPENING && r->code == WIRE_CODE_OK && r->session_id != 0)
+    else if (s->state == SESSION_OPENING && r->code == LOCK_OK && r->session_id != 0)
         on_opened(c, p, frame.sent_boot_ns, r);
     else if (s->state == SESSION_OPENING)
         on_open_refused(c, r);
-    else if (r->code == WIRE_CODE_OK && !back)
+    else if (r->code == LOCK_OK && !back)
         on_kept(c, frame.sent_boot_ns, r);
-    else if (r->code == WIRE_CODE_OK || r->code == WIRE_CODE_NO_SESSION ||
-             r->code == WIRE_CODE_SESSION_ENDED)
+    else if (r->code == LOCK_OK || r->code == LOCK_NO_SESSION || r->code == LOCK_SESSION_ENDED)
         session_on_ended(c, s->id);
     /* After any other result, such as an exceeded limit, the timer sends the next keepalive. */
     return true;
@@ -434,7 +433,7 @@ void session_init(struct client *c, uint64_t ttl_ms)
 {
     struct client_session *s = &c->session;
     /* The cluster's maximum ttl applies to the ttl plus the grace period. */
-    uint64_t max_ms = WIRE_TTL_MS_MAX - c->config.grace_ms;
+    uint64_t max_ms = LOCK_TTL_MS_MAX - c->config.grace_ms;
     s->ttl_ms = ttl_ms < max_ms ? ttl_ms : max_ms;
     s->keepalive.cb = on_keepalive;
     s->keepalive.arg = c;
@@ -486,8 +485,8 @@ bool session_close(struct client *c)
 bool session_may_be_short(const struct client *c)
 {
     const struct client_peer *p = c->route.primary;
-    return p != NULL && p->level >= WIRE_LEVEL_SHORT_SESSIONS &&
-           (!c->has_relay || p->direct || p->proxy_level >= WIRE_LEVEL_SHORT_SESSIONS);
+    return p != NULL && p->level >= LOCK_LEVEL_SHORT_SESSIONS &&
+           (!c->has_relay || p->direct || p->proxy_level >= LOCK_LEVEL_SHORT_SESSIONS);
 }
 
 bool client_release_session(struct client *c, bool *ret_done)

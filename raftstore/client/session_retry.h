@@ -5,16 +5,16 @@
 #ifndef HOLDFAST_CLIENT_SESSION_RETRY_H
 #define HOLDFAST_CLIENT_SESSION_RETRY_H
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <stdbool.h>
 
 #define CLIENT_ATTEMPTS_MAX 3u /* Attempts for one command, including the first. */
 
-/* Return true if a result code (enum wire_code) means that the command's session has ended. */
+/* Return true if a result code (enum lock_code) means that the command's session has ended. */
 static inline bool client_is_session_loss(uint32_t code)
 {
-    return code == WIRE_CODE_NO_SESSION || code == WIRE_CODE_SESSION_ENDED;
+    return code == LOCK_NO_SESSION || code == LOCK_SESSION_ENDED;
 }
 
 /* Return true if the caller should send a command again after `n_attempts` attempts. */

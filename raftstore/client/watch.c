@@ -331,7 +331,7 @@ void watch_on_events(struct client *c, const Hf__Events *events)
         bool ours = e->session_id != 0 && e->session_id == c->session.id;
         /* The leader's probe of whether a hold is in use (see client_config.on_event) is not a log
          * entry, so it has no position. */
-        bool is_probe = e->type == WIRE_EFFECT_WANTED && e->code == WIRE_CODE_CONFLICT;
+        bool is_probe = e->type == LOCK_EFFECT_WANTED && e->code == LOCK_CONFLICT;
         if (!is_probe && !is_new(w, e))
             continue;
         if (ours)
@@ -340,7 +340,7 @@ void watch_on_events(struct client *c, const Hf__Events *events)
             ((w->events_wanted && ours) || set_covers(w->wanted, pack_bytes(e->path)) ||
              set_covers(w->wanted, pack_bytes(e->path2))))
             c->config.on_event(c->config.arg, e);
-        if (ours && e->type == WIRE_EFFECT_SESSION_ENDED)
+        if (ours && e->type == LOCK_EFFECT_SESSION_ENDED)
             session_on_ended(c, e->session_id);
         mark_delivered(c);
     }

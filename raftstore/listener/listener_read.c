@@ -1,8 +1,8 @@
 /* The node's part of reads that the client confirms (client/read_quorum.h). */
 #include "raftstore/listener/listener_internal.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/frame.h"
-#include "raftstore/wire/members.h"
 
 #include <endian.h>
 
@@ -12,7 +12,7 @@
 #define CROWD_READS     64u
 #define CROWD_WINDOW_NS (10 * NS_PER_MS)
 #define CROWD_HOLD_NS   (200 * NS_PER_MS)
-#define VOTERS_MAX      WIRE_MEMBERS_MAX
+#define VOTERS_MAX      LOCK_MEMBERS_MAX
 
 static struct replica *replica_of(const struct listener *l)
 {

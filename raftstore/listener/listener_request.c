@@ -3,11 +3,11 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/resolve.h"
 #include "raftstore/replica/translate.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/level.h"
 #include "raftstore/wire/trace.h"
@@ -396,7 +396,7 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
         struct lock_target target = {checked.n_paths > 0 ? checked.paths[0] : bytes_of(NULL, 0),
                                      checked.parent_id, checked.file_id, checked.owner,
                                      (checked.flags & LOCK_F_OR_NAME) != 0};
-        trace_target(c, r, wire_op_name(checked.op), &target);
+        trace_target(c, r, lock_op_name(checked.op), &target);
     }
     if (holder_probe_defer(l, r, &checked, bytes) || !request_submit(l, r, bytes))
         return;

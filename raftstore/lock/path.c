@@ -39,14 +39,3 @@ uint64_t time_after_ms(uint64_t from_ns, uint64_t ms)
         return last;
     return from_ns + ms * LOCK_NS_PER_MS;
 }
-
-const char *lock_code_name(enum lock_code code)
-{
-    static const char *const names[] = {
-        "ok",       "queued",    "conflict",  "timeout", "canceled",  "deadlock",      "no_session",
-        "not_held", "not_owner", "limit",     "invalid", "exists",    "not_found",     "not_dir",
-        "is_dir",   "not_empty", "no_parent", "delayed", "stale_seq", "session_ended", "broken",
-        "expired",  "released",  "too_big",   "early",
-    };
-    return (unsigned)code < sizeof names / sizeof names[0] ? names[code] : "?";
-}

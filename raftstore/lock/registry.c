@@ -199,7 +199,7 @@ static enum lock_code import(struct lock_table *t, struct registry_record r)
 
 static bool is_valid(const struct lock_table *t, struct registry_record r)
 {
-    return t->level >= REGISTRY_LEVEL && r.name.size > 0 &&
+    return t->level >= LOCK_LEVEL_REGISTRY && r.name.size > 0 &&
            r.name.size <= REGISTRY_NAME_BYTES_MAX && r.key.size <= REGISTRY_NAME_BYTES_MAX &&
            r.certificate.size <= REGISTRY_CERTIFICATE_BYTES_MAX;
 }

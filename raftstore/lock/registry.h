@@ -11,7 +11,6 @@
 
 #include "raftstore/lock/lock.h"
 
-#define REGISTRY_LEVEL                 7u
 #define REGISTRY_NAME_BYTES_MAX        96u /* Also the limit for a key. */
 #define REGISTRY_CERTIFICATE_BYTES_MAX 8192u
 /* Revocations and removals have room for as many again. */

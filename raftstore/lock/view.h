@@ -76,8 +76,6 @@ struct lock_file_view {
     struct bytes text;
 };
 
-enum lock_node_type { LOCK_NODE_NONE = 0, LOCK_NODE_LOCK = 1, LOCK_NODE_DIRECTORY = 2 };
-
 /* The lock or directory at a path. */
 struct lock_node_view {
     /* LOCK_NODE_NONE if nothing exists at the path; delay_until_ns may be set even then. */

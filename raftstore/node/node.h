@@ -9,14 +9,14 @@
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/telemetry/audit.h"
 #include "raftstore/telemetry/span.h"
-#include "raftstore/wire/members.h"
 
 #include <uv.h>
 
-#define NODE_MEMBERS_MAX   WIRE_MEMBERS_MAX
+#define NODE_MEMBERS_MAX   LOCK_MEMBERS_MAX
 #define NODE_LEVEL_WAIT_MS 600000 /* Default of node_config.level_wait_ms. */
 
 struct node;

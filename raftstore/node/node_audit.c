@@ -1,7 +1,8 @@
 #include "raftstore/node/node_audit.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/lock/resolve.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/wire/pack.h"
 
 #include <stdlib.h>
 
@@ -134,7 +135,7 @@ static struct bytes reason_of(const struct lock_command *command)
 
 static const char *mode_name(const struct lock_effect *f)
 {
-    return f->limit != 0 ? "semaphore" : f->mode == LOCK_SHARED ? "shared" : "exclusive";
+    return lock_hold_mode_name(f->mode == LOCK_SHARED ? LOCK_SHARED : LOCK_EXCLUSIVE, f->limit);
 }
 
 static void add_hold(struct buf *line, const struct lock_effect *f)
@@ -245,7 +246,7 @@ static void on_refused(struct node_audit *na,
     struct lock_resolved storage;
     const struct lock_command *resolved;
     (void)lock_resolve(table, command, &storage, &resolved);
-    audit_text(line, "what", wire_op_name(command->op));
+    audit_text(line, "what", lock_op_name(command->op));
     audit_bytes(line, "path", resolved->n_paths > 0 ? resolved->paths[0] : bytes_of(NULL, 0));
     if (command->op != LOCK_OP_BREAK) /* In a BREAK, `owner` is the requester, not the holder. */
         audit_bytes(line, "owner", command->owner);

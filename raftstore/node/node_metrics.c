@@ -1,6 +1,6 @@
 /* Format the counters of a node's components as Prometheus metrics. */
+#include "raftstore/base/protocol.h"
 #include "raftstore/node/node_internal.h"
-#include "raftstore/wire/codes.h"
 
 #include "raftstore/base/clock.h"
 #include "raftstore/base/prometheus.h"
@@ -282,7 +282,7 @@ static void add_quotas(const struct lock_table *table, struct buf *out)
         prometheus_begin(out, "holdfast_node_quota", "gauge", "Quota of each user.");
     for (unsigned i = 0; i < LOCK_RESOURCES; i++) {
         views[i] = lock_quota(table, (enum lock_resource)i);
-        prometheus_labelled(&p, "of", wire_resource_name(i), views[i].quota);
+        prometheus_labelled(&p, "of", lock_resource_name(i), views[i].quota);
         is_used = is_used || views[i].n_users > 0;
     }
     if (!is_used)
@@ -292,7 +292,7 @@ static void add_quotas(const struct lock_table *table, struct buf *out)
     for (unsigned i = 0; i < LOCK_RESOURCES; i++) {
         for (unsigned j = 0; j < views[i].n_users; j++) {
             prometheus_sample(&p, "");
-            prometheus_label(&p, "of", bytes_str(wire_resource_name(i)));
+            prometheus_label(&p, "of", bytes_str(lock_resource_name(i)));
             prometheus_label(&p, "user", views[i].users[j].name);
             prometheus_u64(&p, views[i].users[j].used);
         }

@@ -25,13 +25,13 @@
 #define HOLDFAST_NODE_PEERS_H
 
 #include "raftstore/base/address.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/replica/replica.h"
 #include "raftstore/stream/stream.h"
-#include "raftstore/wire/members.h"
 
 #include "holdfast.pb-c.h"
 
-#define PEERS_MAX WIRE_MEMBERS_MAX /* Maximum number of known peers. */
+#define PEERS_MAX LOCK_MEMBERS_MAX /* Maximum number of known peers. */
 /* Send queue limit per peer; further frames are dropped. */
 #define PEERS_QUEUE_BYTES_MAX (16u * 1024 * 1024)
 #define PEERS_REFUSED_VERSION 1u

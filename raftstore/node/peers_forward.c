@@ -10,7 +10,7 @@
  * From then on, frames are copied unchanged and in order, and both connections close together. */
 #include "raftstore/node/peers_internal.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/frame.h"
 
 #include <errno.h>
@@ -168,7 +168,7 @@ uint64_t peers_forward_heard_ms(const struct peers *p, uint64_t id)
 {
     const struct outlink *l = peers_link(p, id);
     const struct inlink *in = peers_inlink(p, id);
-    if (l == NULL || in == NULL || !l->up || l->not_member || l->level < WIRE_LEVEL_FORWARDING)
+    if (l == NULL || in == NULL || !l->up || l->not_member || l->level < LOCK_LEVEL_FORWARDING)
         return 0;
     return 1 + uv_now(p->config.hub->loop) - in->heard_ms;
 }

@@ -2,11 +2,11 @@
 #include "raftstore/lock/resolve.h"
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/listener/access.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/node/node_internal.h"
 #include "raftstore/node/query_public.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 
@@ -155,7 +155,7 @@ static bool hold_visit(void *arg, const struct lock_hold_view *v)
         return true;
     if (f->gather->own != NULL && !bytes_equal(v->owner, pack_bytes(f->gather->own->owner)))
         return true;
-    if (f->node->n_holds >= WIRE_LIST_MAX)
+    if (f->node->n_holds >= LOCK_LIST_MAX)
         return false;
     f->node->holds[f->node->n_holds++] = hold_make(f->gather, v, f->file);
     return true;
@@ -168,7 +168,7 @@ static bool waiter_visit(void *arg, const struct lock_waiter_view *v)
         f->node->waiters_total--; /* A higher total would mean that the list is truncated. */
         return true;
     }
-    if (f->node->n_waiters >= WIRE_LIST_MAX)
+    if (f->node->n_waiters >= LOCK_LIST_MAX)
         return false;
     f->node->waiters[f->node->n_waiters++] = waiter_make(f->gather, v);
     return true;
@@ -236,7 +236,7 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
         return out; /* A directory can be locked too, so it is skipped only without holders. */
     if (v->file.id != 0)
         out->file = file_make(g, &v->file);
-    size_t n_holds = v->n_holds < WIRE_LIST_MAX ? v->n_holds : WIRE_LIST_MAX;
+    size_t n_holds = v->n_holds < LOCK_LIST_MAX ? v->n_holds : LOCK_LIST_MAX;
     out->holds = arena_alloc(g->arena, (n_holds + 1) * sizeof(Hf__Hold *));
     if (g->against != NULL)
         lock_node_conflicts(g->table, v, g->against->start, UINT64_MAX - g->against->end_inverted,
@@ -244,7 +244,7 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
     else
         lock_node_holds(g->table, v, hold_visit, &filling);
     if (!g->brief && v->n_waiters > 0) {
-        size_t n = v->n_waiters < WIRE_LIST_MAX ? v->n_waiters : WIRE_LIST_MAX;
+        size_t n = v->n_waiters < LOCK_LIST_MAX ? v->n_waiters : LOCK_LIST_MAX;
         out->waiters = arena_alloc(g->arena, n * sizeof(Hf__Waiter *));
         lock_node_waiters(g->table, v, waiter_visit, &filling);
     }
@@ -529,7 +529,7 @@ void query_respond(void *arg,
                        .against = q->against != 0 ? q : NULL,
                        .own = q->own ? q : NULL,
                        .limit =
-                           q->limit == 0 || q->limit > WIRE_LIST_MAX ? WIRE_LIST_MAX : q->limit};
+                           q->limit == 0 || q->limit > LOCK_LIST_MAX ? LOCK_LIST_MAX : q->limit};
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
     Hf__QueryReply reply = HF__QUERY_REPLY__INIT;
     g.nodes = arena_alloc(arena, g.limit * sizeof(Hf__Node *));

@@ -2,7 +2,7 @@
 
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_table.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -22,7 +22,7 @@ int quota_option_parse(const char *text, struct lock_limits *quotas)
     size_t name_size = strcspn(text, "=");
     unsigned i = 0;
     while (i < LOCK_RESOURCES &&
-           !bytes_equal(bytes_of(text, name_size), bytes_str(wire_resource_name(i))))
+           !bytes_equal(bytes_of(text, name_size), bytes_str(lock_resource_name(i))))
         i++;
     if (i == LOCK_RESOURCES || text[name_size] != '=')
         return option_refuse("--quota %s: expected NAME=N, where NAME is holds, session_holds, "

@@ -20,14 +20,14 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/replica/replica.h"
 #include "raftstore/replica/replica_entry.h"
 #include "raftstore/replica/replica_log.h"
 #include "raftstore/replica/replica_rule.h"
-#include "raftstore/wire/members.h"
 #include "raftstore/wire/pack.h"
 
-#define REPLICA_MEMBERS_MAX WIRE_MEMBERS_MAX    /* Servers per configuration. */
+#define REPLICA_MEMBERS_MAX LOCK_MEMBERS_MAX    /* Servers per configuration. */
 #define REPLICA_ADDRESS_MAX 600u                /* Length of a server's address. */
 #define REPLICA_INDEX_MAX   (UINT64_C(1) << 60) /* Larger indexes and terms are invalid. */
 #define REPLICA_TERM_JUMP   (UINT64_C(1) << 32) /* Largest accepted term increase. */

@@ -6,20 +6,19 @@
  * cluster younger than level_wait_ms was bootstrapped with the new version and does not wait. */
 #include "raftstore/replica/replica_impl.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/replica/translate.h"
-#include "raftstore/wire/codes.h"
 
-/* At this feature level, a leader of version 0.3.0 issues name grants: it promises a mount that a
+/* With a name grant, a leader of version 0.3.0 promises a mount that a
  * directory keeps its name for up to NAME_GRANT_NS. */
-#define LEVEL_NAME_GRANTS 6u
-#define NAME_GRANT_NS     UINT64_C(250000000)
+#define NAME_GRANT_NS UINT64_C(250000000)
 
 uint64_t level_name_grants_end_ns(const struct replica *r)
 {
     uint32_t level = lock_level(r->table);
     /* Until the leader is ready, its log may contain a higher level than its table. */
-    bool may_exist = r->ready ? level == LEVEL_NAME_GRANTS : level <= LEVEL_NAME_GRANTS;
+    bool may_exist = r->ready ? level == LOCK_LEVEL_NAME_GRANTS : level <= LOCK_LEVEL_NAME_GRANTS;
     return may_exist ? r->elected_at_ns + NAME_GRANT_NS : 0;
 }
 
@@ -89,7 +88,7 @@ uint32_t level_first(struct replica *r)
 {
     uint32_t common = level_common(r);
     if (common <= lock_level(r->table) || level_wait_ns(r) > 0 ||
-        lock_level(r->table) == LEVEL_NAME_GRANTS)
+        lock_level(r->table) == LOCK_LEVEL_NAME_GRANTS)
         return 0;
     r->level_since_ns = r->now_ns;
     r->level_proposed = true;
@@ -101,7 +100,7 @@ static void propose_level(struct replica *r, uint32_t level, Hf__Limits *limits)
 {
     Hf__Command command = HF__COMMAND__INIT;
     struct buf packed = BUF_INIT;
-    command.op = WIRE_OP_LEVEL;
+    command.op = LOCK_OP_LEVEL;
     command.level = level;
     command.limits = limits;
     pack_add(&packed, &command.base);

@@ -159,7 +159,7 @@ static bool register_member(struct replica *r, uint64_t id, bool remove)
 {
     char name[32];
     Hf__Command command = HF__COMMAND__INIT;
-    if (!r->config.registers_members || lock_level(r->table) < REGISTRY_LEVEL ||
+    if (!r->config.registers_members || lock_level(r->table) < LOCK_LEVEL_REGISTRY ||
         (!remove && replica_member(r, id) != NULL))
         return true;
     (void)snprintf(name, sizeof name, "node/%llu", (unsigned long long)id);

@@ -1,46 +1,46 @@
 #include "raftstore/wire/event_line.h"
 
 #include "raftstore/base/fields.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 #include <inttypes.h>
 
 static const char *const names[] = {
-    [WIRE_EFFECT_GRANTED] = "granted",
-    [WIRE_EFFECT_QUEUED] = "waiting",
-    [WIRE_EFFECT_REFUSED] = "refused",
-    [WIRE_EFFECT_RENEWED] = "renewed",
-    [WIRE_EFFECT_CONVERTED] = "converted",
-    [WIRE_EFFECT_NOTED] = "noted",
-    [WIRE_EFFECT_RENAMED] = "renamed",
-    [WIRE_EFFECT_WANTED] = "wanted",
-    [WIRE_EFFECT_MKDIR] = "mkdir",
-    [WIRE_EFFECT_RMDIR] = "rmdir",
-    [WIRE_EFFECT_SETATTR] = "setattr",
-    [WIRE_EFFECT_SESSION_LAPSED] = "session-lapsed",
-    [WIRE_EFFECT_SESSION_ENDED] = "session-ended",
-    [WIRE_EFFECT_SESSION_RESUMED] = "session-resumed",
-    [WIRE_EFFECT_DELAY_OVER] = "delay-over",
-    [WIRE_EFFECT_FILE] = "written",
-    [WIRE_EFFECT_REMOVED] = "removed",
+    [LOCK_EFFECT_GRANTED] = "granted",
+    [LOCK_EFFECT_QUEUED] = "waiting",
+    [LOCK_EFFECT_REFUSED] = "refused",
+    [LOCK_EFFECT_RENEWED] = "renewed",
+    [LOCK_EFFECT_CONVERTED] = "converted",
+    [LOCK_EFFECT_NOTED] = "noted",
+    [LOCK_EFFECT_RENAMED] = "renamed",
+    [LOCK_EFFECT_WANTED] = "wanted",
+    [LOCK_EFFECT_MKDIR] = "mkdir",
+    [LOCK_EFFECT_RMDIR] = "rmdir",
+    [LOCK_EFFECT_SETATTR] = "setattr",
+    [LOCK_EFFECT_SESSION_LAPSED] = "session-lapsed",
+    [LOCK_EFFECT_SESSION_ENDED] = "session-ended",
+    [LOCK_EFFECT_SESSION_RESUMED] = "session-resumed",
+    [LOCK_EFFECT_DELAY_OVER] = "delay-over",
+    [LOCK_EFFECT_FILE] = "written",
+    [LOCK_EFFECT_REMOVED] = "removed",
 };
 
 /* Return the event's name. Releases and expiries have separate names because users search for
  * them. */
 const char *event_word(const Hf__Event *e)
 {
-    if (e->type == WIRE_EFFECT_ENDED)
-        return e->code == WIRE_CODE_RELEASED  ? "released"
-               : e->code == WIRE_CODE_EXPIRED ? "expired"
-                                              : "ended";
+    if (e->type == LOCK_EFFECT_ENDED)
+        return e->code == LOCK_RELEASED  ? "released"
+               : e->code == LOCK_EXPIRED ? "expired"
+                                         : "ended";
     const char *name = e->type < sizeof names / sizeof names[0] ? names[e->type] : NULL;
     return name != NULL ? name : "other";
 }
 
 bool event_has_hold(const Hf__Event *e)
 {
-    return e->type >= WIRE_EFFECT_GRANTED && e->type <= WIRE_EFFECT_WANTED;
+    return e->type >= LOCK_EFFECT_GRANTED && e->type <= LOCK_EFFECT_WANTED;
 }
 
 bool event_path_is_removed(struct bytes path)
@@ -54,8 +54,8 @@ static void add_hold(const Hf__Event *e, struct buf *out)
     field_bytes(out, "owner", pack_bytes(e->owner));
     if (e->token != 0)
         field_u64(out, "token", WIRE_SHOWN_TOKEN(e));
-    field_text(out, "mode", wire_mode_name(e->mode));
-    field_text(out, "kind", wire_kind_name(e->kind));
+    field_text(out, "mode", lock_mode_name(e->mode));
+    field_text(out, "kind", lock_kind_name(e->kind));
     if (e->limit != 0)
         field_u64(out, "limit", e->limit);
     if (e->start != 0 || end != UINT64_MAX)
@@ -76,8 +76,8 @@ void event_line(const Hf__Event *e, struct buf *out)
         field_bytes(out, "path2", pack_bytes(e->path2));
     if (event_has_hold(e))
         add_hold(e, out);
-    if (e->code != WIRE_CODE_OK)
-        field_text(out, "code", wire_code_name(e->code));
+    if (e->code != LOCK_OK)
+        field_text(out, "code", lock_code_name(e->code));
     if (e->session_id != 0)
         field_u64(out, "session", e->session_id);
     if (event_has_hold(e)) {

@@ -1,13 +1,13 @@
 #include "raftstore/wire/holder.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 /* A user of the CLI can choose the same owner as a gateway, but the CLI also names a process. */
 static bool is_http(uint32_t kind, ProtobufCBinaryData owner, bool has_process)
 {
     static const char prefix[] = "http/";
-    return kind == WIRE_KIND_API && !has_process && owner.len >= sizeof prefix &&
+    return kind == LOCK_KIND_API && !has_process && owner.len >= sizeof prefix &&
            memcmp(owner.data, prefix, sizeof prefix - 1) == 0;
 }
 
@@ -15,7 +15,7 @@ struct wire_origin wire_hold_origin(const Hf__Hold *h)
 {
     struct bytes host = pack_bytes(h->host.len > 0 ? h->host : h->origin_host);
     /* Older nodes forget the host with the session, but a mount's owners start with "HOST/". */
-    if (host.size == 0 && h->kind != WIRE_KIND_API && h->owner.len > 0) {
+    if (host.size == 0 && h->kind != LOCK_KIND_API && h->owner.len > 0) {
         const uint8_t *slash = memchr(h->owner.data, '/', h->owner.len);
         host = bytes_of(h->owner.data, slash != NULL ? (size_t)(slash - h->owner.data) : 0);
     }

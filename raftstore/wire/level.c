@@ -1,6 +1,6 @@
 #include "raftstore/wire/level.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -10,69 +10,69 @@
 #define SINCE(level) ((level) + 1)
 
 static const uint8_t op_levels[] = {
-    [WIRE_OP_SESSION_OPEN] = SINCE(0),  [WIRE_OP_SESSION_KEEPALIVE] = SINCE(0),
-    [WIRE_OP_SESSION_CLOSE] = SINCE(0), [WIRE_OP_ACQUIRE] = SINCE(0),
-    [WIRE_OP_CANCEL] = SINCE(0),        [WIRE_OP_RENEW] = SINCE(0),
-    [WIRE_OP_RELEASE] = SINCE(0),       [WIRE_OP_CONVERT] = SINCE(0),
-    [WIRE_OP_NOTE] = SINCE(0),          [WIRE_OP_BREAK] = SINCE(0),
-    [WIRE_OP_MKDIR] = SINCE(0),         [WIRE_OP_RMDIR] = SINCE(0),
-    [WIRE_OP_SETATTR] = SINCE(0),       [WIRE_OP_LINK] = SINCE(0),
-    [WIRE_OP_RENAME] = SINCE(0),        [WIRE_OP_TICK] = SINCE(0),
-    [WIRE_OP_TERM_START] = SINCE(0),    [WIRE_OP_NODE_INFO] = SINCE(0),
-    [WIRE_OP_EPOCH] = SINCE(0),         [WIRE_OP_LEVEL] = SINCE(1),
-    [WIRE_OP_WRITE] = SINCE(2),         [WIRE_OP_REMOVE] = SINCE(2),
-    [WIRE_OP_REGISTER] = SINCE(7),
+    [LOCK_OP_SESSION_OPEN] = SINCE(0),  [LOCK_OP_SESSION_KEEPALIVE] = SINCE(0),
+    [LOCK_OP_SESSION_CLOSE] = SINCE(0), [LOCK_OP_ACQUIRE] = SINCE(0),
+    [LOCK_OP_CANCEL] = SINCE(0),        [LOCK_OP_RENEW] = SINCE(0),
+    [LOCK_OP_RELEASE] = SINCE(0),       [LOCK_OP_CONVERT] = SINCE(0),
+    [LOCK_OP_NOTE] = SINCE(0),          [LOCK_OP_BREAK] = SINCE(0),
+    [LOCK_OP_MKDIR] = SINCE(0),         [LOCK_OP_RMDIR] = SINCE(0),
+    [LOCK_OP_SETATTR] = SINCE(0),       [LOCK_OP_LINK] = SINCE(0),
+    [LOCK_OP_RENAME] = SINCE(0),        [LOCK_OP_TICK] = SINCE(0),
+    [LOCK_OP_TERM_START] = SINCE(0),    [LOCK_OP_NODE_INFO] = SINCE(0),
+    [LOCK_OP_EPOCH] = SINCE(0),         [LOCK_OP_LEVEL] = SINCE(1),
+    [LOCK_OP_WRITE] = SINCE(2),         [LOCK_OP_REMOVE] = SINCE(2),
+    [LOCK_OP_REGISTER] = SINCE(7),
 };
 
 /* Feature level of each command flag, indexed by bit number. */
 static const uint8_t flag_levels[] = {
-    SINCE(0), /* WIRE_F_PARENTS: create missing parent directories. */
-    SINCE(0), /* WIRE_F_ANYWHERE: find the hold by its token, at any path. */
-    SINCE(0), /* WIRE_F_UNTOUCHED: require a lease that is unchanged since its grant. */
-    SINCE(0), /* WIRE_F_OWNER: require that the hold belongs to the command's owner. */
-    SINCE(0), /* WIRE_F_NO_LESS: never shorten or downgrade an existing lease. */
-    SINCE(2), /* WIRE_F_LEAVE: release the lease but keep its file. */
-    SINCE(2), /* WIRE_F_APPEND: write at the end of the file. */
-    SINCE(2), /* WIRE_F_CUT: truncate the file after the written data. */
-    SINCE(2), /* WIRE_F_FILE: link or rename a file instead of a hold. */
-    SINCE(2), /* WIRE_F_MAKE: create the file if it does not exist. */
-    SINCE(2), /* WIRE_F_REPLACE: let a rename replace its destination. */
-    SINCE(4), /* WIRE_F_OR_NAME: lock the path instead of the file. */
-    SINCE(4), /* WIRE_F_REMOVED: lock the file even if it has been unlinked. */
-    SINCE(4), /* WIRE_F_CREATE: create the file, and fail if it exists. */
-    SINCE(4), /* WIRE_F_SAME_TIME: renew without changing the modification time. */
-    SINCE(5), /* WIRE_F_ANY: acquire any one of several paths. */
-    SINCE(6), /* WIRE_F_RELEASE: closing the session releases its holds. */
-    SINCE(7), /* WIRE_F_UNLOCKED: remove a file only if it has no holder. */
-    SINCE(7), /* WIRE_F_UNLOCK: remove a file and release the caller's lock on its name. */
-    SINCE(7), /* WIRE_F_TOUCH: renew a lease and set the modification time of its file. */
+    SINCE(0), /* LOCK_F_PARENTS: create missing parent directories. */
+    SINCE(0), /* LOCK_F_ANYWHERE: find the hold by its token, at any path. */
+    SINCE(0), /* LOCK_F_UNTOUCHED: require a lease that is unchanged since its grant. */
+    SINCE(0), /* LOCK_F_OWNER: require that the hold belongs to the command's owner. */
+    SINCE(0), /* LOCK_F_NO_LESS: never shorten or downgrade an existing lease. */
+    SINCE(2), /* LOCK_F_LEAVE: release the lease but keep its file. */
+    SINCE(2), /* LOCK_F_APPEND: write at the end of the file. */
+    SINCE(2), /* LOCK_F_CUT: truncate the file after the written data. */
+    SINCE(2), /* LOCK_F_FILE: link or rename a file instead of a hold. */
+    SINCE(2), /* LOCK_F_MAKE: create the file if it does not exist. */
+    SINCE(2), /* LOCK_F_REPLACE: let a rename replace its destination. */
+    SINCE(4), /* LOCK_F_OR_NAME: lock the path instead of the file. */
+    SINCE(4), /* LOCK_F_REMOVED: lock the file even if it has been unlinked. */
+    SINCE(4), /* LOCK_F_CREATE: create the file, and fail if it exists. */
+    SINCE(4), /* LOCK_F_SAME_TIME: renew without changing the modification time. */
+    SINCE(5), /* LOCK_F_ANY: acquire any one of several paths. */
+    SINCE(6), /* LOCK_F_RELEASE: closing the session releases its holds. */
+    SINCE(7), /* LOCK_F_UNLOCKED: remove a file only if it has no holder. */
+    SINCE(7), /* LOCK_F_UNLOCK: remove a file and release the caller's lock on its name. */
+    SINCE(7), /* LOCK_F_TOUCH: renew a lease and set the modification time of its file. */
 };
 
 static const uint8_t kind_levels[] = {
-    [WIRE_KIND_API] = SINCE(0),     [WIRE_KIND_EXCL] = SINCE(0),      [WIRE_KIND_MKDIR] = SINCE(0),
-    [WIRE_KIND_SYMLINK] = SINCE(0), [WIRE_KIND_FLOCK] = SINCE(0),     [WIRE_KIND_POSIX] = SINCE(0),
-    [WIRE_KIND_OFD] = SINCE(0),     [WIRE_KIND_DIRECTORY] = SINCE(2),
+    [LOCK_KIND_API] = SINCE(0),     [LOCK_KIND_EXCL] = SINCE(0),      [LOCK_KIND_MKDIR] = SINCE(0),
+    [LOCK_KIND_SYMLINK] = SINCE(0), [LOCK_KIND_FLOCK] = SINCE(0),     [LOCK_KIND_POSIX] = SINCE(0),
+    [LOCK_KIND_OFD] = SINCE(0),     [LOCK_KIND_DIRECTORY] = SINCE(2),
 };
 
 static const uint8_t effect_levels[] = {
-    [WIRE_EFFECT_GRANTED] = SINCE(0),
-    [WIRE_EFFECT_QUEUED] = SINCE(0),
-    [WIRE_EFFECT_REFUSED] = SINCE(0),
-    [WIRE_EFFECT_RENEWED] = SINCE(0),
-    [WIRE_EFFECT_CONVERTED] = SINCE(0),
-    [WIRE_EFFECT_ENDED] = SINCE(0),
-    [WIRE_EFFECT_NOTED] = SINCE(0),
-    [WIRE_EFFECT_RENAMED] = SINCE(0),
-    [WIRE_EFFECT_WANTED] = SINCE(0),
-    [WIRE_EFFECT_MKDIR] = SINCE(0),
-    [WIRE_EFFECT_RMDIR] = SINCE(0),
-    [WIRE_EFFECT_SETATTR] = SINCE(0),
-    [WIRE_EFFECT_SESSION_LAPSED] = SINCE(0),
-    [WIRE_EFFECT_SESSION_ENDED] = SINCE(0),
-    [WIRE_EFFECT_SESSION_RESUMED] = SINCE(0),
-    [WIRE_EFFECT_DELAY_OVER] = SINCE(0),
-    [WIRE_EFFECT_FILE] = SINCE(2),
-    [WIRE_EFFECT_REMOVED] = SINCE(2),
+    [LOCK_EFFECT_GRANTED] = SINCE(0),
+    [LOCK_EFFECT_QUEUED] = SINCE(0),
+    [LOCK_EFFECT_REFUSED] = SINCE(0),
+    [LOCK_EFFECT_RENEWED] = SINCE(0),
+    [LOCK_EFFECT_CONVERTED] = SINCE(0),
+    [LOCK_EFFECT_ENDED] = SINCE(0),
+    [LOCK_EFFECT_NOTED] = SINCE(0),
+    [LOCK_EFFECT_RENAMED] = SINCE(0),
+    [LOCK_EFFECT_WANTED] = SINCE(0),
+    [LOCK_EFFECT_MKDIR] = SINCE(0),
+    [LOCK_EFFECT_RMDIR] = SINCE(0),
+    [LOCK_EFFECT_SETATTR] = SINCE(0),
+    [LOCK_EFFECT_SESSION_LAPSED] = SINCE(0),
+    [LOCK_EFFECT_SESSION_ENDED] = SINCE(0),
+    [LOCK_EFFECT_SESSION_RESUMED] = SINCE(0),
+    [LOCK_EFFECT_DELAY_OVER] = SINCE(0),
+    [LOCK_EFFECT_FILE] = SINCE(2),
+    [LOCK_EFFECT_REMOVED] = SINCE(2),
 };
 
 /* Feature level of each Command field, indexed by its number in holdfast.proto. */

@@ -39,7 +39,7 @@ uint32_t level_of_kind(uint32_t kind);
 uint32_t level_of_flag(unsigned bit);
 uint32_t level_of_field(uint32_t field);
 
-/* Return the feature level that a client needs to receive an event type (enum wire_effect).  Older
+/* Return the feature level that a client needs to receive an event type (enum lock_effect_type).  Older
  * clients would ignore or misinterpret the event. */
 uint32_t level_of_effect(uint32_t effect);
 

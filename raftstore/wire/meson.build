@@ -18,7 +18,6 @@ pb_lib = static_library(
 wire_lib = static_library(
   'wire',
   files(
-    'codes.c',
     'event_line.c',
     'frame.c',
     'holder.c',

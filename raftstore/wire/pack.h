@@ -52,4 +52,10 @@ static inline ProtobufCBinaryData pack_binary(struct bytes b)
 /* Return a NUL-terminated copy, which the caller must free. */
 char *pack_text(ProtobufCBinaryData d);
 
+/* The token to show for a Hold or an Event: a renamed hold has a newer one than `token`. */
+#define WIRE_SHOWN_TOKEN(m) ((m)->fencing_token != 0 ? (m)->fencing_token : (m)->token)
+
+/* The node at the other end of the connection on which a NodeHello has arrived. */
+#define WIRE_HELLO_SENDER(m) ((m)->forwarded_by != 0 ? (m)->forwarded_by : (m)->node_id)
+
 #endif

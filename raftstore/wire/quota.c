@@ -1,6 +1,6 @@
 #include "raftstore/wire/quota.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,7 +9,7 @@
 
 void quota_message(const Hf__Result *result, char out[QUOTA_MESSAGE_BYTES])
 {
-    const char *resource = wire_resource_name(result->exceeded_resource);
+    const char *resource = lock_resource_name(result->exceeded_resource);
     char user[USER_BYTES_SHOWN + 1] = "";
     for (size_t i = 0; i < result->exceeded_user.len && i < USER_BYTES_SHOWN; i++) {
         uint8_t c = result->exceeded_user.data[i];

@@ -1,4 +1,4 @@
-/* Format the error message for a request that exceeded a quota or limit (WIRE_CODE_LIMIT). The CLI,
+/* Format the error message for a request that exceeded a quota or limit (LOCK_LIMIT). The CLI,
  * mounts and gateways share this text. */
 #ifndef HOLDFAST_WIRE_QUOTA_H
 #define HOLDFAST_WIRE_QUOTA_H
@@ -7,7 +7,7 @@
 
 #define QUOTA_MESSAGE_BYTES 288u
 
-/* Write the error message for a result with WIRE_CODE_LIMIT: the limit that was reached and the
+/* Write the error message for a result with LOCK_LIMIT: the limit that was reached and the
  * remedy, as one line of printable ASCII. */
 void quota_message(const Hf__Result *result, char out[QUOTA_MESSAGE_BYTES]);
 

@@ -12,9 +12,9 @@
  *
  * Exit status: 0, or 1 if a lock had two holders or a holder lost its lock. */
 #include "raftstore/base/buf.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
 #include "raftstore/client/resume.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <assert.h>
@@ -137,10 +137,10 @@ static int give(struct user *u, uint32_t op, bool waits, client_result_cb cb, ui
     command.paths = &target;
     command.n_paths = 1;
     command.owner = pack_binary(bytes_str(owner));
-    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.mode = LOCK_EXCLUSIVE;
     command.perm = 0600;
-    if (op == WIRE_OP_ACQUIRE) {
-        command.wait_ms = waits ? WIRE_WAIT_FOREVER : 0;
+    if (op == LOCK_OP_ACQUIRE) {
+        command.wait_ms = waits ? LOCK_WAIT_FOREVER : 0;
         command.ttl_ms = u->saved.has_ttl != 0 ? 600000 : 0;
     }
     return client_command(u->host->client, &command, CLIENT_NO_TIMEOUT, cb, u, ret_handle);
@@ -151,7 +151,7 @@ static void on_given_back(void *arg, const struct client_result *r)
     struct user *u = arg;
     if (r->status == -ECANCELED)
         return;
-    if (r->status != 0 || r->result->code != WIRE_CODE_OK)
+    if (r->status != 0 || r->result->code != LOCK_OK)
         fail(u, "what it gives back is not there");
     save(u, IDLE);
     act_later(u, 2);
@@ -160,7 +160,7 @@ static void on_given_back(void *arg, const struct client_result *r)
 static void give_back(struct user *u)
 {
     save(u, GIVES);
-    if (give(u, WIRE_OP_RELEASE, false, on_given_back, NULL) < 0)
+    if (give(u, LOCK_OP_RELEASE, false, on_given_back, NULL) < 0)
         fail(u, "a release is refused");
 }
 
@@ -171,17 +171,17 @@ static void on_asked(void *arg, const struct client_result *r)
         return;
     if (r->status != 0)
         fail(u, "no outcome");
-    if (r->result->code == WIRE_CODE_OK && u->saved.step == GIVEN_UP) {
+    if (r->result->code == LOCK_OK && u->saved.step == GIVEN_UP) {
         give_back(u);
-    } else if (r->result->code == WIRE_CODE_OK) {
+    } else if (r->result->code == LOCK_OK) {
         save(u, HAS);
         records_commit(u->host->records);
         begin_to_use(u);
-    } else if (r->result->code == WIRE_CODE_CONFLICT || r->result->code == WIRE_CODE_CANCELED) {
+    } else if (r->result->code == LOCK_CONFLICT || r->result->code == LOCK_CANCELED) {
         save(u, IDLE);
         act_later(u, 2);
     } else {
-        fail(u, wire_code_name(r->result->code));
+        fail(u, lock_code_name(r->result->code));
     }
 }
 
@@ -190,7 +190,7 @@ static void ask(struct user *u)
 {
     bool waits = path != NULL || u->saved.attempt % 4 != 0;
     save(u, ASKS);
-    if (give(u, WIRE_OP_ACQUIRE, waits, on_asked, &u->handle) < 0)
+    if (give(u, LOCK_OP_ACQUIRE, waits, on_asked, &u->handle) < 0)
         fail(u, "an acquire is refused");
     if (path == NULL && random_below(&u->host->random, 4) == 0)
         act_later(u, 20);
@@ -209,7 +209,7 @@ static void on_timer(uv_timer_t *timer)
             give_back(u);
         } else { /* As close(2) does: nobody waits for the answer. */
             save(u, IDLE);
-            if (give(u, WIRE_OP_RELEASE, false, NULL, NULL) < 0)
+            if (give(u, LOCK_OP_RELEASE, false, NULL, NULL) < 0)
                 fail(u, "a release is refused");
             act_later(u, 2);
         }

@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/codec/lock_id.h"
@@ -48,7 +48,7 @@ static int ask(uint32_t op, client_result_cb on_result, client_reply_cb on_reply
 uint32_t client_level(const struct client *c)
 {
     (void)c;
-    return WIRE_LEVEL_FAIRNESS;
+    return LOCK_LEVEL_FAIRNESS;
 }
 
 int client_command_traced(struct client *c,
@@ -62,20 +62,20 @@ int client_command_traced(struct client *c,
     (void)c;
     (void)trace;
     (void)timeout_ms;
-    bool is_pool = (command->flags & WIRE_F_ANY) != 0;
-    fuzz_require(command->n_paths >= 1 && command->n_paths <= (is_pool ? WIRE_POOL_MAX : 1),
+    bool is_pool = (command->flags & LOCK_F_ANY) != 0;
+    fuzz_require(command->n_paths >= 1 && command->n_paths <= (is_pool ? LOCK_POOL_MAX : 1),
                  "a command has %zu paths", command->n_paths);
     for (size_t i = 0; i < command->n_paths; i++)
         fuzz_require(lock_id_validate(pack_bytes(command->paths[i])) == NULL,
                      "a command has an invalid path");
-    fuzz_require(command->owner.len <= WIRE_OWNER_BYTES_MAX &&
+    fuzz_require(command->owner.len <= LOCK_OWNER_BYTES_MAX &&
                      (command->owner.len > 0 || command->token != 0),
                  "an owner of %zu bytes", command->owner.len);
-    fuzz_require(command->note.len <= WIRE_NOTE_BYTES_MAX, "a long note");
-    fuzz_require(command->op != WIRE_OP_ACQUIRE ||
-                     (command->ttl_ms >= WIRE_TTL_MS_MIN && command->ttl_ms <= WIRE_TTL_MS_MAX),
+    fuzz_require(command->note.len <= LOCK_NOTE_BYTES_MAX, "a long note");
+    fuzz_require(command->op != LOCK_OP_ACQUIRE ||
+                     (command->ttl_ms >= LOCK_TTL_MS_MIN && command->ttl_ms <= LOCK_TTL_MS_MAX),
                  "a ttl of %llu ms", (unsigned long long)command->ttl_ms);
-    fuzz_require(command->limit <= WIRE_SEMAPHORE_MAX, "a large limit");
+    fuzz_require(command->limit <= LOCK_SEMAPHORE_MAX, "a large limit");
     if (ret_handle != NULL)
         *ret_handle = 1;
     return ask(command->op, cb, NULL, arg);
@@ -103,7 +103,7 @@ int client_query_traced(struct client *c,
     (void)trace;
     (void)timeout_ms;
     (void)on_leader;
-    fuzz_require(query->path.len <= WIRE_PATH_BYTES_MAX && query->after.len <= WIRE_PATH_BYTES_MAX,
+    fuzz_require(query->path.len <= LOCK_PATH_BYTES_MAX && query->after.len <= LOCK_PATH_BYTES_MAX,
                  "a long path in a query");
     return ask(0, NULL, cb, arg);
 }
@@ -204,16 +204,16 @@ void handle_openapi(struct http_request *call)
 
 /* What the lock table answers to an acquire; of those that nobody canceled. */
 static const uint32_t of_acquires[] = {
-    WIRE_CODE_CONFLICT, WIRE_CODE_TIMEOUT, WIRE_CODE_DEADLOCK, WIRE_CODE_LIMIT,   WIRE_CODE_INVALID,
-    WIRE_CODE_EXISTS,   WIRE_CODE_NOT_DIR, WIRE_CODE_IS_DIR,   WIRE_CODE_DELAYED,
+    LOCK_CONFLICT, LOCK_TIMEOUT, LOCK_DEADLOCK, LOCK_LIMIT,   LOCK_INVALID,
+    LOCK_EXISTS,   LOCK_NOT_DIR, LOCK_IS_DIR,   LOCK_DELAYED,
 };
 
 static bool is_odd(const struct pending *p, uint32_t code)
 {
-    bool known = code == WIRE_CODE_OK || code == WIRE_CODE_NOT_HELD ||
-                 code == WIRE_CODE_NO_SESSION || code == WIRE_CODE_SESSION_ENDED;
-    if (p->op != WIRE_OP_ACQUIRE)
-        return !known && code != WIRE_CODE_NOT_OWNER;
+    bool known = code == LOCK_OK || code == LOCK_NOT_HELD || code == LOCK_NO_SESSION ||
+                 code == LOCK_SESSION_ENDED;
+    if (p->op != LOCK_OP_ACQUIRE)
+        return !known && code != LOCK_NOT_OWNER;
     for (unsigned i = 0; i < sizeof of_acquires / sizeof of_acquires[0]; i++)
         known = known || code == of_acquires[i];
     return !known;

@@ -10,10 +10,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/boot_alarm.h"
 #include "raftstore/client/client.h"
 #include "raftstore/client/conn.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/frame.h"
 
 #define STEPS_MAX 200u
@@ -209,8 +209,7 @@ static void on_result(void *arg, const struct client_result *r)
     world.n_answered++;
     fuzz_require((r->status == 0) == (r->result != NULL), "a result without a result");
     fuzz_require(r->status <= 0, "status %d", r->status);
-    fuzz_require(r->result == NULL || r->result->code != WIRE_CODE_QUEUED,
-                 "told that it is queued");
+    fuzz_require(r->result == NULL || r->result->code != LOCK_QUEUED, "told that it is queued");
 }
 
 static void on_reply(void *arg, const struct client_reply *r)
@@ -240,8 +239,8 @@ static void on_gap(void *arg)
 
 static void call_command(struct client *c, struct feed *f)
 {
-    static const uint32_t ops[] = {WIRE_OP_ACQUIRE, WIRE_OP_RELEASE, WIRE_OP_RENEW,
-                                   WIRE_OP_CONVERT, WIRE_OP_NOTE,    WIRE_OP_MKDIR};
+    static const uint32_t ops[] = {LOCK_OP_ACQUIRE, LOCK_OP_RELEASE, LOCK_OP_RENEW,
+                                   LOCK_OP_CONVERT, LOCK_OP_NOTE,    LOCK_OP_MKDIR};
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str("a/b"));
     uint8_t how = feed_u8(f);
@@ -250,7 +249,7 @@ static void call_command(struct client *c, struct feed *f)
     command.paths = &path;
     command.n_paths = 1;
     command.owner = pack_binary(bytes_str("me"));
-    command.mode = how & 64 ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.mode = how & 64 ? LOCK_SHARED : LOCK_EXCLUSIVE;
     command.ttl_ms = how & 128 ? 0 : 1000;
     command.wait_ms = how & 32 ? 5000 : 0;
     if (client_command(c, &command, how & 16 ? CLIENT_NO_TIMEOUT : 3000, on_result, NULL,

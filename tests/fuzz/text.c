@@ -18,11 +18,11 @@
 #include "raftstore/base/duration.h"
 #include "raftstore/base/fields.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/trace.h"
 #include "raftstore/base/utf8.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/tls/identity.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 
@@ -47,7 +47,7 @@ static void try_command(struct bytes text)
     int rv = command_parse(text, &c);
     fuzz_require(rv == 0 || rv == -EINVAL || rv == -EFBIG, "command: %d", rv);
     if (rv == 0 && c.verb == COMMAND_NOTE)
-        fuzz_require(c.note.size <= WIRE_NOTE_BYTES_MAX, "a note of %zu bytes", c.note.size);
+        fuzz_require(c.note.size <= LOCK_NOTE_BYTES_MAX, "a note of %zu bytes", c.note.size);
 }
 
 static void try_address(struct bytes text)
@@ -116,8 +116,8 @@ static void try_options(struct bytes text)
     char *s = terminated(text), *argv[] = {"mount.holdfast", "a:1,b:2", "/mnt", "-o", s, NULL};
     if (options_parse(5, argv, /* is_root= */ true, /* by_mount= */ false, NULL, &o, &sentence) ==
         0) {
-        fuzz_require(o.ttl_ms >= WIRE_TTL_MS_MIN && o.ttl_ms <= WIRE_TTL_MS_MAX, "ttl");
-        fuzz_require(o.session_ttl_ms >= WIRE_TTL_MS_MIN, "session ttl");
+        fuzz_require(o.ttl_ms >= LOCK_TTL_MS_MIN && o.ttl_ms <= LOCK_TTL_MS_MAX, "ttl");
+        fuzz_require(o.session_ttl_ms >= LOCK_TTL_MS_MIN, "session ttl");
         options_deinit(&o);
     } else {
         fuzz_require(sentence != NULL, "refused without a sentence");

@@ -1,8 +1,8 @@
 #include "tests/sim/app.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/internal.h"
 #include "raftstore/client/lease.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tests/sim/cable.h"
 #include "tests/sim/site.h"
@@ -125,7 +125,7 @@ static void on_session(void *arg, enum client_session_event event)
 static void on_event(void *arg, const Hf__Event *e)
 {
     struct app *a = arg;
-    if (e->type != WIRE_EFFECT_ENDED)
+    if (e->type != LOCK_EFFECT_ENDED)
         return;
     for (unsigned i = 0; i < a->n_paths; i++) {
         struct hold *h = &a->holds[i];
@@ -206,24 +206,23 @@ static void renewed(struct op *o, const struct client_result *r)
         o->app->site.world, "app %u: renewal %llu of token %llu: status %d, now %llu, until %llu",
         o->app->site.number, (unsigned long long)o->number, (unsigned long long)o->token, r->status,
         (unsigned long long)now_ns(o->app), (unsigned long long)r->deadline_boot_ns);
-    if (r->status == 0 && r->result->code == WIRE_CODE_OK) {
+    if (r->status == 0 && r->result->code == LOCK_OK) {
         if (o->number == h->n_renewals)
             world_promised(o->app->site.world, h->token, r->result->deadline_ns);
         client_lease_renewed(h->lease,
                              client_lease_start_ns(r->result->deadline_ns, r->result->ttl_ms),
                              o->ttl_ms, r->deadline_boot_ns);
         world_believed(o->app->site.world, o->app->site.number, h->path);
-    } else if (r->status == 0 && r->result->code != WIRE_CODE_NO_SESSION) {
+    } else if (r->status == 0 && r->result->code != LOCK_NO_SESSION) {
         client_lease_ended(h->lease, r->result->code);
     }
     if (h->lease == NULL)
         return;
-    if (r->status != 0 || r->result->code == WIRE_CODE_NO_SESSION)
+    if (r->status != 0 || r->result->code == LOCK_NO_SESSION)
         client_lease_shortened(h->lease, CLIENT_LEASE_UNKNOWN);
     else
-        client_lease_shortened(h->lease, r->result->code == WIRE_CODE_OK
-                                             ? CLIENT_LEASE_RENEWED
-                                             : CLIENT_LEASE_NOT_RENEWED);
+        client_lease_shortened(h->lease, r->result->code == LOCK_OK ? CLIENT_LEASE_RENEWED
+                                                                    : CLIENT_LEASE_NOT_RENEWED);
 }
 
 static void on_result(void *arg, const struct client_result *r)
@@ -232,23 +231,23 @@ static void on_result(void *arg, const struct client_result *r)
     struct app *a = o->app;
     struct hold *h = o->hold;
     bool live = op_end(o);
-    bool ok = r->status == 0 && r->result->code == WIRE_CODE_OK;
+    bool ok = r->status == 0 && r->result->code == LOCK_OK;
     if (r->status == 0)
         world_acknowledged(a->site.world, r->result->index);
     if (live) {
         a->counts.timeouts += r->status == -ETIMEDOUT;
-        a->counts.canceled += r->status == 0 && r->result->code == WIRE_CODE_CANCELED;
-        if (r->status == -EINVAL || (r->status == 0 && r->result->code == WIRE_CODE_INVALID))
+        a->counts.canceled += r->status == 0 && r->result->code == LOCK_CANCELED;
+        if (r->status == -EINVAL || (r->status == 0 && r->result->code == LOCK_INVALID))
             world_fail(a->site.world, "app %u: command %u is called malformed", a->site.number,
                        o->op);
-        if (o->op == WIRE_OP_ACQUIRE) {
+        if (o->op == LOCK_OP_ACQUIRE) {
             h->asked = false;
             h->ran_out = r->status == -ETIMEDOUT;
             if (ok)
                 granted(o, r);
-        } else if (o->op == WIRE_OP_RENEW) {
+        } else if (o->op == LOCK_OP_RENEW) {
             renewed(o, r);
-        } else if (o->op == WIRE_OP_RELEASE && h->token == o->token) {
+        } else if (o->op == LOCK_OP_RELEASE && h->token == o->token) {
             h->token = 0;
             h->leaving = false;
         }
@@ -296,7 +295,7 @@ static void acquire(struct hold *h)
     Hf__Command m = HF__COMMAND__INIT;
     char owner[48];
     uint64_t timeout_ms = world_lasting(w, 100, 3000);
-    struct op *o = op_begin(h, WIRE_OP_ACQUIRE, timeout_ms);
+    struct op *o = op_begin(h, LOCK_OP_ACQUIRE, timeout_ms);
     choose_claim(h, o);
     (void)snprintf(owner, sizeof owner, "a%u.%llu.%llu", a->site.number,
                    (unsigned long long)a->incarnation, (unsigned long long)h->owner);
@@ -321,7 +320,7 @@ static void renew(struct hold *h)
     Hf__Command m = HF__COMMAND__INIT;
     bool short_of_time = world_chance(w, 300); /* And soon told nothing, if it is not answered. */
     uint64_t timeout_ms = world_lasting(w, 100, short_of_time ? 200 : 2000);
-    struct op *o = op_begin(h, WIRE_OP_RENEW, timeout_ms);
+    struct op *o = op_begin(h, LOCK_OP_RENEW, timeout_ms);
     m.token = o->token = h->token;
     m.ttl_ms = o->ttl_ms = world_lasting(w, 100, short_of_time ? 400 : 1500);
     o->number = ++h->n_renewals;
@@ -335,7 +334,7 @@ static void renew(struct hold *h)
 static void release(struct hold *h)
 {
     Hf__Command m = HF__COMMAND__INIT;
-    struct op *o = op_begin(h, WIRE_OP_RELEASE, CLIENT_NO_TIMEOUT);
+    struct op *o = op_begin(h, LOCK_OP_RELEASE, CLIENT_NO_TIMEOUT);
     m.token = o->token = h->token;
     client_lease_free(h->lease);
     h->lease = NULL;

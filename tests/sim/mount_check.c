@@ -75,7 +75,7 @@ static bool has_command(const struct mount *m, uint64_t token, struct bytes owne
         Hf__Command *c = hf__command__unpack(NULL, k->body_bytes, k->body);
         found = (token != 0 && c->token == token) || bytes_equal(pack_bytes(c->owner), owner) ||
                 bytes_equal(pack_bytes(c->held_by), owner) ||
-                c->op == WIRE_OP_LINK; /* Which names what is linked to. */
+                c->op == LOCK_OP_LINK; /* Which names what is linked to. */
         hf__command__free_unpacked(c, NULL);
     }
     return found;

@@ -145,11 +145,11 @@ uint64_t harness_acquire(
     ProtobufCBinaryData path = pack_binary(bytes_str("a/b"));
     uint64_t handle = 0;
     *o = (struct outcome){.status = 1};
-    command.op = WIRE_OP_ACQUIRE;
+    command.op = LOCK_OP_ACQUIRE;
     command.paths = &path;
     command.n_paths = 1;
     command.owner = pack_binary(bytes_str("me"));
-    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.mode = LOCK_EXCLUSIVE;
     command.ttl_ms = ttl_ms;
     command.wait_ms = wait_ms;
     assert_int_equal(client_command(h->client, &command, timeout_ms, harness_on_result, o, &handle),
@@ -164,7 +164,7 @@ uint64_t harness_release(struct harness *h, uint64_t token, struct outcome *o)
     ProtobufCBinaryData path = pack_binary(bytes_str("a/b"));
     uint64_t handle = 0;
     *o = (struct outcome){.status = 1};
-    command.op = WIRE_OP_RELEASE;
+    command.op = LOCK_OP_RELEASE;
     command.paths = &path;
     command.n_paths = 1;
     command.token = token;

@@ -125,7 +125,7 @@ bool lives_lose_answers(struct fake_conn *k,
                         const Hf__ClientFrame *frame,
                         const Hf__Command *command)
 {
-    if (command == NULL || command->op <= WIRE_OP_SESSION_CLOSE)
+    if (command == NULL || command->op <= LOCK_OP_SESSION_CLOSE)
         return false;
     lives_deaf.n++;
     if (lives_deaf.executes) {
@@ -138,7 +138,7 @@ bool lives_lose_answers(struct fake_conn *k,
 
 bool lives_be_busy(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op <= WIRE_OP_SESSION_CLOSE)
+    if (command == NULL || command->op <= LOCK_OP_SESSION_CLOSE)
         return false;
     lives_deaf.n++;
     fake_failure(k, frame->id, HF__FAILURE__CODE__BUSY);

@@ -109,17 +109,17 @@ static void session_op(struct fake_conn *k, uint64_t id, const Hf__Command *comm
     Hf__Result r = HF__RESULT__INIT;
     r.stamp_ns = fake_stamp_ns(all);
     static uint64_t ttl_ms; /* One session ttl a test is enough. */
-    if (command->op == WIRE_OP_SESSION_OPEN) {
+    if (command->op == LOCK_OP_SESSION_OPEN) {
         all->n_opens++;
         r.session_id = ++all->session_last;
         ttl_ms = command->ttl_ms;
-    } else if (command->op == WIRE_OP_SESSION_KEEPALIVE) {
+    } else if (command->op == LOCK_OP_SESSION_KEEPALIVE) {
         all->n_keepalives++;
     } else {
         all->n_closes++;
     }
-    if (command->session_id <= all->session_ended && command->op != WIRE_OP_SESSION_OPEN)
-        r.code = WIRE_CODE_NO_SESSION;
+    if (command->session_id <= all->session_ended && command->op != LOCK_OP_SESSION_OPEN)
+        r.code = LOCK_NO_SESSION;
     r.ttl_ms = ttl_ms;
     r.deadline_ns = r.stamp_ns + ttl_ms * NS_PER_MS;
     fake_result(k, id, &r);
@@ -130,13 +130,13 @@ void fake_execute(struct fake_conn *k, uint64_t id, const Hf__Command *command)
     struct fake_cluster *all = k->node->cluster;
     struct fake_executed *x = NULL;
     Hf__Result r = HF__RESULT__INIT;
-    if (command->op <= WIRE_OP_SESSION_CLOSE) {
+    if (command->op <= LOCK_OP_SESSION_CLOSE) {
         session_op(k, id, command);
         return;
     }
     all->n_received++;
     if (command->session_id <= all->session_ended) {
-        fake_code(k, id, WIRE_CODE_NO_SESSION);
+        fake_code(k, id, LOCK_NO_SESSION);
         return;
     }
     assert(command->seq > command->ack_seq);
@@ -157,13 +157,13 @@ void fake_execute(struct fake_conn *k, uint64_t id, const Hf__Command *command)
                                     command->token,
                                     command->cancel_seq,
                                     command->ack_seq,
-                                    command->op == WIRE_OP_ACQUIRE ? ++all->token_last
+                                    command->op == LOCK_OP_ACQUIRE ? ++all->token_last
                                                                    : command->token,
                                     0,
                                     0};
         x->ttl_ms = command->ttl_ms;
         x->flags = command->flags;
-        for (unsigned i = 0; command->op == WIRE_OP_RENEW && i < all->n_executed; i++)
+        for (unsigned i = 0; command->op == LOCK_OP_RENEW && i < all->n_executed; i++)
             if (all->executed[i].result_token == command->token && all->executed[i].ttl_ms != 0)
                 x->ttl_ms = all->executed[i].ttl_ms; /* "0 = as before". */
         if (x->ttl_ms != 0)

@@ -7,7 +7,7 @@
 #define HOLDFAST_TESTS_FAKE_NODE_H
 
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/frame.h"
 #include "raftstore/wire/pack.h"
 

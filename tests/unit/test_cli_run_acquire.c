@@ -59,7 +59,7 @@ int client_command(struct client *c,
 {
     (void)c;
     (void)timeout_ms;
-    if (command->flags == WIRE_F_ANY && !fake.has_pools)
+    if (command->flags == LOCK_F_ANY && !fake.has_pools)
         return -EOPNOTSUPP;
     struct request *q = &fake.requests[fake.n++];
     assert_true(fake.n <= REQUESTS_MAX);
@@ -67,7 +67,7 @@ int client_command(struct client *c,
     *q = (struct request){cb, arg, command->wait_ms};
     q->lock = (unsigned)(command->paths[0].data[0] - '0');
     q->n = (unsigned)command->n_paths;
-    q->is_pool = command->flags == WIRE_F_ANY;
+    q->is_pool = command->flags == LOCK_F_ANY;
     *ret_handle = (uint64_t)(uintptr_t)arg;
     (void)snprintf(q->owner, sizeof q->owner, "%.*s", (int)command->owner.len,
                    (const char *)command->owner.data);
@@ -108,11 +108,11 @@ static void answer(unsigned lock, uint32_t code)
     Hf__Result result = HF__RESULT__INIT;
     memmove(&fake.requests[i], &fake.requests[i + 1], (--fake.n - i) * sizeof q);
     result.code = code;
-    if (code == WIRE_CODE_OK && q.is_pool) {
+    if (code == LOCK_OK && q.is_pool) {
         result.path_index = q.lock = lock;
         q.n = 1;
     }
-    if (code == WIRE_CODE_OK) {
+    if (code == LOCK_OK) {
         result.token = ++fake.token;
         for (unsigned k = 0; k < q.n; k++)
             fake.taken[q.lock + k] = true;
@@ -124,15 +124,15 @@ static void happen(struct cli *cli, enum event event)
 {
     assert_int_not_equal(event, 0); /* It waits for what never comes. */
     if (event <= FREE_2) {
-        answer((unsigned)(event - FREE_0), WIRE_CODE_OK);
+        answer((unsigned)(event - FREE_0), LOCK_OK);
     } else if (event == FREE_BOTH) {
-        answer(1, WIRE_CODE_OK);
-        answer(0, WIRE_CODE_OK);
+        answer(1, LOCK_OK);
+        answer(0, LOCK_OK);
     } else if (event == SIGNAL) {
         cli->interrupted = true;
     } else {
         while (fake.n > 0)
-            answer(LOCKS, event == WAIT_ENDS ? WIRE_CODE_TIMEOUT : WIRE_CODE_SESSION_ENDED);
+            answer(LOCKS, event == WAIT_ENDS ? LOCK_TIMEOUT : LOCK_SESSION_ENDED);
     }
 }
 
@@ -145,9 +145,9 @@ bool cli_run(struct cli *cli, const bool *done)
             taken |= fake.taken[q->lock + k];
         const bool *first_free = memchr(fake.taken, false, sizeof fake.taken);
         if (q->is_pool && first_free != NULL)
-            answer((unsigned)(first_free - fake.taken), WIRE_CODE_OK);
+            answer((unsigned)(first_free - fake.taken), LOCK_OK);
         else if (q->wait_ms == 0 || !taken)
-            answer(q->lock, taken ? WIRE_CODE_CONFLICT : WIRE_CODE_OK);
+            answer(q->lock, taken ? LOCK_CONFLICT : LOCK_OK);
         else
             happen(cli, *fake.events++);
     }
@@ -287,7 +287,7 @@ static void check_trial(const struct trial *c)
     for (unsigned i = 0; i < fake.n; i++) /* The lines are left. */
         assert_true(fake.requests[i].canceled);
     while (fake.n > 0)
-        answer(LOCKS, WIRE_CODE_CANCELED);
+        answer(LOCKS, LOCK_CANCELED);
     assert_true(TAILQ_EMPTY(&r.requests));
 }
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/cli/term/keys.h"
 #include "tools/cli/term/text_width.h"
@@ -54,7 +54,7 @@ static Hf__Event event(uint32_t type, const char *path, const char *owner, uint6
     e.path = pack_binary(bytes_str(path));
     e.owner = pack_binary(bytes_str(owner));
     e.token = token;
-    e.mode = WIRE_MODE_EXCLUSIVE;
+    e.mode = LOCK_EXCLUSIVE;
     e.wall_ms = WALL_MS;
     e.stamp_ns = 5;
     e.deadline_ns = 5 + UINT64_C(30000000000);
@@ -75,7 +75,7 @@ wait_for(struct top_model *b, uint32_t type, const char *path, const char *owner
     Hf__Event e = event(type, path, owner, token);
     e.session_id = (uint64_t)owner[0];
     e.seq = 1;
-    e.waited = type != WIRE_EFFECT_QUEUED;
+    e.waited = type != LOCK_EFFECT_QUEUED;
     top_model_apply_event(b, &e, NOW_MS, false);
 }
 
@@ -105,24 +105,24 @@ static void events_keep_it_up(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str(""));
-    happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
-    wait_for(&b, WIRE_EFFECT_QUEUED, "job", "b", 0);
-    wait_for(&b, WIRE_EFFECT_QUEUED, "job", "c", 0);
-    happen(&b, WIRE_EFFECT_GRANTED, "another", "x", 2);
+    happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
+    wait_for(&b, LOCK_EFFECT_QUEUED, "job", "b", 0);
+    wait_for(&b, LOCK_EFFECT_QUEUED, "job", "c", 0);
+    happen(&b, LOCK_EFFECT_GRANTED, "another", "x", 2);
     assert_board(&b, "another: x; job: a | b c");
     assert_int_equal(b.n_held, 2);
     assert_int_equal(b.n_waiting, 2);
-    happen(&b, WIRE_EFFECT_ENDED, "job", "a", 1);
-    wait_for(&b, WIRE_EFFECT_GRANTED, "job", "b", 3);
+    happen(&b, LOCK_EFFECT_ENDED, "job", "a", 1);
+    wait_for(&b, LOCK_EFFECT_GRANTED, "job", "b", 3);
     assert_board(&b, "another: x; job: b | c");
-    wait_for(&b, WIRE_EFFECT_REFUSED, "job", "c", 0);
+    wait_for(&b, LOCK_EFFECT_REFUSED, "job", "c", 0);
     assert_board(&b, "another: x; job: b");
-    Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "b", 3);
+    Hf__Event moved = event(LOCK_EFFECT_RENAMED, "job", "b", 3);
     moved.path2 = pack_binary(bytes_str("work"));
     top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "another: x; job:; work: b"); /* It was taken in the last minute. */
     assert_int_equal(b.n_taken, 3);
-    happen(&b, WIRE_EFFECT_SESSION_ENDED, "", "", 0);
+    happen(&b, LOCK_EFFECT_SESSION_ENDED, "", "", 0);
     top_model_refresh(&b, NOW_MS + 61000);
     assert_int_equal(b.n_by_name, 2); /* That is over. */
     assert_int_equal(b.n_taken, 0);
@@ -134,11 +134,11 @@ static void removed_files_are_not_shown(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str(""));
-    happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
-    Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "a", 1);
+    happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
+    Hf__Event moved = event(LOCK_EFFECT_RENAMED, "job", "a", 1);
     moved.path2 = pack_binary(bytes_str("/removed/7"));
     top_model_apply_event(&b, &moved, NOW_MS, false);
-    happen(&b, WIRE_EFFECT_GRANTED, "/removed/7", "b", 2);
+    happen(&b, LOCK_EFFECT_GRANTED, "/removed/7", "b", 2);
     assert_board(&b, "job:");
     top_model_deinit(&b);
 }
@@ -148,9 +148,9 @@ static void a_rename_with_waiters_needs_a_query(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str(""));
-    happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
-    wait_for(&b, WIRE_EFFECT_QUEUED, "job", "b", 0);
-    Hf__Event moved = event(WIRE_EFFECT_RENAMED, "job", "a", 1);
+    happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
+    wait_for(&b, LOCK_EFFECT_QUEUED, "job", "b", 0);
+    Hf__Event moved = event(LOCK_EFFECT_RENAMED, "job", "a", 1);
     moved.path2 = pack_binary(bytes_str("work"));
     top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "job: | b; work: a");
@@ -164,8 +164,8 @@ static void only_the_prefix_is_shown(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str("team/"));
-    happen(&b, WIRE_EFFECT_GRANTED, "team/a", "x", 1);
-    Hf__Event moved = event(WIRE_EFFECT_RENAMED, "team/a", "x", 1);
+    happen(&b, LOCK_EFFECT_GRANTED, "team/a", "x", 1);
+    Hf__Event moved = event(LOCK_EFFECT_RENAMED, "team/a", "x", 1);
     moved.path2 = pack_binary(bytes_str("elsewhere"));
     top_model_apply_event(&b, &moved, NOW_MS, false);
     assert_board(&b, "team/a:");
@@ -184,7 +184,7 @@ static void list_noted(
     node.path = pack_binary(bytes_str(path));
     hold.owner = pack_binary(bytes_str(owner));
     hold.token = token;
-    hold.mode = WIRE_MODE_EXCLUSIVE;
+    hold.mode = LOCK_EXCLUSIVE;
     hold.since_wall_ms = WALL_MS;
     hold.note = pack_binary(bytes_str(note));
     node.holds = holds;
@@ -203,8 +203,8 @@ static void an_old_list_does_no_harm(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str(""));
-    Hf__Event ended = event(WIRE_EFFECT_ENDED, "job", "a", 1);
-    Hf__Event granted = event(WIRE_EFFECT_GRANTED, "job", "b", 2);
+    Hf__Event ended = event(LOCK_EFFECT_ENDED, "job", "a", 1);
+    Hf__Event granted = event(LOCK_EFFECT_GRANTED, "job", "b", 2);
     top_model_list_begin(&b);
     top_model_apply_event(&b, &ended, NOW_MS, false);
     top_model_apply_event(&b, &granted, NOW_MS, false);
@@ -218,8 +218,8 @@ static void an_old_list_does_no_harm(void **state)
     /* And a newer one than events that are late. */
     list_lock(&b, "job", "c", 3);
     top_model_apply_event(&b, &granted, NOW_MS, false);
-    happen(&b, WIRE_EFFECT_ENDED, "job", "b", 2);
-    happen(&b, WIRE_EFFECT_GRANTED, "job", "c", 3);
+    happen(&b, LOCK_EFFECT_ENDED, "job", "b", 2);
+    happen(&b, LOCK_EFFECT_GRANTED, "job", "c", 3);
     assert_board(&b, "job: c");
     top_model_deinit(&b);
 }
@@ -234,7 +234,7 @@ static void a_list_ends_what_it_lacks(void **state)
     list_lock(&b, "gone", "b", 2);
     top_model_list_begin(&b);
     list_lock(&b, "kept", "a", 1);
-    happen(&b, WIRE_EFFECT_GRANTED, "fresh", "c", 3);
+    happen(&b, LOCK_EFFECT_GRANTED, "fresh", "c", 3);
     top_model_list_end(&b);
     assert_board(&b, "fresh: c; kept: a");
     top_model_deinit(&b);
@@ -246,9 +246,9 @@ static void parts_make_it_unsure(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str(""));
-    happen(&b, WIRE_EFFECT_GRANTED, "file", "a", 1);
+    happen(&b, LOCK_EFFECT_GRANTED, "file", "a", 1);
     assert_true(TAILQ_EMPTY(&b.stale));
-    Hf__Event part = event(WIRE_EFFECT_ENDED, "file", "a", 1);
+    Hf__Event part = event(LOCK_EFFECT_ENDED, "file", "a", 1);
     part.start = 10;
     top_model_apply_event(&b, &part, NOW_MS, false);
     assert_string_equal(TAILQ_FIRST(&b.stale)->path, "file");
@@ -264,7 +264,7 @@ static void notes_are_asked_for(void **state)
     struct top_model b;
     (void)state;
     top_model_init(&b, bytes_str(""));
-    happen(&b, WIRE_EFFECT_GRANTED, "job", "a", 1);
+    happen(&b, LOCK_EFFECT_GRANTED, "job", "a", 1);
     struct top_lock *l = b.by_name[0];
     assert_false(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS - 1));
     assert_true(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS));
@@ -273,7 +273,7 @@ static void notes_are_asked_for(void **state)
     list_noted(&b, "job", "a", 1, "backup");
     assert_string_equal(TAILQ_FIRST(&l->holds)->note, "backup");
     assert_false(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS));
-    happen(&b, WIRE_EFFECT_NOTED, "job", "a", 1);
+    happen(&b, LOCK_EFFECT_NOTED, "job", "a", 1);
     assert_true(top_model_want_notes(&b, l, NOW_MS + TOP_MODEL_NOTE_MS));
     top_model_deinit(&b);
 }
@@ -357,11 +357,11 @@ static enum top_action type(struct screen *s, const char *keys)
 
 static void fill(struct screen *s)
 {
-    happen(&s->board, WIRE_EFFECT_GRANTED, "quiet", "a", 1);
-    happen(&s->board, WIRE_EFFECT_GRANTED, "busy", "b", 2);
-    happen(&s->board, WIRE_EFFECT_ENDED, "busy", "b", 2);
-    happen(&s->board, WIRE_EFFECT_GRANTED, "busy", "c", 3);
-    wait_for(&s->board, WIRE_EFFECT_QUEUED, "quiet", "dora", 0);
+    happen(&s->board, LOCK_EFFECT_GRANTED, "quiet", "a", 1);
+    happen(&s->board, LOCK_EFFECT_GRANTED, "busy", "b", 2);
+    happen(&s->board, LOCK_EFFECT_ENDED, "busy", "b", 2);
+    happen(&s->board, LOCK_EFFECT_GRANTED, "busy", "c", 3);
+    wait_for(&s->board, LOCK_EFFECT_QUEUED, "quiet", "dora", 0);
 }
 
 static void the_picture(void **state)
@@ -469,7 +469,7 @@ static void moving(void **state)
     char name[16], line[512];
     for (unsigned i = 0; i < 100; i++) {
         (void)snprintf(name, sizeof name, "lock%02u", i);
-        happen(&s->board, WIRE_EFFECT_GRANTED, name, "a", i + 1);
+        happen(&s->board, LOCK_EFFECT_GRANTED, name, "a", i + 1);
     }
     static const struct {
         const char *keys, *first;
@@ -512,7 +512,7 @@ static void more_than_are_listed(void **state)
                       "most often taken   q quit   h help   / search",
                   });
     assert_true(TAILQ_EMPTY(&s->board.stale));
-    wait_for(&s->board, WIRE_EFFECT_REFUSED, "a", "y", 0);
+    wait_for(&s->board, LOCK_EFFECT_REFUSED, "a", "y", 0);
     assert_false(TAILQ_EMPTY(&s->board.stale));
 }
 
@@ -520,10 +520,10 @@ static void more_than_are_listed(void **state)
 static void crowds(void **state)
 {
     struct screen *s = *state;
-    happen(&s->board, WIRE_EFFECT_GRANTED, "a", "x", 1);
+    happen(&s->board, LOCK_EFFECT_GRANTED, "a", "x", 1);
     for (int c = 'b'; c < 'j'; c++)
-        wait_for(&s->board, WIRE_EFFECT_QUEUED, "a", (char[]){(char)c, '\0'}, 0);
-    happen(&s->board, WIRE_EFFECT_GRANTED, "b", "y", 2);
+        wait_for(&s->board, LOCK_EFFECT_QUEUED, "a", (char[]){(char)c, '\0'}, 0);
+    happen(&s->board, LOCK_EFFECT_GRANTED, "b", "y", 2);
     (void)type(s, "n");
     char line[512];
     top_model_refresh(&s->board, NOW_MS);

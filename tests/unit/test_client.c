@@ -15,9 +15,9 @@ static void an_acquire_is_answered_with_a_safe_deadline(void **state)
     harness_acquire(&h, 10000, 0, 2000, &o);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, 0);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     assert_int_equal(o.token, 1001);
-    const struct fake_executed *x = fake_find(&h.cluster, WIRE_OP_ACQUIRE, 0);
+    const struct fake_executed *x = fake_find(&h.cluster, LOCK_OP_ACQUIRE, 0);
     /* The cluster's deadline on our clock (the fake's cluster time is our boot time, shifted). */
     uint64_t real = x->result_deadline_ns - NS_PER_S + h.cluster.start_ns;
     assert_true(o.deadline_boot_ns < real);
@@ -118,7 +118,7 @@ static void a_leader_that_was_no_member_yet_is_found(void **state)
 static bool
 execute_and_reset(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE)
         return false;
     k->node->script = NULL;
     k->node->mute = true;
@@ -137,7 +137,7 @@ static struct {
 static bool
 refuse_the_first(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE)
         return false;
     if (window.seq_first == 0)
         window.seq_first = command->seq;
@@ -248,7 +248,7 @@ static unsigned n_busy;
 static bool
 busy_thrice(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE || n_busy == 0)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE || n_busy == 0)
         return false;
     n_busy--;
     fake_failure(k, frame->id, HF__FAILURE__CODE__BUSY);
@@ -276,9 +276,9 @@ static void busy_is_tried_again_until_the_deadline(void **state)
     n_busy = 0;
     harness_acquire(&h, 0, 0, 2000, &o); /* Refused ones leave nothing behind. */
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(fake_find(&h.cluster, WIRE_OP_ACQUIRE, 1)->ack_seq + 1,
-                     fake_find(&h.cluster, WIRE_OP_ACQUIRE, 1)->seq);
-    assert_null(fake_find(&h.cluster, WIRE_OP_RELEASE, 0));
+    assert_int_equal(fake_find(&h.cluster, LOCK_OP_ACQUIRE, 1)->ack_seq + 1,
+                     fake_find(&h.cluster, LOCK_OP_ACQUIRE, 1)->seq);
+    assert_null(fake_find(&h.cluster, LOCK_OP_RELEASE, 0));
     harness_deinit(&h);
 }
 
@@ -294,7 +294,7 @@ static struct {
 static bool
 hold_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE)
         return false;
     held.conn = k;
     held.id = frame->id;
@@ -317,10 +317,10 @@ static void a_grant_that_nobody_waits_for_is_released(void **state)
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, -ETIMEDOUT);
     h.nodes[0].script = NULL; /* From now on it is executed: by the repetition. */
-    RUN_UNTIL(&h, fake_find(&h.cluster, WIRE_OP_RELEASE, 0) != NULL);
-    const struct fake_executed *acquire = fake_find(&h.cluster, WIRE_OP_ACQUIRE, 0);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RELEASE, 0) != NULL);
+    const struct fake_executed *acquire = fake_find(&h.cluster, LOCK_OP_ACQUIRE, 0);
     assert_int_equal(acquire->seq, held.seq);
-    assert_int_equal(fake_find(&h.cluster, WIRE_OP_RELEASE, 0)->token, acquire->result_token);
+    assert_int_equal(fake_find(&h.cluster, LOCK_OP_RELEASE, 0)->token, acquire->result_token);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
     assert_int_equal(o.n, 1);
     harness_deinit(&h);
@@ -339,10 +339,10 @@ static void no_orphan_is_forgotten(void **state)
     harness_init(&h, 1);
     harness_client(&h, 1, 30000);
     h.nodes[0].script = hold_acquires;
-    command.op = WIRE_OP_ACQUIRE;
+    command.op = LOCK_OP_ACQUIRE;
     command.paths = &path;
     command.n_paths = 1;
-    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.mode = LOCK_EXCLUSIVE;
     held.n = 0;
     for (unsigned i = 0; i < ORPHANS; i++) {
         char owner[16];
@@ -360,7 +360,7 @@ static void no_orphan_is_forgotten(void **state)
     /* They are asked for a few at a time, not all at once. */
     for (int i = 0; i < 600 && client_info(h.client).n_pending > 0; i++)
         harness_run_ms(&h, 100);
-    while (fake_find(&h.cluster, WIRE_OP_RELEASE, n_released) != NULL)
+    while (fake_find(&h.cluster, LOCK_OP_RELEASE, n_released) != NULL)
         n_released++;
     assert_int_equal(n_released, ORPHANS);
     harness_deinit(&h);
@@ -385,12 +385,12 @@ static void the_owner_of_an_orphan_waits_for_its_end(void **state)
     assert_int_equal(held.n, 1);
     h.nodes[0].script = NULL;
     RUN_UNTIL(&h, again.n == 1);
-    assert_int_equal(again.code, WIRE_CODE_OK);
+    assert_int_equal(again.code, LOCK_OK);
     assert_int_equal(h.cluster.n_executed, 3);
-    assert_int_equal(h.cluster.executed[0].op, WIRE_OP_ACQUIRE);
-    assert_int_equal(h.cluster.executed[1].op, WIRE_OP_RELEASE);
+    assert_int_equal(h.cluster.executed[0].op, LOCK_OP_ACQUIRE);
+    assert_int_equal(h.cluster.executed[1].op, LOCK_OP_RELEASE);
     assert_int_equal(h.cluster.executed[1].token, h.cluster.executed[0].result_token);
-    assert_int_equal(h.cluster.executed[2].op, WIRE_OP_ACQUIRE);
+    assert_int_equal(h.cluster.executed[2].op, LOCK_OP_ACQUIRE);
     assert_int_equal(again.token, h.cluster.executed[2].result_token);
     harness_deinit(&h);
 }
@@ -423,7 +423,7 @@ send_garbage(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comman
     static const uint8_t huge[] = {0xff, 0xff, 0xff, 0xff, 1, 2, 3};
     static const uint8_t bad[] = {3, 0, 0, 0, 0xff, 0xff, 0xff};
     (void)frame;
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE || k->serial > 2)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE || k->serial > 2)
         return false;
     fake_send_bytes(k, k->serial == 1 ? huge : bad, k->serial == 1 ? sizeof huge : sizeof bad);
     return true;
@@ -562,11 +562,11 @@ static void mistakes_are_refused_at_once(void **state)
     (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 3000);
-    command.op = WIRE_OP_SESSION_OPEN;
+    command.op = LOCK_OP_SESSION_OPEN;
     assert_int_equal(client_command(h.client, &command, 1, harness_on_result, NULL, NULL), -EINVAL);
-    command.op = WIRE_OP_TICK;
+    command.op = LOCK_OP_TICK;
     assert_int_equal(client_command(h.client, &command, 1, harness_on_result, NULL, NULL), -EINVAL);
-    command.op = WIRE_OP_NOTE;
+    command.op = LOCK_OP_NOTE;
     command.note = (ProtobufCBinaryData){sizeof big, big};
     assert_int_equal(client_command(h.client, &command, 1, harness_on_result, NULL, NULL),
                      -EMSGSIZE);
@@ -589,7 +589,7 @@ static void what_is_too_new_for_the_nodes_is_not_sent(void **state)
     (void)state;
     harness_init(&h, 1);
     harness_client(&h, 1, 3000);
-    command.op = WIRE_OP_ACQUIRE;
+    command.op = LOCK_OP_ACQUIRE;
     command.level = 1; /* The first field that is not of level 0. */
     assert_int_equal(client_command(h.client, &command, 2000, harness_on_result, &o, NULL), 0);
     RUN_UNTIL(&h, o.n == 1);
@@ -609,7 +609,7 @@ static void what_is_too_new_for_the_nodes_is_not_sent(void **state)
 static bool
 reject_as_too_new(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE)
         return false;
     fake_failure(k, frame->id, HF__FAILURE__CODE__VERSION);
     k->node->script = NULL;

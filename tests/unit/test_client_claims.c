@@ -22,11 +22,11 @@ static void repeat_one(bool executes)
     harness_acquire(&h, 10000, 0, 5000, &other); /* Each is claimed once. */
     client_settle(h.client);
     RUN_UNTIL(&h, again.n == 1 && other.n == 1);
-    assert_int_equal(again.code, WIRE_CODE_OK);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_ACQUIRE), 2);
-    assert_int_equal(again.token, lives_executed(&h, WIRE_OP_ACQUIRE, 0)->result_token);
-    assert_int_equal(other.token, lives_executed(&h, WIRE_OP_ACQUIRE, 1)->result_token);
-    assert_null(fake_find(&h.cluster, WIRE_OP_RELEASE, 0));
+    assert_int_equal(again.code, LOCK_OK);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_ACQUIRE), 2);
+    assert_int_equal(again.token, lives_executed(&h, LOCK_OP_ACQUIRE, 0)->result_token);
+    assert_int_equal(other.token, lives_executed(&h, LOCK_OP_ACQUIRE, 1)->result_token);
+    assert_null(fake_find(&h.cluster, LOCK_OP_RELEASE, 0));
     lives_end(&h);
 }
 
@@ -54,7 +54,7 @@ static void an_answer_is_told_again_if_its_effects_are_lost(void **state)
     harness_acquire(&h, 10000, 0, 5000, &again);
     RUN_UNTIL(&h, again.n == 1);
     assert_int_equal(again.token, o.token);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_ACQUIRE), 1);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_ACQUIRE), 1);
     lives_end(&h);
 }
 
@@ -77,8 +77,8 @@ static void a_late_claim_asks_again(void **state)
     harness_acquire(&h, 10000, 0, 5000, &again);
     RUN_UNTIL(&h, again.n == 1);
     assert_true(n_received >= 2 && h.cluster.n_received > n_received);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_ACQUIRE), 1);
-    assert_int_equal(again.token, lives_executed(&h, WIRE_OP_ACQUIRE, 0)->result_token);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_ACQUIRE), 1);
+    assert_int_equal(again.token, lives_executed(&h, LOCK_OP_ACQUIRE, 0)->result_token);
     lives_end(&h);
 }
 
@@ -101,12 +101,12 @@ static void leave_one(bool late)
     assert_int_equal(next.n, 0); /* It would get the hold that is to be released. */
     client_settle(h.client);
     RUN_UNTIL(&h, next.n == 1);
-    assert_int_equal(lives_executed(&h, WIRE_OP_RELEASE, 0)->token,
-                     lives_executed(&h, WIRE_OP_ACQUIRE, 0)->result_token);
+    assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->token,
+                     lives_executed(&h, LOCK_OP_ACQUIRE, 0)->result_token);
     /* Somebody may have renamed it meanwhile. */
-    assert_true((lives_executed(&h, WIRE_OP_RELEASE, 0)->flags & WIRE_F_ANYWHERE) != 0);
-    assert_int_equal(next.token, lives_executed(&h, WIRE_OP_ACQUIRE, 1)->result_token);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_RELEASE), 1);
+    assert_true((lives_executed(&h, LOCK_OP_RELEASE, 0)->flags & LOCK_F_ANYWHERE) != 0);
+    assert_int_equal(next.token, lives_executed(&h, LOCK_OP_ACQUIRE, 1)->result_token);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 1);
     lives_restart(&h, 5000);
     assert_int_equal(lives_n_claimable(&h), 0);
     lives_end(&h);
@@ -135,15 +135,15 @@ static void a_release_is_not_forgotten(void **state)
     harness_release(&h, 4711, &o);
     lives_restart(&h, 5000);
     assert_true(client_claimable_next(h.client, 0, &k));
-    assert_int_equal(k.command->op, WIRE_OP_RELEASE);
+    assert_int_equal(k.command->op, LOCK_OP_RELEASE);
     assert_int_equal(k.command->token, 4711);
     assert_false(k.sent);
     assert_false(client_claimable_next(h.client, k.handle, &k));
     client_settle(h.client);
     h.nodes[0].leader_id = h.nodes[0].id;
-    RUN_UNTIL(&h, lives_n_executed(&h, WIRE_OP_RELEASE) == 1);
+    RUN_UNTIL(&h, lives_n_executed(&h, LOCK_OP_RELEASE) == 1);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
-    assert_int_equal(lives_executed(&h, WIRE_OP_RELEASE, 0)->token, 4711);
+    assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->token, 4711);
     lives_end(&h);
 }
 
@@ -161,11 +161,11 @@ static void a_release_comes_before_what_follows(void **state)
     lives_restart(&h, 5000);
     harness_acquire(&h, 10000, 0, 5000, &again);
     RUN_UNTIL(&h, again.n == 1);
-    assert_true(lives_executed(&h, WIRE_OP_RELEASE, 0) < lives_executed(&h, WIRE_OP_ACQUIRE, 0));
+    assert_true(lives_executed(&h, LOCK_OP_RELEASE, 0) < lives_executed(&h, LOCK_OP_ACQUIRE, 0));
     /* The same once more is claimed as well: nothing was done with that hold since. */
     harness_release(&h, 4711, &release);
     RUN_UNTIL(&h, release.n == 1);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_RELEASE), 1);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 1);
     lives_end(&h);
 }
 
@@ -178,7 +178,7 @@ static void give_by_owner(struct harness *h, uint32_t op, uint64_t end, struct o
     command.paths = &path;
     command.n_paths = 1;
     command.owner = pack_binary(bytes_str("me"));
-    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.mode = LOCK_EXCLUSIVE;
     command.end_inverted = UINT64_MAX - end;
     assert_int_equal(client_command(h->client, &command, 5000, harness_on_result, o, NULL), 0);
 }
@@ -186,7 +186,7 @@ static void give_by_owner(struct harness *h, uint32_t op, uint64_t end, struct o
 static bool
 refuse_releases(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    return command != NULL && command->op == WIRE_OP_RELEASE && lives_be_busy(k, frame, command);
+    return command != NULL && command->op == LOCK_OP_RELEASE && lives_be_busy(k, frame, command);
 }
 
 /* Unlock, and the process dies.  Whoever locks then has the lock: the unlock must not come behind, though
@@ -199,17 +199,17 @@ static void an_unlock_is_not_overtaken(void **state)
     lives_begin(&h);
     lives_go_deaf(&h, false);
     lives_start(&h, 5000);
-    give_by_owner(&h, WIRE_OP_RELEASE, 9, &o);
+    give_by_owner(&h, LOCK_OP_RELEASE, 9, &o);
     RUN_UNTIL(&h, lives_deaf.n >= 1);
     h.nodes[0].script = refuse_releases;
     lives_restart(&h, 5000);
-    give_by_owner(&h, WIRE_OP_ACQUIRE, 9, &lock);
+    give_by_owner(&h, LOCK_OP_ACQUIRE, 9, &lock);
     client_settle(h.client);
     lives_catch_up(&h);
     h.nodes[0].script = NULL;
-    RUN_UNTIL(&h, lock.n == 1 && lives_n_executed(&h, WIRE_OP_RELEASE) == 1);
-    assert_int_equal(lock.code, WIRE_CODE_OK);
-    assert_true(lives_executed(&h, WIRE_OP_RELEASE, 0) < lives_executed(&h, WIRE_OP_ACQUIRE, 0));
+    RUN_UNTIL(&h, lock.n == 1 && lives_n_executed(&h, LOCK_OP_RELEASE) == 1);
+    assert_int_equal(lock.code, LOCK_OK);
+    assert_true(lives_executed(&h, LOCK_OP_RELEASE, 0) < lives_executed(&h, LOCK_OP_ACQUIRE, 0));
     lives_end(&h);
 }
 
@@ -222,15 +222,15 @@ static void what_follows_ends_the_claims_before_it(void **state)
     lives_begin(&h);
     lives_go_deaf(&h, true);
     lives_start(&h, 5000);
-    give_by_owner(&h, WIRE_OP_RELEASE, 9, &o);
+    give_by_owner(&h, LOCK_OP_RELEASE, 9, &o);
     RUN_UNTIL(&h, lives_deaf.n >= 1);
     h.nodes[0].script = NULL;
     lives_restart(&h, 5000);
-    give_by_owner(&h, WIRE_OP_ACQUIRE, 9, &lock);
+    give_by_owner(&h, LOCK_OP_ACQUIRE, 9, &lock);
     RUN_UNTIL(&h, lock.n == 1);
-    give_by_owner(&h, WIRE_OP_RELEASE, 9, &unlock);
+    give_by_owner(&h, LOCK_OP_RELEASE, 9, &unlock);
     RUN_UNTIL(&h, unlock.n == 1);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_RELEASE), 2);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 2);
     lives_end(&h);
 }
 
@@ -255,7 +255,7 @@ static void numbers_are_never_used_twice(void **state)
     lives_start(&h, 60000);
     client_settle(h.client);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_RELEASE), 1000);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 1000);
     for (unsigned i = 0; i < h.cluster.n_executed; i++) {
         for (unsigned j = 0; j < i; j++)
             assert_true(h.cluster.executed[i].seq != h.cluster.executed[j].seq &&
@@ -273,8 +273,8 @@ static uint64_t append(struct harness *h, struct outcome *o)
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str("log"));
     *o = (struct outcome){.status = 1};
-    command.op = WIRE_OP_WRITE;
-    command.flags = WIRE_F_APPEND;
+    command.op = LOCK_OP_WRITE;
+    command.flags = LOCK_F_APPEND;
     command.paths = &path;
     command.n_paths = 1;
     assert_int_equal(client_command(h->client, &command, 5000, harness_on_result, o, &handle), 0);
@@ -301,8 +301,8 @@ static void what_was_too_new_may_be_done_later(void **state)
     lives_restart(&h, 5000);
     client_cancel(h.client, append(&h, &other));
     RUN_UNTIL(&h, other.n == 1);
-    assert_int_equal(other.code, WIRE_CODE_OK);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_WRITE), 1);
+    assert_int_equal(other.code, LOCK_OK);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_WRITE), 1);
     lives_end(&h);
 }
 
@@ -328,7 +328,7 @@ static void what_nobody_claimed_is_nobodys(void **state)
     h.nodes[0].script = NULL;
     append(&h, &other);
     RUN_UNTIL(&h, other.n == 1 && client_info(h.client).n_pending == 0);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_WRITE), 2);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_WRITE), 2);
     lives_end(&h);
 }
 
@@ -348,9 +348,9 @@ static void a_release_outlives_its_session(void **state)
     h.cluster.session_ended = 1;
     lives_start(&h, 5000);
     client_settle(h.client);
-    RUN_UNTIL(&h, lives_n_executed(&h, WIRE_OP_RELEASE) == 1);
-    assert_int_equal(lives_executed(&h, WIRE_OP_RELEASE, 0)->token, 4711);
-    assert_int_equal(lives_executed(&h, WIRE_OP_RELEASE, 0)->session_id, 2);
+    RUN_UNTIL(&h, lives_n_executed(&h, LOCK_OP_RELEASE) == 1);
+    assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->token, 4711);
+    assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->session_id, 2);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
     lives_end(&h);
 }
@@ -373,9 +373,9 @@ static void a_grant_is_undone_after_its_session(void **state)
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 2);
     client_settle(h.client);
-    RUN_UNTIL(&h, lives_n_executed(&h, WIRE_OP_RELEASE) == 1);
-    assert_int_equal(lives_executed(&h, WIRE_OP_RELEASE, 0)->token,
-                     lives_executed(&h, WIRE_OP_ACQUIRE, 0)->result_token);
+    RUN_UNTIL(&h, lives_n_executed(&h, LOCK_OP_RELEASE) == 1);
+    assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->token,
+                     lives_executed(&h, LOCK_OP_ACQUIRE, 0)->result_token);
     lives_end(&h);
 }
 
@@ -397,7 +397,7 @@ static void a_claim_keeps_it_going(void **state)
     h.nodes[0].script = NULL;
     harness_acquire(&h, 10000, 0, 5000, &again);
     RUN_UNTIL(&h, again.n == 1);
-    assert_int_equal(again.token, lives_executed(&h, WIRE_OP_ACQUIRE, 0)->result_token);
+    assert_int_equal(again.token, lives_executed(&h, LOCK_OP_ACQUIRE, 0)->result_token);
     lives_end(&h);
 }
 
@@ -440,7 +440,7 @@ static void renewals_of_leases_are_not_claimed(void **state)
     l = follow(&h, o.token, was.until_boot_ns, &n_lost);
     client_lease_resume(l, &was);
     RUN_UNTIL(&h, client_lease_deadline_boot_ns(l) > was.until_boot_ns);
-    assert_true(lives_n_executed(&h, WIRE_OP_RENEW) >= 2);
+    assert_true(lives_n_executed(&h, LOCK_OP_RENEW) >= 2);
     assert_true(client_lease_stamp_ns(l) > was.stamp_ns);
     assert_int_equal(n_lost, 0);
     client_lease_free(l);
@@ -473,9 +473,9 @@ static void a_lease_that_is_lost_is_not_renewed(void **state)
     client_lease_resume(l, &was);
     client_settle(h.client);
     RUN_UNTIL(&h, n_lost == 1);
-    RUN_UNTIL(&h, lives_n_executed(&h, WIRE_OP_RELEASE) == 1);
-    assert_int_equal(lives_executed(&h, WIRE_OP_RELEASE, 0)->token, o.token);
-    assert_true(lives_executed(&h, WIRE_OP_RENEW, 0) < lives_executed(&h, WIRE_OP_RELEASE, 0));
+    RUN_UNTIL(&h, lives_n_executed(&h, LOCK_OP_RELEASE) == 1);
+    assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->token, o.token);
+    assert_true(lives_executed(&h, LOCK_OP_RENEW, 0) < lives_executed(&h, LOCK_OP_RELEASE, 0));
     client_lease_free(l);
     lives_end(&h);
 }
@@ -495,10 +495,10 @@ static void a_lost_lease_is_not_released_in_its_grace_period(void **state)
     struct client_lease *l = follow(&h, o.token, o.deadline_boot_ns, &n_lost);
     client_lease_shorten(l, LEASE_MS);
     client_lease_shortened(l, CLIENT_LEASE_UNKNOWN);
-    client_lease_ended(l, WIRE_CODE_EXPIRED);
+    client_lease_ended(l, LOCK_EXPIRED);
     assert_int_equal(n_lost, 1);
     lives_catch_up(&h);
-    assert_int_equal(lives_n_executed(&h, WIRE_OP_RELEASE), 0);
+    assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 0);
     client_lease_free(l);
     lives_end(&h);
 }

@@ -36,7 +36,7 @@ static int give(struct harness *h,
     command.paths = &path;
     command.n_paths = 1;
     command.owner = pack_binary(bytes_str(owner));
-    command.mode = WIRE_MODE_EXCLUSIVE;
+    command.mode = LOCK_EXCLUSIVE;
     command.wait_ms = wait_ms;
     return client_command(h->client, &command, timeout_ms, harness_on_result, o, NULL);
 }
@@ -67,8 +67,8 @@ static struct {
 static bool keep(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
     bool query = frame->body_case == HF__CLIENT_FRAME__BODY_QUERY;
-    bool acquire = command != NULL && command->op == WIRE_OP_ACQUIRE && command->wait_ms == 0;
-    bool wait = command != NULL && command->op == WIRE_OP_ACQUIRE && command->wait_ms != 0;
+    bool acquire = command != NULL && command->op == LOCK_OP_ACQUIRE && command->wait_ms == 0;
+    bool wait = command != NULL && command->op == LOCK_OP_ACQUIRE && command->wait_ms != 0;
     kept.n_queries += query;
     kept.n_acquires += acquire;
     kept.n_waits += wait;
@@ -140,15 +140,15 @@ static void waits_and_writes_have_their_own_places(void **state)
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 3000, .inflight_max = 4});
     kept.waits = true;
     for (unsigned i = 0; i < 20; i++)
-        harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 60000, &waits[i]);
+        harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 60000, &waits[i]);
     RUN_UNTIL(&h, kept.n_waits == 2);
     harness_acquire(&h, 0, 0, 5000, &w); /* Of the same owner: behind them. */
-    assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "other", 0, 5000, &w), 0);
+    assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "other", 0, 5000, &w), 0);
     RUN_UNTIL(&h, w.n == 1);
     assert_int_equal(w.status, 0);
     kept.acquires = true;
     for (unsigned i = 0; i < 20; i++)
-        assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "another", 0, 60000, &writes[i]), 0);
+        assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "another", 0, 60000, &writes[i]), 0);
     RUN_UNTIL(&h, kept.n_acquires == 5); /* Four, and the one before. */
     harness_release(&h, w.token, &r);
     RUN_UNTIL(&h, r.n == 1); /* With all places of both taken. */
@@ -166,20 +166,20 @@ static void those_of_one_owner_keep_their_order(void **state)
     (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 3000, .inflight_max = 1});
     kept.acquires = true;
-    assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "blocker", 0, 60000, &blocker), 0);
+    assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "blocker", 0, 60000, &blocker), 0);
     RUN_UNTIL(&h, kept.n_acquires == 1);
-    assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "me", 0, 60000, &acquire), 0);
-    assert_int_equal(give(&h, WIRE_OP_RELEASE, "me", 0, 60000, &mine), 0);
-    assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "me", 0, 60000, &again), 0);
-    assert_int_equal(give(&h, WIRE_OP_RELEASE, "you", 0, 60000, &other), 0);
+    assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "me", 0, 60000, &acquire), 0);
+    assert_int_equal(give(&h, LOCK_OP_RELEASE, "me", 0, 60000, &mine), 0);
+    assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "me", 0, 60000, &again), 0);
+    assert_int_equal(give(&h, LOCK_OP_RELEASE, "you", 0, 60000, &other), 0);
     RUN_UNTIL(&h, other.n == 1);
     harness_run_ms(&h, 50);
     assert_int_equal(mine.n, 0);
     kept.acquires = false;
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, again.n == 1 && mine.n == 1 && acquire.n == 1);
-    const uint32_t order[] = {WIRE_OP_RELEASE, WIRE_OP_ACQUIRE, WIRE_OP_ACQUIRE, WIRE_OP_RELEASE,
-                              WIRE_OP_ACQUIRE};
+    const uint32_t order[] = {LOCK_OP_RELEASE, LOCK_OP_ACQUIRE, LOCK_OP_ACQUIRE, LOCK_OP_RELEASE,
+                              LOCK_OP_ACQUIRE};
     assert_int_equal(h.cluster.n_executed, 5);
     for (unsigned i = 0; i < 5; i++)
         assert_int_equal(h.cluster.executed[i].op, order[i]);
@@ -195,10 +195,10 @@ static void a_full_class_of_writes_is_refused_at_once(void **state)
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     kept.acquires = true;
     for (unsigned i = 0; i < MAX; i++)
-        assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "me", 0, 1500, &o[i]), 0);
-    assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "me", 0, 1500, &o[MAX]), -EBUSY);
+        assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "me", 0, 1500, &o[i]), 0);
+    assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "me", 0, 1500, &o[MAX]), -EBUSY);
     assert_int_equal(client_stats(h.client).classes[CLIENT_WRITE].refused, 1);
-    assert_int_equal(give(&h, WIRE_OP_RELEASE, "you", 0, 5000, &r), 0);
+    assert_int_equal(give(&h, LOCK_OP_RELEASE, "you", 0, 5000, &r), 0);
     RUN_UNTIL(&h, r.n == 1);
     for (unsigned i = 0; i < MAX; i++)
         RUN_UNTIL(&h, o[i].n == 1);
@@ -224,7 +224,7 @@ static void repetitions_of_commands_are_bounded(void **state)
     for (unsigned i = 0; i < N; i++) {
         char owner[16];
         (void)snprintf(owner, sizeof owner, "owner%u", i);
-        assert_int_equal(give(&h, WIRE_OP_ACQUIRE, owner, 0, 3600000, &o[i]), 0);
+        assert_int_equal(give(&h, LOCK_OP_ACQUIRE, owner, 0, 3600000, &o[i]), 0);
     }
     for (unsigned i = 0; i < N; i++) {
         RUN_UNTIL(&h, o[i].n == 1); /* Long before its time is up. */
@@ -382,7 +382,7 @@ static void metrics_tell_it(void **state)
     (void)state;
     harness_keep(&h, 1, (struct client_config){.session_ttl_ms = 30000});
     kept.waits = true;
-    assert_int_equal(give(&h, WIRE_OP_ACQUIRE, "me", 5000, 5000, &o), 0);
+    assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "me", 5000, 5000, &o), 0);
     RUN_UNTIL(&h, kept.n_waits == 1);
     client_metrics(h.client, &out);
     buf_add(&out, "", 1);

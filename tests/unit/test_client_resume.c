@@ -49,9 +49,9 @@ static void the_session_goes_on(void **state)
     RUN_UNTIL(&h, client_info(h.client).session_deadline_boot_ns > deadline);
     harness_acquire(&h, 0, 0, 5000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
-    assert_true(lives_executed(&h, WIRE_OP_ACQUIRE, 1)->seq >
-                lives_executed(&h, WIRE_OP_ACQUIRE, 0)->seq);
+    assert_int_equal(o.code, LOCK_OK);
+    assert_true(lives_executed(&h, LOCK_OP_ACQUIRE, 1)->seq >
+                lives_executed(&h, LOCK_OP_ACQUIRE, 0)->seq);
     assert_int_equal(h.cluster.n_opens, 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_OPENED], 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_LOST], 0);
@@ -96,7 +96,7 @@ static void a_session_that_ended_meanwhile_is_told_of(void **state)
     lives_start(&h, 5000);
     harness_acquire(&h, 0, 0, 5000, &again);
     RUN_UNTIL(&h, again.n == 1);
-    assert_int_equal(again.code, WIRE_CODE_NO_SESSION);
+    assert_int_equal(again.code, LOCK_NO_SESSION);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_ENDED], 1);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 2);
     lives_restart(&h, 5000);
@@ -148,7 +148,7 @@ static void a_cluster_whose_time_ran_back_is_another_one(void **state)
 static void tell(struct harness *h, uint64_t index)
 {
     Hf__Event e = HF__EVENT__INIT;
-    e.type = WIRE_EFFECT_RENEWED;
+    e.type = LOCK_EFFECT_RENEWED;
     e.index = index;
     e.session_id = 1;
     fake_event(h->nodes[0].subscriber, &e);

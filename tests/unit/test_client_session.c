@@ -95,7 +95,7 @@ drop_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comma
 {
     (void)k;
     (void)frame;
-    return command != NULL && command->op == WIRE_OP_ACQUIRE;
+    return command != NULL && command->op == LOCK_OP_ACQUIRE;
 }
 
 static void an_ended_session_answers_its_commands_and_another_is_opened(void **state)
@@ -111,11 +111,11 @@ static void an_ended_session_answers_its_commands_and_another_is_opened(void **s
     h.cluster.session_ended = 1;
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, 0);
-    assert_int_equal(o.code, WIRE_CODE_NO_SESSION);
+    assert_int_equal(o.code, LOCK_NO_SESSION);
     h.nodes[0].script = NULL;
     harness_acquire(&h, 0, 0, 5000, &next); /* Never sent: for the new session. */
     RUN_UNTIL(&h, next.n == 1);
-    assert_int_equal(next.code, WIRE_CODE_OK);
+    assert_int_equal(next.code, LOCK_OK);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_ENDED], 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_OPENED], 2);
     assert_int_equal(h.cluster.n_executed, 1);
@@ -136,7 +136,7 @@ static void a_command_may_be_what_tells_of_the_end(void **state)
     h.cluster.session_ended = 1;
     harness_acquire(&h, 0, 0, 5000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_NO_SESSION);
+    assert_int_equal(o.code, LOCK_NO_SESSION);
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 2);
     harness_deinit(&h);
 }
@@ -148,11 +148,11 @@ refuse_while_lapsed(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf_
 {
     if (command == NULL)
         return false;
-    if (command->op == WIRE_OP_SESSION_KEEPALIVE)
+    if (command->op == LOCK_OP_SESSION_KEEPALIVE)
         lapsed = false;
-    if (!lapsed || command->op != WIRE_OP_ACQUIRE)
+    if (!lapsed || command->op != LOCK_OP_ACQUIRE)
         return false;
-    fake_code(k, frame->id, WIRE_CODE_NO_SESSION);
+    fake_code(k, frame->id, LOCK_NO_SESSION);
     return true;
 }
 
@@ -169,7 +169,7 @@ static void a_lapsed_session_is_resumed_not_given_up(void **state)
     lapsed = true;
     harness_acquire(&h, 0, 0, 5000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_ENDED], 0);
     assert_int_equal(h.cluster.n_opens, 1);
     harness_deinit(&h);
@@ -252,7 +252,7 @@ static bool
 answer_opens_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
     Hf__Result r = HF__RESULT__INIT;
-    if (command == NULL || command->op != WIRE_OP_SESSION_OPEN)
+    if (command == NULL || command->op != LOCK_OP_SESSION_OPEN)
         return false;
     if (slow.id == 0) {
         slow.id = frame->id;
@@ -305,7 +305,7 @@ static void deadlines_do_not_mix_the_times_of_two_clusters(void **state)
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 2);
     harness_acquire(&h, 30000, 0, 10000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     assert_uint_in_range(o.deadline_boot_ns, now_boot(), now_boot() + 30 * NS_PER_S);
     harness_deinit(&h);
 }
@@ -352,23 +352,23 @@ queue_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comm
     Hf__Event e = HF__EVENT__INIT;
     if (command == NULL)
         return false;
-    if (command->op == WIRE_OP_ACQUIRE) {
+    if (command->op == LOCK_OP_ACQUIRE) {
         waiting.seq = command->seq;
         waiting.session_id = command->session_id;
         waiting.n++;
-        fake_code(k, frame->id, WIRE_CODE_QUEUED);
+        fake_code(k, frame->id, LOCK_QUEUED);
         return true;
     }
-    if (command->op != WIRE_OP_CANCEL)
+    if (command->op != LOCK_OP_CANCEL)
         return false;
     assert_int_equal(command->cancel_seq, waiting.seq);
     waiting.n_cancels++;
-    if (waiting.cancel_code == WIRE_CODE_OK) {
-        fake_code(k, frame->id, WIRE_CODE_NOT_FOUND);
+    if (waiting.cancel_code == LOCK_OK) {
+        fake_code(k, frame->id, LOCK_NOT_FOUND);
         return true;
     }
     fake_execute(k, frame->id, command);
-    e.type = WIRE_EFFECT_REFUSED;
+    e.type = LOCK_EFFECT_REFUSED;
     e.waited = true;
     e.index = 50;
     e.code = waiting.cancel_code;
@@ -381,7 +381,7 @@ queue_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comm
 static void grant_by_event(struct harness *h, uint64_t index, uint64_t token)
 {
     Hf__Event e = HF__EVENT__INIT;
-    e.type = WIRE_EFFECT_GRANTED;
+    e.type = LOCK_EFFECT_GRANTED;
     e.waited = true;
     e.index = index;
     e.seq = waiting.seq;
@@ -402,7 +402,7 @@ static void a_wait_ends_with_the_event(void **state)
     waiting.n = 0;
     harness_client(&h, 1, 5000);
     RUN_UNTIL(&h, client_session_live(h.client));
-    harness_acquire(&h, 10000, WIRE_WAIT_FOREVER, 500, &o);
+    harness_acquire(&h, 10000, LOCK_WAIT_FOREVER, 500, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     assert_int_equal(h.nodes[0].n_subscribes, 1); /* Before the command. */
     assert_int_equal(h.nodes[0].subscribed_session, 1);
@@ -412,7 +412,7 @@ static void a_wait_ends_with_the_event(void **state)
     uint64_t real = now_boot() + 10 * NS_PER_S;
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, 0);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     assert_int_equal(o.token, 4711);
     assert_true(o.deadline_boot_ns != 0 && o.deadline_boot_ns <= real);
     assert_true(real - o.deadline_boot_ns < 2000 * NS_PER_MS);
@@ -430,7 +430,7 @@ static void a_wait_survives_a_reconnect_and_a_gap(void **state)
     h.nodes[0].applied_index = 7;
     waiting.n = 0;
     harness_client(&h, 1, 5000);
-    harness_acquire(&h, 10000, WIRE_WAIT_FOREVER, 5000, &o);
+    harness_acquire(&h, 10000, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     harness_run_ms(&h, 20);
     fake_node_reset(&h.nodes[0]);
@@ -442,7 +442,7 @@ static void a_wait_survives_a_reconnect_and_a_gap(void **state)
     h.nodes[0].script = NULL; /* Granted meanwhile: the kept result says so. */
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     assert_int_equal(h.n_gaps, 1);
     harness_deinit(&h);
 }
@@ -453,7 +453,7 @@ static int refusal; /* -1: none. */
 static bool
 refuse_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_ACQUIRE)
+    if (command == NULL || command->op != LOCK_OP_ACQUIRE)
         return false;
     waiting.n++;
     if (refusal >= 0)
@@ -470,7 +470,7 @@ static void ask_after_a_gap(int failure, bool is_reset)
     h.nodes[0].applied_index = 7;
     waiting.n = 0;
     harness_client(&h, 1, 5000);
-    harness_acquire(&h, 10000, WIRE_WAIT_FOREVER, 1000, &o);
+    harness_acquire(&h, 10000, LOCK_WAIT_FOREVER, 1000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     harness_run_ms(&h, 20);
     refusal = failure;
@@ -484,7 +484,7 @@ static void ask_after_a_gap(int failure, bool is_reset)
     if (is_reset)
         fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     harness_deinit(&h);
 }
 
@@ -504,7 +504,7 @@ static bool tell_first(struct fake_conn *k, const Hf__ClientFrame *f, const Hf__
 {
     if (f->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE) {
         Hf__Event e = HF__EVENT__INIT;
-        e.type = WIRE_EFFECT_WANTED;
+        e.type = LOCK_EFFECT_WANTED;
         e.index = 30;
         e.session_id = waiting.session_id;
         fake_event(k, &e);
@@ -522,7 +522,7 @@ static void a_wait_survives_a_leader_that_comes_back(void **state)
     h.nodes[0].applied_index = 7;
     waiting.n = 0;
     harness_client(&h, 1, 5000);
-    harness_acquire(&h, 10000, WIRE_WAIT_FOREVER, 5000, &o);
+    harness_acquire(&h, 10000, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 1);
     uint64_t seq = waiting.seq, id = h.nodes[0].leader_id;
@@ -550,36 +550,36 @@ static void a_canceled_wait_is_answered_once(void **state)
     harness_init(&h, 1);
     h.nodes[0].script = queue_acquires;
     waiting.n = waiting.n_cancels = 0;
-    waiting.cancel_code = WIRE_CODE_CANCELED;
+    waiting.cancel_code = LOCK_CANCELED;
     harness_client(&h, 1, 5000);
-    uint64_t handle = harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 5000, &o);
+    uint64_t handle = harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     harness_run_ms(&h, 10);
     client_cancel(h.client, handle);
     client_cancel(h.client, handle);
     assert_int_equal(o.n, 0);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_CANCELED);
+    assert_int_equal(o.code, LOCK_CANCELED);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
     /* A grant that raced in, and the event of it lost: the repetition tells. */
-    waiting.cancel_code = WIRE_CODE_OK;
-    handle = harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 5000, &o);
+    waiting.cancel_code = LOCK_OK;
+    handle = harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 2);
     harness_run_ms(&h, 10);
     client_cancel(h.client, handle);
     RUN_UNTIL(&h, waiting.n_cancels == 2);
     h.nodes[0].script = NULL;
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
+    assert_int_equal(o.code, LOCK_OK);
     /* Before it was sent: by itself. */
     h.nodes[0].down = true;
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, !client_info(h.client).connected);
-    handle = harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 5000, &o);
+    handle = harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     client_cancel(h.client, handle);
     assert_int_equal(o.n, 0);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_CANCELED);
+    assert_int_equal(o.code, LOCK_CANCELED);
     harness_deinit(&h);
 }
 
@@ -592,7 +592,7 @@ static void an_old_command_waits_and_new_ones_go_on(void **state)
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
     harness_client_with(&h, 1, (struct client_config){.session_ttl_ms = 5000, .inflight_max = 1});
-    harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 5000, &o);
+    harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     uint64_t seq = waiting.seq;
     h.nodes[0].script = NULL;
@@ -601,7 +601,7 @@ static void an_old_command_waits_and_new_ones_go_on(void **state)
         RUN_UNTIL(&h, other.n == 1);
     }
     /* What is still unanswered is never acknowledged. */
-    assert_true(fake_find(&h.cluster, WIRE_OP_ACQUIRE, 4)->ack_seq < seq);
+    assert_true(fake_find(&h.cluster, LOCK_OP_ACQUIRE, 4)->ack_seq < seq);
     waiting.seq = seq;
     grant_by_event(&h, 3, 9);
     RUN_UNTIL(&h, o.n == 1);
@@ -618,7 +618,7 @@ static void a_long_wait_does_not_hold_up_results(void **state)
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
     harness_client(&h, 1, 60000);
-    harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 5000, &o);
+    harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     uint64_t seq = waiting.seq;
     h.nodes[0].script = NULL;
@@ -627,7 +627,7 @@ static void a_long_wait_does_not_hold_up_results(void **state)
         while (other.n == 0)
             (void)uv_run(&h.loop, UV_RUN_ONCE);
     }
-    assert_true(fake_find(&h.cluster, WIRE_OP_ACQUIRE, 1499)->ack_seq > seq);
+    assert_true(fake_find(&h.cluster, LOCK_OP_ACQUIRE, 1499)->ack_seq > seq);
     /* Its outcome still comes by event. */
     waiting.seq = seq;
     grant_by_event(&h, 3, 9);
@@ -646,7 +646,7 @@ static void a_parked_wait_survives_a_gap(void **state)
     h.nodes[0].script = queue_acquires;
     waiting.n = 0;
     harness_client(&h, 1, 60000);
-    harness_acquire(&h, 0, WIRE_WAIT_FOREVER, 5000, &o);
+    harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 1);
     uint64_t seq = waiting.seq;
     h.nodes[0].script = NULL;
@@ -658,9 +658,9 @@ static void a_parked_wait_survives_a_gap(void **state)
     h.nodes[0].gap = true;
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, o.n == 1);
-    assert_int_equal(o.code, WIRE_CODE_OK);
-    const struct fake_executed *cancel = fake_find(&h.cluster, WIRE_OP_CANCEL, 0);
-    const struct fake_executed *again = fake_find(&h.cluster, WIRE_OP_ACQUIRE, 1100);
+    assert_int_equal(o.code, LOCK_OK);
+    const struct fake_executed *cancel = fake_find(&h.cluster, LOCK_OP_CANCEL, 0);
+    const struct fake_executed *again = fake_find(&h.cluster, LOCK_OP_ACQUIRE, 1100);
     assert_non_null(cancel);
     assert_non_null(again);
     assert_int_equal(cancel->cancel_seq, seq);

@@ -4,7 +4,7 @@
 static void push_at(struct harness *h, uint64_t index, const char *path)
 {
     Hf__Event e = HF__EVENT__INIT;
-    e.type = WIRE_EFFECT_ENDED;
+    e.type = LOCK_EFFECT_ENDED;
     e.index = index;
     e.path = pack_binary(bytes_str(path));
     fake_event(h->nodes[0].subscriber, &e);

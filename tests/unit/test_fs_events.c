@@ -12,7 +12,7 @@
 
 #include "fs/control/event_log.h"
 #include "raftstore/base/fields.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 
@@ -76,7 +76,7 @@ static void test_newest_token_is_shown(void **state)
     Hf__Event e = HF__EVENT__INIT;
     struct buf out = BUF_INIT;
     (void)state;
-    e.type = WIRE_EFFECT_RENAMED;
+    e.type = LOCK_EFFECT_RENAMED;
     e.token = 17;
     e.fencing_token = 23;
     event_line(&e, &out);
@@ -91,12 +91,12 @@ static void test_lines(void **state)
     (void)state;
     e.wall_ms = 1000;
     e.index = 12;
-    e.type = WIRE_EFFECT_GRANTED;
+    e.type = LOCK_EFFECT_GRANTED;
     e.path = pack_binary(bytes_str("job"));
     e.owner = pack_binary(bytes_str("db1/x/1.2/3"));
     e.token = 17;
-    e.mode = WIRE_MODE_EXCLUSIVE;
-    e.kind = WIRE_KIND_EXCL;
+    e.mode = LOCK_EXCLUSIVE;
+    e.kind = LOCK_KIND_EXCL;
     e.ttl_ms = 30000;
     e.session_id = 7;
     e.pid = 42;
@@ -104,9 +104,9 @@ static void test_lines(void **state)
                 "time=1970-01-01T00:00:01.000Z event=granted path=job owner=db1/x/1.2/3 token=17 "
                 "mode=exclusive kind=excl ttl_ms=30000 session=7 pid=42 uid=0 index=12 "
                 "from=cluster\n");
-    e.type = WIRE_EFFECT_ENDED;
-    e.code = WIRE_CODE_EXPIRED;
-    e.kind = WIRE_KIND_POSIX;
+    e.type = LOCK_EFFECT_ENDED;
+    e.code = LOCK_EXPIRED;
+    e.kind = LOCK_KIND_POSIX;
     e.start = 5;
     e.end_inverted = UINT64_MAX - 9;
     e.ttl_ms = 0;
@@ -114,23 +114,23 @@ static void test_lines(void **state)
     assert_line(&e, "time=1970-01-01T00:00:01.000Z event=expired path=\"a\\x0ab\" "
                     "owner=db1/x/1.2/3 token=17 mode=exclusive kind=posix range=5-9 code=expired "
                     "session=7 pid=42 uid=0 index=12 from=cluster\n");
-    e.code = WIRE_CODE_BROKEN;
+    e.code = LOCK_BROKEN;
     e.start = 0;
     e.end_inverted = 0;
     assert_line(&e, "time=1970-01-01T00:00:01.000Z event=ended path=\"a\\x0ab\" "
                     "owner=db1/x/1.2/3 token=17 mode=exclusive kind=posix code=broken "
                     "session=7 pid=42 uid=0 index=12 from=cluster\n");
     e = (Hf__Event)HF__EVENT__INIT;
-    e.type = WIRE_EFFECT_SESSION_LAPSED;
+    e.type = LOCK_EFFECT_SESSION_LAPSED;
     e.session_id = 9;
     assert_line(&e, "time=1970-01-01T00:00:00.000Z event=session-lapsed session=9 index=0 "
                     "from=cluster\n");
-    e.type = WIRE_EFFECT_FILE;
+    e.type = LOCK_EFFECT_FILE;
     e.path = pack_binary(bytes_str("notes"));
     e.token = 17; /* The file's number, which is nobody's business. */
     assert_line(&e, "time=1970-01-01T00:00:00.000Z event=written path=notes session=9 index=0 "
                     "from=cluster\n");
-    e.type = WIRE_EFFECT_REMOVED;
+    e.type = LOCK_EFFECT_REMOVED;
     assert_line(&e, "time=1970-01-01T00:00:00.000Z event=removed path=notes session=9 index=0 "
                     "from=cluster\n");
     e.path = pack_binary(bytes_of(NULL, 0));

@@ -11,7 +11,7 @@
 
 #include "fs/core/errno_table.h"
 #include "fs/view/lock_report.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
 static void assert_report(const Hf__Node *node, const char *expected)
@@ -29,7 +29,7 @@ static Hf__Hold example_hold(void)
     h.owner = pack_binary(bytes_str("db1/5f0c21aa/4242.81733/1"));
     h.pid = 4242;
     h.host = pack_binary(bytes_str("db1"));
-    h.mode = WIRE_MODE_EXCLUSIVE;
+    h.mode = LOCK_EXCLUSIVE;
     h.token = 17;
     h.since_wall_ms = UINT64_C(1793001600120);
     h.expires_wall_ms = UINT64_C(1793001630005);
@@ -60,12 +60,12 @@ static void test_host_of_owner(void **state)
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold};
     (void)state;
-    node.type = WIRE_NODE_LOCK;
+    node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 1;
     node.waiters_total = 2;
     hold.host = pack_binary(bytes_of(NULL, 0));
-    hold.kind = WIRE_KIND_EXCL;
+    hold.kind = LOCK_KIND_EXCL;
     assert_report(&node, EXAMPLE "note=4242\n");
 }
 
@@ -75,7 +75,7 @@ static void test_one(void **state)
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold};
     (void)state;
-    node.type = WIRE_NODE_LOCK;
+    node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 1;
     node.waiters_total = 2;
@@ -101,7 +101,7 @@ static void test_several(void **state)
     Hf__Hold hold = example_hold();
     Hf__Hold *holds[] = {&hold, &hold};
     (void)state;
-    node.type = WIRE_NODE_LOCK;
+    node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 2;
     node.waiters_total = 2;
@@ -121,7 +121,7 @@ static void test_semaphore(void **state)
     struct buf expected = BUF_INIT;
     (void)state;
     hold.limit = 5;
-    node.type = WIRE_NODE_LOCK;
+    node.type = LOCK_NODE_LOCK;
     node.holds = holds;
     node.n_holds = 1;
     node.waiters_total = 2;
@@ -145,25 +145,25 @@ static void test_errno(void **state)
         uint32_t code;
         int error;
     } rows[] = {
-        {ERRNO_ACQUIRE, WIRE_CODE_OK, 0},
-        {ERRNO_ACQUIRE, WIRE_CODE_CONFLICT, EEXIST},
-        {ERRNO_ACQUIRE, WIRE_CODE_DELAYED, EEXIST},
-        {ERRNO_ACQUIRE, WIRE_CODE_IS_DIR, EEXIST},
-        {ERRNO_ACQUIRE, WIRE_CODE_LIMIT, ENOSPC},
-        {ERRNO_ACQUIRE, WIRE_CODE_NO_PARENT, ENOENT},
-        {ERRNO_ACQUIRE, WIRE_CODE_NOT_DIR, ENOTDIR},
-        {ERRNO_CHANGE, WIRE_CODE_NOT_HELD, ESTALE},
-        {ERRNO_CHANGE, WIRE_CODE_NOT_OWNER, EPERM},
-        {ERRNO_RELEASE, WIRE_CODE_NOT_HELD, ENOENT},
-        {ERRNO_RELEASE, WIRE_CODE_NOT_OWNER, EPERM},
-        {ERRNO_BY_HANDLE, WIRE_CODE_NOT_HELD, ESTALE},
-        {ERRNO_BY_HANDLE, WIRE_CODE_NOT_OWNER, ESTALE},
-        {ERRNO_BY_TOKEN, WIRE_CODE_NOT_OWNER, EPERM},
-        {ERRNO_MKDIR, WIRE_CODE_EXISTS, EEXIST},
-        {ERRNO_RMDIR, WIRE_CODE_NOT_EMPTY, ENOTEMPTY},
+        {ERRNO_ACQUIRE, LOCK_OK, 0},
+        {ERRNO_ACQUIRE, LOCK_CONFLICT, EEXIST},
+        {ERRNO_ACQUIRE, LOCK_DELAYED, EEXIST},
+        {ERRNO_ACQUIRE, LOCK_IS_DIR, EEXIST},
+        {ERRNO_ACQUIRE, LOCK_LIMIT, ENOSPC},
+        {ERRNO_ACQUIRE, LOCK_NO_PARENT, ENOENT},
+        {ERRNO_ACQUIRE, LOCK_NOT_DIR, ENOTDIR},
+        {ERRNO_CHANGE, LOCK_NOT_HELD, ESTALE},
+        {ERRNO_CHANGE, LOCK_NOT_OWNER, EPERM},
+        {ERRNO_RELEASE, LOCK_NOT_HELD, ENOENT},
+        {ERRNO_RELEASE, LOCK_NOT_OWNER, EPERM},
+        {ERRNO_BY_HANDLE, LOCK_NOT_HELD, ESTALE},
+        {ERRNO_BY_HANDLE, LOCK_NOT_OWNER, ESTALE},
+        {ERRNO_BY_TOKEN, LOCK_NOT_OWNER, EPERM},
+        {ERRNO_MKDIR, LOCK_EXISTS, EEXIST},
+        {ERRNO_RMDIR, LOCK_NOT_EMPTY, ENOTEMPTY},
         {ERRNO_RMDIR, 4711, EIO},
         {ERRNO_RMDIR, UINT32_MAX, EIO},
-        {ERRNO_ACQUIRE, WIRE_CODE_QUEUED, EIO},
+        {ERRNO_ACQUIRE, LOCK_QUEUED, EIO},
     };
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)

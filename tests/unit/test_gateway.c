@@ -27,7 +27,7 @@ static struct buf made(struct bytes subject, struct bytes id)
 {
     struct buf b = BUF_INIT;
     owner_make(subject, id, &b);
-    assert_true(b.size >= 1 && b.size <= WIRE_OWNER_BYTES_MAX);
+    assert_true(b.size >= 1 && b.size <= LOCK_OWNER_BYTES_MAX);
     return b;
 }
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
-#include "raftstore/wire/codes.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/compat/fleetlock_body.h"
@@ -160,11 +160,11 @@ static void test_long_notes(void **state)
         buf_printf(&body, "{\"ID\":\"x\",\"Info\":\"%0*d\",\"Who\":\"ann\"}", (int)n, 0);
         assert_null(terraform_lock_info_read(&body, &info));
         terraform_lock_info_note(&info, &note);
-        assert_true(note.size <= WIRE_NOTE_BYTES_MAX);
+        assert_true(note.size <= LOCK_NOTE_BYTES_MAX);
         json_t *root = told(all(&note));
         assert_member(root, "Who", "ann");
         size_t n_info = json_string_length(json_object_get(root, "Info"));
-        assert_true(n_info == n || (n_info == 0 && n + 23 > WIRE_NOTE_BYTES_MAX));
+        assert_true(n_info == n || (n_info == 0 && n + 23 > LOCK_NOTE_BYTES_MAX));
         json_decref(root);
         terraform_lock_info_deinit(&info);
         buf_deinit(&note);

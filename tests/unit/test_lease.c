@@ -41,9 +41,9 @@ static void it_is_lost_at_its_own_deadline(void **state)
     struct client_lease *l = granted_lease(&h, 200, false, &f);
     uint64_t deadline = client_lease_deadline_boot_ns(l);
     RUN_UNTIL(&h, f.n_lost == 1);
-    assert_int_equal(f.reason, WIRE_CODE_EXPIRED);
+    assert_int_equal(f.reason, LOCK_EXPIRED);
     assert_true(f.at_boot_ns >= deadline && f.at_boot_ns - deadline < 100 * NS_PER_MS);
-    client_lease_ended(l, WIRE_CODE_BROKEN); /* Too late: told once. */
+    client_lease_ended(l, LOCK_BROKEN); /* Too late: told once. */
     client_lease_renewed(l, 0, 1000, deadline + NS_PER_S);
     assert_int_equal(f.n_lost, 1);
     assert_int_equal(client_lease_deadline_boot_ns(l), 0);
@@ -58,10 +58,10 @@ static void kept_it_is_renewed_each_third(void **state)
     (void)state;
     struct client_lease *l = granted_lease(&h, 900, true, &f);
     uint64_t start = clock_boot_ns(clock_system());
-    RUN_UNTIL(&h, fake_find(&h.cluster, WIRE_OP_RENEW, 3) != NULL);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 3) != NULL);
     assert_true(clock_boot_ns(clock_system()) - start > 1100 * NS_PER_MS); /* Four thirds. */
     assert_int_equal(f.n_lost, 0);
-    const struct fake_executed *renewal = fake_find(&h.cluster, WIRE_OP_RENEW, 3);
+    const struct fake_executed *renewal = fake_find(&h.cluster, LOCK_OP_RENEW, 3);
     assert_int_equal(renewal->token, 1001);
     client_lease_keep(l, false);
     RUN_UNTIL(&h, f.n_lost == 1);
@@ -72,9 +72,9 @@ static void kept_it_is_renewed_each_third(void **state)
 static bool
 refuse_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_RENEW)
+    if (command == NULL || command->op != LOCK_OP_RENEW)
         return false;
-    fake_code(k, frame->id, WIRE_CODE_NOT_HELD);
+    fake_code(k, frame->id, LOCK_NOT_HELD);
     return true;
 }
 
@@ -87,13 +87,13 @@ static void what_the_cluster_says_comes_first(void **state)
     h.nodes[0].script = refuse_renewals;
     client_lease_keep(l, true); /* At once. */
     RUN_UNTIL(&h, f.n_lost == 1);
-    assert_int_equal(f.reason, WIRE_CODE_NOT_HELD);
+    assert_int_equal(f.reason, LOCK_NOT_HELD);
     client_lease_free(l);
     harness_deinit(&h);
     l = granted_lease(&h, 5000, true, &f);
-    client_lease_ended(l, WIRE_CODE_BROKEN);
+    client_lease_ended(l, LOCK_BROKEN);
     assert_int_equal(f.n_lost, 1);
-    assert_int_equal(f.reason, WIRE_CODE_BROKEN);
+    assert_int_equal(f.reason, LOCK_BROKEN);
     client_lease_free(l);
     harness_deinit(&h);
 }
@@ -248,7 +248,7 @@ swallow_shorter(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Com
 {
     (void)k;
     (void)frame;
-    if (command == NULL || command->op != WIRE_OP_RENEW || command->ttl_ms == 0)
+    if (command == NULL || command->op != LOCK_OP_RENEW || command->ttl_ms == 0)
         return false;
     n_swallowed++;
     return true;
@@ -260,7 +260,7 @@ static void shorten_in_vain(struct harness *h, struct client_lease *l, uint64_t 
     struct outcome o = {0};
     Hf__Command m = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str("a/b"));
-    m.op = WIRE_OP_RENEW;
+    m.op = LOCK_OP_RENEW;
     m.paths = &path;
     m.n_paths = 1;
     m.token = 1001;
@@ -289,7 +289,7 @@ static void a_shorter_renewal_without_an_answer_is_settled(void **state)
     client_lease_shortened(l, CLIENT_LEASE_RENEWED);
     assert_true(client_lease_deadline_boot_ns(l) == capped);
     client_lease_keep(l, true);
-    RUN_UNTIL(&h, fake_find(&h.cluster, WIRE_OP_RENEW, 0) != NULL);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 0) != NULL);
     harness_run_ms(&h, 50);
     assert_in_range(client_lease_deadline_boot_ns(l), capped,
                     clock_boot_ns(clock_system()) + 8 * NS_PER_S);
@@ -312,8 +312,8 @@ static void a_lease_that_is_lost_in_doubt_is_given_back(void **state)
     shorten_in_vain(&h, l, 200);
     RUN_UNTIL(&h, f.n_lost == 1);
     client_lease_free(l);
-    RUN_UNTIL(&h, fake_find(&h.cluster, WIRE_OP_RELEASE, 0) != NULL);
-    assert_int_equal(fake_find(&h.cluster, WIRE_OP_RELEASE, 0)->token, 1001);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RELEASE, 0) != NULL);
+    assert_int_equal(fake_find(&h.cluster, LOCK_OP_RELEASE, 0)->token, 1001);
     h.nodes[0].script = NULL;
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
@@ -326,7 +326,7 @@ static uint64_t held_id;
 static bool
 hold_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
-    if (command == NULL || command->op != WIRE_OP_RENEW)
+    if (command == NULL || command->op != LOCK_OP_RENEW)
         return false;
     held_conn = k;
     held_id = frame->id;
@@ -352,8 +352,8 @@ static void a_renewal_that_succeeds_too_late_is_taken_back(void **state)
     r.ttl_ms = 30000;
     r.deadline_ns = r.stamp_ns + 30 * NS_PER_S;
     fake_result(held_conn, held_id, &r);
-    RUN_UNTIL(&h, fake_find(&h.cluster, WIRE_OP_RELEASE, 0) != NULL);
-    assert_int_equal(fake_find(&h.cluster, WIRE_OP_RELEASE, 0)->token, 1001);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RELEASE, 0) != NULL);
+    assert_int_equal(fake_find(&h.cluster, LOCK_OP_RELEASE, 0)->token, 1001);
     harness_deinit(&h);
 }
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/lock/lock.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/level.h"
 #include "raftstore/wire/pack.h"
 
@@ -18,9 +18,9 @@ static void test_everything_has_a_level(void **state)
 {
     const ProtobufCMessageDescriptor *d = &hf__command__descriptor;
     (void)state;
-    for (uint32_t op = 1; wire_op_name(op)[0] != '?'; op++)
+    for (uint32_t op = 1; lock_op_name(op)[0] != '?'; op++)
         assert_int_not_equal(level_of_op(op), LEVEL_UNKNOWN);
-    for (uint32_t kind = 0; wire_kind_name(kind)[0] != '?'; kind++)
+    for (uint32_t kind = 0; lock_kind_name(kind)[0] != '?'; kind++)
         assert_int_not_equal(level_of_kind(kind), LEVEL_UNKNOWN);
     for (unsigned i = 0; i < d->n_fields; i++) {
         if (level_of_field(d->fields[i].id) == LEVEL_UNKNOWN)
@@ -52,11 +52,11 @@ static void test_commands(void **state)
     ProtobufCBinaryData path = {3, (uint8_t *)"a/b"};
     Hf__Command c = HF__COMMAND__INIT;
     (void)state;
-    c.op = WIRE_OP_ACQUIRE;
+    c.op = LOCK_OP_ACQUIRE;
     c.paths = &path;
     c.n_paths = 1;
-    c.flags = WIRE_F_PARENTS | WIRE_F_NO_LESS;
-    c.kind = WIRE_KIND_OFD;
+    c.flags = LOCK_F_PARENTS | LOCK_F_NO_LESS;
+    c.kind = LOCK_KIND_OFD;
     c.end_inverted = UINT64_MAX; /* Ten bytes. */
     assert_int_equal(level_of(&c), 0);
     c.level = 1;
@@ -78,7 +78,7 @@ static void test_identity_needs_its_level(void **state)
     Hf__Command c = HF__COMMAND__INIT;
     uint64_t *const ids[] = {&c.parent_id, &c.parent2_id, &c.file_id, &c.replaced_token};
     (void)state;
-    c.op = WIRE_OP_ACQUIRE;
+    c.op = LOCK_OP_ACQUIRE;
     for (unsigned i = 0; i < sizeof ids / sizeof ids[0]; i++) {
         *ids[i] = 1;
         assert_int_equal(level_of(&c), LOCK_LEVEL_IDENTITY);
@@ -101,10 +101,10 @@ static void test_names_need_their_level(void **state)
 
 static void test_odd_bytes(void **state)
 {
-    static const uint8_t newer[] = {0x08, WIRE_OP_RENEW, 0xfa, 0x07,
+    static const uint8_t newer[] = {0x08, LOCK_OP_RENEW, 0xfa, 0x07,
                                     0x02, 'h',           'i'}; /* Field 127. */
-    static const uint8_t fixed[] = {0x08, WIRE_OP_RENEW, 0xfd, 0x07, 1, 2, 3, 4};
-    static const uint8_t cut[] = {0x08, WIRE_OP_RENEW, 0x32, 0x05, 'a'};
+    static const uint8_t fixed[] = {0x08, LOCK_OP_RENEW, 0xfd, 0x07, 1, 2, 3, 4};
+    static const uint8_t cut[] = {0x08, LOCK_OP_RENEW, 0x32, 0x05, 'a'};
     (void)state;
     assert_int_equal(level_of_command(bytes_of(newer, sizeof newer)), LEVEL_UNKNOWN);
     assert_int_equal(level_of_command(bytes_of(fixed, sizeof fixed)), LEVEL_UNKNOWN);

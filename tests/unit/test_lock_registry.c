@@ -42,7 +42,7 @@ static int create_table(void **state)
     (void)state;
     table = lock_table_new();
     assert_int_equal(apply(REGISTRY_ISSUE, "mount/a", "k", 0), LOCK_INVALID);
-    return (int)step((struct lock_command){.op = LOCK_OP_LEVEL, .level = REGISTRY_LEVEL});
+    return (int)step((struct lock_command){.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_REGISTRY});
 }
 
 static int import_row(void *arg, const struct lock_row *row)

@@ -32,7 +32,7 @@ static void modes_are_the_kernels(void **state)
 /* ---- ACQUIRE ------------------------------------------------------------------------------ */
 
 #define DIRECTORY(at, owner, mode)                                                                 \
-    {.path = (at), .type = WIRE_NODE_DIRECTORY, .uid = (owner), .perm = (mode)}
+    {.path = (at), .type = LOCK_NODE_DIRECTORY, .uid = (owner), .perm = (mode)}
 
 static struct proxy_fact root_fact = DIRECTORY("", 0, 01777);
 
@@ -40,7 +40,7 @@ static Hf__Command acquire(ProtobufCBinaryData *path, const char *name, const ch
 {
     Hf__Command c = HF__COMMAND__INIT;
     *path = pack_binary(bytes_str(name));
-    c.op = WIRE_OP_ACQUIRE;
+    c.op = LOCK_OP_ACQUIRE;
     c.paths = path;
     c.n_paths = 1;
     c.owner = pack_binary(bytes_str(owner));
@@ -162,7 +162,7 @@ static void only_ones_own_is_given_back(void **state)
     ProtobufCBinaryData path;
     Hf__Command c = acquire(&path, "x", "");
     (void)state;
-    c.op = WIRE_OP_RELEASE;
+    c.op = LOCK_OP_RELEASE;
     c.token = 7;
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_DENY);
     list[0].is_own = true;
@@ -171,7 +171,7 @@ static void only_ones_own_is_given_back(void **state)
     /* A token that nobody has yet may be another's when the command is done: it must not touch it. */
     list[0].is_there = list[0].is_own = false;
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
-    assert_int_equal(c.flags, WIRE_F_OWNER);
+    assert_int_equal(c.flags, LOCK_F_OWNER);
     assert_true(c.owner.len > 0);
 }
 
@@ -182,23 +182,23 @@ static void nothing_else_is_offered(void **state)
     (void)state;
     for (uint32_t op = 0; op < 40; op++) {
         Hf__Command c = acquire(&path, "x", "me");
-        bool offered = op >= WIRE_OP_SESSION_OPEN && op <= WIRE_OP_NOTE;
+        bool offered = op >= LOCK_OP_SESSION_OPEN && op <= LOCK_OP_NOTE;
         c.op = op;
         if (proxy_allows_command(&c, &why) != offered)
-            fail_msg("%s", wire_op_name(op));
-        c.flags = WIRE_F_LEAVE;
+            fail_msg("%s", lock_op_name(op));
+        c.flags = LOCK_F_LEAVE;
         assert_false(proxy_allows_command(&c, &why));
     }
     Hf__Command c = acquire(&path, "x", "me");
     c.token = 7; /* A lock above it. */
     assert_true(proxy_allows_command(&c, &why));
-    c.kind = WIRE_KIND_EXCL;
+    c.kind = LOCK_KIND_EXCL;
     assert_false(proxy_allows_command(&c, &why));
 }
 
 static void identities_are_refused(void **state)
 {
-    const uint32_t flags[] = {WIRE_F_OR_NAME, WIRE_F_REMOVED, WIRE_F_CREATE, WIRE_F_SAME_TIME};
+    const uint32_t flags[] = {LOCK_F_OR_NAME, LOCK_F_REMOVED, LOCK_F_CREATE, LOCK_F_SAME_TIME};
     const char *why;
     ProtobufCBinaryData path;
     Hf__Command c = acquire(&path, "x", "me");

@@ -2,10 +2,10 @@
  * request in flight. With --sessions=each, every client has its own session and connection. */
 #include "tools/bench/bench.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/random.h"
 #include "raftstore/base/version.h"
 #include "raftstore/client/client.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
@@ -169,7 +169,7 @@ static void on_result(void *arg, const struct client_result *r)
 {
     struct slot *s = arg;
     struct native *n = s->native;
-    bool ok = r->status == 0 && r->result->code == WIRE_CODE_OK;
+    bool ok = r->status == 0 && r->result->code == LOCK_OK;
 
     if (r->status == -ECANCELED)
         return; /* The client is closing. */
@@ -231,10 +231,10 @@ static void slot_acquire(struct slot *s)
     struct native *n = s->native;
     Hf__Command c = HF__COMMAND__INIT;
 
-    c.op = WIRE_OP_ACQUIRE;
-    c.flags = WIRE_F_PARENTS;
-    c.mode = WIRE_MODE_EXCLUSIVE;
-    c.kind = WIRE_KIND_API;
+    c.op = LOCK_OP_ACQUIRE;
+    c.flags = LOCK_F_PARENTS;
+    c.mode = LOCK_EXCLUSIVE;
+    c.kind = LOCK_KIND_API;
     c.ttl_ms = n->options->ttl_ms;
     c.wait_ms = n->mode == BENCH_CONTEND ? CONTEND_WAIT_MS : 0;
     c.pid = (uint32_t)getpid();
@@ -257,7 +257,7 @@ static void slot_send(struct slot *s, enum bench_op op)
         slot_sent(s, client_query(s->client, &q, n->options->timeout_ms, false, on_reply, s));
     } else {
         Hf__Command c = HF__COMMAND__INIT;
-        c.op = op == BENCH_OP_RENEW ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
+        c.op = op == BENCH_OP_RENEW ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
         c.token = s->token;
         if (op == BENCH_OP_RELEASE && n->mode == BENCH_CONTEND) {
             n->released_ns = s->sent_ns;

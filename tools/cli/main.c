@@ -16,7 +16,7 @@
 
 static int set_duration(const char *name, const char *text, uint64_t min_ms, uint64_t *ret_ms)
 {
-    if (text_duration(text, ret_ms) < 0 || *ret_ms < min_ms || *ret_ms > WIRE_TTL_MS_MAX)
+    if (text_duration(text, ret_ms) < 0 || *ret_ms < min_ms || *ret_ms > LOCK_TTL_MS_MAX)
         return cli_fail(EXIT_USAGE,
                         "--%s %s: not a duration from %llums to 30d (500ms, 90s, 5m, 1h30m, ...)",
                         name, text, (unsigned long long)min_ms);
@@ -56,7 +56,7 @@ static int set_limit(struct cli_options *options, bool is_short)
 {
     uint64_t *limit = &options->lock.limit;
     bool is_number = text_number(optarg, limit) == 0;
-    if (is_number && *limit > 0 && *limit <= WIRE_SEMAPHORE_MAX)
+    if (is_number && *limit > 0 && *limit <= LOCK_SEMAPHORE_MAX)
         return EXIT_DONE;
     if (is_short && !is_number)
         return cli_fail(EXIT_USAGE,
@@ -64,7 +64,7 @@ static int set_limit(struct cli_options *options, bool is_short)
                         "of waiting, use --wait 0",
                         optarg);
     return cli_fail(EXIT_USAGE, "--limit %s: not a number from 1 to %u", optarg,
-                    WIRE_SEMAPHORE_MAX);
+                    LOCK_SEMAPHORE_MAX);
 }
 
 /* Parse --wait into both the lock options and the setup options, because the subcommand is not yet
@@ -149,7 +149,7 @@ static int set_option(struct cli *cli, struct cli_options *options, int id)
         cli->timeout_given = true;
         return set_duration("timeout", optarg, 1, &cli->timeout_ms);
     case OPTION_TTL:
-        return set_duration("ttl", optarg, WIRE_TTL_MS_MIN, &options->lock.ttl_ms);
+        return set_duration("ttl", optarg, LOCK_TTL_MS_MIN, &options->lock.ttl_ms);
     case OPTION_WAIT:
         return set_wait(options);
     case OPTION_SHARED:
@@ -203,7 +203,7 @@ static int set_option(struct cli *cli, struct cli_options *options, int id)
         options->run.any = true;
         return EXIT_DONE;
     case OPTION_AT_LEAST:
-        return set_duration("at-least", optarg, WIRE_TTL_MS_MIN, &options->run.at_least_ms);
+        return set_duration("at-least", optarg, LOCK_TTL_MS_MIN, &options->run.at_least_ms);
     case OPTION_QUIET:
         options->run.quiet = true;
         return EXIT_DONE;

@@ -1,7 +1,7 @@
 /* Benchmark client for Holdfast's native protocol. Each call runs the event loop until the response
  * arrives. */
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/client.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/bench/peers_load/load.h"
 
@@ -71,10 +71,10 @@ static void on_result(void *arg, const struct client_result *r)
     s->status = r->status;
     if (r->status != 0)
         return;
-    if (r->result->code == WIRE_CODE_OK)
+    if (r->result->code == LOCK_OK)
         s->token = r->result->token;
     else
-        s->status = r->result->code == WIRE_CODE_CONFLICT ? -EEXIST : -EPROTO;
+        s->status = r->result->code == LOCK_CONFLICT ? -EEXIST : -EPROTO;
 }
 
 static void on_reply(void *arg, const struct client_reply *r)
@@ -109,10 +109,10 @@ static int native_acquire(void *session, const char *lock, bool wait)
 {
     Hf__Command c = HF__COMMAND__INIT;
 
-    c.op = WIRE_OP_ACQUIRE;
-    c.flags = WIRE_F_PARENTS;
-    c.mode = WIRE_MODE_EXCLUSIVE;
-    c.kind = WIRE_KIND_API;
+    c.op = LOCK_OP_ACQUIRE;
+    c.flags = LOCK_F_PARENTS;
+    c.mode = LOCK_EXCLUSIVE;
+    c.kind = LOCK_KIND_API;
     c.ttl_ms = LOAD_TTL_S * UINT64_C(1000);
     c.wait_ms = wait ? LOAD_WAIT_MS : 0;
     c.pid = (uint32_t)getpid();
@@ -124,7 +124,7 @@ static int native_release(void *session, const char *lock)
     struct native_session *s = session;
     Hf__Command c = HF__COMMAND__INIT;
 
-    c.op = WIRE_OP_RELEASE;
+    c.op = LOCK_OP_RELEASE;
     c.token = s->token;
     return command(s, lock, &c);
 }

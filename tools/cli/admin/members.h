@@ -4,7 +4,7 @@
 
 #include "tools/cli/core/cli.h"
 
-#define MEMBERS_MAX WIRE_MEMBERS_MAX
+#define MEMBERS_MAX LOCK_MEMBERS_MAX
 
 struct member {
     uint64_t id;

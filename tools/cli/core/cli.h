@@ -11,9 +11,9 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/bytes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/client.h"
 #include "raftstore/telemetry/otlp.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/holder.h"
 #include "raftstore/wire/pack.h"
 
@@ -174,7 +174,7 @@ char *cli_without_slash(char *word);
 /* Size of an owner ID from cli_make_owner(), which combines host name, PID, UID and a random
  * number. The random part keeps IDs unique across containers that share a host name.  That matters
  * because an owner that requests a lock it already holds is granted the same hold. */
-#define CLI_OWNER_BYTES (WIRE_OWNER_BYTES_MAX + 1)
+#define CLI_OWNER_BYTES (LOCK_OWNER_BYTES_MAX + 1)
 void cli_make_owner(char out[CLI_OWNER_BYTES]);
 /* Return true if cli_make_owner() created `owner` in process `pid` on this host. */
 bool cli_made_owner(struct bytes owner, uint32_t pid);
@@ -187,7 +187,7 @@ struct cli_result {
     uint64_t token;
     uint64_t ttl_ms;
     uint64_t remaining_ms; /* Time until the granted lock's local deadline; 0 = none. */
-    char holder[1280];     /* For WIRE_CODE_CONFLICT: printable description of the holder. */
+    char holder[1280];     /* For LOCK_CONFLICT: printable description of the holder. */
     char text[300];        /* Error message from the cluster, or "". */
 };
 void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result *ret_result);
@@ -330,7 +330,7 @@ void json_add_line(json_t *value, struct buf *out);
 void cli_set_names(Hf__Command *command, const char *program);
 
 /* Store the name of the parent process, or "" if it is unknown.  Return: `out`. */
-const char *cli_calling_program(char out[WIRE_NAME_BYTES_MAX + 1]);
+const char *cli_calling_program(char out[LOCK_NAME_BYTES_MAX + 1]);
 
 /* The identity of a holder or waiter.  The strings are borrowed and untrusted. */
 struct holder {

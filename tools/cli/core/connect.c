@@ -190,7 +190,7 @@ int cli_connect(struct cli *cli, bool with_session)
     config.open_with_acquire = cli->open_with_acquire;
     config.events_session = with_session && cli->on_event != NULL;
     /* Let lease renewals update the modification time.  Preserving that time needs the request flag
-     * WIRE_F_SAME_TIME, which a mount's proxy socket denies to ordinary users. */
+     * LOCK_F_SAME_TIME, which a mount's proxy socket denies to ordinary users. */
     config.renewals_touch = true;
     config.on_session = cli->on_session;
     config.on_event = cli->on_event;

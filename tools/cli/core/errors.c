@@ -64,14 +64,14 @@ int cli_fail_mount(const char *path)
 int cli_fail_code(const struct cli_result *r, const char *what, const char *path)
 {
     switch (r->code) {
-    case WIRE_CODE_CONFLICT:
+    case LOCK_CONFLICT:
         return cli_fail(EXIT_REFUSED, "%s is held by %s", path,
                         r->holder[0] != '\0' ? r->holder : "no client, but others wait for it");
-    case WIRE_CODE_TIMEOUT:
+    case LOCK_TIMEOUT:
         return cli_fail(EXIT_TIMED_OUT, "%s did not become free in time", path);
-    case WIRE_CODE_NOT_HELD:
+    case LOCK_NOT_HELD:
         return cli_fail(EXIT_REFUSED, "%s: %s is not held", what, path);
-    case WIRE_CODE_NOT_OWNER:
+    case LOCK_NOT_OWNER:
         if (strcmp(what, "acquire") == 0)
             return cli_fail(
                 EXIT_REFUSED,
@@ -79,32 +79,32 @@ int cli_fail_code(const struct cli_result *r, const char *what, const char *path
                 "different --owner",
                 path);
         return cli_fail(EXIT_REFUSED, "%s: %s is held, but not by that owner or token", what, path);
-    case WIRE_CODE_NOT_DIR:
+    case LOCK_NOT_DIR:
         return cli_fail(EXIT_REFUSED, "%s: a component of %s is a lock, not a directory", what,
                         path);
-    case WIRE_CODE_IS_DIR:
+    case LOCK_IS_DIR:
         return cli_fail(EXIT_REFUSED, "%s: %s is a directory", what, path);
-    case WIRE_CODE_DELAYED:
+    case LOCK_DELAYED:
         return cli_fail(EXIT_REFUSED,
                         "%s is unavailable until the lock-delay (grace period) of its expired "
                         "holder has passed; try again later",
                         path);
-    case WIRE_CODE_LIMIT:
+    case LOCK_LIMIT:
         return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, r->text);
-    case WIRE_CODE_INVALID:
+    case LOCK_INVALID:
         if (lock_name_is_tree(bytes_str(path)))
             return cli_fail(EXIT_USAGE,
                             "%s: a tree lock cannot be a semaphore (--limit), and requires cluster "
                             "feature level 3 (see holdfast status)",
                             what);
         return cli_fail(EXIT_USAGE, "%s: the cluster rejected the request as invalid", what);
-    case WIRE_CODE_NO_SESSION:
-    case WIRE_CODE_SESSION_ENDED:
+    case LOCK_NO_SESSION:
+    case LOCK_SESSION_ENDED:
         return cli_fail(EXIT_TIMED_OUT,
                         "%s: the session was lost before the cluster responded, so the outcome is "
                         "unknown; check with 'holdfast show'",
                         what);
     default:
-        return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, wire_code_name(r->code));
+        return cli_fail(EXIT_REFUSED, "%s %s: %s", what, path, lock_code_name(r->code));
     }
 }

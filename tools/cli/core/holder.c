@@ -7,12 +7,12 @@
 
 static ProtobufCBinaryData bounded(const char *name)
 {
-    return pack_binary(bytes_of(name, strnlen(name, WIRE_NAME_BYTES_MAX)));
+    return pack_binary(bytes_of(name, strnlen(name, LOCK_NAME_BYTES_MAX)));
 }
 
 void cli_set_names(Hf__Command *command, const char *program)
 {
-    static char user[WIRE_NAME_BYTES_MAX + 1];
+    static char user[LOCK_NAME_BYTES_MAX + 1];
     if (user[0] == '\0') {
         const struct passwd *entry = getpwuid(getuid());
         if (entry != NULL)
@@ -24,12 +24,12 @@ void cli_set_names(Hf__Command *command, const char *program)
     command->program = bounded(program);
 }
 
-const char *cli_calling_program(char out[WIRE_NAME_BYTES_MAX + 1])
+const char *cli_calling_program(char out[LOCK_NAME_BYTES_MAX + 1])
 {
     char path[32];
     (void)snprintf(path, sizeof path, "/proc/%d/comm", (int)getppid());
     FILE *file = fopen(path, "re");
-    size_t n = file != NULL ? fread(out, 1, WIRE_NAME_BYTES_MAX, file) : 0;
+    size_t n = file != NULL ? fread(out, 1, LOCK_NAME_BYTES_MAX, file) : 0;
     if (file != NULL)
         (void)fclose(file);
     out[n > 0 ? n - 1 : 0] = '\0'; /* Replaces the final newline. */
@@ -71,7 +71,7 @@ bool holder_chose_owner(const struct holder *h)
     unsigned n_colons = 0;
     for (size_t i = 0; i < h->owner.size; i++)
         n_colons += text[i] == ':';
-    return h->kind == WIRE_KIND_API &&
+    return h->kind == LOCK_KIND_API &&
            !(n_colons == 3 && h->owner.size > 17 && text[h->owner.size - 17] == ':');
 }
 

@@ -98,8 +98,8 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r)
     uint64_t now = clock_boot_ns(clock_system());
     cli_add_holder(&holder, pack_bytes(r->result->holder), pack_bytes(r->result->holder_path));
     /* The only canceled requests whose result is reported are those that outlasted --wait. */
-    ret->code = r->result->code == WIRE_CODE_CANCELED ? WIRE_CODE_TIMEOUT : r->result->code;
-    if (ret->code == WIRE_CODE_LIMIT)
+    ret->code = r->result->code == LOCK_CANCELED ? LOCK_TIMEOUT : r->result->code;
+    if (ret->code == LOCK_LIMIT)
         quota_message(r->result, ret->text);
     ret->token = r->result->token;
     ret->ttl_ms = r->result->ttl_ms;
@@ -113,7 +113,7 @@ static void on_result(void *arg, const struct client_result *r)
 {
     struct call *call = arg;
     call->status = r->status;
-    if (call->lease.size > 0 && r->status == 0 && r->result->code == WIRE_CODE_OK)
+    if (call->lease.size > 0 && r->status == 0 && r->result->code == LOCK_OK)
         cli_release_unreported(call->cli, bytes_of(call->lease.data, call->lease.size),
                                r->result->token);
     if (!call->abandoned)
@@ -142,7 +142,7 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
     bool done = cli_wait_run(cli, &call->done, cancel_call, call);
     /* Cancel an abandoned request for a lease, and release the lease if it is granted anyway.
      * Unlike a lock bound to the session, it would stay held after this process exits. */
-    if (!done && command->op == WIRE_OP_ACQUIRE && command->ttl_ms != 0) {
+    if (!done && command->op == LOCK_OP_ACQUIRE && command->ttl_ms != 0) {
         buf_add(&call->lease, command->paths[0].data, command->paths[0].len);
         cancel_call(call);
     }
@@ -153,8 +153,8 @@ void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path);
-    command.op = WIRE_OP_RELEASE;
-    command.flags = WIRE_F_UNTOUCHED;
+    command.op = LOCK_OP_RELEASE;
+    command.flags = LOCK_F_UNTOUCHED;
     command.paths = &packed;
     command.n_paths = 1;
     command.token = token;

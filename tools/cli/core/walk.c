@@ -33,7 +33,7 @@ static int list(struct walk *w, struct bytes directory, struct bytes prefix);
 /* Visit an entry and, if it is a directory, its contents. */
 static int visit(struct walk *w, const Hf__Node *node)
 {
-    bool is_directory = node->type == WIRE_NODE_DIRECTORY;
+    bool is_directory = node->type == LOCK_NODE_DIRECTORY;
     if (!is_directory || !node->implicit || node->holds_total + node->waiters_total > 0)
         w->visit(w->arg, node);
     int status = is_directory ? list(w, pack_bytes(node->path), bytes_str("")) : 0;

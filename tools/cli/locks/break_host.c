@@ -78,7 +78,7 @@ static int break_hold(struct cli *cli, const char *path, uint64_t token)
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData bytes = pack_binary(bytes_str(path));
     struct cli_result r;
-    command.op = WIRE_OP_BREAK;
+    command.op = LOCK_OP_BREAK;
     cli_set_names(&command, "");
     command.token = token;
     command.paths = &bytes;
@@ -89,7 +89,7 @@ static int break_hold(struct cli *cli, const char *path, uint64_t token)
         return cli_fail(EXIT_NOT_ALLOWED, "break: not authorized: %s", r.text);
     if (r.status != 0)
         return cli_fail_status(cli, r.status, "break", "");
-    if (r.code == WIRE_CODE_OK || r.code == WIRE_CODE_NOT_HELD || r.code == WIRE_CODE_NOT_OWNER)
+    if (r.code == LOCK_OK || r.code == LOCK_NOT_HELD || r.code == LOCK_NOT_OWNER)
         return EXIT_DONE;
     return cli_fail_code(&r, "break", path);
 }

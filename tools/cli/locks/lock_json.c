@@ -60,10 +60,10 @@ static json_t *hold_json(const Hf__Hold *h)
     json_t *o = json_object();
     set_number(o, "token", WIRE_SHOWN_TOKEN(h));
     set_text(o, "owner", h->owner);
-    (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(h->mode, h->limit)));
+    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(h->mode, h->limit)));
     if (h->limit != 0)
         set_number(o, "limit", h->limit);
-    (void)json_object_set_new(o, "kind", json_string(wire_kind_name(h->kind)));
+    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(h->kind)));
     set_text(o, "host", h->host);
     (void)json_object_set_new(o, "origin_host", text_json(wire_hold_origin(h).host));
     set_via(o, wire_hold_origin(h));
@@ -87,10 +87,10 @@ static json_t *waiter_json(const Hf__Waiter *w)
 {
     json_t *o = json_object();
     set_text(o, "owner", w->owner);
-    (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(w->mode, w->limit)));
+    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(w->mode, w->limit)));
     if (w->limit != 0)
         set_number(o, "limit", w->limit);
-    (void)json_object_set_new(o, "kind", json_string(wire_kind_name(w->kind)));
+    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(w->kind)));
     set_text(o, "host", w->host);
     set_via(o, wire_waiter_origin(w));
     set_text(o, "user", w->user);
@@ -107,10 +107,10 @@ json_t *lock_json(const Hf__Node *node, bool with_text)
     json_t *o = json_object(), *holds = json_array(), *waiters = json_array();
     set_text(o, "path", node->path);
     (void)json_object_set_new(o, "type",
-                              json_string(node->type == WIRE_NODE_DIRECTORY ? "directory"
+                              json_string(node->type == LOCK_NODE_DIRECTORY ? "directory"
                                           : node_is_file(node)              ? "file"
                                                                             : "lock"));
-    if (node->type == WIRE_NODE_DIRECTORY) {
+    if (node->type == LOCK_NODE_DIRECTORY) {
         set_number(o, "children", node->n_children);
         set_number(o, "uid", node->uid);
         set_number(o, "gid", node->gid);
@@ -134,8 +134,8 @@ static void set_event_hold(json_t *o, const Hf__Event *e)
     set_text(o, "owner", e->owner);
     if (e->token != 0)
         set_number(o, "token", WIRE_SHOWN_TOKEN(e));
-    (void)json_object_set_new(o, "mode", json_string(wire_hold_mode_name(e->mode, e->limit)));
-    (void)json_object_set_new(o, "kind", json_string(wire_kind_name(e->kind)));
+    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(e->mode, e->limit)));
+    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(e->kind)));
     if (e->limit != 0)
         set_number(o, "limit", e->limit);
     set_range(o, e->start, e->end_inverted);
@@ -156,8 +156,8 @@ json_t *event_json(const Hf__Event *e)
         set_text(o, "path2", e->path2);
     if (event_has_hold(e))
         set_event_hold(o, e);
-    if (e->code != WIRE_CODE_OK)
-        (void)json_object_set_new(o, "code", json_string(wire_code_name(e->code)));
+    if (e->code != LOCK_OK)
+        (void)json_object_set_new(o, "code", json_string(lock_code_name(e->code)));
     set_session(o, e->session_id);
     set_number(o, "index", e->index);
     (void)json_object_set_new(o, "from", json_string("cluster"));

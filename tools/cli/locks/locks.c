@@ -18,7 +18,7 @@
  */
 static bool too_late(const struct cli_result *r)
 {
-    return r->status == 0 && r->code == WIRE_CODE_OK && r->remaining_ms == 0;
+    return r->status == 0 && r->code == LOCK_OK && r->remaining_ms == 0;
 }
 
 static bool should_retry(const struct cli_result *r, unsigned n_attempts)
@@ -33,7 +33,7 @@ static bool should_retry(const struct cli_result *r, unsigned n_attempts)
  * owner that already holds the lock gets the same hold. */
 static void send_with_retry(struct cli *cli, Hf__Command *command, struct cli_result *ret_result)
 {
-    bool may_retry = command->op == WIRE_OP_ACQUIRE || command->op == WIRE_OP_RENEW;
+    bool may_retry = command->op == LOCK_OP_ACQUIRE || command->op == LOCK_OP_RENEW;
     bool may_have_run = false;
     for (unsigned n = 1;; n++) {
         command->wait_ms = cli_wait_request_ms();
@@ -71,7 +71,7 @@ static int run_command(struct cli *cli,
             code = cli_fail(EXIT_NOT_ALLOWED, "%s: not authorized: %s", what, ret_result->text);
         else if (ret_result->status != 0)
             code = cli_fail_status(cli, ret_result->status, what, "");
-        else if (ret_result->code != WIRE_CODE_OK)
+        else if (ret_result->code != LOCK_OK)
             code = cli_fail_code(ret_result, what, path);
         command->paths = NULL;
         command->n_paths = 0;
@@ -127,22 +127,22 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     const struct cli_lock_options *opt = &options->lock;
     Hf__Command command = HF__COMMAND__INIT;
     struct cli_result r = {0};
-    char generated[CLI_OWNER_BYTES], ttl[32], program[WIRE_NAME_BYTES_MAX + 1], *path = NULL;
+    char generated[CLI_OWNER_BYTES], ttl[32], program[LOCK_NAME_BYTES_MAX + 1], *path = NULL;
     cli->by_mount = true;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "acquire takes one path");
     cli_make_owner(generated);
     const char *owner = opt->owner != NULL ? opt->owner : generated;
-    if (owner[0] == '\0' || strlen(owner) > WIRE_OWNER_BYTES_MAX)
-        return cli_fail(EXIT_USAGE, "--owner must be 1 to %u bytes long", WIRE_OWNER_BYTES_MAX);
-    if (opt->note != NULL && strlen(opt->note) > WIRE_NOTE_BYTES_MAX)
-        return cli_fail(EXIT_USAGE, "--note must not exceed %u bytes", WIRE_NOTE_BYTES_MAX);
-    command.op = WIRE_OP_ACQUIRE;
-    command.flags = WIRE_F_PARENTS;
+    if (owner[0] == '\0' || strlen(owner) > LOCK_OWNER_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "--owner must be 1 to %u bytes long", LOCK_OWNER_BYTES_MAX);
+    if (opt->note != NULL && strlen(opt->note) > LOCK_NOTE_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "--note must not exceed %u bytes", LOCK_NOTE_BYTES_MAX);
+    command.op = LOCK_OP_ACQUIRE;
+    command.flags = LOCK_F_PARENTS;
     command.owner = pack_binary(bytes_str(owner));
     if (opt->shared && opt->limit != 0)
         return cli_fail(EXIT_USAGE, "--shared and --limit are mutually exclusive");
-    command.mode = opt->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.mode = opt->shared ? LOCK_SHARED : LOCK_EXCLUSIVE;
     command.limit = (uint32_t)opt->limit;
     command.ttl_ms = opt->ttl_ms != 0 ? opt->ttl_ms : TTL_MS_DEFAULT;
     command.pid = (uint32_t)getpid();
@@ -193,7 +193,7 @@ int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **
     int code = identify(opt, "renew", n, &command);
     if (code != EXIT_DONE)
         return code;
-    command.op = WIRE_OP_RENEW;
+    command.op = LOCK_OP_RENEW;
     command.ttl_ms = opt->ttl_ms;
     code = run_command(cli, "renew", words[0], &command, &r, &path);
     /* For a renamed lock, the response carries the fencing token from before the rename, so prefer
@@ -216,7 +216,7 @@ int cli_release(struct cli *cli, const struct cli_options *options, int n, char 
     int code = identify(opt, "release", n, &command);
     if (code != EXIT_DONE)
         return code;
-    command.op = WIRE_OP_RELEASE;
+    command.op = LOCK_OP_RELEASE;
     code = run_command(cli, "release", words[0], &command, &r, &path);
     if (code == EXIT_DONE)
         code = print_done(cli, "released", path);
@@ -231,18 +231,18 @@ static int break_session(struct cli *cli, uint64_t id)
     int code = cli_connect(cli, true);
     if (code != EXIT_DONE)
         return code;
-    command.op = WIRE_OP_BREAK;
+    command.op = LOCK_OP_BREAK;
     cli_set_names(&command, "");
     command.target_session = id;
     cli_command(cli, &command, &r);
     if (r.status != 0)
         return cli_fail_status(cli, r.status == -EPERM ? -EACCES : r.status, "break", r.text);
-    if (r.code == WIRE_CODE_NOT_FOUND)
+    if (r.code == LOCK_NOT_FOUND)
         return cli_fail(EXIT_REFUSED,
                         "break: session %llu does not exist; the file .holdfast/sessions of a "
                         "mount lists the sessions",
                         (unsigned long long)id);
-    if (r.code != WIRE_CODE_OK)
+    if (r.code != LOCK_OK)
         return cli_fail_code(&r, "break", "--session");
     return cli->json ? print_json(json_pack("{s:b}", "broken", 1)) : EXIT_DONE;
 }
@@ -267,7 +267,7 @@ int cli_break(struct cli *cli, const struct cli_options *options, int n, char **
                         "break needs --token N, to avoid breaking a newer hold than the one you "
                         "saw (holdfast show %s)",
                         words[0]);
-    command.op = WIRE_OP_BREAK;
+    command.op = LOCK_OP_BREAK;
     cli_set_names(&command, "");
     command.token = opt->token;
     int code = run_command(cli, "break", words[0], &command, &r, &path);
@@ -304,10 +304,10 @@ static void print_one_hold(const Hf__Hold *h)
     char slot[32];
     (void)snprintf(slot, sizeof slot, "as a slot of %u", h->limit);
     (void)printf("held %s (%s), token %llu\n",
-                 h->limit != 0                 ? slot
-                 : h->mode == WIRE_MODE_SHARED ? "shared"
-                                               : "exclusively",
-                 wire_kind_name(h->kind), (unsigned long long)WIRE_SHOWN_TOKEN(h));
+                 h->limit != 0            ? slot
+                 : h->mode == LOCK_SHARED ? "shared"
+                                          : "exclusively",
+                 lock_kind_name(h->kind), (unsigned long long)WIRE_SHOWN_TOKEN(h));
     print_field("owner", pack_bytes(h->owner));
     print_holder(h);
     (void)printf("  %-10s pid %u, uid %u\n", "process", h->pid, h->uid);
@@ -345,7 +345,7 @@ static void print_waiters(const Hf__Node *node)
     for (size_t i = 0; i < node->n_waiters; i++) {
         const Hf__Waiter *w = node->waiters[i];
         table_add(&t, pack_bytes(w->owner));
-        table_add(&t, bytes_str(wire_hold_mode_name(w->mode, w->limit)));
+        table_add(&t, bytes_str(lock_hold_mode_name(w->mode, w->limit)));
         table_add_host(&t, wire_waiter_origin(w));
         table_addf(&t, "%u", w->pid);
         table_add(&t, bytes_str(text_of_wall(w->since_wall_ms, since)));
@@ -395,7 +395,7 @@ static void on_show(void *arg, const struct client_reply *reply)
     const Hf__QueryReply *q = reply->query;
     const Hf__Node *node = q != NULL && q->n_nodes > 0 ? q->nodes[0] : NULL;
     char *more = free_text(q);
-    if (node == NULL || node->type == WIRE_NODE_NONE) {
+    if (node == NULL || node->type == LOCK_NODE_NONE) {
         l->code = cli_fail(EXIT_NOTHING, "%s: the lock has no holders or waiters%s", l->path, more);
         free(more);
         return;
@@ -403,7 +403,7 @@ static void on_show(void *arg, const struct client_reply *reply)
     if (l->cli->json) {
         l->code = print_json(lock_json(node, true));
     } else {
-        if (node->type == WIRE_NODE_DIRECTORY)
+        if (node->type == LOCK_NODE_DIRECTORY)
             (void)printf("directory, %llu entries, uid %u, gid %u, mode %04o\n",
                          (unsigned long long)node->n_children, node->uid, node->gid, node->perm);
         if (node_is_file(node))
@@ -483,8 +483,8 @@ static void list_lock(struct listing *l, const Hf__Node *node)
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *h = node->holds[i];
         table_add(&l->table, pack_bytes(node->path));
-        table_add(&l->table, bytes_str(wire_hold_mode_name(h->mode, h->limit)));
-        table_add(&l->table, bytes_str(wire_kind_name(h->kind)));
+        table_add(&l->table, bytes_str(lock_hold_mode_name(h->mode, h->limit)));
+        table_add(&l->table, bytes_str(lock_kind_name(h->kind)));
         table_addf(&l->table, "%llu", (unsigned long long)WIRE_SHOWN_TOKEN(h));
         table_add(&l->table,
                   bytes_str(h->lapsed          ? "lapsed"
@@ -506,7 +506,7 @@ static void list_lock(struct listing *l, const Hf__Node *node)
 /* Return true for a lock, or for a directory that has holders or waiters. */
 static bool is_lock(const Hf__Node *node)
 {
-    return node->type == WIRE_NODE_DIRECTORY ? node->holds_total + node->waiters_total > 0
+    return node->type == LOCK_NODE_DIRECTORY ? node->holds_total + node->waiters_total > 0
                                              : !node_is_file(node);
 }
 
@@ -520,7 +520,7 @@ static void list_text(struct listing *l, const Hf__Node *node)
 
 static void list_json(struct listing *l, const Hf__Node *node)
 {
-    if (node->type == WIRE_NODE_DIRECTORY)
+    if (node->type == LOCK_NODE_DIRECTORY)
         (void)json_array_append_new(l->directories, text_json(pack_bytes(node->path)));
     if (is_lock(node))
         (void)json_array_append_new(l->locks, lock_json(node, false));
@@ -575,9 +575,9 @@ static int list_all(struct cli *cli, const char *prefix, struct listing *l)
         status = cli_walk(cli, prefix, list_node, l);
     if (status != 0)
         return cli_fail_status(cli, status, "ls", NULL);
-    if (l->code == WIRE_CODE_OK || l->code == WIRE_CODE_NOT_FOUND)
+    if (l->code == LOCK_OK || l->code == LOCK_NOT_FOUND)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED, "ls %s: %s", prefix, wire_code_name(l->code));
+    return cli_fail(EXIT_REFUSED, "ls %s: %s", prefix, lock_code_name(l->code));
 }
 
 /* Return the width of the longest path up to PATH_WIDTH_MAX. */

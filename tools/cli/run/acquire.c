@@ -31,16 +31,15 @@ struct run_request {
 
 static bool is_granted(const struct cli_result *outcome)
 {
-    return outcome->status == 0 && outcome->code == WIRE_CODE_OK;
+    return outcome->status == 0 && outcome->code == LOCK_OK;
 }
 
 /* Return true if the request failed because the lock is held, or is still withheld after its holder
  * expired (lock-delay). */
 static bool is_busy(const struct cli_result *outcome)
 {
-    return outcome->status == 0 &&
-           (outcome->code == WIRE_CODE_CONFLICT || outcome->code == WIRE_CODE_TIMEOUT ||
-            outcome->code == WIRE_CODE_DELAYED);
+    return outcome->status == 0 && (outcome->code == LOCK_CONFLICT ||
+                                    outcome->code == LOCK_TIMEOUT || outcome->code == LOCK_DELAYED);
 }
 
 static void on_response(void *arg, const struct client_result *result)
@@ -84,25 +83,25 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
 {
     struct cli *cli = r->cli;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData paths[WIRE_POOL_MAX];
+    ProtobufCBinaryData paths[LOCK_POOL_MAX];
     const char *note = run_note(r);
     size_t note_bytes = strlen(note);
     bool is_pool = r->opt->any && n > 1;
     for (unsigned i = 0; i < n; i++)
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
-    command.op = WIRE_OP_ACQUIRE;
+    command.op = LOCK_OP_ACQUIRE;
     /* Without a mount the caller cannot create directories, so the cluster creates them. */
-    command.flags = (is_pool ? WIRE_F_ANY : 0) | (r->by_name ? WIRE_F_PARENTS : 0);
+    command.flags = (is_pool ? LOCK_F_ANY : 0) | (r->by_name ? LOCK_F_PARENTS : 0);
     command.token = r->related_token;
     command.paths = paths;
     command.n_paths = n;
     command.owner = pack_binary(bytes_str(r->owner));
-    command.mode = r->lock->shared ? WIRE_MODE_SHARED : WIRE_MODE_EXCLUSIVE;
+    command.mode = r->lock->shared ? LOCK_SHARED : LOCK_EXCLUSIVE;
     command.limit = (uint32_t)r->lock->limit;
     command.wait_ms = wait_ms;
     command.ttl_ms = run_uses_leases(r) ? cli->session_ttl_ms : 0;
     command.note = pack_binary(
-        bytes_of(note, note_bytes < WIRE_NOTE_BYTES_MAX ? note_bytes : WIRE_NOTE_BYTES_MAX));
+        bytes_of(note, note_bytes < LOCK_NOTE_BYTES_MAX ? note_bytes : LOCK_NOTE_BYTES_MAX));
     command.pid = (uint32_t)getpid();
     command.uid = (uint32_t)getuid();
     command.gid = (uint32_t)getgid();
@@ -146,7 +145,7 @@ static void await(struct run *r)
 
 static uint64_t wait_left(const struct run *r)
 {
-    return r->lock->wait_given ? cli_wait_request_ms() : WIRE_WAIT_FOREVER;
+    return r->lock->wait_given ? cli_wait_request_ms() : LOCK_WAIT_FOREVER;
 }
 
 static void request_all(struct run *r)
@@ -201,13 +200,13 @@ static int fail_busy(const struct run *r, const char *names)
     const struct cli_result *outcome = &r->outcome;
     if (r->opt->quiet)
         return r->opt->busy_status;
-    if (run_is_pool(r) && outcome->code == WIRE_CODE_TIMEOUT)
+    if (run_is_pool(r) && outcome->code == LOCK_TIMEOUT)
         return cli_fail(r->opt->busy_status, "%s: none of these locks became free in time", names);
     if (run_is_pool(r))
         return cli_fail(r->opt->busy_status, "%s: none of these locks is free", names);
-    if (outcome->code == WIRE_CODE_TIMEOUT)
+    if (outcome->code == LOCK_TIMEOUT)
         return cli_fail(r->opt->busy_status, "%s: did not become free in time", names);
-    if (outcome->code == WIRE_CODE_DELAYED)
+    if (outcome->code == LOCK_DELAYED)
         return cli_fail(
             r->opt->busy_status,
             "%s: unavailable until the lock-delay (grace period) of an expired holder has passed",

@@ -38,7 +38,7 @@ static uint64_t now_boot_ns(void)
 static uint64_t with_grace(const struct run *r, uint64_t ttl_ms)
 {
     uint64_t sum_ms = ttl_ms + r->cli->grace_ms;
-    return sum_ms < WIRE_TTL_MS_MAX ? sum_ms : WIRE_TTL_MS_MAX;
+    return sum_ms < LOCK_TTL_MS_MAX ? sum_ms : LOCK_TTL_MS_MAX;
 }
 
 /* Return the longest time that the cluster keeps the locks without a renewal. */
@@ -55,7 +55,7 @@ static void on_hold_response(void *arg, const struct client_result *result)
 {
     struct run_hold *h = arg;
     struct run *r = h->run;
-    bool done = result->status == 0 && result->result->code == WIRE_CODE_OK;
+    bool done = result->status == 0 && result->result->code == LOCK_OK;
     h->deadline_boot_ns = done ? result->deadline_boot_ns : 0;
     r->timed_out |= result->status != 0;
     r->all_replied = --r->n_in_flight == 0;
@@ -84,7 +84,7 @@ void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token
     for (unsigned i = 0; i < n; i++) {
         Hf__Command command = HF__COMMAND__INIT;
         ProtobufCBinaryData path = pack_binary(bytes_str(r->places[first + i].path));
-        command.op = WIRE_OP_RELEASE;
+        command.op = LOCK_OP_RELEASE;
         command.paths = &path;
         command.n_paths = 1;
         command.token = token + i;
@@ -100,7 +100,7 @@ static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
 {
     struct run_hold *h = arg;
     (void)lease;
-    run_lose(h->run, reason == WIRE_CODE_EXPIRED ? run_lost_silence(h->run) : run_lost_unknown);
+    run_lose(h->run, reason == LOCK_EXPIRED ? run_lost_silence(h->run) : run_lost_unknown);
 }
 
 static void on_kept(void *arg, const struct client_result *result)
@@ -109,14 +109,13 @@ static void on_kept(void *arg, const struct client_result *result)
     h->renewing = false;
     if (h->lease == NULL || result->status != 0)
         return; /* The next lease check retries. */
-    if (result->result->code == WIRE_CODE_OK) {
+    if (result->result->code == LOCK_OK) {
         uint64_t ttl_ms = result->result->ttl_ms;
         client_lease_renewed(h->lease, client_lease_start_ns(result->result->deadline_ns, ttl_ms),
                              ttl_ms, result->deadline_boot_ns);
         client_lease_keep(h->lease, true);
         h->auto_renewed = true;
-    } else if (result->result->code == WIRE_CODE_NOT_HELD ||
-               result->result->code == WIRE_CODE_NOT_OWNER) {
+    } else if (result->result->code == LOCK_NOT_HELD || result->result->code == LOCK_NOT_OWNER) {
         client_lease_ended(h->lease, result->result->code);
     }
 }
@@ -128,8 +127,8 @@ static void keep(struct run_hold *h, unsigned i)
     struct run *r = h->run;
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->first + i].path));
-    command.op = WIRE_OP_RENEW;
-    command.flags = WIRE_F_NO_LESS;
+    command.op = LOCK_OP_RENEW;
+    command.flags = LOCK_F_NO_LESS;
     command.paths = &path;
     command.n_paths = 1;
     command.token = r->token + i;
@@ -154,7 +153,7 @@ static void check_leases(uv_timer_t *timer)
 static void forget(struct run *r)
 {
     (void)uv_timer_stop(&r->renew_timer);
-    for (unsigned i = 0; i < WIRE_PATHS_MAX; i++) {
+    for (unsigned i = 0; i < LOCK_PATHS_MAX; i++) {
         client_lease_free(r->holds[i].lease);
         r->holds[i].lease = NULL;
     }
@@ -164,7 +163,7 @@ static int begin_leases(struct run *r)
 {
     uint64_t check_ms = r->cli->session_ttl_ms / 10 + 1;
     Hf__Command command = HF__COMMAND__INIT;
-    command.op = WIRE_OP_RENEW;
+    command.op = LOCK_OP_RENEW;
     command.ttl_ms = longest_ttl_ms(r);
     bool all_replied = send_for_each(r, &command);
     /* A signal may have arrived together with the cluster's response. */
@@ -234,7 +233,7 @@ static void warn_not_released(const struct run *r)
 void run_release(struct run *r)
 {
     Hf__Command command = HF__COMMAND__INIT;
-    command.op = WIRE_OP_RELEASE;
+    command.op = LOCK_OP_RELEASE;
     forget(r);
     if (run_uses_leases(r))
         r->cli->interrupted = false; /* Leases outlive the session, so wait despite a signal. */
@@ -270,11 +269,11 @@ void run_release_and_close(struct run *r)
 /* Update the locks' note to show that the command has exited. */
 static void leave_note(struct run *r, int exit_code)
 {
-    char note[WIRE_NOTE_BYTES_MAX + 1];
+    char note[LOCK_NOTE_BYTES_MAX + 1];
     Hf__Command command = HF__COMMAND__INIT;
     (void)snprintf(note, sizeof note, "ended with status %d, kept by --at-least: %s", exit_code,
                    run_note(r));
-    command.op = WIRE_OP_NOTE;
+    command.op = LOCK_OP_NOTE;
     command.note = pack_binary(bytes_str(note));
     (void)send_for_each(r, &command); /* On failure the old note stays. */
 }
@@ -289,8 +288,8 @@ void run_hold_end(struct run *r, int exit_code)
     Hf__Command command = HF__COMMAND__INIT;
     uint64_t left_ms = (r->least_boot_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS;
     forget(r);
-    command.op = WIRE_OP_RENEW;
-    command.ttl_ms = left_ms > WIRE_TTL_MS_MIN ? left_ms : WIRE_TTL_MS_MIN;
+    command.op = LOCK_OP_RENEW;
+    command.ttl_ms = left_ms > LOCK_TTL_MS_MIN ? left_ms : LOCK_TTL_MS_MIN;
     /* If this renewal fails, the leases keep their current TTL, and expire at most --ttl after the
      * end of the minimum hold time. */
     if (send_for_each(r, &command))

@@ -113,7 +113,7 @@ void run_export_held(const struct run *r)
  * directory tree. */
 static void take(struct rest *rest, const struct run *r, const Hf__Hold *h, bool same)
 {
-    if (h->mode == WIRE_MODE_SHARED && r->lock->shared)
+    if (h->mode == LOCK_SHARED && r->lock->shared)
         return;
     if (same && h->limit != 0 && r->lock->limit != 0) {
         uint64_t limit = h->limit < r->lock->limit ? h->limit : r->lock->limit;
@@ -138,7 +138,7 @@ static void on_hold(void *arg, const struct client_reply *reply)
     struct run *r = a->run;
     const Hf__Node *node = reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
     const Hf__Hold *h = node != NULL && node->n_holds > 0 ? node->holds[0] : NULL;
-    if (h == NULL || (h->kind == WIRE_KIND_API && !cli_made_owner(pack_bytes(h->owner), h->pid)) ||
+    if (h == NULL || (h->kind == LOCK_KIND_API && !cli_made_owner(pack_bytes(h->owner), h->pid)) ||
         !process_is_ancestor((pid_t)h->pid))
         return;
     struct bytes held = pack_bytes(node->path);

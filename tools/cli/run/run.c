@@ -122,15 +122,15 @@ static void on_event(void *arg, const Hf__Event *e)
 {
     struct run *r = arg;
     struct buf why = BUF_INIT;
-    if (e->type != WIRE_EFFECT_ENDED || r->token == 0 || e->token - r->token >= r->n)
+    if (e->type != LOCK_EFFECT_ENDED || r->token == 0 || e->token - r->token >= r->n)
         return;
     if (r->n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
-    if (e->code == WIRE_CODE_BROKEN) {
+    if (e->code == LOCK_BROKEN) {
         buf_printf(&why, "broken by an operator%s", e->broken_by.len > 0 ? ", " : "");
         text_add(&why, pack_bytes(e->broken_by));
     } else {
-        buf_printf(&why, e->code == WIRE_CODE_RELEASED ? "released by another process" : "expired");
+        buf_printf(&why, e->code == LOCK_RELEASED ? "released by another process" : "expired");
     }
     buf_add(&why, "", 1);
     run_lose(r, (const char *)why.data);
@@ -142,7 +142,7 @@ static void on_retry(uv_timer_t *timer);
 static void on_token(void *arg, const struct client_reply *reply)
 {
     struct run *r = arg;
-    if (reply->status == 0 && reply->query->code == WIRE_CODE_NOT_FOUND)
+    if (reply->status == 0 && reply->query->code == LOCK_NOT_FOUND)
         run_lose(r, run_lost_unknown);
     else if (reply->status == -EBUSY && relies(r))              /* The node is overloaded; retry. */
         (void)uv_timer_start(&r->retry, on_retry, RETRY_MS, 0); /* Cannot fail. */
@@ -330,7 +330,7 @@ static int check_usage(const struct cli_options *options, int n)
 {
     if (options->command == NULL || options->command[0] == NULL)
         return cli_fail(EXIT_USAGE, "run needs a command after '--': holdfast run PATH... -- CMD");
-    unsigned n_max = options->run.any ? RUN_POOL_MAX : WIRE_PATHS_MAX;
+    unsigned n_max = options->run.any ? RUN_POOL_MAX : LOCK_PATHS_MAX;
     if (n < 1 || n > (int)n_max)
         return cli_fail(EXIT_USAGE, "run takes 1 to %u paths%s", n_max,
                         options->run.any ? " with --any" : "");
@@ -341,8 +341,8 @@ static int check_usage(const struct cli_options *options, int n)
     if (options->run.pgoptions && (options->lock.shared || options->lock.limit != 0))
         return cli_fail(EXIT_USAGE, "--pgoptions requires exclusive locks: with several holders, "
                                     "PostgreSQL would reject all but the newest");
-    if (options->lock.note != NULL && strlen(options->lock.note) > WIRE_NOTE_BYTES_MAX)
-        return cli_fail(EXIT_USAGE, "--note must not exceed %u bytes", WIRE_NOTE_BYTES_MAX);
+    if (options->lock.note != NULL && strlen(options->lock.note) > LOCK_NOTE_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "--note must not exceed %u bytes", LOCK_NOTE_BYTES_MAX);
     return EXIT_DONE;
 }
 

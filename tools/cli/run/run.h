@@ -234,7 +234,7 @@ struct run {
     bool by_name;                      /* The words are lock names, and no mount is used. */
     struct place places[RUN_POOL_MAX]; /* The resolved paths. */
     /* The locks that are held or requested: `n` entries of `places`, starting at index `first`.  At
-     * most WIRE_PATHS_MAX are held. */
+     * most LOCK_PATHS_MAX are held. */
     unsigned first, n;
     struct child child;
     uint64_t token;   /* Token of the first held lock, or 0; the other tokens are consecutive. */
@@ -261,7 +261,7 @@ struct run {
 
     char owner[CLI_OWNER_BYTES];
     /* Used by hold.c. */
-    struct run_hold holds[WIRE_PATHS_MAX];
+    struct run_hold holds[LOCK_PATHS_MAX];
     /* Number of renew, release or note requests in flight for the held locks. */
     unsigned n_in_flight;
     /* `all_replied`: every request for the held locks has completed.  `timed_out`: at least one of

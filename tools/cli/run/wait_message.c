@@ -43,7 +43,7 @@ static bool print_holder(struct run *r, const Hf__Node *node)
         if (!bytes_equal(held, wanted) && !lock_covers(held, wanted) && !lock_covers(wanted, held))
             continue;
         for (size_t k = 0; k < node->n_holds; k++) {
-            if (r->lock->shared && node->holds[k]->mode == WIRE_MODE_SHARED)
+            if (r->lock->shared && node->holds[k]->mode == LOCK_SHARED)
                 continue;
             if (node->holds[k]->token != r->shown_token) /* One hold may block several locks. */
                 print_waiting(r, i, held, node->holds[k]);

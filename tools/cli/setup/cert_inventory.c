@@ -5,8 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define REGISTRY_LEVEL 7 /* The feature level that adds the registry. */
-
 /* Return the position of a key, or the position at which to insert it. */
 static size_t
 search(const struct cert_inventory *v, const char *name, const char *key, bool *ret_found)
@@ -125,7 +123,7 @@ static void read_registry(struct cert_inventory *v, const struct cert_client *cl
     json_object_foreach(v->responses, address, response)
     {
         buf_printf(&addresses, "%s%s", addresses.size > 0 ? "," : "", address);
-        exists |= cert_integer(response, "level") >= REGISTRY_LEVEL;
+        exists |= cert_integer(response, "level") >= LOCK_LEVEL_REGISTRY;
     }
     buf_add(&addresses, "", 1);
     v->registry = identities_open(client->dir, (char *)addresses.data, client->cli->timeout_ms);

@@ -104,7 +104,7 @@ int host_addresses(
  * @standby: never promote the node automatically. */
 int host_write_node(uint64_t id, const char *const *members, bool has_policy, bool standby);
 
-#define HOST_MEMBERS_MAX WIRE_MEMBERS_MAX /* Maximum number of --member options of a node. */
+#define HOST_MEMBERS_MAX LOCK_MEMBERS_MAX /* Maximum number of --member options of a node. */
 
 /* Replace the membership options in node.conf, even in a hand-written file.  Other lines are kept.
  */

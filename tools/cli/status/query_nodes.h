@@ -8,7 +8,7 @@
 #include "raftstore/tls/expiry.h"
 #include "tools/cli/core/cli.h"
 
-#define QUERY_NODES_MAX WIRE_MEMBERS_MAX
+#define QUERY_NODES_MAX LOCK_MEMBERS_MAX
 
 struct node_report {
     struct nodes_report *report;

@@ -15,7 +15,7 @@ json_t *status_quotas_json(const Hf__Counts *counts)
                                                          text_json(pack_bytes(q->users[j]->user)),
                                                          "used", (json_int_t)q->users[j]->used));
         (void)json_array_append_new(
-            all, json_pack("{sssIsIso}", "name", wire_resource_name(q->resource), "quota",
+            all, json_pack("{sssIsIso}", "name", lock_resource_name(q->resource), "quota",
                            (json_int_t)q->quota, "total", (json_int_t)q->total, "largest", users));
     }
     return all;
@@ -32,7 +32,7 @@ void status_quotas_print(const Hf__Counts *counts)
             buf_printf(&users, "%s%" PRIu64 " by ", j > 0 ? ", " : "", q->users[j]->used);
             text_add(&users, pack_bytes(q->users[j]->user));
         }
-        print_wrapped("quota %s: %" PRIu64 " per user; used: %.*s", wire_resource_name(q->resource),
+        print_wrapped("quota %s: %" PRIu64 " per user; used: %.*s", lock_resource_name(q->resource),
                       q->quota, (int)users.size, (const char *)users.data);
         buf_deinit(&users);
     }

@@ -1,7 +1,7 @@
 #include "tools/cli/top/model.h"
 
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 #include "tools/cli/core/cli.h"
@@ -241,37 +241,37 @@ bool top_model_want_notes(struct top_model *b, struct top_lock *l, uint64_t now_
 
 void top_model_apply_event(struct top_model *b, const Hf__Event *e, uint64_t now_ms, bool replay)
 {
-    if (e->type == WIRE_EFFECT_RENAMED)
+    if (e->type == LOCK_EFFECT_RENAMED)
         on_renamed(b, e, now_ms);
-    if (e->type == WIRE_EFFECT_NOTED || e->type == WIRE_EFFECT_FILE)
+    if (e->type == LOCK_EFFECT_NOTED || e->type == LOCK_EFFECT_FILE)
         on_noted(b, e);
-    if (!is_shown(b, pack_bytes(e->path)) || e->type < WIRE_EFFECT_GRANTED ||
-        e->type > WIRE_EFFECT_ENDED)
+    if (!is_shown(b, pack_bytes(e->path)) || e->type < LOCK_EFFECT_GRANTED ||
+        e->type > LOCK_EFFECT_ENDED)
         return; /* Ignore session, directory and file events. */
     struct top_lock *l = lock_at(b, pack_bytes(e->path));
     switch (e->type) {
-    case WIRE_EFFECT_GRANTED:
+    case LOCK_EFFECT_GRANTED:
         (void)on_granted(b, l, e, now_ms);
         turn(l, now_ms);
         l->taken[l->slot % TOP_MODEL_SLOTS] += replay ? 0 : 1;
         break;
-    case WIRE_EFFECT_QUEUED:
+    case LOCK_EFFECT_QUEUED:
         on_queued(b, l, e, now_ms);
         break;
-    case WIRE_EFFECT_REFUSED:
+    case LOCK_EFFECT_REFUSED:
         party_drop(&l->waiters, &l->n_waiters, party_find(&l->waiters, e->session_id, e->seq));
         break;
-    case WIRE_EFFECT_RENEWED:
+    case LOCK_EFFECT_RENEWED:
         on_renewed(l, e, now_ms);
         break;
-    case WIRE_EFFECT_ENDED:
+    case LOCK_EFFECT_ENDED:
         party_drop(&l->holds, &l->n_holds, party_find(&l->holds, e->token, e->start));
         break;
     default:
         break;
     }
     bool is_part = e->start != 0 || e->end_inverted != 0;
-    if (is_part || e->type == WIRE_EFFECT_CONVERTED || l->more_holds + l->more_waiters > 0)
+    if (is_part || e->type == LOCK_EFFECT_CONVERTED || l->more_holds + l->more_waiters > 0)
         set_stale(b, l, true);
 }
 

@@ -61,7 +61,7 @@ static void fill_party(struct top_row *r,
     r->note = bytes_of(p->note, p->note_size);
     r->waits = waits;
     (void)snprintf(r->texts[COLUMN_STATE], 32, "%s",
-                   waits ? "waits" : wire_hold_mode_name(p->mode, p->limit));
+                   waits ? "waits" : lock_hold_mode_name(p->mode, p->limit));
     top_write_span(wall > p->since_wall_ms ? wall - p->since_wall_ms : 0, r->texts[COLUMN_FOR]);
     if (waits)
         return;

@@ -188,7 +188,7 @@ static void on_lock(void *arg, const struct client_reply *reply)
     const Hf__QueryReply *q = reply->query;
     Hf__Node nothing = HF__NODE__INIT;
     nothing.path = pack_binary(a->path);
-    on_node(a->top, q->n_nodes > 0 && q->nodes[0]->type != WIRE_NODE_NONE ? q->nodes[0] : &nothing);
+    on_node(a->top, q->n_nodes > 0 && q->nodes[0]->type != LOCK_NODE_NONE ? q->nodes[0] : &nothing);
 }
 
 /* Query the first lock whose state in the model is out of date.  Return: as cli_query(). */

@@ -14,16 +14,16 @@
  *
  * Undoing a grant is unsafe if the client has retried, through any gateway, and received a success
  * response.  The release therefore names the fencing token and requires that the hold was not
- * reacquired or renewed (WIRE_F_UNTOUCHED), and every acquire by the same owner renews the hold.
+ * reacquired or renewed (LOCK_F_UNTOUCHED), and every acquire by the same owner renews the hold.
  *
  * Conversely, an abandoned request can be delayed and arrive after a successful one.
- * WIRE_F_NO_LESS prevents it from weakening what the earlier response promised. */
+ * LOCK_F_NO_LESS prevents it from weakening what the earlier response promised. */
 #include "tools/gateway/api/acquire.h"
 
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "raftstore/wire/quota.h"
 #include "tools/gateway/api/blocker.h"
@@ -142,7 +142,7 @@ static void on_undone(void *arg, const struct client_result *r)
 {
     struct gateway *gw = arg;
     gw->n_commands--;
-    gw->metrics->undone += r->status == 0 && r->result->code == WIRE_CODE_OK;
+    gw->metrics->undone += r->status == 0 && r->result->code == LOCK_OK;
 }
 
 void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
@@ -152,8 +152,8 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
     /* A grant without a fencing token is an invalid result, and no release could identify it. */
     if (token == 0)
         return;
-    c.op = WIRE_OP_RELEASE;
-    c.flags = WIRE_F_UNTOUCHED;
+    c.op = LOCK_OP_RELEASE;
+    c.flags = LOCK_F_UNTOUCHED;
     c.paths = &packed;
     c.n_paths = 1;
     c.token = token;
@@ -193,17 +193,17 @@ int acquire_send(const struct http_request *request,
 {
     struct gateway *gw = request->gw;
     Hf__Command c = HF__COMMAND__INIT;
-    ProtobufCBinaryData packed[WIRE_POOL_MAX];
+    ProtobufCBinaryData packed[LOCK_POOL_MAX];
     struct buf subject = BUF_INIT;
-    assert(n_paths <= WIRE_POOL_MAX);
+    assert(n_paths <= LOCK_POOL_MAX);
     for (unsigned i = 0; i < n_paths; i++)
         packed[i] = pack_binary(buf_bytes(&paths[i]));
-    if (client_level(gw->client) >= WIRE_LEVEL_FAIRNESS)
+    if (client_level(gw->client) >= LOCK_LEVEL_FAIRNESS)
         owner_subject(request_subject(request), &subject);
-    c.op = WIRE_OP_ACQUIRE;
-    c.flags = WIRE_F_PARENTS | WIRE_F_NO_LESS;
+    c.op = LOCK_OP_ACQUIRE;
+    c.flags = LOCK_F_PARENTS | LOCK_F_NO_LESS;
     if (n_paths > 1 && request->kind != ENDPOINT_ACQUIRE_ALL)
-        c.flags |= WIRE_F_ANY;
+        c.flags |= LOCK_F_ANY;
     c.paths = packed;
     c.n_paths = n_paths;
     c.subject = pack_binary(buf_bytes(&subject));
@@ -211,7 +211,7 @@ int acquire_send(const struct http_request *request,
     c.note = pack_binary(params->note);
     c.mode = params->mode;
     c.limit = params->limit;
-    c.kind = WIRE_KIND_API;
+    c.kind = LOCK_KIND_API;
     c.ttl_ms = params->ttl_ms;
     c.wait_ms = wait_ms;
     c.lock_delay_ms = params->lock_delay_ms;
@@ -229,8 +229,8 @@ static int send_renewal(struct acquire *a)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path_of(a));
-    c.op = WIRE_OP_RENEW;
-    c.flags = WIRE_F_NO_LESS;
+    c.op = LOCK_OP_RENEW;
+    c.flags = LOCK_F_NO_LESS;
     c.paths = &packed;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&a->owner));
@@ -272,7 +272,7 @@ static bool names_tree(const struct request_body *f)
 
 bool acquire_check(struct http_request *request, const struct request_body *f)
 {
-    if (f->limit != 0 && f->mode != WIRE_MODE_EXCLUSIVE)
+    if (f->limit != 0 && f->mode != LOCK_EXCLUSIVE)
         problem_respond(request, &PROBLEM_BAD_REQUEST, "limit requires mode exclusive");
     else if (f->limit != 0 && names_tree(f))
         problem_respond(request, &PROBLEM_BAD_REQUEST,
@@ -520,18 +520,18 @@ static void on_holder_queried(void *arg, const struct client_reply *reply)
 static const char *refusal_message(uint32_t code)
 {
     switch (code) {
-    case WIRE_CODE_DELAYED:
+    case LOCK_DELAYED:
         return "the lock is free, but the lock-delay of an expired hold has not elapsed";
-    case WIRE_CODE_IS_DIR:
+    case LOCK_IS_DIR:
         return "cannot acquire: there are locks below this name; use NAME/.holdfast to lock "
                "them all";
-    case WIRE_CODE_NOT_DIR:
+    case LOCK_NOT_DIR:
         return "cannot lock this name because a parent component is a lock, not a directory";
-    case WIRE_CODE_EXISTS:
+    case LOCK_EXISTS:
         return "this owner already holds the lock with another limit: release it first";
-    case WIRE_CODE_NOT_OWNER:
+    case LOCK_NOT_OWNER:
         return "a local user holds the lock under the same owner name: choose another owner_id";
-    case WIRE_CODE_DEADLOCK:
+    case LOCK_DEADLOCK:
         return "deadlock: this owner and another both hold the lock shared and want it exclusive: "
                "release the shared hold first";
     default:
@@ -553,7 +553,7 @@ static void respond_refusal(struct http_request *request,
     problem_respond_json(request, p, &o);
 }
 
-/* Return the error message for WIRE_CODE_INVALID.  The gateway validates requests, so the only
+/* Return the error message for LOCK_INVALID.  The gateway validates requests, so the only
  * expected cause is a tree lock (a lock on a whole directory) in a cluster whose nodes are too old
  * to support one. */
 static const char *invalid_message(struct bytes lock_id)
@@ -570,26 +570,26 @@ void acquire_respond_code(struct http_request *request,
     char message[QUOTA_MESSAGE_BYTES];
     uint32_t code = result->code;
     if (refusal_message(code) != NULL) {
-        respond_refusal(request, code == WIRE_CODE_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD,
+        respond_refusal(request, code == LOCK_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD,
                         refusal_message(code), names_lock ? lock_id : bytes_of(NULL, 0));
         return;
     }
     switch (code) {
-    case WIRE_CODE_INVALID:
+    case LOCK_INVALID:
         problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", invalid_message(lock_id));
         break;
-    case WIRE_CODE_LIMIT:
+    case LOCK_LIMIT:
         quota_message(result, message);
         problem_respond(request, &PROBLEM_LIMIT, "%s", message);
         break;
-    case WIRE_CODE_NO_SESSION:
-    case WIRE_CODE_SESSION_ENDED:
+    case LOCK_NO_SESSION:
+    case LOCK_SESSION_ENDED:
         problem_respond_errno(request, -ETIMEDOUT);
         break;
     default:
-        LOG_ERROR("unexpected response to an acquire", "code=%s", wire_code_name(code));
+        LOG_ERROR("unexpected response to an acquire", "code=%s", lock_code_name(code));
         problem_respond(request, &PROBLEM_INTERNAL, "unexpected response from the cluster: %s",
-                        wire_code_name(code));
+                        lock_code_name(code));
         break;
     }
 }
@@ -600,8 +600,8 @@ void acquire_respond_code(struct http_request *request,
  * become exclusive, the lock is acquired normally. */
 static bool switch_operation(struct acquire *a, uint32_t code)
 {
-    bool exists = !a->renews && code == WIRE_CODE_EXISTS && a->refuse != NULL;
-    bool ended = code == WIRE_CODE_NOT_HELD || (a->renews && code == WIRE_CODE_NOT_OWNER);
+    bool exists = !a->renews && code == LOCK_EXISTS && a->refuse != NULL;
+    bool ended = code == LOCK_NOT_HELD || (a->renews && code == LOCK_NOT_OWNER);
     if (exists || ended)
         a->renews = exists;
     return exists || ended;
@@ -612,7 +612,7 @@ static bool switch_operation(struct acquire *a, uint32_t code)
 static void on_abandoned(struct acquire *a, const struct client_result *r)
 {
     a->gw->n_commands--;
-    if (r->status == 0 && r->result->code == WIRE_CODE_OK)
+    if (r->status == 0 && r->result->code == LOCK_OK)
         undo(a, r->result);
     acquire_free(a);
 }
@@ -628,7 +628,7 @@ static void on_result(void *arg, const struct client_result *r)
     }
     boot_timer_stop(&a->gw->timers, &a->overdue);
     a->lost_result |= r->status == 0 && client_is_session_loss(r->result->code);
-    if (r->status == 0 && r->result->code == WIRE_CODE_TIMEOUT && a->is_pool && a->n_paths > 1) {
+    if (r->status == 0 && r->result->code == LOCK_TIMEOUT && a->is_pool && a->n_paths > 1) {
         /* The wait for several locks timed out.  Try once more without waiting, so that the result
          * names the lock that expires first. */
         a->gw->metrics->waiting--;
@@ -639,10 +639,10 @@ static void on_result(void *arg, const struct client_result *r)
         fail(a, rv);
     } else if (r->status < 0) {
         fail(a, r->status);
-    } else if (r->result->code == WIRE_CODE_OK) {
+    } else if (r->result->code == LOCK_OK) {
         respond_granted(a, r);
-    } else if (r->result->code == WIRE_CODE_CONFLICT && r->result->holder.len > 0 &&
-               a->refuse == NULL && !a->is_set) {
+    } else if (r->result->code == LOCK_CONFLICT && r->result->holder.len > 0 && a->refuse == NULL &&
+               !a->is_set) {
         const struct conflict conflict = {
             .lock_id = path_of(a),
             .holder = pack_bytes(r->result->holder),
@@ -651,7 +651,7 @@ static void on_result(void *arg, const struct client_result *r)
             .names_lock = a->is_pool,
         };
         conflict_respond(detach_request(a), &conflict);
-    } else if (r->result->code == WIRE_CODE_TIMEOUT || r->result->code == WIRE_CODE_CONFLICT) {
+    } else if (r->result->code == LOCK_TIMEOUT || r->result->code == LOCK_CONFLICT) {
         int rv = query_lock(a->request, path_of(a), on_holder_queried, a);
         if (rv == 0)
             return;

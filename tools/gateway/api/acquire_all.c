@@ -3,7 +3,7 @@
  * The lock table grants the locks in one command and keeps the leases that the owner already has,
  * so the request is safe to retry at any gateway.  acquire.c sends the command. */
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/codec/json_write.h"
@@ -43,13 +43,13 @@ static bool check_overlap(struct http_request *request, const struct request_bod
 static bool check_level(struct http_request *request)
 {
     const struct client *client = request->gw->client;
-    if (client_level(client) >= WIRE_LEVEL_LEASE_SETS)
+    if (client_level(client) >= LOCK_LEVEL_LEASE_SETS)
         return true;
     if (client_session_live(client))
         problem_respond(request, &PROBLEM_BAD_REQUEST,
                         "acquire-all needs feature level %u, but the cluster is at level %u: "
                         "upgrade all nodes first",
-                        WIRE_LEVEL_LEASE_SETS, client_level(client));
+                        LOCK_LEVEL_LEASE_SETS, client_level(client));
     else
         problem_respond(request, &PROBLEM_NO_MAJORITY,
                         "cannot acquire the locks because the gateway has no connection to a "

@@ -25,8 +25,8 @@
  * locks would leak.  Waiting requests therefore ask for a short lease and extend it after choosing
  * a lock.  Three concurrent requests that do not wait can also leak a lock until its lease expires,
  * but that is too rare to justify a second command on every request. */
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/conflict.h"
@@ -357,7 +357,7 @@ static void on_renewed(struct acquire_any *a, const struct client_result *r)
     const uint64_t token = a->token;
     if (r->status < 0) {
         fail(a, r->status);
-    } else if (r->result->code != WIRE_CODE_OK) {
+    } else if (r->result->code != LOCK_OK) {
         /* The provisional lease expired before it was extended, and another owner has the lock. */
         boot_timer_stop(&a->gw->timers, &a->overdue);
         a->granted = NULL;
@@ -387,7 +387,7 @@ static void on_granted(struct candidate *c, const struct client_result *r)
 {
     struct acquire_any *a = c->of;
     const struct candidate *before = a->granted;
-    if (r->status == 0 && r->result->code == WIRE_CODE_OK)
+    if (r->status == 0 && r->result->code == LOCK_OK)
         keep(c, r);
     if (a->phase == WAITING) {
         a->phase = LEAVING;
@@ -469,7 +469,7 @@ static void on_abandoned(struct candidate *c, const struct client_result *r)
 {
     struct acquire_any *a = c->of;
     a->gw->n_commands--;
-    if (r->status == 0 && r->result->code == WIRE_CODE_OK)
+    if (r->status == 0 && r->result->code == LOCK_OK)
         acquire_undo(a->gw, buf_bytes(&c->path), r->result->token);
     free_if_done(a);
 }
@@ -495,21 +495,20 @@ static void on_result(void *arg, const struct client_result *r)
 {
     struct candidate *c = arg;
     struct acquire_any *a = c->of;
-    uint32_t code = r->status == 0 ? r->result->code : WIRE_CODE_OK;
+    uint32_t code = r->status == 0 ? r->result->code : LOCK_OK;
     c->in_flight = false;
     a->n_in_flight--;
     if (a->request == NULL) {
         on_abandoned(c, r);
     } else if (a->phase == RENEWING) {
         on_renewed(a, r);
-    } else if (a->granted != NULL || (r->status == 0 && code == WIRE_CODE_OK)) {
+    } else if (a->granted != NULL || (r->status == 0 && code == LOCK_OK)) {
         on_granted(c, r);
     } else if (r->status < 0) {
         fail(a, r->status);
-    } else if (code == WIRE_CODE_CONFLICT || code == WIRE_CODE_TIMEOUT ||
-               code == WIRE_CODE_DELAYED) {
+    } else if (code == LOCK_CONFLICT || code == LOCK_TIMEOUT || code == LOCK_DELAYED) {
         on_conflict(c, r);
-    } else if ((client_is_session_loss(code) || code == WIRE_CODE_NOT_HELD) &&
+    } else if ((client_is_session_loss(code) || code == LOCK_NOT_HELD) &&
                a->n_attempts < CLIENT_ATTEMPTS_MAX) {
         /* Retry only after the request's other commands have returned the same error. */
         if (a->n_in_flight == 0)

@@ -9,8 +9,8 @@
 #include "tools/gateway/api/break.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/api/lock_query.h"
@@ -130,9 +130,9 @@ static void respond_failure(struct break_op *b)
 
 static void respond_unexpected(struct break_op *b)
 {
-    LOG_ERROR("unexpected response to a break", "code=%s", wire_code_name(b->code));
+    LOG_ERROR("unexpected response to a break", "code=%s", lock_code_name(b->code));
     problem_respond(b->request, &PROBLEM_INTERNAL, "unexpected response from the cluster: %s",
-                    wire_code_name(b->code));
+                    lock_code_name(b->code));
 }
 
 static void respond(struct break_op *b)
@@ -143,9 +143,9 @@ static void respond(struct break_op *b)
         respond_failure(b);
     else if (b->n_broken > 0)
         respond_broken(b);
-    else if (b->code == WIRE_CODE_NOT_HELD)
+    else if (b->code == LOCK_NOT_HELD)
         refuse(b, &PROBLEM_FREE, "the lock is not held");
-    else if (b->code == WIRE_CODE_NOT_OWNER)
+    else if (b->code == LOCK_NOT_OWNER)
         refuse(b, &PROBLEM_NOT_HELD,
                "the lock is held, but not with this token: nothing was broken");
     else
@@ -164,7 +164,7 @@ static int send_break(struct target *t)
     struct break_op *b = t->break_op;
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&b->path));
-    c.op = WIRE_OP_BREAK;
+    c.op = LOCK_OP_BREAK;
     c.paths = &path;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&b->owner));
@@ -212,14 +212,14 @@ static void on_result(void *arg, const struct client_result *r)
     if (r->status < 0 && b->status == 0) {
         b->status = r->status;
         (void)snprintf(b->why, sizeof b->why, "%s", r->text != NULL ? r->text : "");
-    } else if (r->status == 0 && r->result->code == WIRE_CODE_OK) {
+    } else if (r->status == 0 && r->result->code == LOCK_OK) {
         b->n_broken++;
         b->n_ended++;
         if (t->shown.size > 0 && b->n_listed++ < LISTED_MAX)
             json_add_raw(&b->broken, NULL, buf_bytes(&t->shown));
     } else if (r->status == 0) {
         b->code = r->result->code;
-        b->n_ended += b->code == WIRE_CODE_NOT_HELD || b->code == WIRE_CODE_NOT_OWNER;
+        b->n_ended += b->code == LOCK_NOT_HELD || b->code == LOCK_NOT_OWNER;
     }
     send_batch(b);
 }
@@ -256,7 +256,7 @@ static void on_holds(void *arg, const struct client_reply *reply)
     bool read_denied = b->token != 0 && reply->status == -EACCES;
     set_targets(b, reply->status == 0 ? reply_lock(reply) : NULL);
     b->status = read_denied ? 0 : reply->status;
-    b->code = WIRE_CODE_NOT_HELD;
+    b->code = LOCK_NOT_HELD;
     if (b->request == NULL || b->status < 0 || b->n_targets == 0) {
         respond(b);
         return;

@@ -1,6 +1,6 @@
 #include "tools/gateway/api/event_json.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/codec/json_write.h"
@@ -8,27 +8,27 @@
 const char *event_name(const Hf__Event *e)
 {
     switch (e->type) {
-    case WIRE_EFFECT_GRANTED:
+    case LOCK_EFFECT_GRANTED:
         return "granted";
-    case WIRE_EFFECT_QUEUED:
+    case LOCK_EFFECT_QUEUED:
         return "queued";
-    case WIRE_EFFECT_REFUSED:
+    case LOCK_EFFECT_REFUSED:
         return "refused";
-    case WIRE_EFFECT_RENEWED:
+    case LOCK_EFFECT_RENEWED:
         return "renewed";
-    case WIRE_EFFECT_CONVERTED:
+    case LOCK_EFFECT_CONVERTED:
         return "converted";
-    case WIRE_EFFECT_ENDED:
+    case LOCK_EFFECT_ENDED:
         return "ended";
-    case WIRE_EFFECT_NOTED:
+    case LOCK_EFFECT_NOTED:
         return "noted";
-    case WIRE_EFFECT_RENAMED:
+    case LOCK_EFFECT_RENAMED:
         return "renamed";
-    case WIRE_EFFECT_DELAY_OVER:
+    case LOCK_EFFECT_DELAY_OVER:
         return "delay_over";
-    case WIRE_EFFECT_FILE:
+    case LOCK_EFFECT_FILE:
         return "written";
-    case WIRE_EFFECT_REMOVED:
+    case LOCK_EFFECT_REMOVED:
         return "removed";
     default: /* The API does not expose session and directory events. */
         return NULL;
@@ -40,22 +40,22 @@ static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Event *e
 {
     add_owner(o, pack_bytes(e->owner));
     (void)add_subject(o, pack_bytes(e->owner));
-    if (e->waited && e->type == WIRE_EFFECT_GRANTED)
+    if (e->waited && e->type == LOCK_EFFECT_GRANTED)
         json_add_bool(o, "waited", true);
     if (e->token != 0)
         json_add_u64(o, "version", WIRE_SHOWN_TOKEN(e));
     if (e->mode != 0)
-        json_add_text(o, "mode", wire_mode_name(e->mode));
-    if (e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_QUEUED)
-        json_add_text(o, "kind", wire_kind_name(e->kind));
-    if (e->type == WIRE_EFFECT_GRANTED || e->type == WIRE_EFFECT_NOTED)
+        json_add_text(o, "mode", lock_mode_name(e->mode));
+    if (e->type == LOCK_EFFECT_GRANTED || e->type == LOCK_EFFECT_QUEUED)
+        json_add_text(o, "kind", lock_kind_name(e->kind));
+    if (e->type == LOCK_EFFECT_GRANTED || e->type == LOCK_EFFECT_NOTED)
         json_add_bytes(o, "note", pack_bytes(e->note));
     if (e->pid != 0)
         json_add_u64(o, "pid", e->pid);
     if (e->limit != 0)
         json_add_u64(o, "limit", e->limit);
-    if (e->type == WIRE_EFFECT_ENDED || e->type == WIRE_EFFECT_REFUSED)
-        json_add_text(o, "reason", wire_code_name(e->code));
+    if (e->type == LOCK_EFFECT_ENDED || e->type == LOCK_EFFECT_REFUSED)
+        json_add_text(o, "reason", lock_code_name(e->code));
     else if (e->deadline_ns != 0)
         add_expiry(o, gw, e->deadline_ns);
 }
@@ -64,7 +64,7 @@ struct buf event_json(const struct gateway *gw, const Hf__Event *e, bool old_nam
 {
     struct buf o = json_begin();
     /* Events for writing or removing a file have no lock owner, so they omit the hold members. */
-    bool of_file = e->type == WIRE_EFFECT_FILE || e->type == WIRE_EFFECT_REMOVED;
+    bool of_file = e->type == LOCK_EFFECT_FILE || e->type == LOCK_EFFECT_REMOVED;
     if (old_name)
         json_add_bytes(&o, "lock_id", pack_bytes(e->path));
     if (new_name && e->path2.len > 0 && !of_file)

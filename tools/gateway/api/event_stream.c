@@ -1,8 +1,8 @@
 #include "tools/gateway/api/event_stream.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/cluster_watch.h"

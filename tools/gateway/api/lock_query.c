@@ -1,6 +1,6 @@
 #include "tools/gateway/api/lock_query.h"
 
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
@@ -60,7 +60,7 @@ bool hold_excludes(const Hf__Hold *h, uint32_t mode, uint32_t limit)
 {
     if (h->lapsed || (limit != 0 && h->limit != 0))
         return false;
-    return mode == WIRE_MODE_EXCLUSIVE || h->mode == WIRE_MODE_EXCLUSIVE;
+    return mode == LOCK_EXCLUSIVE || h->mode == LOCK_EXCLUSIVE;
 }
 
 bool add_validity(struct buf *o, const struct http_request *request, uint64_t deadline_boot_ns)

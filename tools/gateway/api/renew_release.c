@@ -10,12 +10,12 @@
  *                                   subject holds the lock with the same owner_id
  *
  * A release always names a fencing token, so that a delayed command cannot end a later hold.
- * WIRE_F_NO_LESS prevents a delayed renewal from shortening the lease that a later one promised. */
+ * LOCK_F_NO_LESS prevents a delayed renewal from shortening the lease that a later one promised. */
 #include "tools/gateway/api/renew_release.h"
 
 #include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/api/lock_query.h"
@@ -84,12 +84,12 @@ static int send_command(struct hold_op *x)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&x->path));
-    c.op = x->sends_note ? WIRE_OP_NOTE : x->renew ? WIRE_OP_RENEW : WIRE_OP_RELEASE;
-    c.flags = x->token != 0 ? WIRE_F_OWNER : 0;
-    /* A cached fencing token may be stale.  With WIRE_F_UNTOUCHED, the nodes do not record the
+    c.op = x->sends_note ? LOCK_OP_NOTE : x->renew ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
+    c.flags = x->token != 0 ? LOCK_F_OWNER : 0;
+    /* A cached fencing token may be stale.  With LOCK_F_UNTOUCHED, the nodes do not record the
      * resulting failure in their audit log. */
-    c.flags |= x->token_cached ? WIRE_F_UNTOUCHED : 0;
-    c.flags |= x->renew ? WIRE_F_NO_LESS : 0;
+    c.flags |= x->token_cached ? LOCK_F_UNTOUCHED : 0;
+    c.flags |= x->renew ? LOCK_F_NO_LESS : 0;
     c.paths = &path;
     c.n_paths = 1;
     c.owner = pack_binary(buf_bytes(&x->owner));
@@ -244,18 +244,18 @@ static void respond_code(struct hold_op *x, uint32_t code)
 {
     switch (code) {
     /* The gateway validates the request, so the only remaining cause is a hold without a lease. */
-    case WIRE_CODE_INVALID:
+    case LOCK_INVALID:
         problem_respond(x->request, &PROBLEM_NOT_HELD,
                         "cannot renew this hold: it is bound to a session and has no lease");
         break;
-    case WIRE_CODE_NO_SESSION:
-    case WIRE_CODE_SESSION_ENDED:
+    case LOCK_NO_SESSION:
+    case LOCK_SESSION_ENDED:
         problem_respond_errno(x->request, -ETIMEDOUT);
         break;
     default:
-        LOG_ERROR("unexpected response to a release or renewal", "code=%s", wire_code_name(code));
+        LOG_ERROR("unexpected response to a release or renewal", "code=%s", lock_code_name(code));
         problem_respond(x->request, &PROBLEM_INTERNAL, "unexpected response from the cluster: %s",
-                        wire_code_name(code));
+                        lock_code_name(code));
         break;
     }
 }
@@ -268,16 +268,16 @@ static void on_result(void *arg, const struct client_result *r)
     uint32_t code = r->status == 0 ? r->result->code : 0;
     if (r->status < 0) {
         problem_respond_errno(x->request, r->status);
-    } else if (code == WIRE_CODE_OK && x->sends_note) {
+    } else if (code == LOCK_OK && x->sends_note) {
         x->sends_note = false;
         int rv = send_command(x);
         if (rv == 0)
             return;
         problem_respond_errno(x->request, rv);
-    } else if (code == WIRE_CODE_OK) {
+    } else if (code == LOCK_OK) {
         respond_done(x, r);
-    } else if (code == WIRE_CODE_NOT_HELD || code == WIRE_CODE_NOT_OWNER) {
-        x->denied |= code == WIRE_CODE_NOT_OWNER && !x->token_cached;
+    } else if (code == LOCK_NOT_HELD || code == LOCK_NOT_OWNER) {
+        x->denied |= code == LOCK_NOT_OWNER && !x->token_cached;
         int rv = x->token_cached ? find_token(x) : explain(x);
         if (rv == 0)
             return;
@@ -349,7 +349,7 @@ static void handle_hold_op(struct http_request *request, bool renew)
         buf_set(&x->note, f.note);
         x->has_note = (f.present & FIELD_BIT(FIELD_NOTE)) != 0;
         x->sends_note = x->has_note && (f.note.size == 0 ||
-                                        client_level(x->gw->client) < WIRE_LEVEL_PRECONDITIONS);
+                                        client_level(x->gw->client) < LOCK_LEVEL_PRECONDITIONS);
         begin(x);
     }
     request_body_deinit(&f);

@@ -1,7 +1,7 @@
 #include "tools/gateway/api/request_body.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/wire/codes.h"
 #include "tools/gateway/codec/json_read.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/lock_id.h"
@@ -89,9 +89,9 @@ parse_count(const struct json_member *v, uint64_t max, uint64_t *ret, char *erro
 static const char *parse_mode(const struct json_member *v, uint32_t *ret)
 {
     if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("exclusive")))
-        *ret = WIRE_MODE_EXCLUSIVE;
+        *ret = LOCK_EXCLUSIVE;
     else if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("shared")))
-        *ret = WIRE_MODE_SHARED;
+        *ret = LOCK_SHARED;
     else
         return "must be \"exclusive\" or \"shared\"";
     return NULL;
@@ -100,7 +100,7 @@ static const char *parse_mode(const struct json_member *v, uint32_t *ret)
 static const char *
 parse_lock_id(const struct json_member *v, struct bytes *ret, char *error_buf, size_t n)
 {
-    const char *error = parse_string(v, 1, WIRE_PATH_BYTES_MAX, ret, error_buf, n);
+    const char *error = parse_string(v, 1, LOCK_PATH_BYTES_MAX, ret, error_buf, n);
     if (error != NULL || lock_id_validate(*ret) == NULL)
         return error;
     (void)snprintf(error_buf, n, "is invalid: %s", lock_id_validate(*ret));
@@ -148,24 +148,24 @@ static const char *parse_value(struct request_body *f,
         return parse_lock_id(v, &f->lock_id, error_buf, n);
     case FIELD_LOCK_IDS:
         return parse_lock_ids(
-            v, request->kind == ENDPOINT_ACQUIRE_ALL ? WIRE_PATHS_MAX : FIELD_LOCK_IDS_MAX, f,
+            v, request->kind == ENDPOINT_ACQUIRE_ALL ? LOCK_PATHS_MAX : FIELD_LOCK_IDS_MAX, f,
             error_buf, n);
     case FIELD_OWNER_ID:
         return parse_string(v, 1, REQUEST_OWNER_BYTES_MAX, &f->owner_id, error_buf, n);
     case FIELD_NOTE:
-        return parse_string(v, 0, WIRE_NOTE_BYTES_MAX, &f->note, error_buf, n);
+        return parse_string(v, 0, LOCK_NOTE_BYTES_MAX, &f->note, error_buf, n);
     case FIELD_REASON:
-        return parse_string(v, 0, WIRE_NOTE_BYTES_MAX, &f->reason, error_buf, n);
+        return parse_string(v, 0, LOCK_NOTE_BYTES_MAX, &f->reason, error_buf, n);
     case FIELD_TTL:
-        return parse_seconds(v, WIRE_TTL_MS_MIN, WIRE_TTL_MS_MAX, &f->ttl_ms, error_buf, n);
+        return parse_seconds(v, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &f->ttl_ms, error_buf, n);
     case FIELD_WAIT:
         return parse_seconds(v, 0, request->gw->options->wait_max_ms, &f->wait_ms, error_buf, n);
     case FIELD_LOCK_DELAY:
-        return parse_seconds(v, 0, WIRE_TTL_MS_MAX, &f->lock_delay_ms, error_buf, n);
+        return parse_seconds(v, 0, LOCK_TTL_MS_MAX, &f->lock_delay_ms, error_buf, n);
     case FIELD_TOKEN:
         return parse_count(v, INT64_MAX, &f->token, error_buf, n);
     case FIELD_LIMIT:
-        error = parse_count(v, WIRE_SEMAPHORE_MAX, &count, error_buf, n);
+        error = parse_count(v, LOCK_SEMAPHORE_MAX, &count, error_buf, n);
         f->limit = (uint32_t)count;
         return error;
     default:
@@ -280,7 +280,7 @@ bool request_body_parse(struct http_request *request,
                         unsigned optional,
                         struct request_body *ret)
 {
-    struct request_body f = {.mode = WIRE_MODE_EXCLUSIVE};
+    struct request_body f = {.mode = LOCK_EXCLUSIVE};
     if (request->body.size == 0) {
         problem_respond(request, &PROBLEM_BAD_REQUEST,
                         "the body is missing: expected a JSON object");

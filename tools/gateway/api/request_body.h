@@ -40,7 +40,7 @@ struct request_body {
     uint64_t lock_delay_ms;
     uint64_t token; /* Fencing token; 0 if absent. */
     uint32_t limit; /* Semaphore limit; 0 if absent. */
-    uint32_t mode;  /* enum wire_mode; exclusive if absent. */
+    uint32_t mode;  /* enum lock_mode; exclusive if absent. */
 };
 
 /* Parse the request's body, which must stay valid until request_body_deinit().

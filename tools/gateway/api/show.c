@@ -1,7 +1,7 @@
 #include "tools/gateway/api/show.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/tls/tls.h"
-#include "raftstore/wire/codes.h"
 #include "raftstore/wire/holder.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/blocker.h"
@@ -40,8 +40,8 @@ void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
     add_identity(o, pack_bytes(h->owner), pack_bytes(h->user), pack_bytes(h->program));
     add_expiry(o, gw, hold_deadline_ns(h));
     json_add_u64(o, "version", WIRE_SHOWN_TOKEN(h));
-    json_add_text(o, "mode", wire_mode_name(h->mode));
-    json_add_text(o, "kind", wire_kind_name(h->kind));
+    json_add_text(o, "mode", lock_mode_name(h->mode));
+    json_add_text(o, "kind", lock_kind_name(h->kind));
     if (h->session_bound)
         json_add_null(o, "ttl");
     else
@@ -148,8 +148,8 @@ static void add_waiter(struct buf *o, const Hf__Waiter *w)
 {
     json_open_object(o, NULL);
     add_identity(o, pack_bytes(w->owner), pack_bytes(w->user), pack_bytes(w->program));
-    json_add_text(o, "mode", wire_mode_name(w->mode));
-    json_add_text(o, "kind", wire_kind_name(w->kind));
+    json_add_text(o, "mode", lock_mode_name(w->mode));
+    json_add_text(o, "kind", lock_kind_name(w->kind));
     json_add_instant(o, "since", w->since_wall_ms);
     add_origin(o, wire_waiter_origin(w));
     if (w->pid != 0)
@@ -212,7 +212,7 @@ static void respond_all_free(struct show *s, const Hf__QueryReply *q)
 {
     struct http_request *request;
     const Hf__File *file = q != NULL && q->n_nodes == 1 ? q->nodes[0]->file : NULL;
-    const Hf__Node *blocker = blocker_of(q, bytes_of(NULL, 0), WIRE_MODE_EXCLUSIVE);
+    const Hf__Node *blocker = blocker_of(q, bytes_of(NULL, 0), LOCK_EXCLUSIVE);
     if (file != NULL) {
         s->file = json_begin();
         show_file(&s->file, file, true);

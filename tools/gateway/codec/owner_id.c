@@ -9,7 +9,7 @@
 /* Length of the suffix of a truncated subject or owner_id: '~' and its SHA-256 in 43 base64url
  * characters. */
 #define DIGEST_BYTES 44u
-#define ROOM         (WIRE_OWNER_BYTES_MAX - PREFIX_BYTES - 1u)
+#define ROOM         (LOCK_OWNER_BYTES_MAX - PREFIX_BYTES - 1u)
 #define ID_BYTES_MAX (ROOM - DIGEST_BYTES) /* Longest encoded owner_id that is not truncated. */
 
 static bool plain(uint8_t c, const char *also)
@@ -102,7 +102,7 @@ void owner_make(struct bytes subject, struct bytes owner_id, struct buf *out)
 
 void owner_subject(struct bytes subject, struct buf *out)
 {
-    add_part(out, subject, WIRE_SUBJECT_BYTES_MAX);
+    add_part(out, subject, LOCK_SUBJECT_BYTES_MAX);
 }
 
 /* Extract the encoded owner_id from an owner string.  Returns false if the string is not in the

@@ -10,10 +10,10 @@
 #define HOLDFAST_TOOLS_GATEWAY_CODEC_OWNER_ID_H
 
 #include "raftstore/base/buf.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 /* Append "http/SUBJECT/OWNER_ID", the owner string that the cluster stores for an HTTP client, to
- * `out`.  The string has 1 to WIRE_OWNER_BYTES_MAX bytes. */
+ * `out`.  The string has 1 to LOCK_OWNER_BYTES_MAX bytes. */
 void owner_make(struct bytes subject, struct bytes owner_id, struct buf *out);
 
 /* Append the subject in the form that the cluster uses for quota accounting. */

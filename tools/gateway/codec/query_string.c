@@ -2,7 +2,7 @@
 
 #include "raftstore/auth/base64url.h"
 #include "raftstore/base/duration.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "tools/gateway/codec/owner_id.h"
 
 #include <errno.h>
@@ -90,11 +90,11 @@ static const char *parse_parameter(struct list_query *q, struct bytes name, stru
     if (bytes_equal(name, bytes_str("prefix"))) {
         q->prefix.size = 0;
         buf_add(&q->prefix, value.data, value.size);
-        return q->prefix.size > WIRE_PATH_BYTES_MAX ? "prefix must not exceed 1023 bytes" : NULL;
+        return q->prefix.size > LOCK_PATH_BYTES_MAX ? "prefix must not exceed 1023 bytes" : NULL;
     }
     if (bytes_equal(name, bytes_str("cursor"))) {
         q->after.size = 0;
-        return cursor_read(value, &q->after) < 0 || q->after.size > WIRE_PATH_BYTES_MAX
+        return cursor_read(value, &q->after) < 0 || q->after.size > LOCK_PATH_BYTES_MAX
                    ? "invalid cursor: pass the cursor from the previous page unchanged"
                    : NULL;
     }

@@ -9,7 +9,7 @@
  * Errors are problem documents with the protocol's additional members `kind` and `value`
  * (http/problem.c). */
 #include "raftstore/base/lock_name.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/handlers.h"
@@ -80,7 +80,7 @@ void handle_pre_reboot(struct http_request *request)
     const struct acquire_params params = {
         .note = bytes_str("reboots"),
         .ttl_ms = o->fleetlock_lease_ms,
-        .mode = WIRE_MODE_EXCLUSIVE,
+        .mode = LOCK_EXCLUSIVE,
         .limit = fleetlock_slots_of(&o->fleetlock_slots, machine.group),
     };
     acquire_begin(request, buf_bytes(&request->lock_id), machine.id, &params, refuse_slot);

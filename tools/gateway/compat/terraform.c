@@ -10,7 +10,7 @@
  * The owner_id is the ID that Terraform generates for each lock.  A retry therefore finds its own
  * lock, and a delayed unlock cannot release a later one.  The protocol has no renewal, so the lease
  * must outlast the longest run. */
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/break.h"
@@ -73,7 +73,7 @@ void handle_terraform_lock(struct http_request *request)
     const struct acquire_params params = {
         .note = buf_bytes(&note),
         .ttl_ms = request->gw->options->terraform_lease_ms,
-        .mode = WIRE_MODE_EXCLUSIVE,
+        .mode = LOCK_EXCLUSIVE,
     };
     if (info.id.size > 0)
         acquire_begin(request, buf_bytes(&request->lock_id), info.id, &params, refuse_lock);

@@ -1,7 +1,7 @@
 #include "tools/gateway/compat/terraform_lock_info.h"
 
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/text_file.h"
-#include "raftstore/wire/codes.h"
 #include "tools/gateway/codec/json_write.h"
 
 #include <jansson.h>
@@ -52,7 +52,7 @@ void terraform_lock_info_note(const struct terraform_lock_info *info, struct buf
         if (json_string_length(value) > 0)
             (void)json_add_bytes(&o, members[i],
                                  bytes_of(json_string_value(value), json_string_length(value)));
-        if (o.size + 1 > WIRE_NOTE_BYTES_MAX)
+        if (o.size + 1 > LOCK_NOTE_BYTES_MAX)
             o.size = before;
     }
     json_close(&o, '}');

@@ -30,7 +30,7 @@ const char *terraform_lock_info_read(struct buf *body, struct terraform_lock_inf
 void terraform_lock_info_deinit(struct terraform_lock_info *info);
 
 /* Append the note to store with a Terraform lock: a JSON object with as many LockInfo members as
- * fit in WIRE_NOTE_BYTES_MAX bytes. */
+ * fit in LOCK_NOTE_BYTES_MAX bytes. */
 void terraform_lock_info_note(const struct terraform_lock_info *info, struct buf *out);
 
 /* Add the LockInfo members stored in a note to an open JSON object.  The note may be arbitrary

@@ -1,7 +1,7 @@
 #include "tools/gateway/config/fleetlock_slots.h"
 
 #include "raftstore/base/duration.h"
-#include "raftstore/wire/codes.h"
+#include "raftstore/base/protocol.h"
 
 bool fleetlock_group_valid(struct bytes name)
 {
@@ -28,7 +28,7 @@ const char *fleetlock_slots_add(struct fleetlock_slot_table *slots, const char *
     struct bytes name = bytes_of(text, equals != NULL ? (size_t)(equals - text) : 0);
     uint64_t n;
     if (number_parse(bytes_str(equals != NULL ? equals + 1 : text), &n) < 0 || n < 1 ||
-        n > WIRE_SEMAPHORE_MAX)
+        n > LOCK_SEMAPHORE_MAX)
         return "must be N or GROUP=N, with a number from 1 to 65535";
     if (equals == NULL) {
         slots->others = (uint32_t)n;

@@ -5,11 +5,11 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_reader.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/base/trace.h"
 #include "raftstore/base/version.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
-#include "raftstore/wire/codes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -164,7 +164,7 @@ static int duration(const char *name, const char *text, uint64_t max_ms, uint64_
 static int lease(const char *name, const char *text, uint64_t *ret_ms)
 {
     uint64_t ms;
-    if (duration_parse(bytes_str(text), true, &ms) < 0 || ms < LEASE_MS_MIN || ms > WIRE_TTL_MS_MAX)
+    if (duration_parse(bytes_str(text), true, &ms) < 0 || ms < LEASE_MS_MIN || ms > LOCK_TTL_MS_MAX)
         return option_refuse("--%s %s: must be a duration from 1m to 30d, such as 6h", name, text);
     *ret_ms = ms;
     return -1;

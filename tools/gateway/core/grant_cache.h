@@ -3,7 +3,7 @@
  *
  * An entry is only a hint: it is stale if the hold has since ended or been renewed by another
  * route.  The release therefore succeeds only if the owner matches and the hold was not renewed or
- * reacquired (WIRE_F_UNTOUCHED); otherwise the gateway queries the token.  On a hash collision the
+ * reacquired (LOCK_F_UNTOUCHED); otherwise the gateway queries the token.  On a hash collision the
  * newer entry replaces the older one. */
 #ifndef HOLDFAST_TOOLS_GATEWAY_CORE_GRANT_CACHE_H
 #define HOLDFAST_TOOLS_GATEWAY_CORE_GRANT_CACHE_H

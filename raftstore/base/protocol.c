@@ -1,0 +1,108 @@
+#include "raftstore/base/protocol.h"
+
+#include <stddef.h>
+
+static const char *name_of(const char *const *names, size_t n, uint32_t number)
+{
+    return number < n && names[number] != NULL ? names[number] : "?";
+}
+
+const char *lock_op_name(uint32_t op)
+{
+    static const char *const names[] = {
+        [LOCK_OP_SESSION_OPEN] = "session-open",
+        [LOCK_OP_SESSION_KEEPALIVE] = "session-keepalive",
+        [LOCK_OP_SESSION_CLOSE] = "session-close",
+        [LOCK_OP_ACQUIRE] = "acquire",
+        [LOCK_OP_CANCEL] = "cancel",
+        [LOCK_OP_RENEW] = "renew",
+        [LOCK_OP_RELEASE] = "release",
+        [LOCK_OP_CONVERT] = "convert",
+        [LOCK_OP_NOTE] = "note",
+        [LOCK_OP_BREAK] = "break",
+        [LOCK_OP_MKDIR] = "mkdir",
+        [LOCK_OP_RMDIR] = "rmdir",
+        [LOCK_OP_SETATTR] = "setattr",
+        [LOCK_OP_LINK] = "link",
+        [LOCK_OP_RENAME] = "rename",
+        [LOCK_OP_TICK] = "tick",
+        [LOCK_OP_TERM_START] = "term-start",
+        [LOCK_OP_NODE_INFO] = "node-info",
+        [LOCK_OP_EPOCH] = "epoch",
+        [LOCK_OP_LEVEL] = "level",
+        [LOCK_OP_WRITE] = "write",
+        [LOCK_OP_REMOVE] = "remove",
+        [LOCK_OP_REGISTER] = "register",
+    };
+    return name_of(names, sizeof names / sizeof names[0], op);
+}
+
+const char *lock_code_name(uint32_t code)
+{
+    static const char *const names[] = {
+        [LOCK_OK] = "ok",
+        [LOCK_QUEUED] = "queued",
+        [LOCK_CONFLICT] = "conflict",
+        [LOCK_TIMEOUT] = "timeout",
+        [LOCK_CANCELED] = "canceled",
+        [LOCK_DEADLOCK] = "deadlock",
+        [LOCK_NO_SESSION] = "no_session",
+        [LOCK_NOT_HELD] = "not_held",
+        [LOCK_NOT_OWNER] = "not_owner",
+        [LOCK_LIMIT] = "limit",
+        [LOCK_INVALID] = "invalid",
+        [LOCK_EXISTS] = "exists",
+        [LOCK_NOT_FOUND] = "not_found",
+        [LOCK_NOT_DIR] = "not_dir",
+        [LOCK_IS_DIR] = "is_dir",
+        [LOCK_NOT_EMPTY] = "not_empty",
+        [LOCK_NO_PARENT] = "no_parent",
+        [LOCK_DELAYED] = "delayed",
+        [LOCK_STALE_SEQ] = "stale_seq",
+        [LOCK_SESSION_ENDED] = "session_ended",
+        [LOCK_BROKEN] = "broken",
+        [LOCK_EXPIRED] = "expired",
+        [LOCK_RELEASED] = "released",
+        [LOCK_TOO_BIG] = "too_big",
+        [LOCK_EARLY] = "early",
+    };
+    return name_of(names, sizeof names / sizeof names[0], code);
+}
+
+const char *lock_resource_name(uint32_t resource)
+{
+    static const char *const names[] = {
+        [LOCK_RESOURCE_HOLDS] = "holds",
+        [LOCK_RESOURCE_SESSION_HOLDS] = "session_holds",
+        [LOCK_RESOURCE_FILES] = "files",
+        [LOCK_RESOURCE_FILE_BYTES] = "file_bytes",
+        [LOCK_RESOURCE_DIRECTORIES] = "directories",
+        [LOCK_RESOURCE_SESSIONS] = "sessions",
+    };
+    return name_of(names, sizeof names / sizeof names[0], resource);
+}
+
+const char *lock_mode_name(uint32_t mode)
+{
+    static const char *const names[] = {
+        [LOCK_SHARED] = "shared",
+        [LOCK_EXCLUSIVE] = "exclusive",
+    };
+    return name_of(names, sizeof names / sizeof names[0], mode);
+}
+
+const char *lock_hold_mode_name(uint32_t mode, uint32_t limit)
+{
+    return limit != 0 ? "semaphore" : lock_mode_name(mode);
+}
+
+const char *lock_kind_name(uint32_t kind)
+{
+    static const char *const names[] = {
+        [LOCK_KIND_API] = "api",     [LOCK_KIND_EXCL] = "excl",
+        [LOCK_KIND_MKDIR] = "mkdir", [LOCK_KIND_SYMLINK] = "symlink",
+        [LOCK_KIND_FLOCK] = "flock", [LOCK_KIND_POSIX] = "posix",
+        [LOCK_KIND_OFD] = "ofd",     [LOCK_KIND_DIRECTORY] = "directory",
+    };
+    return name_of(names, sizeof names / sizeof names[0], kind);
+}

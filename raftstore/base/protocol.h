@@ -1,0 +1,288 @@
+/* The numbers that clients, the wire protocol and the lock table share: limits, feature levels,
+ * operations, flags and result codes.  A released number never changes.  lock/lock.h describes the
+ * commands that use them. */
+#ifndef HOLDFAST_BASE_PROTOCOL_H
+#define HOLDFAST_BASE_PROTOCOL_H
+
+#include "raftstore/base/lock_name.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define LOCK_PATHS_MAX 16u /* Most paths that one ACQUIRE can lock together. */
+#define LOCK_POOL_MAX  64u /* Most paths in an ACQUIRE that needs only one of them (LOCK_F_ANY). */
+/* Maximum length of a subject: the authenticated name of an HTTP gateway user. */
+#define LOCK_SUBJECT_BYTES_MAX 128u
+#define LOCK_USER_BYTES_MAX    133  /* Maximum length of the user name in a quota account. */
+#define LOCK_OWNER_BYTES_MAX   128u /* Maximum length of a lock owner's name. */
+/* Maximum length of a note, the free text that a holder attaches to its lock. */
+#define LOCK_NOTE_BYTES_MAX 256u
+#define LOCK_HOST_BYTES_MAX 64u    /* Maximum length of a session's host name. */
+#define LOCK_SEMAPHORE_MAX  65535u /* Most concurrent holders that a semaphore can allow. */
+#define LOCK_LINKS_MAX      8u     /* Most hard links that one lease can have. */
+/* Cluster feature level that adds small files, which have contents and exist without being
+ * locked. */
+#define LOCK_LEVEL_FILES 2u
+/* Cluster feature level that adds tree locks, which cover everything below a directory. */
+#define LOCK_LEVEL_TREES 3u
+/* Cluster feature level that lets commands address files and directories by id instead of by
+ * path. */
+#define LOCK_LEVEL_IDENTITY 4u
+/* Cluster feature level that adds per-user quotas, requests for any one of several locks
+ * (LOCK_F_ANY), and overtaking of waiters that have been blocked for long. */
+#define LOCK_LEVEL_FAIRNESS 5u
+/* Cluster feature level that adds lease sets (see LOCK_F_NO_LESS). */
+#define LOCK_LEVEL_LEASE_SETS 6u
+/* Cluster feature level that adds lock_command.session_number and LOCK_F_RELEASE. */
+#define LOCK_LEVEL_SHORT_SESSIONS 6u
+/* Cluster feature level that records struct lock_names with each hold and waiter. */
+#define LOCK_LEVEL_NAMES 6u
+/* Cluster feature level that adds the preconditions of struct lock_command, and gives a file one
+ * queue for all its names. */
+#define LOCK_LEVEL_PRECONDITIONS 7u
+/* Cluster feature level at which groups, ctimes and changed directories behave as on a disk. */
+#define LOCK_LEVEL_PERMISSIONS 7u
+/* Cluster feature level that adds the quota on sessions, and lock_command.target_session. */
+#define LOCK_LEVEL_SESSION_QUOTA 7u
+/* Cluster feature level that adds the registry of identities. */
+#define LOCK_LEVEL_REGISTRY 7u
+/* The only feature level at which a leader of version 0.3.0 may have issued name grants. */
+#define LOCK_LEVEL_NAME_GRANTS 6u
+/* A node that supports this feature level accepts forwarded clients, at any level of the cluster. */
+#define LOCK_LEVEL_FORWARDING 7u
+
+#define LOCK_MEMBERS_MAX    32u        /* Most nodes: voters, standbys and spares together. */
+#define LOCK_LIST_MAX       1024u      /* Most entries in each list of a query's response. */
+#define LOCK_NO_ENTRY       UINT64_MAX /* Value of entry2_id: the rename may replace nothing. */
+#define LOCK_NAME_BYTES_MAX 32u        /* Maximum length of each member of struct lock_names. */
+#define LOCK_FILE_LINKS_MAX 256u       /* Most hard links that one small file can have. */
+/* A hold gets a new fencing token on each rename. This many of the newest stay valid in
+ * commands. */
+#define LOCK_ALIASES_MAX 64u
+/* Number of recently unlinked files whose contents each node caches for open descriptors. */
+#define LOCK_REMOVED_FILES_KEPT 256u
+#define LOCK_MOVED_MAX          1024u                /* Most holds that one RENAME can move. */
+#define LOCK_FILES_MAX          UINT64_C(65536)      /* Default of lock_limits.files_max. */
+#define LOCK_FILE_BYTES_MAX     16384u               /* Maximum size of a small file. */
+#define LOCK_FILES_BYTES_MAX    (UINT64_C(64) << 20) /* Default of lock_limits.file_bytes_max. */
+/* Cluster-wide limits are multiples of the per-user quota. In that calculation the quota is capped
+ * at this value. */
+#define LOCK_QUOTA_MAX (UINT64_C(1) << 40)
+/* Most expired deadlines that one log entry processes; later entries process the remainder. */
+#define LOCK_EXPIRIES_MAX 2048u
+#define LOCK_RESULTS_MAX  4096                 /* Unacknowledged results a session may have. */
+#define LOCK_TTL_MS_MIN   UINT64_C(10)         /* Shortest lease or session. */
+#define LOCK_TTL_MS_MAX   UINT64_C(2592000000) /* Longest lease or session: 30 days. */
+#define LOCK_WAIT_FOREVER UINT64_MAX           /* Value of wait_ms: wait without a timeout. */
+/* Value of `end`: the byte range extends to the end of the file. */
+#define LOCK_RANGE_END      UINT64_MAX
+#define LOCK_DEADLINE_NEVER UINT64_MAX          /* No deadline is pending. */
+#define LOCK_STAMP_MAX      (UINT64_C(1) << 62) /* Maximum cluster time: 146 years. */
+/* Upper limit of lock_command.epoch, the time in microseconds at which a leader starts its fencing
+ * tokens. Larger numbers (after the year 2255) are not exact in JSON. */
+#define LOCK_TOKEN_EPOCH_LIMIT (UINT64_C(1) << 53)
+
+/* Flag in directory ids. A directory that replaces a mkdir lease has the id (flag | lease token),
+ * so clients know the id before the first entry turns the lease into a real directory. */
+#define LOCK_LEASE_DIRECTORY (UINT64_C(1) << 59)
+
+/* The operation of a command.  The numbers are part of the wire protocol and never change. */
+enum lock_op {
+    LOCK_OP_SESSION_OPEN = 1,
+    LOCK_OP_SESSION_KEEPALIVE = 2,
+    LOCK_OP_SESSION_CLOSE = 3,
+    LOCK_OP_ACQUIRE = 4,
+    LOCK_OP_CANCEL = 5,
+    LOCK_OP_RENEW = 6,
+    LOCK_OP_RELEASE = 7,
+    LOCK_OP_CONVERT = 8,
+    LOCK_OP_NOTE = 9,
+    LOCK_OP_BREAK = 10,
+    LOCK_OP_MKDIR = 11,
+    LOCK_OP_RMDIR = 12,
+    LOCK_OP_SETATTR = 13, /* chmod and chown of a directory. */
+    LOCK_OP_LINK = 14,
+    LOCK_OP_RENAME = 15,
+    LOCK_OP_TICK = 16,
+    LOCK_OP_TERM_START = 17,
+    LOCK_OP_NODE_INFO = 18,
+    LOCK_OP_EPOCH = 19,    /* Start a new cluster from this table (restore, forced recovery). */
+    LOCK_OP_LEVEL = 20,    /* Raise the feature level, once all nodes support it. */
+    LOCK_OP_WRITE = 21,    /* Create or modify the small file at a path. */
+    LOCK_OP_REMOVE = 22,   /* Unlink a small file. */
+    LOCK_OP_REGISTER = 23, /* Change the registry of identities (registry.h). */
+};
+
+enum lock_mode { LOCK_SHARED = 1, LOCK_EXCLUSIVE = 2 };
+
+/* The interface through which a hold was acquired.  It determines how the file system shows the
+ * hold, not which request wins a lock. */
+enum lock_kind {
+    LOCK_KIND_API = 0,   /* Acquired through the native protocol, HTTP or the CLI. */
+    LOCK_KIND_EXCL = 1,  /* Acquired by open(O_CREAT|O_EXCL). */
+    LOCK_KIND_MKDIR = 2, /* Acquired by mkdir(2) of a name that marks a lock, such as NAME.lock. */
+    /* Acquired by symlink(2); the link's target is stored as the hold's note. */
+    LOCK_KIND_SYMLINK = 3,
+    LOCK_KIND_FLOCK = 4,
+    LOCK_KIND_POSIX = 5, /* fcntl, owned by the process. */
+    LOCK_KIND_OFD = 6,   /* fcntl, owned by the open file description. */
+    /* Acquired by mkdir(2) of an ordinary name, unlike NAME.lock. The directory is a lock only
+     * while it is empty. */
+    LOCK_KIND_DIRECTORY = 7,
+};
+
+/* Result codes of commands.  lock_step() itself never fails. */
+enum lock_code {
+    LOCK_OK = 0,
+    /* ACQUIRE, CONVERT: the request waits for the lock; a later event reports the outcome. */
+    LOCK_QUEUED = 1,
+    LOCK_CONFLICT = 2,   /* Another owner holds or awaits the lock, and wait_ms is 0. */
+    LOCK_TIMEOUT = 3,    /* The wait timed out (final result of a queued request). */
+    LOCK_CANCELED = 4,   /* Canceled by LOCK_OP_CANCEL (final result of a queued request). */
+    LOCK_DEADLOCK = 5,   /* Waiting would close a cycle of waits. */
+    LOCK_NO_SESSION = 6, /* The session does not exist or has ended. */
+    LOCK_NOT_HELD = 7,   /* Renew, release, convert, note, break, ...: no such hold. */
+    LOCK_NOT_OWNER = 8,  /* The lock is held, but not by this owner or token. */
+    LOCK_LIMIT = 9,      /* A limit was reached; nothing changed. */
+    LOCK_INVALID = 10,   /* The command is malformed (bad path, range, ttl, mode, ...). */
+    /* Mkdir, link, rename: the target exists or is held.  Acquire by open, mkdir or symlink: a file
+     * exists at the path.  See also LOCK_F_NO_LESS. */
+    LOCK_EXISTS = 11,
+    LOCK_NOT_FOUND = 12, /* Rmdir, setattr, cancel: the target does not exist. */
+    LOCK_NOT_DIR = 13,   /* A component of the path is a lock. */
+    LOCK_IS_DIR = 14,    /* The path is a directory. */
+    LOCK_NOT_EMPTY = 15, /* Rmdir, or release of a mkdir lease: the directory is not empty. */
+    /* The parent directory does not exist, and LOCK_F_PARENTS is not set to create it. */
+    LOCK_NO_PARENT = 16,
+    /* The lock is free but cannot be granted yet: a lease expired, and the waiting period that its
+     * holder requested (lock_delay_ms) is still running. */
+    LOCK_DELAYED = 17,
+    LOCK_STALE_SEQ = 18, /* Client error: the sequence number was already acknowledged. */
+    /* The session of a queued request ended.  For a retried ACQUIRE also: the lock was granted, but
+     * the hold has ended since. */
+    LOCK_SESSION_ENDED = 19,
+    /* End reason: an operator broke the hold.  See also lock_command.known_index. */
+    LOCK_BROKEN = 20,
+    LOCK_EXPIRED = 21,  /* End reason: the hold's deadline passed. */
+    LOCK_RELEASED = 22, /* End reason: the owner released the hold. */
+    LOCK_TOO_BIG = 23,  /* Write: the file would be too large.  Rename: a path would be. */
+    /* The command `after_seq` has not run yet.  This result is not cached, so a retry can succeed. */
+    LOCK_EARLY = 24,
+};
+
+/* lock_command.flags */
+/* Create missing parent directories. They are implicit: each is removed again with its last
+ * entry, unless SETATTR has set its mode, owner or group (LOCK_LEVEL_PERMISSIONS). */
+#define LOCK_F_PARENTS UINT32_C(1)
+/* RENEW, RELEASE, CONVERT, NOTE, BREAK, LINK, RENAME with a token: act on that hold at its current
+ * path, which may differ from the path in the command.  Access checks must use the current path. */
+#define LOCK_F_ANYWHERE UINT32_C(2)
+/* Preconditions on a hold that is named by its token; LOCK_NOT_OWNER if they fail.  UNTOUCHED: the
+ * lease was not reacquired, converted or renewed since its grant (used to undo a grant that was
+ * never delivered).  OWNER: the hold belongs to `owner`. */
+#define LOCK_F_UNTOUCHED UINT32_C(4)
+#define LOCK_F_OWNER     UINT32_C(8)
+/* Never shorten or weaken an existing lease. Applies to RENEW, and to ACQUIRE of a lease that the
+ * owner already has. The deadline does not move earlier, an exclusive lease is not downgraded, and
+ * a conflicting semaphore limit fails with LOCK_EXISTS. This protects owners whose requests can
+ * arrive out of order over several connections. Single-path grants from the queue always behave
+ * this way.
+ *
+ * From LOCK_LEVEL_LEASE_SETS on, an all-or-none ACQUIRE of several leases with this flag is a lease
+ * set. It applies these rules to each path, and renews each lease that it keeps or upgrades. It
+ * fails with LOCK_EXISTS if the owner has a session hold on a path. Any other all-or-none ACQUIRE
+ * replaces the owner's holds, unless they match it exactly and have consecutive tokens. */
+#define LOCK_F_NO_LESS UINT32_C(16)
+/* Release a lease but keep its file or directory as an ordinary, unlocked one. For WRITE, RENAME of
+ * a file and ACQUIRE of a session hold, the command's token names the lease. For RELEASE, the flag
+ * applies to the hold being released. */
+#define LOCK_F_LEAVE UINT32_C(32)
+/* WRITE: APPEND writes at the end of the file; CUT truncates the file after the written data. */
+#define LOCK_F_APPEND UINT32_C(64)
+#define LOCK_F_CUT    UINT32_C(128)
+/* LINK, RENAME: act on the small file at the path (RENAME: or directory) instead of a hold. */
+#define LOCK_F_FILE UINT32_C(256)
+/* MAKE (WRITE, LINK, RENAME of a file): create the file if it is missing.  REPLACE (RENAME):
+ * replace an existing file or empty directory. */
+#define LOCK_F_MAKE    UINT32_C(512)
+#define LOCK_F_REPLACE UINT32_C(1024)
+/* For a command with file_id: lock the path instead of the file. The lock stays at the path when
+ * the file is unlinked, and can be acquired if the file is already gone. A WRITE with this flag
+ * fails with LOCK_CONFLICT while the path is leased. */
+#define LOCK_F_OR_NAME UINT32_C(2048)
+/* ACQUIRE with file_id: lock the file even if it has been removed (else LOCK_NOT_FOUND). */
+#define LOCK_F_REMOVED UINT32_C(4096)
+/* WRITE: create the file (a symbolic link, if `kind` says so); LOCK_EXISTS if the name is taken. */
+#define LOCK_F_CREATE UINT32_C(8192)
+/* RENEW: leave the modification time as it is. */
+#define LOCK_F_SAME_TIME UINT32_C(16384)
+/* ACQUIRE: grant any one of up to LOCK_POOL_MAX paths, reported in lock_result.path_index. */
+#define LOCK_F_ANY UINT32_C(32768)
+/* SESSION_CLOSE: the session's holds end with LOCK_RELEASED instead of LOCK_SESSION_ENDED. */
+#define LOCK_F_RELEASE UINT32_C(65536)
+/* REMOVE: fail with LOCK_NOT_OWNER if the file is held under any of its names. */
+#define LOCK_F_UNLOCKED UINT32_C(131072)
+/* REMOVE: also release the holds of `held_by` on the name, which need not have a file. */
+#define LOCK_F_UNLOCK UINT32_C(262144)
+/* RENEW: also store `mtime_ns` in the lease's file, if it has one. */
+#define LOCK_F_TOUCH UINT32_C(524288)
+
+/* Resources with a per-user quota.  The numbers are part of the wire protocol and never change. */
+enum lock_resource {
+    LOCK_RESOURCE_HOLDS = 0, /* All holds, including those reserved for waiters. */
+    /* Holds that last as long as their session, plus that session's waiting requests. */
+    LOCK_RESOURCE_SESSION_HOLDS = 1,
+    LOCK_RESOURCE_FILES = 2,
+    LOCK_RESOURCE_FILE_BYTES = 3,
+    LOCK_RESOURCE_DIRECTORIES = 4,
+    LOCK_RESOURCE_SESSIONS = 5, /* Sessions that have not expired. */
+    LOCK_RESOURCES
+};
+
+/* The types of effect, which clients receive as events. */
+enum lock_effect_type {
+    /* A hold was granted, immediately or to a waiter; seq names the request. */
+    LOCK_EFFECT_GRANTED = 1,
+    LOCK_EFFECT_QUEUED = 2,  /* A request began to wait. */
+    LOCK_EFFECT_REFUSED = 3, /* A waiter failed with `code` (TIMEOUT, CANCELED, ...). */
+    LOCK_EFFECT_RENEWED = 4,
+    LOCK_EFFECT_CONVERTED = 5, /* Mode (and perhaps token) of a hold changed. */
+    /* A hold ended with `code` (RELEASED, EXPIRED, BROKEN, SESSION_ENDED). */
+    LOCK_EFFECT_ENDED = 6,
+    LOCK_EFFECT_NOTED = 7,
+    LOCK_EFFECT_RENAMED = 8, /* path is the old name, path2 the new one. */
+    LOCK_EFFECT_WANTED = 9,  /* A request now waits for this hold; sent to the holder's session. */
+    LOCK_EFFECT_MKDIR = 10,
+    LOCK_EFFECT_RMDIR = 11,
+    LOCK_EFFECT_SETATTR = 12,
+    /* A session timed out but keeps its holds, because no request needs them. A keepalive can still
+     * resume it. */
+    LOCK_EFFECT_SESSION_LAPSED = 13,
+    LOCK_EFFECT_SESSION_ENDED = 14,
+    LOCK_EFFECT_SESSION_RESUMED = 15,
+    /* The waiting period after a lease's expiry (lock-delay) is over: the path can be granted
+     * again. */
+    LOCK_EFFECT_DELAY_OVER = 16,
+    LOCK_EFFECT_FILE = 17,    /* A small file was created or changed; token is its id. */
+    LOCK_EFFECT_REMOVED = 18, /* A small file was unlinked. */
+};
+
+/* What exists at a path. */
+enum lock_node_type { LOCK_NODE_NONE = 0, LOCK_NODE_LOCK = 1, LOCK_NODE_DIRECTORY = 2 };
+
+/* Return an op's name ("acquire", "session-open", ...), or "?" if it is unknown. */
+const char *lock_op_name(uint32_t op);
+
+/* Return a result code's name in lower case ("conflict"), or "?" if it is unknown. */
+const char *lock_code_name(uint32_t code);
+
+/* Return "shared" or "exclusive", or "?" for an unknown mode. */
+const char *lock_mode_name(uint32_t mode);
+/* Return the mode to display for a hold or waiter: "semaphore" if `limit` is not 0. */
+const char *lock_hold_mode_name(uint32_t mode, uint32_t limit);
+const char *lock_kind_name(uint32_t kind);
+/* Return the name of a resource's quota, as used by `holdfastd --quota`, status output and
+ * metrics. */
+const char *lock_resource_name(uint32_t resource);
+
+#endif
