@@ -7,34 +7,45 @@ static const char *name_of(const char *const *names, size_t n, uint32_t number)
     return number < n && names[number] != NULL ? names[number] : "?";
 }
 
+static const struct lock_op_info ops[] = {
+    [LOCK_OP_SESSION_OPEN] = {"session-open", 0, LOCK_RIGHT_SESSION, REQUEST_OTHER},
+    [LOCK_OP_SESSION_KEEPALIVE] = {"session-keepalive", 0, LOCK_RIGHT_SESSION, REQUEST_KEEPALIVE},
+    [LOCK_OP_SESSION_CLOSE] = {"session-close", 0, LOCK_RIGHT_SESSION, REQUEST_OTHER},
+    [LOCK_OP_ACQUIRE] = {"acquire", 0, LOCK_RIGHT_ACQUIRE, REQUEST_ACQUIRE},
+    [LOCK_OP_CANCEL] = {"cancel", 0, LOCK_RIGHT_SESSION, REQUEST_OTHER},
+    [LOCK_OP_RENEW] = {"renew", 0, LOCK_RIGHT_HOLD, REQUEST_RENEW},
+    [LOCK_OP_RELEASE] = {"release", 0, LOCK_RIGHT_HOLD, REQUEST_RELEASE},
+    [LOCK_OP_CONVERT] = {"convert", 0, LOCK_RIGHT_HOLD, REQUEST_OTHER},
+    [LOCK_OP_NOTE] = {"note", 0, LOCK_RIGHT_HOLD, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_BREAK] = {"break", 0, LOCK_RIGHT_BREAK, REQUEST_OTHER},
+    [LOCK_OP_MKDIR] = {"mkdir", 0, LOCK_RIGHT_DIRECTORY, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_RMDIR] = {"rmdir", 0, LOCK_RIGHT_PATHS, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_SETATTR] = {"setattr", 0, LOCK_RIGHT_DIRECTORY, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_LINK] = {"link", 0, LOCK_RIGHT_ENTRY, REQUEST_OTHER},
+    [LOCK_OP_RENAME] = {"rename", 0, LOCK_RIGHT_ENTRY, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_TICK] = {"tick", 0, LOCK_RIGHT_NODE, REQUEST_OTHER},
+    [LOCK_OP_TERM_START] = {"term-start", 0, LOCK_RIGHT_NODE, REQUEST_OTHER},
+    [LOCK_OP_NODE_INFO] = {"node-info", 0, LOCK_RIGHT_NODE, REQUEST_OTHER},
+    [LOCK_OP_EPOCH] = {"epoch", 0, LOCK_RIGHT_NODE, REQUEST_OTHER},
+    [LOCK_OP_LEVEL] = {"level", 1, LOCK_RIGHT_NODE, REQUEST_OTHER},
+    [LOCK_OP_WRITE] = {"write", 2, LOCK_RIGHT_FILE, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_REMOVE] = {"remove", 2, LOCK_RIGHT_FILE, REQUEST_OTHER, .is_change = true},
+    [LOCK_OP_REGISTER] = {"register", 7, LOCK_RIGHT_NODE, REQUEST_OTHER},
+};
+
+const struct lock_op_info *lock_op_info(uint32_t op)
+{
+    return op < sizeof ops / sizeof ops[0] && ops[op].name != NULL ? &ops[op] : NULL;
+}
+
+bool lock_op_is_client(uint32_t op)
+{
+    return lock_op_info(op) != NULL && ops[op].right != LOCK_RIGHT_NODE;
+}
+
 const char *lock_op_name(uint32_t op)
 {
-    static const char *const names[] = {
-        [LOCK_OP_SESSION_OPEN] = "session-open",
-        [LOCK_OP_SESSION_KEEPALIVE] = "session-keepalive",
-        [LOCK_OP_SESSION_CLOSE] = "session-close",
-        [LOCK_OP_ACQUIRE] = "acquire",
-        [LOCK_OP_CANCEL] = "cancel",
-        [LOCK_OP_RENEW] = "renew",
-        [LOCK_OP_RELEASE] = "release",
-        [LOCK_OP_CONVERT] = "convert",
-        [LOCK_OP_NOTE] = "note",
-        [LOCK_OP_BREAK] = "break",
-        [LOCK_OP_MKDIR] = "mkdir",
-        [LOCK_OP_RMDIR] = "rmdir",
-        [LOCK_OP_SETATTR] = "setattr",
-        [LOCK_OP_LINK] = "link",
-        [LOCK_OP_RENAME] = "rename",
-        [LOCK_OP_TICK] = "tick",
-        [LOCK_OP_TERM_START] = "term-start",
-        [LOCK_OP_NODE_INFO] = "node-info",
-        [LOCK_OP_EPOCH] = "epoch",
-        [LOCK_OP_LEVEL] = "level",
-        [LOCK_OP_WRITE] = "write",
-        [LOCK_OP_REMOVE] = "remove",
-        [LOCK_OP_REGISTER] = "register",
-    };
-    return name_of(names, sizeof names / sizeof names[0], op);
+    return lock_op_info(op) != NULL ? ops[op].name : "?";
 }
 
 const char *lock_code_name(uint32_t code)

@@ -270,6 +270,45 @@ enum lock_effect_type {
 /* What exists at a path. */
 enum lock_node_type { LOCK_NODE_NONE = 0, LOCK_NODE_LOCK = 1, LOCK_NODE_DIRECTORY = 2 };
 
+/* What a client must be allowed to do in order to send a command. */
+enum lock_right {
+    LOCK_RIGHT_NODE,      /* No client may send it, and it needs no session. */
+    LOCK_RIGHT_SESSION,   /* Only to use the session. */
+    LOCK_RIGHT_ACQUIRE,   /* "acquire" on each name of the locks. */
+    LOCK_RIGHT_PATHS,     /* "acquire" on the paths. */
+    LOCK_RIGHT_DIRECTORY, /* The same, without hiding a denied path below the directory. */
+    LOCK_RIGHT_HOLD,      /* "acquire" on the current path of the hold. */
+    LOCK_RIGHT_FILE,      /* "acquire" on the current path of the file. */
+    LOCK_RIGHT_ENTRY,     /* LOCK_RIGHT_FILE with LOCK_F_FILE, and LOCK_RIGHT_HOLD without. */
+    LOCK_RIGHT_BREAK,     /* "break" on the current path of the hold. */
+};
+
+/* The latency histogram that counts a request. */
+enum request_class {
+    REQUEST_ACQUIRE,
+    REQUEST_RENEW,
+    REQUEST_RELEASE,
+    REQUEST_KEEPALIVE,
+    REQUEST_OTHER, /* All other commands. */
+    REQUEST_READ,  /* Queries; all but STATUS are linearizable. */
+    REQUEST_OPERATOR,
+    REQUEST_CLASSES,
+};
+
+struct lock_op_info {
+    const char *name; /* Metric labels have underscores in place of its hyphens. */
+    uint32_t level;   /* The feature level that adds the op. */
+    enum lock_right right;
+    enum request_class metric_class;
+    bool is_change; /* It modifies a file or directory, and cannot be undone. */
+};
+
+/* Return the description of an op, or NULL if it is unknown. */
+const struct lock_op_info *lock_op_info(uint32_t op);
+
+/* Return true if the op is known and a client may send it. */
+bool lock_op_is_client(uint32_t op);
+
 /* Return an op's name ("acquire", "session-open", ...), or "?" if it is unknown. */
 const char *lock_op_name(uint32_t op);
 

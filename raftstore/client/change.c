@@ -22,20 +22,12 @@ static const uint8_t no_op[] = {1 << 3, LOCK_OP_CANCEL};
 static bool is_change(const Hf__Command *command)
 {
     switch (command->op) {
-    case LOCK_OP_WRITE:
-    case LOCK_OP_REMOVE:
-    case LOCK_OP_RENAME:
-    case LOCK_OP_MKDIR:
-    case LOCK_OP_RMDIR:
-    case LOCK_OP_SETATTR:
-    case LOCK_OP_NOTE:
-        return true;
     case LOCK_OP_LINK: /* A link of a lease is a grant, which orphan.c can undo. */
         return (command->flags & LOCK_F_FILE) != 0;
     case LOCK_OP_CANCEL: /* The replacement of a change that the previous process revoked. */
         return command->cancel_seq == 0;
     default:
-        return false;
+        return lock_op_info(command->op) != NULL && lock_op_info(command->op)->is_change;
     }
 }
 

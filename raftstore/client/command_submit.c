@@ -7,8 +7,8 @@
 
 static bool for_clients(uint32_t op)
 {
-    return (op >= LOCK_OP_ACQUIRE && op <= LOCK_OP_RENAME) || op == LOCK_OP_WRITE ||
-           op == LOCK_OP_REMOVE;
+    return lock_op_is_client(op) &&
+           op > LOCK_OP_SESSION_CLOSE; /* The library manages the session. */
 }
 
 static int check(const struct client *c, const Hf__Command *command)

@@ -19,6 +19,12 @@ void access_deinit(struct access *a)
     a->rights = NULL;
 }
 
+static enum lock_right right_of(const struct lock_command *c)
+{
+    const struct lock_op_info *info = lock_op_info(c->op);
+    return info != NULL ? info->right : LOCK_RIGHT_NODE;
+}
+
 static bool allows(const struct access *a, enum policy_verb verb, struct bytes path)
 {
     return policy_rights_allow(a->rights->rules, verb, path);
@@ -55,7 +61,7 @@ static enum access_decision by_kind(const struct identity *identity,
 {
     if (!is_restricted(identity))
         return ACCESS_YES;
-    if (c->op == LOCK_OP_BREAK)
+    if (right_of(c) == LOCK_RIGHT_BREAK)
         return never(ret_denial, "only a certificate of kind client may break locks");
     if (c->op == LOCK_OP_SESSION_OPEN && speaks_for_another(identity, c))
         return never(ret_denial, "the certificate was issued for another host");
@@ -211,7 +217,7 @@ static enum access_decision authorize_hold(struct access *a,
                                            struct bytes hint,
                                            struct access_denial *ret_denial)
 {
-    enum policy_verb verb = c->op == LOCK_OP_BREAK ? POLICY_BREAK : POLICY_ACQUIRE;
+    enum policy_verb verb = right_of(c) == LOCK_RIGHT_BREAK ? POLICY_BREAK : POLICY_ACQUIRE;
     enum access_decision yes = ACCESS_YES;
     struct lock_hold_view hold;
     struct bytes path = c->n_paths > 0 ? c->paths[0] : bytes_of(NULL, 0);
@@ -286,25 +292,19 @@ static enum access_decision authorize_resolved(struct access *a,
                                                struct bytes hint,
                                                struct access_denial *ret_denial)
 {
-    switch (c->op) {
-    case LOCK_OP_ACQUIRE:
+    switch (right_of(c)) {
+    case LOCK_RIGHT_ACQUIRE:
         return authorize_acquire(a, state, c, hint, ret_denial);
-    case LOCK_OP_MKDIR:
-    case LOCK_OP_SETATTR:
+    case LOCK_RIGHT_DIRECTORY:
         return authorize_directory(a, c, ret_denial);
-    case LOCK_OP_RMDIR:
+    case LOCK_RIGHT_PATHS:
         return authorize_paths(a, c, 0, ret_denial);
-    case LOCK_OP_WRITE:
-    case LOCK_OP_REMOVE:
+    case LOCK_RIGHT_FILE:
         return authorize_file(a, state, c, hint, ret_denial);
-    case LOCK_OP_RENEW:
-    case LOCK_OP_RELEASE:
-    case LOCK_OP_CONVERT:
-    case LOCK_OP_NOTE:
-    case LOCK_OP_BREAK:
+    case LOCK_RIGHT_HOLD:
+    case LOCK_RIGHT_BREAK:
         return authorize_hold(a, state, c, hint, ret_denial);
-    case LOCK_OP_LINK:
-    case LOCK_OP_RENAME:
+    case LOCK_RIGHT_ENTRY:
         return (c->flags & LOCK_F_FILE) != 0 ? authorize_file(a, state, c, hint, ret_denial)
                                              : authorize_hold(a, state, c, hint, ret_denial);
     default: /* Operations that only nodes may propose. */
@@ -405,8 +405,7 @@ static enum access_decision by_policy(struct access *a,
      * receiving a denial. */
     if (lock_is_repeated(state->table, c->session_id, c->seq))
         return ACCESS_YES;
-    if (c->op == LOCK_OP_SESSION_KEEPALIVE || c->op == LOCK_OP_SESSION_CLOSE ||
-        c->op == LOCK_OP_CANCEL)
+    if (right_of(c) == LOCK_RIGHT_SESSION)
         return ACCESS_YES;
     if (c->op == LOCK_OP_BREAK && c->target_session != 0)
         return access_admin(a, ret_denial);

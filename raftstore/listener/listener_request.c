@@ -370,7 +370,7 @@ static void on_command(struct conn *c, uint64_t frame_id, struct bytes bytes)
         refuse_newer(c, frame_id, bytes);
         return;
     }
-    if (rv < 0 || !translate_op_is_client(checked.op)) {
+    if (rv < 0 || !lock_op_is_client(checked.op)) {
         fail_status(c, frame_id, REPLICA_BAD, NULL);
         return;
     }

@@ -5,36 +5,14 @@
 #include "raftstore/lock/lock.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 static_assert(REQUEST_CODES == LOCK_EARLY + 1, "REQUEST_CODES must count all lock result codes");
 static_assert(REQUEST_FAILURES == HF__FAILURE__CODE__DENIED + 1,
               "REQUEST_FAILURES must count all failure codes");
-static_assert(REQUEST_WHAT_QUERY > LOCK_OP_REMOVE, "query kinds must not overlap command ops");
 
 static const char *const what_names[REQUEST_WHATS] = {
     [REQUEST_WHAT_OTHER] = "other",
-    [LOCK_OP_SESSION_OPEN] = "session_open",
-    [LOCK_OP_SESSION_KEEPALIVE] = "session_keepalive",
-    [LOCK_OP_SESSION_CLOSE] = "session_close",
-    [LOCK_OP_ACQUIRE] = "acquire",
-    [LOCK_OP_CANCEL] = "cancel",
-    [LOCK_OP_RENEW] = "renew",
-    [LOCK_OP_RELEASE] = "release",
-    [LOCK_OP_CONVERT] = "convert",
-    [LOCK_OP_NOTE] = "note",
-    [LOCK_OP_BREAK] = "break",
-    [LOCK_OP_MKDIR] = "mkdir",
-    [LOCK_OP_RMDIR] = "rmdir",
-    [LOCK_OP_SETATTR] = "setattr",
-    [LOCK_OP_LINK] = "link",
-    [LOCK_OP_RENAME] = "rename",
-    [LOCK_OP_TICK] = "tick",
-    [LOCK_OP_TERM_START] = "term_start",
-    [LOCK_OP_NODE_INFO] = "node_info",
-    [LOCK_OP_EPOCH] = "epoch",
-    [LOCK_OP_LEVEL] = "level",
-    [LOCK_OP_WRITE] = "write",
-    [LOCK_OP_REMOVE] = "remove",
     [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__STATUS] = "status",
     [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__SHOW] = "show",
     [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__LIST] = "list",
@@ -70,20 +48,12 @@ static const char *const class_names[REQUEST_CLASSES] = {
 
 static enum request_class class_of(unsigned what)
 {
-    switch (what) {
-    case LOCK_OP_ACQUIRE:
-        return REQUEST_ACQUIRE;
-    case LOCK_OP_RENEW:
-        return REQUEST_RENEW;
-    case LOCK_OP_RELEASE:
-        return REQUEST_RELEASE;
-    case LOCK_OP_SESSION_KEEPALIVE:
-        return REQUEST_KEEPALIVE;
-    case REQUEST_WHAT_ADMIN:
+    const struct lock_op_info *op = lock_op_info(what);
+    if (op != NULL)
+        return op->metric_class;
+    if (what == REQUEST_WHAT_ADMIN)
         return REQUEST_OPERATOR;
-    default:
-        return what >= REQUEST_WHAT_QUERY ? REQUEST_READ : REQUEST_OTHER;
-    }
+    return what >= REQUEST_WHAT_QUERY ? REQUEST_READ : REQUEST_OTHER;
 }
 
 void request_stats_count(struct request_stats *s, unsigned what, uint32_t code)
@@ -117,8 +87,14 @@ static bool is_shown(const struct request_stats *s, unsigned what)
 
 static void add_result(struct prometheus *p, unsigned what, const char *result, uint64_t n)
 {
+    char kind[32];
+    assert(lock_op_info(REQUEST_WHAT_QUERY) == NULL); /* Ops and queries must not overlap. */
+    (void)snprintf(kind, sizeof kind, "%s",
+                   what_names[what] != NULL ? what_names[what] : lock_op_name(what));
+    for (char *hyphen = kind; (hyphen = strchr(hyphen, '-')) != NULL;)
+        *hyphen = '_';
     prometheus_sample(p, "");
-    prometheus_label(p, "kind", bytes_str(what_names[what]));
+    prometheus_label(p, "kind", bytes_str(kind));
     prometheus_label(p, "result", bytes_str(result));
     prometheus_u64(p, n);
 }

@@ -7,6 +7,7 @@
 
 #include "raftstore/base/buckets.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/protocol.h"
 
 #include <stdint.h>
 
@@ -20,17 +21,6 @@
 /* Number of Hf__Failure__Code values.  In request_stats.counts they follow the lock result
  * codes. */
 #define REQUEST_FAILURES 10u
-
-enum request_class {
-    REQUEST_ACQUIRE,
-    REQUEST_RENEW,
-    REQUEST_RELEASE,
-    REQUEST_KEEPALIVE,
-    REQUEST_OTHER, /* All other commands. */
-    REQUEST_READ,  /* Queries; all but STATUS are linearizable. */
-    REQUEST_OPERATOR,
-    REQUEST_CLASSES,
-};
 
 struct request_stats {
     uint64_t counts[REQUEST_WHATS][REQUEST_CODES + REQUEST_FAILURES];

@@ -39,7 +39,7 @@ void translate_limits_out(const struct lock_limits *in, Hf__Limits *ret)
 
 int translate_command(const Hf__Command *command, struct lock_command *ret)
 {
-    if (command->op < LOCK_OP_SESSION_OPEN || command->op > LOCK_OP_REGISTER ||
+    if (lock_op_info(command->op) == NULL ||
         command->n_paths > translate_paths_max(command->op, command->flags))
         return -EINVAL;
     *ret = (struct lock_command){
@@ -93,12 +93,6 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         ret->paths[i] = pack_bytes(command->paths[i]);
     translate_limits(command->limits, &ret->limits);
     return 0;
-}
-
-bool translate_op_is_client(uint32_t op)
-{
-    return (op >= LOCK_OP_SESSION_OPEN && op <= LOCK_OP_RENAME) || op == LOCK_OP_WRITE ||
-           op == LOCK_OP_REMOVE;
 }
 
 void translate_effect(const struct lock_effect *effect,

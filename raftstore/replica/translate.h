@@ -30,9 +30,6 @@ int translate_parse(struct arena *a, struct bytes in, struct lock_command *ret);
  * Return: false if protobuf-c must parse the bytes; `ret` is then undefined. */
 bool translate_parse_plain(struct bytes in, struct lock_command *ret);
 
-/* Return true if clients may send this op. TICK, TERM_START, NODE_INFO and EPOCH are internal. */
-bool translate_op_is_client(uint32_t op);
-
 /* Append the response frame for a command to `out`.
  *
  * @index: the command's log index; 0 if it has none.

@@ -120,7 +120,7 @@ bool translate_parse_plain(struct bytes in, struct lock_command *ret)
         }
     }
     ret->end = UINT64_MAX - ret->end;
-    return ret->op >= LOCK_OP_SESSION_OPEN && ret->op <= LOCK_OP_REGISTER &&
+    return lock_op_info(ret->op) != NULL &&
            ret->n_paths <= translate_paths_max(ret->op, ret->flags);
 }
 

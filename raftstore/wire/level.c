@@ -9,21 +9,6 @@
  * that a missing entry (0) means "unknown". */
 #define SINCE(level) ((level) + 1)
 
-static const uint8_t op_levels[] = {
-    [LOCK_OP_SESSION_OPEN] = SINCE(0),  [LOCK_OP_SESSION_KEEPALIVE] = SINCE(0),
-    [LOCK_OP_SESSION_CLOSE] = SINCE(0), [LOCK_OP_ACQUIRE] = SINCE(0),
-    [LOCK_OP_CANCEL] = SINCE(0),        [LOCK_OP_RENEW] = SINCE(0),
-    [LOCK_OP_RELEASE] = SINCE(0),       [LOCK_OP_CONVERT] = SINCE(0),
-    [LOCK_OP_NOTE] = SINCE(0),          [LOCK_OP_BREAK] = SINCE(0),
-    [LOCK_OP_MKDIR] = SINCE(0),         [LOCK_OP_RMDIR] = SINCE(0),
-    [LOCK_OP_SETATTR] = SINCE(0),       [LOCK_OP_LINK] = SINCE(0),
-    [LOCK_OP_RENAME] = SINCE(0),        [LOCK_OP_TICK] = SINCE(0),
-    [LOCK_OP_TERM_START] = SINCE(0),    [LOCK_OP_NODE_INFO] = SINCE(0),
-    [LOCK_OP_EPOCH] = SINCE(0),         [LOCK_OP_LEVEL] = SINCE(1),
-    [LOCK_OP_WRITE] = SINCE(2),         [LOCK_OP_REMOVE] = SINCE(2),
-    [LOCK_OP_REGISTER] = SINCE(7),
-};
-
 /* Feature level of each command flag, indexed by bit number. */
 static const uint8_t flag_levels[] = {
     SINCE(0), /* LOCK_F_PARENTS: create missing parent directories. */
@@ -133,7 +118,8 @@ static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)
 
 uint32_t level_of_op(uint32_t op)
 {
-    return look_up(op_levels, sizeof op_levels, op);
+    const struct lock_op_info *info = lock_op_info(op);
+    return info != NULL ? info->level : LEVEL_UNKNOWN;
 }
 
 uint32_t level_of_flag(unsigned bit)
