@@ -54,7 +54,7 @@ static struct bytes with_flags(struct listener *l, struct bytes command, uint32_
 static struct bytes with_host(struct listener *l, struct bytes command, const char *host)
 {
     const unsigned tag = 19 << 3 | 2; /* Command.host */
-    uint8_t field[3 + LOCK_HOST_BYTES_MAX] = {(tag & 0x7f) | 0x80, tag >> 7};
+    uint8_t field[3 + LOCK_HOST_BYTES_MAX] = {(uint8_t)((tag & 0x7f) | 0x80), (uint8_t)(tag >> 7)};
     size_t size = strlen(host); /* At most LOCK_HOST_BYTES_MAX, below 128. */
     field[2] = (uint8_t)size;
     memcpy(field + 3, host, size);
