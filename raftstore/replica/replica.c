@@ -112,7 +112,7 @@ static void config_fill(struct replica *r, const struct replica_config *c)
         r->config.queue_ms_max = 100;
     if (c->queue_commands_late == 0)
         r->config.queue_commands_late = 1024;
-    r->snapshot_scales = c->snapshot_log_bytes == 0 && c->snapshot_log_entries == 0;
+    r->snapshot.scales = c->snapshot_log_bytes == 0 && c->snapshot_log_entries == 0;
     if (c->snapshot_log_bytes == 0)
         r->config.snapshot_log_bytes = 32 * 1024 * 1024;
     if (c->snapshot_log_entries == 0)
@@ -166,13 +166,13 @@ static uint64_t stored_load(struct replica *r, const struct replica_stored *s)
 {
     unsigned n = s->n_entries;
     size_t size = 0;
-    r->snapshot_index = s->image.index;
-    r->snapshot_term = s->image.term;
-    r->snapshot_conf_index = s->image.conf_index;
+    r->snapshot.index = s->image.index;
+    r->snapshot.term = s->image.term;
+    r->snapshot.conf_index = s->image.conf_index;
     if (s->image.index > 0) {
-        buf_add(&r->snapshot_conf, s->image.conf.data, s->image.conf.size);
-        buf_add(&r->conf_applied, s->image.conf.data, s->image.conf.size);
-        r->conf_applied_index = s->image.conf_index;
+        buf_add(&r->snapshot.conf, s->image.conf.data, s->image.conf.size);
+        buf_add(&r->apply.conf, s->image.conf.data, s->image.conf.size);
+        r->apply.conf_index = s->image.conf_index;
     }
     r->applied = r->commit = s->image.index;
     if (n == 0 || s->entries[n - 1].index < s->image.index) {
@@ -199,11 +199,11 @@ static uint64_t stored_load(struct replica *r, const struct replica_stored *s)
  */
 static bool stored_sole_voter(const struct replica *r)
 {
-    struct bytes conf = bytes_of(r->snapshot_conf.data, r->snapshot_conf.size);
+    struct bytes conf = bytes_of(r->snapshot.conf.data, r->snapshot.conf.size);
     struct raft_configuration c;
     unsigned voters = 0;
     bool self = false;
-    for (uint64_t i = log_last(&r->log); i >= r->log.first && i > r->snapshot_conf_index; i--) {
+    for (uint64_t i = log_last(&r->log); i >= r->log.first && i > r->snapshot.conf_index; i--) {
         const struct log_entry *e = log_get(&r->log, i);
         if (e != NULL && e->type == RAFT_CHANGE) {
             conf = e->data;
@@ -259,10 +259,10 @@ int replica_create(const struct replica_config *config,
     r->rules_off = rules_off;
     arena_init(&r->arena);
     r->now_ns = now_ns;
-    r->applied_at_ns = now_ns;
+    r->apply.at_ns = now_ns;
     r->nonce = config->seed ^ (config->id << 48);
     r->table = stored->table;
-    r->applied_stamp_ns = lock_counts(r->table).stamp_ns;
+    r->apply.stamp_ns = lock_counts(r->table).stamp_ns;
     *ret_replica = r; /* The replica_io callbacks can run from here on. */
     int rv = replica_start(r, stored);
     if (rv != 0) {
@@ -295,10 +295,10 @@ void replica_free(struct replica *r)
     lock_table_free(r->table);
     arena_deinit(&r->arena);
     buf_deinit(&r->conf_seen);
-    buf_deinit(&r->conf_applied);
-    free(r->rx_entries);
-    free(r->tx_entries);
-    free(r->tx_pointers);
+    buf_deinit(&r->apply.conf);
+    free(r->codec.rx_entries);
+    free(r->codec.tx_entries);
+    free(r->codec.tx_pointers);
     free((void *)(uintptr_t)r->config.address);
     free(r);
 }
@@ -365,7 +365,7 @@ static void receive_append(struct replica *r, const struct raft_message *m)
         if (all->entries[i].type != RAFT_CHANGE)
             continue;
         receive_entries(r, m, from, i);
-        if (r->stopped || r->rebuild_wanted || r->installing ||
+        if (r->stopped || r->rebuild_wanted || r->snapshot.installing ||
             log_last(&r->log) < all->prev_log_index + i)
             /* libraft rejected this part of the batch, so it would reject the remaining entries
              * too. */
@@ -379,7 +379,7 @@ static void receive_append(struct replica *r, const struct raft_message *m)
  * message has new entries, the leader hears nothing and steps down, so process a heartbeat too. */
 static void respond_if_stalled(struct replica *r, const struct raft_message *m)
 {
-    if (m->append_entries.n_entries > 0 && r->n_writes > 0 &&
+    if (m->append_entries.n_entries > 0 && r->writes.n > 0 &&
         r->now_ns - r->responded_ns >= (uint64_t)r->config.heartbeat_ms * 1000000)
         receive_entries(r, m, 0, 0);
 }
@@ -485,16 +485,16 @@ void replica_receive(struct replica *r, uint64_t now_ns, uint64_t from, const Hf
 void replica_persisted(struct replica *r, uint64_t now_ns, uint64_t ticket)
 {
     replica_enter(r, now_ns);
-    if (r->stopped || ticket > r->ticket)
+    if (r->stopped || ticket > r->writes.ticket)
         return;
     uint64_t report = write_complete(r, ticket);
     outbox_release(r);
-    if (report > r->core.last_stored && report <= log_last(&r->log) && !r->installing &&
+    if (report > r->core.last_stored && report <= log_last(&r->log) && !r->snapshot.installing &&
         !r->rebuild_wanted) {
         struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries = {report}};
         (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     }
-    if (r->rebuild_wanted && r->n_writes == 0 && !r->stopped)
+    if (r->rebuild_wanted && r->writes.n == 0 && !r->stopped)
         core_rebuild(r, r->core.current_term, r->core.voted_for);
     apply_committed(r);
 }
@@ -517,7 +517,7 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
 void replica_peer_exited(struct replica *r, uint64_t now_ns, uint64_t id)
 {
     replica_enter(r, now_ns);
-    if (!r->stopped && !r->rebuild_wanted && !r->installing)
+    if (!r->stopped && !r->rebuild_wanted && !r->snapshot.installing)
         core_leader_exited(r, id);
 }
 
@@ -559,7 +559,7 @@ uint64_t replica_flush(struct replica *r, uint64_t now_ns, uint64_t heard_ns)
     member_flush(r);
     digest_flush(r);
     snapshot_flush(r);
-    r->apply_work = 0;
+    r->apply.work = 0;
     return r->stopped ? UINT64_MAX : replica_wake_ns(r);
 }
 
@@ -596,11 +596,11 @@ struct replica_view replica_view(const struct replica *r)
         .commit_index = r->commit,
         .applied_index = r->applied,
         .last_index = log_last(&r->log),
-        .last_term = last != NULL ? last->term : r->snapshot_term,
+        .last_term = last != NULL ? last->term : r->snapshot.term,
         .first_index = r->log.first,
-        .snapshot_index = r->snapshot_index,
-        .n_queued = r->n_queue,
-        .n_inflight = r->n_inflight,
+        .snapshot_index = r->snapshot.index,
+        .n_queued = r->queue.n,
+        .n_inflight = r->inflight.n,
         .entries = r->n_entries,
         .commands = r->n_commands,
         .reads = r->n_reads,
@@ -608,7 +608,7 @@ struct replica_view replica_view(const struct replica *r)
         .elections = r->n_elections,
         .led_ns = r->led_ns,
         .leader_commit_index = r->leader_commit > r->commit ? r->leader_commit : r->commit,
-        .tables_differ = r->dispute_since_ns != 0,
+        .tables_differ = r->digest.dispute_since_ns != 0,
         .dropped = r->n_dropped,
     };
 }
@@ -622,9 +622,9 @@ struct replica_queues replica_queues(const struct replica *r)
 {
     return (struct replica_queues){
         .reads = read_total(r),
-        .writes = r->n_writes,
+        .writes = r->writes.n,
         .log_bytes = r->log.bytes,
-        .queued_bytes = r->queue_bytes.size - r->queue_bytes_head,
+        .queued_bytes = r->queue.bytes.size - r->queue.bytes_head,
     };
 }
 
@@ -649,7 +649,7 @@ bool replica_follower(const struct replica *r,
                       uint64_t *ret_silent_ms)
 {
     raft_index match = 0;
-    uint64_t heard_ns = r->elected_at_ns;
+    uint64_t heard_ns = r->lead.elected_at_ns;
     if (r->state != RAFT_LEADER || raft_match_index(&r->core, id, &match) != 0)
         return false;
     for (unsigned i = 0; i < r->n_peers; i++) {

@@ -22,11 +22,11 @@ static void apply_each(void *arg,
     struct apply_job *job = arg;
     struct replica *r = job->r;
     const struct inflight_entry *f = job->f;
-    r->applied_stamp_ns = command->stamp_ns;
-    r->apply_work += 1 + effects->n;
+    r->apply.stamp_ns = command->stamp_ns;
+    r->apply.work += 1 + effects->n;
     job->n = position + 1;
     if (f != NULL && command->op == LOCK_OP_TICK)
-        r->tick_pending = false;
+        r->lead.tick_pending = false;
     if (f != NULL && position < f->n && !f->own[position])
         r->io->command_done(r->io_arg, f->request_ids[position], REPLICA_OK, &effects->result,
                             job->index);
@@ -63,9 +63,9 @@ static bool apply_commands(struct replica *r, uint64_t index, const struct log_e
 static void apply_change(struct replica *r, uint64_t index, const struct log_entry *e)
 {
     struct raft_event event = {.type = RAFT_CONFIGURATION, .configuration = {.index = index}};
-    buf_deinit(&r->conf_applied);
-    buf_add(&r->conf_applied, e->data.data, e->data.size);
-    r->conf_applied_index = index;
+    buf_deinit(&r->apply.conf);
+    buf_add(&r->apply.conf, e->data.data, e->data.size);
+    r->apply.conf_index = index;
     if (codec_configuration_decode(e->data, &event.configuration.conf) != 0) {
         replica_fatal(r, "log entry %llu contains an invalid Raft configuration",
                       (unsigned long long)index);
@@ -79,8 +79,8 @@ static void apply_change(struct replica *r, uint64_t index, const struct log_ent
 static void apply_entry(struct replica *r, uint64_t index, const struct log_entry *e)
 {
     r->applied = index;
-    r->log_entries_applied++;
-    r->log_bytes_applied += e->data.size;
+    r->snapshot.log_entries_applied++;
+    r->snapshot.log_bytes_applied += e->data.size;
     if (e->type == RAFT_COMMAND) {
         /* Callbacks may use the data, so hold a reference in case the log is pruned. */
         struct log_entry kept = *e;
@@ -107,21 +107,21 @@ static void apply_entry(struct replica *r, uint64_t index, const struct log_entr
 
 static void note_commit(struct replica *r)
 {
-    uint64_t seen = r->commit_known > r->applied ? r->commit_known : r->applied;
+    uint64_t seen = r->apply.commit_known > r->applied ? r->apply.commit_known : r->applied;
     for (uint64_t i = seen + 1; i <= r->commit; i++) {
         const struct log_entry *e = log_get(&r->log, i);
         if (e != NULL && e->type == RAFT_CHANGE)
-            r->change_committed = i;
+            r->apply.change_committed = i;
     }
-    r->commit_known = r->commit;
-    r->commit_at_ns = r->now_ns;
+    r->apply.commit_known = r->commit;
+    r->apply.commit_at_ns = r->now_ns;
 }
 
 /* Return true if a committed configuration is unapplied. libraft needs it before any other event.
  */
 static bool has_change_waiting(const struct replica *r)
 {
-    return r->change_committed > r->applied;
+    return r->apply.change_committed > r->applied;
 }
 
 /* Return true if this event loop iteration has applied as much as it may. A node that replays its
@@ -130,7 +130,7 @@ static bool has_change_waiting(const struct replica *r)
  * its in-flight entries to apply. */
 static bool is_turn_spent(const struct replica *r)
 {
-    return r->apply_work >= REPLICA_APPLY_WORK && !r->ready && !has_change_waiting(r);
+    return r->apply.work >= REPLICA_APPLY_WORK && !r->ready && !has_change_waiting(r);
 }
 
 /* Return true if a follower may delay applying entries. A follower's table is rarely read, and
@@ -139,28 +139,28 @@ static bool is_turn_spent(const struct replica *r)
 static bool may_wait(struct replica *r)
 {
     if (r->state != RAFT_FOLLOWER || r->applied >= r->commit ||
-        r->commit - r->applied >= REPLICA_APPLY_ENTRIES || r->reads_waiting.n > 0 ||
+        r->commit - r->applied >= REPLICA_APPLY_ENTRIES || r->reads.waiting.n > 0 ||
         r->io->is_watched == NULL || r->io->is_watched(r->io_arg) || has_change_waiting(r))
         return false;
-    if (r->apply_due_ns == 0)
-        r->apply_due_ns = r->now_ns + REPLICA_APPLY_NS;
-    return r->now_ns < r->apply_due_ns;
+    if (r->apply.due_ns == 0)
+        r->apply.due_ns = r->now_ns + REPLICA_APPLY_NS;
+    return r->now_ns < r->apply.due_ns;
 }
 
 uint64_t apply_wake_ns(const struct replica *r)
 {
-    return r->apply_due_ns != 0 && !r->installing ? r->apply_due_ns : UINT64_MAX;
+    return r->apply.due_ns != 0 && !r->snapshot.installing ? r->apply.due_ns : UINT64_MAX;
 }
 
 void apply_committed(struct replica *r)
 {
-    if (r->commit != r->commit_known)
+    if (r->commit != r->apply.commit_known)
         note_commit(r);
-    if (r->applying || r->installing || may_wait(r))
+    if (r->apply.is_running || r->snapshot.installing || may_wait(r))
         return;
-    r->applying = true;
+    r->apply.is_running = true;
     uint64_t before = r->applied;
-    while (r->applied < r->commit && !r->stopped && !r->installing && !is_turn_spent(r)) {
+    while (r->applied < r->commit && !r->stopped && !r->snapshot.installing && !is_turn_spent(r)) {
         const struct log_entry *e = log_get(&r->log, r->applied + 1);
         if (e == NULL) {
             replica_fatal(r, "committed log entry %llu is not in the log",
@@ -169,14 +169,14 @@ void apply_committed(struct replica *r)
         }
         apply_entry(r, r->applied + 1, e);
     }
-    r->applying = false;
+    r->apply.is_running = false;
     /* The rest of an interrupted batch is due in the next iteration, without a batching delay. */
-    r->apply_due_ns = r->applied < r->commit ? r->now_ns : 0;
+    r->apply.due_ns = r->applied < r->commit ? r->now_ns : 0;
     if (r->applied == before)
         return;
     /* A follower estimates cluster time from the last applied timestamp and the local time elapsed
      * since. Measure that time from the commit, because applying may have been delayed. */
-    r->applied_at_ns = r->commit_at_ns;
+    r->apply.at_ns = r->apply.commit_at_ns;
     if (!r->stopped)
         read_applied(r);
 }

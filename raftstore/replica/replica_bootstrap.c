@@ -11,7 +11,7 @@
 /* Return true if this node has only the bootstrap entry and has never voted in a later term. */
 static bool bootstrap_is_blank(const struct replica *r)
 {
-    return r->snapshot_index == 0 && log_last(&r->log) == 1 && r->core.current_term <= 1;
+    return r->snapshot.index == 0 && log_last(&r->log) == 1 && r->core.current_term <= 1;
 }
 
 static const struct raft_server *bootstrap_next_missing(const struct replica *r, unsigned *from)

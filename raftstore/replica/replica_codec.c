@@ -109,9 +109,10 @@ static bool parse_append(struct replica *r,
     *ret_why = "number of entries";
     if (in->n_entries > REPLICA_BATCH_MAX)
         return false;
-    if (in->n_entries > r->n_rx_alloc) {
-        r->n_rx_alloc = in->n_entries;
-        r->rx_entries = xrealloc(r->rx_entries, r->n_rx_alloc * sizeof *r->rx_entries);
+    if (in->n_entries > r->codec.n_rx_alloc) {
+        r->codec.n_rx_alloc = in->n_entries;
+        r->codec.rx_entries =
+            xrealloc(r->codec.rx_entries, r->codec.n_rx_alloc * sizeof *r->codec.rx_entries);
     }
     *ret_why = "entry";
     for (size_t i = 0; i < in->n_entries; i++) {
@@ -119,7 +120,7 @@ static bool parse_append(struct replica *r,
         if (!parse_entry(e, term, in->term))
             return false;
         term = e->term;
-        r->rx_entries[i] = (struct raft_entry){
+        r->codec.rx_entries[i] = (struct raft_entry){
             .term = e->term,
             .type = (enum raft_entry_type)e->type,
             .buf = {.base = e->data.data, .len = e->data.len},
@@ -131,7 +132,7 @@ static bool parse_append(struct replica *r,
         .prev_log_index = in->prev_log_index,
         .prev_log_term = in->prev_log_term,
         .leader_commit = in->leader_commit,
-        .entries = r->rx_entries,
+        .entries = r->codec.rx_entries,
         .n_entries = (unsigned)in->n_entries,
     };
     return true;
@@ -237,9 +238,9 @@ const char *codec_address(struct replica *r, uint64_t id)
     const struct raft_server *server = replica_member(r, id);
     const char *address = server != NULL ? server->address : "?";
     size_t size = strnlen(address, REPLICA_ADDRESS_MAX);
-    memcpy(r->rx_address, address, size);
-    r->rx_address[size] = '\0';
-    return r->rx_address;
+    memcpy(r->codec.rx_address, address, size);
+    r->codec.rx_address[size] = '\0';
+    return r->codec.rx_address;
 }
 
 bool codec_term_valid(const struct replica *r, uint64_t term)
@@ -271,11 +272,11 @@ bool codec_parse(struct replica *r,
 
 static void tx_reserve(struct replica *r, size_t n)
 {
-    if (n <= r->n_tx_alloc)
+    if (n <= r->codec.n_tx_alloc)
         return;
-    r->n_tx_alloc = n;
-    r->tx_entries = xrealloc(r->tx_entries, n * sizeof *r->tx_entries);
-    r->tx_pointers = xrealloc(r->tx_pointers, n * sizeof *r->tx_pointers);
+    r->codec.n_tx_alloc = n;
+    r->codec.tx_entries = xrealloc(r->codec.tx_entries, n * sizeof *r->codec.tx_entries);
+    r->codec.tx_pointers = xrealloc(r->codec.tx_pointers, n * sizeof *r->codec.tx_pointers);
 }
 
 /* Send entries [prev + 1, last] as one frame, or fewer entries if they are large.
@@ -291,15 +292,15 @@ send_append_frame(struct replica *r, uint64_t to, Hf__AppendEntries *m, uint64_t
         const struct log_entry *e = log_get(&r->log, i);
         if (e == NULL)
             break;
-        Hf__Entry *out = &r->tx_entries[m->n_entries];
+        Hf__Entry *out = &r->codec.tx_entries[m->n_entries];
         hf__entry__init(out);
         out->term = e->term;
         out->type = e->type;
         out->data = pack_binary(e->data);
-        r->tx_pointers[m->n_entries++] = out;
+        r->codec.tx_pointers[m->n_entries++] = out;
         bytes += e->data.size;
     }
-    m->entries = r->tx_pointers;
+    m->entries = r->codec.tx_pointers;
     frame.body_case = HF__PEER_FRAME__BODY_APPEND_ENTRIES;
     frame.append_entries = m;
     outbox_send(r, to, &frame);

@@ -246,11 +246,11 @@ int core_start(struct replica *r, uint64_t term, uint64_t voted_for)
     core_configure(r);
     event.start.term = term;
     event.start.voted_for = voted_for;
-    if (r->snapshot_index > 0) {
-        metadata.index = r->snapshot_index;
-        metadata.term = r->snapshot_term;
-        metadata.configuration_index = r->snapshot_conf_index;
-        int rv = codec_configuration_decode(bytes_of(r->snapshot_conf.data, r->snapshot_conf.size),
+    if (r->snapshot.index > 0) {
+        metadata.index = r->snapshot.index;
+        metadata.term = r->snapshot.term;
+        metadata.configuration_index = r->snapshot.conf_index;
+        int rv = codec_configuration_decode(bytes_of(r->snapshot.conf.data, r->snapshot.conf.size),
                                             &metadata.configuration);
         if (rv != 0)
             return RAFT_MALFORMED;
@@ -267,7 +267,7 @@ int core_start(struct replica *r, uint64_t term, uint64_t voted_for)
 void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
 {
     struct raft_event event = {.type = RAFT_CONFIGURATION};
-    assert(r->n_writes == 0 || term != r->core.current_term);
+    assert(r->writes.n == 0 || term != r->core.current_term);
     r->rebuild_wanted = false;
     if (term != r->core.current_term) {
         struct replica_write w = {.set_vote = true, .term = term, .voted_for = voted_for};
@@ -278,12 +278,12 @@ void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for)
         replica_fatal(r, "cannot restart the Raft state machine");
         return;
     }
-    /* After its restart, libraft does not know which configuration has been applied, so report that
+    /* After core_start(), libraft does not know which configuration has been applied, so report that
      * configuration again. */
-    if (r->conf_applied_index > r->core.configuration_committed_index &&
-        r->conf_applied_index == r->core.configuration_uncommitted_index) {
-        event.configuration.index = r->conf_applied_index;
-        if (codec_configuration_decode(bytes_of(r->conf_applied.data, r->conf_applied.size),
+    if (r->apply.conf_index > r->core.configuration_committed_index &&
+        r->apply.conf_index == r->core.configuration_uncommitted_index) {
+        event.configuration.index = r->apply.conf_index;
+        if (codec_configuration_decode(bytes_of(r->apply.conf.data, r->apply.conf.size),
                                        &event.configuration.conf) == 0)
             (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     }
@@ -357,7 +357,7 @@ static void core_timeout(struct replica *r)
         replica_rule(r, RULE_SOLE_TIMEOUT)) {
         /* On a timeout, libraft would make this sole voter leader without starting a new term.
          * Restart libraft in the next term instead. */
-        if (r->n_writes == 0 && !r->installing)
+        if (r->writes.n == 0 && !r->snapshot.installing)
             core_rebuild(r, r->core.current_term + 1, 0);
         return;
     }

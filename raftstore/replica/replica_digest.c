@@ -16,7 +16,8 @@ static bool digest_equal(struct lock_digest a, struct lock_digest b)
  * or was overwritten by a newer one. */
 static const struct digest_mark *digest_own(const struct replica *r, uint64_t index)
 {
-    const struct digest_mark *own = &r->digests[index / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS];
+    const struct digest_mark *own =
+        &r->digest.marks[index / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS];
     return index != 0 && own->index == index ? own : NULL;
 }
 
@@ -76,11 +77,11 @@ digest_dispute(struct replica *r, const struct digest_mark *own, const struct di
     if (digest_votes(r, theirs) >= majority) {
         digest_fatal(r, "that of a quorum of voters", own, theirs);
     } else if (digest_votes(r, own) >= majority) {
-        r->dispute_since_ns = 0;
-    } else if (r->dispute_since_ns == 0) {
-        r->dispute_since_ns = r->now_ns;
-        r->dispute_sent_ns = r->now_ns;
-        r->dispute = *theirs;
+        r->digest.dispute_since_ns = 0;
+    } else if (r->digest.dispute_since_ns == 0) {
+        r->digest.dispute_since_ns = r->now_ns;
+        r->digest.dispute_sent_ns = r->now_ns;
+        r->digest.dispute = *theirs;
         replica_log_line(r, LOG_LEVEL_ERROR, "lock tables differ", "index=%llu",
                          (unsigned long long)own->index);
         digest_send(r, own, 0);
@@ -94,19 +95,19 @@ static void digest_compare(struct replica *r, const struct digest_mark *theirs)
         return;
     if (!digest_equal(own->digest, theirs->digest))
         digest_dispute(r, own, theirs);
-    else if (r->dispute_since_ns != 0 && digest_votes(r, own) > replica_voters(r) / 2)
-        r->dispute_since_ns = 0;
+    else if (r->digest.dispute_since_ns != 0 && digest_votes(r, own) > replica_voters(r) / 2)
+        r->digest.dispute_since_ns = 0;
 }
 
 void digest_applied(struct replica *r)
 {
     if (r->applied % REPLICA_DIGEST_EVERY != 0)
         return;
-    r->digests[r->applied / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS] = (struct digest_mark){
+    r->digest.marks[r->applied / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS] = (struct digest_mark){
         .index = r->applied,
         .digest = lock_digest(r->table),
     };
-    r->digest_newest = r->applied;
+    r->digest.newest = r->applied;
     for (unsigned i = 0; i < r->n_peers && !r->stopped; i++) {
         if (r->peers[i].digest.index == r->applied)
             digest_compare(r, &r->peers[i].digest);
@@ -132,17 +133,19 @@ static bool digest_leader_differs(const struct replica *r)
  * follower that differs from the leader stops. */
 static void dispute_flush(struct replica *r)
 {
-    const struct digest_mark *own = digest_own(r, r->dispute.index);
-    if (r->dispute_since_ns == 0)
+    const struct digest_mark *own = digest_own(r, r->digest.dispute.index);
+    if (r->digest.dispute_since_ns == 0)
         return;
     if (own == NULL) {
-        r->dispute_since_ns = 0; /* The digest was overwritten; a newer one will be compared. */
-    } else if (r->state != RAFT_LEADER && r->now_ns - r->dispute_since_ns > REPLICA_DISPUTE_NS) {
+        r->digest.dispute_since_ns =
+            0; /* The digest was overwritten; a newer one will be compared. */
+    } else if (r->state != RAFT_LEADER &&
+               r->now_ns - r->digest.dispute_since_ns > REPLICA_DISPUTE_NS) {
         if (digest_leader_differs(r))
-            digest_fatal(r, "that of another node", own, &r->dispute);
-        r->dispute_since_ns = 0;
-    } else if (r->now_ns - r->dispute_sent_ns > REPLICA_DIGEST_NS) {
-        r->dispute_sent_ns = r->now_ns;
+            digest_fatal(r, "that of another node", own, &r->digest.dispute);
+        r->digest.dispute_since_ns = 0;
+    } else if (r->now_ns - r->digest.dispute_sent_ns > REPLICA_DIGEST_NS) {
+        r->digest.dispute_sent_ns = r->now_ns;
         digest_send(r, own, 0);
     }
 }
@@ -150,12 +153,12 @@ static void dispute_flush(struct replica *r)
 void digest_flush(struct replica *r)
 {
     dispute_flush(r);
-    if (r->state != RAFT_LEADER || r->digest_newest == 0 || r->digest_newest == r->digest_sent ||
-        r->now_ns - r->digest_sent_ns < REPLICA_DIGEST_NS)
+    if (r->state != RAFT_LEADER || r->digest.newest == 0 || r->digest.newest == r->digest.sent ||
+        r->now_ns - r->digest.sent_ns < REPLICA_DIGEST_NS)
         return;
-    r->digest_sent = r->digest_newest;
-    r->digest_sent_ns = r->now_ns;
-    digest_send(r, &r->digests[r->digest_newest / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS], 0);
+    r->digest.sent = r->digest.newest;
+    r->digest.sent_ns = r->now_ns;
+    digest_send(r, &r->digest.marks[r->digest.newest / REPLICA_DIGEST_EVERY % REPLICA_DIGESTS], 0);
 }
 
 void digest_receive(struct replica *r, uint64_t from, const Hf__Digest *m)

@@ -12,7 +12,7 @@ static uint64_t guard_term_of(const struct replica *r, uint64_t index)
     const struct log_entry *e = log_get(&r->log, index);
     if (e != NULL)
         return e->term;
-    return index == r->snapshot_index ? r->snapshot_term : 0;
+    return index == r->snapshot.index ? r->snapshot.term : 0;
 }
 
 /* Reject an AppendEntries from an old term without passing it to libraft. libraft would respond
@@ -35,15 +35,15 @@ static enum guard_verdict guard_stale(struct replica *r,
  * entry 1 again after a compacted log. */
 static void guard_compacted(struct replica *r, struct raft_append_entries *m)
 {
-    uint64_t skip = r->snapshot_index - m->prev_log_index;
+    uint64_t skip = r->snapshot.index - m->prev_log_index;
     if (skip >= m->n_entries) {
         m->n_entries = 0;
     } else {
         m->entries += skip;
         m->n_entries -= (unsigned)skip;
     }
-    m->prev_log_index = r->snapshot_index;
-    m->prev_log_term = r->snapshot_term;
+    m->prev_log_index = r->snapshot.index;
+    m->prev_log_term = r->snapshot.term;
 }
 
 static bool guard_sole_of(const struct replica *r, const struct raft_configuration *c)
@@ -85,17 +85,18 @@ static void guard_follow(struct replica *r, uint64_t from, uint64_t term)
  * accepted a snapshot for installation, it knows only that snapshot's term. */
 static uint64_t guard_committed_term_of(const struct replica *r, uint64_t index)
 {
-    if (!r->installing)
+    if (!r->snapshot.installing)
         return guard_term_of(r, index);
-    return index == r->install.index ? r->install.term : 0;
+    return index == r->snapshot.install.index ? r->snapshot.install.term : 0;
 }
 
 /* Return true if the message contradicts committed entries. libraft would shut down permanently,
  * which a single message must not be able to cause. */
 static bool guard_contradicts(const struct replica *r, const struct raft_append_entries *m)
 {
-    uint64_t committed =
-        r->installing && r->install.index > r->commit ? r->install.index : r->commit;
+    uint64_t committed = r->snapshot.installing && r->snapshot.install.index > r->commit
+                             ? r->snapshot.install.index
+                             : r->commit;
     uint64_t known = m->prev_log_index == 0 ? 0 : guard_committed_term_of(r, m->prev_log_index);
     if (m->prev_log_index <= committed && known != 0 && known != m->prev_log_term)
         return true;
@@ -133,7 +134,7 @@ static enum guard_verdict guard_append(struct replica *r,
         return GUARD_DROP;
     }
     guard_follow(r, from, m->term);
-    if (m->prev_log_index < r->snapshot_index && guard_term_of(r, m->prev_log_index) == 0 &&
+    if (m->prev_log_index < r->snapshot.index && guard_term_of(r, m->prev_log_index) == 0 &&
         r->log.first > 1 && replica_rule(r, RULE_PREV_COMPACTED))
         guard_compacted(r, m);
     return GUARD_PASS;
@@ -237,7 +238,7 @@ enum guard_verdict guard_snapshot(struct replica *r,
         *ret_why = "snapshot from another leader of the current term";
         return GUARD_DROP;
     }
-    if (r->installing && replica_rule(r, RULE_INSTALLING)) {
+    if (r->snapshot.installing && replica_rule(r, RULE_INSTALLING)) {
         *ret_why = "another snapshot is being installed";
         return GUARD_DROP;
     }
@@ -265,8 +266,8 @@ enum guard_verdict guard_snapshot(struct replica *r,
 bool guard_configuration(struct replica *r)
 {
     struct buf now = BUF_INIT;
-    struct bytes expected = bytes_of(r->conf_applied.data, r->conf_applied.size);
-    for (uint64_t i = log_last(&r->log); i > r->conf_applied_index && i >= r->log.first; i--) {
+    struct bytes expected = bytes_of(r->apply.conf.data, r->apply.conf.size);
+    for (uint64_t i = log_last(&r->log); i > r->apply.conf_index && i >= r->log.first; i--) {
         const struct log_entry *e = log_get(&r->log, i);
         if (e != NULL && e->type == RAFT_CHANGE) {
             expected = e->data;

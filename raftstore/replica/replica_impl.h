@@ -175,6 +175,121 @@ struct admin {
     uint64_t since_ns;
 };
 
+/* Writes in flight; replica_write.c changes them. */
+struct replica_writes {
+    uint64_t ticket;         /* Id of the last write passed to the store. */
+    uint64_t ticket_durable; /* Id of the last write that the store reported durable. */
+    uint64_t ticket_vote;    /* Id of the last write that stores the term or vote. */
+    struct pending_write *list;
+    size_t n, n_alloc;
+};
+
+/* Frames that wait for a durable vote; replica_outbox.c changes them. */
+struct replica_outbox {
+    struct outbox_frame *frames;
+    size_t n, n_alloc;
+};
+
+/* Buffers for Raft messages, which only replica_codec.c uses. */
+struct replica_codec {
+    /* Copy of the sender's address, because libraft can free its configuration while still reading
+     * the address. */
+    char rx_address[REPLICA_ADDRESS_MAX + 1];
+    struct raft_entry *rx_entries; /* Scratch array for a received AppendEntries. */
+    size_t n_rx_alloc;
+    Hf__Entry *tx_entries; /* Scratch array for an outgoing AppendEntries. */
+    Hf__Entry **tx_pointers;
+    size_t n_tx_alloc;
+};
+
+/* Progress of applying the log.  replica_apply.c advances it, and a snapshot resets it. */
+struct replica_applying {
+    bool is_running;
+    /* Cluster timestamp of the last applied command, and the local time at which this node learned
+     * that the command was committed. */
+    uint64_t stamp_ns, at_ns;
+    uint64_t commit_known, commit_at_ns; /* Newest commit index, and when it was learned. */
+    uint64_t due_ns;           /* Deadline for applying delayed entries; 0 = none are delayed. */
+    uint64_t work;             /* Commands and effects applied in this loop iteration. */
+    uint64_t change_committed; /* Index of the newest committed configuration. */
+    struct buf conf;           /* Newest applied configuration, encoded. */
+    uint64_t conf_index;
+};
+
+/* The leader's term and cluster time; replica_propose.c maintains them. */
+struct replica_leading {
+    bool term_start_wanted;
+    uint64_t base_stamp_ns, elected_at_ns;
+    uint64_t last_stamp_ns; /* Highest timestamp assigned to a command. */
+    bool tick_pending;      /* A TICK command, which expires deadlines, is queued or in flight. */
+};
+
+/* Commands that are not proposed yet; replica_propose.c changes them. */
+struct replica_queue {
+    struct queued_command *ring;
+    size_t head, n, n_alloc; /* Ring buffer indexes for `ring`. */
+    struct buf bytes;
+    size_t bytes_head;
+    size_t n_deferrable;     /* Number of queued commands that can be delayed. */
+    uint64_t defer_until_ns; /* Time at which delayed commands in the queue must be proposed. */
+};
+
+/* Entries that are proposed but not applied; replica_propose.c changes them. */
+struct replica_inflight {
+    struct inflight_entry *ring;
+    size_t head, n, n_alloc; /* Ring buffer indexes for `ring`. */
+};
+
+/* Linearizable reads; replica_read.c changes them. */
+struct replica_reads {
+    struct read_list fresh, waiting, forwarded;
+    struct read_round rounds[2];
+    uint64_t forward_nonce; /* 0 = no ReadIndex request is in flight to the leader. */
+    uint64_t forward_leader, forward_sent_ns;
+    /* When the ReadIndex request in flight was first sent to the leader. */
+    uint64_t forward_first_ns;
+    uint64_t forward_retry_ns;
+};
+
+/* Raising the feature level; replica_level.c changes it. */
+struct replica_leveling {
+    /* An operator has set a hold on this node that keeps the cluster's feature level from
+     * rising. */
+    bool is_held;
+    /* The feature level at which this leader compared its quotas with the lock table's, or 0. */
+    uint32_t quotas_level;
+    bool is_proposed; /* Leader: a higher feature level has been proposed. */
+    /* Leader: time since which all members have supported a higher feature level than the
+     * cluster's; 0 if some member does not. */
+    uint64_t since_ns;
+};
+
+/* The latest snapshot and those in progress; replica_snapshot.c maintains them. */
+struct replica_snapshots {
+    uint64_t index, term, conf_index;
+    struct buf conf;
+    uint64_t taking_index; /* Index of the snapshot being written; 0 = none. */
+    uint64_t taking_term, taking_conf_index;
+    struct buf taking_conf;
+    uint64_t retry_ns;
+    bool is_wanted;
+    bool scales; /* Snapshot thresholds grow with the number of locks (the default). */
+    uint64_t log_bytes_applied, log_entries_applied; /* Applied since the last snapshot. */
+    bool installing;
+    struct raft_snapshot_metadata install;
+};
+
+/* Comparison of the nodes' lock tables; replica_digest.c changes it. */
+struct replica_digests {
+    struct digest_mark marks[REPLICA_DIGESTS];
+    struct digest_mark dispute; /* A peer's lock table digest that differs from the local one. */
+    /* When the unresolved digest mismatch began (0 = none), and when the local digest was last
+     * broadcast. */
+    uint64_t dispute_since_ns, dispute_sent_ns;
+    uint64_t newest, sent, sent_ns;
+};
+
+/* Every file may read all of it.  Each sub-struct names the file that is responsible for it. */
 struct replica {
     struct raft core;
     struct replica_config config; /* address is owned. */
@@ -184,27 +299,12 @@ struct replica {
     bool stopped;       /* io->fatal() was called; all input is ignored. */
     uint64_t rules_off; /* Tests only: disabled safety rules, as bits of enum replica_rule. */
 
-    /* Log and writes. */
+    /* The log. */
     struct replica_log log;
-    uint64_t ticket;         /* Id of the last write passed to the store. */
-    uint64_t ticket_durable; /* Id of the last write that the store reported durable. */
-    uint64_t ticket_vote;    /* Id of the last write that stores the term or vote. */
-    struct pending_write *writes;
-    size_t n_writes, n_writes_alloc;
     /* libraft's configuration is wrong; restart it once all writes are durable. */
     bool rebuild_wanted;
 
     /* Messages. */
-    struct outbox_frame *outbox;
-    size_t n_outbox, n_outbox_alloc;
-    /* Copy of the sender's address, because libraft can free its configuration while still reading
-     * the address. */
-    char rx_address[REPLICA_ADDRESS_MAX + 1];
-    struct raft_entry *rx_entries; /* Scratch array for a received AppendEntries. */
-    size_t n_rx_alloc;
-    Hf__Entry *tx_entries; /* Scratch array for an outgoing AppendEntries. */
-    Hf__Entry **tx_pointers;
-    size_t n_tx_alloc;
     struct peer peers[REPLICA_MEMBERS_MAX];
     unsigned n_peers;
     /* Last nonce used to match a read confirmation to its request; starts at a random value. */
@@ -215,7 +315,6 @@ struct replica {
     enum raft_state state; /* Role after the last raft_step(). */
     uint64_t term, leader_id;
     bool ready;
-    bool term_start_wanted;
     uint64_t timeout_fired_ns;
     uint64_t listened_ns; /* All input that arrived before this time has been delivered. */
     uint64_t followed_term, followed_id; /* Last term followed and its leader; 0 = none yet. */
@@ -228,76 +327,22 @@ struct replica {
     uint64_t leader_commit; /* Commit index in the last AppendEntries. */
     uint64_t responded_ns;  /* Time of the last AppendEntries result sent. */
     uint64_t led_ns;        /* Arrival time of the last AppendEntries; 0 = none. */
-    bool applying;
-    /* Cluster timestamp of the last applied command, and the local time at which this node learned
-     * that the command was committed. */
-    uint64_t applied_stamp_ns, applied_at_ns;
-    uint64_t commit_known, commit_at_ns; /* Newest commit index, and when it was learned. */
-    uint64_t apply_due_ns;     /* Deadline for applying delayed entries; 0 = none are delayed. */
-    uint64_t apply_work;       /* Commands and effects applied in this loop iteration. */
-    uint64_t change_committed; /* Index of the newest committed configuration. */
-    struct buf conf_applied;   /* Newest applied configuration, encoded. */
-    uint64_t conf_applied_index;
-
-    /* Cluster time and proposing (leader). */
-    uint64_t base_stamp_ns, elected_at_ns;
-    uint64_t last_stamp_ns; /* Highest timestamp assigned to a command. */
-    bool tick_pending;      /* A TICK command, which expires deadlines, is queued or in flight. */
-    struct queued_command *queue;
-    size_t queue_head, n_queue, n_queue_alloc; /* Ring buffer indexes for `queue`. */
-    struct buf queue_bytes;
-    size_t queue_bytes_head;
-    size_t n_deferrable;     /* Number of queued commands that can be delayed. */
-    uint64_t defer_until_ns; /* Time at which delayed commands in the queue must be proposed. */
-    struct inflight_entry *inflight;
-    size_t inflight_head, n_inflight, n_inflight_alloc; /* Ring buffer indexes for `inflight`. */
-
-    /* Reads. */
-    struct read_list reads_new, reads_waiting, reads_forwarded;
-    struct read_round rounds[2];
-    uint64_t forward_nonce, forward_leader,
-        forward_sent_ns; /* Nonce 0 = no ReadIndex request is in flight to the leader. */
-    /* When the ReadIndex request in flight was first sent to the leader. */
-    uint64_t forward_first_ns;
-    uint64_t forward_retry_ns;
-
-    /* Membership. */
-    struct admin admin;
-
-    /* Feature level. */
-    /* An operator has set a hold on this node that keeps the cluster's feature level from
-     * rising. */
-    bool level_held;
-    /* The feature level at which this leader compared its quotas with the lock table's, or 0. */
-    uint32_t quotas_level;
-    bool level_proposed; /* Leader: a higher feature level has been proposed. */
-    /* Leader: time since which all members have supported a higher feature level than the
-     * cluster's; 0 if some member does not. */
-    uint64_t level_since_ns;
-
-    /* Snapshots. */
-    uint64_t snapshot_index, snapshot_term, snapshot_conf_index;
-    struct buf snapshot_conf;
-    uint64_t taking_index; /* Index of the snapshot being written; 0 = none. */
-    uint64_t taking_term, taking_conf_index;
-    struct buf taking_conf;
-    uint64_t snapshot_retry_ns;
-    bool snapshot_wanted;
-    bool snapshot_scales; /* Snapshot thresholds grow with the number of locks (the default). */
-    uint64_t log_bytes_applied, log_entries_applied; /* Applied since the last snapshot. */
-    bool installing;
-    struct raft_snapshot_metadata install;
-
-    /* Digests. */
-    struct digest_mark digests[REPLICA_DIGESTS];
-    struct digest_mark dispute; /* A peer's lock table digest that differs from the local one. */
-    /* When the unresolved digest mismatch began (0 = none), and when the local digest was last
-     * broadcast. */
-    uint64_t dispute_since_ns, dispute_sent_ns;
-    uint64_t digest_newest, digest_sent, digest_sent_ns;
 
     uint64_t n_entries, n_commands, n_reads, n_rounds, n_elections, n_dropped;
     struct replica_metrics figures;
+
+    struct replica_writes writes;
+    struct replica_outbox outbox;
+    struct replica_codec codec;
+    struct replica_applying apply;
+    struct replica_leading lead;
+    struct replica_queue queue;
+    struct replica_inflight inflight;
+    struct replica_reads reads;
+    struct replica_leveling level;
+    struct replica_snapshots snapshot;
+    struct replica_digests digest;
+    struct admin admin; /* The membership change in progress (replica_member.c). */
 };
 
 static inline bool replica_rule(const struct replica *r, enum replica_rule rule)

@@ -19,7 +19,7 @@ uint64_t level_name_grants_end_ns(const struct replica *r)
     uint32_t level = lock_level(r->table);
     /* Until the leader is ready, its log may contain a higher level than its table. */
     bool may_exist = r->ready ? level == LOCK_LEVEL_NAME_GRANTS : level <= LOCK_LEVEL_NAME_GRANTS;
-    return may_exist ? r->elected_at_ns + NAME_GRANT_NS : 0;
+    return may_exist ? r->lead.elected_at_ns + NAME_GRANT_NS : 0;
 }
 
 /* Return the highest feature level that all members support, or the current level if a member is
@@ -27,7 +27,7 @@ uint64_t level_name_grants_end_ns(const struct replica *r)
 static uint32_t level_common(const struct replica *r)
 {
     uint32_t now = lock_level(r->table), common = r->config.level_newest;
-    if (r->level_held)
+    if (r->level.is_held)
         return now;
     for (unsigned i = 0; i < r->core.configuration.n; i++) {
         uint64_t id = r->core.configuration.servers[i].id;
@@ -49,7 +49,7 @@ void replica_member_level(struct replica *r,
 {
     replica_enter(r, now_ns);
     if (id == r->config.id) {
-        r->level_held = reported->held;
+        r->level.is_held = reported->held;
         return;
     }
     struct peer *p = replica_member(r, id) != NULL ? replica_peer(r, id) : NULL;
@@ -71,10 +71,10 @@ static uint64_t level_wait_ns(const struct replica *r)
 /* Return the time at which to raise the feature level, or UINT64_MAX if no raise is pending. */
 static uint64_t level_rises_at_ns(const struct replica *r)
 {
-    if (r->level_since_ns == 0 || r->level_proposed)
+    if (r->level.since_ns == 0 || r->level.is_proposed)
         return UINT64_MAX;
     /* A leader at the next level does not wait for name grants, so they must expire first. */
-    uint64_t at_ns = r->level_since_ns + level_wait_ns(r), end_ns = level_name_grants_end_ns(r);
+    uint64_t at_ns = r->level.since_ns + level_wait_ns(r), end_ns = level_name_grants_end_ns(r);
     return at_ns > end_ns ? at_ns : end_ns;
 }
 
@@ -90,8 +90,8 @@ uint32_t level_first(struct replica *r)
     if (common <= lock_level(r->table) || level_wait_ns(r) > 0 ||
         lock_level(r->table) == LOCK_LEVEL_NAME_GRANTS)
         return 0;
-    r->level_since_ns = r->now_ns;
-    r->level_proposed = true;
+    r->level.since_ns = r->now_ns;
+    r->level.is_proposed = true;
     log_rise(r, common);
     return common;
 }
@@ -113,9 +113,9 @@ static void propose_level(struct replica *r, uint32_t level, Hf__Limits *limits)
  * cluster instead of each user. */
 static void propose_quotas(struct replica *r)
 {
-    if (r->quotas_level == lock_level(r->table) || lock_level(r->table) < LOCK_LEVEL_FAIRNESS)
+    if (r->level.quotas_level == lock_level(r->table) || lock_level(r->table) < LOCK_LEVEL_FAIRNESS)
         return;
-    r->quotas_level = lock_level(r->table); /* A higher level can add a quota. */
+    r->level.quotas_level = lock_level(r->table); /* A higher level can add a quota. */
     struct lock_limits current = lock_configured_limits(r->table);
     struct lock_limits wanted =
         r->config.limits.holds_max != 0 ? r->config.limits : lock_limits_default();
@@ -132,16 +132,16 @@ void level_flush(struct replica *r)
     propose_quotas(r);
     uint32_t common = replica_rule(r, RULE_LEVEL_OF_ALL) ? level_common(r) : r->config.level_newest;
     if (common <= lock_level(r->table)) {
-        r->level_since_ns = 0;
-        r->level_proposed = false;
+        r->level.since_ns = 0;
+        r->level.is_proposed = false;
         return;
     }
-    if (r->level_since_ns == 0)
-        r->level_since_ns = r->now_ns;
+    if (r->level.since_ns == 0)
+        r->level.since_ns = r->now_ns;
     if (level_rises_at_ns(r) > r->now_ns)
         return;
     propose_level(r, common, NULL);
-    r->level_proposed = true;
+    r->level.is_proposed = true;
     log_rise(r, common);
 }
 
@@ -152,9 +152,9 @@ uint64_t level_wake_ns(const struct replica *r)
 
 void level_leader_begin(struct replica *r)
 {
-    r->quotas_level = 0;
-    r->level_since_ns = 0;
-    r->level_proposed = false;
+    r->level.quotas_level = 0;
+    r->level.since_ns = 0;
+    r->level.is_proposed = false;
 }
 
 uint64_t replica_level_rises_ms(const struct replica *r, uint64_t now_ns)

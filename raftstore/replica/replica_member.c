@@ -58,7 +58,7 @@ static bool member_is_informed(const struct replica *r, uint64_t id)
     raft_index match = 0;
     if (id == r->config.id)
         return true;
-    return raft_match_index(&r->core, id, &match) == 0 && match >= r->conf_applied_index;
+    return raft_match_index(&r->core, id, &match) == 0 && match >= r->apply.conf_index;
 }
 
 static void

@@ -22,13 +22,13 @@
 uint64_t propose_cluster_now_ns(const struct replica *r, uint64_t now_ns)
 {
     if (r->state == RAFT_LEADER) {
-        uint64_t since = now_ns > r->elected_at_ns ? now_ns - r->elected_at_ns : 0;
-        uint64_t stamp = r->base_stamp_ns + since;
-        return stamp > r->last_stamp_ns ? stamp : r->last_stamp_ns;
+        uint64_t since = now_ns > r->lead.elected_at_ns ? now_ns - r->lead.elected_at_ns : 0;
+        uint64_t stamp = r->lead.base_stamp_ns + since;
+        return stamp > r->lead.last_stamp_ns ? stamp : r->lead.last_stamp_ns;
     }
-    if (r->leader_id == 0 || now_ns < r->applied_at_ns)
-        return r->applied_stamp_ns;
-    return r->applied_stamp_ns + (now_ns - r->applied_at_ns);
+    if (r->leader_id == 0 || now_ns < r->apply.at_ns)
+        return r->apply.stamp_ns;
+    return r->apply.stamp_ns + (now_ns - r->apply.at_ns);
 }
 
 static uint64_t propose_newest_stamp(const struct replica *r)
@@ -48,7 +48,7 @@ static uint64_t propose_newest_stamp(const struct replica *r)
 static uint64_t propose_stamp(struct replica *r)
 {
     uint64_t stamp = propose_cluster_now_ns(r, r->now_ns);
-    r->last_stamp_ns = stamp;
+    r->lead.last_stamp_ns = stamp;
     return stamp;
 }
 
@@ -56,19 +56,19 @@ static uint64_t propose_stamp(struct replica *r)
 
 static struct queued_command *queue_at(const struct replica *r, size_t i)
 {
-    return &r->queue[(r->queue_head + i) & (r->n_queue_alloc - 1)];
+    return &r->queue.ring[(r->queue.head + i) & (r->queue.n_alloc - 1)];
 }
 
 static void queue_grow(struct replica *r)
 {
-    size_t n_alloc = r->n_queue_alloc == 0 ? 256 : r->n_queue_alloc * 2;
+    size_t n_alloc = r->queue.n_alloc == 0 ? 256 : r->queue.n_alloc * 2;
     struct queued_command *queue = xcalloc(n_alloc, sizeof *queue);
-    for (size_t i = 0; i < r->n_queue; i++)
+    for (size_t i = 0; i < r->queue.n; i++)
         queue[i] = *queue_at(r, i);
-    free(r->queue);
-    r->queue = queue;
-    r->n_queue_alloc = n_alloc;
-    r->queue_head = 0;
+    free(r->queue.ring);
+    r->queue.ring = queue;
+    r->queue.n_alloc = n_alloc;
+    r->queue.head = 0;
 }
 
 /* Return true for a blocking acquire of a lock that another owner holds exclusively. The request
@@ -82,7 +82,7 @@ static bool will_wait(const struct replica *r, const struct lock_command *c)
     struct lock_node_view n = lock_lookup(r->table, c->paths[0]);
     return lock_node_hold(&n, 0, &h) && h.mode == LOCK_EXCLUSIVE && h.start == 0 &&
            h.end == UINT64_MAX && h.limit == 0 && !h.lapsed && !bytes_equal(h.owner, c->owner) &&
-           !(h.session_id == c->session_id && r->n_inflight > 0);
+           !(h.session_id == c->session_id && r->inflight.n > 0);
 }
 
 /* Return how long a keepalive may wait for other commands, so that idle sessions share a disk sync.
@@ -95,11 +95,11 @@ static bool will_wait(const struct replica *r, const struct lock_command *c)
 static uint64_t keepalive_delay_ns(const struct replica *r, const struct lock_command *c)
 {
     struct lock_session_view s;
-    if (r->n_queue >= REPLICA_KEEPALIVE_BATCH || !lock_find_session(r->table, c->session_id, &s))
+    if (r->queue.n >= REPLICA_KEEPALIVE_BATCH || !lock_find_session(r->table, c->session_id, &s))
         return 0;
     uint64_t ttl_ns = s.ttl_ms * 1000000, renewed_ns = s.deadline_ns - ttl_ns;
     uint64_t interval_ns = propose_cluster_now_ns(r, r->now_ns) - renewed_ns;
-    if (renewed_ns <= r->base_stamp_ns || interval_ns > ttl_ns / 5 * 2)
+    if (renewed_ns <= r->lead.base_stamp_ns || interval_ns > ttl_ns / 5 * 2)
         return 0;
     uint64_t delay_ns = interval_ns / 32;
     return delay_ns < REPLICA_KEEPALIVE_DEFER_NS ? delay_ns : REPLICA_KEEPALIVE_DEFER_NS;
@@ -121,35 +121,36 @@ static uint64_t allowed_delay_ns(const struct replica *r, struct bytes command)
 
 static void queue_add(struct replica *r, uint64_t request_id, struct bytes command, bool own)
 {
-    if (r->n_queue == r->n_queue_alloc)
+    if (r->queue.n == r->queue.n_alloc)
         queue_grow(r);
     uint64_t delay_ns = own ? 0 : allowed_delay_ns(r, command);
     bool deferrable = delay_ns > 0;
-    if (deferrable && (r->n_deferrable++ == 0 || r->now_ns + delay_ns < r->defer_until_ns))
-        r->defer_until_ns = r->now_ns + delay_ns;
-    *queue_at(r, r->n_queue++) = (struct queued_command){
+    if (deferrable &&
+        (r->queue.n_deferrable++ == 0 || r->now_ns + delay_ns < r->queue.defer_until_ns))
+        r->queue.defer_until_ns = r->now_ns + delay_ns;
+    *queue_at(r, r->queue.n++) = (struct queued_command){
         .request_id = request_id,
         .stamp_ns = propose_stamp(r),
         .size_bytes = command.size,
         .own = own,
         .deferrable = deferrable,
     };
-    buf_add(&r->queue_bytes, command.data, command.size);
+    buf_add(&r->queue.bytes, command.data, command.size);
 }
 
 static void queue_drop(struct replica *r, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        r->queue_bytes_head += queue_at(r, i)->size_bytes;
-        r->n_deferrable -= queue_at(r, i)->deferrable;
+        r->queue.bytes_head += queue_at(r, i)->size_bytes;
+        r->queue.n_deferrable -= queue_at(r, i)->deferrable;
     }
-    r->queue_head = (r->queue_head + n) & (r->n_queue_alloc - 1);
-    r->n_queue -= n;
-    if (r->n_queue == 0) {
-        r->queue_bytes.size = r->queue_bytes_head = 0;
-    } else if (r->queue_bytes_head > r->queue_bytes.size / 2) {
-        buf_consume(&r->queue_bytes, r->queue_bytes_head);
-        r->queue_bytes_head = 0;
+    r->queue.head = (r->queue.head + n) & (r->queue.n_alloc - 1);
+    r->queue.n -= n;
+    if (r->queue.n == 0) {
+        r->queue.bytes.size = r->queue.bytes_head = 0;
+    } else if (r->queue.bytes_head > r->queue.bytes.size / 2) {
+        buf_consume(&r->queue.bytes, r->queue.bytes_head);
+        r->queue.bytes_head = 0;
     }
 }
 
@@ -160,11 +161,11 @@ static bool queue_is_full(const struct replica *r, enum replica_urgency urgency,
 {
     const struct replica_config *c = &r->config;
     unsigned quarters = urgency == REPLICA_KEEPALIVE ? 6 : urgency == REPLICA_UPKEEP ? 5 : 4;
-    size_t bytes = r->queue_bytes.size - r->queue_bytes_head + size;
-    if (r->n_queue >= (size_t)c->queue_commands_max / 4 * quarters ||
+    size_t bytes = r->queue.bytes.size - r->queue.bytes_head + size;
+    if (r->queue.n >= (size_t)c->queue_commands_max / 4 * quarters ||
         bytes > c->queue_bytes_max / 4 * quarters)
         return true;
-    return urgency == REPLICA_ORDINARY && r->n_queue >= c->queue_commands_late &&
+    return urgency == REPLICA_ORDINARY && r->queue.n >= c->queue_commands_late &&
            propose_cluster_now_ns(r, r->now_ns) - queue_at(r, 0)->stamp_ns >
                (uint64_t)c->queue_ms_max * 1000000;
 }
@@ -205,22 +206,22 @@ enum replica_status replica_submit(struct replica *r,
 
 static struct inflight_entry *inflight_at(const struct replica *r, size_t i)
 {
-    return &r->inflight[(r->inflight_head + i) & (r->n_inflight_alloc - 1)];
+    return &r->inflight.ring[(r->inflight.head + i) & (r->inflight.n_alloc - 1)];
 }
 
 static struct inflight_entry *inflight_add(struct replica *r, unsigned n)
 {
-    if (r->n_inflight == r->n_inflight_alloc) {
-        size_t n_alloc = r->n_inflight_alloc == 0 ? 16 : r->n_inflight_alloc * 2;
+    if (r->inflight.n == r->inflight.n_alloc) {
+        size_t n_alloc = r->inflight.n_alloc == 0 ? 16 : r->inflight.n_alloc * 2;
         struct inflight_entry *list = xcalloc(n_alloc, sizeof *list);
-        for (size_t i = 0; i < r->n_inflight; i++)
+        for (size_t i = 0; i < r->inflight.n; i++)
             list[i] = *inflight_at(r, i);
-        free(r->inflight);
-        r->inflight = list;
-        r->n_inflight_alloc = n_alloc;
-        r->inflight_head = 0;
+        free(r->inflight.ring);
+        r->inflight.ring = list;
+        r->inflight.n_alloc = n_alloc;
+        r->inflight.head = 0;
     }
-    struct inflight_entry *f = inflight_at(r, r->n_inflight++);
+    struct inflight_entry *f = inflight_at(r, r->inflight.n++);
     *f = (struct inflight_entry){.n = n};
     f->request_ids = xmalloc(n * (sizeof(uint64_t) + sizeof(bool)) + 1);
     f->own = (bool *)(f->request_ids + n);
@@ -229,7 +230,7 @@ static struct inflight_entry *inflight_add(struct replica *r, unsigned n)
 
 struct inflight_entry *propose_inflight_front(struct replica *r, uint64_t index, uint64_t term)
 {
-    if (r->n_inflight == 0)
+    if (r->inflight.n == 0)
         return NULL;
     struct inflight_entry *f = inflight_at(r, 0);
     return f->index == index && f->term == term ? f : NULL;
@@ -239,8 +240,8 @@ void propose_inflight_pop(struct replica *r)
 {
     free(inflight_at(r, 0)->request_ids);
     *inflight_at(r, 0) = (struct inflight_entry){0};
-    r->inflight_head = (r->inflight_head + 1) & (r->n_inflight_alloc - 1);
-    r->n_inflight--;
+    r->inflight.head = (r->inflight.head + 1) & (r->inflight.n_alloc - 1);
+    r->inflight.n--;
 }
 
 /* ---- Entries ----------------------------------------------------------------------------- */
@@ -279,7 +280,7 @@ static unsigned propose_measure(const struct replica *r, size_t *ret_size)
     size_t size = ENTRY_HEAD_BYTES;
     unsigned n = 0;
     uint64_t first_ns = queue_at(r, 0)->stamp_ns;
-    for (; n < r->n_queue && n < REPLICA_ENTRY_COMMANDS; n++) {
+    for (; n < r->queue.n && n < REPLICA_ENTRY_COMMANDS; n++) {
         const struct queued_command *c = queue_at(r, n);
         uint64_t delta = replica_rule(r, RULE_OWN_STAMP) ? c->stamp_ns - first_ns : 0;
         size_t more = entry_command_size(c->size_bytes, delta);
@@ -299,7 +300,7 @@ static bool propose_queued(struct replica *r)
     struct inflight_entry *f = inflight_add(r, n);
     uint64_t first_ns = queue_at(r, 0)->stamp_ns;
     uint8_t *p = entry_put_head(chunk->data, first_ns);
-    const uint8_t *bytes = r->queue_bytes.data + r->queue_bytes_head;
+    const uint8_t *bytes = r->queue.bytes.data + r->queue.bytes_head;
     for (unsigned i = 0; i < n; i++) {
         const struct queued_command *c = queue_at(r, i);
         uint64_t delta = replica_rule(r, RULE_OWN_STAMP) ? c->stamp_ns - first_ns : 0;
@@ -332,7 +333,7 @@ static bool propose_own(struct replica *r, const Hf__Command *command, uint64_t 
 
 bool propose_own_now(struct replica *r, const Hf__Command *command)
 {
-    return propose_own(r, command, r->n_queue > 0 ? queue_at(r, 0)->stamp_ns : propose_stamp(r));
+    return propose_own(r, command, r->queue.n > 0 ? queue_at(r, 0)->stamp_ns : propose_stamp(r));
 }
 
 /* Return the lowest fencing token for this term. If this cluster took over from an unreachable one,
@@ -355,8 +356,8 @@ static bool propose_term_start(struct replica *r)
     command.term = r->core.current_term;
     command.node_id = r->config.id;
     command.epoch = first_token(r);
-    r->term_start_wanted = false;
-    return propose_own(r, &command, r->base_stamp_ns);
+    r->lead.term_start_wanted = false;
+    return propose_own(r, &command, r->lead.base_stamp_ns);
 }
 
 /* Propose a new cluster's feature level directly after the term's first entry, so that the first
@@ -366,7 +367,7 @@ static bool propose_first_level(struct replica *r)
     Hf__Command command = HF__COMMAND__INIT;
     command.op = LOCK_OP_LEVEL;
     command.level = level_first(r);
-    return command.level == 0 || propose_own(r, &command, r->base_stamp_ns);
+    return command.level == 0 || propose_own(r, &command, r->lead.base_stamp_ns);
 }
 
 /* Return the cluster time at which the next TICK command is needed to expire a deadline, or
@@ -379,8 +380,8 @@ static bool propose_first_level(struct replica *r)
 static uint64_t tick_due_ns(const struct replica *r)
 {
     uint64_t deadline_ns = lock_next_deadline_ns(r->table);
-    bool is_covered = r->applied_stamp_ns < deadline_ns && deadline_ns <= r->last_stamp_ns;
-    return !r->ready || r->tick_pending || is_covered ? LOCK_DEADLINE_NEVER : deadline_ns;
+    bool is_covered = r->apply.stamp_ns < deadline_ns && deadline_ns <= r->lead.last_stamp_ns;
+    return !r->ready || r->lead.tick_pending || is_covered ? LOCK_DEADLINE_NEVER : deadline_ns;
 }
 
 static void propose_tick(struct replica *r)
@@ -389,7 +390,7 @@ static void propose_tick(struct replica *r)
     uint64_t due_ns = tick_due_ns(r);
     if (due_ns == LOCK_DEADLINE_NEVER || due_ns > propose_cluster_now_ns(r, r->now_ns))
         return;
-    r->tick_pending = true;
+    r->lead.tick_pending = true;
     propose_add_own(r, bytes_of(tick, sizeof tick));
 }
 
@@ -404,8 +405,9 @@ void propose_add_own(struct replica *r, struct bytes command)
  * would delay the expiry. */
 static bool may_defer(const struct replica *r)
 {
-    return r->n_queue > 0 && r->n_deferrable == r->n_queue && r->now_ns < r->defer_until_ns &&
-           r->last_stamp_ns < lock_next_deadline_ns(r->table);
+    return r->queue.n > 0 && r->queue.n_deferrable == r->queue.n &&
+           r->now_ns < r->queue.defer_until_ns &&
+           r->lead.last_stamp_ns < lock_next_deadline_ns(r->table);
 }
 
 void propose_flush(struct replica *r)
@@ -413,10 +415,10 @@ void propose_flush(struct replica *r)
     if (r->state != RAFT_LEADER)
         return;
     propose_tick(r);
-    if (r->term_start_wanted && propose_possible(r) &&
+    if (r->lead.term_start_wanted && propose_possible(r) &&
         !(propose_term_start(r) && propose_first_level(r)))
         return;
-    while (r->n_queue > 0 && r->n_inflight < r->config.entries_inflight_max &&
+    while (r->queue.n > 0 && r->inflight.n < r->config.entries_inflight_max &&
            propose_possible(r) && !may_defer(r)) {
         if (!propose_queued(r))
             return;
@@ -429,9 +431,9 @@ static uint64_t tick_wake_ns(const struct replica *r)
     uint64_t deadline_ns = tick_due_ns(r);
     if (deadline_ns == LOCK_DEADLINE_NEVER)
         return UINT64_MAX;
-    if (deadline_ns <= r->base_stamp_ns)
+    if (deadline_ns <= r->lead.base_stamp_ns)
         return r->now_ns;
-    return r->elected_at_ns + (deadline_ns - r->base_stamp_ns);
+    return r->lead.elected_at_ns + (deadline_ns - r->lead.base_stamp_ns);
 }
 
 uint64_t propose_wake_ns(const struct replica *r)
@@ -439,7 +441,7 @@ uint64_t propose_wake_ns(const struct replica *r)
     if (r->state != RAFT_LEADER)
         return UINT64_MAX;
     uint64_t tick_ns = tick_wake_ns(r);
-    return may_defer(r) && r->defer_until_ns < tick_ns ? r->defer_until_ns : tick_ns;
+    return may_defer(r) && r->queue.defer_until_ns < tick_ns ? r->queue.defer_until_ns : tick_ns;
 }
 
 /* ---- Leadership -------------------------------------------------------------------------- */
@@ -447,10 +449,10 @@ uint64_t propose_wake_ns(const struct replica *r)
 void propose_leader_begin(struct replica *r)
 {
     r->ready = false;
-    r->base_stamp_ns = propose_newest_stamp(r);
-    r->last_stamp_ns = r->base_stamp_ns;
-    r->elected_at_ns = r->now_ns;
-    r->term_start_wanted = true;
+    r->lead.base_stamp_ns = propose_newest_stamp(r);
+    r->lead.last_stamp_ns = r->lead.base_stamp_ns;
+    r->lead.elected_at_ns = r->now_ns;
+    r->lead.term_start_wanted = true;
     r->timeout_fired_ns = r->now_ns;
     snapshot_leader_begin(r);
     level_leader_begin(r);
@@ -459,9 +461,9 @@ void propose_leader_begin(struct replica *r)
 void propose_leader_end(struct replica *r)
 {
     r->ready = false;
-    r->term_start_wanted = false;
-    r->tick_pending = false;
-    while (r->n_inflight > 0) {
+    r->lead.term_start_wanted = false;
+    r->lead.tick_pending = false;
+    while (r->inflight.n > 0) {
         struct inflight_entry *f = inflight_at(r, 0);
         for (unsigned i = 0; i < f->n; i++) {
             if (!f->own[i])
@@ -469,20 +471,20 @@ void propose_leader_end(struct replica *r)
         }
         propose_inflight_pop(r);
     }
-    for (size_t i = 0; i < r->n_queue; i++) {
+    for (size_t i = 0; i < r->queue.n; i++) {
         const struct queued_command *c = queue_at(r, i);
         if (!c->own)
             r->io->command_done(r->io_arg, c->request_id, REPLICA_NOT_LEADER, NULL, 0);
     }
-    if (r->n_queue > 0)
-        queue_drop(r, r->n_queue);
+    if (r->queue.n > 0)
+        queue_drop(r, r->queue.n);
 }
 
 void propose_free(struct replica *r)
 {
-    while (r->n_inflight > 0)
+    while (r->inflight.n > 0)
         propose_inflight_pop(r);
-    free(r->inflight);
-    free(r->queue);
-    buf_deinit(&r->queue_bytes);
+    free(r->inflight.ring);
+    free(r->queue.ring);
+    buf_deinit(&r->queue.bytes);
 }

@@ -34,8 +34,8 @@ static void reads_move(struct read_list *to, struct read_list *from)
 
 size_t read_total(const struct replica *r)
 {
-    return r->reads_new.n + r->reads_waiting.n + r->reads_forwarded.n + r->rounds[0].reads.n +
-           r->rounds[1].reads.n;
+    return r->reads.fresh.n + r->reads.waiting.n + r->reads.forwarded.n +
+           r->reads.rounds[0].reads.n + r->reads.rounds[1].reads.n;
 }
 
 static void
@@ -115,7 +115,7 @@ static void reads_confirm(struct replica *r, struct read_list *l, uint64_t index
         if (read.from != 0 || r->applied >= index)
             read_end(r, &read, REPLICA_OK);
         else
-            reads_add(&r->reads_waiting, &read);
+            reads_add(&r->reads.waiting, &read);
     }
     l->n = 0;
 }
@@ -123,14 +123,14 @@ static void reads_confirm(struct replica *r, struct read_list *l, uint64_t index
 void read_applied(struct replica *r)
 {
     size_t kept = 0;
-    for (size_t i = 0; i < r->reads_waiting.n; i++) {
-        struct read read = r->reads_waiting.list[i];
+    for (size_t i = 0; i < r->reads.waiting.n; i++) {
+        struct read read = r->reads.waiting.list[i];
         if (read.index <= r->applied)
             read_end(r, &read, REPLICA_OK);
         else
-            r->reads_waiting.list[kept++] = read;
+            r->reads.waiting.list[kept++] = read;
     }
-    r->reads_waiting.n = kept;
+    r->reads.waiting.n = kept;
 }
 
 /* ---- Leader: confirmation rounds --------------------------------------------------------- */
@@ -180,7 +180,7 @@ static void round_begin(struct replica *r, struct read_round *round)
     round->index = r->commit;
     round->n_acks = 0;
     round->begin_ns = r->now_ns;
-    reads_move(&round->reads, &r->reads_new);
+    reads_move(&round->reads, &r->reads.fresh);
     r->n_rounds++;
     if (round_has_majority(r, round) || !replica_rule(r, RULE_READ_ROUND)) {
         round_won(r, round);
@@ -192,7 +192,7 @@ static void round_begin(struct replica *r, struct read_round *round)
 static void round_abort(struct replica *r, struct read_round *round)
 {
     round->open = false;
-    reads_move(&r->reads_new, &round->reads);
+    reads_move(&r->reads.fresh, &round->reads);
 }
 
 void read_probe(struct replica *r, uint64_t from, const Hf__ReadProbe *m)
@@ -216,7 +216,7 @@ void read_probe_result(struct replica *r, uint64_t from, const Hf__ReadProbeResu
     if (peer != NULL)
         peer->heard_ns = r->now_ns;
     for (unsigned i = 0; i < 2; i++) {
-        struct read_round *round = &r->rounds[i];
+        struct read_round *round = &r->reads.rounds[i];
         bool known = false;
         if (!round->open || round->nonce != m->nonce || round->term != m->term)
             continue;
@@ -242,7 +242,7 @@ void read_index(struct replica *r, uint64_t from, const Hf__ReadIndex *m)
         read_respond_to_follower(r, from, m->nonce, 0, false);
         return;
     }
-    reads_add(&r->reads_new, &read);
+    reads_add(&r->reads.fresh, &read);
 }
 
 /* ---- Follower: ReadIndex requests -------------------------------------------------------- */
@@ -254,16 +254,16 @@ static uint64_t read_step_ns(const struct replica *r)
 
 static void forward_abort(struct replica *r)
 {
-    r->forward_nonce = 0;
-    reads_move(&r->reads_new, &r->reads_forwarded);
+    r->reads.forward_nonce = 0;
+    reads_move(&r->reads.fresh, &r->reads.forwarded);
 }
 
 static void forward_send(struct replica *r)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__ReadIndex m = HF__READ_INDEX__INIT;
-    r->forward_sent_ns = r->now_ns;
-    m.nonce = r->forward_nonce;
+    r->reads.forward_sent_ns = r->now_ns;
+    m.nonce = r->reads.forward_nonce;
     frame.body_case = HF__PEER_FRAME__BODY_READ_INDEX;
     frame.read_index = &m;
     outbox_send(r, r->leader_id, &frame);
@@ -271,39 +271,40 @@ static void forward_send(struct replica *r)
 
 static void forward_begin(struct replica *r)
 {
-    reads_move(&r->reads_forwarded, &r->reads_new);
-    r->forward_nonce = ++r->nonce;
-    r->forward_leader = r->leader_id;
-    r->forward_first_ns = r->now_ns;
+    reads_move(&r->reads.forwarded, &r->reads.fresh);
+    r->reads.forward_nonce = ++r->nonce;
+    r->reads.forward_leader = r->leader_id;
+    r->reads.forward_first_ns = r->now_ns;
     r->n_rounds++;
     forward_send(r);
 }
 
 void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResult *m)
 {
-    if (r->forward_nonce == 0 || m->nonce != r->forward_nonce || from != r->forward_leader ||
-        m->index > REPLICA_INDEX_MAX)
+    if (r->reads.forward_nonce == 0 || m->nonce != r->reads.forward_nonce ||
+        from != r->reads.forward_leader || m->index > REPLICA_INDEX_MAX)
         return;
     if (!m->ok) {
         forward_abort(r);
-        r->forward_retry_ns = r->now_ns + read_step_ns(r);
+        r->reads.forward_retry_ns = r->now_ns + read_step_ns(r);
         return;
     }
-    r->forward_nonce = 0;
-    buckets_add(&r->figures.read_round, r->now_ns - r->forward_first_ns);
-    reads_confirm(r, &r->reads_forwarded, m->index);
+    r->reads.forward_nonce = 0;
+    buckets_add(&r->figures.read_round, r->now_ns - r->reads.forward_first_ns);
+    reads_confirm(r, &r->reads.forwarded, m->index);
 }
 
 /* Send or retry the ReadIndex request. A retry reuses the nonce, so a slow response to the first
  * attempt is still accepted. */
 static void forward_flush(struct replica *r)
 {
-    if (r->forward_nonce != 0 && (r->forward_leader != r->leader_id || r->reads_forwarded.n == 0))
+    if (r->reads.forward_nonce != 0 &&
+        (r->reads.forward_leader != r->leader_id || r->reads.forwarded.n == 0))
         forward_abort(r);
-    if (r->forward_nonce != 0 && r->now_ns >= r->forward_sent_ns + 4 * read_step_ns(r))
+    if (r->reads.forward_nonce != 0 && r->now_ns >= r->reads.forward_sent_ns + 4 * read_step_ns(r))
         forward_send(r);
-    if (r->forward_nonce == 0 && r->reads_new.n > 0 && r->leader_id != 0 &&
-        r->leader_id != r->config.id && r->now_ns >= r->forward_retry_ns)
+    if (r->reads.forward_nonce == 0 && r->reads.fresh.n > 0 && r->leader_id != 0 &&
+        r->leader_id != r->config.id && r->now_ns >= r->reads.forward_retry_ns)
         forward_begin(r);
 }
 
@@ -319,7 +320,7 @@ replica_read(struct replica *r, uint64_t now_ns, uint64_t read_id, uint64_t dead
     if (read_total(r) >= REPLICA_READS_MAX)
         return REPLICA_BUSY;
     r->n_reads++;
-    reads_add(&r->reads_new, &read);
+    reads_add(&r->reads.fresh, &read);
     return REPLICA_OK;
 }
 
@@ -336,42 +337,42 @@ bool replica_read_unconfirmed(struct replica *r)
 void read_role_changed(struct replica *r)
 {
     size_t kept = 0;
-    round_abort(r, &r->rounds[0]);
-    round_abort(r, &r->rounds[1]);
+    round_abort(r, &r->reads.rounds[0]);
+    round_abort(r, &r->reads.rounds[1]);
     forward_abort(r);
     if (r->state == RAFT_LEADER)
         return;
-    for (size_t i = 0; i < r->reads_new.n; i++) {
-        struct read read = r->reads_new.list[i];
+    for (size_t i = 0; i < r->reads.fresh.n; i++) {
+        struct read read = r->reads.fresh.list[i];
         if (read.from == 0)
-            r->reads_new.list[kept++] = read;
+            r->reads.fresh.list[kept++] = read;
         else
             read_end(r, &read, REPLICA_NOT_LEADER);
     }
-    r->reads_new.n = kept;
+    r->reads.fresh.n = kept;
 }
 
 static void read_leader_flush(struct replica *r)
 {
     for (unsigned i = 0; i < 2; i++) {
-        struct read_round *round = &r->rounds[i];
+        struct read_round *round = &r->reads.rounds[i];
         if (round->open && r->now_ns >= round->sent_ns + 2 * read_step_ns(r))
             round_send(r, round);
-        if (!round->open && r->ready && r->reads_new.n > 0)
+        if (!round->open && r->ready && r->reads.fresh.n > 0)
             round_begin(r, round);
     }
 }
 
 void read_flush(struct replica *r)
 {
-    reads_expire(r, &r->reads_new);
-    reads_expire(r, &r->reads_waiting);
-    reads_expire(r, &r->reads_forwarded);
-    reads_expire(r, &r->rounds[0].reads);
-    reads_expire(r, &r->rounds[1].reads);
+    reads_expire(r, &r->reads.fresh);
+    reads_expire(r, &r->reads.waiting);
+    reads_expire(r, &r->reads.forwarded);
+    reads_expire(r, &r->reads.rounds[0].reads);
+    reads_expire(r, &r->reads.rounds[1].reads);
     for (unsigned i = 0; i < 2; i++) {
-        if (r->rounds[i].open && r->rounds[i].reads.n == 0)
-            r->rounds[i].open = false;
+        if (r->reads.rounds[i].open && r->reads.rounds[i].reads.n == 0)
+            r->reads.rounds[i].open = false;
     }
     if (r->state == RAFT_LEADER)
         read_leader_flush(r);
@@ -387,28 +388,28 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 uint64_t read_wake_ns(const struct replica *r)
 {
     uint64_t at = UINT64_MAX;
-    const struct read_list *lists[] = {&r->reads_new, &r->reads_waiting, &r->reads_forwarded,
-                                       &r->rounds[0].reads, &r->rounds[1].reads};
+    const struct read_list *lists[] = {&r->reads.fresh, &r->reads.waiting, &r->reads.forwarded,
+                                       &r->reads.rounds[0].reads, &r->reads.rounds[1].reads};
     for (unsigned i = 0; i < 5; i++) {
         if (lists[i]->n > 0)
             at = earlier(at, lists[i]->deadline_ns);
     }
     for (unsigned i = 0; i < 2; i++) {
-        if (r->rounds[i].open)
-            at = earlier(at, r->rounds[i].sent_ns + 2 * read_step_ns(r));
+        if (r->reads.rounds[i].open)
+            at = earlier(at, r->reads.rounds[i].sent_ns + 2 * read_step_ns(r));
     }
-    if (r->forward_nonce != 0)
-        at = earlier(at, r->forward_sent_ns + 4 * read_step_ns(r));
-    else if (r->reads_new.n > 0 && r->state != RAFT_LEADER && r->leader_id != 0)
-        at = earlier(at, r->forward_retry_ns);
+    if (r->reads.forward_nonce != 0)
+        at = earlier(at, r->reads.forward_sent_ns + 4 * read_step_ns(r));
+    else if (r->reads.fresh.n > 0 && r->state != RAFT_LEADER && r->leader_id != 0)
+        at = earlier(at, r->reads.forward_retry_ns);
     return at;
 }
 
 void read_free(struct replica *r)
 {
-    free(r->reads_new.list);
-    free(r->reads_waiting.list);
-    free(r->reads_forwarded.list);
-    free(r->rounds[0].reads.list);
-    free(r->rounds[1].reads.list);
+    free(r->reads.fresh.list);
+    free(r->reads.waiting.list);
+    free(r->reads.forwarded.list);
+    free(r->reads.rounds[0].reads.list);
+    free(r->reads.rounds[1].reads.list);
 }

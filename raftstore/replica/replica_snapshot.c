@@ -15,22 +15,23 @@
  * seconds of CPU time, so the thresholds grow with the table. */
 static bool has_log_for_snapshot(const struct replica *r)
 {
-    uint64_t holds = r->snapshot_scales ? lock_counts(r->table).holds : 0;
-    return (r->log_bytes_applied >= r->config.snapshot_log_bytes &&
-            r->log_bytes_applied >= holds * SNAPSHOT_LOG_BYTES_HOLD) ||
-           (r->log_entries_applied >= r->config.snapshot_log_entries &&
-            r->log_entries_applied >= holds);
+    uint64_t holds = r->snapshot.scales ? lock_counts(r->table).holds : 0;
+    return (r->snapshot.log_bytes_applied >= r->config.snapshot_log_bytes &&
+            r->snapshot.log_bytes_applied >= holds * SNAPSHOT_LOG_BYTES_HOLD) ||
+           (r->snapshot.log_entries_applied >= r->config.snapshot_log_entries &&
+            r->snapshot.log_entries_applied >= holds);
 }
 
 static bool snapshot_due(const struct replica *r)
 {
-    if (r->taking_index != 0 || r->installing || r->applied <= r->snapshot_index ||
-        r->conf_applied_index == 0 || r->now_ns < r->snapshot_retry_ns)
+    if (r->snapshot.taking_index != 0 || r->snapshot.installing ||
+        r->applied <= r->snapshot.index || r->apply.conf_index == 0 ||
+        r->now_ns < r->snapshot.retry_ns)
         return false;
     /* A snapshot would compete for the CPU with the rest of a long replay. */
-    if (r->apply_work >= REPLICA_APPLY_WORK && r->applied < r->commit)
+    if (r->apply.work >= REPLICA_APPLY_WORK && r->applied < r->commit)
         return false;
-    return r->snapshot_wanted || has_log_for_snapshot(r);
+    return r->snapshot.is_wanted || has_log_for_snapshot(r);
 }
 
 static void snapshot_take(struct replica *r)
@@ -38,32 +39,32 @@ static void snapshot_take(struct replica *r)
     const struct log_entry *e = log_get(&r->log, r->applied);
     if (e == NULL)
         return;
-    r->snapshot_wanted = false;
-    r->log_bytes_applied = r->log_entries_applied = 0;
-    r->taking_index = r->applied;
-    r->taking_term = e->term;
-    r->taking_conf_index = r->conf_applied_index;
-    r->taking_conf.size = 0;
-    buf_add(&r->taking_conf, r->conf_applied.data, r->conf_applied.size);
+    r->snapshot.is_wanted = false;
+    r->snapshot.log_bytes_applied = r->snapshot.log_entries_applied = 0;
+    r->snapshot.taking_index = r->applied;
+    r->snapshot.taking_term = e->term;
+    r->snapshot.taking_conf_index = r->apply.conf_index;
+    r->snapshot.taking_conf.size = 0;
+    buf_add(&r->snapshot.taking_conf, r->apply.conf.data, r->apply.conf.size);
     struct replica_snapshot_info snapshot = {
-        .index = r->taking_index,
-        .term = r->taking_term,
-        .conf_index = r->taking_conf_index,
-        .conf = bytes_of(r->taking_conf.data, r->taking_conf.size),
+        .index = r->snapshot.taking_index,
+        .term = r->snapshot.taking_term,
+        .conf_index = r->snapshot.taking_conf_index,
+        .conf = bytes_of(r->snapshot.taking_conf.data, r->snapshot.taking_conf.size),
     };
     r->io->take_snapshot(r->io_arg, &snapshot);
 }
 
 void replica_want_snapshot(struct replica *r)
 {
-    r->snapshot_wanted = true;
+    r->snapshot.is_wanted = true;
 }
 
 static void snapshot_remember(struct replica *r, uint64_t index, uint64_t term, uint64_t conf_index)
 {
-    r->snapshot_index = index;
-    r->snapshot_term = term;
-    r->snapshot_conf_index = conf_index;
+    r->snapshot.index = index;
+    r->snapshot.term = term;
+    r->snapshot.conf_index = conf_index;
 }
 
 /* Return the index of the oldest snapshot in flight, or 0. Its receiver needs the entries after it;
@@ -86,12 +87,12 @@ static unsigned snapshot_trailing(struct replica *r)
     size_t bytes = 0;
     unsigned n = 0, n_max = r->config.trailing_entries;
     uint64_t oldest = oldest_inflight_snapshot(r), bytes_max = 2 * r->config.snapshot_log_bytes;
-    if (oldest != 0 && r->taking_index > oldest + n_max) {
-        n_max = (unsigned)(r->taking_index - oldest);
+    if (oldest != 0 && r->snapshot.taking_index > oldest + n_max) {
+        n_max = (unsigned)(r->snapshot.taking_index - oldest);
         bytes_max *= 2;
     }
-    for (; n < n_max && r->taking_index > n; n++) {
-        const struct log_entry *e = log_get(&r->log, r->taking_index - n);
+    for (; n < n_max && r->snapshot.taking_index > n; n++) {
+        const struct log_entry *e = log_get(&r->log, r->snapshot.taking_index - n);
         if (e == NULL)
             break;
         bytes += e->data.size;
@@ -106,18 +107,20 @@ static void snapshot_compact(struct replica *r)
     struct raft_event event = {.type = RAFT_SNAPSHOT};
     uint64_t drop_to;
     event.snapshot.trailing = snapshot_trailing(r);
-    event.snapshot.metadata.index = r->taking_index;
-    event.snapshot.metadata.term = r->taking_term;
-    event.snapshot.metadata.configuration_index = r->taking_conf_index;
-    if (codec_configuration_decode(bytes_of(r->taking_conf.data, r->taking_conf.size),
-                                   &event.snapshot.metadata.configuration) != 0) {
+    event.snapshot.metadata.index = r->snapshot.taking_index;
+    event.snapshot.metadata.term = r->snapshot.taking_term;
+    event.snapshot.metadata.configuration_index = r->snapshot.taking_conf_index;
+    if (codec_configuration_decode(
+            bytes_of(r->snapshot.taking_conf.data, r->snapshot.taking_conf.size),
+            &event.snapshot.metadata.configuration) != 0) {
         replica_fatal(r, "cannot compact the log: the snapshot's Raft configuration is invalid");
         return;
     }
-    drop_to = r->taking_index - event.snapshot.trailing;
-    snapshot_remember(r, r->taking_index, r->taking_term, r->taking_conf_index);
-    r->snapshot_conf.size = 0;
-    buf_add(&r->snapshot_conf, r->taking_conf.data, r->taking_conf.size);
+    drop_to = r->snapshot.taking_index - event.snapshot.trailing;
+    snapshot_remember(r, r->snapshot.taking_index, r->snapshot.taking_term,
+                      r->snapshot.taking_conf_index);
+    r->snapshot.conf.size = 0;
+    buf_add(&r->snapshot.conf, r->snapshot.taking_conf.data, r->snapshot.taking_conf.size);
     if (core_step(r, &event, NULL) != 0 || drop_to < r->log.first)
         return;
     log_prune(&r->log, drop_to);
@@ -128,15 +131,15 @@ static void snapshot_compact(struct replica *r)
 void replica_snapshot_taken(struct replica *r, uint64_t now_ns, uint64_t index, bool ok)
 {
     replica_enter(r, now_ns);
-    if (r->stopped || r->taking_index == 0 || index != r->taking_index)
+    if (r->stopped || r->snapshot.taking_index == 0 || index != r->snapshot.taking_index)
         return;
     if (!ok) {
-        r->snapshot_retry_ns = r->now_ns + REPLICA_SNAPSHOT_RETRY_NS;
-        r->snapshot_wanted = true;
-    } else if (index > r->snapshot_index && !r->installing) {
+        r->snapshot.retry_ns = r->now_ns + REPLICA_SNAPSHOT_RETRY_NS;
+        r->snapshot.is_wanted = true;
+    } else if (index > r->snapshot.index && !r->snapshot.installing) {
         snapshot_compact(r);
     }
-    r->taking_index = 0;
+    r->snapshot.taking_index = 0;
 }
 
 /* ---- Sending ----------------------------------------------------------------------------- */
@@ -269,7 +272,7 @@ bool replica_receive_snapshot(struct replica *r,
     m.install_snapshot.data.base = raft_malloc(1);
     m.install_snapshot.data.len = 1;
     (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
-    return r->installing;
+    return r->snapshot.installing;
 }
 
 /* Start installing a snapshot that libraft accepted. libraft has already cleared its log; the
@@ -278,20 +281,20 @@ bool replica_receive_snapshot(struct replica *r,
 void snapshot_accepted(struct replica *r, const struct raft_update *u)
 {
     struct buf conf = BUF_INIT;
-    r->installing = true;
-    r->install = u->snapshot.metadata;
+    r->snapshot.installing = true;
+    r->snapshot.install = u->snapshot.metadata;
     raft_free(u->snapshot.chunk.base);
     write_cap(r, 0);
-    if (r->install.index <= r->applied) {
+    if (r->snapshot.install.index <= r->applied) {
         replica_fatal(r,
                       "internal error: libraft accepted a snapshot older than the applied state");
         return;
     }
-    codec_configuration_encode(&r->install.configuration, &conf);
+    codec_configuration_encode(&r->snapshot.install.configuration, &conf);
     struct replica_snapshot_info snapshot = {
-        .index = r->install.index,
-        .term = r->install.term,
-        .conf_index = r->install.configuration_index,
+        .index = r->snapshot.install.index,
+        .term = r->snapshot.install.term,
+        .conf_index = r->snapshot.install.configuration_index,
         .conf = bytes_of(conf.data, conf.size),
     };
     r->io->install_received_snapshot(r->io_arg, &snapshot);
@@ -302,28 +305,29 @@ void replica_snapshot_installed(struct replica *r, uint64_t now_ns, struct lock_
 {
     struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT};
     replica_enter(r, now_ns);
-    if (r->stopped || !r->installing) {
+    if (r->stopped || !r->snapshot.installing) {
         lock_table_free(table);
         return;
     }
     lock_table_free(r->table);
     r->table = table;
-    snapshot_remember(r, r->install.index, r->install.term, r->install.configuration_index);
-    codec_configuration_encode(&r->install.configuration, &r->snapshot_conf);
-    r->conf_applied.size = 0;
-    buf_add(&r->conf_applied, r->snapshot_conf.data, r->snapshot_conf.size);
-    r->conf_applied_index = r->install.configuration_index;
-    log_reset(&r->log, r->install.index + 1);
-    r->applied = r->install.index;
+    snapshot_remember(r, r->snapshot.install.index, r->snapshot.install.term,
+                      r->snapshot.install.configuration_index);
+    codec_configuration_encode(&r->snapshot.install.configuration, &r->snapshot.conf);
+    r->apply.conf.size = 0;
+    buf_add(&r->apply.conf, r->snapshot.conf.data, r->snapshot.conf.size);
+    r->apply.conf_index = r->snapshot.install.configuration_index;
+    log_reset(&r->log, r->snapshot.install.index + 1);
+    r->applied = r->snapshot.install.index;
     if (r->commit < r->applied)
         r->commit = r->applied;
-    r->log_bytes_applied = r->log_entries_applied = 0;
-    r->taking_index = 0;
-    event.persisted_snapshot.metadata = r->install;
+    r->snapshot.log_bytes_applied = r->snapshot.log_entries_applied = 0;
+    r->snapshot.taking_index = 0;
+    event.persisted_snapshot.metadata = r->snapshot.install;
     event.persisted_snapshot.offset = 0;
     event.persisted_snapshot.last = true;
-    r->install = (struct raft_snapshot_metadata){0};
-    r->installing = false;
+    r->snapshot.install = (struct raft_snapshot_metadata){0};
+    r->snapshot.installing = false;
     (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */
     core_members_check(r);
     apply_committed(r);
@@ -339,15 +343,16 @@ void snapshot_flush(struct replica *r)
 
 uint64_t snapshot_wake_ns(const struct replica *r)
 {
-    return r->snapshot_wanted && r->taking_index == 0 && r->snapshot_retry_ns > r->now_ns
-               ? r->snapshot_retry_ns
+    return r->snapshot.is_wanted && r->snapshot.taking_index == 0 &&
+                   r->snapshot.retry_ns > r->now_ns
+               ? r->snapshot.retry_ns
                : UINT64_MAX;
 }
 
 void snapshot_state_free(struct replica *r)
 {
-    if (r->installing)
-        raft_configuration_close(&r->install.configuration);
-    buf_deinit(&r->snapshot_conf);
-    buf_deinit(&r->taking_conf);
+    if (r->snapshot.installing)
+        raft_configuration_close(&r->snapshot.install.configuration);
+    buf_deinit(&r->snapshot.conf);
+    buf_deinit(&r->snapshot.taking_conf);
 }

@@ -10,14 +10,14 @@ void write_persist(struct replica *r,
                    uint64_t report_index,
                    struct log_chunk *chunk)
 {
-    if (r->n_writes == r->n_writes_alloc) {
-        r->n_writes_alloc = r->n_writes_alloc == 0 ? 16 : r->n_writes_alloc * 2;
-        r->writes = xrealloc(r->writes, r->n_writes_alloc * sizeof *r->writes);
+    if (r->writes.n == r->writes.n_alloc) {
+        r->writes.n_alloc = r->writes.n_alloc == 0 ? 16 : r->writes.n_alloc * 2;
+        r->writes.list = xrealloc(r->writes.list, r->writes.n_alloc * sizeof *r->writes.list);
     }
-    w->ticket = ++r->ticket;
+    w->ticket = ++r->writes.ticket;
     if (w->set_vote)
-        r->ticket_vote = w->ticket;
-    r->writes[r->n_writes++] = (struct pending_write){
+        r->writes.ticket_vote = w->ticket;
+    r->writes.list[r->writes.n++] = (struct pending_write){
         .ticket = w->ticket,
         .report_index = report_index,
         .chunk = chunk != NULL ? log_chunk_ref(chunk) : NULL,
@@ -27,9 +27,9 @@ void write_persist(struct replica *r,
 
 void write_cap(struct replica *r, uint64_t index)
 {
-    for (size_t i = 0; i < r->n_writes; i++) {
-        if (r->writes[i].report_index > index)
-            r->writes[i].report_index = index;
+    for (size_t i = 0; i < r->writes.n; i++) {
+        if (r->writes.list[i].report_index > index)
+            r->writes.list[i].report_index = index;
     }
 }
 
@@ -37,22 +37,22 @@ uint64_t write_complete(struct replica *r, uint64_t ticket)
 {
     uint64_t report = 0;
     size_t i = 0;
-    for (; i < r->n_writes && r->writes[i].ticket <= ticket; i++) {
-        if (r->writes[i].report_index > report)
-            report = r->writes[i].report_index;
-        log_chunk_unref(r->writes[i].chunk);
+    for (; i < r->writes.n && r->writes.list[i].ticket <= ticket; i++) {
+        if (r->writes.list[i].report_index > report)
+            report = r->writes.list[i].report_index;
+        log_chunk_unref(r->writes.list[i].chunk);
     }
     if (i > 0)
-        memmove(r->writes, r->writes + i, (r->n_writes - i) * sizeof *r->writes);
-    r->n_writes -= i;
-    if (ticket > r->ticket_durable)
-        r->ticket_durable = ticket;
+        memmove(r->writes.list, r->writes.list + i, (r->writes.n - i) * sizeof *r->writes.list);
+    r->writes.n -= i;
+    if (ticket > r->writes.ticket_durable)
+        r->writes.ticket_durable = ticket;
     return report;
 }
 
 void write_free(struct replica *r)
 {
-    for (size_t i = 0; i < r->n_writes; i++)
-        log_chunk_unref(r->writes[i].chunk);
-    free(r->writes);
+    for (size_t i = 0; i < r->writes.n; i++)
+        log_chunk_unref(r->writes.list[i].chunk);
+    free(r->writes.list);
 }

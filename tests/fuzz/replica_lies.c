@@ -23,7 +23,7 @@ static uint64_t lie_term(struct liar *l)
     const struct replica *r = l->to->r;
     const uint64_t bases[] = {
         r->core.current_term, r->core.current_term + 1, r->core.current_term, 0,
-        REPLICA_INDEX_MAX,    r->snapshot_term,         UINT64_MAX,           UINT64_C(1) << 32};
+        REPLICA_INDEX_MAX,    r->snapshot.term,         UINT64_MAX,           UINT64_C(1) << 32};
     uint8_t choice = feed_u8(l->f);
     if (choice < 96) /* Mostly plausible: else nothing deep is reached. */
         return r->core.current_term + choice % 3;
@@ -33,12 +33,10 @@ static uint64_t lie_term(struct liar *l)
 static uint64_t lie_index(struct liar *l)
 {
     const struct replica *r = l->to->r;
-    const uint64_t bases[] = {log_last(&r->log),   r->commit,
-                              r->applied,          r->log.first,
-                              r->snapshot_index,   r->conf_applied_index,
-                              r->core.last_stored, 0,
-                              REPLICA_INDEX_MAX,   UINT64_MAX,
-                              UINT64_C(1) << 32,   UINT64_C(1) << 31};
+    const uint64_t bases[] = {
+        log_last(&r->log), r->commit,           r->applied,          r->log.first,
+        r->snapshot.index, r->apply.conf_index, r->core.last_stored, 0,
+        REPLICA_INDEX_MAX, UINT64_MAX,          UINT64_C(1) << 32,   UINT64_C(1) << 31};
     uint8_t choice = feed_u8(l->f);
     if (choice < 64)
         return log_last(&r->log) - choice % 4;
@@ -56,7 +54,7 @@ static uint64_t lie_term_at(struct liar *l, uint64_t index)
         return lie_term(l);
     if (e != NULL)
         return e->term;
-    return index == 0 ? 0 : index == r->snapshot_index ? r->snapshot_term : r->core.current_term;
+    return index == 0 ? 0 : index == r->snapshot.index ? r->snapshot.term : r->core.current_term;
 }
 
 /* ---- Things that hurt -------------------------------------------------------------------- */
@@ -85,7 +83,7 @@ static void lie_configuration(struct liar *l, struct buf *out)
 static void lie_command(struct liar *l, struct buf *out)
 {
     static const uint8_t tick[] = {0x08, LOCK_OP_TICK};
-    const uint64_t stamps[] = {l->to->r->applied_stamp_ns, 0, UINT64_MAX, l->w->now_ns};
+    const uint64_t stamps[] = {l->to->r->apply.stamp_ns, 0, UINT64_MAX, l->w->now_ns};
     uint8_t how = feed_u8(l->f);
     uint64_t stamp = feed_near(l->f, stamps, 4);
     uint64_t delta = how & 1 ? feed_u64(l->f) : 0;
@@ -194,7 +192,8 @@ static void lie_timeout_now(struct liar *l)
 static uint64_t lie_nonce(struct liar *l)
 {
     const struct replica *r = l->to->r;
-    const uint64_t bases[] = {r->nonce, r->rounds[0].nonce, r->rounds[1].nonce, r->forward_nonce};
+    const uint64_t bases[] = {r->nonce, r->reads.rounds[0].nonce, r->reads.rounds[1].nonce,
+                              r->reads.forward_nonce};
     return feed_near(l->f, bases, 4);
 }
 
@@ -232,7 +231,7 @@ static void lie_digest(struct liar *l)
 {
     Hf__Digest m = HF__DIGEST__INIT;
     const struct replica *r = l->to->r;
-    const uint64_t bases[] = {r->digest_newest, r->digest_newest + REPLICA_DIGEST_EVERY, 0,
+    const uint64_t bases[] = {r->digest.newest, r->digest.newest + REPLICA_DIGEST_EVERY, 0,
                               UINT64_MAX};
     m.index = feed_near(l->f, bases, 4);
     m.lo = feed_u8(l->f);

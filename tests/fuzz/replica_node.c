@@ -207,7 +207,7 @@ static void on_persist(void *arg, const struct replica_write *w)
 {
     struct node *n = arg;
     fuzz_require(w->truncate_from == 0 || w->truncate_from > n->commit_seen || n->r->stopped ||
-                     n->r->installing,
+                     n->r->snapshot.installing,
                  "node %u truncates from %llu, committed %llu", (unsigned)n->id,
                  (unsigned long long)w->truncate_from, (unsigned long long)n->commit_seen);
     disk_submit(&n->disk, DISK_WRITE, w, NULL);
@@ -498,7 +498,7 @@ void real_check(struct node *n)
                  (unsigned)n->id);
     fuzz_require(v.applied_index <= v.commit_index, "node %u applied what is not committed",
                  (unsigned)n->id);
-    fuzz_require(n->r->installing || v.commit_index <= v.last_index,
+    fuzz_require(n->r->snapshot.installing || v.commit_index <= v.last_index,
                  "node %u: %llu is committed, the log ends at %llu", (unsigned)n->id,
                  (unsigned long long)v.commit_index, (unsigned long long)v.last_index);
     fuzz_require(v.first_index <= v.last_index + 1, "node %u: the log is inside out",

@@ -408,8 +408,8 @@ static void test_many_locks_need_fewer_snapshots(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         rig_open(&rig, &three);
         rig_ready(&rig);
-        assert_true(rig.r->snapshot_scales); /* Its options say nothing. */
-        rig.r->snapshot_scales = cases[i].scales;
+        assert_true(rig.r->snapshot.scales); /* Its options say nothing. */
+        rig.r->snapshot.scales = cases[i].scales;
         rig.r->config.snapshot_log_entries = 30;
         rig_hold_locks(rig.r->table, cases[i].n_locks);
         commit_entries(40);

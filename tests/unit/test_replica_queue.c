@@ -291,7 +291,7 @@ static void open_with_due_leases(unsigned n)
     rig_ready(&rig);
     lock_step(rig.r->table, 0, &level, &effects);
     rig_hold_locks(rig.r->table, n);
-    rig.r->base_stamp_ns = lock_next_deadline_ns(rig.r->table);
+    rig.r->lead.base_stamp_ns = lock_next_deadline_ns(rig.r->table);
 }
 
 static void test_ticks_drain_due_deadlines(void **state)
@@ -316,10 +316,10 @@ static void test_pending_tick_ends_with_the_term(void **state)
     (void)state;
     open_with_due_leases(1);
     (void)rig_flush(&rig);
-    assert_true(rig.r->tick_pending);
+    assert_true(rig.r->lead.tick_pending);
     rig_append_result(&rig, 2, replica_view(rig.r).term + 1, 1, 1);
     assert_int_equal(replica_view(rig.r).state, RAFT_FOLLOWER);
-    assert_false(rig.r->tick_pending);
+    assert_false(rig.r->lead.tick_pending);
     rig_close(&rig);
 }
 

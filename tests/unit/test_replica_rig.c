@@ -253,7 +253,7 @@ void rig_persist(struct rig *g)
 {
     for (unsigned guard = 0; guard < 8; guard++) {
         uint64_t ticket = g->n_writes > 0 ? g->writes[g->n_writes - 1].w.ticket : 0;
-        if (ticket == 0 || ticket == g->r->ticket_durable)
+        if (ticket == 0 || ticket == g->r->writes.ticket_durable)
             return;
         replica_persisted(g->r, g->now_ns, ticket);
     }
