@@ -59,6 +59,10 @@ fs_dep = declare_dependency(
 
 # What a mount does, but for the kernel's channel, /proc, threads, and the daemon around it.
 fs_logic_sources = files(
+  'compat/core/features.c',
+  'compat/flock/lease_adoption.c',
+  'compat/flock/path_check.c',
+  'compat/ops/lease_touch.c',
   'view/attr.c',
   'core/cluster_rpc.c',
   'file/dir_handle.c',

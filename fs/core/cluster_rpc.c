@@ -1,5 +1,6 @@
 #include "fs/core/cluster_rpc.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/fuse_request.h"
 #include "fs/core/quota_log.h"
@@ -319,9 +320,9 @@ void cluster_command_set_names(struct fs *fs,
                                uint32_t uid,
                                struct process_id process)
 {
-    /* Below this level a rollback is possible, and the older daemon would resend a saved command
+    /* Such a cluster can still be rolled back, and the older daemon would resend a saved command
      * with names that the nodes reject. */
-    if (client_level(fs->client) < LOCK_LEVEL_NAMES)
+    if (cluster_lacks_holder_names(fs))
         return;
     command->user = pack_binary(bytes_str(user_names_get(fs->user_names, uid)));
     command->program = pack_binary(bytes_str(process_name(fs->processes, process)));

@@ -1,5 +1,6 @@
 #include "fs/core/target.h"
 
+#include "fs/compat/core/features.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
@@ -9,16 +10,6 @@
 /* No directory has this id.  It lets a command name a file whose directory is unknown. */
 #define NO_DIRECTORY LOCK_LEASE_DIRECTORY
 
-bool fs_has_identity(const struct fs *fs)
-{
-    return client_level(fs->client) >= LOCK_LEVEL_IDENTITY;
-}
-
-bool fs_has_preconditions(const struct fs *fs)
-{
-    return client_level(fs->client) >= LOCK_LEVEL_PRECONDITIONS;
-}
-
 uint64_t fs_entry_at(const struct fs *fs, const char *path)
 {
     const struct inode *directory = inode_directory_at(&fs->inodes, path);
@@ -26,11 +17,6 @@ uint64_t fs_entry_at(const struct fs *fs, const char *path)
     if (directory != NULL)
         return directory->kind == INODE_DIRECTORY ? directory->id : 0;
     return file != NULL ? file->file_id : 0;
-}
-
-bool fs_may_have_identity(const struct fs *fs)
-{
-    return fs_has_identity(fs) || !fs->had_session;
 }
 
 struct target target_of_name(const struct inode *directory, const char *path)
@@ -63,7 +49,7 @@ void target_free(struct target *copy)
 static struct target on_wire(const struct fs *fs, const struct target *target)
 {
     struct target t = *target;
-    if (!fs_has_identity(fs))
+    if (cluster_lacks_ids(fs))
         return (struct target){.path = t.path};
     if (t.is_directory)
         t.path = "";
@@ -109,13 +95,4 @@ struct lease *target_lease(struct fs *fs, const struct target *target)
     const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
     bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;
     return h->file_id == target->file_id || is_on_file ? h : NULL;
-}
-
-/* The cluster's feature level (the newest feature set that all nodes support) is unknown before the
- * first session, and a new cluster raises its level only when a session opens. Until then, assume
- * that small files are supported; an older cluster rejects the command. Afterwards use the real
- * level, because a rejected release would leave its lock held. */
-bool fs_has_files(const struct fs *fs)
-{
-    return client_level(fs->client) >= LOCK_LEVEL_FILES || !fs->had_session;
 }

@@ -15,19 +15,9 @@ struct target {
     bool is_directory;  /* The target is the directory `parent_id` itself. */
 };
 
-/* Return whether the cluster's feature level supports file and directory IDs. */
-bool fs_has_identity(const struct fs *fs);
-
-/* Return whether the cluster's feature level lets a command carry preconditions. */
-bool fs_has_preconditions(const struct fs *fs);
-
 /* Return the ID of the ordinary file or directory that was last seen at `path`, or 0.  During a
  * removal or rename, that is the entry whose permissions the kernel has checked. */
 uint64_t fs_entry_at(const struct fs *fs, const char *path);
-
-/* Return whether the cluster supports file and directory IDs, or its feature level is still
- * unknown. If it turns out not to support them, it rejects the command that uses them. */
-bool fs_may_have_identity(const struct fs *fs);
 
 /* Return the target for the name `path` in a directory. */
 struct target target_of_name(const struct inode *directory, const char *path);
@@ -54,8 +44,5 @@ void target_correct_path(char **path, const Hf__Result *grant);
 /* Return this mount's live lease at the target's path; NULL if there is none or the target is a
  * different file. */
 struct lease *target_lease(struct fs *fs, const struct target *target);
-
-/* Return whether the cluster supports small files.  True while its feature level is unknown. */
-bool fs_has_files(const struct fs *fs);
 
 #endif

@@ -1,5 +1,6 @@
 #include "fs/file/name_access.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/fuse_request.h"
 #include "fs/core/target.h"
 #include "fs/core/user_access.h"
@@ -124,7 +125,7 @@ void name_access_granted(struct handle *h, uint32_t needs)
 
 void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command)
 {
-    if (h->credentials.size == 0 || !fs_has_preconditions(h->fs))
+    if (h->credentials.size == 0 || cluster_lacks_preconditions(h->fs))
         return;
     command->credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
     command->needs = needs | ((h->granted & needs) == needs ? NEEDS_IF_REPLACED : 0);

@@ -1,5 +1,6 @@
 #include "fs/file/tree_lock.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/path.h"
 #include "fs/core/user_access.h"
 #include "fs/file/permission.h"
@@ -8,13 +9,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-
-/* Return whether the cluster supports tree locks. Its feature level is unknown before the first
- * session, so assume support until then. */
-static bool has_trees(const struct fs *fs)
-{
-    return client_level(fs->client) >= LOCK_LEVEL_TREES || !fs->had_session;
-}
 
 bool tree_lock_is_at(const char *path)
 {
@@ -29,7 +23,7 @@ int tree_lock_child(struct fs *fs,
 {
     struct inode *directory = inode_get(&fs->inodes, parent);
     if (strcmp(name, LOCK_COMPONENT_RESERVED) != 0 || parent == INODE_ROOT || directory == NULL ||
-        directory->type != S_IFDIR || !has_trees(fs))
+        directory->type != S_IFDIR || cluster_lacks_tree_locks(fs))
         return inode_child(&fs->inodes, parent, name, ret_directory, ret_path);
     int r = path_join_any(directory->path, name, ret_path);
     if (r == 0 && ret_directory != NULL)

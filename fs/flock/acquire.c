@@ -1,6 +1,8 @@
 /* The state machine of a flock or fcntl request: sends its commands to the cluster and handles the
  * responses. The states are described in request.h. */
 
+#include "fs/compat/core/features.h"
+#include "fs/compat/flock/path_check.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/quota_log.h"
@@ -42,7 +44,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     /* The lease's holder may have renamed another file over the one that it has open. The lease
      * then belongs to that other file, and must stay. */
     bool is_other = r->handle->inode->file_id != 0 && r->handle->inode->file_id != lease->file_id;
-    if (!fs_has_files(fs) || is_other || lease->n_adopters > 0 || !lease_is_live(lease))
+    if (cluster_lacks_files(fs) || is_other || lease->n_adopters > 0 || !lease_is_live(lease))
         return;
     lease_ref(lease);
     r->lease = lease;
@@ -136,7 +138,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
     Hf__Command command;
     ProtobufCBinaryData path;
     bool releases = step == STEP_DROP_SHARED || step == STEP_UNLOCK;
-    if (!fs_has_identity(lock_request_fs(r)) && !l->by_path) {
+    if (cluster_lacks_ids(lock_request_fs(r)) && !l->by_path) {
         l->by_path = true;
         lock_owner_changed(l);
     }
@@ -160,8 +162,7 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         take_lease(r, &command);
         /* A restarted daemon does not know what happened after the first attempt. */
         r->is_doubted = lock_request_fs(r)->pending_commands != NULL && !r->handle->is_converting;
-        bool may_overtake =
-            command.wait_ms != 0 && client_level(lock_request_fs(r)->client) >= LOCK_LEVEL_FAIRNESS;
+        bool may_overtake = command.wait_ms != 0 && !cluster_lacks_overtaking(lock_request_fs(r));
         if (command.token == 0 && !may_overtake)
             command.token =
                 related_lock_token(lock_request_fs(r), l->path, command.uid, r->process);
@@ -399,56 +400,6 @@ static void invalidate_attributes(const struct lock_request *r)
         fs_notify_attr_changed(lock_request_fs(r), i->number);
 }
 
-/* Complete a granted lock request if the locked path is the open file's only name; otherwise roll
- * the grant back and reply ESTALE. The check is needed on older clusters (below feature level 4),
- * which lock paths and not files. The file's names cannot change while the lock is held. */
-static void on_file_checked(void *arg, const struct client_reply *reply)
-{
-    struct lock_request *r = arg;
-    const Hf__Node *node =
-        reply->status == 0 && reply->query->n_nodes > 0 ? reply->query->nodes[0] : NULL;
-    bool is_elsewhere =
-        node != NULL && (!bytes_equal(pack_bytes(node->path), bytes_str(r->lock_owner->path)) ||
-                         (node->file != NULL && node->file->n_links > 1));
-    r->sent = false;
-    if (r->restart) {
-        flock_send_release(r->lock_owner, r->want.start, r->want.end);
-        lock_request_restart(r);
-        return;
-    }
-    if (reply->status == -ETIMEDOUT && r->want.sleep && !r->orphan) {
-        r->checked_session_id = 0; /* A blocking call keeps waiting, and checks its next grant. */
-        lock_request_send_step(r, STEP_ACQUIRE);
-        return;
-    }
-    if (reply->status == 0 && !is_elsewhere) {
-        /* During the query, an operator may have broken the granted lock, or it may have expired
-         * with its session. The mount would not have noticed, because no program held the lock yet.
-         * Acquire it again to confirm it. */
-        if (r->orphan || r->lock_owner->lost || lock_request_fs(r)->closed)
-            lock_request_granted(r); /* Rolls back or fails the request; never reports success. */
-        else
-            lock_request_send_step(r, STEP_ACQUIRE);
-        return;
-    }
-    lock_request_fail(r, is_elsewhere ? ESTALE : errno_of_status(reply->status));
-}
-
-static void check_file(struct lock_request *r)
-{
-    struct fs *fs = lock_request_fs(r);
-    Hf__Query query = HF__QUERY__INIT;
-    query.what = HF__QUERY__WHAT__TOKEN;
-    query.token = r->handle->inode->file_id;
-    query.brief = true;
-    r->checked_session_id = client_info(fs->client).session_id;
-    r->sent = true;
-    int error =
-        client_query(fs->client, &query, fs->options->timeout_ms, false, on_file_checked, r);
-    if (error < 0)
-        on_file_checked(r, &(struct client_reply){.status = error});
-}
-
 static void handle_grant(struct lock_request *r, const Hf__Result *result)
 {
     struct fs *fs = lock_request_fs(r);
@@ -469,9 +420,8 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     l->token = result->token;
     lock_owner_changed(l);
     invalidate_attributes(r);
-    if (inode->file_id != 0 && l->by_path && !fs->closed &&
-        r->checked_session_id != client_info(fs->client).session_id)
-        check_file(r);
+    if (path_check_is_needed(r))
+        path_check_start(r);
     else
         lock_request_granted(r);
 }
@@ -531,7 +481,7 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (code == LOCK_DEADLOCK && !r->orphan && !r->retried) {
         retry_deadlock(r);
     } else if (code == LOCK_LIMIT && !r->orphan && r->lock_owner->by_path &&
-               r->lock_owner->ranges.n == 0 && fs_has_identity(fs)) {
+               r->lock_owner->ranges.n == 0 && !cluster_lacks_ids(fs)) {
         /* The level has risen, and a path cannot wait for a file with several names. */
         flock_release_owner(r->lock_owner); /* Restarts the request, which then names the file. */
     } else if (code == LOCK_CANCELED && !r->orphan && r->request.grace == NULL) {

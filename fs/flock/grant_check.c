@@ -9,6 +9,7 @@
  * - Otherwise a query decides.  If that finds the grant, a second request confirms it. */
 #include "fs/flock/request_internal.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
@@ -62,7 +63,7 @@ static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
         return false;
     if (now.file_id == 0)
         return lock_file_find(fs, &now) != l->file;
-    return (r->by_name || l->is_of_file) && !l->by_path && fs_has_identity(fs) &&
+    return (r->by_name || l->is_of_file) && !l->by_path && !cluster_lacks_ids(fs) &&
            file_id != now.file_id;
 }
 

@@ -1,5 +1,6 @@
 /* Tracks this mount's flock and fcntl locks for each file, or for each locked name at which the
  * cluster stores no file. */
+#include "fs/compat/core/features.h"
 #include "fs/core/path.h"
 #include "fs/file/handle.h"
 #include "fs/flock/request_internal.h"
@@ -101,16 +102,16 @@ bool lock_file_may_move(const struct lock_file *f)
 {
     const struct lock_owner *l;
     const struct lock_request *r;
-    if (f == NULL || (f->file_id != 0 && fs_has_identity(f->fs)))
+    if (f == NULL || (f->file_id != 0 && !cluster_lacks_ids(f->fs)))
         return true;
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
-        if (!fs_has_identity(f->fs) && lock_owner_holds(l))
+        if (cluster_lacks_ids(f->fs) && lock_owner_holds(l))
             return false;
         /* A holder's request by name could arrive after the rename, and lock a second file. */
         TAILQ_FOREACH(r, &l->requests, link)
         {
-            if (lock_owner_holds(l) || r->is_granted || !fs_has_identity(f->fs))
+            if (lock_owner_holds(l) || r->is_granted || cluster_lacks_ids(f->fs))
                 return false;
         }
     }

@@ -1,5 +1,6 @@
 #include "fs/flock/lock_owner.h"
 
+#include "fs/compat/flock/lease_adoption.h"
 #include "fs/core/target.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
@@ -54,14 +55,6 @@ void lock_owner_set_text(struct lock_owner *l, char *text)
     l->by_text = text != NULL && other == NULL && l->covered_by == NULL;
     if (l->by_text)
         HASH_ADD_KEYPTR(hh, fs->lock_owners_by_text, l->text, strlen(l->text), l);
-}
-
-void lock_owner_adopt(struct lock_owner *l, struct lease *lease)
-{
-    assert(l->adopted == NULL);
-    l->adopted = lease;
-    lease->n_adopters++;
-    lease_ref(lease);
 }
 
 struct target lock_owner_target(const struct lock_owner *l)
@@ -127,23 +120,6 @@ static char *make_text(struct fs *fs, enum lock_owner_kind kind)
     return (char *)text.data;
 }
 
-/* Return true if a new flock or fcntl lock owner may use the O_EXCL lease of this handle instead of
- * acquiring a lock of its own. An open file has only one flock owner; among processes that use
- * fcntl, only the first may use the lease. */
-static bool may_adopt(const struct handle *h, enum lock_owner_kind kind)
-{
-    const struct lock_owner *l;
-    if (handle_lease(h) == NULL || (fs_has_files(h->fs) && h->lease->n_adopters == 0) ||
-        !lease_is_live(h->lease))
-        return false;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
-        if (l->adopted != NULL && l->kind == kind)
-            return false;
-    }
-    return true;
-}
-
 /* Add a lock owner to the lists of its file. */
 static void file_join(struct lock_owner *l)
 {
@@ -194,7 +170,7 @@ lock_owner_new(struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owne
     l->handle = h;
     lock_owner_set_text(l, make_text(h->fs, kind));
     l->number = h->fs->n_lock_owners_made;
-    if (may_adopt(h, kind)) {
+    if (lock_owner_may_adopt(h, kind)) {
         lock_owner_adopt(l, h->lease);
     } else {
         l->ranges.counter = &h->fs->n_held[kind];

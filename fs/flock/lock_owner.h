@@ -167,10 +167,6 @@ bool lock_owner_is_closed(const struct fs *fs, struct bytes owner);
  * may be NULL. */
 void lock_owner_set_text(struct lock_owner *l, char *text);
 
-/* Back a lock owner's flock or fcntl locks with an O_EXCL lease, so that it needs no hold of its
- * own in the cluster. */
-void lock_owner_adopt(struct lock_owner *l, struct lease *lease);
-
 /* Return the lock owner for a request on handle `h`, or NULL if none exists yet.
  *
  * The kernel identifies an open file by its address, and sends RELEASE late, so a closed file may

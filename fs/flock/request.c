@@ -21,6 +21,7 @@
  * another thread is requesting stays, and that request rolls it back if it fails. */
 #include "fs/flock/request_internal.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
 #include "raftstore/wire/pack.h"
 
@@ -42,7 +43,7 @@ static bool waits_by_former_name(const struct lock_owner *l)
     TAILQ_FOREACH(r, &l->requests, link)
     {
         if (r->sent && r->by_name && r->want.sleep && !r->orphan && r->step == STEP_ACQUIRE)
-            return l->ranges.n == 0 && l->file->file_id != 0 && fs_has_identity(l->file->fs);
+            return l->ranges.n == 0 && l->file->file_id != 0 && !cluster_lacks_ids(l->file->fs);
     }
     return false;
 }
@@ -175,7 +176,7 @@ bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const H
     struct target name = target_of_inode(inode);
     const struct lock_file *f = inode->file_id == 0 ? lock_file_find(fs, &name) : NULL;
     const struct lock_owner *l, *oldest = NULL;
-    if (f == NULL || !fs_has_identity(fs))
+    if (f == NULL || cluster_lacks_ids(fs))
         return false;
     /* Waiters move together, so the oldest has moved if any has.  New owners are at the front. */
     LIST_FOREACH(l, &f->lock_owners, in_file)

@@ -1,5 +1,6 @@
 #include "fs/loss/revalidate.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/target.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
@@ -164,7 +165,7 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
 {
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(bytes_str(h->at->path));
-    if (h->state != LEASE_LIVE || (shown->mtime_ns != 0 && !fs_has_identity(fs)) ||
+    if (h->state != LEASE_LIVE || (shown->mtime_ns != 0 && cluster_lacks_ids(fs)) ||
         shown->session_id == client_info(fs->client).session_id)
         return;
     command.op = LOCK_OP_RENEW;
@@ -172,7 +173,8 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
     command.n_paths = 1;
     command.token = h->token;
     command.ttl_ms = LOCK_TTL_MS_MIN;
-    command.flags = LOCK_F_ANYWHERE | LOCK_F_NO_LESS | (fs_has_identity(fs) ? LOCK_F_SAME_TIME : 0);
+    command.flags =
+        LOCK_F_ANYWHERE | LOCK_F_NO_LESS | (cluster_lacks_ids(fs) ? 0 : LOCK_F_SAME_TIME);
     struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->token = h->token;

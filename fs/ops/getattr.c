@@ -1,6 +1,7 @@
 /* FUSE handler for GETATTR. */
 #include "fs/ops/ops.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/fuse_request.h"
@@ -77,7 +78,7 @@ static void on_getattr(void *arg, const struct client_reply *reply)
         if (node->directory_id != g->inode->id) {
             /* The directory was removed. If its name has been reused, fail on a cluster without
              * directory IDs, which would resolve the path to the replacement. */
-            bool is_replaced = node->type != LOCK_NODE_NONE && !fs_has_identity(g->request.fs);
+            bool is_replaced = node->type != LOCK_NODE_NONE && cluster_lacks_ids(g->request.fs);
             getattr_done(g, is_replaced ? ENOENT : 0, 0);
             return;
         }
@@ -181,7 +182,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     inode_ref(inode);
     fuse_request_init(&g->request, req, NULL);
     if (inode->kind == INODE_FREE && inode->file_id == 0 &&
-        !(fs->options->files && fs_has_files(fs))) {
+        (!fs->options->files || cluster_lacks_files(fs))) {
         getattr_done(g, 0, 1);
         return;
     }

@@ -1,5 +1,6 @@
 #include "fs/ops/lease_acquire.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/reply.h"
@@ -153,9 +154,9 @@ void lease_acquire_start(struct lease_acquire *a)
     owner_format(&fs->namer, process, a->request.unique, &owner);
     command.op = LOCK_OP_ACQUIRE;
     command.token = related_lock_token(fs, a->path, a->request.caller.uid, process);
-    if (fs_has_identity(fs) && a->mtime_ns == 0)
+    if (!cluster_lacks_ids(fs) && a->mtime_ns == 0)
         a->mtime_ns = clock_wall_ns(clock_system());
-    if (fs_has_identity(fs) && fs->options->files && a->kind == LOCK_KIND_EXCL)
+    if (!cluster_lacks_ids(fs) && fs->options->files && a->kind == LOCK_KIND_EXCL)
         command.flags = LOCK_F_MAKE;
     command.owner = pack_binary(bytes_of(owner.data, owner.size));
     command.mode = LOCK_EXCLUSIVE;

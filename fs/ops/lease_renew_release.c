@@ -1,5 +1,6 @@
 #include "fs/ops/lease_renew_release.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/pending_commands.h"
@@ -239,7 +240,7 @@ static void lease_change_send(struct lease_change *a)
     command.mtime_ns = a->command.mtime_ns;
     if (a->lock_owner != NULL && command.file_id != 0 && !a->lock_owner->is_of_file)
         command.flags |= LOCK_F_OR_NAME;
-    if (command.op == LOCK_OP_RENEW && command.mtime_ns == 0 && fs_has_identity(fs))
+    if (command.op == LOCK_OP_RENEW && command.mtime_ns == 0 && !cluster_lacks_ids(fs))
         /* An explicit renewal updates the file's mtime, unlike an automatic one. */
         command.mtime_ns = clock_wall_ns(clock_system());
     command.note = pack_binary(bytes_of(a->note.data, a->note.size));

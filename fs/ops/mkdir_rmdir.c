@@ -4,6 +4,7 @@
  * The kernel has already checked the permission bits (default_permissions). */
 #include "fs/ops/ops.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/path.h"
@@ -211,13 +212,13 @@ static void mkdir_lock(fuse_req_t req, fuse_ino_t parent, const char *name, mode
 void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     const struct fs *fs = fuse_request_fs(req);
-    bool is_lock = path_names_lock(name) || (fs->options->files && fs_has_files(fs));
+    bool is_lock = path_names_lock(name) || (fs->options->files && !cluster_lacks_files(fs));
     /* A replayed call must continue as it began, although the known level may have changed. */
     bool was_sent = request_progress(fs) != 0 ||
                     client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_MKDIR) != 0;
     if (inotify_is_replay_request(req))
         inotify_reply_create(req, parent, name, S_IFDIR);
-    else if (!was_sent && fs->options->persist && !fs_may_have_identity(fs))
+    else if (!was_sent && fs->options->persist && cluster_known_to_lack_ids(fs))
         (void)fs_reply_err(req, EOPNOTSUPP);
     else if (!was_sent && is_lock && !fs->options->persist)
         mkdir_lock(req, parent, name, mode);
@@ -251,7 +252,7 @@ static void rmdir_directory(fuse_req_t req, const struct target *name)
     Hf__Command command = HF__COMMAND__INIT;
     const struct fs *fs = fuse_request_fs(req);
     command.op = LOCK_OP_RMDIR;
-    command.entry_id = fs_has_preconditions(fs) ? fs_entry_at(fs, name->path) : 0;
+    command.entry_id = cluster_lacks_preconditions(fs) ? 0 : fs_entry_at(fs, name->path);
     dir_start(req, name, &command, ERRNO_RMDIR, 0);
 }
 
@@ -308,7 +309,7 @@ void ops_setattr_dir(
     const int ours = FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID;
     const int times = FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME;
     Hf__Command command = HF__COMMAND__INIT;
-    if ((to_set & ours) == 0 && (to_set & times) != 0 && !fs_has_identity(fuse_request_fs(req))) {
+    if ((to_set & ours) == 0 && (to_set & times) != 0 && cluster_lacks_ids(fuse_request_fs(req))) {
         /* Older clusters (below feature level 4) cannot set a directory's times. */
         (void)fs_reply_err(req, EPERM);
         return;
@@ -322,7 +323,7 @@ void ops_setattr_dir(
     command.mtime_ns = mtime_ns;
     struct target target = target_of_inode(inode);
     struct buf credentials = BUF_INIT;
-    if ((to_set & ours) != 0 && fs_has_preconditions(fuse_request_fs(req))) {
+    if ((to_set & ours) != 0 && !cluster_lacks_preconditions(fuse_request_fs(req))) {
         name_access_caller(req, inode, NEEDS_OWNER, &credentials);
         command.credentials = pack_binary(bytes_of(credentials.data, credentials.size));
         command.needs = NEEDS_OWNER;

@@ -1,6 +1,7 @@
 /* FUSE handlers for CREATE, OPEN, FLUSH, RELEASE and FSYNC. */
 #include "fs/ops/small_file_create.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
@@ -74,9 +75,10 @@ void ops_create(
     fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
 {
     const struct fs *fs = fuse_request_fs(req);
-    bool is_ordinary = (fi->flags & O_EXCL) != 0
-                           ? fs->options->persist
-                           : fs->options->files && (fs_has_files(fs) || fs->options->persist);
+    bool is_ordinary =
+        (fi->flags & O_EXCL) != 0
+            ? fs->options->persist
+            : fs->options->files && (!cluster_lacks_files(fs) || fs->options->persist);
     if (is_ordinary && strcmp(name, LOCK_COMPONENT_RESERVED) != 0) {
         small_file_create_regular(req, parent, name, mode, fi);
         return;

@@ -1,6 +1,7 @@
 /* FUSE handlers for READ and WRITE. */
 #include "fs/flock/request.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
@@ -161,9 +162,9 @@ void ops_write(fuse_req_t req,
     if (handle == NULL)
         return;
     /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
-    bool was_note = fs_has_files(fs) &&
+    bool was_note = !cluster_lacks_files(fs) &&
                     client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_NOTE) != 0;
-    if (is_plain(handle) && fs_has_files(fs) && !was_note) {
+    if (is_plain(handle) && !cluster_lacks_files(fs) && !was_note) {
         small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
         return;
     }

@@ -4,6 +4,7 @@
  * released. */
 #include "fs/view/attr.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/pending_commands.h"
@@ -52,7 +53,7 @@ static void on_renamed(struct lease_change *a, int error)
         inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), inode->path);
     if (done > 0 && a->lease != NULL && fs->options->files && inode != NULL &&
         inode->type == S_IFREG) {
-        a->lease->is_published = fs_has_files(fs);
+        a->lease->is_published = !cluster_lacks_files(fs);
         lease_changed(a->lease);
     }
     /* A retry of a rename that has run fails if the lease has ended since. */
@@ -201,7 +202,7 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     if (source == NULL)
         return 0;
     if (source->type == S_IFDIR)
-        return source->kind != INODE_DIRECTORY || fs_may_have_identity(fs) ? 0 : EOPNOTSUPP;
+        return source->kind == INODE_DIRECTORY && cluster_known_to_lack_ids(fs) ? EOPNOTSUPP : 0;
     struct target target = target_of_inode(source);
     if (lock_owners_stay_at(fs, source->path, source->file_id) ||
         !lock_file_may_move(lock_file_find(fs, name)))
@@ -232,7 +233,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     struct fs *fs = fuse_request_fs(req);
     struct inode *source = source_inode(fs, n, lease);
     const struct lease *replaced =
-        n->replaces && fs_has_identity(fs) ? own_lease(req, n->to.path, S_IFREG) : NULL;
+        n->replaces && !cluster_lacks_ids(fs) ? own_lease(req, n->to.path, S_IFREG) : NULL;
     int error = old == NULL ? refusal(fs, &n->from, source) : 0;
     if (error != 0) {
         (void)fs_reply_err(req, error);
@@ -257,7 +258,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     }
     if (source != NULL && source->type == S_IFDIR)
         command.mtime_ns = source->time_ns;
-    if (fs_has_preconditions(fs))
+    if (!cluster_lacks_preconditions(fs))
         require_entries(req, n, &command);
     if (old != NULL)
         command = *old;
@@ -284,7 +285,7 @@ static void rename_names(fuse_req_t req,
     bool is_lease = lease == NULL && leases_find_live(&fs->leases, n->from.path) != NULL;
     if (request_progress(fs) == 0 && old != NULL && (old->command->flags & LOCK_F_FILE) != 0)
         rename_file(req, n, leases_find(&fs->leases, old->command->token), old->command);
-    else if (request_progress(fs) != 0 || old != NULL || is_lease || !fs_has_files(fs))
+    else if (request_progress(fs) != 0 || old != NULL || is_lease || cluster_lacks_files(fs))
         rename_lock(req, n);
     else if ((lease == NULL && !permission_to_remove_in(req, from)) ||
              (n->replaces && inode_free_lock_at(&fs->inodes, n->to.path) != NULL &&

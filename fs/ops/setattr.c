@@ -1,6 +1,8 @@
 /* FUSE handler for SETATTR: touch renews a lease; chmod, chown and truncate change small files. */
 #include "fs/ops/ops.h"
 
+#include "fs/compat/core/features.h"
+#include "fs/compat/ops/lease_touch.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/lock_owner.h"
@@ -41,7 +43,7 @@ static void on_touched(struct lease_change *a, int error)
     inode->time_ns = a->command.mtime_ns != 0 ? a->command.mtime_ns : inode->changed_ns;
     inode_changed(inode);
     if (has_own_mtime(fs, inode) && !a->command.touches_file)
-        small_file_ops_touch(request, inode);
+        lease_touch_file(request, inode);
     else
         reply_attr(request, inode);
 }
@@ -109,7 +111,7 @@ void ops_setattr(
         ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
         return;
     }
-    if (fs_has_files(fuse_request_fs(req)) && inode->type == S_IFDIR &&
+    if (!cluster_lacks_files(fuse_request_fs(req)) && inode->type == S_IFDIR &&
         (to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0) {
         ops_setattr_dir(req, inode, attr, to_set, directory_mtime_ns);
         return;
@@ -123,9 +125,9 @@ void ops_setattr(
     else if ((to_set & FUSE_SET_ATTR_SIZE) != 0)
         error = truncate_error(req, inode, handle);
     else if ((to_set & times) != 0) {
-        renew.mtime_ns = mtime_of(inode, attr, to_set, fs_has_identity(fuse_request_fs(req)));
+        renew.mtime_ns = mtime_of(inode, attr, to_set, !cluster_lacks_ids(fuse_request_fs(req)));
         renew.touches_file = has_own_mtime(fuse_request_fs(req), inode) &&
-                             fs_has_preconditions(fuse_request_fs(req));
+                             !cluster_lacks_preconditions(fuse_request_fs(req));
         renew.only = inode->kind == INODE_HOLD ? inode->id : 0;
         struct target target = target_of_inode(inode);
         lease_change_start(req, &target, handle, &renew, ino, on_touched);

@@ -1,5 +1,6 @@
 #include "fs/ops/small_file_change.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/file/handle.h"
@@ -18,7 +19,7 @@
 
 bool fs_has_files_at(const struct fs *fs, const char *path)
 {
-    return fs_has_files(fs) && !tree_lock_is_at(path);
+    return !cluster_lacks_files(fs) && !tree_lock_is_at(path);
 }
 
 struct file_change *file_change_new(fuse_req_t req,
@@ -107,9 +108,9 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
         c->is_fenced = true;
         lock_owner_ref(l);
     }
-    if (c->holder != NULL && fs_has_preconditions(fs))
+    if (c->holder != NULL && !cluster_lacks_preconditions(fs))
         command->held_by = pack_binary(bytes_str(c->holder->text));
-    if (lease != NULL && fs_has_preconditions(fs))
+    if (lease != NULL && !cluster_lacks_preconditions(fs))
         command->held_token = lease->token;
     return 0;
 }
@@ -123,7 +124,7 @@ void file_change_require(struct file_change *c, uint32_t needs, Hf__Command *com
 {
     if (c->handle != NULL) {
         name_access_require(c->handle, needs, command);
-    } else if (fs_has_preconditions(c->request.fs)) {
+    } else if (!cluster_lacks_preconditions(c->request.fs)) {
         if (c->credentials.size == 0)
             name_access_caller(c->request.req, c->inode, needs, &c->credentials);
         command->credentials = pack_binary(bytes_of(c->credentials.data, c->credentials.size));
@@ -141,13 +142,13 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
     command->op = LOCK_OP_WRITE;
     command->uid = command->gid = command->perm = UINT32_MAX;
     file_change_require(c, NEEDS_WRITE, command);
-    if (i->file_id != 0 && fs_has_identity(c->request.fs))
+    if (i->file_id != 0 && !cluster_lacks_ids(c->request.fs))
         return;
     if (i->file_id != 0 || !is_name) { /* Address the file by ID, under any name. */
         command->token = i->file_id != 0 ? i->file_id : i->id;
         command->flags |= LOCK_F_ANYWHERE;
         /* A renamed lease may have left the file with that ID at its old name. */
-        if (i->file_id == 0 && i->file != i->number && fs_has_preconditions(c->request.fs))
+        if (i->file_id == 0 && i->file != i->number && !cluster_lacks_preconditions(c->request.fs))
             command->held_token = i->id;
         return;
     }

@@ -2,7 +2,7 @@
  * or not it is locked.
  *
  * The kernel has already checked the permission bits (default_permissions). Clusters at an older
- * feature level have no small files: see fs_has_files(). */
+ * feature level have no small files: see cluster_lacks_files(). */
 #ifndef HOLDFAST_FS_OPS_SMALL_FILE_CHANGE_H
 #define HOLDFAST_FS_OPS_SMALL_FILE_CHANGE_H
 

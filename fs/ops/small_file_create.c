@@ -1,5 +1,6 @@
 #include "fs/ops/small_file_create.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/fuse_request.h"
@@ -195,7 +196,7 @@ static void send_create(struct creation *c)
     target_command(fs, &c->name, &command, &path);
     command.op = LOCK_OP_WRITE;
     command.flags = LOCK_F_MAKE;
-    if (fs_has_identity(fs) || fs->options->persist)
+    if (!cluster_lacks_ids(fs) || fs->options->persist)
         command.flags |= LOCK_F_CREATE;
     if (c->link_text != NULL) {
         command.kind = LOCK_KIND_SYMLINK;

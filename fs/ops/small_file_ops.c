@@ -1,5 +1,6 @@
 #include "fs/ops/small_file_ops.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
@@ -99,7 +100,7 @@ void small_file_ops_write(
          * the token set, the cluster would treat the data as file content. */
         command.token = 0;
         command.flags &= ~LOCK_F_ANYWHERE;
-        if (fs_has_identity(handle->fs)) { /* Never write to a replacement of the file. */
+        if (!cluster_lacks_ids(handle->fs)) { /* Never write to a replacement of the file. */
             command.flags |= LOCK_F_OR_NAME;
             c->target.file_id = c->target.file_id != 0 ? c->target.file_id : handle->inode->id;
         }
@@ -172,7 +173,7 @@ static void apply_attributes(const struct file_change *c)
     i->changed_ns = clock_wall_ns(clock_system());
 }
 
-static void on_changed(struct file_change *c, int error)
+void small_file_ops_setattr_done(struct file_change *c, int error)
 {
     struct lease *left = leases_find(&c->request.fs->leases, c->context);
     /* True if the command was sent to turn the caller's lease into an ordinary file. */
@@ -297,7 +298,8 @@ bool small_file_ops_setattr(
         return true;
     }
     struct target target = target_of_inode(inode);
-    struct file_change *c = file_change_new(req, &target, inode, handle, on_changed);
+    struct file_change *c =
+        file_change_new(req, &target, inode, handle, small_file_ops_setattr_done);
     int error = file_change_fence(c, &command);
     if (error == 0 && is_file && inode->file_id == 0 &&
         caller_lost_lease(&c->request, c->target.path))
@@ -326,26 +328,6 @@ bool small_file_ops_setattr(
     return true;
 }
 
-static void on_touched(struct file_change *c, int error)
-{
-    if (error != 0) /* The renewal has taken effect. */
-        fuse_request_reply_errno(&c->request,
-                                 error == ENOENT || error == ESTALE ? ESTALE : ETIMEDOUT);
-    else
-        on_changed(c, 0);
-}
-
-void small_file_ops_touch(fuse_req_t req, struct inode *inode)
-{
-    Hf__Command command = HF__COMMAND__INIT;
-    struct target target = target_of_inode(inode);
-    struct file_change *c = file_change_new(req, &target, inode, NULL, on_touched);
-    file_change_fill(c, &command);
-    command.mtime_ns = inode->time_ns;
-    fuse_request_commit(&c->request, NULL); /* The lease has been renewed. */
-    file_change_send(c, &command);
-}
-
 /* ---- FLUSH -------------------------------------------------------------------------------- */
 
 static void on_made(struct file_change *c, int error)
@@ -364,7 +346,7 @@ static bool makes_file(const struct handle *h)
 {
     const struct inode *i = h->inode;
     return h->is_new && !h->was_locked && !h->lost && i->kind == INODE_FREE && i->file_id == 0 &&
-           fs_has_files(h->fs);
+           !cluster_lacks_files(h->fs);
 }
 
 bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
@@ -391,7 +373,7 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
         return true;
     }
     file_change_fill(c, &command);
-    command.flags |= fs_has_identity(handle->fs) ? LOCK_F_CREATE : 0;
+    command.flags |= cluster_lacks_ids(handle->fs) ? 0 : LOCK_F_CREATE;
     command.mtime_ns = i->time_ns;
     file_change_send(c, &command);
     return true;
@@ -412,7 +394,7 @@ void small_file_ops_release(const struct handle *handle)
     if (!makes_file(handle) || handle->fs->closed)
         return;
     command.op = LOCK_OP_WRITE;
-    command.flags = LOCK_F_MAKE | (fs_has_identity(handle->fs) ? LOCK_F_CREATE : 0);
+    command.flags = LOCK_F_MAKE | (cluster_lacks_ids(handle->fs) ? 0 : LOCK_F_CREATE);
     target_command(handle->fs, &target, &command, &path);
     command.mtime_ns = i->time_ns;
     command.uid = handle->ownership.uid;

@@ -6,6 +6,8 @@
 #include "fs/core/target.h"
 #include "fs/file/handle.h"
 
+struct file_change;
+
 /* Write to an open file, creating it in the cluster if it is not stored there yet.
  *
  * @is_append: write at the file's current end, ignoring `off`. */
@@ -30,9 +32,8 @@ bool small_file_ops_setattr(fuse_req_t req,
                             const struct stat *attr,
                             int to_set);
 
-/* Below feature level 7, after SETATTR has renewed a lease: store inode->time_ns as the mtime of the lease's file, and
- * reply. */
-void small_file_ops_touch(fuse_req_t req, struct inode *inode);
+/* The completion callback of a SETATTR: on success, update the inode and reply with its attributes. */
+void small_file_ops_setattr_done(struct file_change *c, int error);
 
 /* Handle FLUSH: store an empty file in the cluster if the open created the name and never locked
  * it.

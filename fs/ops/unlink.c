@@ -1,6 +1,7 @@
 /* FUSE handler for UNLINK, which releases a lease or a lock without contents, or removes a file. */
 #include "fs/ops/ops.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
 #include "fs/file/permission.h"
@@ -43,7 +44,7 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name,
  * file stays with the removed file. */
 static bool is_on_name(const struct lock_owner *l)
 {
-    return !l->is_of_file || l->file->file_id == 0 || l->by_path || !fs_has_identity(l->file->fs);
+    return !l->is_of_file || l->file->file_id == 0 || l->by_path || cluster_lacks_ids(l->file->fs);
 }
 
 static void on_removed(struct file_change *c, int error)
@@ -95,7 +96,7 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
         holder->n_unlinks++;
     }
     command.op = LOCK_OP_REMOVE;
-    if (fs_has_preconditions(fs)) {
+    if (!cluster_lacks_preconditions(fs)) {
         command.entry_id = unlocks ? 0 : file_id;
         command.flags = unlocks                                 ? LOCK_F_UNLOCK
                         : holder == NULL && !fs->options->files ? LOCK_F_UNLOCKED
@@ -113,7 +114,7 @@ static bool is_misjudged(const struct lease_change *a, uint64_t seen)
 {
     if (a->shown_file_id == 0 || !fuse_request_waiting(&a->request))
         return false;
-    return (seen != 0 && seen != a->shown_file_id && fs_has_preconditions(a->request.fs)) ||
+    return (seen != 0 && seen != a->shown_file_id && !cluster_lacks_preconditions(a->request.fs)) ||
            find_holder(a->request.req, &a->target, a->shown_file_id) != NULL;
 }
 

@@ -4,6 +4,7 @@
  * arrival. Keepalives and other requests that need no lookup bypass that queue. */
 #include "fs/proxy/proxy_internal.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/core/target.h"
 #include "fs/ops/rate_limit.h"
 #include "raftstore/base/credentials.h"
@@ -163,7 +164,7 @@ static void settle_command(struct proxy_connection *l,
     enum proxy_verdict verdict = proxy_authorize_command(&l->user, facts, checked, &why);
     struct buf credentials = BUF_INIT;
     /* A file can be created after the lookups, so the lock table checks again. */
-    if (checked->op == LOCK_OP_ACQUIRE && fs_has_preconditions(l->proxy->fs)) {
+    if (checked->op == LOCK_OP_ACQUIRE && !cluster_lacks_preconditions(l->proxy->fs)) {
         user_access_credentials(&l->user, &credentials);
         c->credentials = pack_binary(bytes_of(credentials.data, credentials.size));
         c->needs = NEEDS_LOCK;

@@ -1,4 +1,5 @@
 #include "fs/recovery/restore_locks.h"
+#include "fs/compat/flock/lease_adoption.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
 #include "fs/flock/request.h"

@@ -1,5 +1,6 @@
 #include "fs/view/attr.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/request.h"
 #include "raftstore/base/lock_name.h"
@@ -55,7 +56,7 @@ void attr_update_hold(struct fs *fs,
         /* Only a directory can be setuid, setgid or sticky. */
         uint32_t perm = hold->perm & (is_directory ? 07777u : 0777u);
         inode_set_ownership(inode, (struct ownership){hold->uid, hold->gid, perm});
-        inode->is_api_lock = hold->kind == LOCK_KIND_API && fs_has_preconditions(fs);
+        inode->is_api_lock = hold->kind == LOCK_KIND_API && !cluster_lacks_preconditions(fs);
     }
     inode->changed_ns = hold->renewed_wall_ms * NS_PER_MS;
     inode->time_ns = hold->mtime_ns != 0 ? hold->mtime_ns : inode->changed_ns;

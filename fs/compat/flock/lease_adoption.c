@@ -1,0 +1,27 @@
+#include "fs/compat/flock/lease_adoption.h"
+
+#include "fs/compat/core/features.h"
+
+#include <assert.h>
+
+bool lock_owner_may_adopt(const struct handle *h, enum lock_owner_kind kind)
+{
+    const struct lock_owner *l;
+    if (handle_lease(h) == NULL || (!cluster_lacks_files(h->fs) && h->lease->n_adopters == 0) ||
+        !lease_is_live(h->lease))
+        return false;
+    LIST_FOREACH(l, &h->lock_owners, in_handle)
+    {
+        if (l->adopted != NULL && l->kind == kind)
+            return false;
+    }
+    return true;
+}
+
+void lock_owner_adopt(struct lock_owner *l, struct lease *lease)
+{
+    assert(l->adopted == NULL);
+    l->adopted = lease;
+    lease->n_adopters++;
+    lease_ref(lease);
+}
