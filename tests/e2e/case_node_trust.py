@@ -38,6 +38,19 @@ def refusal(action):
     return ""
 
 
+def handshake(connect):
+    """Retry a handshake that ends without a response, because the node also closes refused connections by itself."""
+    def attempt():
+        try:
+            return connect()
+        except wire.Failure as failure:
+            return failure
+        except OSError:
+            return None
+
+    return wait_for("a response to the handshake", 60, attempt)
+
+
 class Peer(wire.Client):
     """A connection to a node's Raft port, as the node `own`."""
 
@@ -77,8 +90,8 @@ def second_key_of_a_member_is_refused(c, leader):
     shutil.copytree(c.certificates, copy, ignore=shutil.ignore_patterns("*-*"))
     subprocess.run([c.test.program("holdfast"), "cert", copy, f"node/{member}"], check=True, capture_output=True)
     forged = f"{copy}/node-{member}"
-    check("does not have the key" in refusal(lambda: client(leader, forged)), "accepted as a client")
-    check("not the one that the cluster has recorded" in Peer(leader, member, forged).refused, "accepted as a peer")
+    check("does not have the key" in str(handshake(lambda: client(leader, forged))), "accepted as a client")
+    check("cluster has recorded" in handshake(lambda: Peer(leader, member, forged)).refused, "accepted as a peer")
 
 
 def unrecorded_administrator_cannot_record_a_key(c, leader):
@@ -98,11 +111,11 @@ def removed_node_loses_its_connections(c, leader):
     c.cli("member", "remove", "4")
     for connection in direct, tunnel:
         wait_for("the connection to close", 60, lambda: refusal(connection.status))
-    check("removed from the cluster" in refusal(lambda: client(leader, tls)), "accepted as a client")
+    check("removed from the cluster" in str(handshake(lambda: client(leader, tls))), "accepted as a client")
 
 
 def raft_messages_of_a_removed_node_are_ignored(c, leader):
-    removed = Peer(leader, 4, c.tls("node/4"))
+    removed = handshake(lambda: Peer(leader, 4, c.tls("node/4")))
     equal(removed.refused, "", "the handshake, which tells the node about its removal")
     removed.claim_leadership()
     check(leader.status(60)["term"] < FUTURE_TERM, "the removed node has deposed the leader")
