@@ -7,7 +7,7 @@ lock      The input line "note TEXT" sets the note.  The driver prints "noted" o
 lock_all  Acquires `names`, prints "held TOKEN,TOKEN,... OWNER", and continues like "lock".
 get       Prints "info JSON".
 watch     Prints "state JSON" for each state, and "closed" at the end of its input."""
-# seconds: 30
+# seconds: 60
 # sanitized: no
 import itertools
 import os
@@ -182,7 +182,7 @@ def watch_rereads_after_a_gap(t):
 
 
 def check_failover(t, fail):
-    gateway = t.own_gateway()
+    gateway = t.service.network.start_gateway(t.name)
     watches = both_watches(t, {}, url_of(gateway, t.gateway))
     fail(gateway)
     locks = {t.name: [hold(t, t.name)]}
@@ -229,18 +229,20 @@ def watch_reports_frozen_gateway(t):
 
 
 def watch_reports_partition(t):
-    gateway, network = t.own_gateway(), t.service.network
+    network = t.service.network
+    gateway = network.start_gateway(t.name)
     check_outage(t, gateway, lambda: network.partition(gateway), lambda: network.reconnect(gateway))
 
 
 def watch_reports_lost_quorum(t):
     cluster = t.service.cluster.test.cluster(0)
     with START:
-        for number in itertools.islice(t.service.node_numbers, 2):
+        for number in itertools.islice(t.service.node_numbers, 3):
             cluster.add_node(number)
     t.gateway = start_gateway(cluster.start(), t.name)
     leader = cluster.wait_leader()
-    follower = next(node for node in cluster.nodes.values() if node is not leader)
+    killed, follower = (node for node in cluster.nodes.values() if node is not leader)
+    killed.kill()
     check_outage(t, t.gateway, follower.process.stop, follower.process.cont)
 
 
@@ -345,6 +347,7 @@ SCENARIOS = (get_reports_holders, names_are_encoded, invalid_names_are_rejected,
 
 
 def main(t):
+    t.need_root()
     commands = install_drivers(t)
     service = Service(t)
     failures = run_concurrently(service, commands, SCENARIOS)

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from client_drivers import LIMIT_S, install, make_repository  # noqa: E402
 from client_examples import EXAMPLES, Candidate, build_program  # noqa: E402
-from client_scenarios import START, start_gateway, url_of, wait_waiters  # noqa: E402
+from client_scenarios import START, url_of, wait_waiters  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway_faults import Partitions  # noqa: E402
 
@@ -37,7 +37,7 @@ def run_election(t, number, commands):
     with contextlib.ExitStack() as stack:
         gateways = {}
         for language, argv in commands:
-            gateway = start_gateway(cluster, f"{number}-{language}")
+            gateway = network.start_gateway(f"{number}-{language}")
             candidate = stack.enter_context(Candidate(argv, url_of(gateway), f"{language}:{number}"))
             if gateways:
                 wait_waiters(gateway, 1)
@@ -61,6 +61,7 @@ def run_election(t, number, commands):
 
 
 def main(t):
+    t.need_root()
     repository, commands = make_repository(t), []
     for language, example in EXAMPLES.items():
         commands.append((language, build_program(install(t, language, repository), "leader", example.read_text())))

@@ -8,6 +8,7 @@ from client_drivers import LIMIT_S, Driver
 from cluster import Failed, equal, wait_for
 from gateway import PATIENT, Gateway
 
+CONCURRENT_MAX = 16  # More scenarios at once starve each other on a small machine.
 START = threading.Lock()  # Choosing a free port is not thread-safe.
 
 
@@ -73,7 +74,7 @@ def run_scenario(service, argv, language, scenario):
 
 def run_concurrently(service, commands, scenarios):
     """Run each scenario with each driver in `commands`.  Return the descriptions of the failures."""
-    with ThreadPoolExecutor(len(scenarios) * len(commands)) as pool:
+    with ThreadPoolExecutor(CONCURRENT_MAX) as pool:
         results = [pool.submit(run_scenario, service, argv, language, scenario)
                    for scenario in scenarios for language, argv in commands.items()]
     return [result.result() for result in results if result.result()]

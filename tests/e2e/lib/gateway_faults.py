@@ -1,19 +1,20 @@
 """Faults for tests of watches: a partition between a gateway and its cluster, and a gap in an event stream."""
 import contextlib
-import os
-from pathlib import Path
+import ctypes
+import socket
 
+from client_scenarios import start_gateway
 from faulty_proxy import FaultyProxy, Handler
 from proxy import Relay
 
+CLONE_NEWUTS = 0x04000000
 
-def owns_port(pid, port):
-    """Return whether the process has a TCP socket with this local port."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        rows = [line.split() for line in Path(f"/proc/{pid}/net/tcp").read_text().splitlines()]
-        sockets = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{port:04X}")}
-        return any(os.path.basename(os.path.realpath(fd)) in sockets for fd in Path(f"/proc/{pid}/fd").iterdir())
-    return False
+
+def set_thread_host_name(name):
+    """Change the host name of this thread and of the processes that it starts from now on."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWUTS) != 0:
+        raise OSError(ctypes.get_errno(), "cannot create a UTS namespace")
+    socket.sethostname(name)
 
 
 class Partitions(Relay):
@@ -21,31 +22,35 @@ class Partitions(Relay):
 
     def __init__(self, cluster):
         super().__init__([])
-        self.partitioned = {}  # The pid of each gateway that has been partitioned, by name.
+        self.cluster = cluster
+        self.host_of = {}
         for node in cluster.nodes.values():
             port = cluster.test.free_port("127.0.0.1")
             self.listen(node.client_port, port)
             node.start(options=("--listen", f"{node.raft_address},127.0.0.1:{port}"))
         cluster.wait_leader()
 
+    def start_gateway(self, name):
+        """Start a gateway that can be partitioned.  The relay recognizes it by the host name in its hello."""
+        own, host = socket.gethostname(), f"{name}.test"
+        self.hosts.append(host.encode())
+        set_thread_host_name(host)
+        try:
+            gateway = start_gateway(self.cluster, name)
+        finally:
+            set_thread_host_name(own)
+        self.host_of[gateway] = host
+        return gateway
+
     def partition(self, gateway):
-        self.partitioned = {**self.partitioned, gateway.name: gateway.process.pid}
-        self.cut(gateway.name)
+        self.cut(self.host_of[gateway])
 
     def reconnect(self, gateway):
-        self.heal(gateway.name)
+        self.heal(self.host_of[gateway])
 
     def move(self, link, source):
-        if source.fileno() < 0:
-            return
-        # All gateways have the same host name, so the relay identifies a connection by the process that owns it.
-        partitioned = self.partitioned
-        if getattr(link, "compared_with", None) is not partitioned:
-            link.compared_with = partitioned
-            with contextlib.suppress(OSError):
-                port = link.client.getpeername()[1]
-                link.host = next((name.encode() for name, pid in partitioned.items() if owns_port(pid, port)), b"")
-        super().move(link, source)
+        if source.fileno() >= 0:
+            super().move(link, source)
 
 
 class GapProxy(FaultyProxy):
