@@ -28,7 +28,7 @@ cli_acquire_files = files('cli/run/acquire.c')
 holdfast = executable(
   'holdfast',
   files(
-    'cli/admin/cert.c',
+    'cli/setup/cert_issue.c',
     'cli/setup/advice.c',
     'cli/setup/cert_command.c',
     'cli/setup/cert_files.c',
@@ -84,7 +84,7 @@ holdfast = executable(
     'cli/setup/identities.c',
     'cli/main.c',
     'cli/status/member_check.c',
-    'cli/admin/members.c',
+    'cli/setup/members.c',
     'cli/term/async_stdout.c',
     'cli/core/preflight.c',
     'cli/admin/policy.c',

@@ -1,10 +1,10 @@
 /* The last steps of `holdfast cluster join` on a node: starts the node, adds it to the cluster's
  * members and promotes standbys to voters. */
-#include "tools/cli/admin/members.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/setup/join.h"
+#include "tools/cli/setup/members.h"
 #include "tools/cli/status/query_nodes.h"
-#include "tools/cli/setup/advice.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -112,7 +112,12 @@ static int wait_until_applied(struct cli *cli, const struct host_node *node)
     if (cli->interrupted)
         return cli_fail_status(cli, -EINTR, "cluster join", NULL);
     char *log = advice_log(SERVICE_NODE);
-    int code = cli_fail(EXIT_REFUSED, "node %" PRIu64 " is a member, but is not replicating: check that the other nodes can reach %s, and see its log ('%s').  If its data was lost, the node needs a new id: see 'holdfast help member replace'", node->id, node->raft, log);
+    int code =
+        cli_fail(EXIT_REFUSED,
+                 "node %" PRIu64 " is a member, but is not replicating: check that the other nodes "
+                                 "can reach %s, and see its log ('%s').  If its data was lost, the "
+                                 "node needs a new id: see 'holdfast help member replace'",
+                 node->id, node->raft, log);
     free(log);
     return code;
 }
@@ -126,7 +131,10 @@ static int need_new_node(struct cli *cli, const struct host_node *node)
     struct nodes_report *s = query_nodes_at(cli, node->client);
     if (s->nodes[0].reply != NULL && s->nodes[0].reply->n_members > 0) {
         char *advice = advice_join_again();
-        code = cli_fail(EXIT_REFUSED, "node %" PRIu64 " is no longer a member, and its id cannot be reused:" ADVICE_TEXT "%s", node->id, advice);
+        code = cli_fail(EXIT_REFUSED,
+                        "node %" PRIu64
+                        " is no longer a member, and its id cannot be reused:" ADVICE_TEXT "%s",
+                        node->id, advice);
         free(advice);
     }
     query_nodes_free(s);
@@ -147,8 +155,7 @@ static int become_member(struct cli *cli, const struct host_node *node, bool *re
     if (code == EXIT_DONE)
         code = find_own(cli, node, &own);
     if (code == EXIT_DONE)
-        code = own.role == -1 ? need_new_node(cli, node)
-                              : wait_until_applied(cli, node);
+        code = own.role == -1 ? need_new_node(cli, node) : wait_until_applied(cli, node);
     if (code == EXIT_DONE && own.role == -1) {
         code = members_add(cli, &own);
         if (code == EXIT_NOT_ALLOWED)

@@ -3,11 +3,11 @@
  * Each connection gets a short-lived child process, so a slow or malicious client cannot stall or
  * crash the server.  At most CHILDREN_MAX run concurrently; further connections wait in the listen
  * backlog. */
-#include "tools/cli/admin/members.h"
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/invite.h"
+#include "tools/cli/setup/members.h"
 
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"

@@ -3,7 +3,7 @@
  * The leader responds to a membership change once it is complete.  If the response is lost or the
  * leader changes, the member list shows whether the change took effect; if not, it is retried until
  * --timeout. */
-#include "tools/cli/admin/members.h"
+#include "tools/cli/setup/members.h"
 #include "tools/cli/setup/cert_revoke.h"
 #include "tools/cli/status/query_nodes.h"
 

@@ -1,6 +1,6 @@
 /* `holdfast cert`: creates a private CA and issues certificates for a cluster. */
-#include "tools/cli/setup/cert.h"
 #include "tools/cli/core/cli.h"
+#include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 
 #include "raftstore/tls/ca.h"

@@ -1,6 +1,6 @@
 /* Queries and changes the cluster's membership. */
-#ifndef HOLDFAST_TOOLS_CLI_ADMIN_MEMBERS_H
-#define HOLDFAST_TOOLS_CLI_ADMIN_MEMBERS_H
+#ifndef HOLDFAST_TOOLS_CLI_SETUP_MEMBERS_H
+#define HOLDFAST_TOOLS_CLI_SETUP_MEMBERS_H
 
 #include "tools/cli/core/cli.h"
 
