@@ -38,7 +38,7 @@ struct serial {
 };
 
 /* Identifies a certificate and all of its renewals. */
-struct entry {
+struct crl_entry {
     uint8_t issuer[32];   /* Digest of the CA's name. */
     struct serial serial; /* The random bytes are zero. */
 };
@@ -68,7 +68,7 @@ int tls_serial_renew(gnutls_x509_crt_t crt, struct bytes old)
 }
 
 /* Set an entry's issuer, and free `name`. Return: 0 or a GnuTLS error. */
-static int set_issuer(struct entry *e, gnutls_datum_t *name)
+static int set_issuer(struct crl_entry *e, gnutls_datum_t *name)
 {
     int rv = gnutls_hash_fast(GNUTLS_DIG_SHA256, name->data, name->size, e->issuer);
     gnutls_free(name->data);
@@ -77,10 +77,10 @@ static int set_issuer(struct entry *e, gnutls_datum_t *name)
 
 static int compare_entries(const void *a, const void *b)
 {
-    return memcmp(a, b, sizeof(struct entry));
+    return memcmp(a, b, sizeof(struct crl_entry));
 }
 
-static bool is_listed(const struct tls_context *c, const struct entry *e)
+static bool is_listed(const struct tls_context *c, const struct crl_entry *e)
 {
     return c->revoked.size > 0 && bsearch(e, c->revoked.data, c->revoked.size / sizeof *e,
                                           sizeof *e, compare_entries) != NULL;
@@ -89,7 +89,7 @@ static bool is_listed(const struct tls_context *c, const struct entry *e)
 /* Return: 0 or a GnuTLS error. */
 static int add_entries(struct tls_context *c, gnutls_x509_crl_t list)
 {
-    struct entry e;
+    struct crl_entry e;
     gnutls_datum_t name;
     gnutls_x509_crl_iter_t iter = NULL;
     int rv = gnutls_x509_crl_get_raw_issuer_dn(list, &name);
@@ -112,7 +112,7 @@ static int add_entries(struct tls_context *c, gnutls_x509_crl_t list)
 
 unsigned tls_revoked_status(const struct tls_context *c, const gnutls_datum_t *der)
 {
-    struct entry e;
+    struct crl_entry e;
     gnutls_x509_crt_t crt = NULL;
     gnutls_datum_t name;
     uint8_t number[128];
@@ -130,9 +130,9 @@ unsigned tls_revoked_status(const struct tls_context *c, const gnutls_datum_t *d
     return is_listed(c, &e) ? GNUTLS_CERT_INVALID | GNUTLS_CERT_REVOKED : 0;
 }
 
-static bool trusts_issuer(const struct tls_context *c, const struct entry *e)
+static bool trusts_issuer(const struct tls_context *c, const struct crl_entry *e)
 {
-    struct entry ca;
+    struct crl_entry ca;
     gnutls_datum_t name;
     for (unsigned i = 0; i < c->n_cas; i++)
         if (gnutls_x509_crt_get_raw_dn(c->cas[i], &name) >= 0 && set_issuer(&ca, &name) >= 0 &&
@@ -145,7 +145,7 @@ void certificate_log_dropped_revocations(const struct tls_context *old, const st
 {
     if (old == NULL)
         return;
-    const struct entry *entries = (const struct entry *)old->revoked.data;
+    const struct crl_entry *entries = (const struct crl_entry *)old->revoked.data;
     unsigned n = 0;
     for (size_t i = 0; i < old->revoked.size / sizeof *entries; i++)
         n += !is_listed(c, &entries[i]) && trusts_issuer(c, &entries[i]);

@@ -71,7 +71,8 @@ int cli_need_quorum(struct cli *cli, const char *what)
             return cli_fail(
                 EXIT_UNAVAILABLE,
                 "%s: %u of %u voters are unreachable (%s): start them; if they are permanently "
-                "lost, run 'holdfast cluster take-over' on a surviving node; restore a backup, which is older, only if no node survives",
+                "lost, run 'holdfast cluster take-over' on a surviving node; restore a backup, "
+                "which is older, only if no node survives",
                 what, o.n_unreachable, o.n_voters, o.unreachable);
         if (left_ms == 0 ||
             (status != 0 && !cli->timeout_given && begin_ms - left_ms > UNREACHABLE_MS))

@@ -31,8 +31,7 @@ void doctor_gateway(struct doctor *d, struct doctor_route *route)
         doctor_checked(d, xstrdup("the gateway"));
         check_listening(d, listen);
     }
-    bool tls_works =
-        tls != NULL && doctor_certificate(d, tls, "gateway");
+    bool tls_works = tls != NULL && doctor_certificate(d, tls, "gateway");
     if (cluster != NULL && route->mount == NULL && route->source == NULL)
         *route = (struct doctor_route){.source = xstrdup(cluster),
                                        .tls = tls != NULL ? xstrdup(tls) : NULL,

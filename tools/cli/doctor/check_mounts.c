@@ -174,12 +174,14 @@ static char *mount_command(const struct doctor_mount *m)
     if (m->unit == NULL)
         start = xasprintf("mount %s", dir);
     else if (host_has_systemd())
-        start = xasprintf("systemctl %s '" UNIT "%s'", is_active ? "restart" : "enable --now", m->unit);
+        start =
+            xasprintf("systemctl %s '" UNIT "%s'", is_active ? "restart" : "enable --now", m->unit);
     else
         start = advice_mount(file, m->dir);
-    char *command = m->unit != NULL || m->is_in_fstab
-        ? xasprintf("%s %s; %s", is_active ? "umount -l" : "mkdir -p", dir, start)
-        : xasprintf("umount -l %s" ADVICE_TEXT "then repeat the command that mounted it", dir);
+    char *command =
+        m->unit != NULL || m->is_in_fstab
+            ? xasprintf("%s %s; %s", is_active ? "umount -l" : "mkdir -p", dir, start)
+            : xasprintf("umount -l %s" ADVICE_TEXT "then repeat the command that mounted it", dir);
     free(start);
     free(file);
     free(dir);
@@ -189,9 +191,13 @@ static char *mount_command(const struct doctor_mount *m)
 /* Report a mount that the cluster's policy locks out. */
 static void check_binding(struct doctor *d, const struct doctor_mount *m)
 {
-    char *remedy = m->tls != NULL && strchr(m->source, ':') != NULL ? host_mount_denial(m->source, m->tls) : NULL;
+    char *remedy = m->tls != NULL && strchr(m->source, ':') != NULL
+                       ? host_mount_denial(m->source, m->tls)
+                       : NULL;
     if (remedy != NULL)
-        doctor_report(d, "mount-denied", xasprintf("The cluster's policy gives the mount %s no access", m->dir), remedy);
+        doctor_report(d, "mount-denied",
+                      xasprintf("The cluster's policy gives the mount %s no access", m->dir),
+                      remedy);
 }
 
 static unsigned count_files(const char *dir)
@@ -435,9 +441,7 @@ void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doct
             report_not_mounted(d, m);
         bool works = m->probe != NULL && check_mount(d, m);
         check_same_cluster(d, m, node, works);
-        update_route(ret_route, m, works,
-                     m->tls != NULL &&
-                         doctor_certificate(d, m->tls, "mount"));
+        update_route(ret_route, m, works, m->tls != NULL && doctor_certificate(d, m->tls, "mount"));
         if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
             char *file = file_of(m);
             (void)json_array_append_new(d->starts,

@@ -65,8 +65,10 @@ static void check_text(struct doctor *d, const struct buf *text)
     static const char mark[] = "\xef\xbb\xbf", line_end[] = "\\\r";
     const char *wrong = NULL;
     bool is_utf16 = memchr(text->data, '\0', text->size) != NULL;
-    const char *command = is_utf16 ? "text=$(tr -d '\\000\\r\\376\\377' <" FILE_NAME ") && printf '%s\\n' \"$text\" >" FILE_NAME
-        : "sed -i \"$(printf '1s/^\\357\\273\\277//; s/\\r$//')\" " FILE_NAME;
+    const char *command = is_utf16
+                              ? "text=$(tr -d '\\000\\r\\376\\377' <" FILE_NAME
+                                ") && printf '%s\\n' \"$text\" >" FILE_NAME
+                              : "sed -i \"$(printf '1s/^\\357\\273\\277//; s/\\r$//')\" " FILE_NAME;
     if (is_utf16)
         wrong = "the file is not UTF-8";
     else if (text->size >= sizeof mark - 1 && memcmp(text->data, mark, sizeof mark - 1) == 0)
@@ -227,9 +229,11 @@ static void check_options(struct doctor *d, struct doctor_node *node, char **arg
     run_daemon(argv, output, FILE_BYTES_MAX);
     const char *error = take_output(node, output);
     if (error != NULL)
-        doctor_report(d, "options",
-                      xasprintf("This host's node cannot start with its options: %s", error),
-                      node->is_service ? doctor_remedy("correct " CONFIG_NAME " or " FILE_NAME ", and run", advice_restart(SERVICE_NODE)) : xstrdup("correct the options"));
+        doctor_report(
+            d, "options", xasprintf("This host's node cannot start with its options: %s", error),
+            node->is_service ? doctor_remedy("correct " CONFIG_NAME " or " FILE_NAME ", and run",
+                                             advice_restart(SERVICE_NODE))
+                             : xstrdup("correct the options"));
     free(output);
 }
 

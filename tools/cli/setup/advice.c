@@ -75,7 +75,7 @@ static bool runs_unit(const char *pid, const struct service_unit *unit)
     return found;
 }
 
-pid_t service_pid(enum service service)
+pid_t service_pid(enum host_service service)
 {
     DIR *proc = opendir("/proc");
     pid_t found = 0;
@@ -156,7 +156,7 @@ static void add_as_user(struct buf *out, const struct service_unit *unit)
     buf_deinit(&inner);
 }
 
-char *advice_start(enum service service)
+char *advice_start(enum host_service service)
 {
     const struct service_unit *unit = &units[service];
     struct buf out = BUF_INIT;
@@ -172,7 +172,7 @@ char *advice_start(enum service service)
     return finish(&out);
 }
 
-void advice_print_start(enum service service, const char *purpose)
+void advice_print_start(enum host_service service, const char *purpose)
 {
     char *start = advice_start(service);
     (void)fflush(stdout); /* Keep the order of the two streams. */
@@ -182,7 +182,7 @@ void advice_print_start(enum service service, const char *purpose)
 }
 
 /* Append a command that stops a service and waits for its exit, followed by `separator`. */
-static void add_stop(struct buf *out, enum service service, const char *separator)
+static void add_stop(struct buf *out, enum host_service service, const char *separator)
 {
     int pid = service_pid(service);
     if (host_has_systemd())
@@ -197,7 +197,7 @@ const char *advice_stop_other_node(void)
     return host_has_systemd() ? "'systemctl stop holdfastd'" : "send SIGTERM to holdfastd";
 }
 
-char *advice_restart(enum service service)
+char *advice_restart(enum host_service service)
 {
     struct buf out = BUF_INIT;
     if (host_has_systemd())
@@ -209,7 +209,7 @@ char *advice_restart(enum service service)
     return finish(&out);
 }
 
-char *advice_reload(enum service service)
+char *advice_reload(enum host_service service)
 {
     if (host_has_systemd())
         return xasprintf("systemctl reload-or-restart %s", units[service].name);
@@ -217,7 +217,7 @@ char *advice_reload(enum service service)
     return pid != 0 ? xasprintf("kill -HUP %d", pid) : advice_start(service);
 }
 
-char *advice_log(enum service service)
+char *advice_log(enum host_service service)
 {
     return xasprintf(host_has_systemd() ? "journalctl -u %s -n 20" : "tail -n 20 /var/log/%s.log",
                      units[service].name);
@@ -328,8 +328,7 @@ char *advice_new_key(enum identity_kind kind)
         add_stop(&out, SERVICE_GATEWAY, AND_THEN);
     buf_printf(&out,
                "mv %s %s" OLD_DIR ADVICE_TEXT "to join again with a new key, run this on a node, "
-                                              "and the command that it prints here:" ADVICE_RUN
-               "holdfast cluster invite %s",
+               "and the command that it prints here:" ADVICE_RUN "holdfast cluster invite %s",
                is_mount ? HOST_MOUNT_TLS : HOST_GATEWAY_TLS, exists(conf) ? conf : "",
                identity_kind_name(kind));
     return finish(&out);

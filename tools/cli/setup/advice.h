@@ -12,26 +12,26 @@
 #define ADVICE_RUN  "\n        "
 #define ADVICE_TEXT "\n    "
 
-enum service { SERVICE_NODE, SERVICE_GATEWAY, SERVICE_JOINS, SERVICE_RENEWAL };
+enum host_service { SERVICE_NODE, SERVICE_GATEWAY, SERVICE_JOINS, SERVICE_RENEWAL };
 
 /* Return the process that runs a service, or 0 if there is none or this user cannot inspect it. */
-pid_t service_pid(enum service service);
+pid_t service_pid(enum host_service service);
 
 /* Return `word`, quoted for the shell if necessary. */
 char *advice_quote(const char *word);
 
 /* Return a command that starts a service in the background, restarts it, makes it read its files
  * again (starting it if necessary), or prints the end of its log. */
-char *advice_start(enum service service);
-char *advice_restart(enum service service);
-char *advice_reload(enum service service);
-char *advice_log(enum service service);
+char *advice_start(enum host_service service);
+char *advice_restart(enum host_service service);
+char *advice_reload(enum host_service service);
+char *advice_log(enum host_service service);
 
 /* Return a static hint at how to stop the node of another host, assumed to be set up like this one. */
 const char *advice_stop_other_node(void);
 
 /* On a host without systemd, print how to start a service.  @purpose: completes "To ...". */
-void advice_print_start(enum service service, const char *purpose);
+void advice_print_start(enum host_service service, const char *purpose);
 
 /* Return a command that mounts `dir` with the configuration file `file`, without systemd. */
 char *advice_mount(const char *file, const char *dir);

@@ -111,7 +111,9 @@ int host_need_user(const char *name)
     if (getpwnam(name) != NULL)
         return EXIT_DONE;
     char *add = advice_add_user(name);
-    int code = cli_fail(EXIT_REFUSED, "the system user '%s' does not exist.  Create it, and retry:" ADVICE_RUN "%s", name, add);
+    int code = cli_fail(
+        EXIT_REFUSED, "the system user '%s' does not exist.  Create it, and retry:" ADVICE_RUN "%s",
+        name, add);
     free(add);
     return code;
 }
@@ -202,8 +204,9 @@ bool host_has_program(const char *name)
 
 int host_need_program(const char *name)
 {
-    return host_has_program(name) ? EXIT_DONE
-                 : cli_fail(EXIT_REFUSED, "%s is not installed: install it and retry", name);
+    return host_has_program(name)
+               ? EXIT_DONE
+               : cli_fail(EXIT_REFUSED, "%s is not installed: install it and retry", name);
 }
 
 static int exec_to_stderr(const void *argv)

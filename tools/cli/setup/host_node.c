@@ -1,9 +1,9 @@
 /* Sets up this host's node: its addresses, node.conf, service and initial data. */
 #include "tools/cli/core/probe.h"
 #include "tools/cli/core/subprocess.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/status/query_nodes.h"
-#include "tools/cli/setup/advice.h"
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/config_file.h"
@@ -29,8 +29,8 @@
 #include <unistd.h>
 
 #define BOOTSTRAP_MS      30000
-#define STOP_MS 30000
-#define RESPAWN_MS 3000 /* Longer than the restart delay of common supervisors. */
+#define STOP_MS           30000
+#define RESPAWN_MS        3000 /* Longer than the restart delay of common supervisors. */
 #define CONF_BYTES_MAX    65536u
 #define OPTIONS_BYTES_MAX (1024u * 1024u)
 
@@ -297,7 +297,10 @@ int host_start_node(const struct host_node *node)
     if (probe_finish(probe_address(node->client), NULL, NULL) == PROBE_FINE)
         return EXIT_DONE;
     char *start = advice_start(SERVICE_NODE);
-    int code = cli_fail(EXIT_REFUSED, "systemd does not run here.  Start the node as follows, now and at every boot, and then repeat this command:" ADVICE_RUN "%s", start);
+    int code = cli_fail(EXIT_REFUSED,
+                        "systemd does not run here.  Start the node as follows, now and at every "
+                        "boot, and then repeat this command:" ADVICE_RUN "%s",
+                        start);
     free(start);
     return code;
 }
@@ -328,9 +331,11 @@ int host_stop_node(const struct host_node *node)
             uv_sleep(100);
         uv_sleep(RESPAWN_MS);
     }
-    if (service_pid(SERVICE_NODE) == 0 && probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
+    if (service_pid(SERVICE_NODE) == 0 &&
+        probe_finish(probe_address(node->client), NULL, NULL) != PROBE_FINE)
         return EXIT_DONE;
-    return cli_fail(EXIT_REFUSED, "cannot stop holdfastd: it still runs, or was restarted.  Stop it through its supervisor, and retry");
+    return cli_fail(EXIT_REFUSED, "cannot stop holdfastd: it still runs, or was restarted.  Stop "
+                                  "it through its supervisor, and retry");
 }
 
 /* ---- Bootstrapping --------------------------------------------------------------------------- */

@@ -115,8 +115,8 @@ static int wait_until_applied(struct cli *cli, const struct host_node *node)
     int code =
         cli_fail(EXIT_REFUSED,
                  "node %" PRIu64 " is a member, but is not replicating: check that the other nodes "
-                                 "can reach %s, and see its log ('%s').  If its data was lost, the "
-                                 "node needs a new id: see 'holdfast help member replace'",
+                 "can reach %s, and see its log ('%s').  If its data was lost, the "
+                 "node needs a new id: see 'holdfast help member replace'",
                  node->id, node->raft, log);
     free(log);
     return code;

@@ -67,10 +67,13 @@ static bool is_configured_as_service(void)
 int local_mount_need_idle(void)
 {
     if (is_configured_as_service())
-        return cli_fail(EXIT_REFUSED, HOST_MOUNT_CONF
+        return cli_fail(EXIT_REFUSED,
+                        HOST_MOUNT_CONF
                         " configures a local mount, whose locks are not shared with any cluster.  "
                         "Stop the programs that use it, remove it, and retry:\n"
-                        "    %s; rm " HOST_MOUNT_CONF, host_has_systemd() ? "systemctl disable --now holdfast-mount@locks" : "umount " HOST_MOUNT_POINT);
+                        "    %s; rm " HOST_MOUNT_CONF,
+                        host_has_systemd() ? "systemctl disable --now holdfast-mount@locks"
+                                           : "umount " HOST_MOUNT_POINT);
     return is_mounted_locally() ? need_empty() : EXIT_DONE;
 }
 
