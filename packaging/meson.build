@@ -64,7 +64,15 @@ install_data(
   install_dir: etc / 'logrotate.d',
 )
 install_data(
-  files('grafana/holdfast.json', 'prometheus/holdfast.rules.yml', 'prometheus/prometheus.yml'),
+  files('prometheus/holdfast.rules.yml', 'prometheus/prometheus.yml'),
+  install_dir: get_option('datadir') / 'holdfast',
+)
+custom_target(
+  'dashboard',
+  output: 'holdfast.json',
+  command: [find_program('grafana/dashboard.py')],
+  capture: true,
+  install: true,
   install_dir: get_option('datadir') / 'holdfast',
 )
 

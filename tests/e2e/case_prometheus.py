@@ -22,7 +22,7 @@ from cluster import Cluster, Failed, Missing, Process, check, equal, run_case, w
 from gateway import Gateway  # noqa: E402
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-DASHBOARD = os.path.join(ROOT, "packaging/grafana/holdfast.json")
+DASHBOARD = "packaging/holdfast.json"
 RULES = os.path.join(ROOT, "packaging/prometheus/holdfast.rules.yml")
 EXAMPLE = os.path.join(ROOT, "packaging/prometheus/prometheus.yml")
 HOST = "127.0.0.1"
@@ -86,9 +86,9 @@ def panels_of(dashboard):
         yield from panel.get("panels", [])
 
 
-def expressions():
+def expressions(build):
     """[(where it stands, expression)] of dashboard and rules."""
-    with open(DASHBOARD) as f:
+    with open(os.path.join(build, DASHBOARD)) as f:
         dashboard = json.load(f)
     found = [(f"panel '{p['title']}'", t["expr"]) for p in panels_of(dashboard)
              for t in p.get("targets", [])]
@@ -198,7 +198,7 @@ def main(t):
     t.need_fuse()
     if not shutil.which("prometheus") or not shutil.which("promtool"):
         raise Missing("prometheus", "interop")
-    found = expressions()
+    found = expressions(t.build)
     # The request counts are exact only if no election causes a retry.
     c = Cluster(t, 3, tls=True, options=["--election-timeout-ms", "5000"])
     ports = {n: t.free_port(HOST) for n in c.nodes}
