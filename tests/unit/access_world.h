@@ -20,20 +20,20 @@ struct world {
     uint64_t session_web1, session_gateway, session_auditor, session_root;
 };
 
-/* The result of a command that comes now. */
+/* Apply a command at the current time and return its result. */
 struct lock_result apply(struct world *w, struct lock_command c);
 uint64_t open_session(struct world *w, const char *host);
-uint64_t
-hold(struct world *w, uint64_t session, const char *path, const char *owner); /* Its token. */
+/* Returns the token. */
+uint64_t hold(struct world *w, uint64_t session, const char *path, const char *owner);
 
 struct access_policy *load(const char *text);
-void begin(struct world *w); /* With a policy for all of them, and a session of four. */
+void begin(struct world *w); /* Create the table, the clients' policy and four sessions. */
 void end(struct world *w);
 
 struct access access_of(struct world *w, const struct identity *identity);
 struct access_state leader(const struct world *w);
 
-/* Ops that name one path, two paths, none. */
+/* Build a command with zero, one or two paths. */
 struct lock_command command(uint64_t session, enum lock_op op, const char *a, const char *b);
 
 #endif

@@ -163,7 +163,7 @@ static void run_crowd(const char *what, unsigned n, bool ranged, bool one_owner)
     lock_table_free(b.t);
 }
 
-/* The lock of a tree: of one in which many locks are held, and of an empty one beside it. */
+/* Measure tree locks on a directory with many held locks, and on an empty sibling. */
 static void run_trees(uint64_t locks, uint64_t pairs)
 {
     struct bench b;
@@ -189,7 +189,8 @@ static void run_trees(uint64_t locks, uint64_t pairs)
     lock_table_free(b.t);
 }
 
-/* Who has one lock in a tree, and waits for another one there, is judged beside all who wait for either. */
+/* Measure an owner that holds one lock in a tree and waits for another. The table must check its
+ * request against the waiters of both. */
 static void run_inside(unsigned waiters)
 {
     struct bench b;

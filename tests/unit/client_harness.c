@@ -101,12 +101,12 @@ void harness_run_ms(struct harness *h, uint64_t ms)
     assert_int_equal(uv_timer_init(&h->loop, &timer), 0);
     timer.data = &over;
     uv_update_time(&h->loop);
-    /* If it is over before the loop looks, that still waits for something: the next time. */
+    /* The timer repeats: if it fired only before the poll, the loop would block forever. */
     assert_int_equal(uv_timer_start(&timer, on_run_timer, ms, 1), 0);
     while (!over)
         (void)uv_run(&h->loop, UV_RUN_ONCE);
     uv_close((uv_handle_t *)&timer, NULL);
-    (void)uv_run(&h->loop, UV_RUN_NOWAIT); /* The handle is on our stack: let it go. */
+    (void)uv_run(&h->loop, UV_RUN_NOWAIT); /* Finish closing the handle, which is on the stack. */
     while (uv_is_active((uv_handle_t *)&timer))
         (void)uv_run(&h->loop, UV_RUN_NOWAIT);
 }
@@ -154,7 +154,7 @@ uint64_t harness_acquire(
     command.wait_ms = wait_ms;
     assert_int_equal(client_command(h->client, &command, timeout_ms, harness_on_result, o, &handle),
                      0);
-    assert_int_equal(o->n, 0); /* Never from inside the call. */
+    assert_int_equal(o->n, 0); /* The callback must not run synchronously. */
     return handle;
 }
 

@@ -15,9 +15,9 @@
 
 #define HARNESS_NODES 3
 
-/* Where one command's or request's outcome goes. */
+/* Records the outcome of one command or request. */
 struct outcome {
-    int n; /* Callbacks: must end as 1. */
+    int n; /* Number of callbacks; must reach exactly 1. */
     int status;
     uint32_t code;
     uint64_t token;
@@ -49,13 +49,13 @@ void harness_init(struct harness *h, unsigned n_nodes);
 void harness_client(struct harness *h, unsigned seeds, uint64_t session_ttl_ms);
 void harness_client_with(struct harness *h, unsigned seeds, struct client_config config);
 
-/* Let node `leader` (0-based) lead, as all nodes will say. */
+/* Make all nodes report node `leader` (0-based) as the leader. */
 void harness_lead(struct harness *h, unsigned leader);
 
 /* Abandon the client unless it is closed; stop the nodes; nothing may be left in the loop. */
 void harness_deinit(struct harness *h);
 
-/* Run the loop for so long. */
+/* Run the loop for `ms` milliseconds. */
 void harness_run_ms(struct harness *h, uint64_t ms);
 
 /* Run the loop until the condition holds; fails after 10 s. */
@@ -73,10 +73,10 @@ void harness_run_ms(struct harness *h, uint64_t ms);
 uint64_t harness_acquire(
     struct harness *h, uint64_t ttl_ms, uint64_t wait_ms, uint64_t timeout_ms, struct outcome *o);
 
-/* Release "a/b" by this token, without a time-out. */
+/* Release "a/b" with this token, without a timeout. */
 uint64_t harness_release(struct harness *h, uint64_t token, struct outcome *o);
 
-/* For other requests. */
+/* Callbacks for requests that a test sends directly. */
 void harness_on_result(void *arg, const struct client_result *r);
 void harness_on_reply(void *arg, const struct client_reply *r);
 void harness_on_closed(void *arg);

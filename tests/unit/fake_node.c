@@ -25,7 +25,7 @@ const struct fake_executed *fake_find(const struct fake_cluster *cluster, uint32
     return NULL;
 }
 
-/* ---- Out ------------------------------------------------------------------------------- */
+/* ---- Output ---------------------------------------------------------------------------- */
 
 struct write {
     uv_write_t req;
@@ -108,7 +108,7 @@ static void session_op(struct fake_conn *k, uint64_t id, const Hf__Command *comm
     struct fake_cluster *all = k->node->cluster;
     Hf__Result r = HF__RESULT__INIT;
     r.stamp_ns = fake_stamp_ns(all);
-    static uint64_t ttl_ms; /* One session ttl a test is enough. */
+    static uint64_t ttl_ms; /* Each test uses a single session TTL. */
     if (command->op == LOCK_OP_SESSION_OPEN) {
         all->n_opens++;
         r.session_id = ++all->session_last;
@@ -144,7 +144,7 @@ void fake_execute(struct fake_conn *k, uint64_t id, const Hf__Command *command)
         if (all->executed[i].session_id == command->session_id &&
             all->executed[i].seq == command->seq)
             x = &all->executed[i];
-    /* A number stands for one command, for ever. */
+    /* A sequence number must never be reused for a different command. */
     assert(x == NULL || (x->op == command->op && x->token == command->token));
     r.stamp_ns = fake_stamp_ns(all);
     r.repeated_ = x != NULL;
@@ -165,7 +165,7 @@ void fake_execute(struct fake_conn *k, uint64_t id, const Hf__Command *command)
         x->flags = command->flags;
         for (unsigned i = 0; command->op == LOCK_OP_RENEW && i < all->n_executed; i++)
             if (all->executed[i].result_token == command->token && all->executed[i].ttl_ms != 0)
-                x->ttl_ms = all->executed[i].ttl_ms; /* "0 = as before". */
+                x->ttl_ms = all->executed[i].ttl_ms; /* A TTL of 0 keeps the previous TTL. */
         if (x->ttl_ms != 0)
             x->result_deadline_ns = r.stamp_ns + x->ttl_ms * NS_PER_MS;
     }
@@ -280,7 +280,7 @@ static void on_frame(struct fake_conn *k, const Hf__ClientFrame *frame)
     }
 }
 
-/* ---- In -------------------------------------------------------------------------------- */
+/* ---- Input ----------------------------------------------------------------------------- */
 
 static void on_conn_closed(uv_handle_t *handle)
 {

@@ -18,22 +18,22 @@
 struct fake_executed {
     uint64_t session_id, seq;
     uint32_t op;
-    uint64_t token; /* Of the command: what a release names. */
+    uint64_t token; /* The token that a release command names. */
     uint64_t cancel_seq;
     uint64_t ack_seq;
     uint64_t result_token;
     uint64_t ttl_ms;
     uint64_t result_deadline_ns;
-    uint32_t flags; /* Of the command. */
+    uint32_t flags; /* The command's flags. */
 };
 
 struct fake_cluster {
     uint64_t session_last;
-    uint64_t session_ended; /* Sessions up to this one are over. */
+    uint64_t session_ended; /* Sessions up to this ID have expired. */
     uint64_t token_last;
     struct fake_executed executed[FAKE_EXECUTED_MAX];
     unsigned n_executed; /* Commands, each counted once. */
-    unsigned n_received; /* With repetitions. */
+    unsigned n_received; /* Includes retries. */
     unsigned n_opens, n_keepalives, n_closes;
     uint64_t start_ns; /* Cluster time is CLOCK_BOOTTIME since then, + 1 s. */
 };
@@ -57,22 +57,22 @@ struct fake_node {
     uint64_t leader_id;
     char leader_address[64]; /* Named in hello and NOT_LEADER; "" = unknown. */
     char address[64];        /* "127.0.0.1:PORT" */
-    unsigned version;        /* Of its hello. */
-    uint32_t level;          /* The cluster's. */
+    unsigned version;        /* Protocol version in the node's hello. */
+    uint32_t level;          /* The cluster's feature level. */
     bool reports_term;       /* NodeHello.reports_term. */
-    bool mute;               /* Reads, never answers: as a stopped process. */
+    bool mute;               /* Never responds, like a stopped process. */
     bool down;               /* Accepts and closes at once. */
     unsigned n_connections, n_subscribes, n_pings, n_queries;
     uint64_t subscribed_from; /* Of the last Subscribe. */
     uint64_t subscribed_session;
     char subscribed_prefixes[64]; /* Joined by commas. */
     uint64_t applied_index;       /* In SubscribeReply. */
-    uint64_t counted_index;       /* In answers to COUNTS; 0 = it has all that was ever told. */
-    uint64_t counted_stamp_ns;    /* Likewise. */
+    uint64_t counted_index;       /* Index in COUNTS responses; 0 = fully up to date. */
+    uint64_t counted_stamp_ns;    /* Timestamp in COUNTS responses. */
     bool gap;
     struct fake_conn *conns;
     struct fake_conn *subscriber; /* Connection of the last Subscribe. */
-    /* Return: true when the frame is taken care of. */
+    /* Return: true if the script has handled the frame. */
     bool (*script)(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command);
     void *arg;
     struct arena arena;
@@ -92,7 +92,7 @@ void fake_node_start(struct fake_node *n,
 /* Close listener and connections; the loop has to run for it to be done. */
 void fake_node_stop(struct fake_node *n);
 
-/* Break all its connections. */
+/* Drop all connections of the node. */
 void fake_node_reset(struct fake_node *n);
 
 void fake_send(struct fake_conn *k, Hf__NodeFrame *frame);
@@ -102,7 +102,7 @@ void fake_code(struct fake_conn *k, uint64_t id, uint32_t code);
 void fake_failure(struct fake_conn *k, uint64_t id, Hf__Failure__Code code);
 void fake_event(struct fake_conn *k, Hf__Event *e);
 
-/* The default answer to a command. */
+/* Execute a command and send the default response. */
 void fake_execute(struct fake_conn *k, uint64_t id, const Hf__Command *command);
 
 #endif

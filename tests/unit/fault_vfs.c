@@ -14,7 +14,7 @@
 #define SECTOR 512
 
 struct change {
-    struct change *next; /* The one before. */
+    struct change *next; /* The previous change. */
     char *path;
     sqlite3_int64 offset;
     int size;
@@ -23,7 +23,7 @@ struct change {
 
 struct fault_file {
     sqlite3_file base;
-    sqlite3_file *real; /* Behind this struct. */
+    sqlite3_file *real; /* Allocated directly after this struct. */
     char *path;         /* Owned. */
 };
 
@@ -32,7 +32,7 @@ static sqlite3_vfs vfs, *real_vfs;
 static unsigned count, fail_at;
 static int code_write, code_sync;
 static const char *held_suffix; /* NULL = no file's syncs are held. */
-static unsigned n_held, n_pass; /* Syncs that wait, and how many of them may go on. */
+static unsigned n_held, n_pass; /* Blocked syncs, and how many of them may proceed. */
 static pthread_cond_t held_changed = PTHREAD_COND_INITIALIZER;
 static bool tracking;
 static struct change *changes; /* The newest first. */
@@ -42,7 +42,7 @@ static struct fault_file *of(sqlite3_file *f)
     return (struct fault_file *)(void *)f;
 }
 
-/* Is this call to fail? Under the mutex. */
+/* Return true if this call must fail. The caller holds the mutex. */
 static bool fails(void)
 {
     count++;
@@ -56,7 +56,7 @@ static void remember(struct fault_file *f, int size, sqlite3_int64 offset)
     c->path = xstrdup(f->path);
     c->offset = offset;
     c->size = size;
-    (void)f->real->pMethods->xRead(f->real, c->old, size, offset); /* Behind the end: zeros. */
+    (void)f->real->pMethods->xRead(f->real, c->old, size, offset); /* Reads zeros past EOF. */
     changes = c;
 }
 
@@ -93,7 +93,7 @@ static bool is_held(const char *path)
     return m > 0 && n >= m && strcmp(path + n - m, held_suffix) == 0;
 }
 
-/* Under the mutex, which is given up meanwhile. */
+/* The caller holds the mutex, which is released during the wait. */
 static void wait_if_held(const char *path)
 {
     if (!is_held(path))
@@ -256,7 +256,7 @@ void fault_vfs_hold(const char *suffix)
 void fault_vfs_await_held(void)
 {
     pthread_mutex_lock(&mutex);
-    while (n_held == 0 || n_pass > 0) /* The one let through is not the one waited for. */
+    while (n_held == 0 || n_pass > 0) /* Ignore a sync that is already released. */
         pthread_cond_wait(&held_changed, &mutex);
     pthread_mutex_unlock(&mutex);
 }

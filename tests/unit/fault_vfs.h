@@ -11,20 +11,20 @@ void fault_vfs_install(void);
 /* Fail the nth write or sync from now on (1 = the next), and all after it, with this SQLite result
  * code; 0 = none. */
 void fault_vfs_fail(unsigned nth, int write_code, int sync_code);
-bool fault_vfs_failed(void);    /* Has it come to that? */
+bool fault_vfs_failed(void);    /* True once a fault has been injected. */
 unsigned fault_vfs_count(void); /* Writes and syncs since the last fault_vfs_fail(). */
 
-/* From now on every sync of a file whose path ends so waits until it is let through; NULL = none
- * does, and those that wait go on. */
+/* Block every sync of a file whose path ends in `suffix` until fault_vfs_pass(). NULL disables
+ * blocking and releases all blocked syncs. */
 void fault_vfs_hold(const char *suffix);
-void fault_vfs_await_held(void); /* Until a sync waits. */
-void fault_vfs_pass(void);       /* Let the one that waits through. */
+void fault_vfs_await_held(void); /* Wait until a sync is blocked. */
+void fault_vfs_pass(void);       /* Release the blocked sync. */
 
 /* From now on remember what each write replaced, until its file is synced. */
 void fault_vfs_track(void);
 
-/* The power goes: of each write not synced, every 512-byte sector is kept or undone at random.
- * All writes of other threads wait for ever from here on: end the process. */
+/* Simulate a power loss: randomly keep or undo each 512-byte sector of every unsynced write.
+ * Writes of other threads then block forever, so the caller must exit. */
 void fault_vfs_cut(uint64_t seed);
 
 #endif

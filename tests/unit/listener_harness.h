@@ -8,36 +8,37 @@
 #include "raftstore/wire/frame.h"
 
 struct listener_test {
-    uint32_t level; /* Of the cluster. */
+    uint32_t level; /* The cluster's feature level. */
     struct net net;
     struct events *events;
     struct listener *listener;
     enum replica_status submit_status;
     uint64_t submitted[64]; /* Request numbers. */
     unsigned n_submitted;
-    enum replica_urgency urgency; /* Of the last one. */
+    enum replica_urgency urgency; /* Urgency of the last submitted command. */
     uint64_t read_id;
     char asked[64]; /* The bytes of the last query that was answered. */
     bool closed;
 };
 
-/* Listen on a free port of loopback; `config` says only what differs from the defaults. */
+/* Listen on a free loopback port. Unset fields of `config` get their defaults. */
 void lt_begin_with(struct listener_test *t, struct listener_config config);
 void lt_begin(struct listener_test *t);
 
-/* Close it, and see that it does close. */
+/* Close the listener and check that the close completes. */
 void lt_end(struct listener_test *t);
 
-/* Connect and say hello. */
+/* Connect and exchange hello frames. */
 void lt_greet(struct listener_test *t, struct raw *r);
-void lt_greet_at(struct listener_test *t, struct raw *r, uint32_t level); /* That it knows. */
+/* The client announces support for feature level `level`. */
+void lt_greet_at(struct listener_test *t, struct raw *r, uint32_t level);
 
 void lt_send_hello(struct raw *r, uint32_t version, uint32_t version_min);
 void lt_send_ping(struct raw *r, uint64_t id);
 void lt_send_command(struct raw *r, uint64_t id, uint32_t op);
 void lt_send_query(struct raw *r, uint64_t id);
 
-/* The next frame, good until the one after it; NULL: none came. */
+/* Return the next frame, valid until the next call, or NULL if none arrives. */
 const Hf__NodeFrame *lt_receive(struct listener_test *t, struct raw *r);
 void lt_expect_failure(struct listener_test *t, struct raw *r, uint64_t id, Hf__Failure__Code code);
 

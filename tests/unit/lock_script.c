@@ -17,7 +17,7 @@ struct runner {
     uint64_t index;
     uint64_t stamp_ms;
     uint64_t seq[SESSIONS];
-    char words[512]; /* The line, cut up. */
+    char words[512]; /* The line, split into words. */
 };
 
 static const struct {
@@ -349,7 +349,7 @@ static bool see_name(void *arg, const struct lock_node_view *node)
     return true;
 }
 
-/* In quotes, with a dot for each zero. */
+/* Append `text` in quotes, with a dot for each NUL byte. */
 static void put_text(struct buf *b, struct bytes text)
 {
     const char *p = text.data;
@@ -358,7 +358,7 @@ static void put_text(struct buf *b, struct bytes text)
         buf_add(b, p[i] == 0 ? "." : p + i, 1);
 }
 
-/* What stands at a path, or in a directory. */
+/* Describe the object at a path, or list a directory. */
 static char *look(const struct lock_table *t, const char *line)
 {
     struct buf b = BUF_INIT;

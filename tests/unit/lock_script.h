@@ -1,4 +1,4 @@
-/* Scripts for the lock table: a line of text in, the answer and the effects as text out.
+/* Scripts for the lock table: a line of text in, the result and the effects as text out.
  *
  *     {"@10 s1 acquire a by=o1 X ttl=50", "ok #1 d60 | granted a o1 X#1"}
  *     {"see a", "lock o1 X#1"}
@@ -19,7 +19,7 @@
  * entry2= | unlocked | unlock | touch | as= (credentials with this uid and gid) | needs=.
  * The nth command of a script has log index n.
  *
- * "see PATH" is no command: it tells what stands there, "ls PATH" the names in a directory.
+ * "see PATH" describes the object at PATH, and "ls PATH" lists a directory.
  *
  * Each script runs twice: straight, and with the table exported and imported before each line;
  * lock_check() follows each line. */
@@ -37,7 +37,7 @@
 
 struct script_line {
     const char *command;
-    const char *want; /* NULL: print what came (for writing new scripts); never committed. */
+    const char *want; /* NULL prints the actual output; use it only while writing a script. */
 };
 
 void script_run(const struct script_line *lines, size_t n_lines);

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#define MADE_NOW_S INT64_C(1800000000) /* The tokens' times are around it. */
+#define MADE_NOW_S INT64_C(1800000000) /* The tokens' timestamps are relative to this time. */
 
 /* As setup and teardown of a group.  Runs the script that $MAKE_TOKENS names. */
 int made_tokens_load(void **state);

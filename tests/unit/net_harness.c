@@ -19,8 +19,8 @@
 
 #include <cmocka.h>
 
-/* Well above every bound of the node's that a test waits for (5 s for a read or a hello), so that
- * the node and not the test gives up first, on a busy machine too. */
+/* Much longer than the node's timeouts (5 s for a read or a hello), so that the node times out
+ * before the test does, even on a busy machine. */
 #define PATIENCE_MS 30000u
 
 static void on_check(uv_check_t *check)
@@ -30,7 +30,7 @@ static void on_check(uv_check_t *check)
 
 void net_begin(struct net *n)
 {
-    (void)signal(SIGPIPE, SIG_IGN); /* As every program that has a node in it does. */
+    (void)signal(SIGPIPE, SIG_IGN); /* Every program that embeds a node does this. */
     assert_int_equal(uv_loop_init(&n->loop), 0);
     stream_hub_init(&n->hub, &n->loop);
     assert_int_equal(uv_check_init(&n->loop, &n->check), 0);
@@ -54,14 +54,16 @@ static uint64_t now_ms(void)
     return clock_mono_ns(clock_system()) / NS_PER_MS;
 }
 
-/* One turn of the loop; sleeps until it, or `fd` (-1 = none), has something, at most `max_ms`. */
+/* Run one loop iteration, after waiting up to `max_ms` for an event on the loop or on `fd` (-1 =
+ * none). */
 static void turn(struct net *n, int fd, int max_ms)
 {
     struct pollfd fds[2] = {{.fd = uv_backend_fd(&n->loop), .events = POLLIN},
                             {.fd = fd, .events = POLLIN}};
     int timeout = uv_backend_timeout(&n->loop);
-    (void)poll(fds, 2, timeout < 0 || timeout > max_ms ? max_ms : timeout); /* The loop looks */
-    (void)uv_run(&n->loop, UV_RUN_NOWAIT); /* itself whether more is to come. */
+    /* The result is not needed, because the loop polls again. */
+    (void)poll(fds, 2, timeout < 0 || timeout > max_ms ? max_ms : timeout);
+    (void)uv_run(&n->loop, UV_RUN_NOWAIT); /* Handle the pending events. */
 }
 
 bool net_run(struct net *n, bool (*until)(void *arg), void *arg, unsigned ms)
@@ -83,7 +85,7 @@ static bool never(void *arg)
 
 void net_run_for(struct net *n, unsigned ms)
 {
-    (void)net_run(n, never, NULL, ms); /* Always runs out. */
+    (void)net_run(n, never, NULL, ms); /* Always times out. */
 }
 
 static void raw_open(struct raw *r, const struct sockaddr *sa, socklen_t size)
@@ -123,7 +125,7 @@ void raw_send(struct raw *r, const void *data, size_t size)
 {
     ssize_t n = send(r->fd, data, size, MSG_NOSIGNAL);
     assert_true(n < 0 || (size_t)n == size);
-    if (n < 0) /* Closed already, or full: the test looks at what comes back. */
+    if (n < 0) /* The socket is closed or full; the test checks the response. */
         assert_true(errno == EPIPE || errno == ECONNRESET || errno == EAGAIN);
 }
 

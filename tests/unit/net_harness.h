@@ -20,12 +20,12 @@ void net_begin(struct net *n);
 /* Everything on the loop must be closing already. */
 void net_end(struct net *n);
 
-/* Run the loop until `until` says true. Return: false after `ms`. */
+/* Run the loop until `until` returns true. Return: false after `ms`. */
 bool net_run(struct net *n, bool (*until)(void *arg), void *arg, unsigned ms);
-/* Run it for a while. */
+/* Run the loop for `ms` milliseconds. */
 void net_run_for(struct net *n, unsigned ms);
 
-/* A client that says what the test wants, right or wrong. */
+/* A client that sends arbitrary bytes, valid or not. */
 struct raw {
     int fd;
     struct buf in;
@@ -42,7 +42,7 @@ void raw_send_message(struct raw *r, const ProtobufCMessage *m); /* As one frame
 ProtobufCMessage *
 raw_receive(struct net *n, struct raw *r, const ProtobufCMessageDescriptor *descriptor);
 
-/* Does the other side close the connection (whatever it says before) within thirty seconds? */
+/* Return true if the peer closes the connection within thirty seconds. Discards all input. */
 bool raw_is_closed(struct net *n, struct raw *r);
 
 #endif

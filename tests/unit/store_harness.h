@@ -7,19 +7,19 @@
 #include "raftstore/store/store.h"
 
 #define MODEL_ENTRIES_MAX 65536
-#define RIG_FILE_BYTES    (256u * 1024u) /* Small, so that files change often. */
+#define RIG_FILE_BYTES    (256u * 1024u) /* Small, so that log files rotate often. */
 
 struct rig {
     char directory[512];
     uv_loop_t loop;
     struct store *store;
     const struct store_loaded *loaded;
-    uint64_t ticket;    /* The latest given. */
-    uint64_t persisted; /* The highest reported. */
+    uint64_t ticket;    /* The last ticket issued. */
+    uint64_t persisted; /* The highest ticket reported as durable. */
     unsigned n_done;    /* Snapshots reported. */
-    char *failure;      /* Owned; what on_failed said. */
+    char *failure;      /* Owned; the message passed to on_failed. */
     unsigned n_failures;
-    bool by_loop;   /* The loop writes by itself, where it can. */
+    bool by_loop;   /* Write on the loop thread where possible. */
     char *sentence; /* Owned; why rig_open() failed. */
 };
 
@@ -61,10 +61,10 @@ struct model {
 void model_apply(struct model *m, const struct op *op);
 void op_random(const struct model *m, struct random *rng, struct op *ret);
 
-/* Give the op to the store. */
+/* Submit the operation to the store. */
 void rig_write(struct rig *r, const struct model *before, const struct op *op);
 
-/* Is what was loaded exactly the model's state? Return: NULL, or what differs. */
+/* Compare the loaded state with the model. Return: NULL, or a description of the difference. */
 const char *model_compare(const struct model *m, const struct store_loaded *loaded);
 
 #endif

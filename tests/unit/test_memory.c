@@ -19,7 +19,7 @@
 
 #define MIB (1024 * 1024)
 
-/* Without malloc(), whose blocks would stand behind what is to go. */
+/* Avoids malloc(), because a new block at the top of the heap would prevent trimming. */
 static long resident_mib(void)
 {
     char text[200] = "";
@@ -30,7 +30,8 @@ static long resident_mib(void)
     return strtol(strchr(text, ' '), NULL, 10) * sysconf(_SC_PAGESIZE) / MIB;
 }
 
-/* MiB that stay after a queue of 16 MiB and then 24 MiB of small things have come and gone. */
+/* Return the MiB that stay resident after allocating and freeing a 16 MiB queue and then 24 MiB
+ * of small blocks. */
 static long left_by_a_peak(void)
 {
     enum { N = 24 * 256 };
@@ -62,15 +63,15 @@ static bool heap_can_grow(void)
     return true;
 }
 
-static void a_peak_is_given_back(void **state)
+static void memory_is_returned_to_the_system_after_a_peak(void **state)
 {
     int status;
     (void)state;
-    if (SANITIZED_ADDRESS || SANITIZED_THREAD) /* They bring an allocator. */
+    if (SANITIZED_ADDRESS || SANITIZED_THREAD) /* Sanitizers replace the allocator. */
         SKIP("the sanitizer replaces the allocator");
     if (!heap_can_grow())
         SKIP("brk() cannot extend the heap, as under qemu-user, so glibc cannot trim it");
-    pid_t pid = fork(); /* What glibc has learned meanwhile is its own. */
+    pid_t pid = fork(); /* Keep glibc's adaptive thresholds out of the parent. */
     assert_true(pid >= 0);
     if (pid == 0) {
         memory_init();
@@ -83,6 +84,7 @@ static void a_peak_is_given_back(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_peak_is_given_back)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(memory_is_returned_to_the_system_after_a_peak)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,18 +17,18 @@ static bool refuse(struct mkstemp_guard *s, uint32_t thread, unsigned name)
     return mkstemp_guard_count(s, thread, path);
 }
 
-static void test_ends(void **state)
+static void test_guard_triggers_at_the_name_limit(void **state)
 {
     struct mkstemp_guard s = {0};
     (void)state;
     for (unsigned round = 0; round < 3; round++)
         for (unsigned i = 1; i <= MKSTEMP_GUARD_NAMES_MAX; i++) {
             assert_int_equal(refuse(&s, 7, i), i == MKSTEMP_GUARD_NAMES_MAX);
-            assert_false(refuse(&s, 8, 1)); /* Another one waits for its lock. */
+            assert_false(refuse(&s, 8, 1)); /* Another thread retries a single name. */
         }
 }
 
-static void test_same_names_again(void **state)
+static void test_repeated_names_do_not_trigger_the_guard(void **state)
 {
     struct mkstemp_guard s = {0};
     (void)state;
@@ -36,7 +36,7 @@ static void test_same_names_again(void **state)
         assert_false(refuse(&s, 7, i % (MKSTEMP_GUARD_NAMES_MAX - 1)));
 }
 
-static void test_place_taken(void **state)
+static void test_slot_collision_resets_the_count(void **state)
 {
     struct mkstemp_guard s = {0};
     (void)state;
@@ -49,9 +49,9 @@ static void test_place_taken(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ends),
-        cmocka_unit_test(test_same_names_again),
-        cmocka_unit_test(test_place_taken),
+        cmocka_unit_test(test_guard_triggers_at_the_name_limit),
+        cmocka_unit_test(test_repeated_names_do_not_trigger_the_guard),
+        cmocka_unit_test(test_slot_collision_resets_the_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -19,7 +19,7 @@ static struct {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     enum resolver_mode mode;
-    const char *addresses[3]; /* In this order; NULL: no more. */
+    const char *addresses[3]; /* Returned in this order; NULL-terminated. */
     unsigned n_asked, n_inside;
 } resolver = {.mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
@@ -56,10 +56,10 @@ static unsigned resolver_asked(void)
     return n;
 }
 
-/* Nodes that are known by names, which have these addresses. */
+/* Start nodes whose host names resolve to the given addresses. */
 static void begin(struct harness *h, unsigned n_nodes, const char *first, const char *second)
 {
-    static unsigned n_names; /* What one test has learned is nothing to the next. */
+    static unsigned n_names; /* Each test uses new names to avoid cached addresses. */
     resolver_set(ANSWERS);
     resolver.n_asked = 0;
     resolver.addresses[0] = first;
@@ -105,24 +105,24 @@ static void found_again(enum resolver_mode mode)
     fake_node_reset(&h.nodes[0]);
     acquired(&h);
     assert_int_equal(h.nodes[0].n_connections, 2);
-    assert_true(resolver_asked() > n); /* It has its chance to say something else. */
+    assert_true(resolver_asked() > n); /* The client still queries DNS for a new address. */
     end(&h);
 }
 
-static void a_node_is_found_again_while_the_resolver_is_silent(void **state)
+static void client_reconnects_while_dns_hangs(void **state)
 {
     (void)state;
     found_again(IS_SILENT);
 }
 
-static void a_node_is_found_again_while_the_resolver_fails(void **state)
+static void client_reconnects_while_dns_fails(void **state)
 {
     (void)state;
     found_again(FAILS);
 }
 
-/* It was never connected to: its name was resolved while all was well. */
-static void the_next_leader_is_found_while_the_resolver_is_silent(void **state)
+/* The client has never connected to the new leader, but resolved its name while DNS worked. */
+static void client_finds_new_leader_while_dns_hangs(void **state)
 {
     struct harness h;
     (void)state;
@@ -139,7 +139,7 @@ static void the_next_leader_is_found_while_the_resolver_is_silent(void **state)
     end(&h);
 }
 
-static void a_resolver_that_answers_late_is_waited_for(void **state)
+static void client_waits_for_a_slow_dns_response(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -158,7 +158,7 @@ static void a_resolver_that_answers_late_is_waited_for(void **state)
     end(&h);
 }
 
-static void a_client_ends_while_the_resolver_is_silent(void **state)
+static void client_can_close_while_dns_hangs(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -172,8 +172,8 @@ static void a_client_ends_while_the_resolver_is_silent(void **state)
     end(&h);
 }
 
-/* What is wrong is the name server, and not the node. */
-static void who_gets_no_answer_is_told_of_the_resolver(void **state)
+/* The error must blame the DNS server, not the node. */
+static void error_message_names_dns_as_the_cause(void **state)
 {
     struct harness h;
     char why[CLIENT_REASON_BYTES], pending[CLIENT_REASON_BYTES];
@@ -196,9 +196,8 @@ static void who_gets_no_answer_is_told_of_the_resolver(void **state)
     end(&h);
 }
 
-/* A socket at the node's port of another address, where nobody speaks.
- *
- * @hole: not even connections are taken: packets are dropped, since the line is full. */
+/* A socket that never responds, on the node's port at another address. With `hole`, its backlog
+ * is full, so the kernel drops connection attempts. */
 struct silent {
     int listener;
     int fillers[8];
@@ -243,20 +242,20 @@ static void next_address_is_used(bool hole, uint64_t timeout_ms)
     silent_end(&s);
 }
 
-/* Its own time-out is far above what the test waits for. */
-static void an_address_that_is_a_black_hole_is_passed_by(void **state)
+/* The connect timeout is much longer than the test waits. */
+static void next_address_is_tried_when_packets_are_dropped(void **state)
 {
     (void)state;
     next_address_is_used(true, 3600000);
 }
 
-static void an_address_where_nobody_speaks_is_left(void **state)
+static void next_address_is_tried_when_server_does_not_respond(void **state)
 {
     (void)state;
     next_address_is_used(false, 100);
 }
 
-static void an_address_that_refuses_is_left(void **state)
+static void next_address_is_tried_when_connection_is_refused(void **state)
 {
     struct harness h;
     (void)state;
@@ -269,15 +268,15 @@ static void an_address_that_refuses_is_left(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_node_is_found_again_while_the_resolver_is_silent),
-        cmocka_unit_test(a_node_is_found_again_while_the_resolver_fails),
-        cmocka_unit_test(the_next_leader_is_found_while_the_resolver_is_silent),
-        cmocka_unit_test(a_resolver_that_answers_late_is_waited_for),
-        cmocka_unit_test(a_client_ends_while_the_resolver_is_silent),
-        cmocka_unit_test(who_gets_no_answer_is_told_of_the_resolver),
-        cmocka_unit_test(an_address_that_is_a_black_hole_is_passed_by),
-        cmocka_unit_test(an_address_where_nobody_speaks_is_left),
-        cmocka_unit_test(an_address_that_refuses_is_left),
+        cmocka_unit_test(client_reconnects_while_dns_hangs),
+        cmocka_unit_test(client_reconnects_while_dns_fails),
+        cmocka_unit_test(client_finds_new_leader_while_dns_hangs),
+        cmocka_unit_test(client_waits_for_a_slow_dns_response),
+        cmocka_unit_test(client_can_close_while_dns_hangs),
+        cmocka_unit_test(error_message_names_dns_as_the_cause),
+        cmocka_unit_test(next_address_is_tried_when_packets_are_dropped),
+        cmocka_unit_test(next_address_is_tried_when_server_does_not_respond),
+        cmocka_unit_test(next_address_is_tried_when_connection_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

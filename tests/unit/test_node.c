@@ -1,4 +1,4 @@
-/* Whole nodes in one process, on one loop, with real sockets and disks. */
+/* Tests complete nodes that share one process and loop, with real sockets and disks. */
 #include "tests/unit/net_harness.h"
 
 #include "raftstore/base/log.h"
@@ -32,7 +32,7 @@ struct member {
 
 struct cluster {
     struct net net;
-    struct node_config config; /* What all have in common. */
+    struct node_config config; /* Settings common to all nodes. */
     struct member members[NODES_MAX];
     char directory[64];
     uint64_t frame_id;
@@ -40,7 +40,7 @@ struct cluster {
     uint64_t seq;
 };
 
-/* Set up and down. ------------------------------------------------------------------------- */
+/* Setup and teardown. ---------------------------------------------------------------------- */
 
 /* A port that is free now. */
 static uint16_t free_port(void)
@@ -167,7 +167,7 @@ static void connect_to(struct cluster *c, struct raw *r, unsigned i)
     greet(c, r);
 }
 
-/* Send a request and return what answers it. */
+/* Send a request and return its response. */
 static const Hf__NodeFrame *ask(struct cluster *c, struct raw *r, Hf__ClientFrame *frame)
 {
     const Hf__NodeFrame *f;
@@ -273,7 +273,7 @@ static enum lock_code acquire(struct cluster *c, unsigned i, const char *path)
     return code;
 }
 
-/* Is it held by somebody else than `intruder`? */
+/* Return true if an owner other than "intruder" holds the lock. */
 static bool is_taken(struct cluster *c, unsigned i, const char *path)
 {
     struct raw r;
@@ -283,7 +283,7 @@ static bool is_taken(struct cluster *c, unsigned i, const char *path)
     return code == LOCK_CONFLICT;
 }
 
-/* Holds at a path by a linearizable read of one node. */
+/* Count the holds on a path with a linearizable read on node `i`. */
 static size_t n_holds(struct cluster *c, unsigned i, const char *path)
 {
     const Hf__QueryReply *reply = query(c, i, HF__QUERY__WHAT__SHOW, path);
@@ -329,8 +329,8 @@ static void test_one_node_survives_restart(void **state)
     cluster_end(&c);
 }
 
-/* As mount.holdfast embeds it: no address for other nodes, a Unix socket for clients. */
-static void test_embedded(void **state)
+/* Configure the node as mount.holdfast does: no Raft address, and a Unix socket for clients. */
+static void test_embedded_node_serves_a_unix_socket(void **state)
 {
     struct cluster c;
     struct raw r;
@@ -360,7 +360,7 @@ static void test_embedded(void **state)
     cluster_end(&c);
 }
 
-static void test_three_nodes(void **state)
+static void test_three_nodes_keep_locks_across_leader_changes(void **state)
 {
     struct cluster c;
     (void)state;
@@ -375,7 +375,8 @@ static void test_three_nodes(void **state)
         for (unsigned k = 0; k < 30; k++) {
             (void)snprintf(path, sizeof path, "r%u-%u", round, k);
             assert_int_equal(acquire(&c, l, path), LOCK_OK);
-            assert_int_equal(n_holds(&c, (l + 1) % 3, path), 1); /* A follower is never behind. */
+            /* Reads on a follower are never stale. */
+            assert_int_equal(n_holds(&c, (l + 1) % 3, path), 1);
         }
         stop_node(&c, l);
         unsigned next = leader(&c); /* Leadership was handed over. */
@@ -391,7 +392,7 @@ static void test_three_nodes(void **state)
     cluster_end(&c);
 }
 
-static void test_no_majority(void **state)
+static void test_leader_without_quorum_steps_down_and_fails_reads(void **state)
 {
     struct cluster c;
     (void)state;
@@ -402,9 +403,9 @@ static void test_no_majority(void **state)
     stop_node(&c, (l + 1) % 3);
     stop_node(&c, (l + 2) % 3);
     for (unsigned turn = 0; turn < 1000 && strcmp(status(&c, l)->state, "leader") == 0; turn++)
-        net_run_for(&c.net, 10); /* For a while it believes in itself without a majority. */
+        net_run_for(&c.net, 10); /* The leader takes a while to notice the lost quorum. */
     assert_string_not_equal(status(&c, l)->state, "leader");
-    assert_null(query(&c, l, HF__QUERY__WHAT__SHOW, "a")); /* A failure, in bounded time. */
+    assert_null(query(&c, l, HF__QUERY__WHAT__SHOW, "a")); /* The read fails instead of hanging. */
     cluster_end(&c);
 }
 
@@ -425,7 +426,8 @@ static const Hf__NodeFrame *
 admin_patiently(struct cluster *c, Hf__Admin__What what, unsigned i, bool addresses)
 {
     const Hf__NodeFrame *f = NULL;
-    for (unsigned turn = 0; turn < 100; turn++) { /* "The node does not answer" is for a moment. */
+    /* Retry while the node is reported as unresponsive. */
+    for (unsigned turn = 0; turn < 100; turn++) {
         struct raw r;
         connect_to(c, &r, leader(c));
         f = admin(c, &r, what, i, addresses);
@@ -437,8 +439,8 @@ admin_patiently(struct cluster *c, Hf__Admin__What what, unsigned i, bool addres
     return f;
 }
 
-/* A new node far behind gets an image, becomes a voter, and another leaves. */
-static void test_join_by_image(void **state)
+/* A new node receives a snapshot and becomes a voter. Then another node leaves. */
+static void test_new_node_catches_up_from_a_snapshot(void **state)
 {
     struct cluster c;
     struct raw r;
@@ -475,8 +477,8 @@ static void test_join_by_image(void **state)
     cluster_end(&c);
 }
 
-/* An operator's snapshot comes whole, in chunks, and leaves no file behind. */
-static void test_snapshot_stream(void **state)
+/* The download is complete and leaves no temporary file. */
+static void test_snapshot_is_downloaded_in_chunks(void **state)
 {
     struct cluster c;
     struct raw r;
@@ -516,7 +518,7 @@ static void expect_refusal(struct cluster *c, unsigned i, int rv, const char *wo
     net_run_for(&c->net, 50); /* What was opened is closed by the loop. */
 }
 
-static void test_start_refusals(void **state)
+static void test_invalid_configuration_prevents_startup(void **state)
 {
     struct cluster c;
     (void)state;
@@ -526,9 +528,9 @@ static void test_start_refusals(void **state)
     cluster_begin(&c, 3);
     start(&c, 0);
     (void)snprintf(c.members[1].data, sizeof c.members[1].data, "%s", c.members[0].data);
-    expect_refusal(&c, 1, -EBUSY, c.members[0].data); /* Another node runs on it. */
+    expect_refusal(&c, 1, -EBUSY, c.members[0].data); /* The directory is in use. */
     stop_node(&c, 0);
-    expect_refusal(&c, 1, -EBADMSG, "node 1"); /* It is another node's. */
+    expect_refusal(&c, 1, -EBADMSG, "node 1"); /* The directory belongs to node 1. */
     (void)snprintf(c.members[1].data, sizeof c.members[1].data, "%s/b", c.directory);
     c.config.members[1].client = c.config.members[0].client;
     c.config.members[1].client.port++;
@@ -538,8 +540,8 @@ static void test_start_refusals(void **state)
     cluster_end(&c);
 }
 
-/* A certificate that nobody would accept is told at the start, not by the silence of the others. */
-static void test_expired_certificate(void **state)
+/* The node reports the expired certificate at startup, instead of just failing to connect. */
+static void test_expired_certificate_prevents_startup(void **state)
 {
     struct cluster c;
     struct identity identity;
@@ -551,13 +553,13 @@ static void test_expired_certificate(void **state)
     assert_int_equal(ca_create(ca, 10, &sentence), 1);
     assert_int_equal(identity_parse(bytes_str("holdfast:node/1"), &identity), 0);
     assert_int_equal(ca_issue(ca, &identity, NULL, 0, out, &sentence), 0);
-    (void)sleep(2); /* It was good for no day. */
+    (void)sleep(2); /* The certificate is valid for 0 days. */
     c.config.tls = out;
     expect_refusal(&c, 0, -EKEYEXPIRED, "expired");
     cluster_end(&c);
 }
 
-/* A node whose directory was emptied is refused under its old id, and says so. */
+/* A node whose data directory was emptied cannot rejoin under its old ID, and reports why. */
 static void test_wiped_node_stops(void **state)
 {
     struct cluster c;
@@ -576,13 +578,13 @@ static void test_wiped_node_stops(void **state)
     assert_non_null(c.members[victim].failure);
     assert_non_null(strstr(c.members[victim].failure, "emptied"));
     stop_node(&c, victim);
-    assert_int_equal(acquire(&c, leader(&c), "a"), LOCK_OK); /* The others go on. */
+    assert_int_equal(acquire(&c, leader(&c), "a"), LOCK_OK); /* The other nodes continue. */
     cluster_end(&c);
 }
 
-/* An operator has founded two of three nodes anew; the third still runs for the old cluster, which has the
- * same name.  It refuses them, since to it they are wiped; they have a log by then, and go on. */
-static void test_stale_node_stops_nobody(void **state)
+/* Two of three nodes are bootstrapped again, while the third still belongs to the old cluster of
+ * the same name. It refuses them as wiped nodes, but they already have a log and keep running. */
+static void test_node_of_old_cluster_does_not_stop_new_cluster(void **state)
 {
     struct cluster c;
     (void)state;
@@ -609,7 +611,7 @@ static void test_stale_node_stops_nobody(void **state)
 }
 
 /* Clients never take the descriptors that the store and the other nodes need. */
-static void test_descriptors_are_left(void **state)
+static void test_clients_cannot_exhaust_file_descriptors(void **state)
 {
     enum { LIMIT = 200 };
     struct cluster c;
@@ -642,16 +644,16 @@ int main(void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_one_node_survives_restart),
-        cmocka_unit_test(test_embedded),
-        cmocka_unit_test(test_three_nodes),
-        cmocka_unit_test(test_no_majority),
-        cmocka_unit_test(test_join_by_image),
-        cmocka_unit_test(test_snapshot_stream),
-        cmocka_unit_test(test_start_refusals),
-        cmocka_unit_test(test_expired_certificate),
+        cmocka_unit_test(test_embedded_node_serves_a_unix_socket),
+        cmocka_unit_test(test_three_nodes_keep_locks_across_leader_changes),
+        cmocka_unit_test(test_leader_without_quorum_steps_down_and_fails_reads),
+        cmocka_unit_test(test_new_node_catches_up_from_a_snapshot),
+        cmocka_unit_test(test_snapshot_is_downloaded_in_chunks),
+        cmocka_unit_test(test_invalid_configuration_prevents_startup),
+        cmocka_unit_test(test_expired_certificate_prevents_startup),
         cmocka_unit_test(test_wiped_node_stops),
-        cmocka_unit_test(test_stale_node_stops_nobody),
-        cmocka_unit_test(test_descriptors_are_left),
+        cmocka_unit_test(test_node_of_old_cluster_does_not_stop_new_cluster),
+        cmocka_unit_test(test_clients_cannot_exhaust_file_descriptors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -68,13 +68,13 @@ static void check(int (*open_directory)(int root, const char *path))
     assert_int_equal(close(system_root), 0);
 }
 
-static void default_method_stays_beneath(void **state)
+static void default_method_cannot_escape_the_root(void **state)
 {
     (void)state;
     check(open_beneath);
 }
 
-static void walk_stays_beneath(void **state)
+static void fallback_walk_cannot_escape_the_root(void **state)
 {
     (void)state;
     struct statx st;
@@ -89,8 +89,8 @@ static void walk_stays_beneath(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(default_method_stays_beneath),
-        cmocka_unit_test(walk_stays_beneath),
+        cmocka_unit_test(default_method_cannot_escape_the_root),
+        cmocka_unit_test(fallback_walk_cannot_escape_the_root),
     };
     return cmocka_run_group_tests(tests, create_tree, remove_tree);
 }

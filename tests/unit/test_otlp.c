@@ -1,4 +1,4 @@
-/* How spans are exported, from options and OpenTelemetry's variables. */
+/* Tests the span exporter's settings from options and OpenTelemetry environment variables. */
 #include "raftstore/telemetry/otlp_headers.h"
 #include "raftstore/telemetry/otlp_settings.h"
 
@@ -12,12 +12,12 @@
 
 /* ---- Pairs ----------------------------------------------------------------------------- */
 
-static void test_pairs(void **state)
+static void test_key_value_lists_are_parsed(void **state)
 {
     (void)state;
     static const struct {
         const char *text;
-        const char *key, *value; /* NULL: it is no list. */
+        const char *key, *value; /* NULL: the list is invalid. */
     } table[] = {
         {"a=b", "a", "b"},
         {"x=y, a = b ,", "a", "b"},
@@ -48,7 +48,7 @@ static void test_pairs(void **state)
 
 /* ---- URLs ------------------------------------------------------------------------------ */
 
-static void test_url(void **state)
+static void test_collector_url_is_validated_and_completed(void **state)
 {
     (void)state;
     static const struct {
@@ -69,7 +69,7 @@ static void test_url(void **state)
         {"https://a.example", OTLP_URL_BASE, false, "https://a.example/v1/traces", NULL},
         {"https://a.example", OTLP_URL_EXACT, false, "https://a.example/", NULL},
         {"https://a.example/otlp", OTLP_URL_EXACT, false, "https://a.example/otlp", NULL},
-        {"http://a.example:4318", OTLP_URL_ANY, false, NULL, NULL}, /* In the clear. */
+        {"http://a.example:4318", OTLP_URL_ANY, false, NULL, NULL}, /* Plaintext. */
         {"http://a.example:4318", OTLP_URL_ANY, true, "http://a.example:4318/v1/traces", NULL},
         {"http://127.0.0.1.example:4318", OTLP_URL_BASE, false, NULL, NULL},
         {"ftp://localhost/", OTLP_URL_ANY, true, NULL, NULL},
@@ -145,7 +145,7 @@ read_settings(const char *environment, const struct otlp_config *config, struct 
 
 #define ENDPOINT "OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:1 "
 
-static void test_where(void **state)
+static void test_endpoint_comes_from_option_or_environment(void **state)
 {
     (void)state;
     static const struct {
@@ -186,7 +186,7 @@ static void test_where(void **state)
     }
 }
 
-static void test_which(void **state)
+static void test_sampler_comes_from_option_or_environment(void **state)
 {
     (void)state;
     static const struct {
@@ -224,7 +224,7 @@ static void test_which(void **state)
     }
 }
 
-static void test_who(void **state)
+static void test_resource_attributes_come_from_defaults_and_environment(void **state)
 {
     (void)state;
     struct otlp_config config = {.ratio = OTLP_RATIO_NONE, .service = "holdfastd", .instance = "a"};
@@ -246,14 +246,14 @@ static void test_who(void **state)
     assert_string_equal(pairs_find(&s.resource, "service.instance.id"), "n,1");
     assert_true(s.has_own_instance);
     otlp_settings_deinit(&s);
-    /* A mistake in one of them: none is taken. */
+    /* One invalid attribute invalidates the whole list. */
     read_settings(ENDPOINT "OTEL_RESOURCE_ATTRIBUTES=service.name=no,rubbish", &config, &s);
     assert_string_equal(pairs_find(&s.resource, "service.name"), "holdfastd");
     assert_int_equal(s.n_warnings, 1);
     otlp_settings_deinit(&s);
 }
 
-static void test_how(void **state)
+static void test_transport_settings_come_from_environment(void **state)
 {
     (void)state;
     struct otlp_config config = {.ratio = OTLP_RATIO_NONE, .service = "x", .ca_file = "/mine"};
@@ -281,7 +281,7 @@ static void test_how(void **state)
     assert_int_equal(s.timeout_ms, 0);
     assert_string_equal(s.ca_file, "/theirs");
     otlp_settings_deinit(&s);
-    /* What makes no sense is left out, with a warning that does not repeat it. */
+    /* Invalid values are ignored. The warning does not quote them, because they may be secret. */
     read_settings(ENDPOINT
                   "OTEL_EXPORTER_OTLP_HEADERS=a=s3cret%0d%0aX-Other:+1 "
                   "OTEL_EXPORTER_OTLP_TIMEOUT=s3cret OTEL_EXPORTER_OTLP_COMPRESSION=s3cret "
@@ -299,9 +299,9 @@ static void test_how(void **state)
     otlp_settings_deinit(&s);
 }
 
-/* ---- Files of headers ------------------------------------------------------------------ */
+/* ---- Header files ---------------------------------------------------------------------- */
 
-static void test_headers(void **state)
+static void test_header_file_is_parsed_and_validated(void **state)
 {
     (void)state;
     static const struct {
@@ -349,9 +349,13 @@ static void test_headers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pairs),   cmocka_unit_test(test_url), cmocka_unit_test(test_where),
-        cmocka_unit_test(test_which),   cmocka_unit_test(test_who), cmocka_unit_test(test_how),
-        cmocka_unit_test(test_headers),
+        cmocka_unit_test(test_key_value_lists_are_parsed),
+        cmocka_unit_test(test_collector_url_is_validated_and_completed),
+        cmocka_unit_test(test_endpoint_comes_from_option_or_environment),
+        cmocka_unit_test(test_sampler_comes_from_option_or_environment),
+        cmocka_unit_test(test_resource_attributes_come_from_defaults_and_environment),
+        cmocka_unit_test(test_transport_settings_come_from_environment),
+        cmocka_unit_test(test_header_file_is_parsed_and_validated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,7 +29,7 @@ static uint64_t any(uint64_t bound)
     return random_below(&random_state, bound);
 }
 
-/* Of every length in a varint, and often none. */
+/* Return a number with a random varint length, often 0. */
 static uint64_t any_number(void)
 {
     return any(3) == 0 ? 0 : random_next(&random_state) >> any(64);
@@ -114,7 +114,7 @@ any_message(struct arena *a, const ProtobufCMessageDescriptor *d, int depth)
     return m;
 }
 
-static void test_same_bytes(void **state)
+static void test_encoder_matches_protobuf_c(void **state)
 {
     struct arena a;
     struct buf out = BUF_INIT;
@@ -127,7 +127,7 @@ static void test_same_bytes(void **state)
         size_t size = protobuf_c_message_get_packed_size(m), before = any(10);
         uint8_t *wanted = arena_alloc(&a, size + 1);
         (void)protobuf_c_message_pack(m, wanted);
-        buf_deinit(&out); /* It has to grow at every place. */
+        buf_deinit(&out); /* Exercise buffer growth at every position. */
         buf_add(&out, "0123456789", before);
         pack_add(&out, m);
         assert_int_equal(out.size, before + size);
@@ -149,7 +149,7 @@ static struct bytes packed(struct arena *a, const ProtobufCMessage *m)
     return bytes_of(data, size);
 }
 
-/* What protobuf-c refuses is refused, and all else means the same. */
+/* Check that both decoders reject the input, or that both return the same message. */
 static bool parse_both(struct arena *a, const ProtobufCMessageDescriptor *d, struct bytes in)
 {
     const ProtobufCMessage *ours = pack_parse(a, d, in);
@@ -163,7 +163,7 @@ static bool parse_both(struct arena *a, const ProtobufCMessageDescriptor *d, str
     return true;
 }
 
-static void test_same_messages(void **state)
+static void test_decoder_matches_protobuf_c(void **state)
 {
     struct arena a;
     unsigned n_refused = 0, n_taken = 0;
@@ -174,7 +174,7 @@ static void test_same_messages(void **state)
         struct bytes whole = packed(&a, any_message(&a, d, 0));
         uint8_t *data = (uint8_t *)(uintptr_t)whole.data;
         assert_true(parse_both(&a, d, whole));
-        for (unsigned n = 0; n < 20 && whole.size > 0; n++) { /* More and more of it is wrong. */
+        for (unsigned n = 0; n < 20 && whole.size > 0; n++) { /* Accumulate bit flips. */
             data[any(whole.size < 40 || any(2) == 0 ? whole.size : 40)] ^= (uint8_t)(1 << any(8));
             struct bytes part = bytes_of(data, any(4) == 0 ? any(whole.size) : whole.size);
             if (parse_both(&a, d, part))
@@ -190,7 +190,7 @@ static void test_same_messages(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_same_bytes),
-                                       cmocka_unit_test(test_same_messages)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_encoder_matches_protobuf_c),
+                                       cmocka_unit_test(test_decoder_matches_protobuf_c)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

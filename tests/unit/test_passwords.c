@@ -52,7 +52,7 @@ static bool matches(const struct passwords *p, const char *name, const char *pas
     return passwords_match(p, bytes_str(name), bytes_str(password));
 }
 
-static void test_file(void **state)
+static void test_only_listed_credentials_match(void **state)
 {
     struct passwords *p = parsed("\xEF\xBB\xBF# a comment: with a colon\r\n\r\nfleet:" OLD
                                  "\r\nfleet:" NEW "\r\nci:" OLD "x");
@@ -70,7 +70,7 @@ static void test_file(void **state)
     passwords_free(NULL);
 }
 
-static void test_blanks_and_signs(void **state)
+static void test_whitespace_is_trimmed_and_punctuation_is_kept(void **state)
 {
     struct passwords *p = parsed(" \t\n  # comment\n a:" OLD " \t\nb:$ecret$" OLD "\nc:{x}" OLD);
     (void)state;
@@ -91,7 +91,7 @@ static bool verifies(struct passwords *p, const char *name, const char *password
     return is_valid;
 }
 
-static void test_hashes(void **state)
+static void test_bcrypt_and_sha_crypt_hashes_are_verified(void **state)
 {
     static const char *const lines[][2] = {{"a", BCRYPT}, {"b", SHA256}, {"c", SHA512}};
     struct passwords *p = parsed("a:" BCRYPT "\nb:" SHA256 " \nc:" SHA512 "\nd:" OLD);
@@ -117,7 +117,7 @@ static void test_hashes(void **state)
     passwords_free(p);
 }
 
-static void test_bad_files(void **state)
+static void test_invalid_file_is_rejected_with_the_cause(void **state)
 {
     static const struct {
         const char *text, *why;
@@ -159,7 +159,7 @@ static void test_bad_files(void **state)
     }
 }
 
-static void test_who_may_read_it(void **state)
+static void test_world_readable_file_is_rejected(void **state)
 {
     char path[64];
     char *sentence = NULL;
@@ -197,7 +197,7 @@ static void check_sent(const char *header, const char *name, const char *passwor
     passwords_forget(&text);
 }
 
-static void test_headers(void **state)
+static void test_basic_authorization_header_is_parsed(void **state)
 {
     (void)state;
     check_sent("Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==", "Aladdin", "open sesame"); /* RFC 7617, 2. */
@@ -212,8 +212,8 @@ static void test_headers(void **state)
     check_sent(NULL, NULL, NULL);
 }
 
-/* Whatever stands in a file or a header: an answer, and no password that nobody wrote. */
-static void test_noise(void **state)
+/* Random files and headers must neither crash the parser nor yield valid credentials. */
+static void test_random_input_never_authenticates(void **state)
 {
     static const char signs[] = "ab:#\n\r \t\x80\xFF" OLD;
     struct random random = {7};
@@ -245,13 +245,13 @@ static void test_noise(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_file),
-        cmocka_unit_test(test_bad_files),
-        cmocka_unit_test(test_headers),
-        cmocka_unit_test(test_who_may_read_it),
-        cmocka_unit_test(test_noise),
-        cmocka_unit_test(test_hashes),
-        cmocka_unit_test(test_blanks_and_signs),
+        cmocka_unit_test(test_only_listed_credentials_match),
+        cmocka_unit_test(test_invalid_file_is_rejected_with_the_cause),
+        cmocka_unit_test(test_basic_authorization_header_is_parsed),
+        cmocka_unit_test(test_world_readable_file_is_rejected),
+        cmocka_unit_test(test_random_input_never_authenticates),
+        cmocka_unit_test(test_bcrypt_and_sha_crypt_hashes_are_verified),
+        cmocka_unit_test(test_whitespace_is_trimmed_and_punctuation_is_kept),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

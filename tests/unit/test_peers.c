@@ -1,4 +1,4 @@
-/* Connections between nodes on real sockets. */
+/* Tests connections between nodes on real sockets. */
 #include "tests/unit/net_harness.h"
 
 #include "raftstore/base/version.h"
@@ -23,8 +23,8 @@
 
 /* One node's side. */
 struct side {
-    uint32_t level; /* Of its cluster. */
-    uint64_t era;   /* Likewise. */
+    uint32_t level; /* The cluster's feature level. */
+    uint64_t era;   /* The cluster's era. */
     unsigned taken_over_by;
     struct peers *peers;
     struct net *net;
@@ -38,13 +38,13 @@ struct side {
     uint64_t last_term;
     uint64_t last_from;
     unsigned wiped_by;
-    char address[64]; /* Told to others; right from the second start on. */
+    char address[64]; /* Advertised address; valid from the second start. */
     char directory[64];
     bool want_image;
     unsigned n_images;
     uint64_t image_size;
     uint64_t image_index;
-    int check_status; /* What the check of an image answers. */
+    int check_status; /* Result of the snapshot check. */
     unsigned n_sent, n_delivered;
     uint16_t port;
     bool closed;
@@ -277,7 +277,7 @@ static bool b_got_1000(void *arg)
     return p->b.n_frames == 1000;
 }
 
-static void test_frames_both_ways(void **state)
+static void test_frames_are_delivered_in_both_directions(void **state)
 {
     struct pair p;
     (void)state;
@@ -299,8 +299,8 @@ static bool a_down(void *arg)
     return !p->a.up[2];
 }
 
-/* The clusters' levels are compared with what the other side's program knows. */
-static void test_a_node_that_is_too_old(void **state)
+/* Each side compares its cluster's feature level with the level that the peer supports. */
+static void test_node_below_cluster_feature_level_is_refused(void **state)
 {
     struct pair p;
     struct peers_level told;
@@ -310,13 +310,13 @@ static void test_a_node_that_is_too_old(void **state)
     assert_int_equal(told.newest, LEVEL_NEWEST);
     assert_false(told.held);
     assert_string_equal(told.version, version_text());
-    peers_set_level(p.b.peers, LEVEL_NEWEST, true); /* Told on the standing connection. */
+    peers_set_level(p.b.peers, LEVEL_NEWEST, true); /* Sent on the open connection. */
     send_term(&p.b, 1, 9);
     assert_true(net_run(&p.net, a_got_9, &p, 3000));
     assert_true(peers_level(p.a.peers, 2, &told) && told.held);
     side_end(&p.b);
     assert_true(net_run(&p.net, a_down, &p, 3000));
-    assert_false(peers_level(p.a.peers, 2, &told)); /* Nothing is known of who is away. */
+    assert_false(peers_level(p.a.peers, 2, &told)); /* A disconnected peer has no known level. */
     p.a.level = LEVEL_NEWEST + 1;
     side_begin(&p.b, &p.net, 2, CLUSTER, 22);
     introduce(&p.b, &p.a);
@@ -331,7 +331,7 @@ static bool a_knows_the_end(void *arg)
     return p->a.n_ended[2] > 0;
 }
 
-static void test_a_node_that_returns_is_found(void **state)
+static void test_restarted_node_is_reconnected(void **state)
 {
     struct pair p;
     (void)state;
@@ -372,14 +372,15 @@ static void wiped(bool dials)
     pair_end(&p);
 }
 
-/* A node that comes back with another data directory is refused and told, whoever dials. */
-static void test_wiped_node_dials(void **state)
+/* A node that returns with a different data directory is refused and notified, regardless of
+ * which side connects. */
+static void test_wiped_node_is_refused_when_it_connects(void **state)
 {
     (void)state;
     wiped(true);
 }
 
-static void test_wiped_node_is_dialled(void **state)
+static void test_wiped_node_is_refused_when_a_peer_connects(void **state)
 {
     (void)state;
     wiped(false);
@@ -391,8 +392,9 @@ static bool a_taken_over(void *arg)
     return p->a.taken_over_by == 2;
 }
 
-/* A former member belongs to another cluster: whoever dials it hears whether that one has taken over. */
-static void test_a_cluster_that_has_taken_over(void **state)
+/* A former member now belongs to another cluster. A node that connects to it learns whether that
+ * cluster has taken over. */
+static void test_takeover_by_another_cluster_is_reported(void **state)
 {
     struct pair p;
     (void)state;
@@ -424,15 +426,15 @@ static void test_other_cluster_is_refused(void **state)
     pair_end(&p);
 }
 
-/* A fresh node that knows nobody is contacted, learns the cluster, and can answer. */
-static void test_joining_node(void **state)
+/* A new node without known peers accepts a connection, learns the cluster ID and can respond. */
+static void test_joining_node_learns_the_cluster_id(void **state)
 {
     struct pair p = {0};
     (void)state;
     net_begin(&p.net);
     side_begin(&p.b, &p.net, 2, 0, 22);
     side_begin(&p.a, &p.net, 1, CLUSTER, 11);
-    side_end(&p.a); /* Now its port is known, to be told in its hello. */
+    side_end(&p.a); /* Restart, so that its hello contains the assigned port. */
     side_begin(&p.a, &p.net, 1, CLUSTER, 11);
     introduce(&p.a, &p.b);
     assert_true(net_run(&p.net, both_up, &p, 3000));
@@ -442,7 +444,7 @@ static void test_joining_node(void **state)
     pair_end(&p);
 }
 
-/* What no node of ours would say. */
+/* Send a hello with arbitrary node IDs. */
 static void hello_send(struct raw *r, uint64_t from, uint64_t to, bool image_stream)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
@@ -475,10 +477,10 @@ static void greet(struct pair *p, struct raw *r, bool image_stream)
     assert_int_equal(f->body_case, HF__PEER_FRAME__BODY_HELLO);
     assert_int_equal(f->hello->refused_code, 0);
     assert_int_equal(f->hello->incarnation, 11);
-    assert_true(f->hello->stranger); /* Only node 2 is a member beside it. */
+    assert_true(f->hello->stranger); /* Node 2 is the only other member. */
 }
 
-static void test_garbage_closes(void **state)
+static void test_invalid_frame_closes_the_connection(void **state)
 {
     static const struct {
         const char *data;
@@ -492,7 +494,7 @@ static void test_garbage_closes(void **state)
         {"\x02\0\0\0\x32\0", 6, false},               /* A message before the hello. */
         {"\x01\0\0\x01", 4, true},                    /* 16 MiB + 1. */
         {"\x05\0\0\0\xff\xff\xff\xff\xff", 9, true},
-        {"\x02\0\0\0\x3a\0", 6, true}, /* An image chunk on the wrong stream. */
+        {"\x02\0\0\0\x3a\0", 6, true}, /* A snapshot chunk on the wrong stream. */
         {"\x02\0\0\0\x0a\0", 6, true}, /* A second hello. */
         {"\x01\0\0\0\x08", 5, true},   /* A truncated one. */
     };
@@ -514,8 +516,8 @@ static void test_garbage_closes(void **state)
     pair_end(&p);
 }
 
-/* Connections that say nothing fill the port for a moment, not for as long as they please. */
-static void test_silent_ones_make_room(void **state)
+/* Connections that send nothing can occupy all slots only briefly. */
+static void test_idle_connections_are_evicted_for_new_peers(void **state)
 {
     struct pair p;
     struct raw silent[300], r;
@@ -523,7 +525,7 @@ static void test_silent_ones_make_room(void **state)
     pair_begin(&p);
     for (unsigned i = 0; i < 300; i++)
         raw_connect(&silent[i], p.a.port);
-    net_run_for(&p.net, 400); /* Of the two seconds that they have. */
+    net_run_for(&p.net, 400); /* Well within their two-second timeout. */
     greet(&p, &r, false);
     raw_close(&r);
     for (unsigned i = 0; i < 300; i++)
@@ -532,8 +534,8 @@ static void test_silent_ones_make_room(void **state)
     pair_end(&p);
 }
 
-/* Whoever makes up node after node fills neither the store nor the room of members. */
-static void test_strangers_have_a_bound(void **state)
+/* A peer that invents node IDs must not fill the store or use up the members' slots. */
+static void test_number_of_unknown_nodes_is_limited(void **state)
 {
     struct pair p;
     uint32_t code = 0;
@@ -562,7 +564,7 @@ static void test_wrong_node_is_refused(void **state)
     (void)state;
     pair_begin(&p);
     raw_connect(&r, p.a.port);
-    hello_send(&r, 5, 4, false); /* It wanted node 4. */
+    hello_send(&r, 5, 4, false); /* Addressed to node 4. */
     const Hf__PeerFrame *f = receive(&p, &r);
     assert_non_null(f);
     assert_int_equal(f->hello->refused_code, PEERS_REFUSED_NODE);
@@ -571,7 +573,7 @@ static void test_wrong_node_is_refused(void **state)
     pair_end(&p);
 }
 
-/* Images. ---------------------------------------------------------------------------------- */
+/* Snapshots. ------------------------------------------------------------------------------- */
 
 static void directory_begin(struct side *s)
 {
@@ -631,7 +633,7 @@ static void image_transfer(size_t size, bool wanted, int check_status, bool deli
     assert_int_equal(rmdir(p.b.directory), 0); /* Nothing is left over. */
 }
 
-static void test_snapshot_file(void **state)
+static void test_snapshots_of_various_sizes_are_transferred(void **state)
 {
     (void)state;
     image_transfer(1, true, 0, true);
@@ -639,13 +641,13 @@ static void test_snapshot_file(void **state)
     image_transfer(5 * IMAGE_CHUNK_BYTES + 77, true, 0, true);
 }
 
-static void test_image_not_wanted(void **state)
+static void test_unwanted_snapshot_is_discarded(void **state)
 {
     (void)state;
     image_transfer(1000, false, 0, false);
 }
 
-static void test_image_that_is_damaged_inside(void **state)
+static void test_corrupt_snapshot_is_rejected(void **state)
 {
     (void)state;
     image_transfer(1000, true, -EBADMSG, false);
@@ -670,8 +672,8 @@ static void chunk_send(struct raw *r, uint64_t offset, size_t size, uint64_t tot
     raw_send_message(r, &frame.base);
 }
 
-/* Streams that no node of ours would send: none of them becomes an image, and no file stays. */
-static void test_image_streams_that_are_wrong(void **state)
+/* An invalid stream installs no snapshot and leaves no file. */
+static void test_invalid_snapshot_streams_are_rejected(void **state)
 {
     static const struct {
         uint64_t offset_first, offset_second, total;
@@ -680,8 +682,8 @@ static void test_image_streams_that_are_wrong(void **state)
     } cases[] = {
         {0, 1000, 2000, true, true},
         {0, 1000, 2000, false, false},             /* The checksum is wrong. */
-        {0, 900, 2000, true, false},               /* A piece again. */
-        {0, 1001, 2001, true, false},              /* A hole. */
+        {0, 900, 2000, true, false},               /* Overlapping chunks. */
+        {0, 1001, 2001, true, false},              /* A gap between chunks. */
         {1000, 2000, 3000, true, false},           /* Not from the beginning. */
         {0, 1000, UINT64_C(1) << 50, true, false}, /* Absurdly large. */
     };
@@ -718,8 +720,8 @@ static bool a_has_image(void *arg)
     return p->a.n_images == 1;
 }
 
-/* Whatever follows an image ends its connection, and leaves the image what it was. */
-static void test_image_with_more_behind_it(void **state)
+/* Extra data closes the connection and does not alter the received snapshot. */
+static void test_data_after_a_snapshot_closes_the_connection(void **state)
 {
     static const uint8_t zeros[2000];
     uint64_t sum = checksum_add(0, zeros, sizeof zeros);
@@ -753,7 +755,7 @@ static bool a_has_no_file(void *arg)
     return !a_has_file(arg);
 }
 
-static void test_image_sender_dies(void **state)
+static void test_partial_snapshot_is_removed_when_sender_disconnects(void **state)
 {
     struct pair p;
     struct raw r;
@@ -773,24 +775,24 @@ static void test_image_sender_dies(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_frames_both_ways),
-        cmocka_unit_test(test_a_node_that_is_too_old),
-        cmocka_unit_test(test_a_node_that_returns_is_found),
-        cmocka_unit_test(test_wiped_node_dials),
-        cmocka_unit_test(test_wiped_node_is_dialled),
+        cmocka_unit_test(test_frames_are_delivered_in_both_directions),
+        cmocka_unit_test(test_node_below_cluster_feature_level_is_refused),
+        cmocka_unit_test(test_restarted_node_is_reconnected),
+        cmocka_unit_test(test_wiped_node_is_refused_when_it_connects),
+        cmocka_unit_test(test_wiped_node_is_refused_when_a_peer_connects),
         cmocka_unit_test(test_other_cluster_is_refused),
-        cmocka_unit_test(test_a_cluster_that_has_taken_over),
-        cmocka_unit_test(test_joining_node),
-        cmocka_unit_test(test_garbage_closes),
-        cmocka_unit_test(test_strangers_have_a_bound),
-        cmocka_unit_test(test_silent_ones_make_room),
+        cmocka_unit_test(test_takeover_by_another_cluster_is_reported),
+        cmocka_unit_test(test_joining_node_learns_the_cluster_id),
+        cmocka_unit_test(test_invalid_frame_closes_the_connection),
+        cmocka_unit_test(test_number_of_unknown_nodes_is_limited),
+        cmocka_unit_test(test_idle_connections_are_evicted_for_new_peers),
         cmocka_unit_test(test_wrong_node_is_refused),
-        cmocka_unit_test(test_snapshot_file),
-        cmocka_unit_test(test_image_not_wanted),
-        cmocka_unit_test(test_image_that_is_damaged_inside),
-        cmocka_unit_test(test_image_streams_that_are_wrong),
-        cmocka_unit_test(test_image_with_more_behind_it),
-        cmocka_unit_test(test_image_sender_dies),
+        cmocka_unit_test(test_snapshots_of_various_sizes_are_transferred),
+        cmocka_unit_test(test_unwanted_snapshot_is_discarded),
+        cmocka_unit_test(test_corrupt_snapshot_is_rejected),
+        cmocka_unit_test(test_invalid_snapshot_streams_are_rejected),
+        cmocka_unit_test(test_data_after_a_snapshot_closes_the_connection),
+        cmocka_unit_test(test_partial_snapshot_is_removed_when_sender_disconnects),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -39,25 +39,25 @@ def cells(table, begin):
 
 
 class Table(unittest.TestCase):
-    def test_a_row_has_every_figure_with_its_unit(self):
+    def test_a_row_shows_every_measurement_with_its_unit(self):
         table = peers_table.table(results(holdfast_flock={}))
         self.assertEqual(cells(table, "Holdfast, mount, `flock` on a file kept open")[1:],
                          ["0.46 ms", "951 / 11 900", "1 500", "13 300", "63 us", "46 MiB", "45 ms"])
 
-    def test_all_rows_have_as_many_cells_as_the_head(self):
+    def test_all_rows_have_as_many_cells_as_the_header(self):
         table = peers_table.table(results(holdfast_excl={}, etcd={}, redlock={"gap_ms": None}))
         rows = [line.count("|") for line in table.splitlines() if line.startswith("|")]
         self.assertEqual(len(rows), 2 + 3 + 1)
         self.assertEqual(len(set(rows)), 1, table)
 
-    def test_what_was_not_measured_is_a_dash(self):
+    def test_a_missing_measurement_is_shown_as_a_dash(self):
         r = results(redlock={"gap_ms": None}, etcd={})
         r["rows"]["etcd"] = [{}]
         table = peers_table.table(r)
         self.assertEqual(cells(table, "Redlock, Redis 1.2.3")[-1], "no leader")
         self.assertEqual(cells(table, "etcd 1.2.3")[1:], ["–", "– / –", "–", "–", "–", "–", "–"])
 
-    def test_rounds_are_joined_by_their_median(self):
+    def test_a_cell_shows_the_median_of_all_rounds(self):
         r = results(etcd={"gap_ms": 100.0})
         r["rows"]["etcd"] += [{**FIGURES, "gap_ms": 900.0}, {**FIGURES, "gap_ms": 200.0}]
         self.assertEqual(cells(peers_table.table(r), "etcd")[-1], "200 ms")
@@ -69,7 +69,7 @@ class Table(unittest.TestCase):
         table = peers_table.table(results(etcd={"handovers": 160.0, "handovers_polled": 23.0}))
         self.assertEqual(cells(table, "etcd")[3], "160")
 
-    def test_a_cycle_on_the_disk_alone_is_two_entries(self):
+    def test_the_disk_baseline_counts_two_log_entries_per_cycle(self):
         self.assertEqual(cells(peers_table.table(results(etcd={})), "disk baseline")[1:3], ["0.20 ms", "2 500 / –"])
 
     def test_background_load_is_reported(self):
@@ -77,7 +77,7 @@ class Table(unittest.TestCase):
         table = peers_table.table(results(etcd={"others_percent": 80.0}, redlock={"others_percent": 20.0}))
         self.assertIn("Background load used 50 %", table)
 
-    def test_a_side_without_all_its_figures_is_named(self):
+    def test_services_with_missing_measurements_are_listed(self):
         r = on_both_networks(results(**{side.replace("-", "_"): {} for side in peers_table.LABELS}))
         r["rows"]["zookeeper"][0]["cycles_1"] = None  # A failed measurement does not prevent writing.
         del r["rows"]["redlock"][0]["gap_ms"]  # It has no leader.
@@ -89,7 +89,7 @@ class Table(unittest.TestCase):
         del r["slow_rows"]["redlock"]
         self.assertEqual(peers_table.missing(r), ["holdfast-http", "etcd", "redlock", "glusterfs"])
 
-    def test_a_failed_measurement_costs_only_its_own_cell(self):
+    def test_a_failed_measurement_affects_only_its_own_cell(self):
         r = results(zookeeper={})
         r["rows"]["zookeeper"] = [{**FIGURES, "cycles_1": None}, {**FIGURES, "cycles_1": None, "reads_64": None}]
         table = peers_table.table(r)
@@ -97,7 +97,7 @@ class Table(unittest.TestCase):
                          ["0.46 ms", "failed / 11 900", "1 500", "13 300†", "63 us", "46 MiB", "45 ms"])
         self.assertIn("† The measurement failed in some rounds.", table)
 
-    def test_the_second_table_has_the_figures_and_delays_of_the_slow_network(self):
+    def test_the_second_table_shows_the_slow_network_results(self):
         r = on_both_networks(results(holdfast_reopen={}))
         r["slow_rows"]["holdfast-reopen"][0]["cycles_64"] = 290.0
         table = peers_table.table(r)
@@ -113,12 +113,12 @@ class Table(unittest.TestCase):
         self.assertNotIn("old", once)
         self.assertEqual(peers_table.replace(once, "new\n"), once)
 
-    def test_a_page_without_marks_is_refused(self):
+    def test_a_page_without_markers_is_rejected(self):
         for page in ("", peers_table.BEGIN, f"{peers_table.END} {peers_table.BEGIN}"):
             with self.assertRaisesRegex(ValueError, "marker"):
                 peers_table.replace(page, "new")
 
-    def test_the_page_has_its_marks(self):
+    def test_the_benchmarks_page_contains_the_markers(self):
         with open(os.path.join(ROOT, "docs", "benchmarks.md"), encoding="utf-8") as f:
             page = f.read()
         self.assertIn("new table", peers_table.replace(page, "new table"))
@@ -142,7 +142,7 @@ class Picture(unittest.TestCase):
         self.assertEqual(self.svg.get("aria-labelledby").split(),
                          [self.svg.find(f"{SVG}{name}").get("id") for name in ("title", "desc")])
 
-    def test_bars_are_as_long_as_their_figures_and_inside_the_card(self):
+    def test_bars_are_proportional_and_fit_in_the_chart(self):
         others = copy.deepcopy(self.results)
         others["slow_rows"]["etcd"][0]["cycles_64"] /= 2
         bars = self.bars(ElementTree.fromstring(peers_picture.picture(others)))

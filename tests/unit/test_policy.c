@@ -50,9 +50,9 @@ may(const struct policy *policy, const char *name, enum policy_verb verb, const 
     return policy_allows(policy, &subject, verb, bytes_str(path), NULL);
 }
 
-/* Whoever locks a tree keeps others from all in it: so none of that may be denied to him.  There are two
- * judges, for single questions and for many. */
-static void test_trees(void **state)
+/* A tree lock excludes others from every path in the tree, so none of those paths may be denied
+ * to the caller. Checks both policy_allows() and the precomputed rights. */
+static void test_tree_lock_is_denied_if_any_path_in_it_is_denied(void **state)
 {
     static const struct {
         enum policy_verb verb;
@@ -81,7 +81,7 @@ static void test_trees(void **state)
     policy_free(policy);
 }
 
-static void test_decisions(void **state)
+static void test_rules_match_by_subject_verb_and_path(void **state)
 {
     static const struct {
         const char *name;
@@ -128,7 +128,7 @@ static void test_decisions(void **state)
         {"ci", POLICY_ACQUIRE, "deploy/a", false},
         {"*", POLICY_ACQUIRE, "deploy/a", false},
         {"ci-*", POLICY_ACQUIRE, "deploy/a", true},
-        /* What is no path is denied, even where everything is allowed. */
+        /* An invalid path is denied, even if the policy allows everything. */
         {"x", POLICY_READ, "a//b", false},
         {"x", POLICY_READ, "a/", false},
         {"x", POLICY_READ, "a/../b", false},
@@ -150,7 +150,7 @@ static void test_decisions(void **state)
     policy_free(policy);
 }
 
-static void test_roles_of_tokens(void **state)
+static void test_roles_from_a_token_are_applied(void **state)
 {
     static const char *const roles[] = {"unknown", "deployer", "operatorx", "", "reader "};
     struct policy *policy = parse(office);
@@ -164,7 +164,7 @@ static void test_roles_of_tokens(void **state)
     assert_false(policy_allows(policy, &with, POLICY_ADMIN, bytes_str(""), NULL));
     with.n_roles = 1;
     assert_false(policy_allows(policy, &with, POLICY_ACQUIRE, bytes_str("deploy/a"), NULL));
-    /* Names of tokens and of certificates are apart. */
+    /* Token subjects and certificate names are separate namespaces. */
     assert_true(policy_allows(policy, &certificate, POLICY_ADMIN, bytes_str(""), NULL));
     assert_false(policy_allows(policy, &token, POLICY_ADMIN, bytes_str(""), NULL));
     assert_false(policy_allows(policy, &ci, POLICY_READ, bytes_str("a"), NULL));
@@ -184,7 +184,7 @@ static void check_explained(const struct policy *policy,
     buf_deinit(&out);
 }
 
-static void test_explanations(void **state)
+static void test_explanation_names_the_deciding_rule(void **state)
 {
     static const char *const roles[] = {"deployer"};
     struct policy *policy = parse(office);
@@ -202,7 +202,7 @@ static void test_explanations(void **state)
     policy_free(policy);
 }
 
-static void test_nothing_allows_nothing(void **state)
+static void test_empty_policy_denies_everything(void **state)
 {
     struct policy *policy = parse("{\"version\":1,\"roles\":{}}");
     (void)state;
@@ -215,7 +215,7 @@ static void test_nothing_allows_nothing(void **state)
 #define BINDINGS(text) "{\"version\":1,\"roles\":{\"r\":{}},\"bindings\":" text "}"
 #define RULE(text)     ROLES("\"r\":{\"allow\":[" text "]}")
 
-static void test_strict(void **state)
+static void test_invalid_policy_is_rejected(void **state)
 {
     static const char *const wrong[][2] = {
         {"", "JSON"},
@@ -270,7 +270,7 @@ static void test_strict(void **state)
         {BINDINGS("[{\"certificate\":\"mount/\",\"roles\":[\"r\"]}]"), "KIND/NAME"},
         {BINDINGS("[{\"certificate\":\"user/x\",\"roles\":[\"r\"]}]"), "KIND/NAME"},
         {BINDINGS("[{\"certificate\":\"mount/a/b\",\"roles\":[\"r\"]}]"), "KIND/NAME"},
-        /* Each complaint tells the line. */
+        /* Each error message includes the line number. */
         {"{\"version\": 1,\n\"roles\": {\n\"r\": {\"allow\": [\n{\"verbs\": [\"read\"], "
          "\"paths\": [\"a\"]},\n{\"verbs\": [\"read\"],\n\"paths\": [\"a\",\n\"b//c\"]}]}}}",
          "line 7: "},
@@ -297,8 +297,8 @@ static void test_strict(void **state)
     }
 }
 
-/* What people write who know JSON a little: the place, and a word of the remedy. */
-static void test_causes(void **state)
+/* Common JSON mistakes, each with the expected position and a keyword of the error message. */
+static void test_syntax_error_reports_position_and_cause(void **state)
 {
     static const char *const wrong[][3] = {
         {"{\"version\": 1,\n \"roles\": {},\n}", "line 3: column 1: ", "comma"},
@@ -346,8 +346,8 @@ static void test_causes(void **state)
     }
 }
 
-/* As many roles as there may be, and one more. */
-static void test_many_roles(void **state)
+/* Try the maximum number of roles, and one more. */
+static void test_number_of_roles_is_limited(void **state)
 {
     (void)state;
     for (int n = 1024; n <= 1025; n++) {
@@ -376,7 +376,7 @@ static void test_many_roles(void **state)
     }
 }
 
-static void test_load(void **state)
+static void test_policy_file_is_loaded_or_the_error_is_reported(void **state)
 {
     char path[] = "/tmp/holdfast-policy-XXXXXX";
     struct policy *policy = NULL;
@@ -404,15 +404,15 @@ static void test_load(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_trees),
-        cmocka_unit_test(test_decisions),
-        cmocka_unit_test(test_roles_of_tokens),
-        cmocka_unit_test(test_explanations),
-        cmocka_unit_test(test_nothing_allows_nothing),
-        cmocka_unit_test(test_strict),
-        cmocka_unit_test(test_causes),
-        cmocka_unit_test(test_many_roles),
-        cmocka_unit_test(test_load),
+        cmocka_unit_test(test_tree_lock_is_denied_if_any_path_in_it_is_denied),
+        cmocka_unit_test(test_rules_match_by_subject_verb_and_path),
+        cmocka_unit_test(test_roles_from_a_token_are_applied),
+        cmocka_unit_test(test_explanation_names_the_deciding_rule),
+        cmocka_unit_test(test_empty_policy_denies_everything),
+        cmocka_unit_test(test_invalid_policy_is_rejected),
+        cmocka_unit_test(test_syntax_error_reports_position_and_cause),
+        cmocka_unit_test(test_number_of_roles_is_limited),
+        cmocka_unit_test(test_policy_file_is_loaded_or_the_error_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

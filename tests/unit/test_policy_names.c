@@ -14,7 +14,7 @@
 
 #define CAFE_NFC "caf\u00e9"
 #define CAFE_NFD "cafe\u0301"
-/* One letter with two marks: composed, halfway in both orders, and apart. */
+/* One letter with two combining marks: composed, partly composed and decomposed. */
 static const char *const le[] = {"l\u1ec7", "l\u1eb9\u0302", "l\u00ea\u0323", "le\u0323\u0302",
                                  "le\u0302\u0323"};
 
@@ -27,7 +27,7 @@ static struct policy *parse(const char *text)
     return policy;
 }
 
-/* Both judges, which must agree. */
+/* Check that policy_allows() and the precomputed rights agree, and return the decision. */
 static bool may(const struct policy *policy, const struct policy_subject *subject, const char *path)
 {
     struct policy_rights *rights = policy_resolve(policy, subject);
@@ -37,7 +37,7 @@ static bool may(const struct policy *policy, const struct policy_subject *subjec
     return allowed;
 }
 
-static void test_deny_holds_for_each_spelling(void **state)
+static void test_deny_rule_matches_all_equivalent_spellings(void **state)
 {
     const struct policy_subject someone = {.name = "x"};
     (void)state;
@@ -54,7 +54,7 @@ static void test_deny_holds_for_each_spelling(void **state)
             assert_false(may(policy, &someone, path));
             (void)snprintf(path, sizeof path, "a/%s/below", le[k]);
             assert_false(may(policy, &someone, path));
-            /* Bytes that are no UTF-8 hide nothing of what stands beside them. */
+            /* Invalid UTF-8 does not prevent the rest of the path from matching. */
             (void)snprintf(path, sizeof path, "a/%s/\xff%s\xc3", le[k], le[k]);
             assert_false(may(policy, &someone, path));
             (void)snprintf(path, sizeof path, "a/%sx", le[k]);
@@ -66,8 +66,8 @@ static void test_deny_holds_for_each_spelling(void **state)
     }
 }
 
-/* One byte that is not ASCII is seen wherever it stands. */
-static void test_ascii(void **state)
+/* Try each length and each position of the non-ASCII byte. */
+static void test_non_ascii_byte_is_detected_at_any_offset(void **state)
 {
     (void)state;
     for (size_t n = 0; n <= 33; n++) {
@@ -82,8 +82,8 @@ static void test_ascii(void **state)
     }
 }
 
-/* An ASCII name has twins, too: KELVIN SIGN is canonically equal to K. */
-static void test_twins_of_ascii(void **state)
+/* KELVIN SIGN is canonically equivalent to the ASCII letter K. */
+static void test_ascii_rule_matches_its_unicode_equivalent(void **state)
 {
     const struct policy_subject someone = {.name = "x"};
     struct policy *policy = parse(
@@ -97,7 +97,7 @@ static void test_twins_of_ascii(void **state)
     policy_free(policy);
 }
 
-static void test_subjects_and_roles(void **state)
+static void test_subjects_and_roles_match_in_nfc_and_nfd(void **state)
 {
     static const char *const composed[] = {"r-" CAFE_NFC}, *const apart[] = {"r-" CAFE_NFD};
     static const struct policy_subject subjects[] = {
@@ -126,8 +126,9 @@ static void test_subjects_and_roles(void **state)
     }
 }
 
-/* Two roles whose names differ by spelling alone were two before; whoever has one has both, and is told. */
-static void test_twin_roles(void **state)
+/* If two role names are canonically equivalent, a subject with one role gets both, and the
+ * parser warns. */
+static void test_equivalent_role_names_both_apply_with_a_warning(void **state)
 {
     static const char *const roles[] = {CAFE_NFD};
     const struct policy_subject someone = {POLICY_TOKEN, "x", roles, 1};
@@ -143,7 +144,7 @@ static void test_twin_roles(void **state)
     policy_free(policy);
 }
 
-static void test_paths_vary(void **state)
+static void test_rights_report_paths_with_several_spellings(void **state)
 {
     static const char *const one[] = {"one"}, *const two[] = {"two"};
     struct policy_subject subject = {POLICY_TOKEN, "x", one, 1};
@@ -166,8 +167,8 @@ static void test_paths_vary(void **state)
     policy_free(policy);
 }
 
-/* One name in its place, and a word of the doubt; NULL: there is none. */
-static void test_doubts(void **state)
+/* Each case has a policy template, a name and a keyword of the expected warning (NULL = none). */
+static void test_suspicious_names_cause_warnings(void **state)
 {
     static const char path[] = "{\"version\":1,\"roles\":{\"r\":{\"deny\":[{\"verbs\":[\"read\"],\n"
                                "  \"paths\":[\"%s\"]}]}}}";
@@ -233,13 +234,13 @@ static void test_doubts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_deny_holds_for_each_spelling),
-        cmocka_unit_test(test_ascii),
-        cmocka_unit_test(test_twins_of_ascii),
-        cmocka_unit_test(test_subjects_and_roles),
-        cmocka_unit_test(test_twin_roles),
-        cmocka_unit_test(test_paths_vary),
-        cmocka_unit_test(test_doubts),
+        cmocka_unit_test(test_deny_rule_matches_all_equivalent_spellings),
+        cmocka_unit_test(test_non_ascii_byte_is_detected_at_any_offset),
+        cmocka_unit_test(test_ascii_rule_matches_its_unicode_equivalent),
+        cmocka_unit_test(test_subjects_and_roles_match_in_nfc_and_nfd),
+        cmocka_unit_test(test_equivalent_role_names_both_apply_with_a_warning),
+        cmocka_unit_test(test_rights_report_paths_with_several_spellings),
+        cmocka_unit_test(test_suspicious_names_cause_warnings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,13 +38,13 @@ static struct policy_rights *rights_of(const struct policy *policy, const char *
     return policy_resolve(policy, &subject);
 }
 
-static void test_decisions(void **state)
+static void test_rights_follow_allow_and_deny_rules(void **state)
 {
     static const struct {
         enum policy_verb verb;
         const char *path;
         bool allowed;
-        bool below; /* May there be something below it? */
+        bool below; /* True if a path below this one may be allowed. */
     } cases[] = {
         {POLICY_READ, "web", true, true},
         {POLICY_READ, "web/x", true, true},
@@ -63,7 +63,7 @@ static void test_decisions(void **state)
         {POLICY_READ, "ops/ab", false, false},
         {POLICY_READ, "ops/a/b", true, true},
         {POLICY_READ, "op", false, false},
-        {POLICY_READ, "frozen", false, false}, /* What is allowed there is denied again. */
+        {POLICY_READ, "frozen", false, false}, /* A deny rule overrides the allow rule. */
         {POLICY_READ, "frozen/hidden", false, false},
         {POLICY_READ, "lib/x", true, true},
         {POLICY_ACQUIRE, "lib/x", false, false},
@@ -111,7 +111,7 @@ static uint32_t dice(uint32_t *seed, uint32_t n)
 
 static void add_path(struct buf *out, uint32_t *seed)
 {
-    /* Among them the same name in several spellings, and what a shorter one begins with. */
+    /* Includes equivalent spellings of one name, and names that are prefixes of others. */
     static const char *const names[] = {
         "a",      "ab",           "b", "a!",     "a0",           "B",     "\u00e4", "a\u0308",
         "\u01df", "\u00e4\u0304", "K", "\u212a", "\u1100\u1161", "\uac00"};
@@ -121,7 +121,7 @@ static void add_path(struct buf *out, uint32_t *seed)
                    names[dice(seed, sizeof names / sizeof names[0])]);
 }
 
-/* Each character taken apart (NFD), which is another way to type the same. */
+/* Convert the path to its equivalent decomposed form (NFD). */
 static void respell(struct bytes path, struct buf *out)
 {
     size_t size = 0;
@@ -149,9 +149,8 @@ static void add_rules(struct buf *out, const char *kind, uint32_t *seed)
     buf_printf(out, "]");
 }
 
-/* Many small policies: the same decisions, and the same "is there anything below".  Each path is asked for
- * in another spelling, too. */
-static void test_like_the_judge(void **state)
+/* Compare the decisions for each path and for the paths below it, in two Unicode spellings. */
+static void test_rights_agree_with_policy_allows_on_random_policies(void **state)
 {
     (void)state;
     uint32_t seed = 7;
@@ -204,8 +203,8 @@ static void test_like_the_judge(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_decisions),
-        cmocka_unit_test(test_like_the_judge),
+        cmocka_unit_test(test_rights_follow_allow_and_deny_rules),
+        cmocka_unit_test(test_rights_agree_with_policy_allows_on_random_policies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

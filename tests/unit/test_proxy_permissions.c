@@ -14,13 +14,13 @@
 static gid_t groups[] = {50, 60};
 static const struct access_user user = {.uid = 1000, .gid = 100, .groups = groups, .n_groups = 2};
 
-static void modes_are_the_kernels(void **state)
+static void mode_bits_are_checked_as_in_the_kernel(void **state)
 {
     const struct access_user root = {0};
     (void)state;
     assert_true(user_access_allowed(&user, 1000, 1, 0700, 7));
     assert_false(
-        user_access_allowed(&user, 1000, 100, 0077, 1)); /* The first class that fits counts. */
+        user_access_allowed(&user, 1000, 100, 0077, 1)); /* The first matching class decides. */
     assert_true(user_access_allowed(&user, 1, 100, 0050, 5));
     assert_true(user_access_allowed(&user, 1, 60, 0050, 5));
     assert_false(user_access_allowed(&user, 1, 60, 0057, 2));
@@ -59,7 +59,7 @@ verdict_for(const char *name, uint64_t ttl_ms, struct proxy_fact directory, stru
     return proxy_authorize_command(&user, &facts, &c, &why);
 }
 
-static void who_can_make_the_file_can_lock_it(void **state)
+static void locking_requires_permission_to_create_or_open_the_file(void **state)
 {
     const struct proxy_fact nothing = {.path = "d/x"};
     const struct proxy_fact readable = {.path = "d/x", .stands = true, .perm = 0644};
@@ -72,7 +72,7 @@ static void who_can_make_the_file_can_lock_it(void **state)
                      PROXY_DENY);
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0766), nothing),
                      PROXY_DENY);
-    /* One that is there may be opened; but a lease is always a new file. */
+    /* Locking an existing file requires opening it, but a lease always creates a new file. */
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
                      PROXY_ALLOW);
     assert_int_equal(verdict_for("d/x", 5000, (struct proxy_fact)DIRECTORY("d", 0, 0755), readable),
@@ -84,7 +84,7 @@ static void who_can_make_the_file_can_lock_it(void **state)
     /* A writable directory gives no access to an existing file. */
     assert_int_equal(verdict_for("d/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0777), secret),
                      PROXY_DENY);
-    /* Missing directories are made where the last one lets him. */
+    /* Creating missing directories requires write access to the deepest existing one. */
     assert_int_equal(verdict_for("d/e/x", 0, (struct proxy_fact)DIRECTORY("d", 0, 0755),
                                  (struct proxy_fact){.path = "d/e"}),
                      PROXY_DENY);
@@ -97,8 +97,9 @@ static void who_can_make_the_file_can_lock_it(void **state)
     assert_int_equal(verdict_for("d/x", 0, unknown, nothing), PROXY_DENY);
 }
 
-/* It keeps others from what is theirs: where they can't take each other's files, nobody but the owner may. */
-static void who_rules_a_directory_can_lock_its_tree(void **state)
+/* A tree lock blocks other users' files. If users cannot remove each other's files in a
+ * directory, only its owner may lock the tree. */
+static void tree_lock_requires_control_of_the_directory(void **state)
 {
     const struct proxy_fact nothing = {.path = "d/.holdfast"};
     const struct proxy_fact held = {.path = "d/.holdfast", .stands = true, .perm = 0666};
@@ -120,7 +121,7 @@ static void who_rules_a_directory_can_lock_its_tree(void **state)
         PROXY_DENY);
 }
 
-static void an_owners_name_is_his(void **state)
+static void user_cannot_act_as_another_users_lock_owner(void **state)
 {
     static const struct {
         const char *owner;
@@ -152,9 +153,9 @@ static void an_owners_name_is_his(void **state)
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
 }
 
-/* ---- What is held ------------------------------------------------------------------------- */
+/* ---- Held locks --------------------------------------------------------------------------- */
 
-static void only_ones_own_is_given_back(void **state)
+static void user_can_release_only_own_locks(void **state)
 {
     struct proxy_fact list[] = {{.path = "x", .question = PROXY_LOOKUP_HOLD, .is_there = true}};
     const struct proxy_facts facts = {list, 1};
@@ -168,14 +169,15 @@ static void only_ones_own_is_given_back(void **state)
     list[0].is_own = true;
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
     assert_int_equal(c.flags, 0);
-    /* A token that nobody has yet may be another's when the command is done: it must not touch it. */
+    /* An unassigned token may belong to another user by the time the command is applied, so the
+     * command must carry an owner check. */
     list[0].is_there = list[0].is_own = false;
     assert_int_equal(proxy_authorize_command(&user, &facts, &c, &why), PROXY_ALLOW);
     assert_int_equal(c.flags, LOCK_F_OWNER);
     assert_true(c.owner.len > 0);
 }
 
-static void nothing_else_is_offered(void **state)
+static void other_operations_are_denied(void **state)
 {
     const char *why;
     ProtobufCBinaryData path;
@@ -196,7 +198,7 @@ static void nothing_else_is_offered(void **state)
     assert_false(proxy_allows_command(&c, &why));
 }
 
-static void identities_are_refused(void **state)
+static void commands_with_file_ids_are_refused(void **state)
 {
     const uint32_t flags[] = {LOCK_F_OR_NAME, LOCK_F_REMOVED, LOCK_F_CREATE, LOCK_F_SAME_TIME};
     const char *why;
@@ -227,7 +229,7 @@ static void identities_are_refused(void **state)
         assert_false(proxy_allows_query(&refused[i]));
 }
 
-static void a_leading_slash_ends_the_walk(void **state)
+static void ancestor_walk_stops_at_a_leading_slash(void **state)
 {
     static struct proxy_lookups questions;
     Hf__Query q = HF__QUERY__INIT;
@@ -241,14 +243,14 @@ static void a_leading_slash_ends_the_walk(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(modes_are_the_kernels),
-        cmocka_unit_test(identities_are_refused),
-        cmocka_unit_test(a_leading_slash_ends_the_walk),
-        cmocka_unit_test(who_can_make_the_file_can_lock_it),
-        cmocka_unit_test(who_rules_a_directory_can_lock_its_tree),
-        cmocka_unit_test(an_owners_name_is_his),
-        cmocka_unit_test(only_ones_own_is_given_back),
-        cmocka_unit_test(nothing_else_is_offered),
+        cmocka_unit_test(mode_bits_are_checked_as_in_the_kernel),
+        cmocka_unit_test(commands_with_file_ids_are_refused),
+        cmocka_unit_test(ancestor_walk_stops_at_a_leading_slash),
+        cmocka_unit_test(locking_requires_permission_to_create_or_open_the_file),
+        cmocka_unit_test(tree_lock_requires_control_of_the_directory),
+        cmocka_unit_test(user_cannot_act_as_another_users_lock_owner),
+        cmocka_unit_test(user_can_release_only_own_locks),
+        cmocka_unit_test(other_operations_are_denied),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void test_parse(void **state)
+static void test_rate_limit_syntax_is_validated(void **state)
 {
     static const struct {
         const char *text;
@@ -63,7 +63,7 @@ check(const struct rate_state *s, uint64_t remaining, uint64_t reset_s, uint64_t
     assert_int_equal(s->retry_after_s, retry_s);
 }
 
-static void test_bucket(void **state)
+static void test_bucket_allows_a_burst_and_then_refills(void **state)
 {
     struct rate_limit limit = {.number = 2, .period_ns = 10 * NS_PER_S, .burst = 3};
     struct rate_table *t = rate_table_new(&limit, 10);
@@ -86,7 +86,7 @@ static void test_bucket(void **state)
     assert_int_equal(rate_table_n_keys(t), 1);
     assert_false(rate_take(t, key, now, &s));
     check(&s, 0, 15, 5);
-    /* A refusal takes nothing, and another key has its own. */
+    /* A rejected request consumes no token, and each key has its own bucket. */
     for (int i = 0; i < 100; i++)
         assert_false(rate_take(t, key, now + 1, &s));
     check(&s, 0, 15, 5);
@@ -107,8 +107,9 @@ static void test_bucket(void **state)
     rate_table_free(t);
 }
 
-/* Who was let in once is charged for more than there is: the next ones wait for all of it. */
-static void test_charge(void **state)
+/* An admitted request can cost more than the bucket holds. Later requests wait until the debt is
+ * repaid. */
+static void test_overdraft_delays_later_requests(void **state)
 {
     struct rate_limit limit = {.number = 1, .period_ns = NS_PER_S, .burst = 5};
     struct rate_table *t = rate_table_new(&limit, 10);
@@ -133,8 +134,8 @@ static void test_charge(void **state)
     rate_table_free(t);
 }
 
-/* At any pace, what passes in a while is at most burst + rate * while. */
-static void test_never_more(void **state)
+/* At any request rate, at most burst + rate * elapsed time requests are admitted. */
+static void test_admitted_requests_never_exceed_the_limit(void **state)
 {
     struct rate_limit limit = {.number = 7, .period_ns = NS_PER_S, .burst = 4};
     (void)state;
@@ -147,7 +148,7 @@ static void test_never_more(void **state)
             n += rate_take(t, bytes_str("a"), now, NULL);
             assert_true(n <= 4 + (now - start) * 7 / NS_PER_S + 1);
         }
-        if (seed < 5) /* Asked much more often than granted: all that is due is granted. */
+        if (seed < 5) /* Under overload, the full rate is admitted. */
             assert_true(n >= (now - start) * 7 / NS_PER_S);
         rate_table_free(t);
     }
@@ -159,7 +160,7 @@ static struct bytes name_of(int i, char name[16])
     return bytes_str(name);
 }
 
-static void test_bounded(void **state)
+static void test_full_table_evicts_least_recently_used_keys(void **state)
 {
     struct rate_limit limit = {.number = 1, .period_ns = 3600 * NS_PER_S, .burst = 1};
     struct rate_table *t = rate_table_new(&limit, 1000);
@@ -170,7 +171,8 @@ static void test_bounded(void **state)
     assert_int_equal(rate_table_n_keys(t), 1000);
     for (int i = 0; i < 1000; i++)
         assert_false(rate_take(t, name_of(i, name), 1000, NULL));
-    /* 0 was just used; 500 others push out the 500 used longest ago, which are then full again. */
+    /* Key 0 was just used. 500 new keys evict the 500 least recently used, whose buckets are
+     * reset. */
     assert_false(rate_take(t, name_of(0, name), 1000, NULL));
     for (int i = 1000; i < 1500; i++)
         assert_true(rate_take(t, name_of(i, name), 1000, NULL));
@@ -181,7 +183,7 @@ static void test_bounded(void **state)
     for (int i = 1; i <= 500; i++)
         assert_true(rate_take(t, name_of(i, name), 1000, NULL));
     rate_table_free(t);
-    /* One that knows one key. */
+    /* A table with room for one key. */
     t = rate_table_new(&limit, 1);
     for (int i = 0; i < 100; i++) {
         assert_true(rate_take(t, name_of(i, name), 1, NULL));
@@ -191,7 +193,7 @@ static void test_bounded(void **state)
     rate_table_free(t);
 }
 
-static void test_tighter(void **state)
+static void test_tighter_of_two_limits_is_selected(void **state)
 {
     struct rate_state roomy = {10, 9, 1, 0}, near = {5, 1, 4, 0}, out = {5, 0, 9, 2};
     struct rate_state longer = {10, 0, 30, 20};
@@ -204,7 +206,7 @@ static void test_tighter(void **state)
 
 /* The first and last vectors of the authors' reference implementation: key 00 01 .. 0f, messages
  * "", 00, 00 01, ..., 00 .. 3e. */
-static void test_siphash(void **state)
+static void test_siphash_matches_reference_vectors(void **state)
 {
     uint64_t key[2] = {0x0706050403020100, 0x0f0e0d0c0b0a0908};
     uint8_t message[63];
@@ -221,10 +223,13 @@ static void test_siphash(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_parse),   cmocka_unit_test(test_bucket),
-        cmocka_unit_test(test_charge),  cmocka_unit_test(test_never_more),
-        cmocka_unit_test(test_bounded), cmocka_unit_test(test_tighter),
-        cmocka_unit_test(test_siphash),
+        cmocka_unit_test(test_rate_limit_syntax_is_validated),
+        cmocka_unit_test(test_bucket_allows_a_burst_and_then_refills),
+        cmocka_unit_test(test_overdraft_delays_later_requests),
+        cmocka_unit_test(test_admitted_requests_never_exceed_the_limit),
+        cmocka_unit_test(test_full_table_evicts_least_recently_used_keys),
+        cmocka_unit_test(test_tighter_of_two_limits_is_selected),
+        cmocka_unit_test(test_siphash_matches_reference_vectors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

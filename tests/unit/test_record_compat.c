@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-/* @content: NULL: what a daemon writes of an inode. */
+/* Check one record. If `content` is NULL, use a valid inode record. */
 static int judge(uint32_t kind, const char *content)
 {
     struct records *r;
@@ -30,7 +30,7 @@ static int judge(uint32_t kind, const char *content)
     return result;
 }
 
-static void what_is_known_is_gone_on_with(void **state)
+static void known_records_are_accepted(void **state)
 {
     (void)state;
     assert_int_equal(judge(SAVED_INODE, NULL), 0);
@@ -38,13 +38,13 @@ static void what_is_known_is_gone_on_with(void **state)
     assert_int_equal(judge(SAVED_MOUNT - 1, "the client's"), 0);
 }
 
-static void what_is_damaged_is_refused(void **state)
+static void corrupt_records_are_rejected(void **state)
 {
     (void)state;
     assert_int_equal(judge(SAVED_INODE, "\x0a\xff"), -EBADMSG);
 }
 
-static void what_is_newer_is_refused(void **state)
+static void records_of_a_newer_version_are_rejected(void **state)
 {
     (void)state;
     assert_int_equal(judge(SAVED_KINDS_END, NULL), -EBADMSG);
@@ -54,9 +54,9 @@ static void what_is_newer_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_known_is_gone_on_with),
-        cmocka_unit_test(what_is_damaged_is_refused),
-        cmocka_unit_test(what_is_newer_is_refused),
+        cmocka_unit_test(known_records_are_accepted),
+        cmocka_unit_test(corrupt_records_are_rejected),
+        cmocka_unit_test(records_of_a_newer_version_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

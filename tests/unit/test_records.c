@@ -24,7 +24,7 @@ static struct records *make(void)
     return r;
 }
 
-/* As the next process finds them. */
+/* Reopen the records as a successor process does. */
 static struct records *open_again(const struct records *r)
 {
     struct records *next;
@@ -41,7 +41,7 @@ static unsigned count(const struct records *r)
     return n;
 }
 
-static void what_is_committed_is_found(void **state)
+static void committed_records_survive_a_reopen(void **state)
 {
     struct records *r = make();
     struct record found = {0};
@@ -67,7 +67,7 @@ static void what_is_committed_is_found(void **state)
     records_close(r);
 }
 
-static void a_record_changed_twice_is_one(void **state)
+static void two_updates_leave_one_record(void **state)
 {
     struct records *r = make();
     struct record found;
@@ -85,7 +85,7 @@ static void a_record_changed_twice_is_one(void **state)
     assert_true(records_next(next, 0, &found));
     assert_true(bytes_equal(found.content, bytes_str("4")));
 
-    /* Who goes on has the same places. */
+    /* The successor finds each record at the same location. */
     records_remove(next, &found.place);
     records_commit(next);
     assert_int_equal(count(next), 0);
@@ -93,7 +93,7 @@ static void a_record_changed_twice_is_one(void **state)
     records_close(r);
 }
 
-static void memory_is_used_again(void **state)
+static void freed_memory_is_reused(void **state)
 {
     struct records *r = make();
     static char large[1 << 20];
@@ -115,7 +115,7 @@ static void memory_is_used_again(void **state)
     records_close(r);
 }
 
-static void without_memory_nobody_opens_them(void **state)
+static void records_cannot_be_reopened_after_allocation_failure(void **state)
 {
     struct records *r = make(), *next;
     static char large[RECORD_BYTES_MAX + 1];
@@ -129,17 +129,17 @@ static void without_memory_nobody_opens_them(void **state)
     assert_false(records_ok(r));
     int fd = dup(records_fd(r));
     assert_int_equal(records_open(fd, &next), -EBADMSG);
-    assert_int_equal(close(fd), 0); /* It was not taken over. */
+    assert_int_equal(close(fd), 0); /* The caller still owns the descriptor. */
     records_close(r);
 }
 
-/* Instead of the kernel, which refuses memory when it likes. */
+/* Wrap fallocate() to inject allocation failures. */
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t size);
 int __real_fallocate64(int fd, int mode, off_t offset, off_t size);
 
 static struct {
-    unsigned n; /* So many calls for memory fail, */
-    int error;  /* with this. */
+    unsigned n; /* Number of calls that fail. */
+    int error;  /* Their errno value. */
 } refused;
 
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t size)
@@ -152,8 +152,8 @@ int __wrap_fallocate64(int fd, int mode, off_t offset, off_t size)
     return __real_fallocate64(fd, mode, offset, size);
 }
 
-/* Older kernels let any signal that comes just then interrupt it. */
-static void a_signal_is_no_lack_of_memory(void **state)
+/* On older kernels, any signal can interrupt fallocate(). */
+static void interrupted_allocation_is_retried(void **state)
 {
     uint64_t a = 0;
     (void)state;
@@ -168,9 +168,9 @@ static void a_signal_is_no_lack_of_memory(void **state)
     records_close(r);
 }
 
-/* The memory of large records goes back.  Where there is none when the next one comes, to write there would
- * kill the writer (SIGBUS). */
-static void memory_that_went_back_is_asked_for_again(void **state)
+/* The memory of large records is returned to the kernel. Writing there without allocating it
+ * again would raise SIGBUS when memory is short. */
+static void released_memory_is_reallocated_before_reuse(void **state)
 {
     struct records *r = make();
     static char large[1 << 20];
@@ -188,7 +188,7 @@ static void memory_that_went_back_is_asked_for_again(void **state)
     records_close(r);
 }
 
-static void damage_is_noticed(void **state)
+static void corruption_is_detected(void **state)
 {
     struct records *r = make(), *next;
     uint64_t a = 0;
@@ -200,13 +200,13 @@ static void damage_is_noticed(void **state)
     int fd = dup(records_fd(r));
     uint8_t was[64];
     memcpy(was, memory + a, sizeof was);
-    for (size_t at = 0; at < 60; at++) { /* The place, but for the padding behind its content. */
+    for (size_t at = 0; at < 60; at++) { /* Each byte of the record, except its padding. */
         if (at >= 8 && at < 16)
-            continue; /* `ended` in another batch than this one is no damage. */
+            continue; /* A different batch number in `ended` is still valid. */
         memory[a + at] ^= 0x10;
         int error = records_open(fd, &next);
-        assert_true(error == -EBADMSG ||
-                    (error == 0 && at < 8 && count(next) == 0)); /* Began later. */
+        /* The record appears to be from a later batch. */
+        assert_true(error == -EBADMSG || (error == 0 && at < 8 && count(next) == 0));
         if (error == 0) {
             fd = dup(records_fd(next));
             records_close(next);
@@ -228,8 +228,7 @@ static void damage_is_noticed(void **state)
 struct account {
     uint64_t number;
     uint64_t amount;
-    char text
-        [200]; /* As long as `amount` wants it, so that it needs other places again and again. */
+    char text[200]; /* The used length depends on `amount`, so the record moves often. */
 };
 
 static void put_account(struct records *r, uint64_t *place, const struct account *a)
@@ -238,7 +237,7 @@ static void put_account(struct records *r, uint64_t *place, const struct account
                 bytes_of(a, offsetof(struct account, text) + a->amount % sizeof a->text));
 }
 
-/* Move amounts between accounts until somebody kills us. */
+/* Move amounts between accounts until the process is killed. */
 static void transfer(struct records *r, uint64_t seed)
 {
     struct random random = {seed};
@@ -279,7 +278,7 @@ static void check_accounts(const struct records *r)
     assert_int_equal(total, TOTAL);
 }
 
-static void a_killed_writer_leaves_whole_batches(void **state)
+static void batches_are_atomic_when_the_writer_is_killed(void **state)
 {
     struct records *r = make();
     struct random random = {1};
@@ -310,14 +309,14 @@ static void a_killed_writer_leaves_whole_batches(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_committed_is_found),
-        cmocka_unit_test(a_record_changed_twice_is_one),
-        cmocka_unit_test(memory_is_used_again),
-        cmocka_unit_test(without_memory_nobody_opens_them),
-        cmocka_unit_test(a_signal_is_no_lack_of_memory),
-        cmocka_unit_test(memory_that_went_back_is_asked_for_again),
-        cmocka_unit_test(damage_is_noticed),
-        cmocka_unit_test(a_killed_writer_leaves_whole_batches),
+        cmocka_unit_test(committed_records_survive_a_reopen),
+        cmocka_unit_test(two_updates_leave_one_record),
+        cmocka_unit_test(freed_memory_is_reused),
+        cmocka_unit_test(records_cannot_be_reopened_after_allocation_failure),
+        cmocka_unit_test(interrupted_allocation_is_retried),
+        cmocka_unit_test(released_memory_is_reallocated_before_reuse),
+        cmocka_unit_test(corruption_is_detected),
+        cmocka_unit_test(batches_are_atomic_when_the_writer_is_killed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

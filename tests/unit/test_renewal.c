@@ -1,4 +1,4 @@
-/* Unit test of raftstore/tls/renewal: when the files of a certificate are to be read again. */
+/* Tests when raftstore/tls/renewal reloads certificate files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ static void path_of(const char *name, char path[64])
     (void)snprintf(path, 64, "%s/%s", dir, name);
 }
 
-/* As others do it: a new file in the place of the old one. */
+/* Replace the file by renaming a new one, as renewal tools do. */
 static void put(const char *name)
 {
     char next[64], path[64];
@@ -42,12 +42,12 @@ static void on_renewed(void *arg)
     (*n)++;
 }
 
-/* Look, and wait for what comes of it. */
+/* Poll the files and return true if that triggers a reload. */
 static bool looks_renewed(struct renewal *r)
 {
     unsigned before = n_renewed;
     renewal_poll(r, uv_default_loop());
-    renewal_poll(r, uv_default_loop()); /* One at a time. */
+    renewal_poll(r, uv_default_loop()); /* Ignored while a poll is in flight. */
     assert_int_equal(uv_run(uv_default_loop(), UV_RUN_DEFAULT), 0);
     assert_true(n_renewed - before <= 1);
     return n_renewed > before;
@@ -64,7 +64,7 @@ static struct renewal in_use(void)
     return r;
 }
 
-static void files_that_stay_are_not_read_again(void **state)
+static void unchanged_files_are_not_reloaded(void **state)
 {
     struct renewal r = in_use();
     (void)state;
@@ -72,7 +72,7 @@ static void files_that_stay_are_not_read_again(void **state)
         assert_false(looks_renewed(&r));
 }
 
-static void new_files_are_read_once_they_are_all_there(void **state)
+static void reload_waits_until_all_files_are_replaced(void **state)
 {
     struct renewal r = in_use();
     (void)state;
@@ -86,7 +86,7 @@ static void new_files_are_read_once_they_are_all_there(void **state)
     assert_false(looks_renewed(&r));
 }
 
-static void a_change_while_they_are_read_is_seen(void **state)
+static void change_during_a_reload_is_detected(void **state)
 {
     struct renewal r = in_use();
     (void)state;
@@ -97,14 +97,14 @@ static void a_change_while_they_are_read_is_seen(void **state)
     assert_true(looks_renewed(&r));
 }
 
-static void bad_files_are_tried_again_later_or_when_they_change(void **state)
+static void failed_reload_is_retried_after_a_delay_or_a_change(void **state)
 {
     struct renewal r = in_use();
     (void)state;
     put("tls.crt");
     assert_false(looks_renewed(&r));
     assert_true(looks_renewed(&r));
-    renewal_begin(&r); /* And no renewal_end(). */
+    renewal_begin(&r); /* Omit renewal_end() to simulate a failed reload. */
     int n = 0;
     while (!looks_renewed(&r))
         assert_true(++n < 100);
@@ -114,7 +114,7 @@ static void bad_files_are_tried_again_later_or_when_they_change(void **state)
     assert_true(looks_renewed(&r));
 }
 
-static void a_list_of_revoked_ones_may_come_and_further_files_count(void **state)
+static void new_crl_or_changed_extra_file_triggers_a_reload(void **state)
 {
     struct renewal r = in_use();
     char path[64], list[64];
@@ -135,7 +135,7 @@ static void a_list_of_revoked_ones_may_come_and_further_files_count(void **state
     assert_int_equal(unlink(list), 0);
 }
 
-static void an_owner_may_end_while_a_look_is_under_way(void **state)
+static void watcher_can_be_freed_during_a_poll(void **state)
 {
     struct renewal r = in_use();
     unsigned before = n_renewed;
@@ -169,12 +169,12 @@ static int remove_dir(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(files_that_stay_are_not_read_again),
-        cmocka_unit_test(new_files_are_read_once_they_are_all_there),
-        cmocka_unit_test(a_change_while_they_are_read_is_seen),
-        cmocka_unit_test(bad_files_are_tried_again_later_or_when_they_change),
-        cmocka_unit_test(a_list_of_revoked_ones_may_come_and_further_files_count),
-        cmocka_unit_test(an_owner_may_end_while_a_look_is_under_way),
+        cmocka_unit_test(unchanged_files_are_not_reloaded),
+        cmocka_unit_test(reload_waits_until_all_files_are_replaced),
+        cmocka_unit_test(change_during_a_reload_is_detected),
+        cmocka_unit_test(failed_reload_is_retried_after_a_delay_or_a_change),
+        cmocka_unit_test(new_crl_or_changed_extra_file_triggers_a_reload),
+        cmocka_unit_test(watcher_can_be_freed_during_a_poll),
     };
     return cmocka_run_group_tests(tests, make_dir, remove_dir);
 }

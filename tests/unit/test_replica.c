@@ -18,7 +18,7 @@ static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
 /* ---- Start ------------------------------------------------------------------------------- */
 
-static void test_bootstrap(void **state)
+static void test_bootstrap_requires_an_odd_number_of_voters(void **state)
 {
     struct raft_configuration c;
     struct bytes data = {0};
@@ -30,14 +30,14 @@ static void test_bootstrap(void **state)
     assert_true(codec_configuration_valid(data));
     free((void *)(uintptr_t)data.data);
     assert_int_equal(raft_configuration_add(&c, 2, "b", RAFT_VOTER), 0);
-    assert_int_equal(replica_bootstrap(&c, &data), -EINVAL); /* Even. */
+    assert_int_equal(replica_bootstrap(&c, &data), -EINVAL); /* Even number of voters. */
     assert_int_equal(raft_configuration_add(&c, 3, "c", RAFT_VOTER), 0);
     assert_int_equal(replica_bootstrap(&c, &data), 0);
     free((void *)(uintptr_t)data.data);
     raft_configuration_close(&c);
 }
 
-static void test_configuration_bounds(void **state)
+static void test_corrupt_configuration_is_decoded_safely(void **state)
 {
     struct bytes conf = rig_configuration(3, 1);
     uint8_t copy[512];
@@ -49,7 +49,7 @@ static void test_configuration_bounds(void **state)
         if (codec_configuration_decode(bytes_of(copy, size), &c) == 0)
             fail_msg("a configuration cut to %zu bytes is taken", size);
     }
-    for (size_t i = 0; i < conf.size; i++) { /* Any byte may be anything: no crash. */
+    for (size_t i = 0; i < conf.size; i++) { /* A corrupt byte must not cause a crash. */
         memcpy(copy, conf.data, conf.size);
         copy[i] ^= 0xff;
         if (codec_configuration_decode(bytes_of(copy, conf.size), &c) == 0)
@@ -58,7 +58,7 @@ static void test_configuration_bounds(void **state)
     free((void *)(uintptr_t)conf.data);
 }
 
-/* ---- What is stored ---------------------------------------------------------------------- */
+/* ---- Stored state ------------------------------------------------------------------------ */
 
 static int open_stored(const struct replica_stored *stored)
 {
@@ -70,7 +70,7 @@ static int open_stored(const struct replica_stored *stored)
     return rv;
 }
 
-static void test_contradictions(void **state)
+static void test_inconsistent_stored_state_is_rejected(void **state)
 {
     struct bytes conf = rig_configuration(3, 0);
     struct lock_table *table = lock_table_new();
@@ -85,13 +85,13 @@ static void test_contradictions(void **state)
     assert_int_equal(open_stored(&s), -EINVAL); /* A gap. */
     e[2].index = 3;
     e[2].term = 1;
-    assert_int_equal(open_stored(&s), -EINVAL); /* Terms run back. */
+    assert_int_equal(open_stored(&s), -EINVAL); /* Terms decrease. */
     e[2].term = 2;
     e[0].type = RAFT_COMMAND;
     assert_int_equal(open_stored(&s), -EINVAL); /* No bootstrap configuration. */
     e[0].type = RAFT_CHANGE;
     e[0].data.size = 7;
-    assert_int_equal(open_stored(&s), -EINVAL); /* A configuration that is none. */
+    assert_int_equal(open_stored(&s), -EINVAL); /* An invalid configuration. */
     e[0].data = conf;
     e[1].type = 9;
     assert_int_equal(open_stored(&s), -EINVAL);
@@ -99,16 +99,16 @@ static void test_contradictions(void **state)
     s.entries = &e[2];
     s.n_entries = 1;
     e[2].index = 7;
-    assert_int_equal(open_stored(&s), -EINVAL); /* A gap behind the image. */
+    assert_int_equal(open_stored(&s), -EINVAL); /* A gap after the snapshot. */
     s.image.conf_index = 6;
     s.n_entries = 0;
-    assert_int_equal(open_stored(&s), -EINVAL); /* A configuration newer than its image. */
+    assert_int_equal(open_stored(&s), -EINVAL); /* A configuration newer than its snapshot. */
     lock_table_free(table);
     free((void *)(uintptr_t)conf.data);
 }
 
-/* A log that ends before the image that covers it is dropped, on disk too. */
-static void test_log_behind_image(void **state)
+/* A log that ends before the snapshot index is dropped, in memory and on disk. */
+static void test_log_older_than_the_snapshot_is_dropped(void **state)
 {
     static const uint64_t terms[] = {1, 1, 1};
     (void)state;
@@ -130,7 +130,7 @@ static void test_log_behind_image(void **state)
 
 /* ---- Leadership and time ----------------------------------------------------------------- */
 
-static void test_leadership_lost(void **state)
+static void test_pending_commands_fail_when_leadership_is_lost(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -147,8 +147,8 @@ static void test_leadership_lost(void **state)
     rig_close(&rig);
 }
 
-/* Cluster time stands still without a leader and goes on from the newest stamp in the log. */
-static void test_cluster_time(void **state)
+/* Cluster time pauses without a leader and resumes from the newest timestamp in the log. */
+static void test_cluster_time_pauses_without_a_leader(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -170,7 +170,7 @@ static void test_cluster_time(void **state)
 }
 
 /* A deadline that has passed is expired by a tick, once. */
-static void test_tick(void **state)
+static void test_due_deadline_causes_exactly_one_tick(void **state)
 {
     Hf__Command m = HF__COMMAND__INIT;
     struct buf packed = BUF_INIT;
@@ -194,13 +194,13 @@ static void test_tick(void **state)
     }
     assert_int_equal(replica_view(rig.r).last_index, last + 1);
     assert_true(rig.n_effects > effects);
-    assert_int_equal(rig.n_commands, 1); /* Nobody waits for a tick. */
+    assert_int_equal(rig.n_commands, 1); /* A tick has no client to respond to. */
     rig_close(&rig);
 }
 
 /* ---- Applying ---------------------------------------------------------------------------- */
 
-/* The entries up to this one, from the leader, node 2; all of them are committed. */
+/* Receive committed entries up to `index` from the leader, node 2. */
 static void follow_to(uint64_t index)
 {
     Hf__Entry entries[8];
@@ -212,25 +212,25 @@ static void follow_to(uint64_t index)
     assert_int_equal(replica_view(rig.r).commit_index, index);
 }
 
-static void test_follower_applies_in_one_go(void **state)
+static void test_follower_applies_entries_in_batches(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
-    follow_to(2); /* With the configuration, which does not wait. */
+    follow_to(2); /* Includes the configuration, which is applied immediately. */
     assert_int_equal(replica_view(rig.r).applied_index, 2);
     rig.unwatched = true;
     follow_to(3);
     follow_to(5);
     assert_int_equal(replica_view(rig.r).applied_index, 2);
-    assert_true(rig_flush(&rig) <= rig.now_ns + 10 * RIG_MS); /* It wants to be called. */
+    assert_true(rig_flush(&rig) <= rig.now_ns + 10 * RIG_MS); /* The replica requests a wakeup. */
     rig_pass(&rig, 10);
     assert_int_equal(replica_view(rig.r).applied_index, 5);
-    /* Cluster time, by which it tells how long leases last, has not waited: the stamps are 0. */
+    /* Cluster time advances while entries wait to be applied. Their timestamps are 0. */
     assert_int_equal(replica_cluster_now_ns(rig.r, rig.now_ns), 10 * RIG_MS);
 
     follow_to(6);
     assert_int_equal(replica_view(rig.r).applied_index, 5);
-    rig.unwatched = false; /* Somebody subscribes. */
+    rig.unwatched = false; /* A client subscribes. */
     (void)rig_flush(&rig);
     assert_int_equal(replica_view(rig.r).applied_index, 6);
     rig.unwatched = true;
@@ -246,7 +246,7 @@ static void test_follower_applies_in_one_go(void **state)
     rig_close(&rig);
 }
 
-static void test_read_does_not_wait_for_more(void **state)
+static void test_apply_batching_does_not_delay_a_read(void **state)
 {
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
     Hf__ReadIndexResult m = HF__READ_INDEX_RESULT__INIT;
@@ -270,10 +270,10 @@ static void test_read_does_not_wait_for_more(void **state)
     rig_close(&rig);
 }
 
-/* ---- Silence ----------------------------------------------------------------------------- */
+/* ---- Stalls ------------------------------------------------------------------------------ */
 
-/* A node that stood still for longer than its time-out has not heard what came meanwhile. */
-static void test_listens_before_it_stands(void **state)
+/* A node that stalled for longer than its election timeout may have unread heartbeats. */
+static void test_stalled_node_reads_its_input_before_campaigning(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -283,7 +283,8 @@ static void test_listens_before_it_stands(void **state)
     for (unsigned i = 0; i < 3; i++) {
         rig.now_ns += 10000 * RIG_MS;
         rig_forget(&rig);
-        assert_true(replica_flush(rig.r, rig.now_ns, heard_ns) <= rig.now_ns); /* Again, at once. */
+        /* The replica requests another flush immediately. */
+        assert_true(replica_flush(rig.r, rig.now_ns, heard_ns) <= rig.now_ns);
         assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_REQUEST_VOTE), 0);
         heard_ns = rig.now_ns;
         if (i < 2)
@@ -317,7 +318,7 @@ static void test_follower_responds_while_its_disk_stalls(void **state)
 
 /* ---- Reads ------------------------------------------------------------------------------- */
 
-static void test_follower_read(void **state)
+static void test_follower_read_waits_for_the_read_index(void **state)
 {
     Hf__Entry entries[2] = {rig_entry(2), rig_entry(2)};
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
@@ -336,7 +337,7 @@ static void test_follower_read(void **state)
     m.nonce = ask->read_index->nonce;
     m.ok = true;
     m.index = 3;
-    replica_receive(rig.r, rig.now_ns, 3, &f); /* Not whom we asked. */
+    replica_receive(rig.r, rig.now_ns, 3, &f); /* The request did not go to node 3. */
     replica_receive(rig.r, rig.now_ns, 2, &f);
     assert_int_equal(rig.n_reads, 0); /* Not yet applied. */
     rig_append(&rig, 2, 2, 3, 2, 3, NULL, 0);
@@ -345,8 +346,8 @@ static void test_follower_read(void **state)
     rig_close(&rig);
 }
 
-/* An answer that takes longer than the question's repetition is still the answer. */
-static void test_follower_read_from_far(void **state)
+/* A response to the first request is valid even if it arrives after the retry. */
+static void test_read_index_response_is_accepted_after_a_retry(void **state)
 {
     Hf__Entry entries[1] = {rig_entry(2)};
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
@@ -360,7 +361,8 @@ static void test_follower_read_from_far(void **state)
     assert_non_null(ask);
     m.nonce = ask->read_index->nonce;
     rig_pass(&rig, 130);
-    assert_true(rig_count(&rig, HF__PEER_FRAME__BODY_READ_INDEX) > 1); /* It may have been lost. */
+    /* The request was retried. */
+    assert_true(rig_count(&rig, HF__PEER_FRAME__BODY_READ_INDEX) > 1);
     f.body_case = HF__PEER_FRAME__BODY_READ_INDEX_RESULT;
     f.read_index_result = &m;
     m.ok = true;
@@ -371,7 +373,7 @@ static void test_follower_read_from_far(void **state)
     rig_close(&rig);
 }
 
-static void test_read_deadline(void **state)
+static void test_read_without_quorum_times_out(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -408,7 +410,7 @@ static void test_many_locks_need_fewer_snapshots(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         rig_open(&rig, &three);
         rig_ready(&rig);
-        assert_true(rig.r->snapshot.scales); /* Its options say nothing. */
+        assert_true(rig.r->snapshot.scales); /* Scaling is the default. */
         rig.r->snapshot.scales = cases[i].scales;
         rig.r->config.snapshot_log_entries = 30;
         rig_hold_locks(rig.r->table, cases[i].n_locks);
@@ -422,7 +424,7 @@ static void test_many_locks_need_fewer_snapshots(void **state)
     }
 }
 
-static void test_snapshot(void **state)
+static void test_snapshot_compacts_the_log(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -443,8 +445,8 @@ static void test_snapshot(void **state)
     rig_close(&rig);
 }
 
-/* Whoever gets an image over a slow link goes on with the log behind it. */
-static void test_snapshot_while_an_image_travels(void **state)
+/* A follower that receives a snapshot over a slow link needs the log entries that follow it. */
+static void test_log_is_kept_during_a_snapshot_transfer(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -461,7 +463,7 @@ static void test_snapshot_while_an_image_travels(void **state)
     rig_close(&rig);
 }
 
-static void test_install(void **state)
+static void test_follower_resumes_from_an_installed_snapshot(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -477,14 +479,14 @@ static void test_install(void **state)
     Hf__Entry e = rig_entry(5);
     rig_append(&rig, 2, 5, 100, 4, 101, &e, 1);
     assert_int_equal(replica_view(rig.r).applied_index, 101);
-    assert_false(rig_image(&rig, 2, 5, 90, 4)); /* Older: it has that already. */
+    assert_false(rig_image(&rig, 2, 5, 90, 4)); /* Older than the installed snapshot. */
     assert_string_equal(rig.fatal, "");
     rig_close(&rig);
 }
 
-/* ---- A leader that has ended ------------------------------------------------------------- */
+/* ---- Leader exit ------------------------------------------------------------------------- */
 
-/* Ask for our pre-vote. */
+/* Return true if the replica grants node 3 a pre-vote. */
 static bool votes_for_3(void)
 {
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
@@ -502,24 +504,24 @@ static bool votes_for_3(void)
         ->request_vote_result->vote_granted;
 }
 
-static void test_leader_ended(void **state)
+static void test_leader_exit_triggers_an_early_election(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
-    replica_peer_exited(rig.r, rig.now_ns, 3); /* It does not lead. */
+    replica_peer_exited(rig.r, rig.now_ns, 3); /* Node 3 is not the leader. */
     assert_false(votes_for_3());
     assert_int_equal(replica_view(rig.r).leader_id, 2);
 
     replica_peer_exited(rig.r, rig.now_ns, 2);
     assert_int_equal(replica_view(rig.r).leader_id, 0);
     assert_true(votes_for_3());
-    rig_pass(&rig, 30); /* The election time-out is 250. */
+    rig_pass(&rig, 30); /* The election timeout is 250 ms. */
     assert_int_equal(replica_view(rig.r).state, RAFT_CANDIDATE);
     assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_REQUEST_VOTE), 2);
     rig_close(&rig);
 
-    /* It was not true: the leader is followed on. */
+    /* After a false exit report, the node continues to follow the leader. */
     rig_open(&rig, &three);
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
     replica_peer_exited(rig.r, rig.now_ns, 2);
@@ -569,25 +571,25 @@ static void test_leader_responds_once_to_a_burst_of_digests(void **state)
     rig_close(&rig);
 }
 
-static void test_digest(void **state)
+static void test_leader_stops_when_a_quorum_has_another_digest(void **state)
 {
     Hf__Digest m = lead_to_256();
     (void)state;
     tell_digest(3, &m);
     assert_string_equal(rig.fatal, "");
     m.lo ^= 1;
-    tell_digest(3, &m); /* One of three is wrong, and it is not known which. */
+    tell_digest(3, &m); /* One mismatch does not show which node is wrong. */
     rig_pass(&rig, 10);
     tell_digest(3, &m);
     assert_string_equal(rig.fatal, "");
-    tell_digest(2, &m); /* Two agree: the leader is. */
+    tell_digest(2, &m); /* Both followers agree, so the leader is wrong. */
     assert_string_not_equal(rig.fatal, "");
     assert_int_equal(rig_submit(&rig, 1000), REPLICA_STOPPED);
     assert_true(rig_flush(&rig) == UINT64_MAX);
     rig_close(&rig);
 }
 
-/* A follower at index 256 of a leader, node 2, that keeps in touch. */
+/* Follow node 2 up to index 256 and return the digest. */
 static struct lock_digest follow_to_256(void)
 {
     Hf__Entry entries[51];
@@ -610,7 +612,7 @@ static void hear_leader(unsigned ms)
     }
 }
 
-static void test_digest_of_a_follower(void **state)
+static void test_follower_stops_when_a_quorum_has_another_digest(void **state)
 {
     Hf__Digest right = HF__DIGEST__INIT, wrong = HF__DIGEST__INIT;
     (void)state;
@@ -620,7 +622,7 @@ static void test_digest_of_a_follower(void **state)
     right.hi = wrong.hi = d.hi;
     wrong.lo = d.lo ^ 1;
     tell_digest(2, &wrong);
-    assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_DIGEST), 2); /* To all. */
+    assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_DIGEST), 2); /* Sent to both peers. */
     tell_digest(3, &right);                                            /* The leader is wrong. */
     hear_leader(4000);
     assert_string_equal(rig.fatal, "");
@@ -634,7 +636,7 @@ static void test_digest_of_a_follower(void **state)
     rig_close(&rig);
 
     (void)follow_to_256();
-    tell_digest(2, &wrong); /* And node 3 is away. */
+    tell_digest(2, &wrong); /* Node 3 does not respond. */
     hear_leader(2900);
     assert_string_equal(rig.fatal, "");
     hear_leader(200);
@@ -642,9 +644,9 @@ static void test_digest_of_a_follower(void **state)
     rig_close(&rig);
 }
 
-/* ---- Nonsense ---------------------------------------------------------------------------- */
+/* ---- Invalid input ----------------------------------------------------------------------- */
 
-static void test_impossible_messages(void **state)
+static void test_invalid_messages_are_dropped(void **state)
 {
     Hf__Entry e = rig_entry(2);
     Hf__PeerFrame f = HF__PEER_FRAME__INIT;
@@ -668,7 +670,7 @@ static void test_impossible_messages(void **state)
     vote.candidate_id = 3;
     replica_receive(rig.r, rig.now_ns, 2, &f); /* On behalf of another. */
     rig_vote_request(&rig, 1, 9, 1, 1);        /* From ourselves. */
-    rig_append_result(&rig, 9, 50, 0, 1);      /* From a stranger. */
+    rig_append_result(&rig, 9, 50, 0, 1);      /* From a non-member. */
     assert_false(rig_image(&rig, 2, 3, 0, 0));
     assert_false(rig_image(&rig, 2, 3, 10, 4));
     assert_int_equal(replica_view(rig.r).term, 1);
@@ -676,12 +678,12 @@ static void test_impossible_messages(void **state)
     assert_int_equal(rig.n_writes, 0);
     assert_int_equal(rig.n_sent, 0);
     assert_int_equal(replica_view(rig.r).dropped, 11);
-    assert_int_equal(rig.n_logs, 3); /* One line for those, and one an image. */
+    assert_int_equal(rig.n_logs, 3); /* One line for all frames, and one per snapshot. */
     rig_close(&rig);
 }
 
-/* Random frames, half of them nearly right, at a follower and at a leader: no crash, and no state
- * that the replica itself calls broken. */
+/* Send random frames, half of them nearly valid, to a follower and a leader. The replica must
+ * not crash or report an inconsistent state. */
 static void mutate(struct random *random, struct buf *packed)
 {
     for (uint64_t i = random_below(random, 4); i > 0 && packed->size > 0; i--)
@@ -746,7 +748,7 @@ static void random_frame(struct random *random, struct buf *packed)
     pack_add(packed, &f.base);
 }
 
-static void test_fuzz(void **state)
+static void test_random_frames_do_not_crash_the_replica(void **state)
 {
     struct random random = {7};
     struct buf packed = BUF_INIT;
@@ -805,7 +807,7 @@ static void test_long_log_is_applied_over_several_turns(void **state)
     rig_close(&rig);
 }
 
-static void test_configuration_behind_long_log_is_applied_at_once(void **state)
+static void test_configuration_after_long_log_is_applied_immediately(void **state)
 {
     enum { LAST = 1 + 2 * REPLICA_APPLY_WORK };
     (void)state;
@@ -823,32 +825,32 @@ static void test_configuration_behind_long_log_is_applied_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bootstrap),
-        cmocka_unit_test(test_configuration_bounds),
-        cmocka_unit_test(test_contradictions),
-        cmocka_unit_test(test_log_behind_image),
-        cmocka_unit_test(test_leadership_lost),
-        cmocka_unit_test(test_cluster_time),
-        cmocka_unit_test(test_tick),
-        cmocka_unit_test(test_follower_applies_in_one_go),
-        cmocka_unit_test(test_read_does_not_wait_for_more),
-        cmocka_unit_test(test_listens_before_it_stands),
+        cmocka_unit_test(test_bootstrap_requires_an_odd_number_of_voters),
+        cmocka_unit_test(test_corrupt_configuration_is_decoded_safely),
+        cmocka_unit_test(test_inconsistent_stored_state_is_rejected),
+        cmocka_unit_test(test_log_older_than_the_snapshot_is_dropped),
+        cmocka_unit_test(test_pending_commands_fail_when_leadership_is_lost),
+        cmocka_unit_test(test_cluster_time_pauses_without_a_leader),
+        cmocka_unit_test(test_due_deadline_causes_exactly_one_tick),
+        cmocka_unit_test(test_follower_applies_entries_in_batches),
+        cmocka_unit_test(test_apply_batching_does_not_delay_a_read),
+        cmocka_unit_test(test_stalled_node_reads_its_input_before_campaigning),
         cmocka_unit_test(test_follower_responds_while_its_disk_stalls),
-        cmocka_unit_test(test_follower_read),
-        cmocka_unit_test(test_follower_read_from_far),
-        cmocka_unit_test(test_read_deadline),
+        cmocka_unit_test(test_follower_read_waits_for_the_read_index),
+        cmocka_unit_test(test_read_index_response_is_accepted_after_a_retry),
+        cmocka_unit_test(test_read_without_quorum_times_out),
         cmocka_unit_test(test_many_locks_need_fewer_snapshots),
-        cmocka_unit_test(test_snapshot),
-        cmocka_unit_test(test_snapshot_while_an_image_travels),
-        cmocka_unit_test(test_install),
-        cmocka_unit_test(test_leader_ended),
+        cmocka_unit_test(test_snapshot_compacts_the_log),
+        cmocka_unit_test(test_log_is_kept_during_a_snapshot_transfer),
+        cmocka_unit_test(test_follower_resumes_from_an_installed_snapshot),
+        cmocka_unit_test(test_leader_exit_triggers_an_early_election),
         cmocka_unit_test(test_leader_responds_once_to_a_burst_of_digests),
-        cmocka_unit_test(test_digest),
-        cmocka_unit_test(test_digest_of_a_follower),
-        cmocka_unit_test(test_impossible_messages),
-        cmocka_unit_test(test_fuzz),
+        cmocka_unit_test(test_leader_stops_when_a_quorum_has_another_digest),
+        cmocka_unit_test(test_follower_stops_when_a_quorum_has_another_digest),
+        cmocka_unit_test(test_invalid_messages_are_dropped),
+        cmocka_unit_test(test_random_frames_do_not_crash_the_replica),
         cmocka_unit_test(test_long_log_is_applied_over_several_turns),
-        cmocka_unit_test(test_configuration_behind_long_log_is_applied_at_once),
+        cmocka_unit_test(test_configuration_after_long_log_is_applied_immediately),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,7 +16,7 @@ static struct rig rig; /* Too large for a stack; each test opens and closes it. 
 
 /* ---- Votes and terms --------------------------------------------------------------------- */
 
-/* Frames that left before the vote was durable. */
+/* Return the number of frames sent before the vote is durable. */
 static unsigned vote_first(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
@@ -31,7 +31,7 @@ static unsigned vote_first(uint64_t rules_off)
     return early;
 }
 
-static void test_vote_first(void **state)
+static void test_vote_is_durable_before_it_is_sent(void **state)
 {
     (void)state;
     assert_int_equal(vote_first(0), 0);
@@ -58,7 +58,7 @@ static uint64_t sole_term(uint64_t rules_off)
     return term;
 }
 
-static void test_sole_term(void **state)
+static void test_sole_voter_starts_in_a_new_term(void **state)
 {
     (void)state;
     assert_int_equal(sole_term(0), 4);
@@ -87,7 +87,7 @@ static uint64_t sole_timeout(uint64_t rules_off)
     return term;
 }
 
-static void test_sole_timeout(void **state)
+static void test_sole_voter_increments_its_term_on_timeout(void **state)
 {
     (void)state;
     assert_int_equal(sole_timeout(0), 10);
@@ -107,36 +107,36 @@ static enum raft_state sole_timeout_now(uint64_t rules_off)
     return v.state;
 }
 
-static void test_sole_timeout_now(void **state)
+static void test_sole_voter_ignores_timeout_now(void **state)
 {
     (void)state;
     assert_int_equal(sole_timeout_now(0), RAFT_FOLLOWER);
     assert_int_equal(sole_timeout_now(OFF(RULE_SOLE_TIMEOUT_NOW)), RAFT_LEADER);
 }
 
-/* ---- Lies -------------------------------------------------------------------------------- */
+/* ---- False messages ---------------------------------------------------------------------- */
 
-/* Terms can't be taken back: one false message must not use them up. */
+/* Terms never decrease, so one false message must not exhaust their range. */
 static uint64_t term_jump(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
     rig_vote_request(&rig, 2, REPLICA_INDEX_MAX, 1, 1);
     uint64_t term = replica_view(rig.r).term;
-    rig_vote_request(&rig, 2, term + REPLICA_TERM_JUMP, 1, 1); /* As far as can be. */
+    rig_vote_request(&rig, 2, term + REPLICA_TERM_JUMP, 1, 1); /* The largest allowed jump. */
     if (rules_off == 0)
         assert_int_equal(replica_view(rig.r).term, 1 + REPLICA_TERM_JUMP);
     rig_close(&rig);
     return term;
 }
 
-static void test_term_jump(void **state)
+static void test_excessive_term_jump_is_ignored(void **state)
 {
     (void)state;
     assert_int_equal(term_jump(0), 1);
     assert_int_equal(term_jump(OFF(RULE_TERM_JUMP)), REPLICA_INDEX_MAX);
 }
 
-/* A stranger claims to lead a cluster that is one node. */
+/* A non-member claims to lead a single-node cluster. */
 static enum raft_state sole_follows(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 1, .rules_off = rules_off});
@@ -153,7 +153,7 @@ static enum raft_state sole_follows(uint64_t rules_off)
     return v.state;
 }
 
-static void test_sole_follows(void **state)
+static void test_sole_voter_does_not_follow_an_unknown_leader(void **state)
 {
     (void)state;
     assert_int_equal(sole_follows(0), RAFT_LEADER);
@@ -167,20 +167,20 @@ static uint64_t one_leader(uint64_t rules_off)
     rig_append(&rig, 2, 2, 1, 1, 1, NULL, 0);
     rig_append(&rig, 3, 2, 1, 1, 1, NULL, 0);
     uint64_t leader_id = replica_view(rig.r).leader_id;
-    rig_append(&rig, 3, 3, 1, 1, 1, NULL, 0); /* Of the next term it is one. */
+    rig_append(&rig, 3, 3, 1, 1, 1, NULL, 0); /* Node 3 may lead the next term. */
     assert_int_equal(replica_view(rig.r).leader_id, 3);
     rig_close(&rig);
     return leader_id;
 }
 
-static void test_one_leader(void **state)
+static void test_second_leader_of_a_term_is_ignored(void **state)
 {
     (void)state;
     assert_int_equal(one_leader(0), 2);
     assert_int_equal(one_leader(OFF(RULE_ONE_LEADER)), 3);
 }
 
-/* A false leader has other entries where some are committed.  Did the node stop? */
+/* A false leader sends entries that conflict with committed ones. Return true if the node stops. */
 static bool committed(uint64_t rules_off, bool prev)
 {
     Hf__Entry good[2] = {rig_entry(2), rig_entry(2)}, other = rig_entry(3);
@@ -201,7 +201,7 @@ static bool committed(uint64_t rules_off, bool prev)
     return stopped;
 }
 
-static void test_committed(void **state)
+static void test_conflict_with_committed_entries_does_not_stop_the_node(void **state)
 {
     (void)state;
     assert_false(committed(0, false));
@@ -210,7 +210,8 @@ static void test_committed(void **state)
     assert_true(committed(OFF(RULE_COMMITTED), true));
 }
 
-/* One of five tells another digest; the leader's is ours, the others say nothing. */
+/* One of five nodes reports a different digest. The leader agrees with this node, and the rest
+ * do not respond. */
 static bool dispute_leader(uint64_t rules_off)
 {
     Hf__Entry entries[51];
@@ -243,16 +244,16 @@ static bool dispute_leader(uint64_t rules_off)
     return stopped;
 }
 
-static void test_dispute_leader(void **state)
+static void test_wrong_digest_from_one_follower_does_not_stop_the_node(void **state)
 {
     (void)state;
     assert_false(dispute_leader(0));
     assert_true(dispute_leader(OFF(RULE_DISPUTE_LEADER)));
 }
 
-/* ---- And further ------------------------------------------------------------------------- */
+/* ---- Unexpected messages ----------------------------------------------------------------- */
 
-/* A vote result at a follower: the core takes what lies in the union for a candidate's state. */
+/* Without the rule, a vote result makes the core read a follower's state as a candidate's. */
 static uint64_t vote_result(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
@@ -262,7 +263,7 @@ static uint64_t vote_result(uint64_t rules_off)
     return term;
 }
 
-static void test_vote_result(void **state)
+static void test_follower_ignores_vote_results(void **state)
 {
     (void)state;
     assert_int_equal(vote_result(0), 1);
@@ -271,7 +272,7 @@ static void test_vote_result(void **state)
 
 /* ---- Old terms --------------------------------------------------------------------------- */
 
-static void test_stale_append(void **state)
+static void test_append_from_an_old_term_is_rejected(void **state)
 {
     struct raft_append_entries_result answer;
     const char *why;
@@ -289,14 +290,14 @@ static void test_stale_append(void **state)
     assert_int_equal(f->append_entries_result->rejected, 1);
     assert_int_equal(f->append_entries_result->last_log_index, 0);
     rig_close(&rig);
-    /* Without it the message goes to the core, whose answer holds a field that it never set. */
+    /* Without the rule, the core gets the message and responds with an uninitialized field. */
     rig_open(&rig,
              &(struct rig_stored){.term = 5, .n_voters = 3, .rules_off = OFF(RULE_STALE_TERM)});
     assert_int_equal(guard_message(rig.r, &m, &answer, &why), GUARD_PASS);
     rig_close(&rig);
 }
 
-/* An image of an old term: the core answers it as a success, with a garbage index. */
+/* Without the rule, the core acknowledges a snapshot from an old term with a garbage index. */
 static unsigned stale_image(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 5, .n_voters = 3, .rules_off = rules_off});
@@ -310,7 +311,7 @@ static unsigned stale_image(uint64_t rules_off)
     return answers;
 }
 
-static void test_stale_image(void **state)
+static void test_snapshot_from_an_old_term_is_not_acknowledged(void **state)
 {
     (void)state;
     assert_int_equal(stale_image(0), 0);
@@ -329,7 +330,7 @@ static uint64_t result_bound(uint64_t rules_off)
     return commit;
 }
 
-static void test_result_bound(void **state)
+static void test_acknowledgement_beyond_the_log_is_ignored(void **state)
 {
     (void)state;
     assert_int_equal(result_bound(0), 1);
@@ -356,7 +357,7 @@ static enum guard_verdict same_term_leader(uint64_t rules_off)
     return verdict;
 }
 
-static void test_same_term_leader(void **state)
+static void test_leader_ignores_another_leader_of_its_term(void **state)
 {
     (void)state;
     assert_int_equal(same_term_leader(0), GUARD_DROP);
@@ -385,8 +386,8 @@ static void open_compacted(uint64_t rules_off)
                                         .rules_off = rules_off});
 }
 
-/* Entries from the beginning at a node whose log begins at 31.  Without the rule the core takes
- * entry 1 for new and reads beyond the array, so there only the guard is asked. */
+/* Send entries from index 1 to a node whose log starts at 31. Without the rule, the core would
+ * read out of bounds, so the test calls only the guard. */
 static uint64_t prev_compacted(uint64_t rules_off)
 {
     struct raft_append_entries_result answer;
@@ -411,7 +412,7 @@ static uint64_t last_acknowledged(void)
     return f->append_entries_result->last_log_index;
 }
 
-static void test_prev_compacted(void **state)
+static void test_append_skips_compacted_entries(void **state)
 {
     Hf__Entry entries[35];
     (void)state;
@@ -421,15 +422,15 @@ static void test_prev_compacted(void **state)
     for (unsigned i = 0; i < 35; i++)
         entries[i] = rig_entry(i < 5 ? 1 : 2);
     rig_append(&rig, 2, 3, 0, 0, 1, entries, 2);
-    assert_int_equal(last_acknowledged(), 30); /* True: what the image covers is committed. */
+    assert_int_equal(last_acknowledged(), 30); /* Entries in the snapshot are committed. */
     rig_append(&rig, 2, 3, 0, 0, 1, entries, 35);
-    assert_int_equal(last_acknowledged(), 35); /* What reaches beyond the image counts. */
+    assert_int_equal(last_acknowledged(), 35); /* Entries after the snapshot are processed. */
     assert_int_equal(replica_view(rig.r).last_index, 40);
     assert_string_equal(rig.fatal, "");
     rig_close(&rig);
 }
 
-/* Does a late rejection make the leader go back behind what matches? */
+/* Return true if a late rejection rewinds the leader to before the follower's match index. */
 static bool late_rejection(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
@@ -447,7 +448,7 @@ static bool late_rejection(uint64_t rules_off)
     return back;
 }
 
-static void test_late_rejection(void **state)
+static void test_late_rejection_does_not_rewind_replication(void **state)
 {
     (void)state;
     assert_false(late_rejection(0));
@@ -469,7 +470,7 @@ static uint64_t change_first(uint64_t rules_off)
     return index;
 }
 
-static void test_change_first(void **state)
+static void test_configuration_in_a_batch_gets_its_own_index(void **state)
 {
     (void)state;
     assert_int_equal(change_first(0), 3);
@@ -494,14 +495,15 @@ static unsigned conf_rollback(uint64_t rules_off)
     return n;
 }
 
-static void test_conf_rollback(void **state)
+static void test_truncation_restores_the_previous_configuration(void **state)
 {
     (void)state;
     assert_int_equal(conf_rollback(0), 4);
     assert_int_equal(conf_rollback(OFF(RULE_CONF_ROLLBACK)), 3);
 }
 
-/* What is acknowledged when a write ends whose second entry was replaced meanwhile. */
+/* Return the index that is acknowledged when a write completes after its second entry was
+ * replaced. */
 static uint64_t cap_writes(uint64_t rules_off)
 {
     Hf__Entry entries[2] = {rig_entry(2), rig_entry(2)};
@@ -521,7 +523,7 @@ static uint64_t cap_writes(uint64_t rules_off)
     return stored;
 }
 
-static void test_cap_writes(void **state)
+static void test_replaced_entry_is_not_acknowledged(void **state)
 {
     (void)state;
     assert_int_equal(cap_writes(0), 2);
@@ -534,22 +536,22 @@ static uint64_t commit_max(uint64_t rules_off)
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
     rig_append(&rig, 2, 2, 1, 1, 5, entries, 4);
     assert_int_equal(replica_view(rig.r).commit_index, 5);
-    rig_append(&rig, 2, 2, 3, 2, 6, NULL, 0); /* Delayed: knows of 6, matches 3. */
+    rig_append(&rig, 2, 2, 3, 2, 6, NULL, 0); /* A delayed message: commit 6, match 3. */
     uint64_t commit = replica_view(rig.r).commit_index;
     rig_close(&rig);
     return commit;
 }
 
-static void test_commit_max(void **state)
+static void test_commit_index_never_decreases(void **state)
 {
     (void)state;
     assert_int_equal(commit_max(0), 5);
     assert_int_equal(commit_max(OFF(RULE_COMMIT_MAX)), 3);
 }
 
-/* ---- Images ------------------------------------------------------------------------------ */
+/* ---- Snapshots --------------------------------------------------------------------------- */
 
-/* Images sent to a follower that needs one, while heartbeats overtake it. */
+/* Count the snapshots sent to a follower while heartbeats overtake the transfer. */
 static unsigned images_sent(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 2,
@@ -564,9 +566,9 @@ static unsigned images_sent(uint64_t rules_off)
     (void)rig_flush(&rig);
     uint64_t term = replica_view(rig.r).term;
     rig_append_result(&rig, 3, term, 0, replica_view(rig.r).last_index);
-    rig_append_result(&rig, 2, term, 40, 0); /* It has nothing. */
+    rig_append_result(&rig, 2, term, 40, 0); /* Node 2 has an empty log. */
     for (unsigned i = 0; i < 10; i++) {
-        rig_append_result(&rig, 2, term, 30, 0); /* A heartbeat anchored at the image. */
+        rig_append_result(&rig, 2, term, 30, 0); /* Rejects a heartbeat at the snapshot index. */
         rig_pass(&rig, 10);
         rig_ack_all(&rig, 3);
     }
@@ -575,7 +577,7 @@ static unsigned images_sent(uint64_t rules_off)
     return n;
 }
 
-static void test_one_image(void **state)
+static void test_follower_is_sent_one_snapshot_at_a_time(void **state)
 {
     (void)state;
     assert_int_equal(images_sent(0), 1);
@@ -583,14 +585,14 @@ static void test_one_image(void **state)
     assert_true(images_sent(OFF(RULE_SNAPSHOT_REJECTION) | OFF(RULE_ONE_SNAPSHOT)) > 1);
 }
 
-static void test_image_rejection(void **state)
+static void test_rejected_heartbeat_does_not_resend_the_snapshot(void **state)
 {
     (void)state;
     assert_int_equal(images_sent(OFF(RULE_ONE_SNAPSHOT)), 1);
     assert_true(images_sent(OFF(RULE_ONE_SNAPSHOT) | OFF(RULE_SNAPSHOT_REJECTION)) > 1);
 }
 
-/* A second image while one is being installed; the core would leak it. */
+/* A second snapshot arrives during an install. The core would leak it. */
 static bool installing(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
@@ -607,7 +609,7 @@ static bool installing(uint64_t rules_off)
     return dropped;
 }
 
-static void test_installing(void **state)
+static void test_second_snapshot_is_refused_during_an_install(void **state)
 {
     (void)state;
     assert_true(installing(0));
@@ -641,7 +643,7 @@ static unsigned heartbeat_rate(uint64_t rules_off)
     log_chunk_unref(chunk);
     unsigned turns = 0;
     uint64_t end_ns = rig.now_ns + 100 * RIG_MS;
-    while (rig.now_ns < end_ns && turns < 1000) { /* As a driver does: at the instant told. */
+    while (rig.now_ns < end_ns && turns < 1000) { /* Wake at the requested time, as a node does. */
         uint64_t wake = rig_flush(&rig);
         rig_ack_all(&rig, 2);
         rig_ack_all(&rig, 3);
@@ -652,14 +654,14 @@ static unsigned heartbeat_rate(uint64_t rules_off)
     return turns;
 }
 
-static void test_heartbeat_rate(void **state)
+static void test_spare_node_does_not_cause_a_heartbeat_busy_loop(void **state)
 {
     (void)state;
     assert_uint_in_range(heartbeat_rate(0), 5, 40);
     assert_uint_in_range(heartbeat_rate(OFF(RULE_HEARTBEAT_RATE)), 500, 1000);
 }
 
-/* Reads served before any other node was asked. */
+/* Return the number of reads served before another node confirms the leadership. */
 static unsigned read_round(uint64_t rules_off)
 {
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3, .rules_off = rules_off});
@@ -674,10 +676,10 @@ static unsigned read_round(uint64_t rules_off)
         f.body_case = HF__PEER_FRAME__BODY_READ_PROBE_RESULT;
         f.read_probe_result = &m;
         m.term = probe->read_probe->term;
-        m.nonce = probe->read_probe->nonce + 1; /* Of another round. */
+        m.nonce = probe->read_probe->nonce + 1; /* Wrong round. */
         replica_receive(rig.r, rig.now_ns, 2, &f);
         m.nonce--;
-        m.term--; /* Of another term. */
+        m.term--; /* Wrong term. */
         replica_receive(rig.r, rig.now_ns, 2, &f);
         assert_int_equal(rig.n_reads, 0);
         m.term++;
@@ -691,7 +693,7 @@ static unsigned read_round(uint64_t rules_off)
 }
 
 /* Only a leader that knows what is committed may leave the confirmation to the client. */
-static void test_read_unconfirmed(void **state)
+static void test_only_a_ready_leader_serves_unconfirmed_reads(void **state)
 {
     (void)state;
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3});
@@ -708,7 +710,7 @@ static void test_read_unconfirmed(void **state)
     rig_close(&rig);
 }
 
-static void test_read_round(void **state)
+static void test_read_waits_for_quorum_confirmation(void **state)
 {
     (void)state;
     assert_int_equal(read_round(0), 0);
@@ -724,7 +726,7 @@ static uint64_t own_stamp(uint64_t rules_off)
         assert_int_equal(replica_submit(rig.r, rig.now_ns, id, REPLICA_ORDINARY,
                                         rig_command(LOCK_OP_SESSION_OPEN)),
                          REPLICA_OK);
-        (void)rig_flush(&rig); /* The first one goes, the others wait for it. */
+        (void)rig_flush(&rig); /* The first command is proposed; later ones queue behind it. */
         rig.now_ns += 50 * RIG_MS;
     }
     for (unsigned i = 0; i < 3; i++) {
@@ -732,13 +734,13 @@ static uint64_t own_stamp(uint64_t rules_off)
         (void)rig_flush(&rig);
     }
     assert_int_equal(rig.n_commands, 3);
-    assert_int_equal(replica_view(rig.r).entries, 3); /* Term start, and two. */
+    assert_int_equal(replica_view(rig.r).entries, 3); /* The term's first entry and two more. */
     uint64_t apart = rig.commands[2].stamp_ns - rig.commands[1].stamp_ns;
     rig_close(&rig);
     return apart;
 }
 
-static void test_own_stamp(void **state)
+static void test_batched_commands_keep_their_own_timestamps(void **state)
 {
     (void)state;
     assert_int_equal(own_stamp(0), 50 * RIG_MS);
@@ -748,20 +750,33 @@ static void test_own_stamp(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_vote_first),       cmocka_unit_test(test_sole_term),
-        cmocka_unit_test(test_sole_timeout),     cmocka_unit_test(test_sole_timeout_now),
-        cmocka_unit_test(test_vote_result),      cmocka_unit_test(test_stale_append),
-        cmocka_unit_test(test_stale_image),      cmocka_unit_test(test_result_bound),
-        cmocka_unit_test(test_same_term_leader), cmocka_unit_test(test_prev_compacted),
-        cmocka_unit_test(test_late_rejection),   cmocka_unit_test(test_change_first),
-        cmocka_unit_test(test_conf_rollback),    cmocka_unit_test(test_cap_writes),
-        cmocka_unit_test(test_commit_max),       cmocka_unit_test(test_one_image),
-        cmocka_unit_test(test_image_rejection),  cmocka_unit_test(test_installing),
-        cmocka_unit_test(test_heartbeat_rate),   cmocka_unit_test(test_read_round),
-        cmocka_unit_test(test_read_unconfirmed), cmocka_unit_test(test_own_stamp),
-        cmocka_unit_test(test_term_jump),        cmocka_unit_test(test_sole_follows),
-        cmocka_unit_test(test_one_leader),       cmocka_unit_test(test_committed),
-        cmocka_unit_test(test_dispute_leader),
+        cmocka_unit_test(test_vote_is_durable_before_it_is_sent),
+        cmocka_unit_test(test_sole_voter_starts_in_a_new_term),
+        cmocka_unit_test(test_sole_voter_increments_its_term_on_timeout),
+        cmocka_unit_test(test_sole_voter_ignores_timeout_now),
+        cmocka_unit_test(test_follower_ignores_vote_results),
+        cmocka_unit_test(test_append_from_an_old_term_is_rejected),
+        cmocka_unit_test(test_snapshot_from_an_old_term_is_not_acknowledged),
+        cmocka_unit_test(test_acknowledgement_beyond_the_log_is_ignored),
+        cmocka_unit_test(test_leader_ignores_another_leader_of_its_term),
+        cmocka_unit_test(test_append_skips_compacted_entries),
+        cmocka_unit_test(test_late_rejection_does_not_rewind_replication),
+        cmocka_unit_test(test_configuration_in_a_batch_gets_its_own_index),
+        cmocka_unit_test(test_truncation_restores_the_previous_configuration),
+        cmocka_unit_test(test_replaced_entry_is_not_acknowledged),
+        cmocka_unit_test(test_commit_index_never_decreases),
+        cmocka_unit_test(test_follower_is_sent_one_snapshot_at_a_time),
+        cmocka_unit_test(test_rejected_heartbeat_does_not_resend_the_snapshot),
+        cmocka_unit_test(test_second_snapshot_is_refused_during_an_install),
+        cmocka_unit_test(test_spare_node_does_not_cause_a_heartbeat_busy_loop),
+        cmocka_unit_test(test_read_waits_for_quorum_confirmation),
+        cmocka_unit_test(test_only_a_ready_leader_serves_unconfirmed_reads),
+        cmocka_unit_test(test_batched_commands_keep_their_own_timestamps),
+        cmocka_unit_test(test_excessive_term_jump_is_ignored),
+        cmocka_unit_test(test_sole_voter_does_not_follow_an_unknown_leader),
+        cmocka_unit_test(test_second_leader_of_a_term_is_ignored),
+        cmocka_unit_test(test_conflict_with_committed_entries_does_not_stop_the_node),
+        cmocka_unit_test(test_wrong_digest_from_one_follower_does_not_stop_the_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@ static struct rig rig;
 
 static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
-/* ---- Founding ---------------------------------------------------------------------------- */
+/* ---- Bootstrap --------------------------------------------------------------------------- */
 
 static const struct rig_stored founder = {.term = 1, .n_voters = 3, .bootstrap_needs_all = true};
 
@@ -27,8 +27,8 @@ static unsigned missing(uint64_t *ret_first)
     return n;
 }
 
-/* Two of three that have nothing can't know whether the third has something. */
-static void test_found_by_all(void **state)
+/* Two empty nodes cannot know whether the third one has data. */
+static void test_bootstrap_waits_for_all_voters(void **state)
 {
     uint64_t first;
     (void)state;
@@ -55,8 +55,8 @@ static void test_found_by_all(void **state)
     rig_close(&rig);
 }
 
-/* Whoever has more than the first entry, or has voted, shows that there is a cluster. */
-static void test_founded_before(void **state)
+/* A peer that has voted, or has more than the first entry, proves that the cluster exists. */
+static void test_existing_cluster_ends_the_bootstrap_wait(void **state)
 {
     uint64_t first;
     (void)state;
@@ -77,11 +77,11 @@ static void test_founded_before(void **state)
     assert_int_equal(missing(&first), 0);
     rig_close(&rig);
     rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 1, .bootstrap_needs_all = true});
-    assert_int_equal(replica_view(rig.r).state, RAFT_LEADER); /* Alone it is all. */
+    assert_int_equal(replica_view(rig.r).state, RAFT_LEADER); /* A single voter need not wait. */
     rig_close(&rig);
 }
 
-/* ---- The cluster's level ----------------------------------------------------------------- */
+/* ---- Feature level ----------------------------------------------------------------------- */
 
 static void pass_and_ack(unsigned ms)
 {
@@ -109,9 +109,9 @@ static enum replica_status submit_newer(void)
     return replica_submit(rig.r, rig.now_ns, 1, REPLICA_ORDINARY, rig_command(LOCK_OP_LEVEL));
 }
 
-/* It rises when all have known it for a while: voters, standbys, and an operator who does not hold
- * it. */
-static void test_level(void **state)
+/* The level rises after all voters and standbys have supported it for a while, unless an
+ * operator holds it back. */
+static void test_feature_level_rises_when_all_members_support_it(void **state)
 {
     const struct rig_stored stored = {
         .n_voters = 3, .n_standbys = 1, .level_newest = 1, .level_wait_ms = 50};
@@ -129,7 +129,7 @@ static void test_level(void **state)
     pass_and_ack(100);
     assert_int_equal(level(), 0);
     tell_level(3, true, 1, false);
-    tell_level(1, true, 1, true); /* This node's own operator. */
+    tell_level(1, true, 1, true); /* The level is held back on this node. */
     pass_and_ack(100);
     assert_int_equal(level(), 0);
     tell_level(1, true, 1, false);
@@ -137,7 +137,7 @@ static void test_level(void **state)
     assert_int_equal(level(), 0);
     assert_uint_in_range(replica_level_rises_ms(rig.r, rig.now_ns), 1, 25);
     assert_int_equal(submit_newer(), REPLICA_TOO_NEW);
-    tell_level(2, false, 0, false); /* It goes away: the wait begins anew. */
+    tell_level(2, false, 0, false); /* Node 2 disconnects, which restarts the wait. */
     pass_and_ack(1);
     tell_level(2, true, 1, false);
     pass_and_ack(40);
@@ -148,14 +148,14 @@ static void test_level(void **state)
     assert_int_equal(replica_view(rig.r).last_index, last + 1);
     assert_int_equal(submit_newer(), REPLICA_OK);
     assert_int_equal(replica_level_rises_ms(rig.r, rig.now_ns), 0);
-    tell_level(2, false, 0, false); /* Nothing takes it back. */
+    tell_level(2, false, 0, false); /* The level never decreases. */
     pass_and_ack(10);
     assert_int_equal(level(), 1);
     rig_close(&rig);
 }
 
-/* A new cluster has no version to go back to. */
-static void test_level_of_a_new_cluster(void **state)
+/* A new cluster need not wait, because it has no older version to roll back to. */
+static void test_new_cluster_raises_feature_level_immediately(void **state)
 {
     const struct rig_stored stored = {.n_voters = 3, .level_newest = 1, .level_wait_ms = 600000};
     (void)state;
@@ -170,8 +170,8 @@ static void test_level_of_a_new_cluster(void **state)
     rig_close(&rig);
 }
 
-/* A program that does not know the cluster's level must not go on. */
-static void test_level_above_ours(void **state)
+/* A node must stop if it does not support the cluster's feature level. */
+static void test_unsupported_feature_level_stops_the_node(void **state)
 {
     static uint8_t data[ENTRY_HEAD_BYTES + 16];
     const uint8_t raise[] = {0x08, LOCK_OP_LEVEL, 0xf0, 0x01, 2};
@@ -210,8 +210,8 @@ static const char *address_of(uint64_t id)
     return replica_member(rig.r, id)->address;
 }
 
-/* A change like any other; but a wrong address must not cost the majority that could mend it. */
-static void test_member_moves(void **state)
+/* If the new address is wrong, a quorum must remain to correct it. */
+static void test_address_change_must_preserve_the_quorum(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -219,12 +219,12 @@ static void test_member_moves(void **state)
     assert_int_equal(replica_member_move(rig.r, rig.now_ns, 1, 9, "x:1,x:2"), REPLICA_OK);
     assert_int_equal(rig.admins[0].status, REPLICA_REFUSED);
     assert_int_equal(replica_member_move(rig.r, rig.now_ns, 2, 2, "n2:1,n2:2"), REPLICA_OK);
-    assert_int_equal(rig.admins[1].status, REPLICA_OK); /* It is there. */
+    assert_int_equal(rig.admins[1].status, REPLICA_OK); /* The address is unchanged. */
     assert_int_equal(replica_member_move(rig.r, rig.now_ns, 3, 2, "x:1,x:2"), REPLICA_OK);
-    assert_int_equal(rig.admins[2].status, REPLICA_REFUSED); /* Node 3 has not been heard of. */
+    assert_int_equal(rig.admins[2].status, REPLICA_REFUSED); /* Node 3 has not responded yet. */
     rig_ack_all(&rig, 3);
     assert_int_equal(replica_member_move(rig.r, rig.now_ns, 4, 2, "n3:1,n3:2"), REPLICA_OK);
-    assert_int_equal(rig.admins[3].status, REPLICA_REFUSED); /* Node 3's. */
+    assert_int_equal(rig.admins[3].status, REPLICA_REFUSED); /* Node 3 uses that address. */
     assert_int_equal(replica_member_move(rig.r, rig.now_ns, 5, 2, "x:1,x:2"), REPLICA_OK);
     (void)rig_flush(&rig);
     rig_ack_all(&rig, 3);
@@ -239,11 +239,11 @@ static void test_member_moves(void **state)
     rig_ack_all(&rig, 2);
     (void)rig_flush(&rig);
     assert_int_equal(rig.admins[5].status, REPLICA_OK);
-    assert_string_equal(address_of(1), "y:1,y:2"); /* The leader's own. */
+    assert_string_equal(address_of(1), "y:1,y:2"); /* The leader's address can change too. */
     rig_close(&rig);
 }
 
-static void test_membership_refusals(void **state)
+static void test_invalid_membership_changes_are_refused(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -251,13 +251,13 @@ static void test_membership_refusals(void **state)
     rig_ready(&rig);
     ack_voters();
     assert_int_equal(replica_member_remove(rig.r, rig.now_ns, 1, 1), REPLICA_OK);
-    assert_int_equal(admin_last(), REPLICA_REFUSED); /* The leader. */
+    assert_int_equal(admin_last(), REPLICA_REFUSED); /* The leader cannot be removed. */
     assert_int_equal(replica_member_role(rig.r, rig.now_ns, 2, 1, false), REPLICA_OK);
     assert_int_equal(admin_last(), REPLICA_REFUSED);
     assert_int_equal(replica_member_add(rig.r, rig.now_ns, 3, 2, "x"), REPLICA_OK);
-    assert_int_equal(admin_last(), REPLICA_REFUSED); /* Taken. */
+    assert_int_equal(admin_last(), REPLICA_REFUSED); /* The ID is in use. */
     assert_int_equal(replica_member_remove(rig.r, rig.now_ns, 4, 9), REPLICA_OK);
-    assert_int_equal(admin_last(), REPLICA_REFUSED); /* Unknown. */
+    assert_int_equal(admin_last(), REPLICA_REFUSED); /* The ID is unknown. */
     assert_int_equal(replica_member_remove(rig.r, rig.now_ns, 5, 3), REPLICA_OK);
     ack_voters();
     assert_int_equal(admin_last(), REPLICA_OK);
@@ -270,7 +270,7 @@ static void test_membership_refusals(void **state)
     rig_close(&rig);
 }
 
-static void test_add_and_promote(void **state)
+static void test_new_member_joins_as_standby_and_is_promoted(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -279,12 +279,12 @@ static void test_add_and_promote(void **state)
     assert_int_equal(replica_member_add(rig.r, rig.now_ns, 1, 4, "n4:1,n4:2"), REPLICA_OK);
     assert_int_equal(rig.n_admins, 0);
     assert_int_equal(replica_member_add(rig.r, rig.now_ns, 2, 5, "n5"), REPLICA_OK);
-    assert_int_equal(admin_last(), REPLICA_REFUSED); /* One at a time. */
+    assert_int_equal(admin_last(), REPLICA_REFUSED); /* Only one change at a time. */
     ack_voters();
     assert_int_equal(admin_last(), REPLICA_OK);
     assert_int_equal(replica_member(rig.r, 4)->role, RAFT_STANDBY);
     assert_int_equal(replica_member_role(rig.r, rig.now_ns, 3, 4, true), REPLICA_OK);
-    assert_int_equal(admin_last(), REPLICA_REFUSED); /* It was not heard of. */
+    assert_int_equal(admin_last(), REPLICA_REFUSED); /* Node 4 has not responded yet. */
     rig_append_result(&rig, 4, replica_view(rig.r).term, 1, 0);
     assert_int_equal(replica_member_role(rig.r, rig.now_ns, 4, 4, true), REPLICA_OK);
     for (unsigned i = 0; i < 5; i++) {
@@ -307,9 +307,9 @@ static void pass_without_voter_3(void)
     }
 }
 
-/* With one of three voters gone, a fourth would make the leader the only one who can be elected, by
- * all of them, and the fourth denies its vote until it has heard of its promotion. */
-static void test_no_promotion_beside_a_dead_voter(void **state)
+/* With one of three voters down, adding a fourth makes an election need every live voter. The
+ * fourth does not vote until it learns of its promotion, so the cluster could stall. */
+static void test_promotion_is_refused_while_a_voter_is_down(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -333,7 +333,7 @@ static void test_no_promotion_beside_a_dead_voter(void **state)
     rig_close(&rig);
 }
 
-static void test_transfer(void **state)
+static void test_leadership_transfer_redirects_queued_commands(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -341,7 +341,7 @@ static void test_transfer(void **state)
     ack_voters();
     assert_int_equal(replica_transfer(rig.r, rig.now_ns, 1, 3), REPLICA_OK);
     assert_non_null(rig_last(&rig, 3, HF__PEER_FRAME__BODY_TIMEOUT_NOW));
-    assert_int_equal(rig_submit(&rig, 1), REPLICA_OK); /* Waits. */
+    assert_int_equal(rig_submit(&rig, 1), REPLICA_OK); /* Queued during the transfer. */
     (void)rig_flush(&rig);
     assert_int_equal(replica_view(rig.r).n_queued, 1);
     uint64_t term = replica_view(rig.r).term + 1;
@@ -353,7 +353,7 @@ static void test_transfer(void **state)
     rig_close(&rig);
 }
 
-static void test_transfer_given_up(void **state)
+static void test_leader_resumes_after_a_failed_transfer(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -367,24 +367,24 @@ static void test_transfer_given_up(void **state)
         rig_ack_all(&rig, 3);
     }
     assert_int_equal(admin_last(), REPLICA_REFUSED);
-    assert_int_equal(rig.commands[0].status, REPLICA_OK); /* This leader did it after all. */
+    assert_int_equal(rig.commands[0].status, REPLICA_OK); /* The old leader commits the command. */
     rig_close(&rig);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_found_by_all),
-        cmocka_unit_test(test_founded_before),
-        cmocka_unit_test(test_level),
-        cmocka_unit_test(test_level_of_a_new_cluster),
-        cmocka_unit_test(test_level_above_ours),
-        cmocka_unit_test(test_member_moves),
-        cmocka_unit_test(test_membership_refusals),
-        cmocka_unit_test(test_add_and_promote),
-        cmocka_unit_test(test_no_promotion_beside_a_dead_voter),
-        cmocka_unit_test(test_transfer),
-        cmocka_unit_test(test_transfer_given_up),
+        cmocka_unit_test(test_bootstrap_waits_for_all_voters),
+        cmocka_unit_test(test_existing_cluster_ends_the_bootstrap_wait),
+        cmocka_unit_test(test_feature_level_rises_when_all_members_support_it),
+        cmocka_unit_test(test_new_cluster_raises_feature_level_immediately),
+        cmocka_unit_test(test_unsupported_feature_level_stops_the_node),
+        cmocka_unit_test(test_address_change_must_preserve_the_quorum),
+        cmocka_unit_test(test_invalid_membership_changes_are_refused),
+        cmocka_unit_test(test_new_member_joins_as_standby_and_is_promoted),
+        cmocka_unit_test(test_promotion_is_refused_while_a_voter_is_down),
+        cmocka_unit_test(test_leadership_transfer_redirects_queued_commands),
+        cmocka_unit_test(test_leader_resumes_after_a_failed_transfer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,7 +16,7 @@ static const struct rig_stored three = {.term = 1, .n_voters = 3};
 
 /* ---- Group commit ------------------------------------------------------------------------ */
 
-static void test_group_commit(void **state)
+static void test_queued_commands_share_one_log_entry(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -28,7 +28,7 @@ static void test_group_commit(void **state)
     for (uint64_t id = 2; id <= 6; id++)
         assert_int_equal(rig_submit(&rig, id), REPLICA_OK);
     (void)rig_flush(&rig);
-    assert_int_equal(replica_view(rig.r).last_index, last + 1); /* One is under way. */
+    assert_int_equal(replica_view(rig.r).last_index, last + 1); /* One entry is in flight. */
     assert_int_equal(replica_view(rig.r).n_queued, 5);
     rig_ack_all(&rig, 2);
     assert_int_equal(rig.n_commands, 1);
@@ -44,7 +44,7 @@ static void test_group_commit(void **state)
     rig_close(&rig);
 }
 
-/* Ask for the lock "held-1", which "owner" has.  Return: was the entry made at once? */
+/* Request the lock "held-1", which "owner" holds. Return true if it is proposed immediately. */
 static bool ask_for_held(const char *owner, uint64_t wait_ms)
 {
     Hf__Command c = HF__COMMAND__INIT;
@@ -70,7 +70,7 @@ static bool ask_for_held(const char *owner, uint64_t wait_ms)
     return made;
 }
 
-static void test_who_queues_up_waits_for_company(void **state)
+static void test_acquire_that_will_block_is_delayed_for_batching(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -79,24 +79,24 @@ static void test_who_queues_up_waits_for_company(void **state)
     uint64_t last = replica_view(rig.r).last_index;
     assert_false(ask_for_held("other", 1000));
     assert_false(ask_for_held("another", 1000));
-    assert_int_equal(rig_submit(&rig, 2), REPLICA_OK); /* As the holder's release. */
+    assert_int_equal(rig_submit(&rig, 2), REPLICA_OK); /* Represents the holder's release. */
     (void)rig_flush(&rig);
     assert_int_equal(replica_view(rig.r).last_index, last + 1); /* All in one entry. */
     assert_int_equal(replica_view(rig.r).n_queued, 0);
     rig_ack_all(&rig, 2);
 
     assert_false(ask_for_held("other", 1000));
-    rig_pass(&rig, 1); /* Nobody came. */
+    rig_pass(&rig, 1); /* No other command arrives. */
     assert_int_equal(replica_view(rig.r).last_index, last + 2);
     rig_ack_all(&rig, 2);
 
-    assert_true(ask_for_held("other", 0)); /* It wants to know now. */
+    assert_true(ask_for_held("other", 0)); /* A non-blocking request is not delayed. */
     rig_ack_all(&rig, 2);
-    assert_true(ask_for_held("owner", 1000)); /* It may be its own lock. */
+    assert_true(ask_for_held("owner", 1000)); /* The holder's own request is not delayed. */
     rig_close(&rig);
 }
 
-static void test_busy(void **state)
+static void test_full_queue_rejects_commands(void **state)
 {
     unsigned n = 0;
     (void)state;
@@ -111,8 +111,8 @@ static void test_busy(void **state)
     rig_close(&rig);
 }
 
-/* What keeps or ends holds is refused later than what asks for some, and keepalives last. */
-static void test_busy_by_urgency(void **state)
+/* As the queue fills, acquires are rejected first, then renewals and releases, then keepalives. */
+static void test_urgent_commands_have_a_higher_queue_limit(void **state)
 {
     static const unsigned room[] = {
         [REPLICA_ORDINARY] = 8, [REPLICA_UPKEEP] = 10, [REPLICA_KEEPALIVE] = 12};
@@ -129,8 +129,8 @@ static void test_busy_by_urgency(void **state)
     rig_close(&rig);
 }
 
-/* A queue in which the oldest waits for long takes no more, until it moves again. */
-static void test_busy_when_late(void **state)
+/* When the oldest command has waited too long, new ones are rejected until the queue drains. */
+static void test_stalled_queue_rejects_ordinary_commands(void **state)
 {
     (void)state;
     rig_open(&rig, &three);
@@ -138,7 +138,7 @@ static void test_busy_when_late(void **state)
     for (unsigned i = 1; i <= 5; i++)
         assert_int_equal(rig_submit(&rig, i), REPLICA_OK);
     rig.now_ns += 100 * UINT64_C(1000000);
-    assert_int_equal(rig_submit(&rig, 6), REPLICA_OK); /* Not longer than that yet. */
+    assert_int_equal(rig_submit(&rig, 6), REPLICA_OK); /* Exactly at the delay limit. */
     rig.now_ns += 1 * UINT64_C(1000000);
     assert_int_equal(rig_submit(&rig, 7), REPLICA_BUSY);
     assert_int_equal(
@@ -149,7 +149,8 @@ static void test_busy_when_late(void **state)
     for (unsigned i = 10; i <= 12; i++)
         assert_int_equal(rig_submit(&rig, i), REPLICA_OK);
     rig.now_ns += 500 * UINT64_C(1000000);
-    assert_int_equal(rig_submit(&rig, 13), REPLICA_OK); /* Late, but few. */
+    /* A short queue accepts despite the delay. */
+    assert_int_equal(rig_submit(&rig, 13), REPLICA_OK);
     assert_int_equal(rig_submit(&rig, 14), REPLICA_BUSY);
     rig_close(&rig);
 }
@@ -214,7 +215,7 @@ static unsigned keepalive_delay_ms(uint64_t session_id)
     return ms;
 }
 
-static void test_keepalive_delay(void **state)
+static void test_keepalive_delay_depends_on_ttl_and_idle_time(void **state)
 {
     static const struct {
         uint64_t ttl_ms, idle_ms;
@@ -238,7 +239,7 @@ static void test_keepalive_delay(void **state)
     }
 }
 
-static void test_command_takes_keepalives_along(void **state)
+static void test_command_flushes_delayed_keepalives(void **state)
 {
     (void)state;
     uint64_t id = open_with_session(10000, 3333), last = replica_view(rig.r).last_index;
@@ -326,13 +327,13 @@ static void test_pending_tick_ends_with_the_term(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_group_commit),
-        cmocka_unit_test(test_who_queues_up_waits_for_company),
-        cmocka_unit_test(test_busy),
-        cmocka_unit_test(test_busy_by_urgency),
-        cmocka_unit_test(test_busy_when_late),
-        cmocka_unit_test(test_keepalive_delay),
-        cmocka_unit_test(test_command_takes_keepalives_along),
+        cmocka_unit_test(test_queued_commands_share_one_log_entry),
+        cmocka_unit_test(test_acquire_that_will_block_is_delayed_for_batching),
+        cmocka_unit_test(test_full_queue_rejects_commands),
+        cmocka_unit_test(test_urgent_commands_have_a_higher_queue_limit),
+        cmocka_unit_test(test_stalled_queue_rejects_ordinary_commands),
+        cmocka_unit_test(test_keepalive_delay_depends_on_ttl_and_idle_time),
+        cmocka_unit_test(test_command_flushes_delayed_keepalives),
         cmocka_unit_test(test_keepalive_does_not_delay_expiry),
         cmocka_unit_test(test_first_keepalive_of_term_is_not_delayed),
         cmocka_unit_test(test_ticks_drain_due_deadlines),

@@ -30,7 +30,7 @@ struct rig {
     uint64_t now_ns;
     uint64_t id;
     bool hold_writes; /* Writes are not reported until rig_persist(). */
-    bool unwatched;   /* Nobody wants to hear of effects at once. */
+    bool unwatched;   /* No subscriber needs effects immediately. */
     struct rig_sent sent[RIG_MAX];
     unsigned n_sent;
     struct rig_write writes[RIG_MAX];
@@ -38,7 +38,7 @@ struct rig {
     struct rig_done commands[RIG_MAX], reads[RIG_MAX], admins[RIG_MAX];
     unsigned n_commands, n_reads, n_admins;
     unsigned n_images_sent, n_installs, n_snapshots, n_effects;
-    struct replica_snapshot_info snapshot; /* Asked for; conf not kept. */
+    struct replica_snapshot_info snapshot; /* The requested snapshot, without its conf. */
     char fatal[512];
     unsigned n_logs;
 };
@@ -63,7 +63,7 @@ struct rig_stored {
 void rig_open(struct rig *g, const struct rig_stored *s);
 void rig_close(struct rig *g);
 
-/* End turns and pass time. */
+/* Finish a loop iteration, or advance time. */
 uint64_t rig_flush(struct rig *g);
 void rig_pass(struct rig *g, uint64_t ms); /* In steps of one millisecond, flushing. */
 void rig_persist(struct rig *g);           /* Everything written so far is durable. */
@@ -73,7 +73,7 @@ void rig_forget(struct rig *g);            /* Forget what was sent. */
 const Hf__PeerFrame *rig_last(const struct rig *g, uint64_t to, Hf__PeerFrame__BodyCase type);
 unsigned rig_count(const struct rig *g, Hf__PeerFrame__BodyCase type);
 
-/* Frames in. */
+/* Deliver frames to the replica. */
 void rig_vote_request(struct rig *g, uint64_t from, uint64_t term, uint64_t index, uint64_t iterm);
 void rig_vote_result(struct rig *g, uint64_t from, uint64_t term, bool granted, bool pre_vote);
 void rig_append(struct rig *g,
@@ -98,7 +98,7 @@ void rig_ready(struct rig *g);
 void rig_ack_all(struct rig *g, uint64_t from);
 struct bytes rig_command(uint32_t op); /* Static bytes of a packed command. */
 
-/* Let "owner" hold the locks "held-1" to "held-N", past the log. */
+/* Give "owner" the locks "held-1" to "held-N", bypassing the log. */
 void rig_hold_locks(struct lock_table *t, unsigned n);
 
 /* An ordinary command, submitted now. */

@@ -25,7 +25,7 @@
 
 static char base[64];
 
-/* A path below the directory of this test; good until the eighth next call. */
+/* Return a path in the test directory. The buffer is reused after eight calls. */
 static const char *at(const char *name)
 {
     static char paths[8][160];
@@ -127,7 +127,7 @@ static void save_unmarked_big(struct bytes text, struct buf *out)
 static const struct {
     const char *name;
     void (*save)(struct bytes text, struct buf *out);
-    const char *refusal; /* NULL: it counts as the clean one. */
+    const char *refusal; /* Expected error; NULL if the file must load. */
 } ways[] = {
     {"clean", save_clean, NULL},
     {"byte-order mark, Windows", save_notepad, NULL},
@@ -182,7 +182,7 @@ static int read_authority_to_sign(char **ret_message)
     return rv;
 }
 
-static void test_saved(void **state)
+static void test_editor_variants_load_or_report_the_cause(void **state)
 {
     static const struct {
         const char *file;
@@ -216,7 +216,7 @@ static void test_saved(void **state)
     }
 }
 
-/* ---- Something else than the file that is wanted ----------------------------------------- */
+/* ---- Files of the wrong type ------------------------------------------------------------- */
 
 static gnutls_x509_crt_t crt_of(const char *name)
 {
@@ -291,7 +291,7 @@ static void make_formats(void)
     save("ssh.key", bytes_str("-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl\n"));
 }
 
-static void test_other_files(void **state)
+static void test_wrong_file_type_is_named_in_the_error(void **state)
 {
     static const struct {
         const char *crt, *key, *file, *word;
@@ -326,8 +326,8 @@ static void test_other_files(void **state)
     }
 }
 
-/* A chain that was put together in another order, and one file for both. */
-static void test_order(void **state)
+/* One file contains the certificate, the CA and the key in varying order. */
+static void test_pem_blocks_are_accepted_in_any_order(void **state)
 {
     static const char *const orders[][3] = {{"tls/tls.crt", "ca/ca.crt", "tls/tls.key"},
                                             {"ca/ca.crt", "tls/tls.crt", "tls/tls.key"},
@@ -353,7 +353,7 @@ static void test_order(void **state)
     }
 }
 
-/* A list of revoked certificates with nobody in it. */
+/* Create an empty CRL. */
 static void make_list(void)
 {
     gnutls_x509_crt_t ca = crt_of("ca/ca.crt");
@@ -402,9 +402,9 @@ static int remove_files(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_saved),
-        cmocka_unit_test(test_other_files),
-        cmocka_unit_test(test_order),
+        cmocka_unit_test(test_editor_variants_load_or_report_the_cause),
+        cmocka_unit_test(test_wrong_file_type_is_named_in_the_error),
+        cmocka_unit_test(test_pem_blocks_are_accepted_in_any_order),
     };
     return cmocka_run_group_tests(tests, make_files, remove_files);
 }

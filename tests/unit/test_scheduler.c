@@ -1,4 +1,4 @@
-/* Fair scheduling of requests: the scheduler by itself, and the listener that uses it. */
+/* Tests fair scheduling of requests, in the scheduler alone and through the listener. */
 #include "tests/unit/listener_harness.h"
 
 #include "raftstore/listener/scheduler.h"
@@ -111,7 +111,7 @@ static void test_large_requests_cost_more(void **state)
     assert_true(scheduler_admits(&s, &f));
 }
 
-static void test_memory_is_shared(void **state)
+static void test_flows_share_the_queue_memory_limit(void **state)
 {
     static const uint8_t frame[60000];
     struct scheduler s;
@@ -204,7 +204,7 @@ static void test_commands_keep_their_order(void **state)
     }
 }
 
-static void test_bystander_and_keepalive_do_not_wait(void **state)
+static void test_heavy_client_delays_neither_others_nor_keepalives(void **state)
 {
     (void)state;
     lt_send_command(&heavy, 3, LOCK_OP_ACQUIRE);
@@ -293,9 +293,10 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_busy_flows_share_equally),
         cmocka_unit_test(test_large_requests_cost_more),
-        cmocka_unit_test(test_memory_is_shared),
+        cmocka_unit_test(test_flows_share_the_queue_memory_limit),
         cmocka_unit_test_setup_teardown(test_commands_keep_their_order, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bystander_and_keepalive_do_not_wait, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_heavy_client_delays_neither_others_nor_keepalives,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_overdue_upkeep_is_not_rejected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_release_survives_disconnect, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reads_have_their_own_window, setup, teardown),

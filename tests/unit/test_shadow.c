@@ -27,7 +27,7 @@ struct outcome {
 static struct rig rig; /* Directory and loop. */
 static struct outcome outcome;
 static struct shadow *shadow;
-static struct lock_table *table; /* The loop's own. */
+static struct lock_table *table; /* The main thread's table. */
 static struct arena arena;
 static struct commands commands;
 static struct buf entry;
@@ -97,7 +97,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Apply n entries to both, as the node does. */
+/* Apply `n` entries to the table and its shadow, as the node does. */
 static void apply(unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
@@ -136,7 +136,7 @@ static void assert_image_is(const char *path, struct lock_digest d, uint64_t ind
     free((void *)(uintptr_t)image.conf.data);
 }
 
-static void test_snapshot_is_the_state_at_the_mark(void **state)
+static void test_snapshot_has_the_state_at_the_requested_index(void **state)
 {
     (void)state;
     start(NULL);
@@ -145,7 +145,7 @@ static void test_snapshot_is_the_state_at_the_mark(void **state)
         struct lock_digest at_mark = lock_digest(table);
         uint64_t index = applied;
         snapshot("image.db");
-        apply(100); /* Behind the mark: not in the snapshot. */
+        apply(100); /* Later entries must not be in the snapshot. */
         wait_snapshots(round);
         assert_int_equal(outcome.status, 0);
         assert_int_equal(outcome.index, index);
@@ -155,7 +155,7 @@ static void test_snapshot_is_the_state_at_the_mark(void **state)
     assert_true(shadow_backlog_bytes(shadow) > 0);
 }
 
-static void test_restart_and_load(void **state)
+static void test_state_is_restored_from_a_snapshot(void **state)
 {
     (void)state;
     start(NULL);
@@ -173,7 +173,7 @@ static void test_restart_and_load(void **state)
     snapshot("second.db");
     wait_snapshots(2);
     assert_int_equal(outcome.status, 0);
-    /* An image from elsewhere replaces the state. */
+    /* Loading a snapshot replaces the state. */
     apply(50);
     shadow_load(shadow, path);
     while (outcome.n_loaded == 0)
@@ -202,7 +202,7 @@ static void restart_paused(void)
     start(outcome.path);
 }
 
-static void test_paused_start_outlives_its_file(void **state)
+static void test_paused_start_survives_removal_of_its_snapshot(void **state)
 {
     (void)state;
     restart_paused();
@@ -217,7 +217,7 @@ static void test_paused_start_outlives_its_file(void **state)
     assert_image_is(outcome.path, lock_digest(table), applied);
 }
 
-static void test_file_corrupted_during_pause(void **state)
+static void test_corruption_during_a_pause_is_reported(void **state)
 {
     (void)state;
     restart_paused();
@@ -232,7 +232,7 @@ static void test_file_corrupted_during_pause(void **state)
     assert_non_null(strstr(outcome.sentence, "no longer readable"));
 }
 
-static void test_divergence(void **state)
+static void test_digest_mismatch_fails_the_snapshot(void **state)
 {
     (void)state;
     start(NULL);
@@ -249,7 +249,7 @@ static void test_divergence(void **state)
     assert_int_not_equal(access(path, F_OK), 0);
 }
 
-static void test_undecodable_entry(void **state)
+static void test_undecodable_entry_fails_the_snapshot(void **state)
 {
     (void)state;
     start(NULL);
@@ -261,7 +261,7 @@ static void test_undecodable_entry(void **state)
     assert_non_null(outcome.sentence);
 }
 
-static void test_bad_image(void **state)
+static void test_failed_load_keeps_the_old_state(void **state)
 {
     (void)state;
     start(NULL);
@@ -277,8 +277,8 @@ static void test_bad_image(void **state)
     assert_int_equal(outcome.status, 0);
 }
 
-/* Stopping gives up what is queued, and a snapshot under way. */
-static void test_stop_at_once(void **state)
+/* Stopping discards queued work and aborts a running snapshot. */
+static void test_shadow_stops_with_snapshots_pending(void **state)
 {
     (void)state;
     start(NULL);
@@ -290,14 +290,17 @@ static void test_stop_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_snapshot_is_the_state_at_the_mark, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_restart_and_load, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_paused_start_outlives_its_file, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_file_corrupted_during_pause, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_divergence, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_undecodable_entry, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bad_image, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_stop_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_has_the_state_at_the_requested_index, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_state_is_restored_from_a_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_paused_start_survives_removal_of_its_snapshot, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_corruption_during_a_pause_is_reported, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_digest_mismatch_fails_the_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_undecodable_entry_fails_the_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_failed_load_keeps_the_old_state, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_shadow_stops_with_snapshots_pending, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,7 @@ static void assert_same_digest(const struct lock_table *a, const struct lock_tab
     assert_true(x.lo == y.lo && x.hi == y.hi);
 }
 
-/* The two tables behave alike from here on. */
+/* Check that both tables give the same results for further commands. */
 static void assert_same_future(struct lock_table *a, struct lock_table *b, uint64_t seed)
 {
     struct commands c;
@@ -63,7 +63,7 @@ static void assert_same_future(struct lock_table *a, struct lock_table *b, uint6
     assert_null(lock_check(b));
 }
 
-/* Somebody waits for a tree, and one who holds a lock in it for another one. */
+/* Add a waiter for a tree lock, and a holder in that tree that waits for a second lock. */
 static void add_tree(struct lock_table *t)
 {
     struct lock_command k = {.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_TREES};
@@ -98,7 +98,7 @@ static void add_tree(struct lock_table *t)
     }
 }
 
-static void test_round_trip(void **state)
+static void test_round_trip_preserves_the_table(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
@@ -129,7 +129,7 @@ static void test_round_trip(void **state)
     assert_int_not_equal(access(wal, F_OK), 0);
 }
 
-static void test_bytes(void **state)
+static void test_in_memory_snapshot_is_deterministic_and_loads(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(3, 2000), *back;
@@ -159,8 +159,8 @@ static void one_text(sqlite3 *db, const char *sql, const char *expected)
     sqlite3_finalize(stmt);
 }
 
-/* What people see with the sqlite3 shell. */
-static void test_shell(void **state)
+/* Run the queries that an operator would run in the sqlite3 shell. */
+static void test_snapshot_can_be_queried_with_sql(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_leases(10);
@@ -183,8 +183,8 @@ static void test_shell(void **state)
     lock_table_free(t);
 }
 
-/* A flipped bit: the table comes back the same, or the file is refused by name. */
-static void test_flips(void **state)
+/* After a bit flip, the table loads unchanged or the error names the file. */
+static void test_bit_flip_is_detected_or_harmless(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 1500);
@@ -226,7 +226,7 @@ static void test_flips(void **state)
     lock_table_free(t);
 }
 
-static void test_truncated(void **state)
+static void test_truncated_snapshot_is_rejected(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 1500), *back;
@@ -248,8 +248,9 @@ static void test_truncated(void **state)
     lock_table_free(t);
 }
 
-/* A table of level 0 is written as programs of that level read it; a newer one says its level. */
-static void test_level(void **state)
+/* Feature level 0 uses the format of that level's programs. A higher level is stored in the
+ * snapshot. */
+static void test_format_version_follows_the_feature_level(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 10), *back;
@@ -280,7 +281,7 @@ static void test_level(void **state)
     lock_table_free(t);
 }
 
-static void test_newer_format(void **state)
+static void test_newer_format_is_rejected(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 10), *back;
@@ -308,7 +309,7 @@ static char *text_of_file(const char *name)
     return text;
 }
 
-/* Holds of each sort. */
+/* Number of holds of each kind. */
 struct sorts {
     unsigned n_semaphores, n_links, n_mtimes;
 };
@@ -328,7 +329,7 @@ static struct sorts count_sorts(const struct lock_table *t)
     return n;
 }
 
-/* An image as the program of that time wrote it, dumped by the shell. */
+/* Load an SQL dump of a snapshot that an older version wrote. */
 static struct lock_table *read_dump(const char *name)
 {
     char *dump = text_of_file(name), *sentence = NULL;
@@ -349,7 +350,7 @@ static struct lock_table *read_dump(const char *name)
     return t;
 }
 
-/* On from here in the present format. */
+/* Write the table in the current format and check that it reads back unchanged. */
 static void write_and_compare(struct lock_table *t)
 {
     struct lock_table *back;
@@ -365,7 +366,7 @@ static void write_and_compare(struct lock_table *t)
 }
 
 /* Version 1 had no semaphores. */
-static void test_first_format(void **state)
+static void test_format_1_is_readable(void **state)
 {
     (void)state;
     struct lock_table *t = read_dump(IMAGES "/image_v1.sql");
@@ -376,7 +377,7 @@ static void test_first_format(void **state)
 }
 
 /* Version 2 had no times and no files. */
-static void test_second_format(void **state)
+static void test_format_2_is_readable(void **state)
 {
     (void)state;
     struct lock_table *t = read_dump(IMAGES "/image_v2.sql");
@@ -407,12 +408,12 @@ static void link_all(struct lock_table *t)
                                  .paths = {bytes_str(from), bytes_str(to)},
                                  .n_paths = 2,
                                  .token = token};
-        lock_step(t, 20000 + token, &k, &fx); /* Some are no leases. */
+        lock_step(t, 20000 + token, &k, &fx); /* Fails for holds that are not leases. */
     }
 }
 
-/* Does the number, time or file of any hold get lost or made up on the way? */
-static void test_columns_kept(void **state)
+/* Each hold must keep its semaphore limit, mtime and file. */
+static void test_round_trip_preserves_hold_attributes(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(7, 2000), *back;
@@ -492,7 +493,7 @@ static int64_t query_number(const char *sql)
     return number;
 }
 
-static void test_identity_format(void **state)
+static void test_format_6_stores_file_identity(void **state)
 {
     (void)state;
     write_and_compare(table_with_identity());
@@ -507,7 +508,7 @@ static void test_identity_format(void **state)
 }
 
 /* Nodes of the previous release must be able to read snapshots until the level rises. */
-static void test_format_below_identity(void **state)
+static void test_older_feature_level_writes_format_5(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 100);
@@ -565,7 +566,7 @@ static struct lock_table *table_with_fairness(uint32_t level)
     return t;
 }
 
-static void test_fairness_format(void **state)
+static void test_format_7_stores_quotas_and_fairness_state(void **state)
 {
     (void)state;
     write_and_compare(table_with_fairness(LOCK_LEVEL_FAIRNESS));
@@ -581,7 +582,7 @@ static void test_fairness_format(void **state)
     assert_int_equal(query_number("SELECT yield_ns FROM waiter"), 5500000000);
 }
 
-static void test_names_format(void **state)
+static void test_format_8_stores_user_and_program_names(void **state)
 {
     (void)state;
     write_and_compare(table_with_fairness(LOCK_LEVEL_NAMES));
@@ -592,7 +593,7 @@ static void test_names_format(void **state)
         query_number("SELECT count(*) FROM waiter WHERE user_name = 'bob' AND program = 'o4'"), 1);
 }
 
-static void test_unwritable(void **state)
+static void test_write_error_names_the_file(void **state)
 {
     (void)state;
     struct lock_table *t = table_of_commands(5, 10);
@@ -606,21 +607,25 @@ static void test_unwritable(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_round_trip, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bytes, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_shell, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_flips, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_newer_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_level, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_first_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_second_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_columns_kept, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_identity_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_format_below_identity, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_fairness_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_names_format, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_unwritable, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_round_trip_preserves_the_table, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_in_memory_snapshot_is_deterministic_and_loads, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_can_be_queried_with_sql, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_bit_flip_is_detected_or_harmless, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_snapshot_is_rejected, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_newer_format_is_rejected, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_format_version_follows_the_feature_level, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_format_1_is_readable, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_format_2_is_readable, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_round_trip_preserves_hold_attributes, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_format_6_stores_file_identity, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_older_feature_level_writes_format_5, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_format_7_stores_quotas_and_fairness_state, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_format_8_stores_user_and_program_names, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_write_error_names_the_file, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,7 +24,7 @@ static struct trace_context parent(const char *text, const char *state)
 #define SAMPLED "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 #define UNNOTED "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 
-static void test_who(void **state)
+static void test_sampling_follows_the_parent_span(void **state)
 {
     (void)state;
     struct trace_context yes = parent(SAMPLED, ""), no = parent(UNNOTED, "");
@@ -32,7 +32,7 @@ static void test_who(void **state)
     assert_null(span_begin(NULL, "a", SPAN_SERVER, &yes, true));
     assert_null(span_begin(none, "a", SPAN_SERVER, NULL, true));
     assert_null(span_begin(none, "a", SPAN_SERVER, &no, true));
-    assert_null(span_begin(all, "a", SPAN_SERVER, &no, true)); /* The caller has decided. */
+    assert_null(span_begin(all, "a", SPAN_SERVER, &no, true)); /* The parent is not sampled. */
     struct span *s = span_begin(none, "a", SPAN_SERVER, &yes, true);
     assert_non_null(s);
     assert_ptr_equal(span_context(s, &yes), &s->context);
@@ -45,7 +45,7 @@ static void test_who(void **state)
     assert_false(s->has_parent);
     assert_true(trace_is_sampled(&s->context));
     span_end(s);
-    /* Nothing is all that nothing does. */
+    /* All span functions accept a NULL span. */
     assert_ptr_equal(span_context(NULL, &no), &no);
     assert_null(span_context(NULL, NULL));
     span_text(NULL, "k", bytes_str("v"));
@@ -58,8 +58,8 @@ static void test_who(void **state)
     assert_int_equal(spans_counts(NULL).ended, 0);
 }
 
-/* Samplers that don't ask whether the caller records. */
-static void test_without_parents(void **state)
+/* These samplers ignore the parent's sampled flag. */
+static void test_sampler_can_ignore_the_parent_span(void **state)
 {
     (void)state;
     struct trace_context yes = parent(SAMPLED, ""), no = parent(UNNOTED, "");
@@ -70,14 +70,14 @@ static void test_without_parents(void **state)
     assert_null(span_begin(none, "x", SPAN_CLIENT, &yes, false));
     struct span *span = span_begin(all, "x", SPAN_SERVER, &no, true);
     assert_non_null(span);
-    assert_true(trace_is_sampled(&span->context)); /* So that those below it are recorded. */
+    assert_true(trace_is_sampled(&span->context)); /* Child spans must be recorded too. */
     span_end(span);
     assert_null(span_begin(all, "x", SPAN_CLIENT, &no, false));
     spans_free(all);
     spans_free(none);
 }
 
-static void test_queue(void **state)
+static void test_full_queue_drops_the_newest_spans(void **state)
 {
     (void)state;
     struct trace_context yes = parent(SAMPLED, "");
@@ -120,7 +120,7 @@ static const char *text_at(const json_t *o, const char *key)
     return text;
 }
 
-static void test_json(void **state)
+static void test_span_is_exported_as_otlp_json(void **state)
 {
     (void)state;
     struct trace_context yes = parent(SAMPLED, "congo=t61");
@@ -184,10 +184,10 @@ static void test_json(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who),
-        cmocka_unit_test(test_without_parents),
-        cmocka_unit_test(test_queue),
-        cmocka_unit_test(test_json),
+        cmocka_unit_test(test_sampling_follows_the_parent_span),
+        cmocka_unit_test(test_sampler_can_ignore_the_parent_span),
+        cmocka_unit_test(test_full_queue_drops_the_newest_spans),
+        cmocka_unit_test(test_span_is_exported_as_otlp_json),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

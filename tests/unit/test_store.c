@@ -63,7 +63,7 @@ static void reopen_and_compare(void)
     assert_null(difference);
 }
 
-static void test_fresh(void **state)
+static void test_store_is_fresh_until_initialised(void **state)
 {
     (void)state;
     char *sentence = NULL;
@@ -101,7 +101,7 @@ static void test_directory_is_locked(void **state)
     (void)uv_loop_close(&second.loop);
 }
 
-static void test_directory_mode(void **state)
+static void test_directory_is_created_with_mode_0700(void **state)
 {
     (void)state;
     char path[600];
@@ -113,7 +113,7 @@ static void test_directory_mode(void **state)
     assert_int_equal(st.st_mode & 0777, 0700);
 }
 
-static void test_write_and_reopen(void **state)
+static void test_writes_survive_a_reopen(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -125,7 +125,7 @@ static void test_write_and_reopen(void **state)
     reopen_and_compare();
 }
 
-static void test_group_commit(void **state)
+static void test_queued_writes_share_transactions(void **state)
 {
     (void)state;
     open_fresh(0);
@@ -134,7 +134,7 @@ static void test_group_commit(void **state)
     assert_true(rig_wait(&rig));
     struct store_stats stats = store_stats(rig.store);
     assert_int_equal(stats.writes, 2000);
-    assert_true(stats.transactions < 500); /* They waited while the first ones were stored. */
+    assert_true(stats.transactions < 500); /* Writes are batched during earlier commits. */
     assert_true(stats.bytes == 200000 && stats.free_bytes > 0 && stats.commit_p50_us > 0);
     assert_true(stats.commit_p50_us <= stats.commit_p99_us &&
                 stats.commit_p99_us <= stats.commit_max_us);
@@ -142,7 +142,7 @@ static void test_group_commit(void **state)
     reopen_and_compare();
 }
 
-static void test_truncate_into_older_files(void **state)
+static void test_truncation_spans_several_log_files(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -171,7 +171,7 @@ static unsigned count_files(const char *word)
     return (unsigned)strtoul(line, NULL, 10);
 }
 
-static void test_snapshot_and_drop(void **state)
+static void test_compaction_removes_old_log_files(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -200,7 +200,7 @@ static void test_snapshot_and_drop(void **state)
 }
 
 /* Dropping never goes beyond what a durable snapshot covers. */
-static void test_drop_is_bounded_by_snapshot(void **state)
+static void test_compaction_stops_at_the_snapshot_index(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -212,7 +212,7 @@ static void test_drop_is_bounded_by_snapshot(void **state)
     assert_int_equal(rig.loaded->n_entries, 300);
 }
 
-static void test_install(void **state)
+static void test_installed_snapshot_replaces_log_and_keeps_vote(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -233,7 +233,7 @@ static void test_install(void **state)
 }
 
 /* A log that ends before the snapshot is dropped, and does not come back. */
-static void test_log_ends_before_snapshot(void **state)
+static void test_log_older_than_the_snapshot_is_dropped(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -249,7 +249,7 @@ static void test_log_ends_before_snapshot(void **state)
     assert_int_equal(rig.loaded->entries[0].index, 31);
 }
 
-static void test_identity(void **state)
+static void test_cluster_id_and_peer_incarnations_persist(void **state)
 {
     (void)state;
     open_fresh(0);
@@ -258,15 +258,15 @@ static void test_identity(void **state)
     store_set_peer_incarnation(rig.store, 3, 5678);
     store_set_peer_incarnation(rig.store, 2, 4321);
     assert_int_equal(store_peer_incarnation(rig.store, 2), 4321);
-    reopen_and_compare(); /* What was not flushed is stored at the end. */
+    reopen_and_compare(); /* Closing the store flushes pending changes. */
     assert_int_equal(rig.loaded->cluster_id, 99);
     assert_int_equal(store_peer_incarnation(rig.store, 2), 4321);
     assert_int_equal(store_peer_incarnation(rig.store, 3), 5678);
     assert_int_equal(store_peer_incarnation(rig.store, 4), 0);
 }
 
-/* What is small is durable when store_flush() returns, unless the file is full. */
-static void test_by_the_loop(void **state)
+/* A small write is durable when store_flush() returns, unless the log file is full. */
+static void test_small_writes_complete_on_the_loop_thread(void **state)
 {
     unsigned n_at_once = 0;
     (void)state;
@@ -278,7 +278,7 @@ static void test_by_the_loop(void **state)
         n_at_once += rig.persisted == rig.ticket;
         assert_true(rig_wait(&rig));
     }
-    assert_uint_in_range(n_at_once, 250, 299); /* Files change. */
+    assert_uint_in_range(n_at_once, 250, 299); /* Some writes wait for a file rotation. */
     run(&(struct op){.n_entries = 20, .entry_bytes = 60000});
     assert_int_not_equal(rig.persisted, rig.ticket);
     assert_true(rig_wait(&rig));
@@ -287,7 +287,7 @@ static void test_by_the_loop(void **state)
 }
 
 /* An entry larger than a whole file's prepared WAL. */
-static void test_oversize_entry(void **state)
+static void test_write_larger_than_a_log_file_is_stored(void **state)
 {
     (void)state;
     open_fresh(RIG_FILE_BYTES);
@@ -298,7 +298,7 @@ static void test_oversize_entry(void **state)
     reopen_and_compare();
 }
 
-static void test_random(void **state)
+static void test_random_operations_match_the_model(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 8; seed++) {
@@ -326,20 +326,26 @@ static void test_random(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_fresh, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_store_is_fresh_until_initialised, setup, teardown),
         cmocka_unit_test_setup_teardown(test_directory_is_locked, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_directory_mode, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_write_and_reopen, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_group_commit, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_truncate_into_older_files, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_snapshot_and_drop, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_drop_is_bounded_by_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_install, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_log_ends_before_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_identity, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_by_the_loop, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_oversize_entry, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_random, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_directory_is_created_with_mode_0700, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_writes_survive_a_reopen, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_queued_writes_share_transactions, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_truncation_spans_several_log_files, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_compaction_removes_old_log_files, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_compaction_stops_at_the_snapshot_index, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_installed_snapshot_replaces_log_and_keeps_vote, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_log_older_than_the_snapshot_is_dropped, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_cluster_id_and_peer_incarnations_persist, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_small_writes_complete_on_the_loop_thread, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_write_larger_than_a_log_file_is_stored, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_random_operations_match_the_model, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,7 +21,7 @@
 
 #define FILES_MAX 32
 
-static struct rig rig;       /* rig.directory: the whole one. */
+static struct rig rig;       /* rig.directory holds the intact store. */
 static struct model *models; /* [0] is the last state, [1] the one before the last operation. */
 static char damaged[sizeof rig.directory];
 static char names[FILES_MAX][64];
@@ -29,7 +29,8 @@ static off_t sizes[FILES_MAX];
 static unsigned n_files;
 static unsigned n_found, n_harmless;
 
-/* Write, and end without closing: what a crash leaves. Several files, the last one part full. */
+/* Write several log files, the last one partly full. Unless `clean_close` is set, leave them as
+ * a crash would. */
 static void fill_directory(bool clean_close)
 {
     char *sentence = NULL;
@@ -62,7 +63,7 @@ static void fill_directory(bool clean_close)
         if (clean_close)
             rig_close(&rig);
         else
-            threads_wait_idle(); /* The second thread comes to rest. */
+            threads_wait_idle(); /* Wait for background work to finish. */
         _exit(0);
     }
     int status;
@@ -127,8 +128,7 @@ static void base_name(const char *name, char *out, size_t size)
         end[3] = '\0';
 }
 
-/* Open the damaged copy. Return: true if it opened (with the state of models[n], n <= last_lost).
- */
+/* Open the corrupt copy and check its state against the model. Return: true if it opened. */
 static bool judge(const char *name, const char *what, bool last_may_be_lost)
 {
     char base[64], whole[sizeof rig.directory];
@@ -183,8 +183,8 @@ static void try_flip(unsigned file, off_t at, unsigned bit)
     (void)judge(names[file], what, false);
 }
 
-/* Every kind of file, a bit anywhere; and more of them near the beginning, where headers are. */
-static void test_flips(void **state)
+/* Flip random bits in every file, with extra flips in the headers. */
+static void test_bit_flip_is_detected_or_harmless(void **state)
 {
     (void)state;
     const char *text = getenv("HOLDFAST_FLIPS");
@@ -235,8 +235,8 @@ static unsigned frames_used(unsigned file)
     return n;
 }
 
-/* A bit in each frame of the WAL, in its header or its page: always found, the last too. */
-static void test_flip_in_every_frame(void **state)
+/* Flip a bit in the header or page of each WAL frame, including the last. */
+static void test_bit_flip_in_any_wal_frame_is_detected(void **state)
 {
     (void)state;
     unsigned file = current_wal(), n = frames_used(file);
@@ -247,10 +247,10 @@ static void test_flip_in_every_frame(void **state)
         try_flip(file, 32 + (off_t)i * 4120 + in_frame, (unsigned)random_below(&rng, 8));
     }
     assert_int_equal(n_found, n);
-    for (off_t at = 0; at < 32; at++) /* And in the header. */
+    for (off_t at = 0; at < 32; at++) /* Each byte of the WAL header. */
         try_flip(file, at, (unsigned)random_below(&rng, 8));
     assert_int_equal(n_found, n + 32);
-    for (off_t at = 0; at < 24; at++) /* And in all of the last frame's. */
+    for (off_t at = 0; at < 24; at++) /* Each byte of the last frame's header. */
         try_flip(file, 32 + (off_t)(n - 1) * 4120 + at, (unsigned)random_below(&rng, 8));
     assert_int_equal(n_found, n + 32 + 24);
 }
@@ -266,9 +266,9 @@ static void overwrite(unsigned file, off_t at, size_t size, uint8_t with)
     (void)close(fd);
 }
 
-/* A sector lost in any frame but the last is found; in the last, it is what a crash leaves, and the
- * operation before is the state. */
-static void test_lost_sectors(void **state)
+/* A lost sector in the last frame looks like a crash, so the store opens without the last
+ * operation. In any other frame it is corruption. */
+static void test_lost_sector_is_tolerated_only_in_the_last_frame(void **state)
 {
     (void)state;
     unsigned file = current_wal(), n = frames_used(file);
@@ -280,7 +280,7 @@ static void test_lost_sectors(void **state)
     }
 }
 
-static void test_torn_tail(void **state)
+static void test_torn_last_frame_is_tolerated(void **state)
 {
     (void)state;
     unsigned file = current_wal(), n = frames_used(file);
@@ -291,7 +291,7 @@ static void test_torn_tail(void **state)
     }
 }
 
-static void test_truncated(void **state)
+static void test_truncated_file_is_detected(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < n_files; i++) {
@@ -311,7 +311,7 @@ static void test_truncated(void **state)
     }
 }
 
-static void test_missing(void **state)
+static void test_missing_file_is_detected(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < n_files; i++) {
@@ -330,9 +330,9 @@ static void test_missing(void **state)
     assert_false(judge("snapshot-30.db", "missing", false));
 }
 
-/* Values of meta.db that are well formed, and not those that were written: SQLite has no objection,
- * and there are too few bytes of them for the flips to meet. */
-static void test_changed_values(void **state)
+/* Change meta.db to valid but different values. SQLite cannot detect this, and random flips
+ * rarely hit these few bytes. */
+static void test_modified_metadata_is_detected(void **state)
 {
     (void)state;
     static const char *const changes[] = {
@@ -356,8 +356,8 @@ static void test_changed_values(void **state)
     }
 }
 
-/* meta.db of an earlier time beside younger log files. */
-static void test_older_meta(void **state)
+/* Combine an old meta.db with newer log files. */
+static void test_outdated_metadata_file_is_detected(void **state)
 {
     (void)state;
     struct model *m = models;
@@ -385,16 +385,21 @@ static void test_older_meta(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_flips, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_flips, setup_closed, teardown),
-        cmocka_unit_test_setup_teardown(test_flip_in_every_frame, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_lost_sectors, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_torn_tail, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_truncated, setup_closed, teardown),
-        cmocka_unit_test_setup_teardown(test_missing, setup_crashed, teardown),
-        cmocka_unit_test_setup_teardown(test_changed_values, setup_closed, teardown),
-        cmocka_unit_test_setup_teardown(test_older_meta, setup_closed, teardown),
+        cmocka_unit_test_setup_teardown(test_bit_flip_is_detected_or_harmless, setup_crashed,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_bit_flip_is_detected_or_harmless, setup_closed,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_bit_flip_in_any_wal_frame_is_detected, setup_crashed,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_lost_sector_is_tolerated_only_in_the_last_frame,
+                                        setup_crashed, teardown),
+        cmocka_unit_test_setup_teardown(test_torn_last_frame_is_tolerated, setup_crashed, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_file_is_detected, setup_crashed, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_file_is_detected, setup_closed, teardown),
+        cmocka_unit_test_setup_teardown(test_missing_file_is_detected, setup_crashed, teardown),
+        cmocka_unit_test_setup_teardown(test_modified_metadata_is_detected, setup_closed, teardown),
+        cmocka_unit_test_setup_teardown(test_outdated_metadata_file_is_detected, setup_closed,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

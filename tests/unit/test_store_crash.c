@@ -34,7 +34,8 @@ struct shared {
 static struct rig rig;
 static struct shared *shared;
 static struct model candidate;
-static pthread_mutex_t acknowledge = PTHREAD_MUTEX_INITIALIZER; /* The child's: not in between. */
+/* Prevents a power cut while the child acknowledges a batch. */
+static pthread_mutex_t acknowledge = PTHREAD_MUTEX_INITIALIZER;
 
 /* The child: never returns. Exit codes say what went wrong. */
 static void child(uint64_t seed)
@@ -68,8 +69,8 @@ static void child(uint64_t seed)
         if (!rig_wait(&rig) || !rig_wait_done(&rig, n_done))
             _exit(3);
         pthread_mutex_lock(&acknowledge);
-        /* From here the batch is acknowledged; a kill in between leaves n_ops applied twice, which
-         * the parent must not take for the truth: so acknowledged is replaced in two steps. */
+        /* Acknowledge the batch. n_batches is odd during the update, so that the parent can
+         * recognize an inconsistent state. */
         __atomic_store_n(&shared->n_batches, shared->n_batches + 1, __ATOMIC_SEQ_CST);
         shared->acknowledged = before;
         __atomic_store_n(&shared->n_ops, 0, __ATOMIC_SEQ_CST);
@@ -86,11 +87,11 @@ static bool child_is_writing(void)
            __atomic_load_n(&shared->n_batches, __ATOMIC_SEQ_CST) > 0;
 }
 
-/* In the child: after a while, the power goes. */
+/* A thread in the child that simulates a power loss after a random delay. */
 static void *cut(void *arg)
 {
     struct random rng = {*(uint64_t *)arg};
-    if (random_below(&rng, 3) != 0) /* Else while the store is being opened. */
+    if (random_below(&rng, 3) != 0) /* Otherwise cut power while the store opens. */
         while (!child_is_writing())
             (void)usleep(500);
     (void)usleep((useconds_t)random_below(&rng, 60000));
@@ -99,7 +100,7 @@ static void *cut(void *arg)
     _exit(0);
 }
 
-/* Open what is in the directory and find which of the allowed states it is. */
+/* Open the store and check that it is in one of the allowed states. */
 static void check(void)
 {
     int error = rig_open(&rig, RIG_FILE_BYTES);
@@ -153,13 +154,13 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Is the child between the two steps of acknowledging? Then the moment says nothing. */
+/* Return true if the child is updating the shared state, which is then inconsistent. */
 static bool acknowledging(void)
 {
     return __atomic_load_n(&shared->n_batches, __ATOMIC_SEQ_CST) % 2 != 0;
 }
 
-static void test_kill(void **state)
+static void test_acknowledged_writes_survive_sigkill(void **state)
 {
     (void)state;
     struct random rng = {42};
@@ -180,7 +181,7 @@ static void test_kill(void **state)
         assert_int_equal(kill(pid, SIGSTOP), 0);
         int status;
         assert_int_equal(waitpid(pid, &status, WUNTRACED), pid);
-        assert_true(WIFSTOPPED(status)); /* Else the child ended by itself. */
+        assert_true(WIFSTOPPED(status)); /* Fails if the child has exited. */
         while (acknowledging()) {
             assert_int_equal(kill(pid, SIGCONT), 0);
             (void)usleep(1000);
@@ -194,9 +195,9 @@ static void test_kill(void **state)
     assert_true(shared->n_batches > 0);
 }
 
-/* The same with the threads stopped at many points and the directory copied: what a machine that
- * loses nothing but its processes leaves; the child goes on. */
-static void test_copies(void **state)
+/* Repeatedly pause the child and check a copy of its directory, which is what a process crash
+ * would leave. */
+static void test_directory_is_consistent_whenever_the_writer_is_paused(void **state)
 {
     (void)state;
     struct random rng = {43};
@@ -231,8 +232,8 @@ static void test_copies(void **state)
     assert_int_equal(waitpid(pid, NULL, 0), pid);
 }
 
-/* Power loss: what was not synced is there, or not, sector by sector. */
-static void test_power_loss(void **state)
+/* Each unsynced sector is randomly kept or lost. */
+static void test_acknowledged_writes_survive_power_loss(void **state)
 {
     (void)state;
     struct random rng = {44};
@@ -262,9 +263,11 @@ static void test_power_loss(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_kill, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_copies, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_power_loss, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_acknowledged_writes_survive_sigkill, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_directory_is_consistent_whenever_the_writer_is_paused,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_acknowledged_writes_survive_power_loss, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -55,7 +55,7 @@ static unsigned run_ops(struct random *rng, unsigned n)
             op_random(&now, rng, &ops[i]);
         while (ops[i].snapshot_index != 0 && !ops[i].install);
         if (ops[i].n_entries > 0)
-            ops[i].entry_bytes += 3000; /* So that files change. */
+            ops[i].entry_bytes += 3000; /* Force log file rotation. */
         rig_write(&rig, &now, &ops[i]);
         model_apply(&now, &ops[i]);
         tickets[i] = ops[i].snapshot_index != 0 ? 0 : rig.ticket;
@@ -66,7 +66,7 @@ static unsigned run_ops(struct random *rng, unsigned n)
     return n;
 }
 
-/* After a restart: everything reported, and perhaps the one under way. */
+/* After a restart, the store must have every acknowledged write, and may have the one in flight. */
 static void check_after(unsigned n, uint64_t persisted)
 {
     int error = rig_open(&rig, RIG_FILE_BYTES);
@@ -90,7 +90,7 @@ static void check_after(unsigned n, uint64_t persisted)
     rig_close(&rig);
 }
 
-/* The count of calls, when what the other thread was at has come to its end. */
+/* Return the number of VFS calls once the background threads are idle. */
 static unsigned count_at_rest(void)
 {
     threads_wait_idle();
@@ -103,7 +103,7 @@ static void fail_at(unsigned nth, int write_code, int sync_code, const char *adv
     rig.by_loop = nth % 2 == 0;
     fault_vfs_fail(nth, write_code, sync_code);
     int error = rig_open(&rig, RIG_FILE_BYTES);
-    if (error != 0) { /* It came while opening. */
+    if (error != 0) { /* The fault occurred while opening. */
         assert_true(fault_vfs_failed());
         assert_non_null(strstr(rig.sentence, rig.directory));
         assert_non_null(strstr(rig.sentence, advice));
@@ -132,14 +132,14 @@ static void fail_at(unsigned nth, int write_code, int sync_code, const char *adv
     check_after(n, persisted);
 }
 
-static void test_write_error(void **state)
+static void test_io_error_loses_no_acknowledged_write(void **state)
 {
     (void)state;
     for (unsigned nth = 1; nth < 2000; nth += 1 + nth / 4)
         fail_at(nth, SQLITE_IOERR_WRITE, SQLITE_IOERR_FSYNC, "replace");
 }
 
-static void test_disk_full(void **state)
+static void test_full_disk_loses_no_acknowledged_write(void **state)
 {
     (void)state;
     for (unsigned nth = 3; nth < 2000; nth += 1 + nth / 3)
@@ -147,7 +147,7 @@ static void test_disk_full(void **state)
 }
 
 /* A real full file system. */
-static void test_full_tmpfs(void **state)
+static void test_store_recovers_after_a_full_tmpfs_is_enlarged(void **state)
 {
     (void)state;
     if (geteuid() != 0 || mount("holdfast-test", rig.directory, "tmpfs", 0, "size=4m") != 0)
@@ -168,12 +168,12 @@ static void test_full_tmpfs(void **state)
     if (rig.failure != NULL)
         print_message("%s\n", rig.failure);
     rig_close(&rig);
-    /* With space again, everything that was reported is there. */
+    /* Once space is available, every acknowledged write must be present. */
     int remounted = mount("holdfast-test", rig.directory, "tmpfs", MS_REMOUNT, "size=64m");
     const char *difference = "not opened";
     if (rig_open(&rig, RIG_FILE_BYTES) == 0) {
         difference = model_compare(&model, rig.loaded);
-        if (difference != NULL) { /* The one under way may be there. */
+        if (difference != NULL) { /* The write in flight may have been stored. */
             model_apply(&model, &ops[0]);
             model.term = 0;
             difference = model_compare(&model, rig.loaded);
@@ -191,9 +191,11 @@ int main(void)
 {
     fault_vfs_install();
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_write_error, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_disk_full, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_full_tmpfs, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_io_error_loses_no_acknowledged_write, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_full_disk_loses_no_acknowledged_write, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_store_recovers_after_a_full_tmpfs_is_enlarged, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

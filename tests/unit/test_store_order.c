@@ -50,7 +50,7 @@ static void append(unsigned n)
     give((struct op){.set_vote = true, .term = 1, .n_entries = n, .entry_bytes = 100});
 }
 
-/* Does the store, once its threads are idle, report all that was written? */
+/* Return true if the store has acknowledged all writes once its threads are idle. */
 static bool reports_all(void)
 {
     threads_wait_idle();
@@ -58,25 +58,25 @@ static bool reports_all(void)
     return rig.persisted == rig.ticket;
 }
 
-/* An image replaces the log. What comes behind it waits until it is in place, and not only until
- * the node's own snapshot is, which was on its way before it: else the log would have a hole, or
- * go on where the image's log and the old one differ. */
+/* A received snapshot replaces the log while an earlier local snapshot is in flight. Later
+ * appends must wait for both. Otherwise a crash could leave a gap in the log, or append new
+ * entries to a divergent log. */
 static void install_behind_snapshot(uint64_t image_index)
 {
     append(20);
     give((struct op){.snapshot_index = 5});
     assert_true(rig_wait(&rig));
-    assert_true(rig_wait_done(&rig, 1)); /* What the keeper does after a start is over, too. */
+    assert_true(rig_wait_done(&rig, 1)); /* The background work after startup is also complete. */
 
     fault_vfs_hold("/meta.db");
     give((struct op){.snapshot_index = 10});
     fault_vfs_await_held();
-    crashed = model; /* A crash from here until the image is in place leaves this. */
+    crashed = model; /* Expected state after a crash before the install completes. */
     give((struct op){.snapshot_index = image_index, .install = true});
     append(3);
-    threads_wait_idle(); /* So that the writer waits for the image. */
+    threads_wait_idle(); /* Let the writer block on the install. */
     fault_vfs_pass();
-    fault_vfs_await_held(); /* Now it is the image's turn. */
+    fault_vfs_await_held(); /* The received snapshot's sync is now blocked. */
     bool early = reports_all();
     (void)snprintf(rig.directory, sizeof rig.directory, "%.500s.copy", live);
     copy_tree(live, rig.directory);
@@ -101,20 +101,20 @@ static void install_behind_snapshot(uint64_t image_index)
     assert_false(early);
 }
 
-static void test_install_behind_snapshot(void **state)
+static void test_appends_wait_for_snapshot_install_beyond_the_log(void **state)
 {
     (void)state;
     install_behind_snapshot(40);
 }
 
-/* The image ends within the log. */
-static void test_install_into_log(void **state)
+/* The snapshot index lies within the existing log. */
+static void test_appends_wait_for_snapshot_install_within_the_log(void **state)
 {
     (void)state;
     install_behind_snapshot(15);
 }
 
-/* In another thread: the disk hangs for a moment. */
+/* A thread that stalls the disk for 50 ms. */
 static void *hang(void *arg)
 {
     fault_vfs_await_held();
@@ -123,8 +123,8 @@ static void *hang(void *arg)
     return arg;
 }
 
-/* A disk that hangs stops the loop once; what comes then is the writer's. */
-static void test_hangs_once(void **state)
+/* After one stall on the loop thread, the writer thread takes over the writes. */
+static void test_stalled_disk_blocks_the_loop_only_once(void **state)
 {
     pthread_t thread;
     char wal[sizeof rig.directory + 32];
@@ -135,7 +135,7 @@ static void test_hangs_once(void **state)
     rig.by_loop = true;
     for (unsigned round = 0; round < 2; round++) {
         threads_wait_idle(); /* The loop writes only while the writer thread is idle. */
-        rig.store->n_quick = UINT32_MAX / 2; /* By all that is known, it is fast. */
+        rig.store->n_quick = UINT32_MAX / 2; /* Make the store consider the disk fast. */
         fault_vfs_hold(wal);
         assert_int_equal(pthread_create(&thread, NULL, hang, NULL), 0);
         append(1);
@@ -151,9 +151,12 @@ int main(void)
 {
     fault_vfs_install();
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_install_behind_snapshot, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_install_into_log, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_hangs_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_appends_wait_for_snapshot_install_beyond_the_log,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_appends_wait_for_snapshot_install_within_the_log,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stalled_disk_blocks_the_loop_only_once, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,7 +22,7 @@
 struct file {
     uint8_t bytes[WAL_HEADER_BYTES + FRAMES * FRAME];
     uint32_t salt, a, b; /* The checksum so far. */
-    unsigned n;          /* Frames of this use. */
+    unsigned n;          /* Frames written since the last header. */
 };
 
 static void put(uint8_t *p, uint32_t v)
@@ -49,7 +49,7 @@ static uint8_t *frame(struct file *f, unsigned i)
     return f->bytes + WAL_HEADER_BYTES + i * FRAME;
 }
 
-/* A use of the file begins: what stood there before stays behind the header. */
+/* Restart the WAL with a new header, and leave the old frames in place. */
 static void begin(struct file *f, uint32_t salt)
 {
     const uint32_t words[] = {0x377f0683, 3007000, PAGE, 0, salt, ~salt};
@@ -63,7 +63,8 @@ static void begin(struct file *f, uint32_t salt)
     put(f->bytes + 28, f->b);
 }
 
-/* The next frame. Its page is all `fill`; `commit`: pages of the database, 0 in the midst. */
+/* Append a frame whose page is filled with `fill`. `commit` is the database size in pages for a
+ * commit frame, and 0 otherwise. */
 static uint8_t *add(struct file *f, uint32_t page, uint32_t commit, uint8_t fill)
 {
     uint8_t *p = frame(f, f->n++);
@@ -79,7 +80,7 @@ static uint8_t *add(struct file *f, uint32_t page, uint32_t commit, uint8_t fill
     return p;
 }
 
-/* Return: what the audit says; the frames that are committed. */
+/* Return the result of the WAL check, and the number of committed frames in `ret_frames`. */
 static int audit(const struct file *f, size_t size, uint64_t *ret_frames)
 {
     char path[] = "/tmp/holdfast-wal-XXXXXX";
@@ -128,7 +129,7 @@ static uint8_t *recycled(struct file *f, unsigned n)
     return second;
 }
 
-static void test_whole(void **state)
+static void test_only_complete_transactions_are_counted(void **state)
 {
     (void)state;
     struct file f;
@@ -140,9 +141,9 @@ static void test_whole(void **state)
     expect(&f, 4);
 }
 
-/* The disk was full, or the process ended, between a frame's header and its page; the page that
- * stands there differs by one bit. That is no damage: the transaction was never whole. */
-static void test_old_page_is_one_bit_away(void **state)
+/* Writing stopped between a frame's header and its page, and the stale page differs by one bit.
+ * This is not corruption, because the transaction was never complete. */
+static void test_stale_page_in_incomplete_transaction_is_tolerated(void **state)
 {
     (void)state;
     struct file f;
@@ -152,8 +153,8 @@ static void test_old_page_is_one_bit_away(void **state)
     }
 }
 
-/* In a transaction that is whole a flipped bit is damage, wherever it is. */
-static void test_flips(void **state)
+/* A flipped bit anywhere in a complete transaction is corruption. */
+static void test_bit_flip_in_complete_transaction_is_detected(void **state)
 {
     (void)state;
     struct file f;
@@ -165,8 +166,9 @@ static void test_flips(void **state)
     }
 }
 
-/* Two bits in the last transaction are as a torn write; in one before it they are damage. */
-static void test_two_bits(void **state)
+/* Two flipped bits look like a torn write in the last transaction. In an earlier one they are
+ * corruption. */
+static void test_two_bit_error_is_tolerated_only_in_last_transaction(void **state)
 {
     (void)state;
     struct file f;
@@ -178,7 +180,7 @@ static void test_two_bits(void **state)
     expect_damaged(&f);
 }
 
-static void test_headers(void **state)
+static void test_corrupt_or_truncated_header_is_rejected(void **state)
 {
     (void)state;
     struct file f;
@@ -197,9 +199,11 @@ static void test_headers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_whole),   cmocka_unit_test(test_old_page_is_one_bit_away),
-        cmocka_unit_test(test_flips),   cmocka_unit_test(test_two_bits),
-        cmocka_unit_test(test_headers),
+        cmocka_unit_test(test_only_complete_transactions_are_counted),
+        cmocka_unit_test(test_stale_page_in_incomplete_transaction_is_tolerated),
+        cmocka_unit_test(test_bit_flip_in_complete_transaction_is_detected),
+        cmocka_unit_test(test_two_bit_error_is_tolerated_only_in_last_transaction),
+        cmocka_unit_test(test_corrupt_or_truncated_header_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

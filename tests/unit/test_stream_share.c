@@ -1,4 +1,4 @@
-/* Streams that share the turns of the loop: each turn is bounded, and every stream makes progress. */
+/* Tests that work per loop iteration is bounded and that every stream makes progress. */
 #include "tests/unit/net_harness.h"
 
 #include "raftstore/wire/frame.h"

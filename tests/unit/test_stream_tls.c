@@ -24,7 +24,7 @@
 #define CLIENTS_MAX 64
 #define FRAME_MAX   4096u
 #define PATIENCE_MS 30000u
-#define PER_TURN    4 /* Steps of handshakes in one turn of the loop, at most. */
+#define PER_TURN    4 /* Maximum handshake steps per loop iteration. */
 
 static char base[64];
 
@@ -42,10 +42,10 @@ struct server {
     struct side sides[CLIENTS_MAX];
     unsigned n;
     bool pausing;
-    const char *first; /* Put out before anything comes. */
+    const char *first; /* Written before any input arrives. */
 };
 
-/* The client's. */
+/* The client's side of one connection. */
 struct client {
     struct raw raw;
     struct tls_session *tls;
@@ -171,7 +171,7 @@ static void client_end(struct client *c)
     buf_deinit(&c->got);
 }
 
-/* Send up to `piece` bytes of what waits. */
+/* Send up to `piece` bytes of pending output. */
 static void client_send(struct client *c, size_t piece)
 {
     struct buf *wire = tls_wire(c->tls);
@@ -197,7 +197,7 @@ static void client_say(struct client *c, const char *text)
     buf_deinit(&frame);
 }
 
-/* Both sides go on until the handshake is done. */
+/* Run both sides until the handshake completes. */
 static void client_open(struct client *c, struct server *v)
 {
     for (int i = 0; i < 3000 && (!tls_session_open(c->tls) || tls_wire(c->tls)->size > 0); i++) {
@@ -213,8 +213,8 @@ static bool has_ended(void *arg)
     return ((struct side *)arg)->ended != 0;
 }
 
-/* Every byte on its own, both in the handshake and after it, and the same out of the server. */
-static void test_bytes(void **state)
+/* Send the handshake and a frame one byte at a time, and expect the server's echo. */
+static void test_stream_works_with_one_byte_per_read(void **state)
 {
     struct server v;
     struct client c;
@@ -242,9 +242,8 @@ static void test_bytes(void **state)
     server_end(&v);
 }
 
-/* Frames and the end of the session in one read, and the owner takes them one by one: none is
- * lost, and the end comes last. */
-static void test_end_while_paused(void **state)
+/* Several frames and the TLS close arrive in one read, and the receiver pauses after each frame. */
+static void test_paused_stream_delivers_all_frames_before_eof(void **state)
 {
     struct server v;
     struct client c;
@@ -272,8 +271,8 @@ static void test_end_while_paused(void **state)
     server_end(&v);
 }
 
-/* What is put out before the handshake is done waits for it; nothing is ever sent in the clear. */
-static void test_nothing_before(void **state)
+/* Data written before the handshake completes is buffered and never sent as plaintext. */
+static void test_output_waits_for_the_handshake(void **state)
 {
     struct server v;
     struct client c, silent;
@@ -294,14 +293,14 @@ static void test_nothing_before(void **state)
     stream_close(v.sides[0].stream);
     v.sides[0].stream = NULL;
     net_run_for(&v.net, 50);
-    assert_int_equal(recv(silent.raw.fd, bytes, sizeof bytes, MSG_DONTWAIT), 0); /* The end. */
+    assert_int_equal(recv(silent.raw.fd, bytes, sizeof bytes, MSG_DONTWAIT), 0); /* EOF. */
     client_end(&c);
     client_end(&silent);
     server_end(&v);
 }
 
-/* CLIENTS_MAX handshakes that begin in the same turn of the loop.  libuv takes all connections that
- * wait in one turn (1.44), or one in each (1.50): so nobody speaks before all are in. */
+/* Start CLIENTS_MAX handshakes in one loop iteration. libuv 1.44 accepts all pending connections
+ * per iteration and 1.50 only one, so no client sends until all are accepted. */
 static void clients_begin(struct client *clients, struct server *v)
 {
     for (int i = 0; i < CLIENTS_MAX; i++)
@@ -313,8 +312,8 @@ static void clients_begin(struct client *clients, struct server *v)
         client_send(&clients[i], SIZE_MAX);
 }
 
-/* Many that begin at once: a turn of the loop takes a few, and all get there. */
-static void test_turns(void **state)
+/* Each iteration handles only a few of the concurrent handshakes, but all of them complete. */
+static void test_handshakes_per_loop_iteration_are_limited(void **state)
 {
     static struct client clients[CLIENTS_MAX];
     struct server v;
@@ -323,7 +322,7 @@ static void test_turns(void **state)
     (void)state;
     server_begin(&v);
     clients_begin(clients, &v);
-    client_end(&clients[5]); /* One leaves while it stands in line. */
+    client_end(&clients[5]); /* One client disconnects while it is queued. */
     uint64_t end_ns = clock_mono_ns(clock_system()) + PATIENCE_MS * NS_PER_MS;
     while (n_answered < CLIENTS_MAX - 1 && clock_mono_ns(clock_system()) < end_ns) {
         (void)uv_run(&v.net.loop, UV_RUN_NOWAIT);
@@ -360,8 +359,8 @@ static void test_turns(void **state)
     server_end(&v);
 }
 
-/* Streams may be closed while their handshakes stand in line. */
-static void test_close_in_line(void **state)
+/* Close the server while handshakes are still queued. */
+static void test_stream_can_close_while_its_handshake_is_queued(void **state)
 {
     static struct client clients[CLIENTS_MAX];
     struct server v;
@@ -375,8 +374,8 @@ static void test_close_in_line(void **state)
         client_end(&clients[i]);
 }
 
-/* Certificates are read anew: the authority of one is gone. */
-static void test_recheck(void **state)
+/* Reload the certificates without the CA of a connected client. */
+static void test_recheck_closes_streams_of_an_untrusted_ca(void **state)
 {
     struct server v;
     struct client c;
@@ -399,7 +398,7 @@ static void test_recheck(void **state)
     struct tls_context *other = load("node2");
     stream_hub_set_tls(&v.net.hub, other);
     tls_context_unref(other);
-    assert_int_equal(v.sides[0].ended, 0); /* By itself that ends nothing. */
+    assert_int_equal(v.sides[0].ended, 0); /* The reload alone closes no stream. */
     stream_hub_recheck(&v.net.hub);
     assert_int_equal(v.sides[0].ended, -EACCES);
     net_run_for(&v.net, 20);
@@ -410,9 +409,12 @@ static void test_recheck(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bytes),          cmocka_unit_test(test_end_while_paused),
-        cmocka_unit_test(test_nothing_before), cmocka_unit_test(test_turns),
-        cmocka_unit_test(test_close_in_line),  cmocka_unit_test(test_recheck),
+        cmocka_unit_test(test_stream_works_with_one_byte_per_read),
+        cmocka_unit_test(test_paused_stream_delivers_all_frames_before_eof),
+        cmocka_unit_test(test_output_waits_for_the_handshake),
+        cmocka_unit_test(test_handshakes_per_loop_iteration_are_limited),
+        cmocka_unit_test(test_stream_can_close_while_its_handshake_is_queued),
+        cmocka_unit_test(test_recheck_closes_streams_of_an_untrusted_ca),
     };
     return cmocka_run_group_tests_name("streams with TLS", tests, setup, teardown);
 }

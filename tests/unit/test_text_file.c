@@ -1,4 +1,4 @@
-/* Unit test of raftstore/base/text_file.c: one text, saved in the ways of editors and shells. */
+/* Tests raftstore/base/text_file.c with the encodings and line endings of common editors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,11 +16,11 @@
 
 #define SAVED(text) {text, sizeof(text) - 1}
 
-static void test_clean(void **state)
+static void test_text_is_normalized_or_its_encoding_is_rejected(void **state)
 {
     static const struct {
         struct bytes saved;
-        const char *clean; /* NULL: refused, and: */
+        const char *clean; /* NULL if the text is rejected with `why`. */
         const char *why;
     } cases[] = {
         {SAVED("a\nb\n"), "a\nb\n", NULL},
@@ -32,7 +32,7 @@ static void test_clean(void **state)
         {SAVED("\xef\xbb\xbf"), "", NULL},
         {SAVED("a\rb\r"), "a\nb\n", NULL}, /* Old Macs. */
         {SAVED("\r\n\r\na\r"), "\n\na\n", NULL},
-        {SAVED("k\xf6nnen\n"), "k\xf6nnen\n", NULL}, /* Latin-1 is its reader's matter. */
+        {SAVED("k\xf6nnen\n"), "k\xf6nnen\n", NULL}, /* Latin-1 is passed through. */
         {SAVED("\xff\xfe"
                "a\0\n\0"),
          NULL, "UTF-16"},
@@ -57,7 +57,7 @@ static void test_clean(void **state)
     }
 }
 
-static void test_read(void **state)
+static void test_read_appends_and_enforces_the_size_limit(void **state)
 {
     char path[] = "/tmp/holdfast-text-XXXXXX";
     struct buf text = BUF_INIT;
@@ -78,7 +78,7 @@ static void test_read(void **state)
 }
 
 /* A shell's <(command), read for the second time. */
-static void test_pipe_without_writer(void **state)
+static void test_pipe_without_writer_reads_as_empty(void **state)
 {
     char path[] = "/tmp/holdfast-text-XXXXXX";
     struct buf text = BUF_INIT;
@@ -97,9 +97,9 @@ static void test_pipe_without_writer(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_clean),
-        cmocka_unit_test(test_read),
-        cmocka_unit_test(test_pipe_without_writer),
+        cmocka_unit_test(test_text_is_normalized_or_its_encoding_is_rejected),
+        cmocka_unit_test(test_read_appends_and_enforces_the_size_limit),
+        cmocka_unit_test(test_pipe_without_writer_reads_as_empty),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -52,7 +52,7 @@ static int setup(void **state)
     issue("ca", "holdfast:mount/host-a", 10, "mount");
     issue("other", "holdfast:node/1", 10, "foreign");
     issue("ca", "holdfast:client/late", 0, "expired");
-    (void)sleep(2); /* Until it has. */
+    (void)sleep(2); /* Wait for the certificate to expire. */
     return 0;
 }
 
@@ -89,7 +89,7 @@ static void pair_open(struct pair *p, const char *client, const char *server)
     tls_context_unref(s);
 }
 
-/* Carry bytes in pieces of up to `piece` bytes until nothing moves. */
+/* Exchange data in chunks of up to `piece` bytes until neither side has output. */
 static void pair_run(struct pair *p, size_t piece)
 {
     bool moved = true;
@@ -119,7 +119,7 @@ static void pair_close(struct pair *p)
     }
 }
 
-static void test_data(void **state)
+static void test_data_arrives_intact_in_chunks_of_any_size(void **state)
 {
     struct random random = {.state = 7};
     struct pair p;
@@ -156,7 +156,7 @@ static void test_data(void **state)
     }
 }
 
-/* @why: in what the refused side is told. */
+/* Check that the handshake fails, and that the rejected side's error contains `why`. */
 static void refused(const char *client, const char *server, bool by_server, const char *why)
 {
     struct pair p;
@@ -166,27 +166,27 @@ static void refused(const char *client, const char *server, bool by_server, cons
     assert_false(tls_session_open(p.side[by_server]));
     assert_int_equal(p.got[0].size + p.got[1].size, 0);
     assert_true(tls_session_error(p.side[by_server])[0] != '\0');
-    assert_int_equal(p.status[!by_server], -EACCES); /* It is told. */
+    assert_int_equal(p.status[!by_server], -EACCES); /* The rejected side receives an alert. */
     assert_non_null(strstr(tls_session_error(p.side[!by_server]), why));
     pair_close(&p);
 }
 
-static void test_refused(void **state)
+static void test_untrusted_or_expired_certificate_is_rejected(void **state)
 {
     (void)state;
-    refused("foreign", "node1", false, "CA is unknown"); /* The client looks first. */
+    refused("foreign", "node1", false, "CA is unknown"); /* The client verifies first. */
     refused("mount", "foreign", false, "CA is unknown");
     refused("expired", "node1", true, "expired");
     refused("mount", "expired", false, "expired");
 }
 
-/* Another TLS client in place of ours. */
+/* A plain GnuTLS client. */
 struct stranger {
     gnutls_session_t gnutls;
     gnutls_certificate_credentials_t credentials;
     struct tls_session *server;
     struct buf plain;
-    struct buf held; /* With `holding`: bytes on their way. */
+    struct buf held; /* Bytes buffered while `holding` is set. */
     bool holding;
     int status;
 };
@@ -253,7 +253,7 @@ static int stranger_try(const char *priorities, const char *alpn)
     return x.status;
 }
 
-static void test_strangers(void **state)
+static void test_client_needs_certificate_tls13_and_alpn(void **state)
 {
     (void)state;
     assert_int_equal(stranger_try("NORMAL", "holdfast/1"), -EACCES); /* No certificate. */
@@ -261,9 +261,9 @@ static void test_strangers(void **state)
     assert_int_equal(stranger_try("NORMAL", "http/1.1"), -EPROTO);
 }
 
-/* GnuTLS changes keys by itself after 2^24 records, and any peer may: what comes right behind the
- * message, in the same read, must not get lost. */
-static void test_key_update(void **state)
+/* GnuTLS updates its keys after 2^24 records, and a peer may do so at any time. Data that
+ * follows the KeyUpdate in the same read must not be lost. */
+static void test_key_update_loses_no_data(void **state)
 {
     struct stranger x;
     (void)state;
@@ -292,7 +292,7 @@ static void test_key_update(void **state)
             n = gnutls_record_recv(x.gnutls, back, sizeof back);
         assert_int_equal(n, 4);
     }
-    /* A flood of them is no way to keep us busy. */
+    /* A flood of key updates is rejected. */
     x.held.size = 0;
     for (int i = 0; i < 100; i++)
         assert_int_equal(gnutls_session_key_update(x.gnutls, 0), 0);
@@ -300,8 +300,9 @@ static void test_key_update(void **state)
     stranger_end(&x);
 }
 
-/* A handshake message may tell a length of 16 MiB; nobody keeps so much of a stranger. */
-static void test_huge_message(void **state)
+/* A handshake message can declare 16 MiB. The server must not buffer that much for an
+ * unauthenticated client. */
+static void test_oversized_handshake_message_is_rejected(void **state)
 {
     struct tls_context *c = load("node1");
     struct tls_session *s = tls_session_new(c, TLS_SERVER);
@@ -322,8 +323,8 @@ static void test_huge_message(void **state)
     buf_deinit(&plain);
 }
 
-/* Bytes that were damaged on their way say nothing about anybody's certificate. */
-static void test_damage_is_no_refusal(void **state)
+/* Corruption in transit must not be reported as a rejected certificate. */
+static void test_corrupt_record_is_a_protocol_error(void **state)
 {
     struct pair p;
     (void)state;
@@ -334,13 +335,13 @@ static void test_damage_is_no_refusal(void **state)
     wire->data[wire->size - 1] ^= 1;
     pair_run(&p, 100000);
     assert_int_equal(p.status[1], -EPROTO);
-    assert_int_equal(p.status[0], -EPROTO); /* By the other's alert. */
+    assert_int_equal(p.status[0], -EPROTO); /* Caused by the server's alert. */
     assert_non_null(
         strstr(tls_session_error(p.side[0]), gnutls_alert_get_name(GNUTLS_A_BAD_RECORD_MAC)));
     pair_close(&p);
 }
 
-static void test_garbage(void **state)
+static void test_invalid_input_yields_no_plaintext(void **state)
 {
     struct random random = {.state = 3};
     (void)state;
@@ -377,7 +378,7 @@ static void write_file(const char *path, const char *text)
     assert_int_equal(fclose(f), 0);
 }
 
-static void test_files(void **state)
+static void test_certificate_files_are_validated_on_load(void **state)
 {
     struct tls_context *c = load("mount");
     char *sentence = NULL;
@@ -399,7 +400,7 @@ static void test_files(void **state)
     free(sentence);
 }
 
-static void test_identity(void **state)
+static void test_identity_uri_is_validated(void **state)
 {
     static const char *const bad[] = {
         "holdfast:",           "holdfast:node",    "holdfast:node/",       "holdfast:node/0",
@@ -420,15 +421,15 @@ static void test_identity(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_identity),
-        cmocka_unit_test(test_files),
-        cmocka_unit_test(test_data),
-        cmocka_unit_test(test_refused),
-        cmocka_unit_test(test_strangers),
-        cmocka_unit_test(test_garbage),
-        cmocka_unit_test(test_key_update),
-        cmocka_unit_test(test_huge_message),
-        cmocka_unit_test(test_damage_is_no_refusal),
+        cmocka_unit_test(test_identity_uri_is_validated),
+        cmocka_unit_test(test_certificate_files_are_validated_on_load),
+        cmocka_unit_test(test_data_arrives_intact_in_chunks_of_any_size),
+        cmocka_unit_test(test_untrusted_or_expired_certificate_is_rejected),
+        cmocka_unit_test(test_client_needs_certificate_tls13_and_alpn),
+        cmocka_unit_test(test_invalid_input_yields_no_plaintext),
+        cmocka_unit_test(test_key_update_loses_no_data),
+        cmocka_unit_test(test_oversized_handshake_message_is_rejected),
+        cmocka_unit_test(test_corrupt_record_is_a_protocol_error),
     };
     return cmocka_run_group_tests_name("tls", tests, setup, teardown);
 }

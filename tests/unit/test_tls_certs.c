@@ -40,10 +40,10 @@ struct made {
 struct wish {
     const char *cn;
     const char *uri[2];         /* subjectAltName. */
-    const struct made *by;      /* NULL: itself. */
+    const struct made *by;      /* The issuer; NULL = self-signed. */
     gnutls_pk_algorithm_t kind; /* 0: EC P-256. */
     bool ca;
-    int from_s, to_s; /* From now; both 0: an hour each way. */
+    int from_s, to_s; /* Validity relative to now; both 0 = one hour each way. */
 };
 
 static struct made make(struct wish w)
@@ -141,7 +141,7 @@ static struct tls_context *must_load(const char *dir)
     return c;
 }
 
-/* Two sessions in memory, until nothing moves.  sides[0] is the client. */
+/* Two TLS sessions connected in memory. side[0] is the client. */
 struct meeting {
     struct tls_session *side[2];
     int status[2];
@@ -225,8 +225,8 @@ static int teardown(void **state)
     return system(command);
 }
 
-/* tls.crt may hold a chain; the others know the root alone. */
-static void test_chain(void **state)
+/* tls.crt may contain a chain, while peers trust only the root CA. */
+static void test_chain_with_intermediate_ca_is_accepted(void **state)
 {
     (void)state;
     struct made middle = make((struct wish){.cn = "middle", .by = &root, .ca = true});
@@ -243,7 +243,7 @@ static void test_chain(void **state)
     made_free(&leaf);
 }
 
-static void test_rsa(void **state)
+static void test_rsa_certificate_is_accepted(void **state)
 {
     (void)state;
     struct made leaf = make((struct wish){
@@ -254,8 +254,8 @@ static void test_rsa(void **state)
     made_free(&leaf);
 }
 
-/* A node's certificate is no authority. */
-static void test_leaf_as_authority(void **state)
+/* A node's certificate cannot act as a CA. */
+static void test_certificate_signed_by_a_leaf_is_rejected(void **state)
 {
     (void)state;
     struct made forged = make((struct wish){.cn = "f", .uri = {"holdfast:node/2"}, .by = &node});
@@ -265,7 +265,7 @@ static void test_leaf_as_authority(void **state)
     made_free(&forged);
 }
 
-/* A client that does not look at its own certificate before it shows it. */
+/* A client that presents its certificate without validating it. */
 struct stranger {
     gnutls_session_t gnutls;
     struct tls_session *server;
@@ -329,8 +329,8 @@ static void must_refuse(const char *dir, const char *server)
     tls_session_free(x.server);
 }
 
-/* Whom we can't name we don't let in, nor present ourselves as such. */
-static void test_names(void **state)
+/* A certificate without a unique identity is rejected, both from a peer and on load. */
+static void test_certificate_needs_exactly_one_valid_identity(void **state)
 {
     static const struct wish wishes[] = {
         {.cn = "holdfast:node/1"},
@@ -357,7 +357,7 @@ static void test_names(void **state)
     }
 }
 
-static void test_times(void **state)
+static void test_certificate_outside_its_validity_period_is_rejected(void **state)
 {
     char *sentence;
     (void)state;
@@ -387,8 +387,8 @@ static void test_times(void **state)
     made_free(&early);
 }
 
-/* An authority is replaced: for a while both are trusted, also two of `holdfast cert`. */
-static void test_two_authorities(void **state)
+/* During a CA rotation both CAs are trusted, even if `holdfast cert` created both. */
+static void test_two_cas_are_trusted_during_rotation(void **state)
 {
     char a[160], b[160], out[160], *sentence = NULL;
     struct identity identity;
@@ -412,7 +412,7 @@ static void test_two_authorities(void **state)
     welcome("new", "old");
 }
 
-/* A list that `by` has signed in the name of `name`. */
+/* Write a CRL that names `name` as its issuer and is signed by `by`. */
 static void put_list(const char *dir,
                      const struct made *revoked,
                      const struct made *name,
@@ -450,8 +450,8 @@ static void list_refused(int error, const char *why)
     free(sentence);
 }
 
-/* What can't be relied on is refused, whatever it says. */
-static void test_lists(void **state)
+/* A CRL that cannot be verified is rejected, regardless of its contents. */
+static void test_untrusted_or_expired_crl_is_rejected(void **state)
 {
     struct meeting m;
     (void)state;
@@ -484,7 +484,7 @@ static void test_lists(void **state)
     made_free(&leaf);
 }
 
-static void test_revoked(void **state)
+static void test_revoked_certificate_is_rejected(void **state)
 {
     struct tls_context *c;
     char *sentence;
@@ -514,7 +514,7 @@ static void test_revoked(void **state)
     tls_context_unref(c);
 
     struct made another = make((struct wish){.cn = "another root", .ca = true});
-    put_crt("judge", "ca.crt", &another, "we"); /* The authority is gone. */
+    put_crt("judge", "ca.crt", &another, "we"); /* The CA is no longer trusted. */
     char path[160];
     (void)snprintf(path, sizeof path, "%s/judge/ca.crl", base);
     assert_int_equal(unlink(path), 0);
@@ -524,7 +524,7 @@ static void test_revoked(void **state)
     tls_context_unref(c);
     part(&m);
     part(&other);
-    put_crt("judge", "ca.crl", &node, "we"); /* What is no list is an error, not a silent gap. */
+    put_crt("judge", "ca.crl", &node, "we"); /* An invalid CRL must cause an error. */
     assert_true(load("judge", &c, &sentence) < 0);
     assert_non_null(strstr(sentence, "ca.crl"));
     free(sentence);
@@ -533,8 +533,8 @@ static void test_revoked(void **state)
     made_free(&another);
 }
 
-/* What can't be finished leaves nothing that would be in the way. */
-static void test_issue_again(void **state)
+/* A failed attempt leaves no file that would block a retry. */
+static void test_failed_certificate_issuance_can_be_retried(void **state)
 {
     char ca[160], out[160], path[200], *sentence = NULL;
     struct identity identity;
@@ -570,15 +570,15 @@ static void test_issue_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_chain),
-        cmocka_unit_test(test_rsa),
-        cmocka_unit_test(test_leaf_as_authority),
-        cmocka_unit_test(test_names),
-        cmocka_unit_test(test_times),
-        cmocka_unit_test(test_two_authorities),
-        cmocka_unit_test(test_lists),
-        cmocka_unit_test(test_revoked),
-        cmocka_unit_test(test_issue_again),
+        cmocka_unit_test(test_chain_with_intermediate_ca_is_accepted),
+        cmocka_unit_test(test_rsa_certificate_is_accepted),
+        cmocka_unit_test(test_certificate_signed_by_a_leaf_is_rejected),
+        cmocka_unit_test(test_certificate_needs_exactly_one_valid_identity),
+        cmocka_unit_test(test_certificate_outside_its_validity_period_is_rejected),
+        cmocka_unit_test(test_two_cas_are_trusted_during_rotation),
+        cmocka_unit_test(test_untrusted_or_expired_crl_is_rejected),
+        cmocka_unit_test(test_revoked_certificate_is_rejected),
+        cmocka_unit_test(test_failed_certificate_issuance_can_be_retried),
     };
     return cmocka_run_group_tests_name("tls certificates", tests, setup, teardown);
 }

@@ -22,15 +22,15 @@ static const struct {
 } parents[] = {
     {"00-" ID "-" SPAN "-01", true, 1},
     {"00-" ID "-" SPAN "-00", true, 0},
-    {"00-" ID "-" SPAN "-ff", true, 1}, /* Flags that nobody knows are not passed on. */
+    {"00-" ID "-" SPAN "-ff", true, 1}, /* Unknown flags are not propagated. */
     {"00-" ID "-" SPAN "-02", true, 0},
     {" \t00-" ID "-" SPAN "-01 ", true, 1},
-    {"01-" ID "-" SPAN "-01", true, 1},      /* Later versions, */
-    {"cc-" ID "-" SPAN "-01-more", true, 1}, /* with more behind a '-'. */
+    {"01-" ID "-" SPAN "-01", true, 1},      /* A later version is accepted. */
+    {"cc-" ID "-" SPAN "-01-more", true, 1}, /* It may have extra fields. */
     {"fe-" ID "-" SPAN "-01-", true, 1},
     {"cc-" ID "-" SPAN "-01.more", false, 0}, /* Something else follows. */
     {"cc-" ID "-" SPAN "-011", false, 0},
-    {"00-" ID "-" SPAN "-01-more", false, 0}, /* Version 00 has no more. */
+    {"00-" ID "-" SPAN "-01-more", false, 0}, /* Version 00 has no extra fields. */
     {"00-" ID "-" SPAN "-01-", false, 0},
     {"ff-" ID "-" SPAN "-01", false, 0},
     {"00-" ID "-" SPAN "-0", false, 0},
@@ -54,7 +54,7 @@ static const struct {
     {"00-" ID "-" SPAN "-01, 00-" ID "-" SPAN "-01", false, 0},
 };
 
-static void test_parent(void **state)
+static void test_traceparent_is_parsed_and_validated(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof parents / sizeof parents[0]; i++) {
@@ -63,7 +63,7 @@ static void test_parent(void **state)
         bool valid = trace_parse(bytes_str(parents[i].text), &t);
         if (valid != parents[i].valid)
             fail_msg("'%s' is %s", parents[i].text, valid ? "taken" : "refused");
-        if (!valid) { /* Untouched. */
+        if (!valid) { /* The context must be unchanged. */
             assert_int_equal(t.flags, 77);
             assert_string_equal(t.state, "k=v");
             assert_false(trace_is_set(&t));
@@ -81,8 +81,8 @@ static void test_parent(void **state)
     }
 }
 
-/* Every byte changed to every other value: either it still is what is printed, or it is refused. */
-static void test_parent_bytes(void **state)
+/* Try every value for every byte. The header must be rejected, or be formatted back unchanged. */
+static void test_every_traceparent_byte_is_validated(void **state)
 {
     (void)state;
     const char *good = "00-" ID "-" SPAN "-01";
@@ -134,7 +134,7 @@ static const struct {
     {"t@=1", NULL},                /* */
     {"t@0dt=1", NULL},             /* */
     {"t@dt@x=1", NULL},            /* */
-    {"t@d23456789012345=1", NULL}, /* 15 bytes of a system. */
+    {"t@d23456789012345=1", NULL}, /* A system ID of 15 bytes. */
     {"t@d2345678901234=1", "t@d2345678901234=1"},
     {"a=b\x01", NULL},
     {"a=b\x7f", NULL},
@@ -143,7 +143,7 @@ static const struct {
     {"a=1;b=2\n", NULL},
 };
 
-static void test_state(void **state)
+static void test_tracestate_is_parsed_and_validated(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
@@ -155,7 +155,7 @@ static void test_state(void **state)
     }
 }
 
-static void test_state_bounds(void **state)
+static void test_tracestate_size_limits_are_enforced(void **state)
 {
     (void)state;
     char out[TRACE_STATE_BYTES_MAX + 1];
@@ -167,7 +167,7 @@ static void test_state_bounds(void **state)
     (void)snprintf(text + strlen(text), 16, ",k32=1");
     assert_false(trace_state_parse(bytes_str(text), out));
     assert_string_equal(out, "");
-    /* Exactly what fits; then the last member goes. */
+    /* 512 bytes fit exactly. Beyond that, the last member is dropped. */
     (void)snprintf(text, sizeof text, "a=" V100 ",b=" V100 ",c=" V100 ",d=" V100 ",e=%.98s", V100);
     assert_int_equal(strlen(text), 512);
     assert_true(trace_state_parse(bytes_str(text), out));
@@ -175,7 +175,7 @@ static void test_state_bounds(void **state)
     (void)snprintf(text, sizeof text, "a=" V100 ",b=" V100 ",c=" V100 ",d=" V100 ",e=%.99s", V100);
     assert_true(trace_state_parse(bytes_str(text), out));
     assert_string_equal(out, "a=" V100 ",b=" V100 ",c=" V100 ",d=" V100);
-    /* Long members go first, wherever they stand. */
+    /* Long members are dropped first, regardless of their position. */
     (void)snprintf(text, sizeof text,
                    "x=" V100 V100 ",a=1,y=" V100 V100 ",b=2,z=" V100 V100 ",c=3");
     assert_true(trace_state_parse(bytes_str(text), out));
@@ -190,7 +190,7 @@ static void test_state_bounds(void **state)
     assert_false(trace_state_parse(bytes_str(text), out));
 }
 
-static void test_new(void **state)
+static void test_new_traces_get_distinct_valid_ids(void **state)
 {
     (void)state;
     struct random random = {7};
@@ -208,7 +208,7 @@ static void test_new(void **state)
     assert_memory_not_equal(a.span_id, copy.span_id, sizeof a.span_id);
 }
 
-static void test_ratio(void **state)
+static void test_sampling_matches_the_ratio(void **state)
 {
     (void)state;
     struct random random = {1};
@@ -220,12 +220,12 @@ static void test_ratio(void **state)
         assert_false(trace_is_chosen(&t, 0));
         bool tenth = trace_is_chosen(&t, 0.1);
         n += tenth;
-        assert_true(!tenth || trace_is_chosen(&t, 0.5)); /* A larger share has the smaller in it. */
+        assert_true(!tenth || trace_is_chosen(&t, 0.5)); /* A higher ratio samples a superset. */
     }
     assert_uint_in_range(n, 850, 1150); /* The seed is fixed. */
 }
 
-static void test_ratio_text(void **state)
+static void test_ratio_must_be_a_decimal_from_0_to_1(void **state)
 {
     (void)state;
     static const char *const bad[] = {"",    ".",  "1.1",  "2",   "-1",  "+1", "1e-1",
@@ -242,8 +242,8 @@ static void test_ratio_text(void **state)
     assert_true(ratio > 0.2499 && ratio < 0.2501);
 }
 
-/* On the wire and back; what is malformed there is no trace. */
-static void test_wire(void **state)
+/* Encode and decode a context. Malformed input yields no context. */
+static void test_trace_context_survives_wire_encoding(void **state)
 {
     (void)state;
     struct trace_context t, back;
@@ -289,10 +289,14 @@ static void test_wire(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_parent), cmocka_unit_test(test_parent_bytes),
-        cmocka_unit_test(test_state),  cmocka_unit_test(test_state_bounds),
-        cmocka_unit_test(test_new),    cmocka_unit_test(test_ratio),
-        cmocka_unit_test(test_wire),   cmocka_unit_test(test_ratio_text),
+        cmocka_unit_test(test_traceparent_is_parsed_and_validated),
+        cmocka_unit_test(test_every_traceparent_byte_is_validated),
+        cmocka_unit_test(test_tracestate_is_parsed_and_validated),
+        cmocka_unit_test(test_tracestate_size_limits_are_enforced),
+        cmocka_unit_test(test_new_traces_get_distinct_valid_ids),
+        cmocka_unit_test(test_sampling_matches_the_ratio),
+        cmocka_unit_test(test_trace_context_survives_wire_encoding),
+        cmocka_unit_test(test_ratio_must_be_a_decimal_from_0_to_1),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,7 +46,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Often 0, often of few bits. */
+/* Return a random number, biased towards 0 and small values. */
 static uint64_t number(struct rig *rig)
 {
     if (random_below(&rig->random, 3) == 0)
@@ -158,7 +158,7 @@ static void assert_same(const struct lock_command *a, const struct lock_command 
     assert_int_equal(x.replaced_token, y.replaced_token);
 }
 
-/* What the bytes say, both ways. Return: is it a command? */
+/* Decode with both decoders and compare. Return: true if the input is a valid command. */
 static bool check(struct rig *rig, struct bytes in)
 {
     struct lock_command by_hand = {0}, by_library = {0};
@@ -168,7 +168,7 @@ static bool check(struct rig *rig, struct bytes in)
         (const Hf__Command *)pack_parse(&rig->arena, &hf__command__descriptor, in);
     int library = m == NULL ? -EINVAL
                   : m->base.n_unknown_fields > 0
-                      ? -ENOTSUP /* Without them it would be another one. */
+                      ? -ENOTSUP /* Ignoring unknown fields would change the command. */
                       : translate_command(m, &by_library);
     assert_int_equal(hand, library);
     if (hand == 0)
@@ -181,7 +181,7 @@ static struct bytes packed(const struct rig *rig)
     return bytes_of(rig->packed.data, rig->packed.size);
 }
 
-static void test_whole(void **state)
+static void test_intact_commands_decode_as_in_protobuf_c(void **state)
 {
     struct rig *rig = *state;
     struct lock_command ignored;
@@ -192,12 +192,13 @@ static void test_whole(void **state)
         pack_add(&rig->packed, &c.base);
         bool ok = check(rig, packed(rig));
         good += ok ? 1 : 0;
-        assert_int_equal(translate_parse_plain(packed(rig), &ignored), ok); /* No detour. */
+        /* The fast path suffices. */
+        assert_int_equal(translate_parse_plain(packed(rig), &ignored), ok);
     }
     assert_true(good > ROUNDS / 2 && good < ROUNDS);
 }
 
-static void test_unusual(void **state)
+static void test_limits_and_unknown_fields_bypass_the_fast_decoder(void **state)
 {
     static const uint8_t unknown[] = {0xfa, 0x07, 0x02, 'h', 'i'}; /* Field 127. */
     struct rig *rig = *state;
@@ -219,13 +220,13 @@ static void test_unusual(void **state)
     }
 }
 
-static void test_damaged(void **state)
+static void test_corrupt_commands_decode_as_in_protobuf_c(void **state)
 {
     struct rig *rig = *state;
     unsigned good = 0;
     for (unsigned i = 0; i < ROUNDS; i++) {
         Hf__Command c = command(rig);
-        if (i % 2 == 0) /* Short ones are more often still commands when they are damaged. */
+        if (i % 2 == 0) /* Short commands are more likely to stay valid when corrupted. */
             c.owner.len = c.note.len = c.host.len = c.n_paths = 0;
         rig->packed.size = 0;
         pack_add(&rig->packed, &c.base);
@@ -243,8 +244,8 @@ static void test_damaged(void **state)
 
 /* ---- Results ----------------------------------------------------------------------------- */
 
-/* Just as protobuf-c packs it. */
-static void test_result(void **state)
+/* The encoding must equal that of protobuf-c byte for byte. */
+static void test_results_encode_as_in_protobuf_c(void **state)
 {
     struct rig *rig = *state;
     struct buf expected = BUF_INIT;
@@ -308,8 +309,8 @@ static void count_stamps(void *arg,
     ++*seen;
 }
 
-/* As protobuf-c packs it, as we do, and with a field of a newer version. */
-static void test_entry(void **state)
+/* Apply an entry encoded by protobuf-c, by Holdfast's encoder, and with an unknown field. */
+static void test_equivalent_log_entry_encodings_are_applied_alike(void **state)
 {
     struct rig *rig = *state;
     uint8_t tick[] = {0x08, LOCK_OP_TICK};
@@ -333,7 +334,7 @@ static void test_entry(void **state)
     buf_add(&rig->packed, unknown, sizeof unknown);
     assert_int_equal(apply_log_entry(t, &rig->arena, 2, packed(rig), count_stamps, &seen), 0);
     assert_int_equal(seen, 4);
-    /* The stamp behind the commands: legal, if not what we write. */
+    /* A timestamp after the commands is valid, although Holdfast writes it first. */
     struct buf turned = BUF_INIT;
     buf_add(&turned, own + ENTRY_HEAD_BYTES, (size_t)(p - own) - ENTRY_HEAD_BYTES);
     buf_add(&turned, own, ENTRY_HEAD_BYTES);
@@ -341,7 +342,7 @@ static void test_entry(void **state)
         apply_log_entry(t, &rig->arena, 3, bytes_of(turned.data, turned.size), count_stamps, &seen),
         0);
     assert_int_equal(seen, 6);
-    /* Cut off: nothing of it is applied. */
+    /* No part of a truncated entry is applied. */
     assert_int_not_equal(apply_log_entry(t, &rig->arena, 4, bytes_of(own, (size_t)(p - own) - 1),
                                          count_stamps, &seen),
                          0);
@@ -353,11 +354,15 @@ static void test_entry(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_whole, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_unusual, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_damaged, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_result, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_entry, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_intact_commands_decode_as_in_protobuf_c, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_limits_and_unknown_fields_bypass_the_fast_decoder,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_corrupt_commands_decode_as_in_protobuf_c, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_results_encode_as_in_protobuf_c, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_equivalent_log_entry_encodings_are_applied_alike,
+                                        setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

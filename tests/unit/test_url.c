@@ -35,7 +35,7 @@ static void secrets_of_a_url_are_not_shown(void **state)
         {"https://me:s3@c?r@keys.example/", "https://***"},
         {"https://me:s3://cret@keys.example/", "https://***@keys.example/"},
         {"https://me:s3\"c r\\et@keys.example/", "https://***@keys.example/"},
-        /* An address with '@' in the query says nothing about the host. */
+        /* An '@' in the query does not mark credentials. */
         {"https://keys.example/jwks?contact=me@b.example", "https://keys.example/jwks?***"},
         {"https://keys.example:443?contact=me@b.example", "https://keys.example:443?***"},
         {"http://[::1]:80/?contact=me@b.example", "http://[::1]:80/?***"},

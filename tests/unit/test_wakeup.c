@@ -1,4 +1,4 @@
-/* Threads wake the loop, and no wake-up is lost. */
+/* Tests that threads can wake the loop and that no wakeup is lost. */
 #include "raftstore/store/wakeup.h"
 
 #include "raftstore/base/buf.h"
@@ -48,8 +48,8 @@ static void on_wakeup(void *arg)
     wakeup_free(rig->wakeup); /* Ends the loop. */
 }
 
-/* A lost one would leave the loop waiting for ever: the test's time limit tells. */
-static void test_none_is_lost(void **state)
+/* A lost wakeup blocks the loop forever, so the test fails by timeout. */
+static void test_no_wakeup_is_lost_between_threads(void **state)
 {
     struct rig rig = {0};
     (void)state;
@@ -64,7 +64,7 @@ static void test_none_is_lost(void **state)
     assert_int_equal(uv_loop_close(&rig.loop), 0);
 }
 
-static void test_sends_gather(void **state)
+static void test_pending_wakeups_are_coalesced(void **state)
 {
     struct rig rig = {0};
     (void)state;
@@ -89,8 +89,8 @@ static void test_sends_gather(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_none_is_lost),
-        cmocka_unit_test(test_sends_gather),
+        cmocka_unit_test(test_no_wakeup_is_lost_between_threads),
+        cmocka_unit_test(test_pending_wakeups_are_coalesced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
