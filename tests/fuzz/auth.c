@@ -43,7 +43,7 @@ static void try_jwks(struct bytes text)
     }
 }
 
-/* A key set, a line break, a token. */
+/* Input: a key set, a newline and a token. */
 static void try_token(struct bytes text)
 {
     struct jwks *keys = NULL;
@@ -55,7 +55,8 @@ static void try_token(struct bytes text)
     struct jwt_rules rules = {.issuer = "https://issuer.example",
                               .audiences = audiences,
                               .roles_claim = "realm_access.roles",
-                              .now_s = 1800000000, /* Of tests/unit/make_tokens.py. */
+                              /* The time that tests/unit/make_tokens.py uses. */
+                              .now_s = 1800000000,
                               .leeway_s = 30};
     if (line == NULL)
         return;
@@ -82,7 +83,7 @@ static void try_token(struct bytes text)
     jwks_free(keys);
 }
 
-/* Where roles are, a line break, the claims of a token, which nobody has signed. */
+/* Input: the path of the roles claim, a newline and the claims of an unsigned token. */
 static void try_claims(struct bytes text)
 {
     const char *line = memchr(text.data, '\n', text.size);
@@ -108,7 +109,7 @@ static void try_claims(struct bytes text)
     buf_deinit(&path);
 }
 
-/* A path, a line break, a policy. */
+/* Input: a path, a newline and a policy. */
 static void try_policy(struct bytes text)
 {
     static const char *const roles[] = {"ops", "dev"};

@@ -104,7 +104,7 @@ static void on_fatal(void *arg, const char *reason)
     fuzz_fail("the node stops: %s", reason);
 }
 
-/* The node's own outputs that matter here. */
+/* Return the replica callbacks that this target needs. */
 static struct replica_io door_io(void)
 {
     struct replica_io io = quiet_io();
@@ -117,7 +117,7 @@ static struct replica_io door_io(void)
     return io;
 }
 
-/* ---- What the listener asks for ---------------------------------------------------------- */
+/* ---- Listener callbacks ------------------------------------------------------------------ */
 
 static struct listener_leader on_leader(void *arg)
 {
@@ -222,7 +222,7 @@ static int64_t on_wall_offset_ns(void *arg)
     return 0;
 }
 
-/* A status is asked of files and memory, too: that is not the input's. */
+/* Stub: the real status depends on files and memory use, not only on the input. */
 Hf__Status *status_make(struct node *n, struct arena *arena)
 {
     Hf__Status *s = arena_alloc(arena, sizeof *s);
@@ -231,7 +231,7 @@ Hf__Status *status_make(struct node *n, struct arena *arena)
     return s;
 }
 
-/* There are no connections between nodes that could tell of their versions. */
+/* Stub: there are no peer connections that report versions. */
 void node_level_member(const struct node *n, Hf__Member *m)
 {
     (void)n;
@@ -246,7 +246,7 @@ Hf__Counts *status_counts(struct node *n, struct arena *arena)
     return c;
 }
 
-/* ---- Life -------------------------------------------------------------------------------- */
+/* ---- Setup and teardown ------------------------------------------------------------------ */
 
 static void turn(struct door *d)
 {
@@ -301,7 +301,7 @@ static bool is_root(const struct stream *s)
     return identity != NULL && identity->kind == IDENTITY_CLIENT;
 }
 
-/* What the mount may not read, it is not told. */
+/* Check that output to the mount contains no name that it may not read. */
 static void on_output(struct stream *s, struct bytes out)
 {
     if (stream_identity(s) == NULL || is_root(s) || out.size == 0 ||
@@ -387,7 +387,7 @@ static void say_hello(struct stream *s)
     say(s, &frame.base);
 }
 
-/* A command near what the table would take. */
+/* Send a command that is valid or nearly valid. */
 static void say_command(struct door *d, struct stream *s, struct feed *f)
 {
     static const char *const paths[] = {"a", "a/b", "c", "d.lock", "", "a/../b"};
@@ -400,7 +400,7 @@ static void say_command(struct door *d, struct stream *s, struct feed *f)
     bool root = is_root(s);
     c.op = op % 20;
     if (root && (c.op == LOCK_OP_LINK || c.op == LOCK_OP_RENAME))
-        return; /* Who is given a hold is told where it is. */
+        return; /* A client that receives a hold learns its path. */
     c.session_id = how & 128 ? feed_u8(f) : d->session_id;
     c.seq = feed_u8(f);
     c.ack_seq = how & 64 ? feed_u8(f) : 0;
@@ -427,7 +427,7 @@ static void say_bytes(struct stream *s, struct feed *f, bool framed)
 {
     struct bytes bytes = feed_bytes(f, 255);
     if (is_root(s))
-        return; /* It might make the mount's business its own. */
+        return; /* Arbitrary operator commands could affect the mount's holds. */
     struct buf b = BUF_INIT;
     if (framed)
         frame_add(&b, bytes);

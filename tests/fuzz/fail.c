@@ -15,7 +15,7 @@ void fuzz_fail(const char *format, ...)
     abort();
 }
 
-/* libraft itself loses what it had read of a configuration that it then refuses; a node ends then.
+/* libraft leaks a partly decoded configuration when it rejects it. The node exits in that case.
  * https://clang.llvm.org/docs/AddressSanitizer.html#suppressing-memory-leaks */
 const char *__lsan_default_suppressions(void);
 const char *__lsan_default_suppressions(void)

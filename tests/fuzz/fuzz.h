@@ -16,7 +16,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* What must hold does not: say so and abort. */
+/* Report a violated invariant and abort. */
 _Noreturn void fuzz_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #define fuzz_require(condition, ...)                                                               \
@@ -25,7 +25,7 @@ _Noreturn void fuzz_fail(const char *format, ...) __attribute__((format(printf, 
             fuzz_fail(__VA_ARGS__);                                                                \
     } while (0)
 
-/* The input as a source of decisions.  At its end everything is 0. */
+/* Reads decisions from the fuzzer's input. After its end, every read returns 0. */
 struct feed {
     const uint8_t *next;
     const uint8_t *end;
@@ -60,7 +60,7 @@ static inline unsigned feed_below(struct feed *f, unsigned n)
     return feed_u8(f) % n;
 }
 
-/* Up to `max` bytes behind a byte that says how many; inside the input. */
+/* Read a length byte and up to `max` bytes. The result points into the input. */
 static inline struct bytes feed_bytes(struct feed *f, size_t max)
 {
     size_t n = feed_u8(f);
@@ -73,7 +73,7 @@ static inline struct bytes feed_bytes(struct feed *f, size_t max)
     return b;
 }
 
-/* All that is left; inside the input. */
+/* Return the rest of the input, without copying it. */
 static inline struct bytes feed_rest(struct feed *f)
 {
     struct bytes b = bytes_of(f->next, (size_t)(f->end - f->next));
@@ -81,7 +81,8 @@ static inline struct bytes feed_rest(struct feed *f)
     return b;
 }
 
-/* A number of which the interesting ones are near `bases`: one byte chooses, one shifts. */
+/* Return a number that is usually near one of `bases`. One byte selects the base, and one the
+ * offset. */
 static inline uint64_t feed_near(struct feed *f, const uint64_t *bases, unsigned n_bases)
 {
     uint8_t choice = feed_u8(f);

@@ -11,17 +11,17 @@
 #include "raftstore/base/buf.h"
 #include "tools/gateway/http/framing.h"
 
-#define CHUNKS    (UINT64_MAX - 0) /* Lengths that are none. */
+#define CHUNKS    (UINT64_MAX - 0) /* Special values of a body length. */
 #define UNTIL_END (UINT64_MAX - 1)
 #define REFUSED   (UINT64_MAX - 2)
 
 enum habit {
-    TAKES_LAST = 1,    /* Of two fields of one name; else the first. */
-    SIZE_FIRST = 2,    /* Content-Length counts where both are there; else the chunks. */
-    TRIMS_NAMES = 4,   /* "Content-Length " is one as well. */
-    ANY_CHUNKED = 8,   /* Whatever has "chunked" in it; else only what is just that. */
-    CHUNKS_IN_10 = 16, /* HTTP/1.0 has chunks, too. */
-    ANY_NUMBER = 32,   /* As strtoull() reads them. */
+    TAKES_LAST = 1,    /* Uses the last of duplicate fields instead of the first. */
+    SIZE_FIRST = 2,    /* Prefers Content-Length to chunked encoding. */
+    TRIMS_NAMES = 4,   /* Accepts "Content-Length " with a trailing space. */
+    ANY_CHUNKED = 8,   /* Accepts any encoding that contains "chunked". */
+    CHUNKS_IN_10 = 16, /* Accepts chunked encoding in HTTP/1.0. */
+    ANY_NUMBER = 32,   /* Parses numbers as strtoull() does. */
     CR_ENDS_LINE = 64,
     HABITS = 128,
 };
@@ -53,7 +53,7 @@ static bool is_named(const char *name, const char *wanted, unsigned habits)
            ((habits & TRIMS_NAMES) && strspn(name + n, " \t") == strlen(name + n));
 }
 
-/* The value that somebody with these habits takes; NULL = none. */
+/* Return the field value that a proxy with these quirks uses, or NULL. */
 static const char *value_of(const struct head *h, const char *name, unsigned habits)
 {
     const char *value = NULL;
@@ -79,7 +79,7 @@ static uint64_t number_of(const char *text, unsigned habits)
     return isdigit((unsigned char)text[0]) && *end == '\0' && errno == 0 ? n : REFUSED;
 }
 
-/* RFC 9112, 6.3, as far as somebody with these habits keeps to it. */
+/* Return the body length according to RFC 9112, 6.3, as modified by the proxy's quirks. */
 static uint64_t length_of(const struct head *h, unsigned habits)
 {
     const char *size = value_of(h, "Content-Length", habits);
@@ -94,7 +94,7 @@ static uint64_t length_of(const struct head *h, unsigned habits)
     return size != NULL ? number_of(size, habits) : 0;
 }
 
-/* Does nobody have a reason to refuse it? Not all of these are: only some that are surely good. */
+/* Return true if the head is certainly valid. Some valid heads also return false. */
 static bool is_plain(const struct head *h, const char *target)
 {
     bool host = h->old, body = false;
@@ -137,7 +137,7 @@ static void read_fields(struct head *h, struct feed *f)
     }
 }
 
-/* What was accepted must say the same to everybody. */
+/* Check that all proxies interpret an accepted head in the same way. */
 static void check_accepted(const struct head *h)
 {
     static const char *const others[] = {"Host", "Authorization"};

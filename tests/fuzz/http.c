@@ -23,7 +23,7 @@
 #define PENDING_MAX 8u
 #define ANSWERS_MAX 16u
 
-/* What was asked and is not answered. */
+/* A request that awaits its response. */
 struct pending {
     uint32_t op; /* Of a command. */
     client_result_cb on_result;
@@ -33,9 +33,9 @@ struct pending {
 
 static struct pending pending[PENDING_MAX];
 static unsigned n_pending;
-static bool cluster_is_odd; /* It said what its lock table never does. */
+static bool cluster_is_odd; /* A response was one that the real lock table never sends. */
 
-/* ---- In the place of the client library -------------------------------------------------- */
+/* ---- Client library stubs ---------------------------------------------------------------- */
 
 static int ask(uint32_t op, client_result_cb on_result, client_reply_cb on_reply, void *arg)
 {
@@ -144,7 +144,7 @@ MHD_lookup_connection_value(struct MHD_Connection *mhd, enum MHD_ValueKind kind,
     return strcmp(key, "fleet-lock-protocol") == 0 ? "true" : NULL;
 }
 
-/* ---- Other things that there are none of ------------------------------------------------- */
+/* ---- Other stubs ------------------------------------------------------------------------- */
 
 void boot_timer_set(struct boot_timers *ts, struct boot_timer *t, uint64_t due_ns)
 {
@@ -200,9 +200,9 @@ void handle_openapi(struct http_request *call)
     request_respond_empty(call, 200);
 }
 
-/* ---- The cluster's answers --------------------------------------------------------------- */
+/* ---- Cluster responses ------------------------------------------------------------------- */
 
-/* What the lock table answers to an acquire; of those that nobody canceled. */
+/* Errors that the lock table can return for an acquire that is not canceled. */
 static const uint32_t of_acquires[] = {
     LOCK_CONFLICT, LOCK_TIMEOUT, LOCK_DEADLOCK, LOCK_LIMIT,   LOCK_INVALID,
     LOCK_EXISTS,   LOCK_NOT_DIR, LOCK_IS_DIR,   LOCK_DELAYED,
@@ -246,7 +246,8 @@ static void answer(struct feed *f, struct arena *a)
     }
 }
 
-/* What an answer must be: a known status and, but for one document, JSON or plain text. */
+/* Check that the response has a known status and, except for one document, is JSON or plain
+ * text. */
 static void check_answer(const struct http_request *call)
 {
     static const unsigned known[] = {200, 400, 401, 403, 404, 405, 409,
@@ -287,7 +288,7 @@ static void run(struct gateway *gw, struct feed *f)
         request_abort(call);
     request_destroy(call);
     struct feed end = feed_of(NULL, 0);
-    for (unsigned i = 0; n_pending > 0; i++) { /* What goes on without the call. */
+    for (unsigned i = 0; n_pending > 0; i++) { /* Complete requests that outlive the call. */
         fuzz_require(i < 100, "it asks for ever");
         answer(&end, &a);
     }

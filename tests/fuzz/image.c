@@ -17,14 +17,14 @@
 
 #define EDITS_MAX 24u
 
-/* ---- The image to start from ------------------------------------------------------------- */
+/* ---- The initial snapshot ---------------------------------------------------------------- */
 
 static const uint8_t conf[] = {1, 2, 3, 4};
 
 /* A copy, which the caller frees. */
 static struct bytes image_begin(uint8_t about)
 {
-    static struct bytes made[256]; /* Kept, as their tables are. */
+    static struct bytes made[256]; /* Cached, like their tables. */
     struct replica_snapshot_info ident = {50, 3, 1, bytes_of(conf, sizeof conf)};
     struct bytes *image = &made[about];
     int rv = image->size > 0
@@ -66,10 +66,10 @@ static void edit_bytes(struct bytes image, struct feed *f)
 
 static void run(sqlite3 *db, const char *sql)
 {
-    (void)sqlite3_exec(db, sql, NULL, NULL, NULL); /* What it refuses is no edit. */
+    (void)sqlite3_exec(db, sql, NULL, NULL, NULL); /* A failed edit is skipped. */
 }
 
-/* A value of any type, in the place of one of a row's. */
+/* Replace one value of a row with a value of any type. */
 static void edit_value(sqlite3 *db, const struct snapshot_table *t, struct feed *f)
 {
     char sql[300];
@@ -147,7 +147,7 @@ static int64_t number(sqlite3 *db, const char *sql)
     return n;
 }
 
-/* What the rows of a table sum up to, and themselves into a lock table (NULL: only sums). */
+/* Compute the checksum of an SQL table, and import its rows into `t` unless that is NULL. */
 static bool
 sum_table(sqlite3 *db, int version, unsigned i, struct snapshot_meta *m, struct lock_table *t)
 {
@@ -212,7 +212,7 @@ static void edit_meta(struct snapshot_meta *m, int version, struct feed *f)
     *v->value = feed_near(f, bases, 4);
 }
 
-/* Make every checksum and the digest fit what the rows say. */
+/* Recompute all checksums and the digest from the rows. */
 static void fit(sqlite3 *db, struct snapshot_meta *m)
 {
     int version = format_of(db);

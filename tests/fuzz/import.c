@@ -32,7 +32,7 @@ static void keep(struct rows *r, struct bytes *b)
     b->data = r->kept[r->n_kept++];
 }
 
-/* The bytes of a row; NULL behind the last one. */
+/* Return the row's byte string number `i`, or NULL if there are no more. */
 static struct bytes *row_bytes(struct lock_row *r, unsigned i)
 {
     switch (r->type) {
@@ -217,7 +217,7 @@ static void edit_level5(struct lock_row *row, struct feed *f)
         *row_user(row) = feed_bytes(f, 255);
 }
 
-/* The number, or the text, of another row of its kind. */
+/* Swap row `i` with another row. */
 static void edit_swap(struct rows *r, unsigned i, struct feed *f)
 {
     unsigned j = feed_u8(f) % r->n;
@@ -284,7 +284,7 @@ static void run(struct feed f, bool at_level5)
     for (unsigned i = 0; i < EDITS_MAX && feed_u8(&f) % 8 != 0; i++)
         edit(r, &f);
     struct lock_table *t = import(r);
-    if (t != NULL && r->list[0].type == LOCK_ROW_META) { /* Now with the digest that fits. */
+    if (t != NULL && r->list[0].type == LOCK_ROW_META) { /* Retry with the matching digest. */
         r->list[0].meta.digest = lock_digest(t);
         lock_table_free(t);
         t = import(r);

@@ -25,7 +25,7 @@ struct client_conn {
     struct buf in, out;
     uint64_t heard_ns;
     bool ready, closed, told;
-    unsigned n_busy; /* Calls of ours that are under way. */
+    unsigned n_busy; /* Number of active calls that use the connection. */
 };
 
 static struct {
@@ -36,8 +36,8 @@ static struct {
     struct boot_alarm *alarm;
     uint64_t alarm_ns; /* 0 = not set. */
     bool alarm_closing;
-    unsigned n_asked, n_answered; /* Of the application's. */
-    uint64_t ids[OPEN_MAX];       /* Of the requests that were sent last. */
+    unsigned n_asked, n_answered; /* Application requests sent and completed. */
+    uint64_t ids[OPEN_MAX];       /* IDs of the most recent requests. */
     unsigned n_ids;
     bool closed;
 } world;
@@ -85,7 +85,7 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
 
 void client_conn_prefetch(const struct address *address)
 {
-    (void)address; /* There are no names here. */
+    (void)address; /* This target uses no DNS. */
 }
 
 void client_conn_close(struct client_conn *k)
@@ -125,7 +125,7 @@ uint64_t client_conn_heard_mono_ns(const struct client_conn *k)
     return k->heard_ns;
 }
 
-/* Closed ones go when nothing of ours uses them. */
+/* Free closed connections that are no longer in use. */
 static void conns_sweep(void)
 {
     for (unsigned i = 0; i < world.n_conns;) {
@@ -153,7 +153,7 @@ static void conn_lose(struct client_conn *k, int error)
     k->config.handler->on_lost(k->config.arg, error, "fuzz");
 }
 
-/* What the library sends: whole frames of clients.  Their ids are remembered, to be answered. */
+/* Check that the library sends complete client frames, and record their IDs for the responses. */
 static void look(struct client_conn *k)
 {
     struct arena a;
@@ -353,7 +353,7 @@ static void say_failure(struct client_conn *k, struct feed *f)
     say(k, &frame);
 }
 
-/* The answers that carry nothing of their own but what the input says. */
+/* Send a simple response whose fields come directly from the input. */
 static void say_short(struct client_conn *k, struct feed *f)
 {
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;

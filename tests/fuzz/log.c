@@ -14,7 +14,7 @@
 #include "raftstore/replica/translate.h"
 #include "tests/fuzz/quiet_io.h"
 
-/* pack_parse() has a fast reader for what is common. */
+/* Compare pack_parse(), which has a fast path for common messages, with protobuf-c. */
 static void compare_message(struct arena *a, const ProtobufCMessageDescriptor *d, struct bytes in)
 {
     const ProtobufCMessage *ours = pack_parse(a, d, in);
@@ -47,7 +47,8 @@ static bool is_plain(struct bytes in)
     return rv == 0;
 }
 
-/* What is plain is a LogEntry, with the same commands and stamps. */
+/* An entry that the fast reader accepts must decode to a LogEntry with the same commands and
+ * timestamps. */
 static void compare_entry(struct arena *a, struct bytes in)
 {
     struct entry_reader reader;
@@ -135,7 +136,7 @@ static void fuzz_command(struct arena *a, struct bytes in)
     bool hand = translate_parse(a, in, &by_hand) == 0;
     const Hf__Command *m =
         (const Hf__Command *)(const void *)pack_parse(a, &hf__command__descriptor, in);
-    bool library = m != NULL && m->base.n_unknown_fields == 0 /* Of a newer level. */ &&
+    bool library = m != NULL && m->base.n_unknown_fields == 0 /* Fields of a newer level. */ &&
                    translate_command(m, &by_library) == 0;
     fuzz_require(hand == library, "one takes it and one does not");
     if (hand)

@@ -21,7 +21,7 @@ static unsigned n_run;
 
 static void run_input(const char *name, struct bytes in)
 {
-    /* Of exactly this size, so that a step beyond it is noticed. */
+    /* Allocate the exact size, so that sanitizers detect overruns. */
     uint8_t *exact = xmemdup(in.data, in.size);
     (void)fprintf(stderr, "%s\n", name);
     (void)LLVMFuzzerTestOneInput(exact, in.size);
@@ -29,8 +29,7 @@ static void run_input(const char *name, struct bytes in)
     n_run++;
 }
 
-/* Many inputs in one file: each behind its size, in four bytes (as frames of the protocol, but an
- * input may be empty). */
+/* Run each input of a pack file. Inputs have a four-byte size prefix and may be empty. */
 static int run_pack(const char *path, struct bytes in)
 {
     const uint8_t *p = in.data;

@@ -48,14 +48,14 @@ static struct {
     struct work work[WORK_MAX];
     unsigned n_work;
     uint64_t known[8];
-    char image[300]; /* Path of an image to send. */
+    char image[300]; /* Path of a snapshot to send. */
     struct bytes image_bytes;
     bool closed;
 } world;
 
 static char directory[256];
 
-/* ---- In the place of sockets and threads ------------------------------------------------- */
+/* ---- Socket and thread stubs ------------------------------------------------------------- */
 
 int bind_listen(struct bind_set *set,
                 uv_loop_t *loop,
@@ -139,7 +139,7 @@ static void work_one(void)
     w.after(w.job, 0);
 }
 
-/* ---- What peers ask for ------------------------------------------------------------------ */
+/* ---- Peer callbacks ---------------------------------------------------------------------- */
 
 static uint32_t on_level(void *arg)
 {
@@ -262,7 +262,7 @@ static void say_hello(struct stream *s, struct feed *f)
     say(s, &frame);
 }
 
-/* A chunk of a real image, or something near. */
+/* Send a chunk of a real snapshot, possibly altered. */
 static void say_chunk(struct stream *s, struct feed *f)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
@@ -373,7 +373,7 @@ static void step(struct peers *p, struct feed *f)
         stream_hub_flush(&world.hub);
 }
 
-/* ---- Life -------------------------------------------------------------------------------- */
+/* ---- Setup and teardown ------------------------------------------------------------------ */
 
 static void remove_directory(void)
 {
@@ -381,7 +381,7 @@ static void remove_directory(void)
     (void)rmdir(directory);
 }
 
-/* Once: a directory, and an image in it. */
+/* Create a directory with a snapshot, once per process. */
 static void prepare(void)
 {
     static const uint8_t conf[] = {1, 2, 3};

@@ -4,7 +4,7 @@
 
 #include "raftstore/replica/replica.h"
 
-/* Return: all outputs, each of which does nothing. */
+/* Return: a set of callbacks that do nothing. */
 struct replica_io quiet_io(void);
 
 #endif

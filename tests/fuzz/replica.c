@@ -4,7 +4,7 @@
 
 #include "raftstore/replica/translate.h"
 
-#define COMMANDS_MAX 512u /* Of one input. */
+#define COMMANDS_MAX 512u /* Per input. */
 
 /* ---- Turns ------------------------------------------------------------------------------- */
 
@@ -15,7 +15,7 @@ static void pass(struct world *w, uint64_t ms)
         real_flush(&w->nodes[i]);
 }
 
-/* An image on its way, honest or of what a liar made of the node. */
+/* Deliver a snapshot in flight. It may contain state that a Byzantine node caused. */
 static void deliver_image(struct node *n, bool whole)
 {
     struct node *to = world_node(n->world, n->image_to);
@@ -30,7 +30,7 @@ static void deliver_image(struct node *n, bool whole)
     image_drop(i);
 }
 
-/* Nothing goes wrong for a while: what is sent arrives, what is written is durable. */
+/* Run without faults: deliver all frames and make all writes durable. */
 static void calm(struct world *w, unsigned rounds)
 {
     for (unsigned i = 0; i < rounds; i++) {
@@ -77,7 +77,7 @@ static void make_command(struct feed *f, struct buf *b)
     add_varint(b, 13, 1000);
 }
 
-/* As the listener does it: what is no client's command never reaches the replica. */
+/* Like the listener, submit only valid client commands to the replica. */
 static void submit(struct node *n, struct feed *f)
 {
     struct world *w = n->world;
@@ -109,7 +109,7 @@ static void administer(struct node *n, struct feed *f)
     uint64_t id = what >> 4;
     enum replica_status status = REPLICA_OK;
     if (w->liars == LIARS_ALONE && what % 6 != 0 && what % 6 != 3)
-        return; /* A liar as a second voter is another story. */
+        return; /* This mode does not cover a Byzantine second voter. */
     if (!real_open(n, OPEN_ADMIN))
         return;
     switch (what % 6) {
@@ -136,7 +136,7 @@ static void administer(struct node *n, struct feed *f)
 static void restart(struct node *n)
 {
     if (n->stopped && n->world->liars != LIARS_OUTSIDE)
-        return; /* What a false leader made it store need not be startable. */
+        return; /* State from a false leader may prevent a restart. */
     real_crash(n);
     real_start(n);
 }
@@ -211,7 +211,7 @@ static void step(struct world *w, struct feed *f)
     }
 }
 
-/* ---- Begin and end ----------------------------------------------------------------------- */
+/* ---- Setup and teardown ------------------------------------------------------------------ */
 
 static void disk_entry_add(struct disk *d, uint64_t term, uint32_t type, struct bytes data)
 {
@@ -222,8 +222,8 @@ static void disk_entry_add(struct disk *d, uint64_t term, uint32_t type, struct 
     d->n++;
 }
 
-/* What a node has stored when the input begins: the bootstrap entry, or an image at 50 and some
- * of the log around it. */
+/* Create a node's initial disk: the bootstrap entry, or a snapshot at index 50 with nearby log
+ * entries. */
 static void disk_begin(struct world *w, struct disk *d, uint8_t how)
 {
     static const uint8_t tick[] = {0x08, LOCK_OP_TICK};
@@ -270,7 +270,7 @@ static void world_begin(struct world *w, struct feed *f)
     }
 }
 
-/* The lies are over: the cluster must do its work again. */
+/* Check that the cluster commits again after the forged messages stop. */
 static void world_heal(struct world *w)
 {
     uint64_t acked = w->acked_index;

@@ -26,20 +26,20 @@
 #define FRAMES_MAX  256u
 #define OPEN_MAX    256u
 #define HISTORY_MAX 4096u
-#define LIAR_FIRST  2u /* Names that liars use: 2 .. LIAR_LAST; OUTSIDE only the last two. */
+#define LIAR_FIRST  2u /* Liars use IDs 2 to LIAR_LAST; with LIARS_OUTSIDE, only the last two. */
 #define LIAR_LAST   5u
-#define LIAR_MEMBER 4u /* A standby of the first configuration, where OUTSIDE. */
+#define LIAR_MEMBER 4u /* With LIARS_OUTSIDE, a standby in the initial configuration. */
 #define MS          UINT64_C(1000000)
 
 enum liars {
     LIARS_ALONE,   /* One node, the only voter. */
     LIARS_OTHERS,  /* One real node of three voters; the others exist only as liars. */
-    LIARS_OUTSIDE, /* Three real voters; liars are a standby and a stranger. */
-    LIARS_ANYBODY, /* Three real voters; liars speak in anybody's name. */
+    LIARS_OUTSIDE, /* Three real voters; the liars are a standby and a non-member. */
+    LIARS_ANYBODY, /* Three real voters; liars can impersonate any node. */
     LIARS_N,
 };
 
-/* A snapshot: the table is a copy of its own. */
+/* A snapshot, with its own copy of the table. */
 struct image {
     struct replica_snapshot_info ident; /* conf is in `conf`. */
     struct buf conf;
@@ -73,10 +73,10 @@ struct disk {
 
 struct world;
 
-/* A request that was taken and not yet answered. */
+/* An accepted request that awaits its response. */
 struct open_request {
     uint64_t id;
-    uint64_t acked_index; /* Reads: what was acknowledged when it was asked. */
+    uint64_t acked_index; /* Reads: the acknowledged index when the read began. */
     enum { OPEN_COMMAND, OPEN_READ, OPEN_ADMIN } kind;
 };
 
@@ -84,11 +84,11 @@ struct node {
     struct world *world;
     uint64_t id;
     struct replica *r; /* NULL: not running. */
-    bool stopped;      /* It said fatal(). */
+    bool stopped;      /* The replica has called fatal(). */
     char reason[512];
     struct disk disk;
     struct image *incoming; /* Being installed. */
-    uint64_t image_to;      /* An image is to be sent to this node; 0 = none. */
+    uint64_t image_to;      /* Recipient of a pending snapshot; 0 = none. */
     uint64_t image_term;
     struct open_request open[OPEN_MAX];
     unsigned n_open;
@@ -131,8 +131,8 @@ void real_free(struct node *n);
 void real_check(struct node *n);
 void real_flush(struct node *n);
 void real_persist(struct node *n, size_t n_ops); /* Make that many operations durable. */
-bool real_open(struct node *n, int kind);        /* Room for a request, noted. */
-void real_refused(struct node *n);               /* The last one noted was not taken. */
+bool real_open(struct node *n, int kind);        /* Record a request, if there is room. */
+void real_refused(struct node *n);               /* Remove the last recorded request. */
 void real_receive(struct node *n, uint64_t from, const Hf__PeerFrame *frame);
 void real_receive_image(struct node *n, uint64_t from, uint64_t term, struct image *i);
 struct node *world_node(struct world *w, uint64_t id); /* NULL: no real one. */

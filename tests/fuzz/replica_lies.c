@@ -5,7 +5,7 @@
 
 #define ENTRIES_MAX 8u
 
-/* A liar, whom it talks to, and room for what it says. */
+/* A Byzantine node, its victim, and buffers for its messages. */
 struct liar {
     struct world *w;
     struct feed *f;
@@ -16,7 +16,7 @@ struct liar {
     struct buf data[ENTRIES_MAX];
 };
 
-/* ---- Numbers that hurt ------------------------------------------------------------------- */
+/* ---- Boundary values --------------------------------------------------------------------- */
 
 static uint64_t lie_term(struct liar *l)
 {
@@ -25,7 +25,7 @@ static uint64_t lie_term(struct liar *l)
         r->core.current_term, r->core.current_term + 1, r->core.current_term, 0,
         REPLICA_INDEX_MAX,    r->snapshot.term,         UINT64_MAX,           UINT64_C(1) << 32};
     uint8_t choice = feed_u8(l->f);
-    if (choice < 96) /* Mostly plausible: else nothing deep is reached. */
+    if (choice < 96) /* Prefer plausible values, which reach deeper code. */
         return r->core.current_term + choice % 3;
     return feed_near(l->f, bases, sizeof bases / sizeof bases[0]);
 }
@@ -57,7 +57,7 @@ static uint64_t lie_term_at(struct liar *l, uint64_t index)
     return index == 0 ? 0 : index == r->snapshot.index ? r->snapshot.term : r->core.current_term;
 }
 
-/* ---- Things that hurt -------------------------------------------------------------------- */
+/* ---- Forged entries ---------------------------------------------------------------------- */
 
 static void lie_configuration(struct liar *l, struct buf *out)
 {
@@ -69,7 +69,7 @@ static void lie_configuration(struct liar *l, struct buf *out)
         whole = bytes_of(xmemdup(l->w->conf.data, l->w->conf.size), l->w->conf.size);
     buf_add(out, whole.data, whole.size);
     free((void *)(uintptr_t)whole.data);
-    if ((how & 32) && out->size > 0) /* One byte of it is another. */
+    if ((how & 32) && out->size > 0) /* Corrupt one byte. */
         out->data[feed_u8(l->f) % out->size] = feed_u8(l->f);
     if (how & 64)
         out->size = out->size * (feed_u8(l->f) % 16) / 16;
@@ -271,7 +271,7 @@ static void lie_image(struct liar *l)
     buf_deinit(&conf);
 }
 
-/* Claims to lead: entries or an image.  From outside only with terms that are over. */
+/* Send entries or a snapshot as a false leader. LIARS_OUTSIDE never does. */
 static void lie_as_leader(struct liar *l, bool image)
 {
     if (l->w->liars == LIARS_OUTSIDE)

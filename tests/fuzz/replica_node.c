@@ -5,7 +5,7 @@
 
 #include "raftstore/lock/restore.h"
 
-/* ---- Images ------------------------------------------------------------------------------ */
+/* ---- Snapshots --------------------------------------------------------------------------- */
 
 static int import_row(void *arg, const struct lock_row *row)
 {
@@ -217,7 +217,7 @@ static void on_persist(void *arg, const struct replica_write *w)
 static uint64_t frame_term(const Hf__PeerFrame *frame)
 {
     switch (frame->body_case) {
-    case HF__PEER_FRAME__BODY_REQUEST_VOTE: /* A pre-vote is asked for the next term. */
+    case HF__PEER_FRAME__BODY_REQUEST_VOTE: /* A pre-vote carries the next term. */
         return frame->request_vote->pre_vote ? 0 : frame->request_vote->term;
     case HF__PEER_FRAME__BODY_REQUEST_VOTE_RESULT:
         return frame->request_vote_result->pre_vote ? 0 : frame->request_vote_result->term;
@@ -236,7 +236,7 @@ static uint64_t frame_term(const Hf__PeerFrame *frame)
     }
 }
 
-/* Nothing is promised that a crash could take back. */
+/* Check that a frame promises only state that is already durable. */
 static void check_promise(const struct node *n, uint64_t to, const Hf__PeerFrame *frame)
 {
     const struct disk *d = &n->disk;
@@ -347,7 +347,7 @@ static uint64_t hash_bytes(struct bytes b)
     return h;
 }
 
-/* All who apply an index apply the same, and come to the same. */
+/* Check that all nodes apply the same entry at an index and reach the same state. */
 static void on_entry_applied(void *arg, uint64_t index, uint64_t term, struct bytes data)
 {
     struct node *n = arg;
@@ -395,8 +395,8 @@ static void on_fatal(void *arg, const char *reason)
     struct node *n = arg;
     n->stopped = true;
     (void)snprintf(n->reason, sizeof n->reason, "%s", reason);
-    /* A false leader of several nodes can have entries committed that nobody can apply, and make
-     * tables differ; nothing else stops a node. */
+    /* A false leader can commit entries that no node can apply, or make the tables diverge.
+     * Nothing else may stop a node. */
     bool led = n->world->liars == LIARS_OTHERS || n->world->liars == LIARS_ANYBODY;
     fuzz_require(led && (strstr(reason, "has a command that this version does not know") != NULL ||
                          strstr(reason, "lock table differs") != NULL),
@@ -430,7 +430,7 @@ static const struct replica_io real_io = {
     .log = on_log,
 };
 
-/* ---- Life -------------------------------------------------------------------------------- */
+/* ---- Start and stop ---------------------------------------------------------------------- */
 
 void real_start(struct node *n)
 {

@@ -8,7 +8,7 @@
 
 /* ---- Tables to start from ---------------------------------------------------------------- */
 
-/* Commands as the model's generator makes them; the model keeps it informed. */
+/* Apply commands from the model's generator, which needs the model's state to choose them. */
 static void run(struct lock_table *t, uint64_t about, bool at_level5)
 {
     uint64_t index = 0;
@@ -34,7 +34,8 @@ static void run(struct lock_table *t, uint64_t about, bool at_level5)
 
 const struct lock_table *rows_table(uint8_t about, bool at_level5)
 {
-    static struct lock_table *made[2][256]; /* Kept: making one takes longer than most runs. */
+    /* Cached: building a table takes longer than most runs. */
+    static struct lock_table *made[2][256];
     struct lock_table **t = &made[at_level5][about];
     if (*t == NULL) {
         *t = lock_table_new();
@@ -43,11 +44,11 @@ const struct lock_table *rows_table(uint8_t about, bool at_level5)
     return *t;
 }
 
-/* ---- What was accepted ------------------------------------------------------------------- */
+/* ---- Checks on accepted imports ---------------------------------------------------------- */
 
 #define KNOWN_MAX 32u
 
-/* What a table's rows name: commands on these reach something. */
+/* IDs and names from the table's rows, so that commands can refer to existing objects. */
 struct known {
     uint64_t sessions[KNOWN_MAX], tokens[KNOWN_MAX], seqs[KNOWN_MAX];
     unsigned n_sessions, n_tokens, n_seqs, n_paths, n_owners;
@@ -137,7 +138,7 @@ static void command(const struct known *k, struct feed *f, uint64_t seq, struct 
     c->start = how & 64 ? feed_u8(f) : 0;
     c->end = how & 64 ? c->start + feed_u8(f) : LOCK_RANGE_END;
     c->kind = how & 64 ? LOCK_KIND_POSIX : LOCK_KIND_API;
-    if (feed_u8(f) % 2 != 0) { /* As it is done to files, and by those who make them. */
+    if (feed_u8(f) % 2 != 0) { /* Use the command's file variants. */
         c->flags |= (uint32_t)feed_u8(f) << 5;
         c->flags |= (feed_u8(f) & 3u) << 9;
         c->kind = feed_u8(f) % (LOCK_KIND_DIRECTORY + 1u);
@@ -183,7 +184,7 @@ void rows_accepted(struct lock_table *t, struct feed *f)
         lock_step(t, 1000 + i, &c, &effects);
     }
     check(t, "in use");
-    /* What the clock would bring: everything expires. */
+    /* Advance time until everything has expired. */
     struct lock_command tick = {.op = LOCK_OP_TICK};
     for (unsigned i = 0; i < 20 && lock_next_deadline_ns(t) != LOCK_DEADLINE_NEVER; i++) {
         tick.stamp_ns = lock_next_deadline_ns(t);

@@ -5,14 +5,11 @@
 #include "raftstore/lock/lock.h"
 #include "tests/fuzz/fuzz.h"
 
-/* A table that has something of everything, by a few commands of which `about` decides; lives for
- * ever.
- *
- * @at_level5: the level rises to LOCK_LEVEL_FAIRNESS during those commands. */
+/* Return a table with every kind of object, built from the seed `about`. It is never freed. With
+ * `at_level5`, the feature level rises to LOCK_LEVEL_FAIRNESS while it is built. */
 const struct lock_table *rows_table(uint8_t about, bool at_level5);
 
-/* An import was let through: it must be as good as any table.  More commands from the feed run on
- * it. */
+/* Check that an accepted import is a valid table, and run further commands from the input on it. */
 void rows_accepted(struct lock_table *t, struct feed *f);
 
 #endif

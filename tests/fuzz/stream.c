@@ -14,10 +14,10 @@ struct stream {
     void *arg;
     size_t frame_bytes_max;
     struct buf in, out;
-    struct buf heard; /* All that came. */
+    struct buf heard; /* All bytes received. */
     struct identity identity;
     bool closed, paused, in_frames;
-    unsigned n_refs; /* Calls of ours that are under way, and itself while open. */
+    unsigned n_refs; /* One per active call, plus one while the stream is open. */
 };
 
 static const ProtobufCMessageDescriptor *expected;
@@ -128,7 +128,7 @@ bool stream_is_stuck(const struct stream *s)
     return false;
 }
 
-/* What goes out: whole frames, each a message. */
+/* Check that the output consists of complete frames with valid messages. */
 static void look(struct stream *s)
 {
     struct bytes body;
@@ -203,7 +203,7 @@ static void deliver(struct stream *s)
         if (rv != 1)
             break;
         at += size;
-        /* Memory of exactly its size. */
+        /* Allocate the exact size, so that sanitizers detect overruns. */
         uint8_t *exact = xmemdup(body.data, body.size);
         rv = s->ops->frame(s->arg, bytes_of(exact, body.size));
         free(exact);
@@ -251,7 +251,7 @@ char *stream_certificate(const struct stream *s)
 
 const struct identity *stream_identity(const struct stream *s)
 {
-    return s->identity.kind == IDENTITY_NONE ? NULL : &s->identity; /* NULL: in the clear. */
+    return s->identity.kind == IDENTITY_NONE ? NULL : &s->identity; /* NULL: plaintext. */
 }
 
 unsigned fuzz_stream_count(const struct stream_hub *hub)

@@ -9,20 +9,20 @@
 /* Frames that go out must be messages of this kind, within the bound. */
 void fuzz_stream_expect(const ProtobufCMessageDescriptor *descriptor, size_t bytes_max);
 
-/* Each stream's output is shown to this as well; NULL = to nobody. */
+/* Pass the output of every stream to `watch`; NULL disables this. */
 void fuzz_stream_watch(void (*watch)(struct stream *s, struct bytes out));
 
-/* Whom the other side's certificate names; NULL: none (as stream_new() makes it).  Copied. */
+/* Set the identity in the peer's certificate, which is copied. The default is NULL (none). */
 void fuzz_stream_identify(struct stream *s, const struct identity *identity);
 
-/* Did the other side send these bytes, ever? */
+/* Return true if the peer has ever sent these bytes. */
 bool fuzz_stream_said(const struct stream *s, struct bytes what);
 
-/* The streams that are open and started, in the order of their making; NULL behind the last. */
+/* Return open, started stream number `i` in order of creation, or NULL if there are no more. */
 struct stream *fuzz_stream(struct stream_hub *hub, unsigned i);
 unsigned fuzz_stream_count(const struct stream_hub *hub);
 
-/* Bytes come; the other side closes. */
+/* Simulate input from the peer, or the end of the connection. */
 void fuzz_stream_feed(struct stream *s, struct bytes bytes);
 void fuzz_stream_end(struct stream *s, int status);
 

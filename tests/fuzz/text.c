@@ -26,7 +26,7 @@
 #include "raftstore/wire/event_line.h"
 #include "raftstore/wire/pack.h"
 
-/* A copy with a NUL behind it; the caller frees it.  What has a NUL in it ends there. */
+/* Return a NUL-terminated copy, which the caller frees. */
 static char *terminated(struct bytes text)
 {
     char *copy = xmalloc(text.size + 1);
@@ -82,7 +82,7 @@ static void try_numbers(struct bytes text)
     free(s);
 }
 
-/* Options as a file has them, one a line. */
+/* Parse a configuration file with one option per line. */
 static void try_config(struct bytes text)
 {
     struct options o;
@@ -184,7 +184,7 @@ static void try_identity(struct bytes text)
                  "identity is written as '%s'", out);
 }
 
-/* Whatever the values are: one line, and no control bytes. */
+/* For any values, the output must be one line without control characters. */
 static void try_fields(struct bytes text)
 {
     struct buf out = BUF_INIT;

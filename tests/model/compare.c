@@ -5,7 +5,7 @@
 
 #include "raftstore/lock/restore.h"
 
-/* These return int, not bool: they are joined by & so that every difference is told. */
+/* These return int, not bool: callers combine them with & so that every difference is printed. */
 static int number(const char *what, uint64_t want, uint64_t got)
 {
     if (want != got)
@@ -78,7 +78,7 @@ bool compare_step(const struct model *m,
     return same;
 }
 
-/* A directory's own lock has a slash behind its path. */
+/* The path of a directory's own lock has a trailing slash. */
 static struct bytes row_path(struct model *m, struct bytes path, bool *ret_same)
 {
     bool inside = path.size > 0 && ((const char *)path.data)[path.size - 1] == '/';

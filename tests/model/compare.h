@@ -10,7 +10,7 @@ bool compare_step(const struct model *m,
                   const struct lock_effects *got);
 bool compare_state(struct model *m, const struct lock_table *t);
 
-/* Who holds and awaits what. */
+/* Print the holds and waiters. */
 void print_state(const struct model *m);
 void print_command(const struct lock_command *c);
 

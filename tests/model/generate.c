@@ -19,7 +19,7 @@ static const char *const owners[] = {"o0", "o1", "o2", "o3", "o4", "owner-with-a
 static const char *const texts[] = {"", "n", "note text",
                                     "a longer note with some more words in it"};
 
-static const char big[LOCK_FILE_BYTES_MAX + 1]; /* A text that is too long, or nearly. */
+static const char big[LOCK_FILE_BYTES_MAX + 1]; /* A text near or above the size limit. */
 
 static uint64_t below(struct generator *g, uint64_t n)
 {
@@ -42,11 +42,11 @@ void generator_init(struct generator *g, uint64_t seed)
     g->with_trees = chance(g, 50);
     g->from_start = chance(g, 50);
     g->pool = !g->with_files || chance(g, 20) ? paths : chance(g, 50) ? file_paths : few_paths;
-    if (g->profile >= 6) { /* A crowd on one or two locks: of owners, or of ranges. */
+    if (g->profile >= 6) { /* Many owners or ranges on one or two locks. */
         g->n_paths = 1 + (unsigned)below(g, 2);
         g->n_owners = g->profile == 6 ? sizeof owners / sizeof owners[0] : g->n_owners;
     }
-    if (g->profile == 8) /* Semaphores on one to three locks, of few or of many. */
+    if (g->profile == 8) /* Small or large semaphores on one to three locks. */
         g->n_paths = 1 + (unsigned)below(g, 3);
     if (g->profile == 8 && chance(g, 50))
         g->n_owners = sizeof owners / sizeof owners[0];
@@ -96,7 +96,7 @@ static struct bytes tree_above(struct generator *g, struct bytes path)
     return keep(g, &at);
 }
 
-/* Mostly one where nothing stands; else others get too seldom another name. */
+/* Prefer an unused path; otherwise too few renames and links would succeed. */
 static struct bytes new_path(struct generator *g, struct model *m)
 {
     struct bytes path = any_path(g, m);
@@ -133,14 +133,14 @@ static void any_range(struct generator *g, struct lock_command *c, unsigned perc
         c->end = c->start - 1;
 }
 
-/* Mostly alike on one lock; seldom one that is not valid. */
+/* Choose a semaphore limit: usually the same for one lock, and rarely invalid. */
 static void any_limit(struct generator *g, struct lock_command *c)
 {
     static const uint32_t wrong[] = {65535, 65536, UINT32_MAX};
     if (!chance(g, g->profile == 8 ? 80 : g->profile == 9 ? 40 : 8))
         return;
     c->limit = 2 + (uint32_t)(c->paths[0].size % 3) + (g->n_owners > 16 ? 12 : 0);
-    if (chance(g, 20)) /* Another one; where there are many, mostly one that holders come near. */
+    if (chance(g, 20)) /* Vary the limit, preferring one that the holders can reach. */
         c->limit = g->n_owners > 16 && chance(g, 70) ? 12 + (uint32_t)below(g, 10)
                                                      : 1 + (uint32_t)below(g, 5);
     if (chance(g, 1))
@@ -165,7 +165,7 @@ static enum lock_kind any_kind(struct generator *g)
     return (enum lock_kind)below(g, 7);
 }
 
-/* As programs lock that make something; or the lock of one that made a file. */
+/* Acquire by creating a name, or lock a file that the owner has created. */
 static void acquire_as_files_do(struct generator *g, struct model *m, struct lock_command *c)
 {
     static const enum lock_kind kinds[] = {LOCK_KIND_EXCL, LOCK_KIND_MKDIR, LOCK_KIND_MKDIR,
@@ -174,7 +174,7 @@ static void acquire_as_files_do(struct generator *g, struct model *m, struct loc
     c->start = 0;
     c->end = LOCK_RANGE_END;
     c->kind = kinds[below(g, 5)];
-    c->ttl_ms = any_ttl(g) + (chance(g, 10) ? 1000 : 0); /* Longer than many a session. */
+    c->ttl_ms = any_ttl(g) + (chance(g, 10) ? 1000 : 0); /* May outlast the session. */
     c->lock_delay_ms = chance(g, 40) ? below(g, 80) : 0;
     c->limit = 0;
     if (m->n_holds == 0 || chance(g, 75))
@@ -237,7 +237,7 @@ static void acquire(struct generator *g, struct model *m, struct lock_command *c
     c->kind = chance(g, 50) ? LOCK_KIND_FLOCK : (enum lock_kind)(below(g, 2));
 }
 
-/* Some hold; sooner one that stands for a directory. */
+/* Choose a hold, preferring directory leases. */
 static const struct m_hold *any_hold(struct generator *g, struct model *m)
 {
     const struct m_hold *h = m->holds[below(g, m->n_holds)];
@@ -249,7 +249,7 @@ static const struct m_hold *any_hold(struct generator *g, struct model *m)
     return h;
 }
 
-/* Name a hold: mostly one that exists, by token or owner, sometimes of the wrong place. */
+/* Select a hold by token or owner. It usually exists, but the path is sometimes wrong. */
 static void name_hold(struct generator *g, struct model *m, struct lock_command *c)
 {
     c->owner = any_owner(g);
@@ -318,7 +318,7 @@ static void other(struct generator *g, struct model *m, struct lock_command *c)
     }
 }
 
-/* Mostly a file that exists, or what is held where one may be. */
+/* Select a path, usually of an existing file or a hold. */
 static void name_file(struct generator *g, struct model *m, struct lock_command *c)
 {
     if (m->n_names > 0 && chance(g, 50)) {
@@ -397,7 +397,7 @@ static void directory(struct generator *g, struct model *m, struct lock_command 
         c->perm = UINT32_MAX;
 }
 
-/* Put a command's first path below what it names. */
+/* Append a component to the command's first path. */
 static void go_inside(struct generator *g, struct lock_command *c)
 {
     static const char *const names[] = {"/a", "/b", "/d", "/a/b"};
@@ -417,7 +417,7 @@ static void swap_first(struct lock_command *c)
     c->paths[1] = first;
 }
 
-/* What happens to a directory that a lease stands for, and in it. */
+/* Generate a command on a leased directory or its contents. */
 static void around_directory(struct generator *g, struct model *m, struct lock_command *c)
 {
     const struct m_hold *h = any_hold(g, m);
@@ -442,7 +442,7 @@ static void around_directory(struct generator *g, struct model *m, struct lock_c
         c->token = h->token;
         c->flags = chance(g, 70) ? 0 : chance(g, 50) ? LOCK_F_ANYWHERE : LOCK_F_LEAVE;
         break;
-    case 3: /* Somebody waits for it. */
+    case 3: /* Wait for the directory's lock. */
         c->op = LOCK_OP_ACQUIRE;
         c->mode = chance(g, 70) ? LOCK_EXCLUSIVE : LOCK_SHARED;
         c->kind = (enum lock_kind)below(g, 8);
@@ -538,7 +538,7 @@ static void session_command(struct generator *g, struct model *m, struct lock_co
 {
     struct g_session *s = &g->sessions[below(g, g->n_sessions)];
     for (unsigned i = 0; i < 6 && m_session(m, s->id) == NULL; i++)
-        s = &g->sessions[below(g, g->n_sessions)]; /* Mostly one that lives. */
+        s = &g->sessions[below(g, g->n_sessions)]; /* Prefer a live session. */
     c->session_id = chance(g, 99) ? s->id : below(g, 30);
     if (s->n_sent > 0 && chance(g, 6)) {
         uint64_t stamp_ns = c->stamp_ns;

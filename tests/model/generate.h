@@ -6,8 +6,8 @@
 #include "raftstore/base/random.h"
 #include "tests/model/model.h"
 
-#define G_SENT_MAX 32   /* Commands of a session that may be repeated. */
-#define G_SEEN_MAX 1024 /* Paths that came to be by renaming directories. */
+#define G_SENT_MAX 32   /* Commands per session that are kept for retries. */
+#define G_SEEN_MAX 1024 /* Paths created by directory renames. */
 
 struct g_session {
     uint64_t id;
@@ -20,10 +20,10 @@ struct generator {
     struct random random;
     struct g_session sessions[12]; /* Live and ended ones. */
     unsigned n_sessions;
-    unsigned profile; /* What this seed is about. */
-    bool with_files;  /* It goes on to the level of small files, */
-    bool with_trees;  /* or that of tree locks, */
-    bool from_start;  /* at once or later. */
+    unsigned profile; /* The workload that the seed selects. */
+    bool with_files;  /* Raise the feature level to that of small files. */
+    bool with_trees;  /* Raise it to that of tree locks. */
+    bool from_start;  /* Raise it at the start instead of later. */
     const char *const *pool;
     unsigned n_paths; /* Of the pool. */
     unsigned n_owners;
@@ -38,7 +38,7 @@ void generator_deinit(struct generator *g);
 /* The next command; its bytes are static or live in `g`. */
 void generator_next(struct generator *g, struct model *m, struct lock_command *ret);
 
-/* Tell what came of it: new sessions are remembered. */
+/* Report a command's result, so that the generator learns of new sessions. */
 void generator_result(struct generator *g,
                       const struct lock_command *c,
                       const struct lock_result *r);

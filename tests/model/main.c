@@ -29,7 +29,7 @@ struct tables {
     struct lock_table *mute;
 };
 
-static uint64_t seen[32]; /* How often each code was answered: does the generator bite? */
+static uint64_t seen[32]; /* Count of each result code, to show the generator's coverage. */
 
 static int import_row(void *arg, const struct lock_row *row)
 {
@@ -64,7 +64,7 @@ static bool same_digest(const struct lock_table *a, const struct lock_table *b)
     return x.lo == y.lo && x.hi == y.hi;
 }
 
-/* The mute table does the same and says nothing. */
+/* The muted table must reach the same state without emitting effects. */
 static bool follow(const struct tables *all,
                    uint64_t step,
                    const struct lock_command *c,

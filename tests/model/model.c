@@ -35,7 +35,7 @@ struct text m_parent(const struct text *path)
 
 uint64_t m_after(uint64_t from, uint64_t ms)
 {
-    return from + ms * 1000000; /* The generator stays far from the end of time. */
+    return from + ms * 1000000; /* Generated times are too small to overflow. */
 }
 
 uint64_t m_deadline(const struct m_hold *h)
@@ -139,7 +139,7 @@ struct lock_effect *m_effect_waiter(struct model *m, int type, const struct m_wa
     return e;
 }
 
-/* Finding things. */
+/* Lookups. */
 
 struct m_session *m_session(struct model *m, uint64_t id)
 {
@@ -227,8 +227,8 @@ void m_node_add(struct model *m, const struct text *path, bool directory)
     m->nodes[m->n_nodes++] = n;
 }
 
-/* And the implicit directories above that are empty then; one that is locked by its name becomes
- * that lock. */
+/* Remove a node and any implicit parents that become empty. A parent that is itself locked
+ * becomes a plain lock. */
 void m_node_remove(struct model *m, const struct text *path)
 {
     struct text at = *path;
@@ -252,7 +252,8 @@ void m_node_remove(struct model *m, const struct text *path)
     }
 }
 
-/* Something within a range of a path changed; start > end: only look whether it is still kept. */
+/* Record a change to a range of a path. If start > end, only check later whether the node is
+ * still needed. */
 void m_touch(struct model *m, const struct text *path, uint64_t start, uint64_t end)
 {
     unsigned i = 0;
@@ -303,11 +304,11 @@ void m_hold_made(struct model *m, const struct m_hold *h)
         return;
     m->fresh[m->n_fresh++] = h->token;
     m_touch(m, &h->path, 1, 0);
-    if (changes) /* Waiters of this owner may have to yield to fewer now. */
+    if (changes) /* This may unblock the owner's waiters. */
         m_touch(m, &h->path, 0, UINT64_MAX);
 }
 
-/* Whoever names it next in its ring names the one behind it now. */
+/* Unlink the hold from the ring of its file's names. */
 static void leave_ring(struct model *m, struct m_hold *h)
 {
     for (unsigned i = 0; i < m->n_holds; i++) {
@@ -343,7 +344,7 @@ struct m_hold *m_first_bound(struct model *m, const struct m_session *s)
     return best;
 }
 
-/* And the lapsed session whose last hold it was. */
+/* End a hold, and also its session if that has lapsed and has no other hold. */
 void m_end(struct model *m, struct m_hold *h, int code)
 {
     struct m_session *s = h->bound ? m_session(m, h->session_id) : NULL;
@@ -380,8 +381,8 @@ void m_cut(struct model *m, struct m_hold *h, uint64_t start, uint64_t end)
     m_refuse_converts(m, &was.path, was.token, was.c.start);
 }
 
-/* Renewed: later than ever before, even at one stamp; and touched.  Only its own session makes it
- * shorter. */
+/* Renew and touch a lease. The renewal time strictly increases, even within one timestamp. Only
+ * the lease's own session can shorten it. */
 void m_renewed(
     const struct model *m, struct m_hold *h, uint64_t ttl, uint64_t session_id, bool no_less)
 {

@@ -37,7 +37,7 @@ struct m_hold {
     uint64_t mtime; /* 0 = renewed. */
     uint64_t file;  /* Token that names its file; 0 = its own. */
     uint64_t twin;  /* Ring of the names of one file: the next one's token; 0 = alone. */
-    bool bound;     /* To its session. */
+    bool bound;     /* Bound to its session. */
     int kind;
     uint32_t pid, uid, gid, perm;
 };
@@ -48,17 +48,17 @@ struct m_waiter {
     unsigned n_paths;
     struct text note;
     uint64_t number, session_id, seq, since, deadline, ttl, delay, agent, convert, mtime;
-    uint64_t beside; /* Token of a hold that it says to have. */
-    bool front;      /* Stands before those in line. */
-    bool known;      /* Its owner held or waited here when it came. */
-    bool inside;     /* Goes before those who wait for a tree that it is in. */
-    bool no_less;    /* Takes nothing away from a lease of its owner. */
+    uint64_t beside; /* Token of another hold that the requester claims to have. */
+    bool front;      /* Has priority over the ordinary queue. */
+    bool known;      /* Its owner already held or awaited this lock on arrival. */
+    bool inside;     /* Has priority over waiters for an enclosing tree lock. */
+    bool no_less;    /* Must not reduce an existing lease of its owner. */
     int kind;
     uint32_t pid, uid, gid, perm;
 };
 
-/* A lock or a directory, which may be locked as well.  It goes when nothing keeps it (looked at
- * when a step settles). */
+/* A lock, or a directory that may also be locked. Unused nodes are removed at the end of each
+ * step. */
 struct m_node {
     struct text path;
     bool directory;
@@ -98,7 +98,7 @@ struct m_session {
 struct m_touched {
     struct text path;
     bool done;
-    uint64_t start; /* Hull of what changed; start > end: nothing. */
+    uint64_t start; /* Range that covers all changes; empty if start > end. */
     uint64_t end;
 };
 
@@ -140,7 +140,7 @@ void model_step(struct model *m,
                 const struct lock_command *c,
                 struct lock_result *r);
 
-/* Of model_acquire.c and model_ops.c, for each other. */
+/* model_acquire.c and model_ops.c */
 int m_acquire(struct model *m,
               struct m_session *s,
               const struct lock_command *c,
@@ -170,7 +170,7 @@ int m_place_free(struct model *m,
 void m_answer(struct lock_result *r, const struct m_hold *h);
 void m_carry(struct model *m, struct m_hold *h, const struct text *to, struct lock_result *r);
 
-/* Of model_files.c: what the table does with small files. */
+/* model_files.c: the state of small files. */
 struct m_file *m_file(struct model *m, uint64_t id);
 struct m_name *m_name(struct model *m, const struct text *path);
 const struct m_name *m_first_name(struct model *m, uint64_t id);
@@ -184,7 +184,7 @@ void m_file_of_hold_ended(struct model *m, const struct m_hold *was);
 bool m_leave(struct model *m, struct m_hold *h);
 void m_leave_all(struct model *m, uint64_t token);
 
-/* Of model_file_ops.c: what is asked of them. */
+/* model_file_ops.c: commands on small files. */
 int m_op_write(struct model *m, const struct lock_command *c, struct lock_result *r);
 int m_op_remove(struct model *m, const struct lock_command *c);
 int m_link_file(struct model *m,
@@ -193,7 +193,7 @@ int m_link_file(struct model *m,
                 struct lock_result *r);
 int m_rename_file(struct model *m, const struct lock_command *c);
 
-/* Of model_directories.c */
+/* model_directories.c */
 bool m_makes_directory(int kind);
 bool m_is_below(const struct text *path, const struct text *top);
 bool m_is_locked(struct model *m, const struct text *path);
@@ -214,12 +214,12 @@ int m_may_move(struct model *m,
 void m_move(struct model *m, const struct text *from, const struct text *to);
 bool m_told_before(const struct m_hold *a, const struct m_hold *b); /* By path and token. */
 
-/* Of model_trees.c: a tree lock covers all below its directory. */
+/* model_trees.c: a tree lock covers everything below its directory. */
 bool m_is_tree(const struct text *path);
-bool m_lock_path_ok(const struct model *m, struct bytes path); /* Or that of a tree lock. */
+bool m_lock_path_ok(const struct model *m, struct bytes path); /* Also accepts tree locks. */
 bool m_covers(const struct text *tree, const struct text *path);
 bool m_free_of_trees(struct model *m, const struct text *path, const struct m_claim *c);
-bool m_trees_are_kept(const struct model *m); /* Nobody is in another one's tree. */
+bool m_trees_are_kept(const struct model *m); /* True if no hold conflicts with a tree lock. */
 bool m_tree_keeps_out(const struct m_hold *h, const struct m_waiter *w, const struct text *path);
 bool m_delayed_by_tree(struct model *m, const struct text *path);
 bool m_waits_for(struct model *m,
@@ -246,7 +246,7 @@ int m_admits(struct model *m,
              const struct m_claim *c,
              struct m_session **ret_lapsed);
 
-/* Of model.c, model_wait.c and model_end.c, for all. */
+/* model.c, model_wait.c and model_end.c */
 struct text text_of(struct bytes b);
 bool text_equal(const struct text *a, const struct text *b);
 struct bytes text_bytes(const struct text *t);
@@ -267,10 +267,10 @@ m_effect_waiter(struct model *m, int type, const struct m_waiter *w, unsigned i)
 void m_effect_path(struct model *m, const struct text *path, int which);
 void m_touch(struct model *m, const struct text *path, uint64_t start, uint64_t end);
 bool m_stands_at(const struct m_waiter *w, const struct text *path);
-void m_end_hold(struct model *m, struct m_hold *h, int code); /* That alone. */
-/* And the lapsed session whose last hold it was. */
+void m_end_hold(struct model *m, struct m_hold *h, int code); /* Does not end the session. */
+/* End a hold, and also its session if that has lapsed and has no other hold. */
 void m_end(struct model *m, struct m_hold *h, int code);
-/* Of the session's holds that end with it the oldest; NULL: none. */
+/* Return the oldest hold that is bound to the session, or NULL. */
 struct m_hold *m_first_bound(struct model *m, const struct m_session *s);
 void m_cut(struct model *m, struct m_hold *h, uint64_t start, uint64_t end);
 struct m_hold *m_hold_add(struct model *m, const struct m_hold *like);
@@ -290,9 +290,9 @@ bool m_grantable(struct model *m, const struct m_waiter *w);
 bool m_wanted(struct model *m, const struct m_hold *h, const struct m_waiter *except);
 void m_grant(struct model *m, const struct m_waiter *w, bool waited, struct lock_result *r);
 bool m_has_all(struct model *m, const struct m_waiter *w);
-/* A lease of the owner that gives all that is asked for, though perhaps in another mode. */
+/* Return a lease of the owner that satisfies the request, possibly in another mode. */
 struct m_hold *m_covered(struct model *m, const struct m_waiter *w);
-/* Has the owner a lease of another limit, which gives not all that is asked for? */
+/* Return true if the owner has a lease with a different limit that does not satisfy the request. */
 bool m_at_odds(struct model *m, const struct m_waiter *w);
 struct m_hold *
 m_exact(struct model *m, const struct text *path, const struct m_waiter *w, bool any);

@@ -73,12 +73,12 @@ bool m_show_holder(struct model *m,
     return true;
 }
 
-/* Deadlock: who waits for whom. */
+/* Deadlock detection: the wait-for graph. */
 
 struct agent {
     uint64_t session_id;
     uint64_t number;
-    uint64_t lone; /* A waiter without an agent stands for itself: its number + 1. */
+    uint64_t lone; /* For a waiter without an agent: its number + 1. */
 };
 
 static struct agent who_waits(const struct m_waiter *w)
@@ -144,7 +144,7 @@ static bool agent_waits(struct graph *g, struct agent a)
 static bool reaches(struct graph *g, struct agent a)
 {
     if (a.number == 0 && a.lone == 0)
-        return false; /* Nobody knows what such a holder waits for. */
+        return false; /* The waits of such a holder are unknown. */
     if (same(a, g->origin))
         return true;
     for (unsigned i = 0; i < g->n_seen; i++) {
@@ -155,8 +155,8 @@ static bool reaches(struct graph *g, struct agent a)
     return agent_waits(g, a);
 }
 
-/* Of all who wait, take away one after another who could go on if all did who were taken away: is
- * the origin left?  (A slot of a semaphore is free if any of its holders goes on.) */
+/* Repeatedly remove each waiter that could proceed once the removed ones finish. There is a
+ * deadlock if the origin remains. A semaphore slot becomes free if any one holder finishes. */
 
 struct crowd {
     struct model *m;
@@ -229,7 +229,7 @@ static bool is_left(struct model *m, struct agent origin)
     return left;
 }
 
-/* Two who wait, in front, each for what the other holds. */
+/* Return true if two priority waiters each wait for the other's hold. */
 static bool raises_collide(struct model *m, const struct m_waiter *w)
 {
     struct m_hold *own[M_HOLDS_MAX];
@@ -262,7 +262,7 @@ enqueue(struct model *m, struct m_waiter *w, const struct lock_command *c, unsig
     *q = *w;
     q->number = m->next_number;
     q->no_less = true;
-    q->mtime = 0; /* Not of those that wait. */
+    q->mtime = 0; /* Queued requests do not keep an mtime. */
     q->since = m->stamp;
     q->deadline =
         c->wait_ms == LOCK_WAIT_FOREVER ? LOCK_DEADLINE_NEVER : m_after(m->stamp, c->wait_ms);
@@ -299,7 +299,7 @@ enqueue(struct model *m, struct m_waiter *w, const struct lock_command *c, unsig
 static int judge(struct model *m, struct m_waiter *w)
 {
     int code = LOCK_OK;
-    w->number = UINT64_MAX; /* Behind all of its sort. */
+    w->number = UINT64_MAX; /* Last among the waiters of its priority. */
     for (unsigned p = 0; p < w->n_paths; p++) {
         if (!m_free_of_holds(m, &w->paths[p], &w->c) || !m_free_of_trees(m, &w->paths[p], &w->c))
             return LOCK_CONFLICT;
@@ -427,8 +427,8 @@ static void place(struct model *m, struct m_waiter *w)
     }
 }
 
-/* A circle that it would close by its place in line is none if it stands in front, as one who holds
- * something here may. */
+/* Queue a request. If its queue position would close a cycle, an owner that already holds this
+ * lock may move to the front instead. */
 static int
 wait_in_line(struct model *m, struct m_waiter *w, const struct lock_command *c, unsigned missing)
 {
@@ -448,7 +448,7 @@ wait_in_line(struct model *m, struct m_waiter *w, const struct lock_command *c, 
     return judge(m, w) == LOCK_OK ? LOCK_OK : enqueue(m, w, c, missing);
 }
 
-/* Whoever made a file locks it: nobody comes between. */
+/* Atomically replace the lease of a file's creator with its lock. */
 static int
 take_over(struct model *m, const struct m_waiter *w, struct m_hold *lease, struct lock_result *r)
 {

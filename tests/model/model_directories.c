@@ -10,7 +10,7 @@ bool m_is_below(const struct text *path, const struct text *top)
            memcmp(path->data, top->data, top->size) == 0;
 }
 
-/* Is a path locked, waited for, or in a lock-delay? */
+/* Return true if the path is held, has waiters or is in a lock-delay. */
 bool m_is_locked(struct model *m, const struct text *path)
 {
     const struct m_node *n = m_node(m, path);
@@ -22,7 +22,7 @@ bool m_is_locked(struct model *m, const struct text *path)
     return any;
 }
 
-/* Or was it in this step? */
+/* Like m_is_locked(), but also true if the path was locked earlier in this step. */
 bool m_has_lock(struct model *m, const struct text *path)
 {
     for (unsigned i = 0; i < m->n_touched; i++) {
@@ -32,7 +32,7 @@ bool m_has_lock(struct model *m, const struct text *path)
     return m_is_locked(m, path);
 }
 
-/* Is there a lease of mkdir(2)?  @token: just that one; 0: any. */
+/* Return true if the path has a mkdir(2) lease with this token (0 = any). */
 bool m_is_made_by(struct model *m, const struct text *path, uint64_t token)
 {
     for (unsigned i = 0; i < m->n_holds; i++) {
@@ -49,7 +49,7 @@ bool m_is_made_by_lease(struct model *m, const struct text *path)
     return m_is_made_by(m, path, 0);
 }
 
-/* The lease that has a path for itself, or NULL. */
+/* Return the lease that is the only hold on the path, or NULL. */
 struct m_hold *m_only_lease(struct model *m, const struct text *path)
 {
     struct m_hold *at[M_HOLDS_MAX];
@@ -58,7 +58,7 @@ struct m_hold *m_only_lease(struct model *m, const struct text *path)
     return fits ? at[0] : NULL;
 }
 
-/* A lock that is to be taken for an empty directory. */
+/* Return true if the lock counts as an empty directory. */
 bool m_looks_like_directory(struct model *m, const struct text *path)
 {
     const struct m_node *n = m_node(m, path);
@@ -83,7 +83,7 @@ static void become_directory(struct model *m, const struct text *path, const str
     m_effect_path(m, path, 0);
 }
 
-/* Something is made in it. */
+/* Turn a lease into a directory, because an entry is being created in it. */
 void m_open(struct model *m, const struct text *path)
 {
     struct m_hold *h = m_only_lease(m, path);
@@ -92,7 +92,7 @@ void m_open(struct model *m, const struct text *path)
         m_end(m, h, LOCK_RELEASED);
 }
 
-/* The directory goes, and its path is that of a lock alone. */
+/* Remove the directory and leave only the lock at its path. */
 void m_close(struct model *m, const struct text *path)
 {
     struct text up = m_parent(path);
@@ -103,7 +103,7 @@ void m_close(struct model *m, const struct text *path)
     m_node(m, &up)->changed = m->stamp;
 }
 
-/* Without a look at the directories above. */
+/* Remove a directory without pruning its parents. */
 static void remove_alone(struct model *m, const struct text *path)
 {
     m_close(m, path);
@@ -111,7 +111,7 @@ static void remove_alone(struct model *m, const struct text *path)
     *n = m->nodes[--m->n_nodes];
 }
 
-/* What is in a directory, by name. */
+/* List the entries of a directory, sorted by name. */
 static unsigned entries(struct model *m, const struct text *path, struct text *ret)
 {
     unsigned n = 0;
@@ -127,7 +127,8 @@ static unsigned entries(struct model *m, const struct text *path, struct text *r
     return n;
 }
 
-/* A lease of mkdir(2) is over: the files in it go, and the directories with the last in them. */
+/* After a mkdir(2) lease ends, remove the files in it. Each directory is removed with its last
+ * entry. */
 static void abandon(struct model *m, const struct text *path)
 {
     struct text *in = calloc(M_NODES_MAX, sizeof *in);
@@ -165,7 +166,7 @@ void m_leave_directory(struct model *m, struct m_hold *h)
             return;
         become_directory(m, &h->path, h);
     }
-    h->kind = LOCK_KIND_DIRECTORY; /* It has no part in it any more. */
+    h->kind = LOCK_KIND_DIRECTORY; /* The lease no longer owns the contents. */
 }
 
 static bool stays(struct model *m, const struct text *path)
@@ -181,7 +182,7 @@ static bool stays(struct model *m, const struct text *path)
     return false;
 }
 
-/* Who locks by making something is refused where there is something that no lease ends. */
+/* Return true if an acquire that creates a name conflicts with a persistent entry. */
 bool m_in_the_way(struct model *m, int kind, const struct text *path)
 {
     const struct m_node *n = m_node(m, path);
@@ -201,7 +202,7 @@ bool m_in_the_way(struct model *m, int kind, const struct text *path)
     return any;
 }
 
-/* ---- Moving one ---- */
+/* ---- Renaming a directory ---- */
 
 static unsigned depth_of(const struct text *path)
 {
@@ -220,8 +221,8 @@ static struct text moved(const struct text *path, const struct text *from, const
     return t;
 }
 
-/* Who holds something in it by its name, or awaits it: LOCK_CONFLICT, or *ret_lapsed if only absent
- * sessions do.  Leases are no matter: their holders know them by their tokens. */
+/* Return LOCK_CONFLICT if a path in the directory is held by name or awaited. If only lapsed
+ * sessions conflict, set *ret_lapsed. Leases do not conflict, because tokens identify them. */
 static int in_use(struct model *m, const struct text *from, struct m_session **ret_lapsed)
 {
     for (unsigned i = 0; i < m->n_nodes; i++) {
@@ -298,7 +299,7 @@ int m_may_move(struct model *m,
     return LOCK_OK;
 }
 
-/* By directories: "a/b" comes before "a-b". */
+/* Compare by component, so that "a/b" sorts before "a-b". */
 static bool path_before(const struct text *a, const struct text *b)
 {
     size_t i = 0;
@@ -317,7 +318,7 @@ bool m_told_before(const struct m_hold *a, const struct m_hold *b)
     return a->token != b->token ? a->token < b->token : a->c.start < b->c.start;
 }
 
-/* Their holders are told, by the order of the names. */
+/* Move the leases in a directory, and notify their holders in path order. */
 static void move_leases(struct model *m, const struct text *from, const struct text *to)
 {
     struct m_hold *in[M_HOLDS_MAX];
@@ -337,7 +338,7 @@ static void move_leases(struct model *m, const struct text *from, const struct t
     }
 }
 
-/* All in it goes along; what is locked by the directory's own name is so still. */
+/* Move a directory with its contents. A lock on the directory's own name stays in place. */
 void m_move(struct model *m, const struct text *from, const struct text *to)
 {
     if (m_node(m, to) != NULL) {

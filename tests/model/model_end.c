@@ -31,7 +31,7 @@ void m_session_end(struct model *m, struct m_session *s)
     free(s);
 }
 
-/* Does this claim take a lapsed hold away? */
+/* Return true if the claim evicts this hold of a lapsed session. */
 static bool takes(const struct m_claim *c, const struct m_hold *h)
 {
     return m_overlap(c, &h->c) &&
@@ -76,7 +76,7 @@ bool m_evict(struct model *m, const struct text *path, const struct m_claim *c)
     return any;
 }
 
-/* Expiry: the earliest deadline, whatever it belongs to. */
+/* Expiry: the earliest deadline of any object. */
 
 struct due {
     uint64_t deadline;
@@ -118,7 +118,7 @@ static struct due earliest(struct model *m)
     for (unsigned i = 0; i < m->n_nodes; i++) {
         struct m_node *n = &m->nodes[i];
         struct text up = m_parent(&n->path);
-        /* A directory's lock is the first thing in it. */
+        /* A directory's own lock sorts before its entries. */
         struct due d = {n->delay_until, 1, n->directory ? n->id : m_node(m, &up)->id, 0,
                         n->path,        n};
         if (n->directory)

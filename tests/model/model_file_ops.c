@@ -3,14 +3,14 @@
 
 #include <stdlib.h>
 
-/* What a command means. */
+/* The object that a command refers to. */
 struct target {
     struct text path;
-    unsigned missing; /* Directories on the way, if nothing stands there. */
+    unsigned missing; /* Missing parent directories, if the path does not exist. */
     bool exists;
     bool directory; /* Or a lease that looks like one. */
     bool has_file;
-    struct m_hold *lease; /* That the token names. */
+    struct m_hold *lease; /* The lease that the command's token names. */
 };
 
 static void look_at(struct model *m, const struct text *path, uint64_t token, struct target *ret)
@@ -80,7 +80,7 @@ static bool is_leased(struct model *m, const struct text *path)
     return false;
 }
 
-/* Is what stands there the file of a lease that is not named? */
+/* Return true if the target belongs to a lease that the command does not name. */
 static bool is_of_lease(struct model *m, const struct target *at)
 {
     if (at->lease != NULL)
@@ -88,7 +88,7 @@ static bool is_of_lease(struct model *m, const struct target *at)
     return at->has_file ? m_name(m, &at->path)->hold != 0 : is_leased(m, &at->path);
 }
 
-/* The names that a lease's file would get: for each of its links that has none. */
+/* Count the names that creating a lease's file would add: one per link without a name. */
 static unsigned names_to_make(struct model *m, const struct target *at)
 {
     unsigned n = 0;
@@ -279,7 +279,7 @@ int m_link_file(struct model *m,
     return LOCK_OK;
 }
 
-/* Of the absent sessions that have to end first the lowest. */
+/* Record the lowest ID among the lapsed sessions that must end first. */
 static void note_lapsed(struct m_session *s, struct m_session **ret)
 {
     if (*ret == NULL || s->id < (*ret)->id)
@@ -291,8 +291,8 @@ static bool is_own_lock(const struct m_hold *h, const struct lock_command *c)
     return h->bound && h->session_id == c->session_id;
 }
 
-/* Others who hold the name that is to go: LOCK_CONFLICT; *ret_lapsed: only absent ones.  A session
- * sorts out by itself who of its own may do what. */
+/* Return LOCK_CONFLICT if another session holds the name to be removed. If only lapsed sessions
+ * do, set *ret_lapsed. Conflicts within a session are left to its client. */
 static int others(struct model *m,
                   const struct lock_command *c,
                   const struct text *path,
@@ -312,7 +312,8 @@ static int others(struct model *m,
     return n_own <= 1024 ? LOCK_OK : LOCK_LIMIT;
 }
 
-/* May the session's own locks come along?  Not to where somebody holds or awaits something. */
+/* Check that the session's locks can follow a rename. The target must have no holders or
+ * waiters. */
 static int may_bring_locks(struct model *m,
                            const struct lock_command *c,
                            const struct text *from,
@@ -341,7 +342,7 @@ static int may_bring_locks(struct model *m,
     return LOCK_OK;
 }
 
-/* They have the new name, by which their session knows them from now on. */
+/* Move the session's locks to the new name. */
 static void bring_locks(struct model *m,
                         const struct lock_command *c,
                         const struct text *from,
@@ -356,7 +357,7 @@ static void bring_locks(struct model *m,
         m_effect_path(m, to, 1);
         at[i]->path = *to;
         m_refuse_converts(m, from, at[i]->token, at[i]->c.start);
-        m_touch(m, from, 0, UINT64_MAX); /* Who awaits the old name gets that. */
+        m_touch(m, from, 0, UINT64_MAX); /* Waiters for the old name can now acquire it. */
     }
 }
 
@@ -374,7 +375,7 @@ static int may_leave(struct model *m,
     return others(m, c, &at->path, ret_lapsed);
 }
 
-/* Both names stay, but not what was locked by the first. */
+/* Rename between two names of one file. Both names remain, but the locks leave the first. */
 static int rename_to_itself(struct model *m,
                             const struct lock_command *c,
                             const struct target *at,

@@ -23,7 +23,7 @@ struct m_name *m_name(struct model *m, const struct text *path)
     return NULL;
 }
 
-/* Of the names of a file that in the oldest directory, and there the first by its bytes. */
+/* Return the file's first name, ordered by directory age and then bytewise. */
 const struct m_name *m_first_name(struct model *m, uint64_t id)
 {
     const struct m_name *best = NULL;
@@ -68,7 +68,7 @@ void m_name_add(struct model *m, const struct text *path, uint64_t file, uint64_
     m->names[m->n_names++] = (struct m_name){*path, file, hold};
 }
 
-/* The file goes with its last name. */
+/* Remove a name, and the file too if that was its last name. */
 void m_name_drop(struct model *m, const struct text *path)
 {
     struct m_name *n = m_name(m, path);
@@ -135,7 +135,7 @@ static bool lacks_name(struct model *m, const struct m_hold *h)
     return !m_makes_directory(h->kind) && !n->directory && m_name(m, &h->path) == NULL;
 }
 
-/* A lease's file: it has the number that stat(2) shows, and stands wherever the lease is linked. */
+/* Create a lease's file, with the inode number that stat(2) shows and a name for each link. */
 void m_lease_file(struct model *m, struct m_hold *h, struct bytes text)
 {
     struct m_hold *all[8];
@@ -151,7 +151,7 @@ void m_lease_file(struct model *m, struct m_hold *h, struct bytes text)
     }
 }
 
-/* Is it all that is left of its grant? */
+/* Return true if the hold is the last remaining range of its grant. */
 static bool is_last_piece(struct model *m, const struct m_hold *h)
 {
     for (unsigned i = 0; i < m->n_holds; i++) {
@@ -168,7 +168,7 @@ void m_file_of_hold_ended(struct model *m, const struct m_hold *was)
         m_name_drop(m, &was->path);
 }
 
-/* Return: is there a file now that nobody's lease ends, and was not before? */
+/* Keep the hold's file after its release. Return: true if this makes a new persistent file. */
 static bool leave_file(struct model *m, struct m_hold *h)
 {
     struct m_name *n = m_name(m, &h->path);
@@ -182,7 +182,7 @@ static bool leave_file(struct model *m, struct m_hold *h)
     return true;
 }
 
-/* Released, and what it was shown as stays. */
+/* Release a hold and keep its file or directory. */
 bool m_leave(struct model *m, struct m_hold *h)
 {
     bool left = false;
@@ -194,7 +194,7 @@ bool m_leave(struct model *m, struct m_hold *h)
     return left;
 }
 
-/* All pieces of a grant. */
+/* Apply m_leave() to every range of a grant. */
 void m_leave_all(struct model *m, uint64_t token)
 {
     for (;;) {

@@ -33,8 +33,8 @@ bool m_path_ok(struct bytes path)
     return n <= 16;
 }
 
-/* Where does a path lead? @missing: directories that would have to be made, also of leases that
- * look like one. */
+/* Resolve a path. @missing: the number of directories to create, including leases that count as
+ * directories. */
 int m_resolve(struct model *m, const struct text *path, bool parents, unsigned *missing)
 {
     *missing = 0;
@@ -98,7 +98,7 @@ static bool as_flagged(const struct lock_command *c, const struct m_hold *h)
     return (c->flags & LOCK_F_UNTOUCHED) == 0 || h->since == h->renewed;
 }
 
-/* The holds that a command means: by token all its pieces, by owner all of them. */
+/* Collect the holds that a command selects: all ranges of a token, or all holds of an owner. */
 static int
 targets(struct model *m, const struct lock_command *c, struct m_hold **ret, unsigned *ret_n)
 {
@@ -127,7 +127,8 @@ targets(struct model *m, const struct lock_command *c, struct m_hold **ret, unsi
         if (c->token != 0 ? at[i]->token == c->token : text_equal(&at[i]->c.owner, &owner))
             ret[(*ret_n)++] = at[i];
     }
-    if (c->token != 0 && *ret_n > 0 && !as_flagged(c, ret[0])) /* The first piece speaks for all. */
+    /* Checking the first range is sufficient. */
+    if (c->token != 0 && *ret_n > 0 && !as_flagged(c, ret[0]))
         *ret_n = 0;
     return *ret_n > 0 ? LOCK_OK : LOCK_NOT_OWNER;
 }
@@ -265,7 +266,7 @@ convert(struct model *m, struct m_session *s, const struct lock_command *c, stru
     return m_raise_or_lower(m, s, c, own[0], exclusive, r);
 }
 
-/* May something new be made at a path? */
+/* Check that a new entry can be created at the path. */
 int m_place_free(struct model *m,
                  const struct lock_command *c,
                  const struct text *path,
@@ -373,7 +374,7 @@ static int set_attributes(struct model *m, struct m_session *s, const struct loc
         return LOCK_NOT_FOUND;
     if (is_lock && m_directories(m) >= m->limits.directories_max)
         return LOCK_LIMIT;
-    if (is_lock) /* Whoever gives it a mode means a directory. */
+    if (is_lock) /* Setting a mode makes the lease a directory. */
         m_open(m, &path);
     n = m_node(m, &path);
     n->uid = c->uid != UINT32_MAX ? c->uid : n->uid;
@@ -392,7 +393,7 @@ static bool two_paths(const struct lock_command *c)
     return c->n_paths == 2 && m_path_ok(c->paths[0]) && m_path_ok(c->paths[1]);
 }
 
-/* A free path for what a command names, where nobody has the tree that it is in. */
+/* Check that the command's target path is free and not covered by a tree lock. */
 static int find_new_path(struct model *m,
                          const struct lock_command *c,
                          struct m_hold **own,
@@ -468,7 +469,7 @@ link_hold(struct model *m, struct m_session *s, const struct lock_command *c, st
     return LOCK_OK;
 }
 
-/* To another path, which nobody has; who waits stays. */
+/* Move a hold to an unheld path. Waiters stay at the old path. */
 void m_carry(struct model *m, struct m_hold *h, const struct text *to, struct lock_result *r)
 {
     struct text from = h->path;
@@ -485,7 +486,7 @@ void m_carry(struct model *m, struct m_hold *h, const struct text *to, struct lo
     m_answer(r, h);
 }
 
-/* The directory that a lease stands for moves with it. */
+/* Rename a lease together with its directory. */
 static int
 rename_full(struct model *m, const struct lock_command *c, struct m_hold *h, struct lock_result *r)
 {
@@ -579,7 +580,7 @@ run(struct model *m, struct m_session *s, const struct lock_command *c, struct l
     }
 }
 
-/* Sessions and what nodes tell. */
+/* Session commands and commands from nodes. */
 
 static int session_open(struct model *m, const struct lock_command *c, struct lock_result *r)
 {
@@ -590,7 +591,7 @@ static int session_open(struct model *m, const struct lock_command *c, struct lo
         for (unsigned i = 0; i < m->n_sessions; i++) {
             struct m_session *s = m->sessions[i];
             if (s->lapsed && (oldest == NULL || s->deadline < oldest->deadline))
-                oldest = s; /* They are by id. */
+                oldest = s; /* Sessions are sorted by ID. */
         }
         if (oldest == NULL)
             return LOCK_LIMIT;
@@ -654,7 +655,7 @@ static int node_info(struct model *m, const struct lock_command *c)
     return LOCK_OK;
 }
 
-/* Nobody waits, no session is left, every lease has its whole time again. */
+/* Refuse all waiters, end all sessions and restart the TTL of every lease. */
 static int another_cluster(struct model *m)
 {
     while (m->n_waiters > 0)
@@ -719,7 +720,7 @@ owner_is_there(struct model *m, const struct lock_command *c, const struct m_kep
     return false;
 }
 
-/* What became of the hold that was told of the first time. */
+/* For a retry: return true if the hold in the original response has since ended. */
 static bool has_ended(struct model *m, const struct lock_command *c, const struct m_kept *k)
 {
     bool acquire = c->op == LOCK_OP_ACQUIRE;

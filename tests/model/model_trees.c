@@ -29,7 +29,7 @@ bool m_covers(const struct text *tree, const struct text *path)
     return m_is_tree(tree) && !text_equal(tree, path) && (up.size == 0 || m_is_below(path, &up));
 }
 
-/* Between a tree lock and what it covers ranges are no matter. */
+/* Ranges do not matter between a tree lock and the locks that it covers. */
 static bool modes_conflict(const struct m_claim *a, const struct m_claim *b)
 {
     return (a->exclusive || b->exclusive) && !text_equal(&a->owner, &b->owner);
@@ -37,8 +37,9 @@ static bool modes_conflict(const struct m_claim *a, const struct m_claim *b)
 
 static bool keeps_out(const struct m_hold *h, const struct m_claim *c, const struct text *path)
 {
+    /* Even of the same owner. */
     return (m_covers(&h->path, path) && modes_conflict(&h->c, c)) ||
-           (m_covers(path, &h->path) && (h->c.exclusive || c->exclusive)); /* Also his own. */
+           (m_covers(path, &h->path) && (h->c.exclusive || c->exclusive));
 }
 
 bool m_trees_are_kept(const struct model *m)
@@ -76,7 +77,7 @@ bool m_delayed_by_tree(struct model *m, const struct text *path)
     return false;
 }
 
-/* Does v, at this path of its, wait for what an owner holds there, or in a tree lock above? */
+/* Return true if `v` waits at this path for the owner's hold there, or for its tree lock above. */
 bool m_waits_for(struct model *m,
                  const struct m_waiter *v,
                  const struct text *path,
@@ -92,7 +93,7 @@ bool m_waits_for(struct model *m,
     return false;
 }
 
-/* x waits for a tree lock: must w yield, at a path in that tree? */
+/* Return true if `w`, at a path in a tree, must yield to `x`, which waits for the tree lock. */
 static bool above_is_ahead(struct model *m,
                            const struct m_waiter *x,
                            const struct m_waiter *w,
@@ -107,8 +108,8 @@ static bool above_is_ahead(struct model *m,
     return false;
 }
 
-/* Who holds something else in the tree passes those who wait for the tree, and whoever waits for one of
- * these. */
+/* An owner with another hold in the tree overtakes the waiters for the tree lock, and the
+ * requests queued behind them. */
 bool m_is_passed(struct model *m,
                  const struct m_waiter *v,
                  const struct text *path,
@@ -138,7 +139,7 @@ bool m_tree_ahead(struct model *m,
     return false;
 }
 
-/* What is settled when a request comes. */
+/* Determine a new request's priority relative to tree locks. */
 void m_place_in_trees(struct model *m, struct m_waiter *w, const struct text *path)
 {
     const struct text *top = NULL;
@@ -176,7 +177,7 @@ bool m_tree_is_awaited(struct model *m, const struct text *path)
     return false;
 }
 
-/* Who is in the way: the nearest tree lock above, else the first lock below. */
+/* Return the conflicting hold: the nearest tree lock above, or else the first lock below. */
 const struct m_hold *
 m_tree_holder(struct model *m, const struct text *path, const struct m_claim *c)
 {
@@ -194,7 +195,7 @@ m_tree_holder(struct model *m, const struct text *path, const struct m_claim *c)
     return above != NULL ? above : below;
 }
 
-/* An absent session's hold: does somebody wait for it? */
+/* Return true if a waiter conflicts with this lapsed session's hold through a tree lock. */
 bool m_tree_wants(struct model *m, const struct m_hold *h)
 {
     for (unsigned i = 0; i < m->n_waiters; i++) {
@@ -229,7 +230,7 @@ bool m_evict_trees(struct model *m, const struct text *path, const struct m_clai
     struct m_claim all = {.owner = c->owner, .end = UINT64_MAX, .exclusive = c->exclusive};
     bool any = false;
     struct m_session *s;
-    for (struct text up = *path; up.size > 0;) { /* From the nearest on. */
+    for (struct text up = *path; up.size > 0;) { /* Nearest ancestor first. */
         up = m_parent(&up);
         struct text tree = up;
         if (tree.size > 0)
@@ -246,7 +247,8 @@ bool m_evict_trees(struct model *m, const struct text *path, const struct m_clai
     return any;
 }
 
-/* May a hold come from one path (NULL: none) to another?  Not into another tree that somebody has. */
+/* Check that a hold may move to `to` from `from` (NULL for a new hold). It must not enter
+ * another locked tree. */
 int m_admits(struct model *m,
              const struct text *to,
              const struct text *from,

@@ -49,7 +49,7 @@ void m_refuse_converts(struct model *m, const struct text *path, uint64_t token,
     }
 }
 
-/* Does w have to yield to v on this path? */
+/* Return true if `w` must yield to `v` on this path. */
 bool m_is_ahead(struct model *m,
                 const struct m_waiter *v,
                 const struct m_waiter *w,
@@ -65,7 +65,7 @@ bool m_is_ahead(struct model *m,
     return !m_waits_for(m, v, path, &w->c.owner) && !m_is_passed(m, v, path, w);
 }
 
-/* Slots of a semaphore go together, up to the smallest of their limits. */
+/* Semaphore slots are compatible with each other, up to the smallest of their limits. */
 bool m_free_of_holds(struct model *m, const struct text *path, const struct m_claim *c)
 {
     uint64_t n_slots = 0, limit = c->limit;
@@ -157,7 +157,7 @@ static void answer(struct lock_result *r, const struct m_hold *h)
     r->ttl_ms = h->ttl;
 }
 
-/* POSIX: replace what the owner has in the range, join with what is alike. */
+/* POSIX: replace the owner's holds in the range, and merge with matching ones. */
 static void absorb(struct model *m, const struct m_waiter *w, struct m_hold *made)
 {
     struct m_hold *own[M_HOLDS_MAX];
@@ -235,7 +235,7 @@ struct m_hold *m_covered(struct model *m, const struct m_waiter *w)
     struct m_hold *h = own_lease(m, w);
     if (h == NULL || (!h->c.exclusive && w->c.exclusive))
         return NULL;
-    /* A slot bears other slots, up to the smaller limit, which a shared hold doesn't. */
+    /* Unlike a shared hold, a slot admits other slots up to the smaller limit. */
     bool slot = h->c.limit != 0;
     return slot && (w->c.limit == 0 || w->c.limit < h->c.limit) ? NULL : h;
 }
@@ -280,7 +280,8 @@ static void grant_waiter(struct model *m, struct m_waiter *w)
 {
     struct lock_result r = {.code = LOCK_OK, .stamp_ns = m->stamp};
     m_forget(m, w);
-    bool more = w->c.limit != 0 && w->n_paths > 1; /* Who waits behind it on any of its paths. */
+    /* The grant may unblock later waiters on any of its paths. */
+    bool more = w->c.limit != 0 && w->n_paths > 1;
     for (unsigned i = 0; i < w->n_paths; i++)
         m_touch(m, &w->paths[i], more ? 0 : 1, more ? UINT64_MAX : 0);
     if (w->convert != 0) {
@@ -301,8 +302,8 @@ static void grant_waiter(struct model *m, struct m_waiter *w)
     free(w);
 }
 
-/* The first waiter of a path that may be granted and whose range meets what changed: the front
- * before the line. */
+/* Return the first grantable waiter whose range overlaps the change. Priority waiters come
+ * first. */
 static struct m_waiter *first_grantable(struct model *m, const struct m_touched *x)
 {
     for (int front = 1; front >= 0; front--) {
@@ -316,7 +317,7 @@ static struct m_waiter *first_grantable(struct model *m, const struct m_touched 
     return NULL;
 }
 
-/* Who wanted to make something where there is something by now. */
+/* Return true if the waiter wants to create a name that now exists. */
 static bool comes_too_late(struct model *m, const struct m_waiter *w)
 {
     bool any = false;
@@ -325,7 +326,7 @@ static bool comes_too_late(struct model *m, const struct m_waiter *w)
     return any;
 }
 
-/* A path where something changed: is anything left there? */
+/* Remove the node at a changed path if it is no longer used. */
 static void tidy(struct model *m, const struct text *path)
 {
     const struct m_node *n = m_node(m, path);
@@ -339,7 +340,7 @@ static void tidy(struct model *m, const struct text *path)
         m_node_remove(m, path);
 }
 
-/* Who may be granted something gets it, or is told why not. */
+/* Grant an unblocked waiter's request, or refuse it with LOCK_EXISTS. */
 static void take_turn(struct model *m, struct m_waiter *w)
 {
     if ((w->convert == 0 && m_at_odds(m, w)) || comes_too_late(m, w))
@@ -370,7 +371,7 @@ static void settle_touched(struct model *m)
 void m_settle(struct model *m)
 {
     struct m_waiter *w;
-    do { /* Who waited for trees, or for what is in them: the first by number. */
+    do { /* Serve waiters for tree locks and for paths in trees, in order of arrival. */
         settle_touched(m);
         w = NULL;
         for (unsigned i = 0; i < m->n_waiters && w == NULL; i++)

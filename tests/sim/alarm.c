@@ -6,11 +6,11 @@
 
 #include <stdlib.h>
 
-/* Behind boot_alarm.poll.data. */
+/* Stored in boot_alarm.poll.data. */
 struct sim_alarm {
     struct boot_alarm *alarm; /* NULL = closed. */
     struct site *site;
-    uint64_t newest; /* Only this call counts. */
+    uint64_t newest; /* Earlier scheduled calls are ignored. */
     unsigned n_refs;
 };
 
@@ -49,7 +49,7 @@ void boot_alarm_set(struct boot_alarm *a, uint64_t left_ns)
 {
     struct sim_alarm *s = a->poll.data;
     struct world *w = s->site->world;
-    uint64_t late_ns = world_below(w, NS_PER_MS / 5); /* A kernel wakes nobody too early. */
+    uint64_t late_ns = world_below(w, NS_PER_MS / 5); /* Timers fire late, never early. */
     s->n_refs++;
     s->newest =
         world_call(w, sim_clock_delay_ns(&s->site->clock, left_ns) + late_ns, on_due, s)->order;

@@ -15,26 +15,26 @@
 #include <string.h>
 
 #define PATHS_MAX 8u
-#define SLACK_NS  (300 * NS_PER_MS) /* From a time-out to its answer. */
+#define SLACK_NS  (300 * NS_PER_MS) /* Allowed delay between a timeout and its callback. */
 
 struct hold {
     struct app *app;
     unsigned path;
-    bool asked;     /* An acquire, or a rename, is on its way. */
-    bool leaving;   /* A release is on its way. */
+    bool asked;     /* An acquire or rename is in flight. */
+    bool leaving;   /* A release is in flight. */
     uint64_t token; /* 0 = none. */
     enum lock_mode mode;
     uint32_t limit;
-    struct client_lease *lease; /* NULL = it hangs on the session. */
+    struct client_lease *lease; /* NULL for a hold that is bound to the session. */
     uint64_t handle;            /* Of the acquire. */
     uint64_t owner;             /* Of the last acquire; see acquire(). */
-    bool ran_out;               /* That one was not answered in time. */
-    bool for_session;           /* It asked for a hold of the session. */
+    bool ran_out;               /* The last acquire timed out. */
+    bool for_session;           /* The last acquire requested a session hold. */
     uint64_t n_renewals;        /* Sent. */
-    bool in_doubt;              /* Events were missed: the cluster is to be asked. */
+    bool in_doubt;              /* Events were missed, so the cluster must be queried. */
 };
 
-/* A command or a query that is to be answered. */
+/* A command or query that awaits its response. */
 struct op {
     LIST_ENTRY(op) link;
     struct app *app;
@@ -44,10 +44,10 @@ struct op {
     enum lock_mode mode;
     uint32_t limit;
     uint64_t ttl_ms;
-    uint64_t number;      /* A renewal: its number of the hold's. */
-    uint64_t due_ns;      /* Own clock: it is answered by then; UINT64_MAX = some time. */
-    uint64_t acked_index; /* A query: what was acknowledged when it was asked. */
-    uint64_t token;       /* A query: what the application held alone then. */
+    uint64_t number;      /* Renewals: the sequence number within the hold. */
+    uint64_t due_ns;      /* Response deadline on the local clock; UINT64_MAX = none. */
+    uint64_t acked_index; /* Queries: the acknowledged index when the query began. */
+    uint64_t token;       /* Queries: the token held exclusively at that time. */
 };
 
 struct app {
@@ -55,8 +55,8 @@ struct app {
     struct client *client;
     uint64_t incarnation;
     uint64_t n_owners;
-    uint64_t asleep_ns; /* The world's time until which it is stopped. */
-    uint64_t awake_ns;  /* Own clock: since when it runs again. */
+    uint64_t asleep_ns; /* World time until which the process is stopped. */
+    uint64_t awake_ns;  /* Local time at which it last resumed. */
     unsigned n_paths;
     struct hold holds[PATHS_MAX];
     LIST_HEAD(, op) ops;
@@ -69,7 +69,7 @@ static uint64_t now_ns(const struct app *a)
     return clock_boot_ns(&a->site.clock.clock);
 }
 
-/* ---- Beliefs ----------------------------------------------------------------------------- */
+/* ---- Locks that the application relies on ------------------------------------------------ */
 
 struct app_belief app_believes(const struct app *a, unsigned path)
 {
@@ -99,7 +99,7 @@ static void on_lost(void *arg, struct client_lease *l, uint32_t reason)
     (void)l;
     (void)reason;
     h->app->counts.lost++;
-    h->token = 0; /* The lease is freed at the next thought: this call comes out of it. */
+    h->token = 0; /* This is the lease's callback, so free it in the next step. */
 }
 
 static void on_session(void *arg, enum client_session_event event)
@@ -161,7 +161,7 @@ static struct op *op_begin(struct hold *h, uint32_t what, uint64_t timeout_ms)
     return o;
 }
 
-/* Return: false: it is of a process that has died. */
+/* Return: false if the operation's process has died. */
 static bool op_end(struct op *o)
 {
     struct app *a = o->app;
@@ -201,7 +201,7 @@ static void renewed(struct op *o, const struct client_result *r)
 {
     struct hold *h = o->hold;
     if (h->token != o->token || h->lease == NULL)
-        return; /* Lost meanwhile. */
+        return; /* The hold was lost in the meantime. */
     world_trace(
         o->app->site.world, "app %u: renewal %llu of token %llu: status %d, now %llu, until %llu",
         o->app->site.number, (unsigned long long)o->number, (unsigned long long)o->token, r->status,
@@ -269,7 +269,7 @@ static void send_command(struct op *o, Hf__Command *m, uint64_t timeout_ms, uint
                    strerror(-rv));
 }
 
-/* Who was told nothing asks as the same owner again, for the same, or as another one. */
+/* After a timeout, either retry the same request as the same owner or use a new owner. */
 static void choose_claim(struct hold *h, struct op *o)
 {
     struct world *w = h->app->site.world;
@@ -318,7 +318,7 @@ static void renew(struct hold *h)
 {
     struct world *w = h->app->site.world;
     Hf__Command m = HF__COMMAND__INIT;
-    bool short_of_time = world_chance(w, 300); /* And soon told nothing, if it is not answered. */
+    bool short_of_time = world_chance(w, 300); /* Use a short timeout. */
     uint64_t timeout_ms = world_lasting(w, 100, short_of_time ? 200 : 2000);
     struct op *o = op_begin(h, LOCK_OP_RENEW, timeout_ms);
     m.token = o->token = h->token;
@@ -395,7 +395,7 @@ static void look(struct hold *h)
         world_fail(a->site.world, "app %u: client_query fails", a->site.number);
 }
 
-/* ---- Life -------------------------------------------------------------------------------- */
+/* ---- Lifecycle --------------------------------------------------------------------------- */
 
 static void start(struct app *a)
 {
@@ -441,7 +441,7 @@ static void on_abandoned(void *arg)
                    on_restart, a);
 }
 
-/* The process dies: what it held it believes no more. */
+/* Kill the process, which then relies on none of its locks. */
 static void crash(struct app *a)
 {
     struct client *c = a->client;
@@ -573,7 +573,7 @@ void app_free(struct app *a)
     free(a);
 }
 
-/* ---- The end ----------------------------------------------------------------------------- */
+/* ---- Final checks ------------------------------------------------------------------------ */
 
 struct leak_search {
     struct app *app;
@@ -592,7 +592,7 @@ static bool visit_hold(void *arg, const struct lock_hold_view *v)
         if (a->holds[i].token == v->token)
             return true;
     }
-    if (v->ttl_ms == 0) /* A lease would end by itself. */
+    if (v->ttl_ms == 0) /* Leases expire automatically. */
         world_fail(a->site.world, "app %u: the cluster keeps token %llu for it, unknown to it",
                    a->site.number, (unsigned long long)v->token);
     return true;

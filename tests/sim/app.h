@@ -11,24 +11,24 @@
 struct app;
 
 struct app *app_new(struct world *w, unsigned number, unsigned n_paths);
-/* The run is over: end its client, by calls of the world; then free it. */
+/* Close the client through scheduled calls at the end of a run. Then call app_free(). */
 void app_stop(struct app *a);
 void app_free(struct app *a);
 
-/* Time to do something. */
+/* Let the application take its next step. */
 void app_think(struct app *a);
 
-/* What is locked of a path in parts: fcntl's ranges of the simulation are some in a row. */
+/* Each path is divided into this many parts. A simulated fcntl range covers consecutive parts. */
 #define APP_PARTS 3u
 
-/* What it believes of a path at this instant. */
+/* The lock that a client currently believes it holds on a path. */
 struct app_belief {
     uint64_t token;             /* 0 = it relies on nothing. */
     unsigned shared, exclusive; /* Sets of parts, a bit each. */
     uint32_t limit;             /* Of a semaphore; 0 = none. */
 };
 
-/* One of the whole range. */
+/* Return a belief that covers the whole range. */
 static inline struct app_belief
 app_belief_whole(uint64_t token, enum lock_mode mode, uint32_t limit)
 {
@@ -39,12 +39,13 @@ app_belief_whole(uint64_t token, enum lock_mode mode, uint32_t limit)
 
 struct app_belief app_believes(const struct app *a, unsigned path);
 
-/* It has been told all events up to this index of the log; 0 = none. */
+/* Return the log index up to which the application has received all events; 0 = none. */
 uint64_t app_heard(const struct app *a);
 
 uint64_t app_asleep_ns(const struct app *a);
 
-/* In the end: everything is answered, and the cluster holds nothing for it that it doesn't know. */
+/* Check that every request has completed, and that the application knows all its holds in the
+ * cluster. */
 void app_check_end(struct app *a, const struct lock_table *t);
 
 struct app_counts {
@@ -53,19 +54,19 @@ struct app_counts {
 };
 struct app_counts app_counts(const struct app *a);
 
-/* ---- The world's: to be checked ---- */
+/* ---- Checks that the world implements ---- */
 
-/* A belief begins or is prolonged. */
+/* Report that a client starts to rely on a lock, or extends its deadline. */
 void world_believed(struct world *w, unsigned number, unsigned path);
 /* The cluster has promised a hold until this cluster time. */
 void world_promised(struct world *w, uint64_t token, uint64_t deadline_ns);
-/* A renewal was sent that may shorten it: the promise is void. */
+/* Cancel the promise, because a renewal in flight may shorten the lease. */
 void world_unpromised(struct world *w, uint64_t token);
-/* The log's index at which others took this hold away; 0 = nobody did. */
+/* Return the log index at which another client ended this hold, or 0. */
 uint64_t world_taken(const struct world *w, uint64_t token);
 /* Return true if this hold has followed its file to another path. */
 bool world_was_renamed(const struct world *w, uint64_t token);
-/* Was any hold of this owner taken away? */
+/* Return true if another client has ended any hold of this owner. */
 bool world_robbed(const struct world *w, const char *owner);
 
 #endif

@@ -4,18 +4,18 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#define RETRY_NS  (100 * NS_PER_MS) /* A retransmission's pace. */
+#define RETRY_NS  (100 * NS_PER_MS) /* Retransmission interval. */
 #define PATIENCE  (8 * NS_PER_S)    /* As TCP_USER_TIMEOUT. */
-#define PIECE_MAX 64u               /* Bytes of a piece, where one segment comes in several. */
+#define PIECE_MAX 64u               /* Maximum size of a piece when a segment is split. */
 
 struct end {
     const struct cable_ops *ops; /* NULL = closed, or not yet there. */
     void *arg;
-    struct buf on_way; /* From here to the other end. */
-    bool moving;       /* A call is on its way for it. */
-    bool fin;          /* Closed: the other end is to be told behind the last byte. */
-    int error;         /* What it is to be told. */
-    uint64_t stuck_ns; /* Since when nothing gets through; 0 = it does. */
+    struct buf on_way; /* Bytes in flight to the other end. */
+    bool moving;       /* A delivery is scheduled. */
+    bool fin;          /* Closed; notify the other end after the last byte. */
+    int error;         /* The error to report to the other end. */
+    uint64_t stuck_ns; /* When delivery became blocked; 0 = not blocked. */
 };
 
 struct cable {
@@ -23,7 +23,7 @@ struct cable {
     unsigned app, node;
     unsigned via; /* The node that the application connects to; it forwards to `node`. */
     struct end ends[2];
-    unsigned n_refs; /* Calls on their way, and open ends. */
+    unsigned n_refs; /* Scheduled calls plus open ends. */
 };
 
 static void cable_unref(struct cable *c)
@@ -61,7 +61,7 @@ static void lose(struct cable *c, enum cable_end end, int error)
     ops->lost(arg, error);
 }
 
-/* Deliver what is on its way from this end. */
+/* Deliver the bytes in flight from this end. */
 static void arrive(struct cable *c, enum cable_end from)
 {
     struct end *e = &c->ends[from], *to = &c->ends[!from];
@@ -83,7 +83,7 @@ static void arrive(struct cable *c, enum cable_end from)
         if (now_ns - e->stuck_ns > PATIENCE) {
             buf_deinit(&e->on_way);
             lose(c, from, UV_ETIMEDOUT);
-            lose(c, !from, UV_ETIMEDOUT); /* Its own patience is as long. */
+            lose(c, !from, UV_ETIMEDOUT); /* The other end has the same timeout. */
         } else {
             move(c, from, RETRY_NS / 2 + world_below(w, RETRY_NS));
         }
@@ -124,7 +124,7 @@ static void move(struct cable *c, enum cable_end from, uint64_t in_ns)
     world_call(c->world, in_ns, on_move, c)->a = from;
 }
 
-/* The node's side is reached: by the first segment, or again after a cut. */
+/* Deliver the connection request to the node, or retry during a partition. */
 static void on_syn(struct call *call)
 {
     struct cable *c = call->arg;
@@ -133,7 +133,7 @@ static void on_syn(struct call *call)
         cable_unref(c);
     } else if (is_cut(c, CABLE_APP) || is_cut(c, CABLE_NODE) ||
                world_app_asleep_ns(w, c->app) > world_now_ns(w)) {
-        world_call(w, RETRY_NS, on_syn, c); /* The reference goes on. */
+        world_call(w, RETRY_NS, on_syn, c); /* The new call inherits the reference. */
     } else {
         c->n_refs++;
         if (world_accept(w, c->node, c)) {

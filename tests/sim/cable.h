@@ -13,8 +13,8 @@ enum cable_end { CABLE_APP, CABLE_NODE };
 
 struct cable_ops {
     void (*connected)(void *arg);                 /* The application's end only. */
-    void (*bytes)(void *arg, struct bytes bytes); /* May close. */
-    void (*lost)(void *arg, int error);           /* The end is closed by it. */
+    void (*bytes)(void *arg, struct bytes bytes); /* May close the connection. */
+    void (*lost)(void *arg, int error);           /* Implicitly closes this end. */
 };
 
 /* Connect to `node` through `via`, which may be the same.  connected() or lost() follows. */
@@ -27,18 +27,18 @@ struct cable *cable_connect(struct world *w,
 /* Take the node's end of a connection that was accepted. */
 void cable_take(struct cable *c, const struct cable_ops *ops, void *arg);
 void cable_send(struct cable *c, enum cable_end from, struct bytes bytes);
-/* No call comes to this end any more. */
+/* Close one end, which then receives no more callbacks. */
 void cable_close(struct cable *c, enum cable_end end);
 
-/* ---- The world's ---- */
+/* ---- Implemented by the world ---- */
 
-/* Is the way from this end cut? */
+/* Return true if a partition blocks traffic from this end. */
 bool world_is_cut(const struct world *w, unsigned app, unsigned node, enum cable_end from);
 /* Can `via` pass data from this end between an application and `node`? */
 bool world_can_forward(const struct world *w, unsigned via, unsigned node, enum cable_end from);
 /* Hold back the responses of all nodes to an application for some time, or its requests too. */
 void world_cut_off(struct world *w, unsigned app, bool cuts_requests, uint64_t duration_ns);
-/* Until when is it stopped?  0: it runs. */
+/* Return the time until which the process is stopped, or 0 if it is running. */
 uint64_t world_app_asleep_ns(const struct world *w, unsigned app);
 uint64_t world_node_asleep_ns(const struct world *w, unsigned node);
 /* Give a new connection to the node. Return: false: it is down. */

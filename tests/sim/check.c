@@ -29,7 +29,7 @@ static struct history *history_at(struct world *w, uint64_t index)
     return &w->history[index];
 }
 
-/* The same entry at an index on all nodes, and the same state after it. */
+/* Check that all nodes apply the same entry at an index and reach the same state. */
 void check_applied(struct node *n, uint64_t index, uint64_t term, struct bytes data)
 {
     struct world *w = n->world;
@@ -70,7 +70,7 @@ void check_installed(struct node *n, uint64_t index)
     world_trace(n->world, "node %u installed image %llu", n->number + 1, (unsigned long long)index);
 }
 
-/* Each index is looked at once, on the node that applies it first. */
+/* Check each index once, on the node that applies it first. */
 void check_effects(struct node *n,
                    uint64_t index,
                    const struct lock_command *command,
@@ -105,7 +105,7 @@ static void check_leader(struct node *n, uint64_t term)
     w->terms[w->n_terms++] = (struct term_record){term, n->number + 1};
 }
 
-/* Each try to be elected takes an election time-out or two. */
+/* Bound the time without a leader. Each election attempt takes one or two election timeouts. */
 static void check_next_leader(struct world *w)
 {
     uint64_t election_ms = w->election_ms != 0 ? w->election_ms : 250;
@@ -131,7 +131,7 @@ void check_state(struct node *n)
         check_next_leader(n->world);
 }
 
-/* A read never sees a state older than what was acknowledged before it was asked. */
+/* A read must see every write that was acknowledged before the read began. */
 void check_read(struct node *n, uint64_t acked_index)
 {
     uint64_t applied = replica_view(n->replica).applied_index;
@@ -157,7 +157,7 @@ static struct app_belief belief_now(const struct world *w, const struct client *
     return app_belief_whole(over ? 0 : b->token, b->mode, b->limit);
 }
 
-/* Does one of them hold a part exclusively that the other one holds, too? */
+/* Return true if one client holds a part exclusively that the other also holds. */
 static bool beliefs_meet(const struct app_belief *a, const struct app_belief *b)
 {
     return a->token != 0 && b->token != 0 &&
@@ -210,7 +210,7 @@ void world_believed_of_file(struct world *w, unsigned number)
     }
 }
 
-/* Nobody else may hold a lock in the tree that somebody has, unless both share. */
+/* No other client may hold a lock inside a locked tree, unless both locks are shared. */
 static void check_tree(struct world *w, const struct client *c, unsigned path)
 {
     const struct app_belief mine = belief_now(w, c, path);
@@ -230,14 +230,14 @@ static void check_tree(struct world *w, const struct client *c, unsigned path)
     }
 }
 
-/* A belief begins or is prolonged: nobody else may believe what conflicts with it, and no more may
- * believe in a semaphore's slots than each of them allows. */
+/* Check a lock that a client starts or continues to rely on. No other client may rely on a
+ * conflicting lock, and a semaphore's holders must not exceed any of their limits. */
 void check_belief(struct world *w, const struct client *c, unsigned path)
 {
     const struct app_belief now = belief_now(w, c, path), *mine = &now;
     uint32_t n_slots = 1, limit = mine->limit;
     if (mine->token == 0 || world_taken(w, mine->token) != 0)
-        return; /* Who lost it so can't know before he hears of it: see check_heard(). */
+        return; /* A holder cannot know of a break until it is notified: see check_heard(). */
     check_tree(w, c, path);
     for (unsigned i = 0; i < w->n_clients; i++) {
         const struct client *other = &w->clients[i];
@@ -261,8 +261,8 @@ void check_belief(struct world *w, const struct client *c, unsigned path)
     }
 }
 
-/* Who has heard how the log went on behind a break must have given up what was broken; soon, since
- * he may have to ask for it. */
+/* A client that has received events past a break must give up the broken lock. A short delay is
+ * allowed, because it may need a query. */
 void check_heard(struct world *w, struct client *c)
 {
     if (c->app == NULL)
@@ -284,7 +284,7 @@ void check_heard(struct world *w, struct client *c)
     }
 }
 
-/* ---- The end ----------------------------------------------------------------------------- */
+/* ---- Final checks ------------------------------------------------------------------------ */
 
 static void check_end_node(struct world *w, struct node *n, uint64_t applied_min)
 {
@@ -326,7 +326,7 @@ const struct lock_table *world_table(struct world *w)
     return NULL;
 }
 
-/* Some seconds after healing there is a leader that serves. */
+/* A leader must be serving a few seconds after the faults end. */
 void check_ready(struct world *w)
 {
     if (check_leader_ready(w) == NULL)
@@ -370,7 +370,7 @@ uint64_t check_elections(const struct world *w)
     return n;
 }
 
-/* Disks that hang are no reason to look for another leader. */
+/* Stalled disks must not cause an election. */
 static void check_end_calm(struct world *w, const struct node *leader)
 {
     uint64_t term = replica_view(leader->replica).term;
@@ -381,7 +381,7 @@ static void check_end_calm(struct world *w, const struct node *leader)
                    (unsigned long long)term, (unsigned long long)w->calm_term);
 }
 
-/* The level is the newest that all members know. */
+/* The feature level must be the highest that all members support. */
 static void check_end_level(struct world *w, const struct node *leader)
 {
     uint32_t known = LEVEL_NEWEST;
@@ -395,7 +395,7 @@ static void check_end_level(struct world *w, const struct node *leader)
                    lock_level(replica_table(leader->replica)), known);
 }
 
-/* After healing everything has moved on, and nothing acknowledged is missing. */
+/* After the faults end, the cluster must make progress and have every acknowledged write. */
 void check_end(struct world *w)
 {
     uint64_t applied = 0;

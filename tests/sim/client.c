@@ -1,5 +1,5 @@
-/* Clients: sessions, leases, waits, renewals and reads, with retries, and own deadlines computed
- * as client/client.h says. */
+/* Modelled clients that use sessions, leases, waits, renewals and reads, with retries. They
+ * compute local deadlines as client/client.h specifies. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
@@ -58,9 +58,9 @@ void client_free(struct client *c)
         buf_deinit(&c->requests[i].packed);
 }
 
-/* ---- Own deadlines ----------------------------------------------------------------------- */
+/* ---- Local deadlines --------------------------------------------------------------------- */
 
-/* L + (D - stamp), less what clocks may drift meanwhile. */
+/* Return sent + (deadline - stamp), minus an allowance for clock drift. */
 static uint64_t deadline_from(uint64_t sent_ns, uint64_t stamp_ns, uint64_t deadline_ns)
 {
     uint64_t span = deadline_ns > stamp_ns ? deadline_ns - stamp_ns : 0;
@@ -163,12 +163,12 @@ static void ask_acquire(struct world *w, struct client *c, unsigned path)
     m.paths = paths;
     m.owner = (ProtobufCBinaryData){strlen(owner), (uint8_t *)owner};
     m.mode = world_chance(w, 200) ? LOCK_SHARED : LOCK_EXCLUSIVE;
-    /* Semaphores on some of the paths; seldom of another size than the others'. */
+    /* Use semaphores on some paths, occasionally with a different limit. */
     if (m.mode == LOCK_EXCLUSIVE && path % 2 == 1 && path != TREE && world_chance(w, 800))
         m.limit = world_chance(w, 850) ? 1 + path : 1 + (uint32_t)world_below(w, 4);
     m.ttl_ms = world_chance(w, 700) ? world_lasting(w, 100, 1500) : 0;
     m.wait_ms = world_chance(w, 600) ? world_lasting(w, 200, 2500) : 0;
-    /* Some as O_EXCL does it, without a look before. */
+    /* Acquire some leases as O_EXCL does, without a prior lookup. */
     if (m.ttl_ms != 0 && m.limit == 0 && m.mode == LOCK_EXCLUSIVE && world_chance(w, 300))
         m.kind = LOCK_KIND_EXCL;
     if (w->options.overlap) {
@@ -192,13 +192,13 @@ static void ask_on_hold(struct world *w, struct client *c, unsigned path, uint32
     m.paths = paths;
     m.token = c->beliefs[path].token;
     if (op == LOCK_OP_RELEASE)
-        c->beliefs[path].token = 0; /* Before it is sent: we don't rely on it any more. */
+        c->beliefs[path].token = 0; /* Stop relying on the lock before sending the request. */
     request_command(w, c, SLOT_OP, &m, path);
 }
 
 struct some_hold {
     struct world *world;
-    uint64_t session_id; /* Not one of this session's. */
+    uint64_t session_id; /* Skip the holds of this session. */
     uint64_t token;
 };
 
@@ -210,7 +210,8 @@ static bool visit_some(void *arg, const struct lock_hold_view *h)
     return s->token == 0 || world_chance(s->world, 500);
 }
 
-/* An operator, or a script that knows a token: whoever holds the path, and may be cut off. */
+/* Break, release or renew another client's hold, as an operator or script can. The holder may be
+ * partitioned. */
 static void ask_meddle(struct world *w, struct client *c, unsigned path)
 {
     static const uint32_t ops[] = {LOCK_OP_BREAK, LOCK_OP_RELEASE, LOCK_OP_RENEW};
@@ -237,7 +238,7 @@ static void ask_meddle(struct world *w, struct client *c, unsigned path)
     c->requests[SLOT_OP].meddles = true;
 }
 
-/* Until it is decided the hold may stand under either name, and is relied on under none. */
+/* Until the rename completes, the hold may have either name, so the client relies on neither. */
 static void ask_rename(struct world *w, struct client *c, unsigned from, unsigned to)
 {
     Hf__Command m = HF__COMMAND__INIT;
@@ -258,8 +259,8 @@ static void ask_rename(struct world *w, struct client *c, unsigned from, unsigne
     c->requests[SLOT_OP].moving = moving;
 }
 
-/* Write, append to, cut, remove or rename a small file.  (What the session has locked would go along: so
- * only where it relies on nothing.) */
+/* Write, append to, truncate, remove or rename a small file. The session's locks would follow
+ * the file, so use only paths on which the client relies on no lock. */
 static void ask_on_file(struct world *w, struct client *c, unsigned path, unsigned to)
 {
     static const uint32_t flags[] = {0, LOCK_F_APPEND, LOCK_F_CUT};
@@ -339,7 +340,7 @@ static bool may_use_files(struct world *w, const struct client *c, unsigned path
            has_level(w, LOCK_LEVEL_FILES);
 }
 
-/* Lock everything.  Who holds something would wait for itself. */
+/* A client may lock the whole tree only if it holds nothing, or it would wait for itself. */
 static bool may_lock_tree(struct world *w, const struct client *c)
 {
     for (unsigned i = 0; i < PATHS; i++) {
@@ -369,7 +370,7 @@ static void ask_read(struct world *w, struct client *c)
     c->guess = guess;
 }
 
-/* ---- Thinking ---------------------------------------------------------------------------- */
+/* ---- Choosing the next request ----------------------------------------------------------- */
 
 static void session_forget(struct client *c)
 {
@@ -424,7 +425,7 @@ static void client_act(struct world *w, struct client *c)
         ask_on_hold(w, c, path, LOCK_OP_RELEASE);
 }
 
-/* In the end everything is given back, so that whoever waits must get it. */
+/* Release all locks at the end of a run, so that every waiter must be granted. */
 static void client_give_back(struct world *w, struct client *c)
 {
     for (unsigned i = 0; i < LOCKS; i++) {
@@ -500,7 +501,7 @@ void client_retry(struct world *w, struct client *c, const struct event *e)
     unsigned guess = c->guess;
     if (!q->active || q->retry_order != e->order)
         return;
-    if (e->a == SLOT_READ) { /* Given up: the next one is a new read. */
+    if (e->a == SLOT_READ) { /* Abandon the read instead of retrying it. */
         q->active = false;
         return;
     }
@@ -511,7 +512,7 @@ void client_retry(struct world *w, struct client *c, const struct event *e)
         c->guess = guess;
 }
 
-/* ---- Answers ----------------------------------------------------------------------------- */
+/* ---- Responses --------------------------------------------------------------------------- */
 
 static void reply_session(struct world *w, struct client *c, const struct lock_result *r)
 {
@@ -553,7 +554,7 @@ static void reply_acquire(struct world *w,
     *b = (struct belief){
         .token = r->token, .mode = q->mode, .limit = q->limit, .session_bound = q->ttl_ms == 0};
     if (r->deadline_ns != 0) {
-        /* The better of the two: from this very request, or from the newest answer. */
+        /* Use the later of two deadlines: from this request, or from the newest response. */
         uint64_t own_ns = deadline_from(q->first_ns, r->stamp_ns, r->deadline_ns);
         uint64_t pair_ns = deadline_local(c, r->deadline_ns);
         b->deadline_ns = own_ns > pair_ns ? own_ns : pair_ns;
@@ -595,7 +596,7 @@ reply_renew(struct world *w, struct client *c, const struct request *q, const st
     check_belief(w, c, q->path);
 }
 
-/* A repeated answer is as good: nobody else moves the hold meanwhile. */
+/* The response to a retry is still accurate, because no other client moves the hold. */
 static void reply_rename(struct world *w,
                          struct client *c,
                          const struct request *q,
@@ -621,7 +622,7 @@ static void reply_result(struct world *w, struct client *c, enum slot slot, cons
     struct request *q = &c->requests[slot];
     const struct lock_result *r = &e->result;
     pair_learn(c, q, r);
-    if (r->code == LOCK_QUEUED) { /* Ask again until it is decided. */
+    if (r->code == LOCK_QUEUED) { /* Retry until it is granted or refused. */
         c->n_waited++;
         struct event *again =
             world_event(w, EVENT_CLIENT_RETRY, c->number, world_lasting(w, 20 * MS, 100 * MS));
@@ -662,7 +663,8 @@ static void reply_result(struct world *w, struct client *c, enum slot slot, cons
     }
 }
 
-/* Not done, or nobody knows: repeat it, with the same session and number. */
+/* The request was rejected or its outcome is unknown. Retry with the same session and sequence
+ * number. */
 static void reply_refused(struct world *w, struct client *c, enum slot slot, const struct event *e)
 {
     struct request *q = &c->requests[slot];

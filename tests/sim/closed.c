@@ -111,7 +111,7 @@ void closed_blame(struct world *w,
 bool world_refused(struct world *w, const struct mount *m, uint32_t pid, uint64_t began_ns)
 {
     const struct closed_process *o = find(w, m, pid);
-    /* Where there is another leader, or a mount is not connected yet, it may come to that. */
+    /* The refusal is allowed during a leader change or while a mount reconnects. */
     bool calm = w->healed && began_ns > w->heal_ns + 3000 * MS &&
                 (w->now_ns < w->heal_ns + 5000 * MS || began_ns > w->heal_ns + 9000 * MS);
     if (calm && o != NULL && o->blamed_ns != 0 && o->blamed_ns < began_ns)

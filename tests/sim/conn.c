@@ -17,7 +17,7 @@ struct client_conn {
     struct buf in, out;
     bool ready, closed, flushing;
     uint64_t heard_mono_ns;
-    unsigned n_refs; /* Itself until it is closed, and calls on their way. */
+    unsigned n_refs; /* One while open, plus one per pending call. */
 };
 
 static void on_free(struct call *call)
@@ -143,7 +143,7 @@ static void on_bytes(void *arg, struct bytes bytes)
     size_t at = 0, size;
     int rv = 1;
     site_enter(k->site);
-    k->n_refs++; /* Whatever is called may close it. */
+    k->n_refs++; /* A callback may close the connection. */
     k->config.handler->on_wake(k->config.arg);
     if (!k->closed) {
         k->heard_mono_ns = clock_mono_ns(k->config.clock);
@@ -165,7 +165,7 @@ static void on_bytes(void *arg, struct bytes bytes)
     buf_consume(&k->in, at);
     if (rv < 0)
         world_fail(k->site->world, "a node sends what is no message");
-    k->n_refs--; /* A closed one is freed by its call. */
+    k->n_refs--; /* A scheduled call frees a closed connection. */
 }
 
 static void on_cable_lost(void *arg, int error)
@@ -182,7 +182,7 @@ static const struct cable_ops ops = {
 
 void client_conn_prefetch(const struct address *address)
 {
-    (void)address; /* There are no names here. */
+    (void)address; /* The simulation has no DNS. */
 }
 
 struct client_conn *client_conn_new(const struct client_conn_config *config)
@@ -192,7 +192,7 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     k->site = config->loop->data;
     /* Node N is at "nN:2". */
     unsigned long number = strtoul(config->address->host + 1, NULL, 10);
-    k->n_refs = 2; /* The time-out. */
+    k->n_refs = 2; /* One reference is for the timeout. */
     k->cable = cable_connect(k->site->world, k->site->number, (unsigned)number - 1,
                              (unsigned)(config->forward_to != 0 ? config->forward_to : number) - 1,
                              &ops, k);
@@ -206,7 +206,7 @@ void client_conn_close(struct client_conn *k)
 {
     if (k->closed)
         return;
-    flush(k); /* Last words. */
+    flush(k); /* Send the remaining output. */
     close_all(k);
 }
 

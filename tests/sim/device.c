@@ -16,7 +16,7 @@
 #include <uthash.h>
 
 #define UNIQUE_STEP   2u
-#define INTERRUPT_BIT UINT64_C(1) /* Of `unique`, in an answer to an INTERRUPT. */
+#define INTERRUPT_BIT UINT64_C(1) /* Set in `unique` in a reply to an INTERRUPT. */
 
 /* ---- Inodes ------------------------------------------------------------------------------ */
 
@@ -201,7 +201,7 @@ static void on_return(struct call *call)
 {
     struct kernel_call *c = call->arg;
     if (c->kernel->is_down &&
-        !c->abandoned) { /* The process sleeps on: what it does is judged by the mount. */
+        !c->abandoned) { /* The process stays blocked; the mount's checks cover it. */
         world_call(c->kernel->site->world, NS_PER_MS, on_return, c);
         return;
     }
@@ -237,7 +237,7 @@ void kernel_interrupt(struct kernel_call *c)
     c->kernel->on_readable(c->kernel->arg);
 }
 
-/* As request_wait_answer() of the kernel does.  close(2) goes on whatever happens. */
+/* Follows the kernel's request_wait_answer(). close(2) is never aborted. */
 void kernel_kill(struct kernel_call *c)
 {
     if (c->state != CALL_UNREAD || c->message.head.opcode == FUSE_FLUSH) {
@@ -329,7 +329,7 @@ static struct kernel_call *find_read(const struct kernel *k, uint64_t unique)
     return NULL;
 }
 
-/* As the kernel does: with EAGAIN the INTERRUPT comes again, if there was one. */
+/* Like the kernel, resend the INTERRUPT after an EAGAIN reply. */
 static int interrupt_answered(struct kernel_call *c, int error)
 {
     if (error != -EAGAIN)

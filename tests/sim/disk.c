@@ -42,7 +42,7 @@ void disk_submit(struct node *n,
     }
     op->fails = n->disk_fails && type == DISK_WRITE;
     n->disk_fails = n->disk_fails && !op->fails;
-    if (type == DISK_SNAPSHOT) /* The node goes on without it, and takes the next. */
+    if (type == DISK_SNAPSHOT) /* The node survives a failed snapshot and takes another later. */
         op->fails = world_chance(n->world, n->world->healed ? 0 : 50);
     op->done_ns = n->world->now_ns + disk_latency_ns(n);
     if (op->done_ns < n->disk_stalls_until_ns)
@@ -55,7 +55,7 @@ void disk_submit(struct node *n,
     n->n_ops++;
 }
 
-/* Is a small write all that is under way?  The store's writer_is_quick(). */
+/* Return true if only one small write is in flight, like the store's writer_is_quick(). */
 bool disk_is_small(const struct node *n)
 {
     return n->n_ops == 1 && n->ops[0].type == DISK_WRITE && n->ops[0].write.truncate_from == 0 &&
@@ -182,7 +182,7 @@ static void disk_report_image(struct node *n, enum disk_op_type type, uint64_t i
     check_installed(n, index);
 }
 
-/* A write failed: the node goes no further, until somebody has seen to its disk. */
+/* A failed write stops the node until its disk is repaired. */
 static void disk_failed(struct node *n)
 {
     n->world->n_failed_writes++;
@@ -227,13 +227,13 @@ void disk_event(struct node *n)
     node_turn(n);
 }
 
-/* Parts of it are on the disk, and it is as if it had never been begun. */
+/* Count a torn write. Recovery discards it entirely. */
 static void disk_tear(struct node *n, struct disk_op *op)
 {
     n->world->n_torn += op->write.n_entries > 0 || op->write.set_vote;
 }
 
-/* Some of what was under way got through, in order. */
+/* On a crash, a prefix of the writes in flight becomes durable. */
 void disk_crash(struct node *n)
 {
     size_t limit = 0;
@@ -260,7 +260,7 @@ void disk_free(struct node *n)
     sim_image_unref(n->disk.image);
 }
 
-/* ---- Damage ------------------------------------------------------------------------------ */
+/* ---- Corruption -------------------------------------------------------------------------- */
 
 bool disk_is_sound(const struct node *n)
 {
@@ -280,7 +280,7 @@ static void rot_bytes(struct world *w, void *data, size_t size)
         ((uint8_t *)data)[world_below(w, size)] ^= (uint8_t)(1u << world_below(w, 8));
 }
 
-/* A field of which something depends. */
+/* Corrupt a field that affects behaviour. */
 static void rot_row(struct world *w, struct lock_row *r)
 {
     switch (r->type) {
@@ -333,7 +333,7 @@ void disk_rot(struct node *n)
     w->n_rotten++;
     world_trace(w, "node %u: its disk rots", n->number + 1);
     if (d->image != NULL && world_chance(w, 400)) {
-        struct sim_image *copy = sim_image_copy(d->image); /* Others have theirs. */
+        struct sim_image *copy = sim_image_copy(d->image); /* Other nodes may share the original. */
         sim_image_unref(d->image);
         d->image = copy;
         rot_row(w, &copy->rows[world_below(w, copy->n_rows)]);

@@ -20,7 +20,7 @@ static struct node *leader_node(struct world *w)
     return best != NULL ? best : some_node(w);
 }
 
-/* Short restarts matter: a node that has forgotten its leader votes at once. */
+/* Short restarts matter: a node that has forgotten its leader votes immediately. */
 static void fault_crash(struct world *w, struct node *n)
 {
     node_crash(n, world_chance(w, 500) ? world_between(w, MS, 50 * MS)
@@ -32,7 +32,7 @@ static void network_open(struct world *w)
     memset(w->blocked, 0, sizeof w->blocked);
 }
 
-/* Cut the nodes in two groups, in both directions or in one. */
+/* Partition the nodes into two groups, in one or both directions. */
 static void network_cut(struct world *w)
 {
     bool side[NODES_MAX];
@@ -49,7 +49,7 @@ static void network_cut(struct world *w)
     world_trace(w, "network cut%s", one_way ? " one way" : "");
 }
 
-/* Two groups that only one node joins: each sees a majority with it, and not the other. */
+/* Partition the nodes into two groups that each form a quorum with one shared node. */
 static void network_bridge(struct world *w)
 {
     unsigned side[NODES_MAX];
@@ -176,8 +176,8 @@ static void fault_disk(struct world *w, struct node *n)
     }
 }
 
-/* Clients that were away have missed something then, wherever they come back.  Sometimes their next
- * node is soon gone as well, with what they have asked it. */
+/* Make disconnected clients miss events, whichever node they reconnect to. Sometimes that node
+ * also fails soon, with their requests in flight. */
 static void fault_events(struct world *w)
 {
     if (world_chance(w, 300)) {
@@ -192,7 +192,7 @@ static void fault_events(struct world *w)
     world_trace(w, "events forgotten");
 }
 
-/* Any change of any node; the replica refuses what its rules forbid. */
+/* Request a random membership change. The replica refuses invalid ones. */
 static void fault_member(struct world *w)
 {
     struct node *n = leader_node(w);
@@ -215,7 +215,7 @@ static void fault_member(struct world *w)
     case 3:
         (void)replica_member_remove(n->replica, node_clock_ns(n), request_id, id);
         break;
-    case 4: /* Nobody looks at it. */
+    case 4: /* The simulation does not use the address. */
         snprintf(address, sizeof address, "n%u:1,n%u:%u", (unsigned)id, (unsigned)id,
                  (unsigned)world_between(w, 2, 9));
         (void)replica_member_move(n->replica, node_clock_ns(n), request_id, id, address);
@@ -224,7 +224,7 @@ static void fault_member(struct world *w)
     node_turn(n);
 }
 
-/* In peace, with all voters there: how long is a cluster without a leader that dies? */
+/* Kill the leader of a healthy cluster to measure the time without a leader. */
 static void fault_leader_dies(struct world *w)
 {
     struct node *leader = check_leader_ready(w);
@@ -243,7 +243,8 @@ static void fault_leader_dies(struct world *w)
     node_crash(leader, 3000 * MS);
 }
 
-/* In peace, too: all disks hang for longer than any time-out, and nobody is to be elected for that. */
+/* Stall all disks of a healthy cluster for longer than any timeout. This must not cause an
+ * election. */
 static void fault_disks_hang(struct world *w)
 {
     const struct node *leader = check_leader_ready(w);
@@ -268,7 +269,7 @@ void fault_later(struct world *w, uint64_t delay_ns)
 void fault_next(struct world *w, const struct event *e)
 {
     if (e->order != w->fault_order)
-        return; /* It was planned before peace came. */
+        return; /* Scheduled before the faults ended. */
     if (w->healed) {
         if (w->now_ns >= w->heal_ns + 5000 * MS && w->now_ns < w->heal_ns + 5200 * MS)
             fault_leader_dies(w);

@@ -9,12 +9,12 @@
 #include "raftstore/lock/resolve.h"
 #include "raftstore/lock/view.h"
 
-/* What stood at a path from an index on. */
+/* The state of a path, starting at a log index. */
 struct version {
     uint64_t index;
-    uint64_t id;   /* Of the file; 0: none. */
-    uint64_t sum;  /* Of its text. */
-    size_t size;   /* Likewise. */
+    uint64_t id;   /* File ID; 0 = no file. */
+    uint64_t sum;  /* Checksum of the contents. */
+    size_t size;   /* Size of the contents. */
     bool is_bound; /* It ends with a lease. */
 };
 
@@ -30,7 +30,7 @@ struct text {
     struct buf bytes;
 };
 
-/* A WRITE that was done, or a NOTE: what is written to a lock that is held. */
+/* A successful WRITE, or a NOTE (a write to a held lock). */
 struct written {
     uint64_t sum; /* line_sum() */
     uint64_t index;
@@ -39,7 +39,7 @@ struct written {
 struct files {
     struct place *places;
     size_t n_places;
-    struct text *texts; /* As they are now. */
+    struct text *texts; /* Current file contents. */
     size_t n_texts;
     struct written *written;
     size_t n_written, n_written_alloc;
@@ -141,7 +141,7 @@ static struct text *need_text(struct files *f, uint64_t id)
     return &f->texts[f->n_texts++];
 }
 
-/* What a WRITE makes of a text. */
+/* Apply a WRITE to a file's contents. */
 static void write_text(struct buf *text, const struct lock_command *c)
 {
     size_t at = (c->flags & LOCK_F_APPEND) != 0 ? text->size : (size_t)c->start;
@@ -156,7 +156,7 @@ static void write_text(struct buf *text, const struct lock_command *c)
     text->size = is_cut ? end : text->size;
 }
 
-/* Of what was to be written; a note has no newline at its end. */
+/* Hash a text without its final newline, which notes do not have. */
 static uint64_t line_sum(struct bytes text)
 {
     const uint8_t *p = text.data;
@@ -189,7 +189,7 @@ static bool is_subdirectory(struct bytes path)
            bytes_equal(path, bytes_str(world_directory(1)));
 }
 
-/* Was this file to be taken away there, or given another name? */
+/* Return true if the command removes or renames this file at this path. */
 static bool is_taken(const struct lock_command *c, const struct place *p, uint64_t id)
 {
     bool renames = c->op == LOCK_OP_RENAME && (c->flags & LOCK_F_FILE) != 0;
@@ -231,7 +231,7 @@ static bool has_kept_note(const struct files *f, const struct lock_command *c, s
     return false;
 }
 
-/* Take in what stands at a path behind the command. */
+/* Record the state of a path after the command. */
 static void look(struct world *w,
                  const struct lock_table *t,
                  struct place *p,
@@ -272,7 +272,7 @@ static bool was_vacated(const struct lock_effects *effects, size_t n, const char
     return false;
 }
 
-/* A lock that is taken by making a name: was the name free? */
+/* If a lock is acquired by creating a name, check that the name was free. */
 static void judge_grant(struct world *w,
                         const struct lock_command *c,
                         const struct lock_effects *effects,
@@ -378,9 +378,10 @@ void files_check(struct world *w, const struct lock_table *t, uint64_t index, un
     }
 }
 
-/* ---- What programs are told --------------------------------------------------------------- */
+/* ---- Results that programs observe -------------------------------------------------------- */
 
-/* Did one of these stand at the path at some time since the index? */
+/* Return true if a version that satisfies `fits` existed at the path at any time since the
+ * index. */
 static bool stood(const struct world *w,
                   const char *path,
                   uint64_t index,

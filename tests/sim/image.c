@@ -79,7 +79,8 @@ static uint32_t sum_bytes(uint32_t sum, struct bytes b)
     return b.size > 0 ? (uint32_t)crc32_z(sum, b.data, b.size) : sum;
 }
 
-/* Rows as they lie in memory, so it is good for this copy of the image only. */
+/* The checksum covers the rows' memory layout, so it is valid only for this copy of the
+ * snapshot. */
 uint32_t sim_image_sum(const struct sim_image *i)
 {
     uint32_t sum = (uint32_t)crc32(0, NULL, 0);

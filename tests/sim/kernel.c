@@ -15,7 +15,7 @@
 
 /* ---- fs/sys/process.h ------------------------------------------------------------------------ */
 
-/* A process's start is its number: none is ever used again. */
+/* Process IDs are never reused, so they also serve as start times. */
 struct process_table {
     struct kernel *kernel;
 };
@@ -93,8 +93,7 @@ unsigned process_descriptor_limit(void)
     return 65536;
 }
 
-/* Nobody here is signaled. */
-/* Nobody here copies a descriptor. */
+/* Simulated processes never duplicate a descriptor. */
 bool open_files_has(uint32_t tid, const char *path)
 {
     (void)tid;
@@ -122,7 +121,7 @@ int process_signal(struct process_id id, uint32_t uid, int number)
     return -ESRCH;
 }
 
-/* All are helpers of one script, and whoever ends is killed. */
+/* All processes belong to one job, and every exit counts as a kill. */
 struct process_job process_job_of(struct process_id id)
 {
     (void)id;
@@ -177,7 +176,7 @@ enum process_end process_end_of(struct process_id id)
     return PROCESS_KILLED;
 }
 
-/* Far above what close(2), which the mount calls, would find open. */
+/* Use numbers far above any real descriptor, because the mount calls close(2) on them. */
 int kernel_pidfd(uint32_t pid)
 {
     return (int)(UINT32_C(1) << 30 | pid);

@@ -19,19 +19,19 @@
 #define CALL_TEXT_BYTES 64u
 #define THREAD_BIT      (UINT32_C(1) << 24) /* Added to a process ID: its second thread. */
 
-/* What comes of a call. */
+/* The result of a call. */
 struct answer {
     int error; /* Positive errno. */
     struct fuse_entry_param entry;
     struct fuse_file_info fi;
     struct flock lock;
     size_t size;
-    void *data;         /* That was read; goes after `done`.  NULL = none. */
+    void *data;         /* Data that was read, or NULL; freed after `done`. */
     uint64_t sent_ns;   /* kernel_call.sent_ns */
     bool was_immediate; /* The daemon replied without waiting for the cluster. */
 };
 
-/* A call as the daemon reads it: the kernel's head, and what it needs of the rest. */
+/* A request as the daemon reads it: the FUSE header and the arguments that it needs. */
 struct message {
     struct fuse_in_header head;
     uint64_t other; /* Another inode, or the request that is interrupted. */
@@ -48,13 +48,13 @@ struct message {
 
 enum call_state {
     CALL_QUEUED, /* It waits in the kernel for the lock of a directory. */
-    CALL_LATE,   /* The daemon has not looked yet. */
-    CALL_UNREAD, /* It is to be read. */
+    CALL_LATE,   /* Not yet visible to the daemon. */
+    CALL_UNREAD, /* Ready for the daemon to read. */
     CALL_READ,
     CALL_ANSWERED,
 };
 
-/* A system call, or what the kernel wants for itself, from its beginning to its return. */
+/* A system call or a kernel-initiated request, from its start to its return. */
 struct kernel_call {
     TAILQ_ENTRY(kernel_call) link;
     struct kernel *kernel;
@@ -68,9 +68,9 @@ struct kernel_call {
     bool interrupt_unread;     /* The daemon has not read the INTERRUPT yet. */
     bool abandoned;            /* The caller gets no result. */
     struct answer answer;
-    /* The moment that the daemon says yes; NULL: nothing is to be looked at. */
+    /* Called when the daemon replies with success; may be NULL. */
     void (*check)(void *arg, const struct answer *a);
-    /* When it returns; NULL: nobody waits. */
+    /* Called when the call returns; NULL if no caller waits. */
     void (*done)(void *arg, const struct answer *a);
     void *arg;
 };
@@ -79,39 +79,41 @@ struct kernel_inode;
 struct fs;
 struct inflight;
 
-/* One mount's. */
+/* The kernel state of one mount. */
 struct kernel {
     struct site *site;
-    struct fs *fs;                   /* Of the daemon at hand. */
+    struct fs *fs;                   /* Belongs to the current daemon. */
     TAILQ_HEAD(, kernel_call) calls; /* In the order in which they were made. */
-    struct inflight *inflight;       /* Likewise. */
-    LIST_HEAD(, fuse_req) requests;  /* Likewise: libfuse.c. */
-    struct kernel_inode *inodes;     /* uthash: those that it has to forget. */
+    struct inflight *inflight;       /* Belongs to the current daemon. */
+    LIST_HEAD(, fuse_req) requests;  /* The current daemon's requests; see libfuse.c. */
+    struct kernel_inode *inodes;     /* uthash of inodes that still need a FORGET. */
     uint64_t last_unique;
     bool is_down; /* The daemon was killed, and no other one has taken its place yet. */
     void (*on_readable)(void *arg);              /* There is a message for the daemon. */
     void (*on_lock)(void *arg);                  /* A process is about to be given a lock. */
     bool (*is_alive)(void *arg, uint32_t pid);   /* A process. */
-    uint32_t (*parent)(void *arg, uint32_t pid); /* 0: it has none that counts. */
+    uint32_t (*parent)(void *arg, uint32_t pid); /* Returns 0 if there is no relevant parent. */
     void *arg;
 };
 
 /* ---- device.c ---- */
 
-/* To be made by one of the functions below.  `done` comes from the world, never from inside. */
+/* Create a call, which one of the functions below then sends. `done` is never called
+ * synchronously. */
 struct kernel_call *kernel_call(struct kernel *k,
                                 uint32_t pid,
                                 void (*done)(void *arg, const struct answer *a),
                                 void *arg);
 void kernel_send(struct kernel_call *c);
-/* A signal for the process that waits.  It waits on, but for a SIGKILL while nobody has read the call. */
+/* Signal the calling process. It keeps waiting, unless it is killed before the daemon reads the
+ * call. */
 void kernel_interrupt(struct kernel_call *c);
 void kernel_kill(struct kernel_call *c);
-/* From now on the daemon finds what came late, up to this number. */
+/* Make the delayed calls up to `unique` visible to the daemon. */
 void kernel_hurry(struct kernel *k, uint64_t unique);
-/* The mount is gone: nobody is told anything more. */
+/* Abort the mount. No further results are delivered. */
 void kernel_abort(struct kernel *k);
-/* So often it has been told of an inode, and has not forgotten it. */
+/* Return the kernel's lookup count of an inode. */
 uint64_t kernel_lookups(const struct kernel *k, fuse_ino_t ino);
 /* Return the cluster's ID of the file that lookups have shown behind a referenced inode; 0 if none. */
 uint64_t *kernel_file_id(const struct kernel *k, fuse_ino_t ino);
@@ -121,7 +123,7 @@ void kernel_visit_inodes(const struct kernel *k,
                          void (*visit)(void *arg, uint64_t ino, uint64_t n_lookups),
                          void *arg);
 
-/* /dev/fuse, as read(2) and write(2) find it. */
+/* The descriptor of the simulated /dev/fuse. */
 #define DEVICE_FD (1 << 29)
 
 /* ---- message.c: as in fs/ops/ops.h ---- */
@@ -170,14 +172,14 @@ void call_getlk(struct kernel_call *c,
                 const struct fuse_file_info *fi,
                 const struct flock *lock);
 
-/* Hand it to the operation that it is for. */
+/* Dispatch a message to its file system operation. */
 void message_process(fuse_req_t r, struct message *m);
 
 /* ---- libfuse.c ---- */
 
-/* The daemon deals with one message. */
+/* Process one message in the daemon. */
 void libfuse_process(struct kernel *k, const struct message *m);
-/* The daemon ends, whatever it has not answered. */
+/* Free the daemon's state, including requests without a reply. */
 void libfuse_free(struct kernel *k);
 
 /* ---- kernel.c ---- */

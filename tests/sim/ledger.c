@@ -23,7 +23,7 @@ struct told {
     enum lock_code code;
     uint64_t token;
     uint64_t place;          /* In the order in which requests began to wait; 0 = it never did. */
-    bool known;              /* Its owner held something there when it began to. */
+    bool known;              /* Its owner already held this lock when it began to wait. */
     unsigned n_yields;       /* A lower bound: a yield is visible only if a request overtakes. */
     uint64_t yield_token;    /* The newest token when the latest yield became visible. */
     uint64_t path_sum;       /* check_hash() of the path at which it was last seen waiting. */
@@ -33,7 +33,7 @@ struct told {
 };
 
 struct session_record {
-    uint64_t id; /* 0 = there is none of that number. */
+    uint64_t id; /* 0 = no session has this number. */
     uint64_t deadline_ns;
     struct mount *mount;   /* NULL if another kind of client has opened it. */
     uint64_t broken_index; /* Where another client last ended one of its session holds. */
@@ -43,32 +43,32 @@ struct session_record {
 
 struct token_record {
     uint64_t token;
-    uint64_t promised_ns; /* Latest deadline by the log; 0 = hangs on a session. */
+    uint64_t promised_ns; /* Latest deadline in the log; 0 = bound to a session. */
     uint64_t acked_ns;    /* Highest one acknowledged to a client; 0 = none. */
     uint64_t ended_ns;    /* Stamp at which it ended; 0 = not. */
     uint64_t upgraded_ns; /* Stamp at which an upgrade replaced the token; 0 if none has. */
-    uint64_t taken_index; /* Where others took it away: a break, or a release by its token. */
+    uint64_t taken_index; /* Log index at which another client broke or released it. */
     uint64_t owner_sum;   /* check_hash() of its owner. */
-    uint64_t path_sum;    /* check_hash() of the path at which its lock stands now. */
+    uint64_t path_sum;    /* check_hash() of the lock's current path. */
     uint64_t former_path_sum, moved_ns; /* Before the latest rename, and its stamp. */
     uint64_t granted_index;
     uint64_t granted_ns, start, end; /* As granted, like `exclusive`. */
     bool exclusive;
     bool expired;
     bool was_renamed;
-    bool has_parts; /* Of fcntl: a part of it may end, and the rest goes on. */
+    bool has_parts; /* An fcntl lock, which can be released in part. */
 };
 
 struct ledger {
-    uint64_t index; /* Of the log, that is being looked at. */
+    uint64_t index; /* The log index being checked. */
     uint64_t last_token, last_stamp_ns, last_place;
     struct token_record *tokens; /* Increasing tokens. */
     size_t n_tokens, n_tokens_alloc;
     struct session_record *sessions; /* By their count. */
     size_t n_sessions;
-    const struct lock_effect *ended;       /* The last one of the command that is looked at. */
+    const struct lock_effect *ended;       /* The last hold that the current command ended. */
     const struct lock_effect *effects_end; /* Of the current command. */
-    struct buf robbed;                     /* Owners of what was taken away, a line each. */
+    struct buf robbed; /* Owners whose holds other clients ended, one per line. */
 };
 
 struct ledger *ledger_new(void)
@@ -300,7 +300,7 @@ static struct told *told_at(struct ledger *l, uint64_t session_id, uint64_t seq)
     return &s->told[seq];
 }
 
-/* How a request that waited came out. */
+/* Record the outcome of a queued request. */
 static void decided(struct world *w, const struct lock_effect *e, enum lock_code code)
 {
     struct told *t = e->waited ? told_at(w->ledger, e->session_id, e->seq) : NULL;
@@ -313,8 +313,8 @@ static void decided(struct world *w, const struct lock_effect *e, enum lock_code
     t->token = e->token;
 }
 
-/* Who asks again is told the same; but of what he was granted, if it has ended since.  (A POSIX
- * lock that was taken up by another one of its owner has not.) */
+/* A retry must get the original result, unless the granted hold has since ended. A POSIX lock
+ * that was merged into another of its owner has not ended. */
 static bool is_told_again(struct ledger *l,
                           const struct lock_command *c,
                           const struct told *t,
@@ -322,7 +322,7 @@ static bool is_told_again(struct ledger *l,
 {
     if (c->op == LOCK_OP_CANCEL && c->cancel_seq == 0)
         return true; /* It revokes a change, and the client ignores its result. */
-    /* (A WRITE is told the number of the file, which may have been that of a lease.) */
+    /* A WRITE returns a file ID, which may equal the token of a former lease. */
     const struct token_record *token =
         t->code == LOCK_OK && c->op != LOCK_OP_WRITE ? token_find(l, t->token) : NULL;
     bool posix = c->kind == LOCK_KIND_POSIX || c->kind == LOCK_KIND_OFD ||
@@ -333,7 +333,7 @@ static bool is_told_again(struct ledger *l,
     return (!ended || posix) && r->code == t->code && (r->code != LOCK_OK || r->token == t->token);
 }
 
-/* Exactly once: executed at most once, and whoever asks again is told the same. */
+/* Check that a request executes at most once and that retries get the same result. */
 static void
 request_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
 {
@@ -394,7 +394,7 @@ struct line {
     struct world *world;
     const struct lock_effect *granted;
     uint64_t place; /* Of the request that was granted. */
-    bool known;     /* Its owner held something here before: it may go first, or nobody could. */
+    bool known;     /* The owner already held this lock, so it may overtake to avoid a deadlock. */
     const struct lock_table *table;
     uint64_t path_sum; /* check_hash() of the path whose waiters are visited. */
     bool at_tree;      /* The visited waiters are those for the tree lock. */
@@ -607,11 +607,11 @@ static void turn_check(struct world *w,
                        const struct lock_effect *e)
 {
     const struct told *told = told_at(w->ledger, e->session_id, e->seq);
-    /* A POSIX lock replaces what its owner had beside it. */
+    /* A POSIX lock replaces adjacent locks of its owner. */
     const struct lock_effect *ended = w->ledger->ended;
     bool grows = ended != NULL && bytes_equal(ended->owner, e->owner);
     bool waited = e->waited && told != NULL;
-    /* Nor does anybody come between a lease and the lock of its holder that takes its place. */
+    /* A lock also replaces its holder's lease atomically, ahead of any waiter. */
     bool follows = (c->flags & LOCK_F_LEAVE) != 0 && ended != NULL && ended->token == c->token;
     struct line l = {
         .world = w,
@@ -667,7 +667,7 @@ static void effect_check(struct world *w,
         }
         break;
     case LOCK_EFFECT_GRANTED:
-        if (token_find(l, e->token) == NULL) { /* Else what the owner has already. */
+        if (token_find(l, e->token) == NULL) { /* Otherwise the owner already has this hold. */
             token_granted(w, e);
             turn_check(w, t, c, e);
         }
@@ -676,7 +676,7 @@ static void effect_check(struct world *w,
     case LOCK_EFFECT_REFUSED:
         decided(w, e, e->code);
         break;
-    case LOCK_EFFECT_CONVERTED: /* To a new token, or it keeps its own. */
+    case LOCK_EFFECT_CONVERTED: /* The token may or may not change. */
         if (token_find(l, e->token) == NULL)
             token_upgraded(w, e);
         prolonged(l, e);

@@ -42,7 +42,7 @@ static void process_interrupt(struct kernel *k, uint64_t unique)
 
 void libfuse_process(struct kernel *k, const struct message *m)
 {
-    struct message copy = *m; /* It is the operations' to change. */
+    struct message copy = *m; /* Operations may modify the message. */
     if (m->head.opcode == FUSE_INTERRUPT) {
         process_interrupt(k, m->other);
         return;
@@ -73,7 +73,7 @@ void libfuse_free(struct kernel *k)
         request_free(LIST_FIRST(&k->requests));
 }
 
-/* ---- Answers ----------------------------------------------------------------------------- */
+/* ---- Replies ----------------------------------------------------------------------------- */
 
 static int answer(fuse_req_t r, int error, const struct answer *a)
 {
@@ -159,7 +159,7 @@ int fs_reply_poll(fuse_req_t r, unsigned events)
     return answer(r, 0, &(struct answer){0});
 }
 
-/* ---- What a request knows ---------------------------------------------------------------- */
+/* ---- Request context --------------------------------------------------------------------- */
 
 void *fuse_req_userdata(fuse_req_t r)
 {
@@ -187,7 +187,7 @@ void fuse_req_interrupt_func(fuse_req_t r, fuse_interrupt_func_t func, void *dat
         func(r, data);
 }
 
-/* ---- What processes of the simulation don't do: they list no directories, poll and watch nothing ---- */
+/* ---- Stubs: simulated processes do not list directories, poll or watch ---------------------- */
 
 size_t fuse_add_direntry(
     fuse_req_t r, char *out, size_t size, const char *name, const struct stat *st, off_t off)

@@ -143,9 +143,9 @@ struct totals {
     uint64_t seeds, events, entries, elections, crashes, images, snapshots, done, grants, reads,
         changes, shared_slots, renamed, trees, torn, failed_writes, rotten, refused, refused_images,
         replaced, by_loop, overtakings;
-    uint64_t *leaderless_ns; /* Owned; of the runs in which a leader died in peace. */
+    uint64_t *leaderless_ns; /* Owned; failover times of otherwise healthy clusters. */
     size_t n_leaderless;
-    uint64_t digest; /* Of all that happened. */
+    uint64_t digest; /* Digest of all events. */
     uint64_t simulated_ns;
     struct app_counts apps;
     struct mount_counts mounts;
@@ -352,7 +352,7 @@ int main(int argc, char **argv)
     bool failed = false;
     if (!arguments_parse(&a, argc, argv))
         return usage();
-    log_set_level(LOG_LEVEL_ERROR); /* Of the product's own code: it speaks of what we do to it. */
+    log_set_level(LOG_LEVEL_ERROR); /* Silence the product's warnings about injected faults. */
     if (a.first != a.last)
         printf("seed range: %llu-%llu\n", (unsigned long long)a.first, (unsigned long long)a.last);
     struct world *w = xcalloc(1, sizeof *w);

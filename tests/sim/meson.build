@@ -1,8 +1,8 @@
 # One block per test.
 
-# The product's sources: of the replica, with rules that can be switched off; of the listener and of
-# the client library all but sockets and timerfds, in whose place are alarm.c, conn.c, site.c and
-# stream.c; of the mount all but the kernel's channel and what looks at the machine (kernel.c).
+# The simulator uses the product's replica (with rules that can be disabled), listener, client
+# library and mount.  alarm.c, conn.c, site.c and stream.c replace sockets and timerfds, and
+# kernel.c replaces the mount's access to the kernel and the host.
 sim_exe = executable(
   'sim',
   replica_sources,
@@ -102,7 +102,7 @@ test(
   timeout: 180,
 )
 
-# Most of what goes wrong in a mount comes with its daemons' deaths.
+# Most mount bugs appear when the daemon is killed.
 test(
   'sim-mounts',
   sim_exe,
@@ -137,7 +137,7 @@ test(
   timeout: 180,
 )
 
-# Alarm tests: with a rule broken the simulation has to fail, within so many seeds.
+# With a rule disabled, the simulation must fail within the given number of seeds.
 foreach rule : ['vote-first', 'read-round', 'own-stamp', 'level-of-all', 'listen-first', 'few-stall']
   test(
     'sim-notices-' + rule,
@@ -148,8 +148,7 @@ foreach rule : ['vote-first', 'read-round', 'own-stamp', 'level-of-all', 'listen
   )
 endforeach
 
-# The deliberate errors of tests/sim/mutations still are where it looks for them; planting and finding
-# them is its own command.
+# Check that every mutation still applies.  Run tests/sim/mutations to check that each is detected.
 test('sim-mutations-apply', find_program('mutations'), args: '--check', suite: 'sim')
 
 test(

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DEATHS 25u /* Of a thousand thoughts of a mount's first process. */
+#define DEATHS 25u /* Per thousand steps of a mount's first process. */
 
 uint64_t mount_now_ns(const struct mount *m)
 {
@@ -70,7 +70,7 @@ void mount_end(struct mount *m)
     daemon_free(m);
 }
 
-/* ---- For the world ----------------------------------------------------------------------- */
+/* ---- Entry points ------------------------------------------------------------------------ */
 
 void mount_think(struct mount *m, unsigned process)
 {

@@ -7,7 +7,7 @@
 
 /* ---- The kernel's inodes ----------------------------------------------------------------- */
 
-/* So many lookups of an inode are given up that the daemon has not read of yet. */
+/* Count the lookups of an inode in FORGET requests that the daemon has not read yet. */
 static uint64_t n_on_their_way(const struct kernel *k, uint64_t ino)
 {
     const struct kernel_call *c;
@@ -46,10 +46,10 @@ struct hold_check {
     struct mount *mount;
     const struct lock_table *table;
     uint64_t session_id;
-    bool nobody; /* There is none who could have anything. */
+    bool nobody; /* No process can hold anything. */
     const struct lock_owner *lock_owner;
-    uint64_t next; /* So far the cluster has what that one has, */
-    uint64_t end;  /* of what ends here. */
+    uint64_t next; /* The cluster's holds cover the owner's range up to here. */
+    uint64_t end;  /* The end of that range. */
     enum range_mode mode;
 };
 
@@ -67,7 +67,7 @@ static bool has_locker(const struct mount *m, struct bytes text)
     return false;
 }
 
-/* Is a command under way that may be about it, and give it back? */
+/* Return true if a command in flight may refer to this hold and release it. */
 static bool has_command(const struct mount *m, uint64_t token, struct bytes owner)
 {
     const struct command *k;
@@ -76,7 +76,7 @@ static bool has_command(const struct mount *m, uint64_t token, struct bytes owne
         Hf__Command *c = hf__command__unpack(NULL, k->body_bytes, k->body);
         found = (token != 0 && c->token == token) || bytes_equal(pack_bytes(c->owner), owner) ||
                 bytes_equal(pack_bytes(c->held_by), owner) ||
-                c->op == LOCK_OP_LINK; /* Which names what is linked to. */
+                c->op == LOCK_OP_LINK; /* A link names only its source. */
         hf__command__free_unpacked(c, NULL);
     }
     return found;
@@ -91,7 +91,7 @@ static bool is_known(const struct hold_check *s, const struct lock_hold_view *h)
     if (s->nobody)
         return false;
     if (h->session_id != s->session_id)
-        return true; /* It goes with that one. */
+        return true; /* The hold ends with that other session. */
     /* The new name of such a lock is unknown, so the daemon must first search its session. */
     if (h->ttl_ms == 0 && m->incidents.n_unknown_renames > 0 &&
         world_was_renamed(m->site.world, h->token))
@@ -132,7 +132,7 @@ void mount_check_holds(struct mount *m)
         check_holds(&s);
 }
 
-/* ---- What lockers have ------------------------------------------------------------------- */
+/* ---- Ranges of lock owners --------------------------------------------------------------- */
 
 /* Holds of one owner come in the order of their ranges. */
 static bool visit_own(void *arg, const struct lock_hold_view *h)
@@ -197,7 +197,7 @@ void mount_check_lockers(struct mount *m)
     }
 }
 
-/* ---- The end ----------------------------------------------------------------------------- */
+/* ---- Final checks ------------------------------------------------------------------------ */
 
 void mount_check_end(struct mount *m, const struct lock_table *t)
 {

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ---- What the kernel has for it ---------------------------------------------------------- */
+/* ---- Kernel requests --------------------------------------------------------------------- */
 
 static void process(struct mount *m, struct bytes bytes)
 {
@@ -41,7 +41,7 @@ static void take_requests(void *arg)
     daemon_read(m);
 }
 
-/* The end of a turn of its loop; or something is about to be written to a node. */
+/* Called at the end of a loop iteration, and before a write to a node. */
 static void settle(void *arg)
 {
     struct mount *m = arg;
@@ -98,7 +98,7 @@ void control_lease_lost(struct fs *fs, const struct lease *h)
     buf_add(&m->lost_leases, &h->token, sizeof h->token);
 }
 
-/* ---- Its end ----------------------------------------------------------------------------- */
+/* ---- Shutdown ---------------------------------------------------------------------------- */
 
 static void on_freed(struct call *c)
 {
@@ -116,7 +116,7 @@ static void on_freed(struct call *c)
 static void on_client_gone(void *arg)
 {
     struct mount *m = arg;
-    world_call(m->site.world, NS_PER_MS, on_freed, m); /* Answers on their way come before. */
+    world_call(m->site.world, NS_PER_MS, on_freed, m); /* Replies in flight arrive first. */
 }
 
 void daemon_free(struct mount *m)
@@ -127,7 +127,7 @@ void daemon_free(struct mount *m)
     client_abandon(c, on_client_gone, m);
 }
 
-/* ---- What the cluster tells it ----------------------------------------------------------- */
+/* ---- Cluster notifications --------------------------------------------------------------- */
 
 static void on_root(void *arg, const struct client_reply *reply)
 {
@@ -152,7 +152,7 @@ static void on_session(void *arg, enum client_session_event event)
     /* A supervisor does not replace a daemon that has not completed the mount. */
     if (m->daemon->had_session && m->daemon->fs.life.init.size > 0 &&
         world_chance(m->site.world, 300))
-        keeper_plan(m, STEPS_MAX); /* While not everybody knows what is lost. */
+        keeper_plan(m, STEPS_MAX); /* Kill it while lost locks are being reported. */
     if (event == CLIENT_SESSION_OPENED && m->daemon->had_session)
         fs_on_gap(&m->daemon->fs);
     m->daemon->had_session = true;
@@ -180,7 +180,7 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
     subscriptions_on_watch(&m->daemon->fs.subscriptions, version, index);
 }
 
-/* ---- Its start --------------------------------------------------------------------------- */
+/* ---- Startup ----------------------------------------------------------------------------- */
 
 static void start_client(struct mount *m, const char *host)
 {

@@ -24,9 +24,9 @@
 #define SAVES_PER_CHECK 7u
 #define SETTLED_NS      (200 * NS_PER_MS)
 
-/* ---- What survives ----------------------------------------------------------------------- */
+/* ---- State that survives a kill ---------------------------------------------------------- */
 
-/* Only what was ever written: the rest is holes. */
+/* Copy only the written extents of a sparse file. */
 static bool copy(int from, int to, off_t size)
 {
     uint8_t *buffer = xmalloc(COPY_BYTES);
@@ -45,7 +45,7 @@ static bool copy(int from, int to, off_t size)
     return good;
 }
 
-/* Return: a descriptor, as the keeper has one; -1: there is no memory. */
+/* Copy the records. Return: a descriptor like the supervisor's, or -1 if memory is exhausted. */
 static int copy_memory(const struct records *r)
 {
     struct stat st;
@@ -151,7 +151,7 @@ void keeper_step(void *mount)
         keeper_kill(m);
 }
 
-/* The worst moment: when another daemon tells it, the lock may be over. */
+/* A grant is the worst moment for a kill: the lock may expire before the next daemon replies. */
 void keeper_on_lock(void *mount)
 {
     struct mount *m = mount;
@@ -167,7 +167,7 @@ void keeper_plan(struct mount *m, unsigned n_steps)
         m->daemon->steps_left = 1 + (unsigned)world_below(m->site.world, n_steps);
 }
 
-/* ---- Afterwards -------------------------------------------------------------------------- */
+/* ---- Recovery ---------------------------------------------------------------------------- */
 
 static void on_start(struct call *c)
 {
@@ -184,7 +184,7 @@ static void drop_left(struct mount *m)
     m->daemon->left = -1;
 }
 
-/* The mount ends, as it does when there is nobody who could go on. */
+/* Fail the mount, as the supervisor does when no daemon can resume. */
 static void give_up(struct mount *m, const char *why)
 {
     world_trace(m->site.world, "mount %u: the keeper gives up: %s", m->site.number, why);
@@ -263,10 +263,10 @@ static void on_next(struct call *c)
                    strerror(-error));
         return;
     }
-    m->daemon->left = -1; /* The records'. */
+    m->daemon->left = -1; /* The records now own the descriptor. */
     m->site.is_dead = false;
     if (world_chance(w, 200))
-        keeper_plan(m, STEPS_MAX); /* It does not get far. */
+        keeper_plan(m, STEPS_MAX); /* Kill the new daemon soon. */
     error = daemon_go_on(m, records);
     if (error < 0)
         world_fail(w, "mount %u: another daemon can't go on: %s", m->site.number, strerror(-error));
@@ -274,7 +274,7 @@ static void on_next(struct call *c)
         take_over(m);
 }
 
-/* So long there is no daemon. */
+/* Choose the delay before the next daemon starts. */
 static uint64_t pause_ns(struct mount *m)
 {
     struct world *w = m->site.world;
@@ -297,7 +297,7 @@ void keeper_next(struct mount *m)
         uint64_t left_ns =
             m->daemon->deadline_boot_ns > now_ns ? m->daemon->deadline_boot_ns - now_ns : 0;
         left_ns = sim_clock_delay_ns(&m->site.clock, left_ns);
-        /* Where the machine was suspended, the keeper is late as well. */
+        /* If the host was suspended, the supervisor is late too. */
         if (m->daemon->deadline_boot_ns != 0 && ns > left_ns && !world_chance(w, 300))
             world_call(w, left_ns, on_late, m);
         else

@@ -25,7 +25,7 @@ void node_turn(struct node *n)
 
 /* ---- Replica's outputs ------------------------------------------------------------------- */
 
-/* A crash soon after a vote was asked for, and a slow disk: the worst moment for a promise. */
+/* Test the durability of votes with a slow disk and a crash soon after the vote. */
 static void on_persist(void *arg, const struct replica_write *w)
 {
     struct node *n = arg;
@@ -104,7 +104,7 @@ static void reply(struct node *n,
                   uint64_t index)
 {
     struct world *w = n->world;
-    if (world_chance(w, w->healed ? 0 : 20)) /* The answer is lost. */
+    if (world_chance(w, w->healed ? 0 : 20)) /* The response is lost. */
         return;
     struct event *e = world_event(w, EVENT_REPLY, o->client, network_delay_ns(w));
     e->a = o->serial;
@@ -162,7 +162,7 @@ static void on_read_done(void *arg, uint64_t read_id, enum replica_status status
         world_fail(n->world, "node %u answers a read twice", n->number + 1);
         return;
     }
-    /* It was asked to answer by then, and may have been stopped meanwhile. */
+    /* The response is due by the deadline, unless the node was paused. */
     uint64_t awake_ns = clock_local_ns(n->paused_until_ns, n->drift_ppm, n->offset_ns);
     uint64_t due_ns = o->due_ns > awake_ns ? o->due_ns : awake_ns;
     if (node_clock_ns(n) > due_ns + READ_SLACK_NS)
@@ -321,8 +321,8 @@ static void node_bootstrap(struct node *n)
     disk_bootstrap(n);
 }
 
-/* A third of the clusters begin with programs of several versions, and who is started again may get the
- * newest one.  (Not where members come and go: one that is too old is not let in.) */
+/* A third of the clusters start with mixed versions, and a restart may upgrade a node. Runs with
+ * membership changes are excluded, because an old node could not join. */
 static void node_install(struct node *n)
 {
     const struct options *o = &n->world->options;
@@ -334,7 +334,7 @@ static void node_install(struct node *n)
         n->level = random_below(&dice, 3) != 0 ? n->level : LEVEL_NEWEST;
 }
 
-/* What the members would tell when they connect. */
+/* Exchange feature levels, as members do when they connect. */
 static void node_tell_levels(struct node *n)
 {
     const struct world *w = n->world;
@@ -443,7 +443,7 @@ void node_crash(struct node *n, uint64_t restart_ns)
     n->incarnation++;
     n->paused_until_ns = 0;
     world_event(n->world, EVENT_START, n->number, restart_ns);
-    if (world_chance(n->world, 500)) /* Else its host goes with it, and nobody says a word. */
+    if (world_chance(n->world, 500)) /* Otherwise the host fails too, and peers are not notified. */
         node_say_ended(n);
 }
 
@@ -456,8 +456,8 @@ void node_stop(struct node *n)
 
 /* ---- Inputs ------------------------------------------------------------------------------ */
 
-/* Most wakes are put off before they come (each heartbeat does): an event that is under way and not
- * later than the wanted instant stays, and finds out when it comes. */
+/* Most wakeups are postponed, for example by each heartbeat. Keep a scheduled event that is
+ * early enough; it checks the wanted time when it fires. */
 static void node_wake_at(struct node *n, uint64_t at_ns)
 {
     struct world *w = n->world;
@@ -472,14 +472,14 @@ static void node_wake_at(struct node *n, uint64_t at_ns)
 
 void node_pause(struct node *n, uint64_t until_ns)
 {
-    if (!n->up || until_ns <= n->paused_until_ns) /* What is put off already comes no earlier. */
+    if (!n->up || until_ns <= n->paused_until_ns) /* A pause is never shortened. */
         return;
     if (n->world->now_ns > n->paused_until_ns)
         n->paused_from_ns = n->world->now_ns;
     n->paused_until_ns = until_ns;
 }
 
-/* At the instant in which a pause ends, what came meanwhile is still being delivered. */
+/* At the instant a pause ends, the input that arrived during it is still being delivered. */
 static uint64_t node_heard_ns(const struct node *n)
 {
     if (n->world->now_ns > n->paused_until_ns)
@@ -507,7 +507,7 @@ static void node_flush(struct node *n)
 static void node_wake(struct node *n, const struct event *e)
 {
     if (e->order != n->wake_order)
-        return; /* An earlier one was wanted meanwhile. */
+        return; /* An earlier wakeup has replaced this one. */
     n->wake_event_ns = UINT64_MAX;
     if (n->wake_ns <= n->world->now_ns)
         node_flush(n);
@@ -592,7 +592,7 @@ void node_event(struct node *n, struct event *e)
         sent->b = e->image->ident.index;
         return;
     }
-    /* What is on the wire survives a restart of the receiver; what was internal does not. */
+    /* Frames in flight survive a restart of the receiver, but its internal events do not. */
     if (!n->up || (e->incarnation != n->incarnation && e->type != EVENT_FRAME))
         return;
     switch (e->type) {

@@ -45,7 +45,7 @@ void operator_step(struct world *w)
         if (n->heir == 0)
             n->heir = w->n_voters + ++w->n_heirs;
         if (server_of(leader, n->number) == NULL && w->nodes[n->heir - 1].refused)
-            continue; /* The new one has been damaged since, and has an heir of its own. */
+            continue; /* The replacement is now corrupt too, and has its own replacement. */
         replace(w, leader, n);
     }
 }
@@ -57,7 +57,7 @@ static bool knows_it_votes(const struct node *n)
     return self != NULL && self->role == RAFT_VOTER;
 }
 
-/* One at a time: the next only when the last one has been replaced, or was written anew. */
+/* Corrupt one disk at a time: the previous one must have been replaced or rewritten. */
 void operator_rot(struct world *w)
 {
     const struct node *leader = check_leader_ready(w);

@@ -126,7 +126,7 @@ struct process {
     struct file files[FILES]; /* Both have the same file; the second is for fcntl only. */
     fuse_ino_t source;        /* An inode that the current call uses, with a reference; or 0. */
 
-    /* LEASE */
+    /* Fields for state LEASE. */
     fuse_ino_t made; /* The inode of a lease without a descriptor, with a reference; or 0. */
     bool is_directory;
     bool has_lease;     /* The lease has not become a file, and no release has begun. */
@@ -154,7 +154,7 @@ struct process {
     uint64_t asked_ns; /* World time at which the latest lock call began. */
     uint64_t rival; /* When the current call began: the token in its way, or the file it reads. */
 
-    /* LEASE and LOCKS */
+    /* Fields for states LEASE and LOCKS. */
     bool is_lost;            /* A call has reported the loss of a lock. */
     struct incidents opened; /* When the process began to use `path`. */
     uint32_t first_level;    /* The feature level at that time. */

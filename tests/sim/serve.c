@@ -7,13 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define READ_NS (400 * NS_PER_MS) /* As a patient node, but in the time of a run. */
+#define READ_NS (400 * NS_PER_MS) /* The read timeout, scaled to the length of a run. */
 
 struct serve {
     struct world *world;
     unsigned number;
     struct sim_clock clock;
-    uv_loop_t loop; /* Never run; its data is this. */
+    uv_loop_t loop; /* Never run; its data points to this struct. */
     /* The part of the product's node that its queries look at: id, clock, replica. */
     struct node node;
     char leader_address[32];
@@ -24,7 +24,7 @@ static uint64_t now_ns(const struct serve *s)
     return clock_mono_ns(&s->clock.clock);
 }
 
-/* ---- What the listener asks for ---------------------------------------------------------- */
+/* ---- Listener callbacks ------------------------------------------------------------------ */
 
 static struct listener_leader on_leader(void *arg)
 {
@@ -132,7 +132,7 @@ static int64_t on_wall_offset_ns(void *arg)
     return 0;
 }
 
-/* A status is asked of files and memory, too: applications of the simulation ask for none. */
+/* Stub: simulated applications never request a status. */
 Hf__Status *status_make(struct node *n, struct arena *arena)
 {
     (void)n;
@@ -140,7 +140,7 @@ Hf__Status *status_make(struct node *n, struct arena *arena)
     abort();
 }
 
-/* There are no connections between nodes that could tell of their versions. */
+/* Stub: there are no peer connections that report versions. */
 void node_level_member(const struct node *n, Hf__Member *m)
 {
     (void)n;
@@ -154,7 +154,7 @@ Hf__Counts *status_counts(struct node *n, struct arena *arena)
     abort();
 }
 
-/* ---- Life -------------------------------------------------------------------------------- */
+/* ---- Lifecycle --------------------------------------------------------------------------- */
 
 struct serve *serve_new(struct world *w,
                         unsigned node,

@@ -8,23 +8,21 @@
 
 struct serve;
 
-/* A node began to run.
- *
- * @image_index: what happened up to there it does not know. */
+/* Start serving on a node. The node has no events up to `image_index`. */
 struct serve *serve_new(struct world *w,
                         unsigned node,
                         struct replica *replica,
                         int64_t drift_ppm,
                         uint64_t offset_ns,
                         uint64_t image_index);
-/* It crashed. NULL is accepted. */
+/* Stop serving after a crash. NULL is accepted. */
 void serve_free(struct serve *s);
 
-/* Something came: the node's turn is to end some time. */
+/* Schedule the end of the node's turn after input has arrived. */
 void serve_turn(struct serve *s);
-/* The end of a turn: what was put off and is due.  Return: when to come again, by the node's clock. */
+/* Submit deferred requests that are due. Return: the next wakeup time on the node's clock. */
 uint64_t serve_submit(struct serve *s);
-/* And write. */
+/* Write the pending output. */
 void serve_flush(struct serve *s);
 void serve_accept(struct serve *s, struct cable *c);
 
@@ -40,15 +38,15 @@ void serve_effects(struct serve *s,
                    uint64_t index,
                    uint64_t stamp_ns,
                    const struct lock_effects *effects);
-/* Has it subscribers? */
+/* Return true if the node has subscribers. */
 bool serve_is_watched(const struct serve *s);
 void serve_installed(struct serve *s, uint64_t index);
 /* The cluster's level may have risen. */
 void serve_tell_level(struct serve *s);
-/* Fault: it forgets its events, as when there were too many of them. */
+/* Inject a fault: discard the node's events, as on a buffer overflow. */
 void serve_forget_events(struct serve *s);
 
-/* The world's: ask for the end of the node's turn. */
+/* Schedule the end of the node's turn. Implemented by the world. */
 void world_node_turn(struct world *w, unsigned node);
 
 #endif

@@ -23,7 +23,7 @@
 #define NODES_MAX      7
 #define CLIENTS_MAX    48
 #define CLIENTS_FEW    12
-#define LOCKS          (PATHS + 1) /* That a modelled client may have. */
+#define LOCKS          (PATHS + 1) /* Locks that a modelled client can hold. */
 #define MS             UINT64_C(1000000)
 #define WORLD_BEGIN_NS (1000 * MS)
 
@@ -31,35 +31,35 @@
 
 enum event_type {
     EVENT_TURN,         /* Node: end of a turn. */
-    EVENT_WAKE,         /* Node: the instant that the last flush asked for. */
+    EVENT_WAKE,         /* Node: the wakeup that the last flush requested. */
     EVENT_FRAME,        /* Node: a frame arrives. */
     EVENT_DISK,         /* Node: writes become durable. */
-    EVENT_IMAGE,        /* Node: an image arrives. */
-    EVENT_IMAGE_SENT,   /* Node: the outcome of an image that was sent. */
+    EVENT_IMAGE,        /* Node: a snapshot arrives. */
+    EVENT_IMAGE_SENT,   /* Node: a snapshot transfer completes or fails. */
     EVENT_REQUEST,      /* Node: a client's request arrives. */
     EVENT_CRASH,        /* Node: crash now. */
-    EVENT_ENDED,        /* Node: the process of node `a` is said to have ended. */
+    EVENT_ENDED,        /* Node: node `a` is reported to have exited. */
     EVENT_START,        /* Node: start it. */
-    EVENT_REPLY,        /* Client. */
-    EVENT_CLIENT,       /* Client: time to think. */
-    EVENT_CLIENT_RETRY, /* Client: no answer to a request. */
+    EVENT_REPLY,        /* Client: a response arrives. */
+    EVENT_CLIENT,       /* Client: take the next step. */
+    EVENT_CLIENT_RETRY, /* Client: a request has timed out. */
     EVENT_FAULT,        /* The next fault. */
-    EVENT_CALL,         /* A function of its own. */
+    EVENT_CALL,         /* A scheduled function call. */
 };
 
 struct event {
     uint64_t at_ns;
-    uint64_t order; /* Among events of the same instant. */
+    uint64_t order; /* Orders events with the same time. */
     enum event_type type;
     unsigned to;          /* Node or client. */
     uint64_t incarnation; /* Of the node; other incarnations ignore it. */
-    uint64_t a, b, c;     /* By type. */
+    uint64_t a, b, c;     /* Arguments that depend on the type. */
     struct lock_result result;
     enum replica_status status;
     struct buf bytes;        /* Owned. */
     struct sim_image *image; /* One reference. */
     struct call call;
-    struct event *next; /* Among those that are done. */
+    struct event *next; /* Link in the free list. */
 };
 
 /* ---- Nodes ------------------------------------------------------------------------------- */
@@ -71,20 +71,20 @@ struct sim_image {
     struct lock_row *rows;
     size_t n_rows, n_alloc;
     struct arena arena;
-    uint32_t sum; /* Of all of it, as the tables' and the meta's checksums of a real one. */
+    uint32_t sum; /* Covers the whole snapshot, like the checksums of a real one. */
 };
 
 struct disk_entry {
     uint64_t index, term;
     uint32_t type;
-    uint32_t sum; /* Of the row, as it was written. */
+    uint32_t sum; /* Checksum of the row when it was written. */
     struct buf data;
 };
 
-/* What would survive a crash. */
+/* The state that survives a crash. */
 struct disk {
     uint64_t term, voted_for;
-    uint32_t head_sum; /* Of these two, as they were written. */
+    uint32_t head_sum; /* Checksum of term and voted_for when they were written. */
     struct disk_entry *entries;
     size_t n, n_alloc;
     struct sim_image *image; /* NULL = none. */
@@ -94,7 +94,7 @@ enum disk_op_type { DISK_WRITE, DISK_SNAPSHOT, DISK_INSTALL };
 
 struct disk_op {
     enum disk_op_type type;
-    bool fails; /* The disk refuses it. */
+    bool fails; /* The write will fail. */
     uint64_t done_ns;
     struct replica_write write;    /* Entries' data is the replica's until it is reported. */
     struct replica_entry *entries; /* Owned copy of the array. */
@@ -107,8 +107,8 @@ struct open_request {
     unsigned client;
     unsigned slot;
     uint64_t serial;      /* The client's. */
-    uint64_t acked_index; /* Reads: what was acknowledged when it was asked. */
-    uint64_t due_ns;      /* Reads, own clock: answered by then. */
+    uint64_t acked_index; /* Reads: the acknowledged index when the read began. */
+    uint64_t due_ns;      /* Reads: the response deadline on the local clock. */
 };
 
 struct node {
@@ -116,25 +116,25 @@ struct node {
     unsigned number; /* 0-based; the Raft id is number + 1. */
     bool up;
     uint64_t incarnation;
-    uint32_t level; /* The newest that its program knows, until it is started with a newer one. */
+    uint32_t level; /* The highest feature level that its current version supports. */
     uint64_t paused_from_ns, paused_until_ns;
     int64_t drift_ppm;
     uint64_t offset_ns;
     struct replica *replica;
-    struct serve *serve; /* Its door to applications; NULL while it is down. */
+    struct serve *serve; /* Its client interface; NULL while it is down. */
     bool turn_pending;
-    uint64_t wake_ns;       /* When it wants to be woken; UINT64_MAX = not. */
-    uint64_t wake_event_ns; /* When that event comes which will look at wake_ns; likewise. */
-    uint64_t wake_order;    /* That event. */
+    uint64_t wake_ns;       /* Requested wakeup time; UINT64_MAX = none. */
+    uint64_t wake_event_ns; /* Time of the event that checks wake_ns; UINT64_MAX = none. */
+    uint64_t wake_order;    /* Identifies that event. */
     struct disk disk;
     struct disk_op *ops;
     size_t n_ops, n_ops_alloc;
     uint64_t disk_slow_until_ns;
-    uint64_t disk_stalls_until_ns; /* Nothing is done before that. */
-    bool disk_fails;               /* The next write does. */
-    bool quick;                    /* Its loop writes what is small, and stands still meanwhile. */
-    bool refused;                  /* It does not start: its disk is damaged. */
-    unsigned heir;                 /* Then: the number of the node that replaces it, + 1. */
+    uint64_t disk_stalls_until_ns; /* No write completes before this time. */
+    bool disk_fails;               /* The next write fails. */
+    bool quick;                    /* Small writes run on the loop and block it. */
+    bool refused;                  /* Cannot start, because its disk is corrupt. */
+    unsigned heir;                 /* If refused: the number of its replacement + 1. */
     struct sim_image *incoming;    /* Being received or installed. */
     struct open_request *open;
     size_t n_open;
@@ -151,13 +151,13 @@ struct belief {
     enum lock_mode mode;
     uint32_t limit; /* Of a semaphore; 0 = none. */
     bool session_bound;
-    uint64_t deadline_ns; /* Own clock; session_bound: the session's counts. */
+    uint64_t deadline_ns; /* Local clock; unused if session_bound. */
 };
 
 struct request {
     bool active;
-    uint64_t serial;      /* Of the attempt chain: answers to others are ignored. */
-    uint64_t first_ns;    /* Own clock, when it was sent first. */
+    uint64_t serial;      /* Shared by all retries; other responses are ignored. */
+    uint64_t first_ns;    /* Local time of the first attempt. */
     uint64_t retry_order; /* Only the newest retry timer counts. */
     uint64_t seq;
     uint32_t op; /* 0 = a read. */
@@ -165,28 +165,29 @@ struct request {
     enum lock_mode mode;
     uint32_t limit;
     uint64_t ttl_ms;
-    unsigned to;          /* RENAME: the path that it leads to. */
-    struct belief moving; /* RENAME: relied on nowhere until it is decided. */
-    bool meddles;         /* It is about a hold of somebody else. */
+    unsigned to;          /* RENAME: the target path. */
+    struct belief moving; /* RENAME: the hold, not relied on until the result arrives. */
+    bool meddles;         /* The request targets another client's hold. */
     struct buf packed;
     unsigned attempts;
 };
 
 struct client {
     unsigned number;
-    struct app *app; /* Uses the product's client library; then nothing below counts.  NULL = it is
-                        modelled by client.c. */
-    struct mount *mount; /* It is this process of a mount; likewise. */
+    /* If set, the client uses the real library and none of the fields below. Otherwise client.c
+     * models it. */
+    struct app *app;
+    struct mount *mount; /* If set, the client is a process on this mount. */
     unsigned process;
     int64_t drift_ppm;
     uint64_t offset_ns;
-    unsigned guess; /* Node to ask. */
+    unsigned guess; /* The node that gets the next request. */
     uint64_t session_id, session_deadline_ns, session_ttl_ms, keepalive_at_ns;
     uint64_t seq, serial;
     uint64_t pair_sent_ns, pair_stamp_ns; /* Newest pair of own clock and cluster time. */
     struct request requests[SLOTS];
     struct belief beliefs[LOCKS];
-    uint64_t stale_ns[LOCKS]; /* Since when it believes against what it has heard; 0 = not. */
+    uint64_t stale_ns[LOCKS]; /* Since when it relies on a lock despite a reported break, or 0. */
     uint64_t n_done, n_grants, n_reads, n_waited, n_renamed, n_trees;
     uint64_t done_after_heal;
     uint64_t release_at_ns; /* With options.overlap: when it releases its locks; 0 = not chosen. */
@@ -194,7 +195,7 @@ struct client {
 
 /* ---- Checks ------------------------------------------------------------------------------ */
 
-/* What was applied at an index, by whoever was first. */
+/* The entry at an index, as recorded by the first node to apply it. */
 struct history {
     bool set;
     uint64_t term;
@@ -223,7 +224,7 @@ struct options {
 #define SPARES 2
 
 struct heap_slot {
-    uint64_t at_ns, order; /* The event's, beside each other: most of a run is comparing them. */
+    uint64_t at_ns, order; /* Copied from the event for locality: comparisons dominate a run. */
     struct event *event;
 };
 
@@ -232,21 +233,21 @@ struct world {
     struct random random;
     uint64_t now_ns;
     uint64_t order;
-    uint64_t digest; /* Of all that has happened: tells whether two runs are the same. */
+    uint64_t digest; /* Digest of all events; shows whether two runs are identical. */
     struct heap_slot *heap;
     size_t n_heap, n_heap_alloc;
-    struct event *spare; /* Done: to be used again. */
+    struct event *spare; /* Free list of events. */
     struct node nodes[NODES_MAX];
-    unsigned n_nodes;                   /* Of the first configuration, and spare ones. */
-    unsigned n_voters;                  /* Of the first configuration. */
+    unsigned n_nodes;                   /* Initial members plus spare nodes. */
+    unsigned n_voters;                  /* Voters in the initial configuration. */
     unsigned election_ms, heartbeat_ms; /* Of all nodes; 0 = the product's default. */
-    bool rots;        /* Disks are damaged; spare nodes are there to replace their nodes. */
+    bool rots;        /* Disks get corrupted, and spare nodes replace their nodes. */
     unsigned n_heirs; /* Spare nodes in use. */
     struct client clients[CLIENTS_MAX];
     unsigned n_clients;
-    bool meddles;     /* Clients take away what others have, by its token. */
+    bool meddles;     /* Clients end each other's holds by token. */
     uint64_t stretch; /* See world_lasting(). */
-    unsigned pace;    /* Clients think so many times longer than the busiest would. */
+    unsigned pace;    /* Multiplies the delay between a client's steps. */
     struct bytes bootstrap;
     struct arena arena; /* For the frame that is being received. */
     uint64_t next_request_id;
@@ -256,13 +257,13 @@ struct world {
     unsigned loss_permille, duplicate_permille, late_permille;
     bool app_cut[CLIENTS_MAX][NODES_MAX][2];   /* By the end that sends. */
     uint64_t app_cut_until_ns[CLIENTS_MAX][2]; /* Likewise, for all nodes. */
-    uint64_t fault_order;                      /* Of the event that brings the next one. */
+    uint64_t fault_order;                      /* Identifies the event of the next fault. */
     bool healed;
     uint64_t heal_ns;
-    uint64_t leader_lost_ns; /* In peace, by a crash; 0 = not, or there is one again. */
-    uint64_t calm_term;      /* In peace, from here on nobody has a reason to stand; 0 = not yet. */
-    uint64_t calm_elections; /* How often somebody had stood by then. */
-    uint64_t leaderless_ns;  /* How long that took. */
+    uint64_t leader_lost_ns; /* When the healthy cluster's leader crashed; 0 if it has one. */
+    uint64_t calm_term;      /* The term after which no election is expected; 0 = not set. */
+    uint64_t calm_elections; /* The number of elections up to that term. */
+    uint64_t leaderless_ns;  /* The measured time without a leader. */
 
     /* Checks. */
     struct history *history;
@@ -279,13 +280,13 @@ struct world {
     bool failed;
     char failure[512];
 
-    /* What happened. */
+    /* Statistics. */
     uint64_t n_overtakings;
-    uint64_t n_shared_slots; /* Beliefs in a slot beside another's. */
+    uint64_t n_shared_slots; /* Times that clients held slots of one semaphore together. */
     uint64_t n_events, n_crashes, n_elections, n_images, n_snapshots, n_transfers, n_entries,
         n_changes;
     uint64_t n_torn, n_failed_writes, n_rotten, n_refused, n_refused_images, n_replaced;
-    uint64_t n_by_loop; /* Writes for which a node stood still. */
+    uint64_t n_by_loop; /* Writes that blocked a node's loop. */
 };
 
 /* world.c */
@@ -312,25 +313,26 @@ void disk_event(struct node *n);
 bool disk_is_small(const struct node *n);
 void disk_crash(struct node *n);
 void disk_bootstrap(struct node *n);
-/* What opening the store finds: is everything as it was written, and whole? */
+/* Return true if the stored data is complete and intact, as checked when a store opens. */
 bool disk_is_sound(const struct node *n);
-/* One bit of what is stored changes. */
+/* Flip one stored bit. */
 void disk_rot(struct node *n);
 void disk_free(struct node *n);
 
 /* node.c */
 void node_start(struct node *n);
-void node_pause(struct node *n, uint64_t until_ns); /* It stands still. */
+void node_pause(struct node *n, uint64_t until_ns); /* Stall the node. */
 void node_crash(struct node *n, uint64_t restart_ns);
-void node_say_ended(struct node *n); /* To the others, some of which hear it; true or not. */
+void node_say_ended(struct node *n); /* Report its exit to some peers, possibly falsely. */
 void node_event(struct node *n, struct event *e);
 void node_stop(struct node *n);
 uint64_t node_clock_ns(const struct node *n);
-void node_turn(struct node *n); /* Ask for the end of the turn. */
+void node_turn(struct node *n); /* Schedule the end of the turn. */
 extern const struct replica_io node_io;
 
 /* client.c */
-/* The kinds: all modelled; or some applications; or some mounts, too; or mounts only. */
+/* `kinds` selects the mix: only modelled clients, also applications, also mounts, or only
+ * mounts. */
 void client_start(struct client *c, struct world *w, unsigned kinds);
 void client_think(struct world *w, struct client *c);
 void client_reply(struct world *w, struct client *c, const struct event *e);
@@ -345,9 +347,9 @@ void fault_next(struct world *w, const struct event *e);
 void fault_heal(struct world *w);
 
 /* operator.c */
-/* Damage a disk, if the cluster can spare its node. */
+/* Corrupt a disk, if the cluster can tolerate the loss of its node. */
 void operator_rot(struct world *w);
-/* The next steps of replacing nodes that do not start any more. */
+/* Continue replacing the nodes that can no longer start. */
 void operator_step(struct world *w);
 
 /* check.c */
@@ -364,14 +366,15 @@ void check_belief(struct world *w, const struct client *c, unsigned path);
 void check_heard(struct world *w, struct client *c);
 void check_ready(struct world *w);
 struct node *check_leader_ready(struct world *w); /* NULL: none. */
-uint64_t check_elections(const struct world *w);  /* How often those who are up have stood. */
+/* Count the elections that running nodes started. */
+uint64_t check_elections(const struct world *w);
 void check_end(struct world *w);
-/* What the leader's table holds, into the trace. */
+/* Print the leader's lock table to the trace. */
 void check_print(struct world *w);
 void check_free(struct world *w);
 
 /* closed.c */
-/* A command of the log, and what came of it: was anything in its way that is in use? */
+/* Record whether a command was refused because of a lock that is still in use. */
 void closed_blame(struct world *w,
                   const struct lock_table *t,
                   const struct lock_command *c,
@@ -380,19 +383,19 @@ void closed_blame(struct world *w,
 /* files.c */
 struct files *files_new(void);
 void files_free(struct files *f);
-/* A command of the log, with what it did; `t`: the table just behind it. */
+/* Record a command and its effects. `t` is the table after the command. */
 void files_add(struct world *w,
                const struct lock_table *t,
                uint64_t index,
                const struct lock_command *command,
                const struct lock_effects *effects);
-/* Has the table of a node what the log says up to this index? */
+/* Check that the files in a node's table match the log up to this index. */
 void files_check(struct world *w, const struct lock_table *t, uint64_t index, unsigned node);
 
 /* ledger.c */
 struct ledger *ledger_new(void);
 void ledger_free(struct ledger *l);
-/* A command of the log, with what it did; `t`: the table just behind it. */
+/* Record a command and its effects. `t` is the table after the command. */
 void ledger_add(struct world *w,
                 const struct lock_table *t,
                 uint64_t index,

@@ -12,7 +12,7 @@ struct site_timer {
     uv_timer_cb cb;
     struct site *site;
     uint64_t due_ns; /* Own clock. */
-    uint64_t order;  /* Of the call that counts. */
+    uint64_t order;  /* Identifies the current scheduled call. */
 };
 
 static struct site *current;
@@ -69,14 +69,14 @@ void site_step(struct site *s)
         s->on_step(s->step_arg);
 }
 
-/* ---- In the place of raftstore/base/clock.c ---------------------------------------------- */
+/* ---- Replacement for raftstore/base/clock.c ---------------------------------------------- */
 
 const struct clock *clock_system(void)
 {
     return &site_current()->clock.clock;
 }
 
-/* ---- In the place of libuv --------------------------------------------------------------- */
+/* ---- Replacement for libuv --------------------------------------------------------------- */
 
 static uint64_t now_ns(const struct site *s)
 {
@@ -132,7 +132,7 @@ static void on_due(struct call *c)
             break;
     }
     if (i == NULL)
-        return; /* Stopped, or set anew. */
+        return; /* The timer was stopped or restarted. */
     if (asleep_ns > world_now_ns(s->world)) {
         i->order = world_call(s->world, asleep_ns - world_now_ns(s->world), on_due, s)->order;
         return;
@@ -148,7 +148,7 @@ int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout_ms, uint64_t 
 {
     struct site *s = t->loop->data;
     struct site_timer *i = find(t);
-    assert(repeat_ms == 0); /* Nobody here repeats. */
+    assert(repeat_ms == 0); /* Repeating timers are not simulated. */
     if (i == NULL) {
         i = xcalloc(1, sizeof *i);
         LIST_INSERT_HEAD(&s->timers, i, link);
@@ -158,7 +158,7 @@ int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout_ms, uint64_t 
                              .cb = cb,
                              .site = s,
                              .due_ns = now_ns(s) + timeout_ms * NS_PER_MS};
-    uint64_t late_ns = world_below(s->world, NS_PER_MS); /* Its clock counts milliseconds. */
+    uint64_t late_ns = world_below(s->world, NS_PER_MS); /* libuv has millisecond resolution. */
     i->order = world_call(s->world, sim_clock_delay_ns(&s->clock, timeout_ms * NS_PER_MS) + late_ns,
                           on_due, s)
                    ->order;

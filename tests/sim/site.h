@@ -18,15 +18,13 @@ struct site {
     struct world *world;
     unsigned number;
     struct sim_clock clock;
-    uv_loop_t loop;        /* Never run; its data is this. */
-    struct kernel *kernel; /* A mount's; NULL: it has none. */
-    bool
-        is_dead; /* The process was killed; its code runs to the end of the turn, and nobody hears of it. */
-    void (*on_step)(void *arg); /* A moment at which it may be killed; NULL: it is not. */
+    uv_loop_t loop;             /* Never run; its data points to this struct. */
+    struct kernel *kernel;      /* NULL unless the site is a mount. */
+    bool is_dead;               /* Killed: the code finishes its turn with all output discarded. */
+    void (*on_step)(void *arg); /* Called wherever the process may be killed; may be NULL. */
     void *step_arg;
-    void (*on_turn)(
-        void *
-            arg); /* The loop's turn is over, in which anything ran here; with the same argument. */
+    /* Called after each turn in which the site ran, with the same argument as on_step. */
+    void (*on_turn)(void *arg);
     bool turning;
     uint32_t level;  /* The highest feature level that a node has reported to the site. */
     uint64_t n_busy; /* The "busy" responses that it has received. */
@@ -36,16 +34,16 @@ struct site {
 
 void site_init(struct site *s, struct world *w, unsigned number);
 
-/* From now on product code runs here.  To be called before any of it is. */
+/* Make this the current site. Call it before running any product code. */
 void site_enter(struct site *s);
 struct site *site_current(void);
 /* Enter a site from the code of another, and return to that code. */
 struct site *site_visit(struct site *s);
 void site_return(struct site *caller);
-/* Before and behind whatever others may notice. */
+/* Call before and after each externally visible action. */
 void site_step(struct site *s);
 
-/* A descriptor of its machine is readable from now on: who polls it is told, once. */
+/* Mark a descriptor as readable, and notify its poller once. */
 void site_readable(struct site *s, int fd);
 
 #endif

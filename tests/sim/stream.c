@@ -22,7 +22,7 @@ struct stream {
     size_t frame_bytes_max;
     struct buf in, out;
     bool dirty;
-    unsigned n_refs; /* Calls of ours that are under way, and itself while open. */
+    unsigned n_refs; /* One per active call, plus one while the stream is open. */
 };
 
 static void stream_unref(struct stream *s)
@@ -101,7 +101,7 @@ struct stream *sim_stream_new(struct stream_hub *hub, struct cable *cable)
     return s;
 }
 
-/* Of sockets: nobody comes that way. */
+/* Stub: the simulation has no real sockets. */
 struct stream *stream_new(struct stream_hub *hub, bool is_unix, enum tls_role role)
 {
     (void)hub;
@@ -160,7 +160,7 @@ size_t stream_pending_bytes(const struct stream *s)
 bool stream_is_stuck(const struct stream *s)
 {
     (void)s;
-    return false; /* A cable takes everything. */
+    return false; /* Simulated connections have unlimited buffers. */
 }
 
 static void write_out(struct stream *s)
@@ -212,5 +212,5 @@ char *stream_certificate(const struct stream *s)
 const struct identity *stream_identity(const struct stream *s)
 {
     (void)s;
-    return NULL; /* In the clear: anybody. */
+    return NULL; /* Plaintext connections have no identity. */
 }

@@ -197,8 +197,7 @@ static struct event *heap_pop(struct world *w)
     return top;
 }
 
-/* Events are used again, with the memory of their bytes: there are some hundred thousand in a run.
- */
+/* Reuse events and their buffers, because a run has several hundred thousand of them. */
 static struct event *event_new(struct world *w)
 {
     struct event *e = w->spare;
@@ -246,7 +245,7 @@ static void event_free(struct event *e)
 static void event_done(struct world *w, struct event *e)
 {
     sim_image_unref(e->image);
-    if (SANITIZED_ADDRESS) { /* So that it is seen when somebody looks at it later. */
+    if (SANITIZED_ADDRESS) { /* Let AddressSanitizer detect a use after free. */
         event_free(e);
         return;
     }
@@ -271,8 +270,8 @@ static void world_members(struct world *w)
     raft_configuration_close(&c);
 }
 
-/* The time-outs that an operator may choose (node/options.c): a third of a run with the default's
- * ten milliseconds is spent on heartbeats. */
+/* Choose timeouts from the configurable range (node/options.c). With the default of 10 ms,
+ * heartbeats take a third of a run. */
 static void world_time_outs(struct world *w)
 {
     if (w->stretch == 1 && world_chance(w, 200))
@@ -283,7 +282,7 @@ static void world_time_outs(struct world *w)
                           : w->election_ms / 3;
 }
 
-/* A few busy clients, or dozens; and in some runs there is time between what they do. */
+/* Choose a few busy clients or dozens of them. In some runs they pause between requests. */
 static void world_clients(struct world *w)
 {
     bool crowd = world_chance(w, 200) && !w->options.overlap;
@@ -385,7 +384,7 @@ bool world_run(struct world *w, const struct options *o)
     return !w->failed;
 }
 
-/* What the product's code has in memory goes by calls of its own. */
+/* Run the remaining scheduled calls, so that the product's code frees its memory. */
 static void world_run_out(struct world *w)
 {
     while (w->n_heap > 0) {
@@ -404,7 +403,7 @@ static void world_run_out(struct world *w)
 
 void world_free(struct world *w)
 {
-    w->failed = true; /* What is said from here on is no finding. */
+    w->failed = true; /* Suppress failure reports during teardown. */
     w->options.trace = false;
     for (unsigned i = 0; i < w->n_nodes; i++)
         node_stop(&w->nodes[i]);

@@ -31,7 +31,7 @@ const char *world_directory(unsigned number);
 
 /* A function to be called at a later instant. */
 struct call {
-    void (*fn)(struct call *c); /* Its memory goes after the return. */
+    void (*fn)(struct call *c); /* `c` is freed after the return. */
     void *arg;
     uint64_t a;
     uint64_t order; /* Unique in a run: tells calls apart. */
@@ -41,9 +41,10 @@ uint64_t world_now_ns(const struct world *w);
 bool world_is_healed(const struct world *w);
 uint64_t world_healed_ns(const struct world *w);
 unsigned world_n_nodes(const struct world *w);
-/* What the cluster has locked, as nobody knows it better; NULL: whoever knows is down. */
+/* Return the most up-to-date lock table, or NULL if the nodes that have it are down. */
 const struct lock_table *world_table(struct world *w);
-/* Some time after healing: nothing new is begun, and all is given back. */
+/* Return true in the final phase of a run, when clients start nothing new and release their
+ * locks. */
 bool world_is_quiet(const struct world *w);
 /* Return true if an application is to follow a completed read with another one at once. */
 bool world_reads_again(struct world *w);
@@ -55,18 +56,18 @@ void world_fail(struct world *w, const char *format, ...) __attribute__((format(
 uint64_t world_below(struct world *w, uint64_t bound);
 bool world_chance(struct world *w, unsigned permille);
 uint64_t world_between(struct world *w, uint64_t low, uint64_t high);
-/* The same for what takes as long as locks are held: leases, waits, thoughts, time-outs.  In some
- * runs all of it is so many times longer, as in real life, and most of the time nothing happens. */
+/* Return a random duration for a lease, wait, pause or timeout. Some runs multiply all of these
+ * to model a mostly idle cluster. */
 uint64_t world_lasting(struct world *w, uint64_t low, uint64_t high);
-uint64_t world_stretch(const struct world *w); /* So many times. */
+uint64_t world_stretch(const struct world *w); /* Return that multiplier. */
 
-/* The newest log index whose effect was acknowledged to anybody. */
+/* The newest log index whose effect was acknowledged to any client. */
 void world_acknowledged(struct world *w, uint64_t index);
 uint64_t world_acked_index(const struct world *w);
 
 /* Check that the path had this text at some time since the log index. */
 void world_was_read(struct world *w, const char *path, struct bytes text, uint64_t since_index);
-/* Does this one stand anywhere?  (Others may have renamed it.)  0: no. */
+/* Return true if the file exists under any name. ID 0 never does. */
 bool world_has_file_number(const struct world *w, uint64_t id);
 /* Check that no other process relies on a conflicting lock of the same file as this client. */
 void world_believed_of_file(struct world *w, unsigned number);
@@ -106,7 +107,7 @@ void world_hand_over(struct world *w, unsigned mount, unsigned path);
  * Return: false if faults may explain the refusal. */
 bool world_refused(struct world *w, const struct mount *m, uint32_t pid, uint64_t began_ns);
 
-/* A machine's clock: drifts, and begins anywhere. */
+/* A host's clock, with drift and an arbitrary offset. */
 struct sim_clock {
     struct clock clock; /* For the product; all three of its clocks are this one. */
     const struct world *world;
@@ -114,7 +115,7 @@ struct sim_clock {
     uint64_t offset_ns;
 };
 void sim_clock_init(struct sim_clock *c, const struct world *w, int64_t ppm, uint64_t offset_ns);
-/* So much of the world's time until the clock has gone on by `local_ns`, and not less. */
+/* Return the world time that the clock needs to advance by at least `local_ns`. */
 uint64_t sim_clock_delay_ns(const struct sim_clock *c, uint64_t local_ns);
 
 uint64_t clock_local_ns(uint64_t now_ns, int64_t ppm, uint64_t offset_ns);

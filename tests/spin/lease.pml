@@ -1,17 +1,19 @@
-/* Leases: acquire, wait, renew, release; two clients, one lock, leaders that come and go.
+/* Models lease acquisition, waiting, renewal and release with two clients, one lock and leader
+ * changes.
  *
- * What the code does, and where: the stamps of a leader and its ticks (raftstore/node/
- * replica_propose.c), expiry, queue, results kept for repetitions (raftstore/lock/expire.c,
- * grant_waiting.c, results.c), the client's deadlines (raftstore/client/deadline.c, command.c, lease.c).
+ * It covers the leader's timestamps and ticks (raftstore/replica/replica_propose.c); expiry, the
+ * queue and results kept for retries (raftstore/lock/expire.c, grant_waiting.c, results.c); and
+ * the client's deadlines (raftstore/client/deadline.c, command.c, lease.c).
  *
- * Time.  tick() is one unit of real time.  While the leader can still fail, cluster times are kept
- * as distances from the stamp of the last applied entry, later from now; an instant of a client's
- * clock as what has passed since or is left until then: so runs have no end, and yet there are
- * finitely many states.  Within a span of n ticks a client's clock may lose LOST(n) of them: the
- * drift.  The allowance is what can be lost (ttl/128 in the code) and 1 (the 5 ms): a holder relies
- * on its hold up to and with its deadline, since looking at a clock and acting are not one instant.
+ * tick() is one unit of real time. All times are relative, so that infinite runs have finitely
+ * many states. Cluster times are relative to the last applied entry while the leader can still
+ * fail, and to the present afterwards. Client times are stored as elapsed or remaining time.
  *
- * README.md says what is abstracted; tests/spin/run says how it is run. */
+ * A client's clock may drift by LOST(n) in n ticks. The allowance is that drift (ttl/128 in the
+ * code) plus 1 (5 ms in the code). A holder relies on its hold up to and including its deadline,
+ * because reading a clock and acting are not atomic.
+ *
+ * README.md lists the abstractions, and tests/spin/run runs the model. */
 
 #ifndef TTL
 #define TTL 3
@@ -36,13 +38,13 @@
 #define WINDOW TTL
 #endif
 #ifndef AHEAD
-#define AHEAD 2 /* MUT_CLOCK_AHEAD: by so many ticks. */
+#define AHEAD 2 /* MUT_CLOCK_AHEAD: the offset in ticks. */
 #endif
 #ifndef OLD
-#define OLD 1 /* Whose answered requests may arrive once more: clients below this one. */
+#define OLD 1 /* Completed requests of clients below this number may arrive again. */
 #endif
 #ifndef FASTER
-#define FASTER 0 /* What clocks lose beyond the allowance. */
+#define FASTER 0 /* Clock drift beyond the allowance. */
 #endif
 
 #define LOST(span) (((span) + WINDOW - 1) / WINDOW)
@@ -63,7 +65,7 @@
 #define CAP  (TTL + 1) /* Ticks between two entries at most, and from an entry to its commit. */
 #define LATE 1         /* Ticks from a deadline to the commit of the tick that acts on it. */
 #ifdef WILD
-#define AMAX 0 /* Whatever passes, a clock may not have moved. */
+#define AMAX 0 /* A clock may stall for any length of time. */
 #else
 #ifdef PAIR
 #define AMAX (TTL + 2) /* A client forgets an older pair; an older request gives nothing. */
@@ -72,9 +74,9 @@
 #endif
 #endif
 #if defined(PAIR) || defined(ACKED)
-#define KMIN (-TTL - 1) /* Whatever is older has given nothing that is not over. */
+#define KMIN (-TTL - 1) /* Any older grant has expired. */
 #else
-#define KMIN 0 /* Nobody looks at the stamp of an answer. */
+#define KMIN 0 /* The timestamp of a response is unused. */
 #endif
 
 #define NONE 7
@@ -97,34 +99,34 @@ typedef entry {
 };
 
 typedef client {
-    /* The request under way. */
+    /* The request in flight. */
     bit busy;
-    bit told; /* That it is in the queue. */
+    bit told; /* The client knows that it is queued. */
     unsigned op : 2;
     unsigned seq : 3;
     unsigned rtok : 3;
-    byte age;        /* Own clock, since it was sent first. */
-    short spare;     /* What the clock may still lose of its ttl. */
-    bit answer;      /* Under way: what the session keeps for this number. */
-    /* A copy of an earlier one that is still under way. */
+    byte age;        /* Local time since the first attempt. */
+    short spare;     /* Remaining drift within the TTL. */
+    bit answer;      /* The session's stored result is in flight. */
+    /* A duplicate of an earlier request, still in flight. */
     bit old;
     unsigned oop : 2;
     unsigned oseq : 3;
     unsigned otok : 3;
-    /* What it believes. */
+    /* The hold that the client relies on. */
     unsigned tok : 3; /* Granted; 0 = none. */
     short left;       /* Own clock, to the deadline; -1 = not relied on. */
-    short bspare;     /* What the clock may still lose until then. */
+    short bspare;     /* Remaining drift until the deadline. */
     /* The best pair of own clock and cluster time. */
     bit pair;
-    byte page, plost; /* Since then; lost since then. */
+    byte page, plost; /* Age of the pair, and drift since then. */
     short pstamp;
     /* Kept by the session. */
     unsigned done : 3; /* Executed up to here; lower ones are acknowledged. */
     unsigned code : 2;
     unsigned ktok : 3;
     short kstamp;
-    /* Ghosts: for the properties only. */
+    /* Ghost variables, used only by the properties. */
     unsigned answered : 3; /* Number that was answered last. */
 #ifdef ACKED
     short acked; /* Cluster time up to which its hold `tok` was promised. */
@@ -149,7 +151,7 @@ byte next = 1;
 byte q0 = NONE, q1 = NONE;
 byte top = 0; /* Ghost: highest token granted. */
 #ifdef FENCE
-byte grants, seen, last_order; /* The resource: highest token it saw; ghost: whose that was. */
+byte grants, seen, last_order; /* The resource's highest token, and its grant order (ghost). */
 #endif
 #ifdef MUT_LATE_RENEWAL
 byte last_holder = NONE, last_tok;
@@ -158,7 +160,7 @@ byte last_holder = NONE, last_tok;
 short d, k, a, b, st;
 byte e_c, e_op, e_seq, e_tok;
 
-/* What was acknowledged counts: no lease ends early by cluster time. */
+/* No lease may expire before its acknowledged deadline in cluster time. */
 #ifdef ACKED
 #define NEVER (-CAP - 2)
 #define ACKED_SHIFT(c)                                                                             \
@@ -221,7 +223,7 @@ inline settle()
     fi
 }
 
-/* raftstore/lock/expire.c: whatever is due at the stamp, before the command. */
+/* raftstore/lock/expire.c: expire everything that is due before applying the command. */
 inline expire()
 {
 #ifdef MUT_SKIP_EXPIRY
@@ -266,7 +268,7 @@ inline acquire()
     if
     :: holder == NONE && !delayed && q0 == NONE -> grant(e_c)
     :: else ->
-        assert(holder == NONE || hend > st); /* Who is in the way holds it at this stamp. */
+        assert(holder == NONE || hend > st); /* A conflicting hold has not expired. */
         cl[e_c].ktok = 0;
         KEEP_STAMP(e_c);
 #ifdef PAIR
@@ -287,7 +289,7 @@ inline renew()
     KEEP_STAMP(e_c);
     if
     :: holder == e_c && htok == e_tok ->
-        assert(hend > st); /* What is over at the stamp is over for every command. */
+        assert(hend > st); /* No command sees an expired hold. */
         hend = st + TTL;
         cl[e_c].code = OK
 #ifdef MUT_LATE_RENEWAL
@@ -299,7 +301,7 @@ inline renew()
 #endif
     :: else -> cl[e_c].code = REFUSED
     fi;
-    assert(holder == NONE || htok == top) /* What is held was granted last. */
+    assert(holder == NONE || htok == top) /* The holder has the newest token. */
 }
 
 inline release()
@@ -339,7 +341,7 @@ inline run_once()
     :: e_seq == cl[e_c].done -> skip /* The kept result. */
 #endif
     :: else ->
-        /* It takes effect between being asked and being answered. */
+        /* A command takes effect between its request and its response. */
         assert(e_seq > cl[e_c].answered);
         cl[e_c].done = e_seq;
         if
@@ -350,7 +352,7 @@ inline run_once()
     fi;
     if
     :: cl[e_c].busy && e_seq == cl[e_c].seq -> cl[e_c].answer = 1
-    :: !cl[e_c].busy || cl[e_c].seq > cl[e_c].done -> forget_result(e_c) /* Nobody asks for it. */
+    :: !cl[e_c].busy || cl[e_c].seq > cl[e_c].done -> forget_result(e_c) /* No retry needs it. */
     :: else
     fi
 }
@@ -378,7 +380,7 @@ inline shift_client(x)
     fi
 }
 
-/* Cluster times count from d on. */
+/* Make cluster times relative to d. */
 inline shift()
 {
     now = now - d;
@@ -430,7 +432,7 @@ inline apply()
     :: e_op != TICK -> run_once()
     :: else
     fi;
-    assert(q0 == NONE || holder != NONE || delayed); /* Who waits, waits for somebody. */
+    assert(q0 == NONE || holder != NONE || delayed); /* Every waiter has a blocker. */
     if
     :: CAN_FAIL ->
         d = st;
@@ -440,7 +442,7 @@ inline apply()
     forget()
 }
 
-/* Scratch is no state: zero between steps. */
+/* Clear scratch variables between steps, so that they add no states. */
 inline forget()
 {
     d = 0;
@@ -470,8 +472,8 @@ inline append(ec, eop, eseq, etok)
     nlog++
 }
 
-/* The new leader has so many of the entries that were not committed.  Its time goes on from the
- * newest stamp in its log. */
+/* The new leader has `survive` of the uncommitted entries. Its cluster time resumes from the
+ * newest timestamp in its log. */
 inline elect(survive)
 {
     for (k : 0 .. LOGMAX - 1) {
@@ -516,7 +518,7 @@ inline send(x, sop, stok)
     cl[x].spare = (sop == REL -> 0 : LOST(TTL) + FASTER)
 }
 
-/* It is over, answered or given up; a copy may still be under way. */
+/* Finish a completed or abandoned request. A duplicate may still be in flight. */
 inline put_away(x, keep)
 {
     if
@@ -549,7 +551,7 @@ inline clear_old(x)
     cl[x].otok = 0
 }
 
-/* It relies on its hold no longer. */
+/* The client stops relying on its hold. */
 inline lose(x)
 {
     printf("client %d relies on its hold no longer\n", x);
@@ -610,7 +612,7 @@ inline rely(x)
         cl[x].left = a
     fi;
 #ifndef OVERLAP
-    assert(!BELIEVES(0) || !BELIEVES(1)) /* The safety sentence. */
+    assert(!BELIEVES(0) || !BELIEVES(1)) /* Mutual exclusion. */
 #endif
 }
 
@@ -638,7 +640,7 @@ inline take_answer(x, keep)
             ACKED_RENEWAL(x);
             if
             :: BELIEVES(x) -> rely(x)
-            :: else /* It was given up before this was known. */
+            :: else /* The client gave up the hold before this response. */
             fi
         :: cl[x].code != OK && cl[x].op == REN -> lose(x)
         :: else
@@ -648,11 +650,11 @@ inline take_answer(x, keep)
     forget()
 }
 
-/* Does its clock matter? */
+/* True if the client's clock affects its behaviour. */
 #define WATCHES(x)                                                                                 \
     (BELIEVES(x) || (cl[x].busy && cl[x].op != REL && cl[x].age < AMAX) || cl[x].pair)
 #ifdef WILD
-#define MAY_LOSE(x) WATCHES(x) /* A clock that may stand still for long. */
+#define MAY_LOSE(x) WATCHES(x) /* The clock may stall for a long time. */
 #define SPEND(x)    skip
 #else
 #define SPEND(x) x--
@@ -707,9 +709,9 @@ inline tick(slow0, slow1)
     forget()
 }
 
-/* What a client may do, and the network with what it sent: a request arrives late, never, or again
- * while it is not answered, and (OLD) once more after that.  An answer that is lost and asked for
- * again is as one that is late, for the same result is kept. */
+/* Steps of a client and the network. A pending request may be delayed, lost or duplicated, and
+ * with OLD it may arrive again after its response. A lost response with a retry is modelled as a
+ * late one, because the result is stored. */
 #define CLIENT(c)                                                                                  \
     :: d_step { cl[c].busy && cl[c].answer -> take_answer(c, 0) }                                  \
     :: d_step { cl[c].busy && cl[c].answer && c < OLD && cl[c].code != QUEUED ->                   \
@@ -731,7 +733,7 @@ inline tick(slow0, slow1)
      (nlog > 1 && lg[LOGMAX - 1].c == x && lg[LOGMAX - 1].seq == cl[x].seq))
 
 #ifdef FENCE
-/* A resource that checks tokens; what is sent to it may arrive whenever it likes. */
+/* A resource that checks fencing tokens. Writes to it may be delayed arbitrarily. */
 #ifdef MUT_UNCHECKED
 #define ACCEPTS(c) 1
 #else
@@ -751,7 +753,7 @@ inline tick(slow0, slow1)
 #endif
 
 #ifdef MUT_ACK_EARLY
-/* The leader answers a renewal when it has written it, not a majority. */
+/* The leader acknowledges a renewal before a quorum has stored it. */
 #define EARLY(c)                                                                                   \
     if                                                                                             \
     :: cl[c].op == REN && holder == c && htok == cl[c].rtok && hend > now && nlog == 1 ->          \
@@ -791,7 +793,7 @@ end:
     :: d_step { MAY_TICK && MAY_LOSE(1) -> tick(0, 1) }
     :: d_step { MAY_TICK && MAY_LOSE(0) && MAY_LOSE(1) -> tick(1, 1) }
     :: timeout ->
-        /* Nothing can happen any more: everybody was answered, nothing is held. */
+        /* In the final state, every request has completed and nothing is held. */
         assert(up && !cl[0].busy && !cl[1].busy && holder == NONE && q0 == NONE);
         break
     od

@@ -1,17 +1,17 @@
-/* Reads by ReadIndex: three nodes, terms, votes, deposed leaders that do not know it, restarts; one
- * read at a time at any node, one round at a time.
+/* Models ReadIndex reads with three nodes, elections, restarts and leaders that are unaware of
+ * being deposed. There is one read, at any node, and one confirmation round at a time.
  *
- * What the code does, and where: raftstore/replica/replica_read.c (round, probes, the follower's
- * question), replica_propose.c (an entry of the own term first), replica_outbox.c (term and vote
- * are durable before a message tells of them).  Raft itself (libraft) is here as the paper has it:
- * votes, logs, commitment by counting entries of the own term.  No clocks: there are no leader
- * leases, so nothing hangs on time.
+ * It covers raftstore/replica/replica_read.c (rounds, probes and follower requests),
+ * replica_propose.c (a leader first commits an entry of its own term) and replica_outbox.c (term
+ * and vote are durable before they are sent). Raft itself (libraft) follows the paper: votes,
+ * logs, and commitment by counting entries of the current term. There are no leader leases, so
+ * the model needs no clocks.
  *
- * With -DCLIENT the client confirms the read instead (raftstore/client/read_quorum.c): the leader
- * responds at once, and another node reports its term before or after that response.
+ * With -DCLIENT the client confirms the read instead (raftstore/client/read_quorum.c): the
+ * leader responds immediately, and another node reports its term before or after that response.
  *
- * A write is an entry, its acknowledgement the leader's commit; the state of a table is the
- * index up to which it is applied, and what is committed is applied at once. */
+ * A write is an entry, which is acknowledged when the leader commits it. The state of a table is
+ * its applied index, and committed entries are applied immediately. */
 
 #ifndef TERMS
 #define TERMS 2
@@ -33,12 +33,12 @@ typedef node {
     unsigned term : 3;
     unsigned vote : 2; /* In this term; NONE. */
     bit leads;
-    unsigned votes : 3;   /* As candidate: who is for it. */
+    unsigned votes : 3;   /* As candidate: the set of votes received. */
     unsigned length : 3;
     byte log[LENGTH]; /* Terms. */
     unsigned commit : 3;
     unsigned first : 3; /* As leader: index of its first own entry. */
-    byte got[N]; /* As leader: what a follower stored, perhaps not yet heard of. */
+    byte got[N]; /* As leader: what each follower has stored, reported or not. */
 };
 node n[N];
 
@@ -51,7 +51,7 @@ byte r_node, r_term, r_index, r_acks;
 #define IN_ROUND 2
 #define INDEXED  3 /* q_index is known; waits until q_node has it. */
 byte q_state, q_node, q_lead, q_index, reads = 0;
-byte q_need; /* Ghost: acknowledged when it was asked. */
+byte q_need; /* Ghost: the acknowledged index when the read began. */
 byte restarts = 0;
 /* Ghost: what was acknowledged. */
 byte acked, acked_log[LENGTH];
@@ -64,7 +64,7 @@ inline forget()
     k = 0
 }
 
-/* Of what was acknowledged in terms before `before`, nothing is missing up to `index`. */
+/* Assert that x has every entry up to `index` that was acknowledged in a term before `before`. */
 inline agrees(x, index, before)
 {
     for (i : 0 .. LENGTH - 1) {
@@ -82,7 +82,7 @@ inline drop_round(x)
         r_index = 0;
         r_acks = 0;
         if
-        :: q_state == IN_ROUND -> end_read() /* Asks anew: another read. */
+        :: q_state == IN_ROUND -> end_read() /* A retry counts as a new read. */
         :: else
         fi
     :: else
@@ -109,7 +109,7 @@ inline step_down(x)
     drop_round(x)
 }
 
-/* To term k. */
+/* Advance z to term k. */
 inline raise_term(z)
 {
     if
@@ -125,7 +125,7 @@ inline raise_term(z)
 #define UP_TO_DATE(x, y)                                                                           \
     (LAST_TERM(x) > LAST_TERM(y) || (LAST_TERM(x) == LAST_TERM(y) && n[x].length >= n[y].length))
 
-/* x stands for election. */
+/* x starts an election. */
 inline stand(x)
 {
     k = n[x].term + 1;
@@ -136,7 +136,7 @@ inline stand(x)
     forget()
 }
 
-/* y votes for the candidate x; its answer may be heard of later. */
+/* y votes for candidate x. The response may be delayed. */
 #define MAY_VOTE(y, x)                                                                             \
     (n[x].votes != 0 && !n[x].leads && (n[x].votes & (1 << y)) == 0 &&                             \
      (n[y].term < n[x].term || (n[y].term == n[x].term && n[y].vote == NONE)) && UP_TO_DATE(x, y))
@@ -163,7 +163,7 @@ inline win(x)
     forget()
 }
 
-/* The follower y takes what the leader x has.  x may hear of it when it has long been deposed. */
+/* Follower y copies the log of leader x. The response may arrive long after x is deposed. */
 #define MAY_FOLLOW(y, x)                                                                           \
     (n[x].leads && n[y].term <= n[x].term && !(n[y].leads && n[y].term == n[x].term))
 inline follow(y, x)
@@ -183,7 +183,7 @@ inline follow(y, x)
     forget()
 }
 
-/* The answers of the followers reach x, be it deposed in others' eyes. */
+/* The followers' responses reach x, even if it has been deposed. */
 #define COUNTS(x, index) (n[x].log[index - 1] == n[x].term)
 #define MAY_COMMIT(x, y)                                                                           \
     (n[x].leads && n[x].got[y] > n[x].commit && COUNTS(x, n[x].got[y]))
@@ -205,7 +205,7 @@ inline take_commit(x, y)
     forget()
 }
 
-/* What was not stored is gone. */
+/* A restart loses all volatile state. */
 inline restart(x)
 {
     printf("node %d restarts\n", x);
@@ -222,7 +222,7 @@ inline restart(x)
     forget()
 }
 
-/* A read comes to x; y leads in its eyes (perhaps itself, perhaps no longer). */
+/* A read arrives at x, which considers y the leader. y may be x itself, or be deposed. */
 #ifdef MUT_FOLLOWER_ALONE
 #define MAY_ASK(x, y) (x == y)
 #else
@@ -258,7 +258,7 @@ inline ask(x, y)
 #else
 #define READY(x) (n[x].commit >= n[x].first)
 #endif
-/* With the reads that wait, or for others that are not looked at here. */
+/* Start a round for the waiting reads, or for other reads that are not modelled. */
 inline begin_round(x)
 {
     round = 1;
@@ -276,7 +276,7 @@ inline begin_round(x)
     fi
 }
 
-/* A probe reaches y, whose yes may be heard of later. */
+/* A probe reaches y. Its confirmation may be delayed. */
 #ifdef MUT_NO_TERM_CHECK
 #define SAYS_YES(y) 1
 #else
@@ -307,7 +307,7 @@ inline end_round()
 inline serve()
 {
     printf("node %d serves the read at %d\n", q_node, n[q_node].commit);
-    /* A read never shows a state older than what was acknowledged before it was asked. */
+    /* A read must see every write that was acknowledged before the read began. */
     assert(n[q_node].commit >= q_need);
     agrees(q_node, n[q_node].commit, TERMS + 1);
     end_read();

@@ -1,10 +1,11 @@
-/* Sessions: keepalives, loss by the own deadline, courtesy, resumption; two clients with a session
- * each, one lock that hangs on them, a queue, leaders that come and go.
+/* Models session keepalives, loss at the local deadline, courtesy holds and resumption. There
+ * are two clients with one session each, one session-bound lock, a queue and leader changes.
  *
- * What the code does, and where: raftstore/lock/session.c (alive, lapsed, ended; eviction),
- * acquire.c, grant_waiting.c; raftstore/client/session.c (own deadline, loss, resumption); fs/loss/lock_lost.c with
- * lost=freeze, which relies on a hold again once its session was resumed (without it, what was lost
- * stays lost: fewer behaviours).  At most once is lease.pml's: here each command is executed once.
+ * It covers raftstore/lock/session.c (alive, lapsed, ended; eviction), acquire.c and
+ * grant_waiting.c; raftstore/client/session.c (local deadline, loss, resumption); and
+ * fs/loss/lock_lost.c with lost=freeze, which relies on a hold again after its session resumes.
+ * Without that option a loss is final, which allows fewer behaviours. Each command executes once
+ * here; lease.pml checks deduplication.
  *
  * Time, drift and allowance are as in lease.pml. */
 
@@ -12,7 +13,7 @@
 #define TTL 3
 #endif
 #ifndef KEEPALIVES
-#define KEEPALIVES 2 /* A client; then it is silent. */
+#define KEEPALIVES 2 /* Per client; it sends none after these. */
 #endif
 #ifndef OPS
 #define OPS 2 /* Acquires and releases of a client. */
@@ -73,24 +74,24 @@ typedef session {
 };
 
 typedef client {
-    unsigned kas : 3; /* Keepalives that it sends yet. */
-    bit ka;           /* One is under way ... */
+    unsigned kas : 3; /* Keepalives left to send. */
+    bit ka;           /* A keepalive is in flight ... */
     bit ka_in;        /* ... in the log or executed ... */
     unsigned kcode : 2; /* ... with this result; 0 = none yet. */
     byte kage;        /* Own clock, since it was sent. */
-    short kspare;     /* What the clock may lose of its ttl yet. */
-    short kend;       /* Cluster deadline that its answer tells (ACKED). */
+    short kspare;     /* Remaining drift within the TTL. */
+    short kend;       /* Cluster deadline in its response (ACKED). */
     bit kold;         /* An earlier one may arrive yet. */
     short left;       /* Own clock, to the session's deadline; -1 = lost. */
     short bspare;
-    bit over;         /* It was told that its session ended. */
-    unsigned ops : 3; /* Commands that it gives yet. */
-    unsigned op : 2;  /* Under way: ACQ, REL; 0 = none ... */
+    bit over;         /* The client knows that its session has ended. */
+    unsigned ops : 3; /* Commands left to send. */
+    unsigned op : 2;  /* In flight: ACQ, REL; 0 = none ... */
     bit op_in;        /* ... in the log or executed ... */
     bit again;        /* ... refused while the session was lapsed: sent again when it is kept ... */
     unsigned code : 2; /* ... with this result; 0 = none yet (in the queue, too). */
     bit has;          /* It was granted the lock, and did not release it. */
-    short acked;      /* Ghost (ACKED): deadline of the session that it was told. */
+    short acked;      /* Ghost (ACKED): the acknowledged session deadline. */
 };
 
 client cl[2];
@@ -129,7 +130,7 @@ inline settle()
 {
     if
     :: holder == NONE && q0 != NONE ->
-        assert(se[q0].state == ALIVE); /* Nobody is granted what his session does not keep. */
+        assert(se[q0].state == ALIVE); /* Only a live session is granted a lock. */
         holder = q0;
         cl[q0].code = OK;
         q0 = q1;
@@ -178,7 +179,7 @@ inline expire_session(x)
 #ifdef MUT_LAPSES_WANTED
         :: holder == x ->
 #else
-        :: holder == x && q0 == NONE -> /* Courtesy: nobody wants what it holds. */
+        :: holder == x && q0 == NONE -> /* Courtesy: the lock has no waiter. */
 #endif
             printf("session of client %d lapses\n", x);
             se[x].state = LAPSED;
@@ -207,7 +208,7 @@ inline acquire()
 {
 #ifndef MUT_NO_EVICTION
     if
-    :: holder == 1 - e_c && se[1 - e_c].state == LAPSED -> /* Now somebody wants it. */
+    :: holder == 1 - e_c && se[1 - e_c].state == LAPSED -> /* The lock is now contended. */
 #ifdef MUT_GIVEN_AWAY
         holder = NONE; /* Its session stays as it was. */
 #else
@@ -233,7 +234,7 @@ inline keepalive()
 {
     if
     :: se[e_c].state != ENDED ->
-        /* A session that is there has all its holds. */
+        /* A session that has not ended keeps all its holds. */
         assert(!cl[e_c].has || holder == e_c);
 #ifdef MUT_OLD_DEADLINE
         se[e_c].end = (se[e_c].state == LAPSED -> st + 1 : st + TTL);
@@ -328,7 +329,7 @@ inline apply()
     :: e_op != TICK -> execute()
     :: else
     fi;
-    /* Who waits, waits for somebody who is there. */
+    /* A waiter is always blocked by a live session. */
     assert(q0 == NONE || (holder != NONE && se[holder].state == ALIVE));
     if
     :: CAN_FAIL ->
@@ -348,7 +349,7 @@ inline append(ec, eop)
     nlog++
 }
 
-/* What was in a lost entry is on its way again. */
+/* The command in a lost entry is retried. */
 inline drop(i)
 {
     if
@@ -567,8 +568,8 @@ end:
     :: d_step { MAY_TICK && MAY_LOSE(1) -> tick(0, 1) }
     :: d_step { MAY_TICK && MAY_LOSE(0) && MAY_LOSE(1) -> tick(1, 1) }
     :: timeout ->
-        /* Nothing can happen any more: nobody waits, whoever is unanswered was silent too long,
-         * and what is held is a silent one's that nobody wants. */
+        /* In the final state there is no waiter. Any pending command or remaining hold belongs
+         * to a lapsed session. */
         assert(up && q0 == NONE);
         assert((cl[0].op == 0 || cl[0].again) && (cl[1].op == 0 || cl[1].again));
         assert(holder == NONE || se[holder].state == LAPSED);

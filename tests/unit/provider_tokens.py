@@ -1,7 +1,7 @@
-"""What identity providers put into their tokens: after their documentation or source, with made-up values.
+"""Sample tokens of identity providers, based on their documentation or source, with made-up values.
 
-Each row says what the gateway is told (audience, roles_claim, scope; the issuer is the token's), and what it must
-make of the token: a subject with roles, or a refusal with certain words in it."""
+Each row has the gateway's settings (audience, roles_claim, scope; the issuer is the token's) and the expected
+result: a subject with roles, or an error that contains certain keywords."""
 
 NOW = 1800000000
 GUID = "11111111-2222-4333-8444-%012d"

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Does a man page describe exactly the options that its program has?
+"""Check that a man page describes exactly the options of its program.
 
     test_man_options.py PROGRAM PAGE
 
@@ -7,7 +7,7 @@ PROGRAM --help has the options in its left column, made from the table that the 
 `holdfast`, `help --json` has those of all commands.  PAGE must describe each of them once, in the section
 OPTIONS, with the same argument.
 
-Exit status: 0 if so; 1 if not: each difference is a sentence on standard output.
+Exit status: 0 if the options match, or 1 with each difference on standard output.
 """
 import json
 import os
@@ -22,7 +22,7 @@ WIDTH = 80  # Of a terminal, for --help.
 
 
 def read_help(text):
-    """The options."""
+    """Return the options that --help lists."""
     options, is_list = set(), False
     for line in text.splitlines():
         is_list = is_list or line.startswith(("Options", "  -"))
@@ -33,7 +33,7 @@ def read_help(text):
 
 
 def read_table(table):
-    """The same of `holdfast help --json`."""
+    """Return the options that `holdfast help --json` lists."""
     options = set()
     for option in [*table["options"], *(o for c in table["commands"] for o in c["options"])]:
         argument = " " + option["argument"] if option["argument"] else ""
@@ -55,7 +55,7 @@ def plain(line):
 
 
 def read_page(text):
-    """Return the same of a man page, as a list."""
+    """Return a list of the options that a man page describes."""
     options, section, lines = [], "", text.splitlines()
     for before, line in zip(lines, lines[1:]):
         if before.startswith(".SH "):
@@ -66,7 +66,7 @@ def read_page(text):
 
 
 def compare(program, page):
-    """Yield a sentence for each difference."""
+    """Yield a message for each difference."""
     text = output(program, "--help")
     with open(page, encoding="utf-8") as f:
         described = read_page(f.read())
