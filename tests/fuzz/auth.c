@@ -138,7 +138,7 @@ static void try_policy(struct bytes text)
                 struct policy_rights *rights = policy_resolve(policy, &subjects[i]);
                 if (lock_name_check(path) == LOCK_NAME_FINE)
                     fuzz_require(policy_rights_allow(rights, (enum policy_verb)verb, path) == with,
-                                 "two judges, two opinions");
+                                 "precomputed rights disagree with policy_allows()");
                 policy_rights_free(rights);
             }
         }

@@ -308,7 +308,7 @@ static void on_output(struct stream *s, struct bytes out)
         fuzz_stream_said(s, bytes_str(SECRET)))
         return;
     fuzz_require(memmem(out.data, out.size, SECRET, strlen(SECRET)) == NULL,
-                 "the mount is told of what it may not see");
+                 "the mount received a name that it may not read");
 }
 
 static void start(struct door *d, bool has_policy)

@@ -163,10 +163,10 @@ static void look(struct client_conn *k)
     while (at < k->out.size) {
         int rv = frame_parse(bytes_of(k->out.data + at, k->out.size - at), FRAME_CLIENT_BYTES_MAX,
                              &body, &size);
-        fuzz_require(rv == 1, "the library sends what is no frame");
+        fuzz_require(rv == 1, "the library sent an invalid frame");
         const Hf__ClientFrame *f = (const Hf__ClientFrame *)(const void *)pack_parse(
             &a, &hf__client_frame__descriptor, body);
-        fuzz_require(f != NULL, "the library sends what is no message");
+        fuzz_require(f != NULL, "the library sent an invalid message");
         world.ids[world.n_ids++ % OPEN_MAX] = f->id;
         at += size;
     }

@@ -169,7 +169,7 @@ static void on_seen(void *arg, uint64_t id, uint64_t incarnation)
 static void on_learnt(void *arg, uint64_t cluster_id)
 {
     (void)arg;
-    fuzz_require(cluster_id != 0, "learns that there is no cluster");
+    fuzz_require(cluster_id != 0, "the node learned cluster ID 0");
 }
 
 static void on_frame(void *arg, uint64_t from, const Hf__PeerFrame *frame)
@@ -197,7 +197,7 @@ static void on_end(void *arg, uint64_t id)
 static void on_wiped(void *arg, uint64_t by)
 {
     (void)arg;
-    fuzz_require(by != 0, "wiped by nobody");
+    fuzz_require(by != 0, "node ID 0 reported this node as wiped");
 }
 
 static bool on_wanted(void *arg, uint64_t from, uint64_t index, char *ret_path, size_t size)
@@ -423,7 +423,7 @@ static void finish(struct peers *p)
         (void)uv_run(&world.loop, UV_RUN_NOWAIT);
     }
     fuzz_require(world.closed, "the peers do not close");
-    fuzz_require(world.n_dials == 0 && world.n_work == 0, "something is under way");
+    fuzz_require(world.n_dials == 0 && world.n_work == 0, "work is still pending after close");
     stream_hub_deinit(&world.hub);
 }
 

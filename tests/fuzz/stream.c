@@ -138,8 +138,8 @@ static void look(struct stream *s)
     while (at < s->out.size) {
         int rv =
             frame_parse(bytes_of(s->out.data + at, s->out.size - at), expected_max, &body, &size);
-        fuzz_require(rv == 1, "what goes out is no frame");
-        fuzz_require(pack_parse(&a, expected, body) != NULL, "what goes out is no message");
+        fuzz_require(rv == 1, "the output is not a valid frame");
+        fuzz_require(pack_parse(&a, expected, body) != NULL, "the output is not a valid message");
         arena_reset(&a);
         at += size;
     }

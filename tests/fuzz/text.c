@@ -136,7 +136,7 @@ static void try_path(struct bytes text)
     const char *parent = slash != NULL ? s : "";
     if ((parent[0] == '\0' || lock_path_valid(bytes_str(parent))) &&
         path_join(parent, name, &path) == 0) {
-        fuzz_require(lock_path_valid(bytes_str(path)), "'%s' is no path", path);
+        fuzz_require(lock_path_valid(bytes_str(path)), "'%s' is not a valid path", path);
         fuzz_require(strcmp(path_name(path), name) == 0, "another name");
     }
     (void)path_names_lock(name);

@@ -54,7 +54,7 @@ static bool sound(struct model *m, const struct lock_table *t)
         printf("lock_check: %s\n", why);
     bool kept = m_trees_are_kept(m);
     if (!kept)
-        printf("somebody holds a lock in another one's tree\n");
+        printf("a hold conflicts with another owner's tree lock\n");
     return why == NULL && kept && compare_state(m, t);
 }
 

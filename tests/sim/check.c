@@ -375,8 +375,7 @@ static void check_end_calm(struct world *w, const struct node *leader)
 {
     uint64_t term = replica_view(leader->replica).term;
     if (w->calm_term != 0 && (term != w->calm_term || check_elections(w) != w->calm_elections))
-        world_fail(w,
-                   "somebody stood for election in peace, %llu times; the term is %llu, was %llu",
+        world_fail(w, "a healthy cluster started %llu elections; the term is %llu, was %llu",
                    (unsigned long long)(check_elections(w) - w->calm_elections),
                    (unsigned long long)term, (unsigned long long)w->calm_term);
 }

@@ -164,7 +164,7 @@ static void on_bytes(void *arg, struct bytes bytes)
     }
     buf_consume(&k->in, at);
     if (rv < 0)
-        world_fail(k->site->world, "a node sends what is no message");
+        world_fail(k->site->world, "a node sent an invalid message");
     k->n_refs--; /* A scheduled call frees a closed connection. */
 }
 

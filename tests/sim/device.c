@@ -374,7 +374,7 @@ static ssize_t device_write(struct kernel *k, const void *data, size_t size)
     c->answer.was_immediate = c->read_ns == clock_boot_ns(&k->site->clock.clock);
     if (c->answer.error == 0 && c->message.head.opcode == FUSE_CREATE &&
         !S_ISREG(c->answer.entry.attr.st_mode))
-        world_fail(k->site->world, "CREATE gives inode %llx, which is no file",
+        world_fail(k->site->world, "CREATE gives inode %llx, which is not a file",
                    (unsigned long long)c->answer.entry.ino);
     if (tells_of_inode(c))
         inode_seen(k, c->answer.entry.ino, c->answer.entry.attr.st_mode & S_IFMT);

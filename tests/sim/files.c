@@ -211,12 +211,12 @@ static void judge_change(struct world *w,
     if (old->id == 0 || old->is_bound)
         return;
     if ((now->id != old->id || now->is_bound) && !(done && is_taken(c, p, old->id)))
-        world_fail(w, "file %llu is gone from %s, and nobody removed it",
+        world_fail(w, "file %llu is gone from %s, but no command removed it",
                    (unsigned long long)old->id, p->path);
     else if (now->id == old->id && (now->sum != old->sum || now->size != old->size) &&
              !(done && c->op == LOCK_OP_WRITE && r->token == old->id))
-        world_fail(w, "file %llu at %s has another text, and nobody wrote it",
-                   (unsigned long long)old->id, p->path);
+        world_fail(w, "file %llu at %s changed without a write", (unsigned long long)old->id,
+                   p->path);
 }
 
 /* A WRITE without data that creates the file of a lease fills it with the lease's note. */
@@ -443,7 +443,7 @@ bool world_file_had_text(const struct world *w,
 void world_was_missing(struct world *w, const char *path, uint64_t since_index)
 {
     if (!stood(w, path, since_index, is_free, 0))
-        world_fail(w, "%s is not found, and a file stands there since before index %llu", path,
+        world_fail(w, "%s was not found, but has existed since before index %llu", path,
                    (unsigned long long)since_index);
 }
 

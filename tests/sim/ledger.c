@@ -349,7 +349,7 @@ request_check(struct world *w, const struct lock_command *c, const struct lock_r
         t->code = r->code;
         t->token = r->token;
     } else if (!t->executed || !is_told_again(w->ledger, c, t, r)) {
-        world_fail(w, "request %llu of session %llu was told %s, token %llu, and now %s, %llu",
+        world_fail(w, "request %llu of session %llu returned %s, token %llu, and now %s, %llu",
                    (unsigned long long)c->seq, (unsigned long long)c->session_id,
                    lock_code_name(t->code), (unsigned long long)t->token, lock_code_name(r->code),
                    (unsigned long long)r->token);

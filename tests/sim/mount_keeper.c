@@ -269,7 +269,8 @@ static void on_next(struct call *c)
         keeper_plan(m, STEPS_MAX); /* Kill the new daemon soon. */
     error = daemon_go_on(m, records);
     if (error < 0)
-        world_fail(w, "mount %u: another daemon can't go on: %s", m->site.number, strerror(-error));
+        world_fail(w, "mount %u: the new daemon cannot resume: %s", m->site.number,
+                   strerror(-error));
     else if (!m->site.is_dead)
         take_over(m);
 }
