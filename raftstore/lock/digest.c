@@ -86,13 +86,18 @@ static void mix_account(struct mix *m, const struct account *a)
         mix_bytes(m, account_name(a));
 }
 
-/* Objects from older feature levels have no names, and their digest must not change. */
-static void mix_names(struct mix *m, struct lock_names names)
+/* Hash a holder's optional fields up to the highest level that it uses, so that a new field does
+ * not change the digest of objects from older feature levels. */
+static void mix_optional(struct mix *m, struct lock_holder holder)
 {
-    if (names_empty(names))
-        return;
-    mix_bytes(m, names.user);
-    mix_bytes(m, names.program);
+    uint32_t level = holder_level(&holder);
+    const struct holder_field *f = &holder_fields[HOLDER_OPTIONAL];
+    for (; f->column != NULL && f->level <= level; f++) {
+        if (f->type == HOLDER_TEXT)
+            mix_bytes(m, *holder_text(&holder, f));
+        else
+            mix_pair(m, *holder_number(&holder, f), 0);
+    }
 }
 
 void digest_hold(struct lock_table *t, const struct hold *h, bool add)
@@ -119,7 +124,7 @@ void digest_hold(struct lock_table *t, const struct hold *h, bool add)
     mix_bytes(&m, hold_owner(h));
     mix_bytes(&m, hold_note(h));
     mix_account(&m, h->account);
-    mix_names(&m, hold_names(h));
+    mix_optional(&m, hold_holder(h));
     mix_add(t, &m, add);
 }
 
@@ -140,7 +145,7 @@ void digest_waiter(struct lock_table *t, const struct waiter *w, bool add)
     mix_bytes(&m, waiter_owner(w));
     mix_bytes(&m, waiter_note(w));
     mix_account(&m, w->account);
-    mix_names(&m, waiter_names(w));
+    mix_optional(&m, waiter_holder(w));
     if ((w->blocker | w->yield_ns | w->n_yields) != 0) {
         mix_pair(&m, w->blocker, w->yield_ns);
         mix_pair(&m, w->n_yields, 0);

@@ -91,7 +91,7 @@ static int out_hold(struct out *o, const struct hold *h, struct bytes path)
     row.hold.path = path;
     row.hold.owner = hold_owner(h);
     row.hold.note = hold_note(h);
-    row.hold.names = hold_names(h);
+    row.hold.holder = hold_holder(h);
     row.hold.user = account_name(h->account);
     row.hold.token = h->token;
     row.hold.session_id = h->session_id;
@@ -111,10 +111,6 @@ static int out_hold(struct out *o, const struct hold *h, struct bytes path)
     row.hold.twin = hold_twin(h);
     row.hold.session_bound = hold_session(h) != NULL;
     row.hold.follows = h->follows;
-    row.hold.pid = h->pid;
-    row.hold.uid = h->uid;
-    row.hold.gid = h->gid;
-    row.hold.perm = h->perm;
     return o->visit(o->arg, &row);
 }
 
@@ -147,7 +143,7 @@ static int out_waiter(struct out *o, const struct waiter *w)
     row.waiter.n_paths = w->n_paths;
     row.waiter.owner = waiter_owner(w);
     row.waiter.note = waiter_note(w);
-    row.waiter.names = waiter_names(w);
+    row.waiter.holder = waiter_holder(w);
     row.waiter.user = account_name(w->account);
     row.waiter.blocker = w->blocker;
     row.waiter.yield_ns = w->yield_ns;
@@ -167,10 +163,6 @@ static int out_waiter(struct out *o, const struct waiter *w)
     row.waiter.limit = w->limit;
     row.waiter.kind = w->kind;
     row.waiter.flags = w->flags;
-    row.waiter.pid = w->pid;
-    row.waiter.uid = w->uid;
-    row.waiter.gid = w->gid;
-    row.waiter.perm = w->perm;
     return o->visit(o->arg, &row);
 }
 

@@ -246,14 +246,13 @@ enum lock_code link_file(struct op *o)
         .claim = {c->owner, 0, LOCK_RANGE_END, true, 0},
         .note = c->note,
         .ttl_ms = (uint32_t)c->ttl_ms,
-        .names = c->names,
-        .pid = c->pid,
-        .uid = f->uid,
-        .gid = f->gid,
-        .perm = f->perm,
+        .holder = holder_of_command(c),
         .n_paths = 1,
         .kind = c->kind,
     };
+    r.holder.uid = f->uid;
+    r.holder.gid = f->gid;
+    r.holder.perm = f->perm;
     assert(n->holds == NULL && n->contention == NULL); /* Checked by place_free(). */
     struct hold *made = hold_new(t, n, &r, t->next_token++);
     uint64_t hold_token = table_has_identity(t) && at.lease == NULL ? 0 : made->token;

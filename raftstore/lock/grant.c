@@ -395,7 +395,7 @@ grant_path(struct lock_table *t, const struct acquisition *r, struct path_node *
     struct acquisition made = *r;
     const struct directory *parent = n->parent->directory;
     if (t->level >= LOCK_LEVEL_PERMISSIONS && (parent->perm & PERM_SET_GROUP_ID) != 0)
-        made.gid = parent->gid;
+        made.holder.gid = parent->gid;
     /* All holds of one owner on a lock must agree on whether they lock the file or the path, so the
      * new hold takes that setting from an existing one. */
     struct owner_cursor own = owner_holds(n, r->claim.owner);

@@ -34,29 +34,37 @@ struct bytes hold_note(const struct hold *h)
     return bytes_of(p + sizeof size, size);
 }
 
-static unsigned char *names_at(const struct hold *h)
+static unsigned char *optional_at(const struct hold *h)
 {
     return owner_at(h) + h->owner_size + (h->has_note ? 2 + hold_note(h).size : 0);
 }
 
-struct lock_names hold_names(const struct hold *h)
+struct lock_holder hold_holder(const struct hold *h)
 {
-    return h->has_names ? names_load(names_at(h)) : (struct lock_names){0};
+    struct lock_holder holder = {.pid = h->pid, .uid = h->uid, .gid = h->gid, .perm = h->perm};
+    if (h->has_optional)
+        holder_unpack(&holder, optional_at(h));
+    return holder;
 }
 
-/* Allocate a zeroed hold with the given optional parts, owner, note and names. */
-struct hold *
-hold_alloc(bool extra, bool file, struct bytes owner, struct bytes note, struct lock_names names)
+/* Allocate a zeroed hold with the given optional parts, owner, note and holder. */
+struct hold *hold_alloc(
+    bool extra, bool file, struct bytes owner, struct bytes note, const struct lock_holder *holder)
 {
     size_t fixed = sizeof(struct hold) + (extra ? sizeof(struct hold_extra) : 0) +
                    (file ? sizeof(struct hold_file) : 0);
     uint16_t note_size = (uint16_t)note.size;
     assert(owner.size > 0 && owner.size <= LOCK_OWNER_BYTES_MAX &&
            note.size <= LOCK_NOTE_BYTES_MAX);
+    bool has_optional = holder_level(holder) > 0;
     struct hold *h = xmalloc(fixed + owner.size + (note_size > 0 ? 2u + note_size : 0u) +
-                             (names_empty(names) ? 0 : names_size(names)));
+                             (has_optional ? holder_packed_size(holder) : 0));
     memset(h, 0, fixed);
-    h->has_names = !names_empty(names);
+    h->pid = holder->pid;
+    h->uid = holder->uid;
+    h->gid = holder->gid;
+    h->perm = holder->perm & LOCK_PERM_MAX;
+    h->has_optional = has_optional;
     h->has_extra = extra;
     h->has_file = file;
     h->has_note = note_size > 0;
@@ -67,8 +75,8 @@ hold_alloc(bool extra, bool file, struct bytes owner, struct bytes note, struct 
         memcpy(p + owner.size, &note_size, sizeof note_size);
         memcpy(p + owner.size + sizeof note_size, note.data, note_size);
     }
-    if (h->has_names)
-        names_store(names_at(h), names);
+    if (has_optional)
+        holder_pack(holder, optional_at(h));
     return h;
 }
 
@@ -83,17 +91,13 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
     bool extra = !whole || r->ttl_ms == 0 || r->lock_delay_ms != 0 || r->agent_number != 0 ||
                  r->claim.limit != 0;
     struct hold *h =
-        hold_alloc(extra, r->has_file || r->mtime_ns != 0, r->claim.owner, r->note, r->names);
+        hold_alloc(extra, r->has_file || r->mtime_ns != 0, r->claim.owner, r->note, &r->holder);
     h->token = token;
     h->since_ns = h->renewed_ns = t->stamp_ns;
     h->session_id = r->session->id;
     h->account = r->account;
     h->node = n;
     h->ttl_ms = r->ttl_ms;
-    h->pid = r->pid;
-    h->uid = r->uid;
-    h->gid = r->gid;
-    h->perm = r->perm & LOCK_PERM_MAX;
     h->exclusive = r->claim.exclusive;
     h->follows = (r->flags & WAITER_F_FOLLOWS) != 0;
     h->kind = (uint8_t)(r->kind & 7u);
@@ -117,7 +121,8 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
 struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note)
 {
     extra = extra || h->has_extra;
-    struct hold *d = hold_alloc(extra, file || h->has_file, hold_owner(h), note, hold_names(h));
+    struct lock_holder holder = hold_holder(h);
+    struct hold *d = hold_alloc(extra, file || h->has_file, hold_owner(h), note, &holder);
     d->token = h->token;
     d->since_ns = h->since_ns;
     d->renewed_ns = h->renewed_ns;
@@ -125,10 +130,6 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
     d->account = h->account;
     d->node = h->node;
     d->ttl_ms = h->ttl_ms;
-    d->pid = h->pid;
-    d->uid = h->uid;
-    d->gid = h->gid;
-    d->perm = h->perm;
     d->exclusive = h->exclusive;
     d->kind = h->kind;
     d->follows = h->follows;

@@ -162,13 +162,14 @@ static bool hold_row_valid(const struct lock_table *t, const struct lock_row *ro
                                 : !ttl_valid(row->hold.ttl_ms))
         return false;
     return owner_valid(row->hold.owner) && row->hold.note.size <= LOCK_NOTE_BYTES_MAX &&
-           names_valid(t, row->hold.names) && row->hold.token != 0 &&
+           holder_valid(&row->hold.holder, t->level) && row->hold.token != 0 &&
            row->hold.token < t->next_token &&
            session_count(row->hold.session_id) < t->next_session_id &&
            deadline_ns == row->hold.deadline_ns && row->hold.start <= row->hold.end &&
            row->hold.renewed_ns <= 2 * LOCK_STAMP_MAX && /* Renewals cannot overflow this. */
            row->hold.lock_delay_ms <= LOCK_TTL_MS_MAX && mode_valid(row->hold.mode) &&
-           (unsigned)row->hold.kind <= LOCK_KIND_DIRECTORY && row->hold.perm <= LOCK_PERM_MAX &&
+           (unsigned)row->hold.kind <= LOCK_KIND_DIRECTORY &&
+           row->hold.holder.perm <= LOCK_PERM_MAX &&
            limit_valid(row->hold.limit, row->hold.mode, row->hold.kind, row->hold.start,
                        row->hold.end);
 }
@@ -189,7 +190,7 @@ static int in_hold(struct lock_table *t, const struct lock_row *row)
     bool extra = !whole || row->hold.session_bound || row->hold.lock_delay_ms != 0 ||
                  row->hold.agent != 0 || row->hold.limit != 0;
     bool file = (row->hold.mtime_ns | row->hold.file_token | row->hold.twin) != 0;
-    struct hold *h = hold_alloc(extra, file, claim.owner, row->hold.note, row->hold.names);
+    struct hold *h = hold_alloc(extra, file, claim.owner, row->hold.note, &row->hold.holder);
     h->token = row->hold.token;
     h->since_ns = row->hold.since_ns;
     h->renewed_ns = row->hold.renewed_ns;
@@ -197,10 +198,6 @@ static int in_hold(struct lock_table *t, const struct lock_row *row)
     h->account = t->payer;
     h->node = n;
     h->ttl_ms = (uint32_t)row->hold.ttl_ms;
-    h->pid = row->hold.pid;
-    h->uid = row->hold.uid;
-    h->gid = row->hold.gid;
-    h->perm = row->hold.perm & LOCK_PERM_MAX;
     h->exclusive = claim.exclusive;
     h->follows = row->hold.follows;
     h->kind = (uint8_t)((unsigned)row->hold.kind & 7u);
@@ -245,12 +242,12 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
            (row->waiter.flags & ~flags) == 0 && (!front || row->waiter.n_paths == 1) &&
            (row->waiter.convert_token == 0 || (front && row->waiter.limit == 0)) &&
            owner_valid(row->waiter.owner) && row->waiter.note.size <= LOCK_NOTE_BYTES_MAX &&
-           names_valid(t, row->waiter.names) && row->waiter.start <= row->waiter.end &&
+           holder_valid(&row->waiter.holder, t->level) && row->waiter.start <= row->waiter.end &&
            row->waiter.lock_delay_ms <= LOCK_TTL_MS_MAX &&
            (row->waiter.ttl_ms == 0 ? row->waiter.lock_delay_ms == 0
                                     : ttl_valid(row->waiter.ttl_ms)) &&
            mode_valid(row->waiter.mode) && (unsigned)row->waiter.kind <= LOCK_KIND_DIRECTORY &&
-           row->waiter.perm <= LOCK_PERM_MAX &&
+           row->waiter.holder.perm <= LOCK_PERM_MAX &&
            limit_valid(row->waiter.limit, row->waiter.mode, row->waiter.kind, row->waiter.start,
                        row->waiter.end);
 }
@@ -289,14 +286,10 @@ static int in_waiter(struct lock_table *t, const struct lock_row *row)
         .account = t->payer,
         .claim = claim,
         .note = row->waiter.note,
-        .names = row->waiter.names,
+        .holder = row->waiter.holder,
         .seq = row->waiter.seq,
         .ttl_ms = (uint32_t)row->waiter.ttl_ms,
         .lock_delay_ms = (uint32_t)row->waiter.lock_delay_ms,
-        .pid = row->waiter.pid,
-        .uid = row->waiter.uid,
-        .gid = row->waiter.gid,
-        .perm = row->waiter.perm,
         .flags = row->waiter.flags,
         .n_paths = row->waiter.n_paths,
         .kind = row->waiter.kind,

@@ -25,6 +25,7 @@ lock_lib = static_library(
     'heap.c',
     'hold.c',
     'hold_commands.c',
+    'holder.c',
     'import.c',
     'lease_file.c',
     'lease_set.c',

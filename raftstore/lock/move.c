@@ -92,11 +92,7 @@ enum lock_code op_link(struct op *o)
         .agent_number = 0,
         .ttl_ms = h->ttl_ms,
         .lock_delay_ms = h->has_extra ? hold_extra(h)->lock_delay_ms : 0,
-        .names = hold_names(h),
-        .pid = h->pid,
-        .uid = h->uid,
-        .gid = h->gid,
-        .perm = h->perm,
+        .holder = hold_holder(h),
         .n_paths = 1,
         .kind = c->kind,
     };

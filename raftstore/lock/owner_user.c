@@ -9,7 +9,7 @@
 static bool is_same_user(void *arg, struct hold *h)
 {
     const struct acquisition *r = arg;
-    return h->uid == r->uid || (h->pid == 0 && r->pid == 0);
+    return h->uid == r->holder.uid || (h->pid == 0 && r->holder.pid == 0);
 }
 
 /* Return true if another user holds the requested range under the same owner name. Every hold is

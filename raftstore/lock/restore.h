@@ -7,6 +7,7 @@
 #ifndef HOLDFAST_LOCK_RESTORE_H
 #define HOLDFAST_LOCK_RESTORE_H
 
+#include "raftstore/lock/holder.h"
 #include "raftstore/lock/lock.h"
 #include "raftstore/lock/registry.h"
 
@@ -55,7 +56,7 @@ struct lock_row {
         } result;
         struct {
             struct bytes path, owner, note, user;
-            struct lock_names names;
+            struct lock_holder holder;
             uint64_t token, session_id, deadline_ns, ttl_ms, since_ns, renewed_ns;
             uint64_t start, end, lock_delay_ms, agent;
             /* The modification time (0 = renewed_ns), the token that identifies the file (0 =
@@ -64,13 +65,13 @@ struct lock_row {
             enum lock_mode mode;
             enum lock_kind kind;
             bool session_bound, follows;
-            uint32_t pid, uid, gid, perm, limit;
+            uint32_t limit;
         } hold;
         struct {
             struct bytes paths[LOCK_POOL_MAX];
             unsigned n_paths;
             struct bytes owner, note, user;
-            struct lock_names names;
+            struct lock_holder holder;
             uint64_t blocker, yield_ns;
             uint32_t n_yields;
             uint64_t session_id, seq, since_ns, deadline_ns, queue_number;
@@ -79,7 +80,7 @@ struct lock_row {
             uint64_t convert_token;
             enum lock_mode mode;
             enum lock_kind kind;
-            uint32_t flags, pid, uid, gid, perm, limit;
+            uint32_t flags, limit;
         } waiter;
         struct {
             struct bytes path;

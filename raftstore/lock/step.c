@@ -185,7 +185,8 @@ static enum lock_code run_break(struct op *o)
 
 static enum lock_code run(struct op *o)
 {
-    if (o->c->subject.size > LOCK_SUBJECT_BYTES_MAX || !names_valid(o->t, o->c->names))
+    struct lock_holder sender = holder_of_command(o->c);
+    if (o->c->subject.size > LOCK_SUBJECT_BYTES_MAX || !holder_valid(&sender, o->t->level))
         return LOCK_INVALID;
     enum lock_code code = preconditions_check(o);
     if (code != LOCK_OK)

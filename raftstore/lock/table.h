@@ -89,8 +89,9 @@ struct session;
 struct waiter;
 
 /* A granted lock.  The allocation continues with hold_extra (if has_extra), hold_file (if
- * has_file), the owner, the note (if has_note: a two-byte size, then the bytes), and the names (if
- * has_names: see names_store()).  A lease expires at renewed_ns + ttl_ms. */
+ * has_file), the owner, the note (if has_note: a two-byte size, then the bytes), and the holder's
+ * optional fields (if has_optional: see holder_pack()).
+ * A lease expires at renewed_ns + ttl_ms. */
 struct hold {
     uint64_t token;
     uint64_t since_ns;       /* Cluster time of the grant. */
@@ -108,7 +109,7 @@ struct hold {
     uint32_t uid;
     uint32_t gid;
     uint16_t perm : 12;
-    uint16_t has_names : 1;
+    uint16_t has_optional : 1;
     uint8_t exclusive : 1;
     uint8_t kind : 3;
     uint8_t has_file : 1;
@@ -340,8 +341,8 @@ struct waiter {
     /* The waiter is in the table's tree of waiters that may have become grantable. */
     bool is_grant_candidate;
     enum lock_kind kind;
-    /* One queue entry per path (n_paths). The owner name, the note and the names
-     * (names_store()) follow in the same allocation. */
+    /* One queue entry per path (n_paths). The owner name, the note and the holder's optional
+     * fields (holder_pack()) follow in the same allocation. */
     struct link links[];
 };
 
@@ -556,16 +557,12 @@ struct acquisition {
     struct account *account;
     struct claim claim;
     struct bytes note;
-    struct lock_names names;
+    struct lock_holder holder;
     uint64_t agent_number; /* Client thread that made the request; 0 = no deadlock detection. */
     uint64_t seq;
     uint64_t mtime_ns;
     uint32_t ttl_ms;
     uint32_t lock_delay_ms;
-    uint32_t pid;
-    uint32_t uid;
-    uint32_t gid;
-    uint32_t perm;
     uint32_t flags;
     unsigned n_paths;
     bool has_file; /* Allocate the hold with the optional file attributes (struct hold_file). */
@@ -576,39 +573,6 @@ struct acquisition {
 static inline bool table_is_fair(const struct lock_table *t)
 {
     return t->level >= LOCK_LEVEL_FAIRNESS;
-}
-
-static inline bool names_empty(struct lock_names names)
-{
-    return names.user.size == 0 && names.program.size == 0;
-}
-
-static inline bool names_valid(const struct lock_table *t, struct lock_names names)
-{
-    size_t max = t->level >= LOCK_LEVEL_NAMES ? LOCK_NAME_BYTES_MAX : 0;
-    return names.user.size <= max && names.program.size <= max;
-}
-
-/* Return the number of bytes that names_store() writes. */
-static inline size_t names_size(struct lock_names names)
-{
-    return 2 + names.user.size + names.program.size;
-}
-
-/* Store the names in the allocation of a hold or waiter: two one-byte sizes, then the bytes. */
-static inline void names_store(unsigned char *p, struct lock_names names)
-{
-    p[0] = (unsigned char)names.user.size;
-    p[1] = (unsigned char)names.program.size;
-    if (names.user.size > 0)
-        memcpy(p + 2, names.user.data, names.user.size);
-    if (names.program.size > 0)
-        memcpy(p + 2 + names.user.size, names.program.data, names.program.size);
-}
-
-static inline struct lock_names names_load(const unsigned char *p)
-{
-    return (struct lock_names){bytes_of(p + 2, p[0]), bytes_of(p + 2 + p[0], p[1])};
 }
 
 static inline bool command_is_pool(const struct lock_command *c)
@@ -741,11 +705,11 @@ void hold_link(struct lock_table *t, struct hold *h);
 void hold_link_piece(struct lock_table *t, struct hold *h, struct hold *twin);
 void hold_unlink(struct lock_table *t, struct hold *h);
 void hold_replace(struct lock_table *t, struct hold *h, struct hold *d);
-struct hold *
-hold_alloc(bool extra, bool file, struct bytes owner, struct bytes note, struct lock_names names);
+struct hold *hold_alloc(
+    bool extra, bool file, struct bytes owner, struct bytes note, const struct lock_holder *holder);
 struct bytes hold_owner(const struct hold *h);
 struct bytes hold_note(const struct hold *h);
-struct lock_names hold_names(const struct hold *h);
+struct lock_holder hold_holder(const struct hold *h);
 static inline struct hold_extra *hold_extra(const struct hold *h)
 {
     return h->has_extra ? (struct hold_extra *)(uintptr_t)h->tail : NULL;
@@ -1015,7 +979,7 @@ void waiter_touch(struct lock_table *t, const struct waiter *w);
 struct waiter *waiter_find(const struct session *s, uint64_t seq);
 struct bytes waiter_owner(const struct waiter *w);
 struct bytes waiter_note(const struct waiter *w);
-struct lock_names waiter_names(const struct waiter *w);
+struct lock_holder waiter_holder(const struct waiter *w);
 uint64_t request_need(enum lock_kind kind, unsigned n_paths);
 uint64_t waiter_need(const struct waiter *w);
 struct acquisition waiter_request(const struct waiter *w);

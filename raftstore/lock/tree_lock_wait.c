@@ -231,8 +231,8 @@ static bool is_inside(const struct path_node *directory, const struct acquisitio
     const struct hold *h = first != NULL ? hold_extra(first)->session_prev : NULL;
     for (unsigned i = 0; h != NULL && i < INSIDE_HOLDS_MAX; i++) {
         const struct path_node *d = node_covering(h->node);
-        bool is_own =
-            (r->pid != 0 && h->pid == r->pid) || bytes_equal(hold_owner(h), r->claim.owner);
+        bool is_own = (r->holder.pid != 0 && h->pid == r->holder.pid) ||
+                      bytes_equal(hold_owner(h), r->claim.owner);
         while (is_own && d != NULL && d != directory)
             d = d->parent;
         if (is_own && d != NULL)

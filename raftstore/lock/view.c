@@ -35,15 +35,11 @@ static struct lock_hold_view view_hold(const struct lock_table *t, const struct 
         .file_token = file_token(h),
         .n_links = file_links(t, h),
         .lapsed = bound != NULL && bound->lapsed,
-        .pid = h->pid,
-        .uid = h->uid,
-        .gid = h->gid,
-        .perm = h->perm,
         .owner = hold_owner(h),
         .note = hold_note(h),
         .host = session_host(acquirer),
         .origin_host = acquirer != NULL ? session_host(acquirer) : account_host(h->account),
-        .names = hold_names(h),
+        .holder = hold_holder(h),
     };
 }
 
@@ -237,11 +233,9 @@ static struct lock_waiter_view view_waiter(const struct waiter *w)
         .mode = w->exclusive ? LOCK_EXCLUSIVE : LOCK_SHARED,
         .limit = w->limit,
         .kind = w->kind,
-        .pid = w->pid,
-        .uid = w->uid,
         .owner = waiter_owner(w),
         .host = session_host(w->session),
-        .names = waiter_names(w),
+        .holder = waiter_holder(w),
     };
 }
 

@@ -5,6 +5,7 @@
 #ifndef HOLDFAST_LOCK_VIEW_H
 #define HOLDFAST_LOCK_VIEW_H
 
+#include "raftstore/lock/holder.h"
 #include "raftstore/lock/lock.h"
 
 /* A granted lock. */
@@ -31,16 +32,12 @@ struct lock_hold_view {
     unsigned n_links; /* Holds that share the file, including this one. */
     bool lapsed;      /* The session expired; the hold stays until a request needs it. */
     uint32_t limit;   /* Maximum holders of a semaphore; 0 = not a semaphore. */
-    uint32_t pid;
-    uint32_t uid;
-    uint32_t gid;
-    uint32_t perm;
     struct bytes owner;
     struct bytes note;
     struct bytes host; /* Host of the acquiring session; empty after that session ended. */
     /* Host of the acquiring session, also after it ended; empty if unknown. */
     struct bytes origin_host;
-    struct lock_names names;
+    struct lock_holder holder;
 };
 
 /* A queued request. */
@@ -55,11 +52,9 @@ struct lock_waiter_view {
     enum lock_mode mode;
     enum lock_kind kind;
     uint32_t limit;
-    uint32_t pid;
-    uint32_t uid;
     struct bytes owner;
     struct bytes host;
-    struct lock_names names;
+    struct lock_holder holder;
 };
 
 /* A small file, seen through one of its names. */

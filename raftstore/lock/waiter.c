@@ -27,9 +27,11 @@ struct bytes waiter_note(const struct waiter *w)
     return bytes_of(owner_at(w) + w->owner_size, w->note_size);
 }
 
-struct lock_names waiter_names(const struct waiter *w)
+struct lock_holder waiter_holder(const struct waiter *w)
 {
-    return names_load(owner_at(w) + w->owner_size + w->note_size);
+    struct lock_holder holder = {.pid = w->pid, .uid = w->uid, .gid = w->gid, .perm = w->perm};
+    holder_unpack(&holder, owner_at(w) + w->owner_size + w->note_size);
+    return holder;
 }
 
 /* Return how many holds a request can add.  A POSIX lock can also split one of its owner's holds.
@@ -51,15 +53,11 @@ struct acquisition waiter_request(const struct waiter *w)
         .account = w->account,
         .claim = waiter_claim(w),
         .note = waiter_note(w),
-        .names = waiter_names(w),
+        .holder = waiter_holder(w),
         .agent_number = w->agent == NULL ? 0 : w->agent->number,
         .seq = w->seq,
         .ttl_ms = w->ttl_ms,
         .lock_delay_ms = w->lock_delay_ms,
-        .pid = w->pid,
-        .uid = w->uid,
-        .gid = w->gid,
-        .perm = w->perm,
         .flags = w->flags,
         .n_paths = w->n_paths,
         /* Never weaken a lease that the owner acquired while this request waited. */
@@ -72,7 +70,8 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
 {
     size_t fixed = sizeof(struct waiter) + r->n_paths * sizeof(struct link);
     assert(r->n_paths >= 1 && r->n_paths <= LOCK_POOL_MAX && r->claim.start <= r->claim.end);
-    struct waiter *w = xmalloc(fixed + r->claim.owner.size + r->note.size + names_size(r->names));
+    struct waiter *w =
+        xmalloc(fixed + r->claim.owner.size + r->note.size + holder_packed_size(&r->holder));
     memset(w, 0, fixed);
     w->seq = r->seq;
     w->deadline_ns = deadline_ns;
@@ -86,10 +85,10 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
     w->ttl_ms = r->ttl_ms;
     w->lock_delay_ms = r->lock_delay_ms;
     w->flags = r->flags;
-    w->pid = r->pid;
-    w->uid = r->uid;
-    w->gid = r->gid;
-    w->perm = r->perm;
+    w->pid = r->holder.pid;
+    w->uid = r->holder.uid;
+    w->gid = r->holder.gid;
+    w->perm = r->holder.perm;
     w->n_paths = r->n_paths;
     w->kind = r->kind;
     w->owner_size = (uint8_t)r->claim.owner.size;
@@ -98,7 +97,7 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
     memcpy(p, r->claim.owner.data, r->claim.owner.size);
     if (r->note.size > 0)
         memcpy(p + w->owner_size, r->note.data, r->note.size);
-    names_store(p + w->owner_size + w->note_size, r->names);
+    holder_pack(&r->holder, p + w->owner_size + w->note_size);
     return w;
 }
 

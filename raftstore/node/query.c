@@ -95,12 +95,12 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     h->host = pack_binary(v->host);
     if (v->host.size == 0)
         h->origin_host = pack_binary(v->origin_host);
-    h->user = pack_binary(v->names.user);
-    h->program = pack_binary(v->names.program);
-    h->pid = v->pid;
-    h->uid = v->uid;
-    h->gid = v->gid;
-    h->perm = v->perm;
+    h->user = pack_binary(v->holder.names.user);
+    h->program = pack_binary(v->holder.names.program);
+    h->pid = v->holder.pid;
+    h->uid = v->holder.uid;
+    h->gid = v->holder.gid;
+    h->perm = v->holder.perm;
     h->linked = v->n_links > 1;
     h->n_links = v->n_links;
     h->mtime_ns = v->mtime_ns;
@@ -126,10 +126,10 @@ static Hf__Waiter *waiter_make(struct gather *g, const struct lock_waiter_view *
     w->start = v->start;
     w->end_inverted = UINT64_MAX - v->end;
     w->host = pack_binary(v->host);
-    w->user = pack_binary(v->names.user);
-    w->program = pack_binary(v->names.program);
-    w->pid = v->pid;
-    w->uid = v->uid;
+    w->user = pack_binary(v->holder.names.user);
+    w->program = pack_binary(v->holder.names.program);
+    w->pid = v->holder.pid;
+    w->uid = v->holder.uid;
     w->limit = v->limit;
     g->bytes += 100 + v->owner.size + v->host.size + w->user.len + w->program.len;
     return w;

@@ -20,7 +20,7 @@ static bool is_reachable(const struct lock_table *table, struct bytes path)
 
 static bool take_first_mode(void *arg, const struct lock_hold_view *hold)
 {
-    *(uint32_t *)arg = hold->perm;
+    *(uint32_t *)arg = hold->holder.perm;
     return false;
 }
 

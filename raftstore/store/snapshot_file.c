@@ -137,18 +137,18 @@ static int make_tables(struct writer *w)
                "PRAGMA cache_size=-4096; PRAGMA temp_store=MEMORY; PRAGMA application_id=%d;"
                "PRAGMA user_version=%d; BEGIN; CREATE TABLE meta(key TEXT, value);",
                SNAPSHOT_APPLICATION_ID, w->version);
-    for (unsigned i = 0; i < snapshot_n_tables(w->version); i++)
-        buf_printf(&sql, "CREATE TABLE %s(%s%s%s%s%s);", snapshot_tables[i].name,
-                   snapshot_tables[i].columns, w->version >= 6 ? snapshot_tables[i].columns_6 : "",
-                   w->version >= 7 ? snapshot_tables[i].columns_7 : "",
-                   w->version >= 8 ? snapshot_tables[i].columns_8 : "",
-                   w->version >= 9 ? snapshot_tables[i].columns_9 : "");
+    int n_columns[SNAPSHOT_TABLES] = {0};
+    for (unsigned i = 0; i < snapshot_n_tables(w->version); i++) {
+        buf_printf(&sql, "CREATE TABLE %s(", snapshot_tables[i].name);
+        n_columns[i] = snapshot_columns(&snapshot_tables[i], w->version, &sql);
+        buf_printf(&sql, ");");
+    }
     buf_add(&sql, "", 1);
     int error = sql_exec(w->db, w->path, (const char *)sql.data, &w->message);
     for (unsigned i = 0; i < snapshot_n_tables(w->version) && error == 0; i++) {
         sql.size = 0;
         buf_printf(&sql, "INSERT INTO %s VALUES(?", snapshot_tables[i].name);
-        for (int j = 1; j < snapshot_tables[i].n_columns[w->version - 1]; j++)
+        for (int j = 1; j < n_columns[i]; j++)
             buf_printf(&sql, ",?");
         buf_add(&sql, ")", 2);
         error =
@@ -161,14 +161,7 @@ static int make_tables(struct writer *w)
 /* Write the schema, rows and metadata to an open database. */
 static int write_database(struct writer *w, const struct lock_table *table, int64_t wall_offset_ns)
 {
-    uint32_t level = lock_level(table);
-    w->version = level == 0                         ? 3
-                 : level == 1                       ? 4
-                 : level < LOCK_LEVEL_IDENTITY      ? 5
-                 : level < LOCK_LEVEL_FAIRNESS      ? 6
-                 : level < LOCK_LEVEL_NAMES         ? 7
-                 : level < LOCK_LEVEL_PRECONDITIONS ? 8
-                                                    : SNAPSHOT_FORMAT_VERSION;
+    w->version = snapshot_version(lock_level(table));
     for (unsigned i = 0; i < SNAPSHOT_TABLES; i++)
         w->cursors[i] = (struct snapshot_cursor){
             .writing = true, .version = w->version, .wall_offset_ns = wall_offset_ns};

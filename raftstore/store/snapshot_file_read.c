@@ -136,7 +136,9 @@ static int read_table(struct reader *r, unsigned i)
 {
     const struct snapshot_table *t = &snapshot_tables[i];
     struct snapshot_cursor c = {.version = r->version};
-    int n_columns = t->n_columns[r->version - 1];
+    struct buf schema = BUF_INIT;
+    int n_columns = snapshot_columns(t, r->version, &schema);
+    buf_deinit(&schema);
     if (t->type == LOCK_ROW_HOLD && r->meta.tables[i].n_rows < r->size_bytes)
         lock_import_reserve(r->table, r->meta.tables[i].n_rows);
     char *sql = xasprintf("SELECT * FROM %s ORDER BY rowid", t->name);

@@ -20,8 +20,20 @@ static void add_sum_bytes(struct snapshot_cursor *c, struct bytes b)
         buf_add(&c->values, b.data, b.size);
 }
 
-static void u64(struct snapshot_cursor *c, uint64_t *value)
+/* If the cursor only lists the columns, add this column's definition and return true. */
+static bool declare(struct snapshot_cursor *c, const char *name, const char *type)
 {
+    if (c->schema == NULL)
+        return false;
+    buf_printf(c->schema, "%s%s%s", c->column > 0 ? ", " : "", name, type);
+    c->column++;
+    return true;
+}
+
+static void u64(struct snapshot_cursor *c, const char *name, uint64_t *value)
+{
+    if (declare(c, name, " INTEGER"))
+        return;
     if (c->writing)
         (void)sql_bind_u64(c->stmt, c->column + 1, *value);
     else
@@ -30,20 +42,20 @@ static void u64(struct snapshot_cursor *c, uint64_t *value)
     add_sum_u64(c, *value);
 }
 
-static void u32(struct snapshot_cursor *c, uint32_t *value)
+static void u32(struct snapshot_cursor *c, const char *name, uint32_t *value)
 {
     uint64_t wide = *value;
-    u64(c, &wide);
+    u64(c, name, &wide);
     if (c->writing)
         return;
     *value = (uint32_t)wide;
     c->bad = c->bad || *value != wide;
 }
 
-static void flag(struct snapshot_cursor *c, bool *value)
+static void flag(struct snapshot_cursor *c, const char *name, bool *value)
 {
     uint64_t wide = *value;
-    u64(c, &wide);
+    u64(c, name, &wide);
     if (c->writing)
         return;
     *value = wide != 0;
@@ -76,8 +88,11 @@ static bool is_text(struct bytes b)
     return true;
 }
 
-static void bytes(struct snapshot_cursor *c, struct bytes *b)
+static void bytes(struct snapshot_cursor *c, const char *name, struct bytes *b)
 {
+    /* An untyped column keeps text as text and blobs as blobs. */
+    if (declare(c, name, ""))
+        return;
     if (!c->writing)
         *b = sql_bytes(c->stmt, c->column);
     else if (is_text(*b))
@@ -91,16 +106,21 @@ static void bytes(struct snapshot_cursor *c, struct bytes *b)
 
 /* Bind or read an enum stored as text. `words` is NULL-terminated; words[i] names the value first +
  * i. */
-static unsigned
-word(struct snapshot_cursor *c, const char *const *words, unsigned first, unsigned value)
+static unsigned word(struct snapshot_cursor *c,
+                     const char *name,
+                     const char *const *words,
+                     unsigned first,
+                     unsigned value)
 {
+    if (declare(c, name, " TEXT"))
+        return value;
     struct bytes b = {0};
     unsigned n = 0;
     while (words[n] != NULL)
         n++;
     if (c->writing) /* The lock table never produces an unnamed value. */
         b = bytes_str(value >= first && value - first < n ? words[value - first] : "?");
-    bytes(c, &b);
+    bytes(c, name, &b);
     if (c->writing)
         return value;
     for (unsigned i = 0; i < n; i++)
@@ -110,23 +130,25 @@ word(struct snapshot_cursor *c, const char *const *words, unsigned first, unsign
     return first;
 }
 
-static void mode(struct snapshot_cursor *c, enum lock_mode *value)
+static void mode(struct snapshot_cursor *c, const char *name, enum lock_mode *value)
 {
     static const char *const words[] = {"shared", "exclusive", NULL};
-    *value = (enum lock_mode)word(c, words, LOCK_SHARED, *value);
+    *value = (enum lock_mode)word(c, name, words, LOCK_SHARED, *value);
 }
 
-static void kind(struct snapshot_cursor *c, enum lock_kind *value)
+static void kind(struct snapshot_cursor *c, const char *name, enum lock_kind *value)
 {
     static const char *const words[] = {"api",   "excl", "mkdir",     "symlink", "flock",
                                         "posix", "ofd",  "directory", NULL};
-    *value = (enum lock_kind)word(c, words, LOCK_KIND_API, *value);
+    *value = (enum lock_kind)word(c, name, words, LOCK_KIND_API, *value);
 }
 
 /* Bind or read an informational column: a cluster time as wall-clock milliseconds, or NULL if
  * unset. */
-static void wall(struct snapshot_cursor *c, uint64_t cluster_ns)
+static void wall(struct snapshot_cursor *c, const char *name, uint64_t cluster_ns)
 {
+    if (declare(c, name, " INTEGER"))
+        return;
     bool none = cluster_ns == 0 || cluster_ns == LOCK_DEADLINE_NEVER;
     int64_t ms = 0;
     if (c->writing) {
@@ -145,45 +167,72 @@ static void wall(struct snapshot_cursor *c, uint64_t cluster_ns)
     add_sum_u64(c, (uint64_t)ms);
 }
 
-static void names(struct snapshot_cursor *c, struct lock_names *value)
+int snapshot_version(uint32_t level)
 {
-    if (c->version < 8)
-        return;
-    bytes(c, &value->user);
-    bytes(c, &value->program);
+    return level == 0                         ? 3
+           : level == 1                       ? 4
+           : level < LOCK_LEVEL_IDENTITY      ? 5
+           : level < LOCK_LEVEL_FAIRNESS      ? 6
+           : level < LOCK_LEVEL_NAMES         ? 7
+           : level < LOCK_LEVEL_PRECONDITIONS ? 8
+                                              : SNAPSHOT_FORMAT_VERSION;
+}
+
+static void
+holder_column(struct snapshot_cursor *c, struct lock_holder *h, const struct holder_field *f)
+{
+    if (f->type == HOLDER_TEXT)
+        bytes(c, f->column, holder_text(h, f));
+    else
+        u32(c, f->column, holder_number(h, f));
+}
+
+/* Visit the fields of a holder that every format version has. */
+static void holder_fixed(struct snapshot_cursor *c, struct lock_holder *h)
+{
+    for (unsigned i = 0; i < HOLDER_OPTIONAL; i++)
+        holder_column(c, h, &holder_fields[i]);
+}
+
+static void holder_optional(struct snapshot_cursor *c, struct lock_holder *h)
+{
+    for (const struct holder_field *f = &holder_fields[HOLDER_OPTIONAL]; f->column != NULL; f++) {
+        if (c->version >= snapshot_version(f->level))
+            holder_column(c, h, f);
+    }
 }
 
 static void row_directory(struct snapshot_cursor *c, struct lock_row *r)
 {
-    bytes(c, &r->directory.path);
-    u64(c, &r->directory.directory_id);
-    flag(c, &r->directory.implicit);
-    u32(c, &r->directory.uid);
-    u32(c, &r->directory.gid);
-    u32(c, &r->directory.perm);
-    u64(c, &r->directory.changed_ns);
-    wall(c, r->directory.changed_ns);
+    bytes(c, "path", &r->directory.path);
+    u64(c, "directory_id", &r->directory.directory_id);
+    flag(c, "implicit", &r->directory.implicit);
+    u32(c, "uid", &r->directory.uid);
+    u32(c, "gid", &r->directory.gid);
+    u32(c, "perm", &r->directory.perm);
+    u64(c, "changed_ns", &r->directory.changed_ns);
+    wall(c, "changed", r->directory.changed_ns);
     if (c->version >= 6) {
-        u64(c, &r->directory.mtime_ns);
-        flag(c, &r->directory.abandoned);
+        u64(c, "mtime_ns", &r->directory.mtime_ns);
+        flag(c, "abandoned", &r->directory.abandoned);
     }
     if (c->version >= 7)
-        bytes(c, &r->directory.user);
+        bytes(c, "user", &r->directory.user);
 }
 
 static void row_session(struct snapshot_cursor *c, struct lock_row *r)
 {
-    u64(c, &r->session.session_id);
-    bytes(c, &r->session.host);
-    wall(c, r->session.deadline_ns);
-    u64(c, &r->session.deadline_ns);
-    u64(c, &r->session.ttl_ms);
-    u64(c, &r->session.opened_ns);
-    u64(c, &r->session.ack_seq);
-    flag(c, &r->session.lapsed);
+    u64(c, "session_id", &r->session.session_id);
+    bytes(c, "host", &r->session.host);
+    wall(c, "expires_at", r->session.deadline_ns);
+    u64(c, "deadline_ns", &r->session.deadline_ns);
+    u64(c, "ttl_ms", &r->session.ttl_ms);
+    u64(c, "opened_ns", &r->session.opened_ns);
+    u64(c, "ack_seq", &r->session.ack_seq);
+    flag(c, "lapsed", &r->session.lapsed);
     if (c->version >= 9) {
-        u64(c, &r->session.broken_index);
-        bytes(c, &r->session.user);
+        u64(c, "broken_index", &r->session.broken_index);
+        bytes(c, "user", &r->session.user);
     }
 }
 
@@ -191,60 +240,57 @@ static void row_result(struct snapshot_cursor *c, struct lock_row *r)
 {
     struct lock_result *result = &r->result.result;
     uint32_t code = (uint32_t)result->code;
-    u64(c, &r->result.session_id);
-    u64(c, &r->result.seq);
-    u32(c, &code);
+    u64(c, "session_id", &r->result.session_id);
+    u64(c, "seq", &r->result.seq);
+    u32(c, "code", &code);
     result->code = (enum lock_code)code;
-    u64(c, &result->stamp_ns);
-    u64(c, &result->session_id);
-    u64(c, &result->token);
-    u64(c, &result->deadline_ns);
-    u64(c, &result->ttl_ms);
-    u64(c, &result->holder_deadline_ns);
+    u64(c, "stamp_ns", &result->stamp_ns);
+    u64(c, "new_session_id", &result->session_id);
+    u64(c, "token", &result->token);
+    u64(c, "deadline_ns", &result->deadline_ns);
+    u64(c, "ttl_ms", &result->ttl_ms);
+    u64(c, "holder_deadline_ns", &result->holder_deadline_ns);
     if (c->version >= 6)
-        u64(c, &result->file_id);
+        u64(c, "file_id", &result->file_id);
 }
 
 static void row_hold(struct snapshot_cursor *c, struct lock_row *r)
 {
-    bytes(c, &r->hold.path);
-    bytes(c, &r->hold.owner);
-    wall(c, r->hold.deadline_ns);
-    u64(c, &r->hold.token);
-    mode(c, &r->hold.mode);
-    kind(c, &r->hold.kind);
-    bytes(c, &r->hold.note);
-    u64(c, &r->hold.session_id);
-    flag(c, &r->hold.session_bound);
+    bytes(c, "lock_id", &r->hold.path);
+    bytes(c, "owner_id", &r->hold.owner);
+    wall(c, "expires_at", r->hold.deadline_ns);
+    u64(c, "version", &r->hold.token);
+    mode(c, "mode", &r->hold.mode);
+    kind(c, "kind", &r->hold.kind);
+    bytes(c, "note", &r->hold.note);
+    u64(c, "session_id", &r->hold.session_id);
+    flag(c, "session_bound", &r->hold.session_bound);
     /* Informational column: true if the lock file is hard-linked to another held lock. */
     bool linked = r->hold.twin != 0;
-    flag(c, &linked);
-    u64(c, &r->hold.deadline_ns);
-    u64(c, &r->hold.ttl_ms);
-    wall(c, r->hold.since_ns);
-    u64(c, &r->hold.since_ns);
-    wall(c, r->hold.renewed_ns);
-    u64(c, &r->hold.renewed_ns);
-    u64(c, &r->hold.start);
-    u64(c, &r->hold.end);
-    u64(c, &r->hold.lock_delay_ms);
-    u64(c, &r->hold.agent);
-    u32(c, &r->hold.pid);
-    u32(c, &r->hold.uid);
-    u32(c, &r->hold.gid);
-    u32(c, &r->hold.perm);
+    flag(c, "linked", &linked);
+    u64(c, "deadline_ns", &r->hold.deadline_ns);
+    u64(c, "ttl_ms", &r->hold.ttl_ms);
+    wall(c, "since", r->hold.since_ns);
+    u64(c, "since_ns", &r->hold.since_ns);
+    wall(c, "renewed", r->hold.renewed_ns);
+    u64(c, "renewed_ns", &r->hold.renewed_ns);
+    u64(c, "range_start", &r->hold.start);
+    u64(c, "range_end", &r->hold.end);
+    u64(c, "lock_delay_ms", &r->hold.lock_delay_ms);
+    u64(c, "agent", &r->hold.agent);
+    holder_fixed(c, &r->hold.holder);
     if (c->version >= 2)
-        u32(c, &r->hold.limit);
+        u32(c, "sem_limit", &r->hold.limit);
     if (c->version >= 3) {
-        u64(c, &r->hold.mtime_ns);
-        u64(c, &r->hold.file_token);
-        u64(c, &r->hold.twin);
+        u64(c, "mtime_ns", &r->hold.mtime_ns);
+        u64(c, "file_token", &r->hold.file_token);
+        u64(c, "twin", &r->hold.twin);
     }
     if (c->version >= 6)
-        flag(c, &r->hold.follows);
+        flag(c, "follows_file", &r->hold.follows);
     if (c->version >= 7)
-        bytes(c, &r->hold.user);
-    names(c, &r->hold.names);
+        bytes(c, "user", &r->hold.user);
+    holder_optional(c, &r->hold.holder);
     c->bad = c->bad || linked != (r->hold.twin != 0);
 }
 
@@ -252,7 +298,7 @@ static void row_hold(struct snapshot_cursor *c, struct lock_row *r)
  * no path contains. */
 static void waiter_paths(struct snapshot_cursor *c, struct lock_row *r)
 {
-    bytes(c, &r->waiter.paths[0]);
+    bytes(c, "lock_id", &r->waiter.paths[0]);
     struct bytes rest = {0};
     if (c->writing) {
         c->paths.size = 0;
@@ -262,10 +308,10 @@ static void waiter_paths(struct snapshot_cursor *c, struct lock_row *r)
             buf_add(&c->paths, r->waiter.paths[i].data, r->waiter.paths[i].size);
         }
         rest = bytes_of(c->paths.data, c->paths.size);
-        bytes(c, &rest);
+        bytes(c, "more_lock_ids", &rest);
         return;
     }
-    bytes(c, &rest);
+    bytes(c, "more_lock_ids", &rest);
     r->waiter.n_paths = 1;
     const char *at = rest.data, *end = at != NULL ? at + rest.size : NULL;
     while (at != NULL) {
@@ -283,191 +329,102 @@ static void waiter_paths(struct snapshot_cursor *c, struct lock_row *r)
 static void row_waiter(struct snapshot_cursor *c, struct lock_row *r)
 {
     waiter_paths(c, r);
-    bytes(c, &r->waiter.owner);
-    mode(c, &r->waiter.mode);
-    kind(c, &r->waiter.kind);
-    bytes(c, &r->waiter.note);
-    u64(c, &r->waiter.session_id);
-    u64(c, &r->waiter.seq);
-    u64(c, &r->waiter.queue_number);
-    wall(c, r->waiter.since_ns);
-    u64(c, &r->waiter.since_ns);
-    u64(c, &r->waiter.deadline_ns);
-    u64(c, &r->waiter.ttl_ms);
-    u64(c, &r->waiter.start);
-    u64(c, &r->waiter.end);
-    u64(c, &r->waiter.lock_delay_ms);
-    u64(c, &r->waiter.agent);
-    u64(c, &r->waiter.convert_token);
-    u32(c, &r->waiter.flags);
-    u32(c, &r->waiter.pid);
-    u32(c, &r->waiter.uid);
-    u32(c, &r->waiter.gid);
-    u32(c, &r->waiter.perm);
+    bytes(c, "owner_id", &r->waiter.owner);
+    mode(c, "mode", &r->waiter.mode);
+    kind(c, "kind", &r->waiter.kind);
+    bytes(c, "note", &r->waiter.note);
+    u64(c, "session_id", &r->waiter.session_id);
+    u64(c, "seq", &r->waiter.seq);
+    u64(c, "queue_number", &r->waiter.queue_number);
+    wall(c, "since", r->waiter.since_ns);
+    u64(c, "since_ns", &r->waiter.since_ns);
+    u64(c, "deadline_ns", &r->waiter.deadline_ns);
+    u64(c, "ttl_ms", &r->waiter.ttl_ms);
+    u64(c, "range_start", &r->waiter.start);
+    u64(c, "range_end", &r->waiter.end);
+    u64(c, "lock_delay_ms", &r->waiter.lock_delay_ms);
+    u64(c, "agent", &r->waiter.agent);
+    u64(c, "convert_token", &r->waiter.convert_token);
+    u32(c, "flags", &r->waiter.flags);
+    holder_fixed(c, &r->waiter.holder);
     if (c->version >= 2)
-        u32(c, &r->waiter.limit);
+        u32(c, "sem_limit", &r->waiter.limit);
     if (c->version >= 7) {
-        bytes(c, &r->waiter.user);
-        u64(c, &r->waiter.blocker);
-        u64(c, &r->waiter.yield_ns);
-        u32(c, &r->waiter.n_yields);
+        bytes(c, "user", &r->waiter.user);
+        u64(c, "blocker", &r->waiter.blocker);
+        u64(c, "yield_ns", &r->waiter.yield_ns);
+        u32(c, "n_yields", &r->waiter.n_yields);
     }
-    names(c, &r->waiter.names);
+    holder_optional(c, &r->waiter.holder);
 }
 
 static void row_delay(struct snapshot_cursor *c, struct lock_row *r)
 {
-    bytes(c, &r->delay.path);
-    wall(c, r->delay.until_ns);
-    u64(c, &r->delay.until_ns);
+    bytes(c, "lock_id", &r->delay.path);
+    wall(c, "until", r->delay.until_ns);
+    u64(c, "until_ns", &r->delay.until_ns);
 }
 
 static void row_node(struct snapshot_cursor *c, struct lock_row *r)
 {
-    u64(c, &r->node.node_id);
-    bytes(c, &r->node.host);
+    u64(c, "node_id", &r->node.node_id);
+    bytes(c, "host", &r->node.host);
 }
 
 static void row_file(struct snapshot_cursor *c, struct lock_row *r)
 {
-    bytes(c, &r->file.path);
-    bytes(c, &r->file.text);
-    u64(c, &r->file.file_id);
-    u64(c, &r->file.hold_token);
-    u32(c, &r->file.uid);
-    u32(c, &r->file.gid);
-    u32(c, &r->file.perm);
-    u64(c, &r->file.mtime_ns);
-    u64(c, &r->file.written_ns);
-    u64(c, &r->file.changed_ns);
-    wall(c, r->file.changed_ns);
+    bytes(c, "path", &r->file.path);
+    bytes(c, "text", &r->file.text);
+    u64(c, "file_id", &r->file.file_id);
+    u64(c, "hold_token", &r->file.hold_token);
+    u32(c, "uid", &r->file.uid);
+    u32(c, "gid", &r->file.gid);
+    u32(c, "perm", &r->file.perm);
+    u64(c, "mtime_ns", &r->file.mtime_ns);
+    u64(c, "written_ns", &r->file.written_ns);
+    u64(c, "changed_ns", &r->file.changed_ns);
+    wall(c, "changed", r->file.changed_ns);
     if (c->version >= 6)
-        flag(c, &r->file.is_symlink);
+        flag(c, "symlink", &r->file.is_symlink);
     if (c->version >= 7)
-        bytes(c, &r->file.user);
+        bytes(c, "user", &r->file.user);
 }
 
 static void row_record(struct snapshot_cursor *c, struct lock_row *r)
 {
-    bytes(c, &r->record.name);
-    bytes(c, &r->record.key);
-    bytes(c, &r->record.certificate);
-    u64(c, &r->record.node_id);
-    u32(c, &r->record.state);
+    bytes(c, "name", &r->record.name);
+    bytes(c, "key_id", &r->record.key);
+    bytes(c, "certificate", &r->record.certificate);
+    u64(c, "node_id", &r->record.node_id);
+    u32(c, "state", &r->record.state);
 }
 
 static void row_alias(struct snapshot_cursor *c, struct lock_row *r)
 {
-    u64(c, &r->alias.token);
-    u64(c, &r->alias.hold_token);
+    u64(c, "token", &r->alias.token);
+    u64(c, "hold_token", &r->alias.hold_token);
 }
 
-/* Untyped columns keep text as text and blobs as blobs. */
 const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
-    {LOCK_ROW_DIRECTORY,
-     "directory",
-     "path, directory_id INTEGER, implicit INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
-     " changed_ns INTEGER, changed INTEGER",
-     ", mtime_ns INTEGER, abandoned INTEGER",
-     ", user",
-     "",
-     "",
-     {8, 8, 8, 8, 8, 10, 11, 11, 11},
-     row_directory},
-    {LOCK_ROW_SESSION,
-     "session",
-     "session_id INTEGER, host, expires_at INTEGER, deadline_ns INTEGER, ttl_ms INTEGER,"
-     " opened_ns INTEGER, ack_seq INTEGER, lapsed INTEGER",
-     "",
-     "",
-     "",
-     ", broken_index INTEGER, user",
-     {8, 8, 8, 8, 8, 8, 8, 8, 10},
-     row_session},
-    {LOCK_ROW_RESULT,
-     "result",
-     "session_id INTEGER, seq INTEGER, code INTEGER, stamp_ns INTEGER, new_session_id INTEGER,"
-     " token INTEGER, deadline_ns INTEGER, ttl_ms INTEGER, holder_deadline_ns INTEGER",
-     ", file_id INTEGER",
-     "",
-     "",
-     "",
-     {9, 9, 9, 9, 9, 10, 10, 10, 10},
-     row_result},
-    {LOCK_ROW_HOLD,
-     "lock",
-     "lock_id, owner_id, expires_at INTEGER, version INTEGER, mode TEXT, kind TEXT, note,"
-     " session_id INTEGER, session_bound INTEGER, linked INTEGER, deadline_ns INTEGER,"
-     " ttl_ms INTEGER, since INTEGER, since_ns INTEGER, renewed INTEGER, renewed_ns INTEGER,"
-     " range_start INTEGER, range_end INTEGER, lock_delay_ms INTEGER, agent INTEGER,"
-     " pid INTEGER, uid INTEGER, gid INTEGER, perm INTEGER, sem_limit INTEGER,"
-     " mtime_ns INTEGER, file_token INTEGER, twin INTEGER",
-     ", follows_file INTEGER",
-     ", user",
-     ", user_name, program",
-     "",
-     {24, 25, 28, 28, 28, 29, 30, 32, 32},
-     row_hold},
-    {LOCK_ROW_WAITER,
-     "waiter",
-     "lock_id, more_lock_ids, owner_id, mode TEXT, kind TEXT, note, session_id INTEGER,"
-     " seq INTEGER, queue_number INTEGER, since INTEGER, since_ns INTEGER, deadline_ns INTEGER,"
-     " ttl_ms INTEGER, range_start INTEGER, range_end INTEGER, lock_delay_ms INTEGER,"
-     " agent INTEGER, convert_token INTEGER, flags INTEGER, pid INTEGER, uid INTEGER,"
-     " gid INTEGER, perm INTEGER, sem_limit INTEGER",
-     "",
-     ", user, blocker INTEGER, yield_ns INTEGER, n_yields INTEGER",
-     ", user_name, program",
-     "",
-     {23, 24, 24, 24, 24, 24, 28, 30, 30},
-     row_waiter},
-    {LOCK_ROW_DELAY,
-     "delay",
-     "lock_id, until INTEGER, until_ns INTEGER",
-     "",
-     "",
-     "",
-     "",
-     {3, 3, 3, 3, 3, 3, 3, 3, 3},
-     row_delay},
-    {LOCK_ROW_NODE,
-     "node",
-     "node_id INTEGER, host",
-     "",
-     "",
-     "",
-     "",
-     {2, 2, 2, 2, 2, 2, 2, 2, 2},
-     row_node},
-    {LOCK_ROW_FILE,
-     "file",
-     "path, text, file_id INTEGER, hold_token INTEGER, uid INTEGER, gid INTEGER, perm INTEGER,"
-     " mtime_ns INTEGER, written_ns INTEGER, changed_ns INTEGER, changed INTEGER",
-     ", symlink INTEGER",
-     ", user",
-     "",
-     "",
-     {0, 0, 0, 0, 11, 12, 13, 13, 13},
-     row_file},
-    {LOCK_ROW_ALIAS,
-     "token_alias",
-     "token INTEGER, hold_token INTEGER",
-     "",
-     "",
-     "",
-     "",
-     {0, 0, 0, 0, 0, 2, 2, 2, 2},
-     row_alias},
-    {LOCK_ROW_RECORD,
-     "identity",
-     "name, key_id, certificate, node_id INTEGER, state INTEGER",
-     "",
-     "",
-     "",
-     "",
-     {0, 0, 0, 0, 0, 0, 0, 0, 5},
-     row_record},
+    {LOCK_ROW_DIRECTORY, "directory", row_directory},
+    {LOCK_ROW_SESSION, "session", row_session},
+    {LOCK_ROW_RESULT, "result", row_result},
+    {LOCK_ROW_HOLD, "lock", row_hold},
+    {LOCK_ROW_WAITER, "waiter", row_waiter},
+    {LOCK_ROW_DELAY, "delay", row_delay},
+    {LOCK_ROW_NODE, "node", row_node},
+    {LOCK_ROW_FILE, "file", row_file},
+    {LOCK_ROW_ALIAS, "token_alias", row_alias},
+    {LOCK_ROW_RECORD, "identity", row_record},
 };
+
+int snapshot_columns(const struct snapshot_table *t, int version, struct buf *sql)
+{
+    struct snapshot_cursor c = {.schema = sql, .writing = true, .version = version};
+    struct lock_row row = {.type = t->type};
+    t->describe(&c, &row);
+    return c.column;
+}
 
 void snapshot_row(struct snapshot_cursor *c, const struct snapshot_table *t, struct lock_row *row)
 {

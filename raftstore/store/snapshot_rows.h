@@ -1,4 +1,4 @@
-/* Schema of the snapshot file's tables, described once for both writing and reading.
+/* Schema of the snapshot file's tables, described once for creating, writing and reading.
  *
  * Each table's describe() function visits its columns in order. The cursor binds or reads each
  * value and adds it to the table's CRC-32. */
@@ -14,6 +14,7 @@
 
 struct snapshot_cursor {
     sqlite3_stmt *stmt;
+    struct buf *schema; /* If not NULL, only append the definition of each column. */
     bool writing;
     int version;            /* Format version. */
     bool bad;               /* An invalid value was read. */
@@ -28,12 +29,6 @@ struct snapshot_cursor {
 struct snapshot_table {
     enum lock_row_type type;
     const char *name;
-    const char *columns;                    /* For CREATE TABLE. */
-    const char *columns_6;                  /* Columns appended in format version 6. */
-    const char *columns_7;                  /* Columns appended in format version 7. */
-    const char *columns_8;                  /* Columns appended in format version 8. */
-    const char *columns_9;                  /* Columns appended in format version 9. */
-    int n_columns[SNAPSHOT_FORMAT_VERSION]; /* Column count in each format version. */
     void (*describe)(struct snapshot_cursor *c, struct lock_row *row);
 };
 
@@ -45,6 +40,12 @@ static inline unsigned snapshot_n_tables(int version)
 {
     return version >= 9 ? SNAPSHOT_TABLES : version >= 6 ? 9 : version == 5 ? 8 : 7;
 }
+
+/* Return the format version in which a lock table at this feature level is written. */
+int snapshot_version(uint32_t level);
+
+/* Append a table's column definitions, for CREATE TABLE, to `sql`.  Return: their number. */
+int snapshot_columns(const struct snapshot_table *t, int version, struct buf *sql);
 
 /* Bind or read one row. The statement must be reset (writing) or positioned on the row (reading).
  * Writing does not modify `row`. */

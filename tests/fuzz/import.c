@@ -126,8 +126,8 @@ static const struct number numbers_hold[] = {
     U64(hold.lock_delay_ms), U64(hold.file_token),
     U64(hold.twin),          U32(hold.mode),
     U32(hold.kind),          FLAG(hold.session_bound),
-    U32(hold.pid),           U32(hold.uid),
-    U32(hold.gid),           U32(hold.perm),
+    U32(hold.holder.pid),    U32(hold.holder.uid),
+    U32(hold.holder.gid),    U32(hold.holder.perm),
     U32(hold.limit),         {0, 0},
 };
 static const struct number numbers_waiter[] = {
@@ -135,8 +135,8 @@ static const struct number numbers_waiter[] = {
     U64(waiter.deadline_ns), U64(waiter.queue_number),  U64(waiter.ttl_ms),
     U64(waiter.start),       U64(waiter.end),           U64(waiter.lock_delay_ms),
     U64(waiter.agent),       U64(waiter.convert_token), U32(waiter.mode),
-    U32(waiter.kind),        U32(waiter.flags),         U32(waiter.pid),
-    U32(waiter.perm),        U32(waiter.limit),         {0, 0},
+    U32(waiter.kind),        U32(waiter.flags),         U32(waiter.holder.pid),
+    U32(waiter.holder.perm), U32(waiter.limit),         {0, 0},
 };
 static const struct number numbers_delay[] = {U64(delay.until_ns), {0, 0}};
 static const struct number numbers_node[] = {U64(node.node_id), {0, 0}};

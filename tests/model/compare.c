@@ -120,10 +120,10 @@ static bool same_hold(struct tally *y, const struct lock_row *row)
                number("hold file", h->file, row->hold.file_token) &
                number("hold twin", h->twin, row->hold.twin) &
                number("hold bound", h->bound, row->hold.session_bound) &
-               number("hold pid", h->pid, row->hold.pid) &
-               number("hold uid", h->uid, row->hold.uid) &
-               number("hold gid", h->gid, row->hold.gid) &
-               number("hold perm", h->perm, row->hold.perm);
+               number("hold pid", h->pid, row->hold.holder.pid) &
+               number("hold uid", h->uid, row->hold.holder.uid) &
+               number("hold gid", h->gid, row->hold.holder.gid) &
+               number("hold perm", h->perm, row->hold.holder.perm);
     }
     printf("a hold that the model does not have: token %" PRIu64 "\n", row->hold.token);
     return false;

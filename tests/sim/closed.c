@@ -79,7 +79,8 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
     if (h->start > c->end || c->start > h->end || bytes_equal(h->owner, c->owner) ||
         (h->mode == LOCK_SHARED && c->mode == LOCK_SHARED))
         return true;
-    const struct closed_process *o = find(b->world, world_mount_of(b->world, h->owner), h->pid);
+    const struct closed_process *o =
+        find(b->world, world_mount_of(b->world, h->owner), h->holder.pid);
     b->in_use = o == NULL || h->ttl_ms != 0 || h->token > o->closed_token;
     if (!b->in_use && o->closed_ns > b->closed_ns)
         b->closed_ns = o->closed_ns;

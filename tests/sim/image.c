@@ -12,9 +12,12 @@ static struct bytes keep(struct sim_image *i, struct bytes b)
     return bytes_of(copy, b.size);
 }
 
-static struct lock_names keep_names(struct sim_image *i, struct lock_names names)
+static void keep_holder(struct sim_image *i, struct lock_holder *holder)
 {
-    return (struct lock_names){keep(i, names.user), keep(i, names.program)};
+    for (const struct holder_field *f = holder_fields; f->column != NULL; f++) {
+        if (f->type == HOLDER_TEXT)
+            *holder_text(holder, f) = keep(i, *holder_text(holder, f));
+    }
 }
 
 static int image_visit(void *arg, const struct lock_row *row)
@@ -40,7 +43,7 @@ static int image_visit(void *arg, const struct lock_row *row)
         r->hold.owner = keep(i, r->hold.owner);
         r->hold.note = keep(i, r->hold.note);
         r->hold.user = keep(i, r->hold.user);
-        r->hold.names = keep_names(i, r->hold.names);
+        keep_holder(i, &r->hold.holder);
         break;
     case LOCK_ROW_WAITER:
         for (unsigned k = 0; k < r->waiter.n_paths; k++)
@@ -48,7 +51,7 @@ static int image_visit(void *arg, const struct lock_row *row)
         r->waiter.owner = keep(i, r->waiter.owner);
         r->waiter.note = keep(i, r->waiter.note);
         r->waiter.user = keep(i, r->waiter.user);
-        r->waiter.names = keep_names(i, r->waiter.names);
+        keep_holder(i, &r->waiter.holder);
         break;
     case LOCK_ROW_DELAY:
         r->delay.path = keep(i, r->delay.path);

@@ -184,7 +184,7 @@ static bool visit_lock(void *arg, struct bytes path, const struct lock_hold_view
 {
     struct search *s = arg;
     enum mode mode = h->mode == LOCK_EXCLUSIVE ? EXCLUSIVE : SHARED;
-    if (h->pid != s->pid || h->token <= s->after_token ||
+    if (h->holder.pid != s->pid || h->token <= s->after_token ||
         (s->file_id != 0 && world_file_of_lock(s->table, path) != s->file_id))
         return true;
     s->is_found = true;
@@ -205,7 +205,7 @@ static bool visit_session(void *arg, const struct lock_session_view *session)
 static bool visit_lease(void *arg, const struct lock_hold_view *h)
 {
     struct search *s = arg;
-    s->has_lease |= h->ttl_ms != 0 && h->pid == s->pid &&
+    s->has_lease |= h->ttl_ms != 0 && h->holder.pid == s->pid &&
                     world_mount_of(s->mount->site.world, h->owner) == s->mount;
     return true;
 }

@@ -50,7 +50,8 @@ static int add_row(void *arg, const struct lock_row *row)
     size_t n = strlen(text);
     if (row->type != LOCK_ROW_HOLD && row->type != LOCK_ROW_WAITER)
         return 0;
-    struct lock_names names = row->type == LOCK_ROW_HOLD ? row->hold.names : row->waiter.names;
+    struct lock_names names =
+        row->type == LOCK_ROW_HOLD ? row->hold.holder.names : row->waiter.holder.names;
     (void)snprintf(
         text + n, TEXT_BYTES - n, "%s %.*s/%.*s;", row->type == LOCK_ROW_HOLD ? "hold" : "waiter",
         (int)names.user.size, names.user.size > 0 ? (const char *)names.user.data : "",

@@ -189,7 +189,7 @@ static void test_views(void **state)
     assert_true(lock_node_hold(&n, 1, &h));
     assert_true(bytes_equal(h.owner, bytes_str("o2")) && bytes_equal(h.note, bytes_str("n")));
     assert_true(bytes_equal(h.host, bytes_str("alpha")));
-    assert_int_equal(h.pid, 7);
+    assert_int_equal(h.holder.pid, 7);
     assert_false(lock_node_hold(&n, 2, &h));
     unsigned n_waiters = 0, n_holds = 0;
     lock_node_waiters(f.t, &n, count_waiter, &n_waiters);
