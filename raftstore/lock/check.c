@@ -1,8 +1,6 @@
 /* Consistency checks of the lock table: a full check for tests, and a linear-time check for
  * imported snapshots. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_api.h"
 
 struct tally {
     const struct lock_table *t;

@@ -1,5 +1,5 @@
 /* Conflict checks between a request and the holds and waiters of one lock. */
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_conflict.h"
 
 struct claim hold_claim(const struct hold *h)
 {
@@ -178,4 +178,18 @@ bool claim_wants(const struct claim *c, const struct hold *h)
     if (hold_start(h) > c->end || c->start > hold_end(h))
         return false;
     return h->exclusive || c->exclusive || bytes_equal(hold_owner(h), c->owner);
+}
+
+bool waiter_in_minimum_yield(const struct lock_table *t, const struct waiter *w)
+{
+    return (w->flags & WAITER_F_YIELDS) != 0 && t->stamp_ns < w->yield_ns;
+}
+
+bool waiter_yields(const struct waiter *w)
+{
+    if ((w->flags & WAITER_F_YIELDS) == 0)
+        return false;
+    const struct lock_table *t = node_table(w->links[0].node);
+    return waiter_in_minimum_yield(t, w) || w->blocker == BLOCKER_UNKNOWN ||
+           tokens_find(&t->tokens, w->blocker) != NULL;
 }

@@ -1,6 +1,6 @@
 /* The extra state that a lock has only while it has several holds, waiters, a lock-delay or a file.
  */
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
  *
  * A semaphore waiter needs any one holder to release.  A cycle through such a wait is a deadlock
  * only if enough of those holders are themselves stuck. */
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_conflict.h"
 
 #include <assert.h>
 #include <stdlib.h>

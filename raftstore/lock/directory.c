@@ -1,8 +1,6 @@
 /* The MKDIR, RMDIR and SETATTR commands: create, remove and change the directories of the lock
  * table. */
-#include "raftstore/lock/small_file.h"
-
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
 

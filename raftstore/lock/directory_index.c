@@ -1,5 +1,5 @@
 /* Index of the lock table's directories by id. */
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_record.h"
 
 #include <assert.h>
 

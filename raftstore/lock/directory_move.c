@@ -6,9 +6,7 @@
  * mkdir lease moves that lease afterwards.
  *
  * A rename visits only the locks that are in use (marks.h), so idle contents cost nothing. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
 

@@ -1,8 +1,5 @@
 /* The list of effects (events) that a step produces, and the arena for their byte strings. */
-#include "raftstore/lock/table.h"
-
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
+#include "raftstore/lock/layer_record.h"
 
 #include <assert.h>
 #include <stdlib.h>

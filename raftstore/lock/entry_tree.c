@@ -5,7 +5,7 @@
  *
  * Each node summarizes its subtree (struct entry_summary), so that tree locks and directory renames
  * need not visit every entry. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_index.h"
 
 #include <assert.h>
 

@@ -1,5 +1,5 @@
 /* Expiry of leases, lock-delays, sessions and wait timeouts. */
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
 

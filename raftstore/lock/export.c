@@ -1,8 +1,7 @@
 /* Export the lock table as snapshot rows. */
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_api.h"
 
 #include "raftstore/lock/restore.h"
-#include "raftstore/lock/small_file.h"
 
 struct out {
     const struct lock_table *t;

@@ -5,7 +5,7 @@
  * the hold under its first token, which its client already uses, and records each later token as
  * an alias.  Commands accept any of them. */
 #include "raftstore/base/buf.h"
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_record.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,9 +1,7 @@
 /* Commands on small files: WRITE, REMOVE, and LINK with LOCK_F_FILE.  RENAME is in file_rename.c.
  */
 #include "raftstore/base/credentials.h"
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
 

@@ -1,14 +1,7 @@
 /* Locate the lock of a small file, and move it when the file's names change. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
-
-struct small_file *node_linked_file(const struct lock_table *t, const struct path_node *n)
-{
-    const struct file_name *name = n != NULL ? node_name_of_file(n) : NULL;
-    return name != NULL && name->file->n_names > 1 && table_has_identity(t) ? name->file : NULL;
-}
 
 /* Return the node of a name of `f`, other than `except`, that has holds, or else one that has
  * waiters. Several names are in use only if each is a separate lease, or if they were locked at an
@@ -253,13 +246,4 @@ void file_lock_vacate(struct lock_table *t, const struct file_name *name)
         if (h->follows)
             (void)hold_move(t, h, to, true);
     }
-}
-
-bool file_evict_lapsed(struct lock_table *t, const struct path_node *n)
-{
-    struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
-    if (n == NULL || n->is_directory || !evict_lapsed(t, node_home(t, n), &all))
-        return false;
-    settle(t);
-    return true;
 }

@@ -3,9 +3,7 @@
  * The holds of the requesting session move with the file, and so do waiters that address the file
  * by id. The rename fails while another session holds the lock.  If the file is a lease, the
  * command must name that lease, and the lease ends: a file published by rename(2) is not a lock. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
 

@@ -1,7 +1,5 @@
 /* Find or create the target of a small file command.  See small_file.h. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
 

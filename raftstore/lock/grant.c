@@ -1,7 +1,5 @@
 /* Grant, renew, convert, split and end holds. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
 #include <stdlib.h>

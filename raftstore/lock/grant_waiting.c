@@ -6,10 +6,8 @@
  * range can be granted, unless it has WAITER_F_KNOWN (as all later waiters of the same owner do).
  *
  * Waiters that were blocked through a tree lock are granted afterwards, by queue number
- * (tree_lock_wait.c). */
-#include "raftstore/lock/tree_lock.h"
-
-#include "raftstore/lock/identity.h"
+ * (tree_lock_grant.c). */
+#include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
  *
  * Ties are broken by type and then by a unique replicated key (token and start, path, session id,
  * queue number), so the order is the same after a restore. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_index.h"
 
 #include <assert.h>
 

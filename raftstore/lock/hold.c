@@ -1,84 +1,8 @@
-/* Allocate holds (granted locks) and maintain them in the table's indexes. */
-#include "raftstore/lock/quota.h"
-#include "raftstore/lock/tree_lock.h"
+/* Create holds (granted locks) and maintain them in the table's indexes. */
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
 #include <stdlib.h>
-
-int hold_order(const struct hold *a, const struct hold *b)
-{
-    if (a->token != b->token)
-        return a->token < b->token ? -1 : 1;
-    uint64_t sa = hold_start(a), sb = hold_start(b);
-    return (sa > sb) - (sa < sb);
-}
-
-static unsigned char *owner_at(const struct hold *h)
-{
-    return (unsigned char *)(uintptr_t)h->tail + (h->has_extra ? sizeof(struct hold_extra) : 0) +
-           (h->has_file ? sizeof(struct hold_file) : 0);
-}
-
-struct bytes hold_owner(const struct hold *h)
-{
-    return bytes_of(owner_at(h), h->owner_size);
-}
-
-struct bytes hold_note(const struct hold *h)
-{
-    if (!h->has_note)
-        return bytes_of(NULL, 0);
-    uint16_t size;
-    const unsigned char *p = owner_at(h) + h->owner_size;
-    memcpy(&size, p, sizeof size);
-    return bytes_of(p + sizeof size, size);
-}
-
-static unsigned char *optional_at(const struct hold *h)
-{
-    return owner_at(h) + h->owner_size + (h->has_note ? 2 + hold_note(h).size : 0);
-}
-
-struct lock_holder hold_holder(const struct hold *h)
-{
-    struct lock_holder holder = {.pid = h->pid, .uid = h->uid, .gid = h->gid, .perm = h->perm};
-    if (h->has_optional)
-        holder_unpack(&holder, optional_at(h));
-    return holder;
-}
-
-/* Allocate a zeroed hold with the given optional parts, owner, note and holder. */
-struct hold *hold_alloc(
-    bool extra, bool file, struct bytes owner, struct bytes note, const struct lock_holder *holder)
-{
-    size_t fixed = sizeof(struct hold) + (extra ? sizeof(struct hold_extra) : 0) +
-                   (file ? sizeof(struct hold_file) : 0);
-    uint16_t note_size = (uint16_t)note.size;
-    assert(owner.size > 0 && owner.size <= LOCK_OWNER_BYTES_MAX &&
-           note.size <= LOCK_NOTE_BYTES_MAX);
-    bool has_optional = holder_level(holder) > 0;
-    struct hold *h = xmalloc(fixed + owner.size + (note_size > 0 ? 2u + note_size : 0u) +
-                             (has_optional ? holder_packed_size(holder) : 0));
-    memset(h, 0, fixed);
-    h->pid = holder->pid;
-    h->uid = holder->uid;
-    h->gid = holder->gid;
-    h->perm = holder->perm & LOCK_PERM_MAX;
-    h->has_optional = has_optional;
-    h->has_extra = extra;
-    h->has_file = file;
-    h->has_note = note_size > 0;
-    h->owner_size = (uint8_t)owner.size;
-    unsigned char *p = owner_at(h);
-    memcpy(p, owner.data, owner.size);
-    if (note_size > 0) {
-        memcpy(p + owner.size, &note_size, sizeof note_size);
-        memcpy(p + owner.size + sizeof note_size, note.data, note_size);
-    }
-    if (has_optional)
-        holder_pack(holder, optional_at(h));
-    return h;
-}
 
 /* Create a hold for a granted request and add it to every index. */
 struct hold *
@@ -115,36 +39,6 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
     }
     hold_link(t, h);
     return h;
-}
-
-/* Copy a hold without indexing the copy.  The copy gets `note` and any requested optional parts. */
-struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note)
-{
-    extra = extra || h->has_extra;
-    struct lock_holder holder = hold_holder(h);
-    struct hold *d = hold_alloc(extra, file || h->has_file, hold_owner(h), note, &holder);
-    d->token = h->token;
-    d->since_ns = h->since_ns;
-    d->renewed_ns = h->renewed_ns;
-    d->session_id = h->session_id;
-    d->account = h->account;
-    d->node = h->node;
-    d->ttl_ms = h->ttl_ms;
-    d->exclusive = h->exclusive;
-    d->kind = h->kind;
-    d->follows = h->follows;
-    if (h->has_file)
-        *hold_file(d) = *hold_file(h);
-    if (extra) {
-        struct hold_extra *x = hold_extra(d);
-        x->start = hold_start(h);
-        x->end = hold_end(h);
-        x->agent = hold_agent(h);
-        x->session = hold_session(h);
-        x->lock_delay_ms = h->has_extra ? hold_extra(h)->lock_delay_ms : 0;
-        x->limit = hold_limit(h);
-    }
-    return d;
 }
 
 /* Insert a hold into its lock's list, ordered by (token, start).  The search starts at `hint`, or
@@ -240,14 +134,6 @@ static void session_list_remove(struct session *s, struct hold *h)
         s->holds = x->session_next;
     else
         hold_extra(x->session_prev)->session_next = x->session_next;
-}
-
-struct hold *node_only_lease(const struct path_node *lock)
-{
-    struct hold *h = lock->holds;
-    bool is_only = h != NULL && h->next == NULL && h->ttl_ms != 0 && h->exclusive &&
-                   hold_limit(h) == 0 && hold_is_whole(h);
-    return is_only ? h : NULL;
 }
 
 static bool lock_is_used(const struct path_node *n)

@@ -1,7 +1,5 @@
 /* Commands on existing holds: RELEASE, RENEW, CONVERT, NOTE and BREAK. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,7 @@
  * Short lists are searched linearly.  A busy lock gets a hash table of owners (open addressing:
  * Knuth, volume 3, 6.4, algorithms L and R) and an interval tree.  Their order depends on history,
  * so callers that need a deterministic order must sort. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_index.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* The list of a holder's fields, and the operations that it drives.  See holder.h. */
-#include "raftstore/lock/holder.h"
+#include "raftstore/lock/layer_index.h"
 
 #include <string.h>
 

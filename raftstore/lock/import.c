@@ -2,14 +2,11 @@
  */
 #include "raftstore/lock/restore.h"
 
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_api.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
 
 /* Reject a counter that is close to wrapping around; normal operation never gets there. */
 static bool number_valid(uint64_t next)

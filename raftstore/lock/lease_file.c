@@ -2,8 +2,7 @@
  *
  * Linked leases (lease_links.c) are names of one file.  Each name is removed when its own lease
  * ends. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
+#include "raftstore/lock/layer_object.h"
 
 /* Return the next lease in the ring of hard links; `h` itself if it is not linked. */
 static const struct hold *next_link(const struct lock_table *t, const struct hold *h)

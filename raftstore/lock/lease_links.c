@@ -3,7 +3,7 @@
  * Each lease is a separate lock.  Up to LOCK_LINKS_MAX of them form a ring of tokens and share the
  * token that identifies the file.  A linked hold covers the whole range and is not a POSIX hold, so
  * its token is unique. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_record.h"
 
 #include <assert.h>
 

@@ -6,7 +6,7 @@
  *
  * The result cache stores one token per command, which for a lease set is the highest.  Holds that
  * are granted later have higher tokens, so a retry can recover the others from the table. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_grant.h"
 
 bool command_is_lease_set(const struct lock_table *t, const struct lock_command *c)
 {

@@ -7,8 +7,7 @@
  * Several names can have holds and waiters of their own while they are linked leases, or if they
  * were locked at an older feature level.  A request is therefore also checked against the holds at
  * every other name. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_conflict.h"
 
 #include <assert.h>
 
@@ -106,35 +105,15 @@ static bool visit_names_once(void *arg, const struct path_node *lock)
     return true;
 }
 
-/* Visit all names of the hard-linked files that have a name below the directory, and `mark` on any
- * name. */
-static void visit_links_below(struct lock_table *t,
-                              const struct path_node *directory,
-                              unsigned mark,
-                              bool (*visit)(void *arg, const struct path_node *lock),
-                              void *arg)
+void linked_visit_below(struct lock_table *t,
+                        const struct path_node *directory,
+                        unsigned mark,
+                        bool (*visit)(void *arg, const struct path_node *lock),
+                        void *arg)
 {
     struct name_search s = {++t->link_search, visit, arg};
     if (table_has_identity(t))
         (void)marks_visit(directory, MARK_ON_LINK(mark), visit_names_once, &s);
-}
-
-bool linked_evict(struct lock_table *t, const struct around *x, const struct claim *c)
-{
-    struct small_file *f = node_linked_file(t, x->linked);
-    struct file_name *name;
-    bool any = false;
-    if (f != NULL) {
-        RB_FOREACH(name, file_name_tree, &f->names)
-        {
-            any |= evict_lapsed(t, name->node, c);
-            any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
-        }
-    }
-    struct lapsed_holders holders = {0};
-    if (x->below != NULL)
-        visit_links_below(t, x->below, MARK_LAPSED, lapsed_holders_add, &holders);
-    return lapsed_holders_end(t, &holders) || any;
 }
 
 static bool recheck_name(void *arg, const struct path_node *lock)
@@ -151,7 +130,7 @@ void linked_recheck(struct lock_table *t, const struct path_node *lock)
     if (node_linked_file(t, lock) != NULL)
         (void)visit_names_once(&(struct name_search){++t->link_search, recheck_name, t}, lock);
     if (node_is_tree_lock(lock))
-        visit_links_below(t, lock->parent, MARK_AWAITED, recheck_name, t);
+        linked_visit_below(t, lock->parent, MARK_AWAITED, recheck_name, t);
 }
 
 static bool is_awaited_elsewhere(struct small_file *f, const struct path_node *lock)

@@ -1,7 +1,7 @@
 /* Ordered, resumable listings of the lock table's directories and subtrees. */
 #include "raftstore/lock/view.h"
 
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_api.h"
 
 static const struct bytes none = {NULL, 0};
 

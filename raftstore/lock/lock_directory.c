@@ -8,17 +8,10 @@
  *
  * A directory whose name is not a lock name (LOCK_KIND_DIRECTORY) is a lock only while it is empty.
  */
-#include "raftstore/lock/small_file.h"
-
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
 #include <stdlib.h>
-
-struct path_node *directory_lock(const struct path_node *directory)
-{
-    return directory->parent == NULL ? NULL : entry_tree_find(directory, bytes_of(NULL, 0));
-}
 
 struct path_node *directory_lock_need(struct path_node *directory)
 {

@@ -1,7 +1,5 @@
 /* Maintain and search the marks of locks.  See marks.h. */
-#include "raftstore/lock/marks.h"
-
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_index.h"
 
 static unsigned lock_marks(const struct path_node *lock)
 {

@@ -1,21 +1,7 @@
 /* Commands that nodes send to the lock table: TERM_START, NODE_INFO, EPOCH and LEVEL. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
-
-struct lock_limits lock_limits_default(void)
-{
-    return (struct lock_limits){
-        .holds_max = 4194304,
-        .holds_per_session_max = 131072,
-        .waiters_max = 1048576,
-        .sessions_max = 65536,
-        .directories_max = 65536,
-        .files_max = LOCK_FILES_MAX,
-        .file_bytes_max = LOCK_FILES_BYTES_MAX,
-        .user_sessions_max = 4096,
-    };
-}
 
 static void set_limits(struct lock_table *t, struct lock_limits l)
 {

@@ -1,7 +1,5 @@
 /* The LINK and RENAME commands for holds: add a path to a hold, or move it to another path. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -22,8 +22,7 @@
  *
  * All waiters are reviewed together, REVIEW_MS after a change and when a patience expires. An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_grant.h"
 
 #define REVIEW_MS     500u
 #define PATIENCE_MS   UINT64_C(1500)
@@ -34,27 +33,9 @@
 /* Most locks in a tree that are compared to find the oldest blocking hold. */
 #define CANDIDATES_MAX 64u
 
-/* Value of waiter.blocker if the blocking hold was not found. Later requests may then overtake the
- * waiter until the next review. */
-#define BLOCKER_UNKNOWN UINT64_MAX
-
 static bool uses_hold_age(const struct lock_table *t)
 {
     return t->level >= LOCK_LEVEL_PRECONDITIONS;
-}
-
-static bool is_in_minimum_yield(const struct lock_table *t, const struct waiter *w)
-{
-    return (w->flags & WAITER_F_YIELDS) != 0 && t->stamp_ns < w->yield_ns;
-}
-
-bool waiter_yields(const struct waiter *w)
-{
-    if ((w->flags & WAITER_F_YIELDS) == 0)
-        return false;
-    const struct lock_table *t = node_table(w->links[0].node);
-    return is_in_minimum_yield(t, w) || w->blocker == BLOCKER_UNKNOWN ||
-           tokens_find(&t->tokens, w->blocker) != NULL;
 }
 
 static uint64_t patience_ms(const struct waiter *w)
@@ -158,7 +139,7 @@ static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
  * exists when raise_patience() needs its age. */
 static void remember_grant_time(struct lock_table *t, struct waiter *w)
 {
-    if (!uses_hold_age(t) || (w->flags & WAITER_F_YIELDS) == 0 || is_in_minimum_yield(t, w))
+    if (!uses_hold_age(t) || (w->flags & WAITER_F_YIELDS) == 0 || waiter_in_minimum_yield(t, w))
         return;
     const struct hold *h = tokens_find(&t->tokens, w->blocker);
     if (h == NULL || h->since_ns >= w->yield_ns)
@@ -195,7 +176,7 @@ static void restart_patience(struct lock_table *t, struct waiter *w)
 
 void waiter_recheck_yield(struct lock_table *t, struct waiter *w)
 {
-    if (waiter_yields(w) && !is_in_minimum_yield(t, w) && w->blocker != BLOCKER_UNKNOWN &&
+    if (waiter_yields(w) && !waiter_in_minimum_yield(t, w) && w->blocker != BLOCKER_UNKNOWN &&
         !blocker_persists(t, w))
         restart_patience(t, w);
 }
@@ -218,7 +199,7 @@ void waiters_review(struct lock_table *t)
     t->review_ns = 0;
     TAILQ_FOREACH(w, &t->waiters, all_entry)
     {
-        if (!is_in_minimum_yield(t, w) && !blocker_persists(t, w))
+        if (!waiter_in_minimum_yield(t, w) && !blocker_persists(t, w))
             restart_patience(t, w);
         if (w->blocker != 0 && (w->flags & WAITER_F_YIELDS) == 0 && w->yield_ns <= t->stamp_ns)
             begin_to_yield(t, w);

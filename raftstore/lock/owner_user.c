@@ -4,7 +4,7 @@
  * A request that comes from a process therefore also counts as a different owner if its uid
  * differs.  Gateways send no pid and are exempt: they may run under different uids, and they put
  * the authenticated subject into the owner name. */
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_conflict.h"
 
 static bool is_same_user(void *arg, struct hold *h)
 {

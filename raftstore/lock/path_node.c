@@ -1,7 +1,5 @@
 /* The lock table's namespace: a tree whose nodes are locks and directories. */
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -281,58 +279,4 @@ void node_prune(struct lock_table *t, struct path_node *n)
         n = parent;
         parent = n->parent;
     }
-}
-
-/* Return the node whose path is reported for `n`: the parent directory if `n` is the unnamed lock
- * on that directory's path, otherwise `n`. */
-static const struct path_node *named_node(const struct path_node *n)
-{
-    return n->name_size == 0 && n->parent != NULL ? n->parent : n;
-}
-
-const struct lock_table *node_table(const struct path_node *n)
-{
-    while (n->parent != NULL)
-        n = n->parent;
-    return n->directory->table;
-}
-
-/* Return true if the node contributes a component to a path, which the unnamed root does not. */
-static bool is_component(const struct path_node *n)
-{
-    return n != NULL && n->name_size > 0;
-}
-
-size_t node_path_size(const struct path_node *n)
-{
-    size_t size = 0;
-    for (n = named_node(n); is_component(n); n = n->parent)
-        size += n->name_size + (size_t)is_component(n->parent);
-    return size;
-}
-
-/* Write a node's path: node_path_size() bytes, without a terminator. */
-void node_path_write(const struct path_node *n, char *to)
-{
-    char *p = to + node_path_size(n);
-    for (n = named_node(n); is_component(n); n = n->parent) {
-        p -= n->name_size;
-        memcpy(p, n->name, n->name_size);
-        if (is_component(n->parent))
-            *--p = '/';
-    }
-}
-
-/* Does the node have this path?  Comparing from the last component avoids a lookup. */
-bool node_has_path(const struct path_node *n, struct bytes path)
-{
-    const char *begin = path.data, *p = begin + path.size;
-    for (n = named_node(n); is_component(n); n = n->parent) {
-        if (p - begin < n->name_size || memcmp(p - n->name_size, n->name, n->name_size) != 0)
-            return false;
-        p -= n->name_size;
-        if (is_component(n->parent) && (p == begin || *--p != '/'))
-            return false;
-    }
-    return p == begin;
 }

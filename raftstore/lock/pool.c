@@ -5,7 +5,7 @@
  * The waiter repeats the check for an existing hold when its turn comes, because a retry of the
  * same request may have been granted in the meantime.  That check covers only the waiter's own
  * locks, so while an owner waits in the pool, its other requests are limited to those locks. */
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_command.h"
 
 static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
 {
@@ -24,25 +24,6 @@ static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
 static struct path_node *lock_at(const struct op *o, unsigned i)
 {
     return node_lock(node_find(o->t, o->c->paths[i]));
-}
-
-/* Return: the index of the lock on which the owner has its oldest hold; `n` if there is none. */
-static unsigned find_owned(struct path_node *const *locks, unsigned n, struct bytes owner)
-{
-    const struct hold *oldest = NULL, *h;
-    unsigned index = n;
-    for (unsigned i = 0; i < n; i++) {
-        if (locks[i] == NULL)
-            continue;
-        struct owner_cursor own = owner_holds(locks[i], owner);
-        while ((h = owner_next(&own)) != NULL) {
-            if (oldest == NULL || h->token < oldest->token) {
-                oldest = h;
-                index = i;
-            }
-        }
-    }
-    return index;
 }
 
 /* Run a plain ACQUIRE for one lock of the pool. */
@@ -121,7 +102,7 @@ enum lock_code op_acquire_any(struct op *o)
         return LOCK_INVALID;
     for (unsigned i = 0; i < c->n_paths; i++)
         locks[i] = lock_at(o, i);
-    unsigned owned = find_owned(locks, c->n_paths, c->owner);
+    unsigned owned = pool_find_owned(locks, c->n_paths, c->owner);
     if (owned < c->n_paths)
         return acquire_one(o, owned, c->wait_ms);
     struct lock_command busy = *c;
@@ -169,27 +150,4 @@ bool pool_find_grant(const struct op *o, uint64_t token, uint32_t *ret_index)
         }
     }
     return false;
-}
-
-enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index)
-{
-    struct path_node *locks[LOCK_POOL_MAX];
-    for (unsigned i = 0; i < w->n_paths; i++)
-        locks[i] = w->links[i].node;
-    unsigned i = find_owned(locks, w->n_paths, waiter_owner(w));
-    bool is_owned = i < w->n_paths;
-    if (!is_owned) {
-        i = 0;
-        while (i + 1 < w->n_paths && !link_grantable(t, &w->links[i]))
-            i++;
-    }
-    *ret_index = i;
-    struct acquisition r = waiter_request(w);
-    struct hold *lease;
-    r.n_paths = 1;
-    /* Fail if the owner's existing hold is weaker than the request: an upgrade would wait again. */
-    return !is_owned || own_all_exact(&r, &locks[i]) ||
-                   own_lease(locks[i], &r, &lease) == OWN_LEASE_COVERS
-               ? LOCK_OK
-               : LOCK_EXISTS;
 }

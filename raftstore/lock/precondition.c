@@ -3,7 +3,7 @@
  * A mount decides on a change from what it has seen, which may be outdated when the command is
  * applied.  The command therefore names what must still be true. */
 #include "raftstore/base/credentials.h"
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_command.h"
 
 static bool holds_node(const struct path_node *n, struct bytes owner)
 {

@@ -1,6 +1,5 @@
-#include "raftstore/lock/quota.h"
-
-#include "raftstore/lock/small_file.h"
+/* Quota accounts and limits.  See quota.h. */
+#include "raftstore/lock/layer_record.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -163,6 +162,20 @@ void accounts_free(struct lock_table *t)
 }
 
 /* ---- Limits ---- */
+
+struct lock_limits lock_limits_default(void)
+{
+    return (struct lock_limits){
+        .holds_max = 4194304,
+        .holds_per_session_max = 131072,
+        .waiters_max = 1048576,
+        .sessions_max = 65536,
+        .directories_max = 65536,
+        .files_max = LOCK_FILES_MAX,
+        .file_bytes_max = LOCK_FILES_BYTES_MAX,
+        .user_sessions_max = 4096,
+    };
+}
 
 static uint64_t quota_of_user(const struct lock_limits *l, enum lock_resource resource)
 {

@@ -1,6 +1,6 @@
 /* Interval tree of a lock's holds: an AVL tree by (start, token) in which each node stores the
  * highest range end of its subtree (Cormen et al., Introduction to Algorithms, 14.3). */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_index.h"
 
 #include <assert.h>
 

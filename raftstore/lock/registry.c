@@ -1,7 +1,7 @@
 #include "raftstore/lock/registry.h"
 
+#include "raftstore/lock/layer_record.h"
 #include "raftstore/lock/restore.h"
-#include "raftstore/lock/table.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -8,15 +8,12 @@
  * lets a reader finish when a writer replaces the file.  This cache is not replicated state: only
  * queries read it, and a removed file never changes. */
 #include "raftstore/base/buf.h"
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_object.h"
 #include "raftstore/lock/view.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define DIRECTORY_PATH "/removed"
-#define ID_DIGITS_MAX  19
 
 struct removed_file {
     struct lock_file_view view;
@@ -26,7 +23,7 @@ struct removed_file {
 
 void removed_init(struct lock_table *t)
 {
-    t->removed = node_alloc(bytes_str(DIRECTORY_PATH));
+    t->removed = node_alloc(bytes_str(LOCK_REMOVED_PATH));
     t->removed->is_directory = 1;
     t->removed->directory = xcalloc(1, sizeof *t->removed->directory);
     t->removed->directory->id = LOCK_REMOVED_DIRECTORY_ID;
@@ -38,40 +35,6 @@ void removed_deinit(struct lock_table *t)
     for (size_t i = 0; t->removed_files != NULL && i < LOCK_REMOVED_FILES_KEPT; i++)
         free(t->removed_files[i]);
     free(t->removed_files);
-}
-
-struct bytes removed_path(uint64_t file_id, char *to)
-{
-    const size_t prefix = sizeof DIRECTORY_PATH; /* Length including the trailing slash. */
-    size_t size = prefix + 1;
-    for (uint64_t rest = file_id; rest >= 10; rest /= 10)
-        size++;
-    memcpy(to, DIRECTORY_PATH "/", prefix);
-    for (size_t i = size; i > prefix; file_id /= 10)
-        to[--i] = (char)('0' + file_id % 10);
-    return bytes_of(to, size);
-}
-
-uint64_t removed_name_id(struct bytes name)
-{
-    const char *digits = name.data;
-    uint64_t id = 0;
-    if (name.size == 0 || name.size > ID_DIGITS_MAX || digits[0] == '0')
-        return 0;
-    for (size_t i = 0; i < name.size; i++) {
-        if (digits[i] < '0' || digits[i] > '9')
-            return 0;
-        id = id * 10 + (uint64_t)(digits[i] - '0');
-    }
-    return id;
-}
-
-uint64_t removed_path_id(struct bytes path)
-{
-    const size_t prefix = sizeof DIRECTORY_PATH; /* Length including the trailing slash. */
-    if (path.size <= prefix || memcmp(path.data, DIRECTORY_PATH "/", prefix) != 0)
-        return 0;
-    return removed_name_id(bytes_of((const char *)path.data + prefix, path.size - prefix));
 }
 
 struct path_node *removed_lock_need(struct lock_table *t, uint64_t file_id)

@@ -1,6 +1,6 @@
 #include "raftstore/lock/resolve.h"
 
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_command.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Exactly-once execution: cache each result until the session's client acknowledges it. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_record.h"
 
 #include <assert.h>
 

@@ -5,10 +5,7 @@
  *     lapsed -> alive   KEEPALIVE, if the quota allows it
  *     lapsed -> ended   CLOSE, BREAK, a request needs a hold, the last hold ends, or a limit on
  *                       sessions forces an eviction */
-#include "raftstore/lock/tree_lock.h"
-
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/quota.h"
+#include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
 #include <stdlib.h>

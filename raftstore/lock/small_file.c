@@ -1,7 +1,5 @@
 /* Storage of small files: allocation, names and contents.  See small_file.h. */
-#include "raftstore/lock/small_file.h"
-
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -238,4 +236,22 @@ const char *small_files_check(const struct lock_table *t)
         return "corrupt lock table: the total count or size of files does not match the stored "
                "files";
     return NULL;
+}
+
+struct lock_file_view view_file(const struct file_name *name)
+{
+    const struct small_file *f = name->file;
+    return (struct lock_file_view){
+        .id = f->id,
+        .hold_token = name->hold_token,
+        .mtime_ns = f->mtime_ns,
+        .written_ns = f->written_ns,
+        .changed_ns = f->changed_ns,
+        .uid = f->uid,
+        .gid = f->gid,
+        .perm = f->perm,
+        .n_links = f->n_names,
+        .is_symlink = f->is_symlink,
+        .text = bytes_of(f->text, f->size),
+    };
 }

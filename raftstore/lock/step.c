@@ -1,8 +1,7 @@
 /* Create and free the lock table, and apply one command to it (lock_step()). */
 #include "raftstore/lock/resolve.h"
 
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/small_file.h"
+#include "raftstore/lock/layer_api.h"
 
 #include <assert.h>
 #include <stdlib.h>

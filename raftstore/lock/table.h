@@ -1,4 +1,4 @@
-/* Internal data structures and functions of the lock table.
+/* Internal data structures of the lock table.
  *
  * Only raftstore/lock and its unit tests include this header.
  *
@@ -17,7 +17,18 @@
  *
  * The replicated state is what export.c writes.  Everything else (indexes, counters, tree shapes)
  * is derived and must never affect a result.  Each replicated object is subtracted from the digest
- * before a change and added back afterwards. */
+ * before a change and added back afterwards.
+ *
+ * The functions form layers.  Each source file includes the header of its own layer, and may call
+ * that layer and those with a lower number.  tests/lint/lock-layers enforces this.
+ *
+ *     7  layer_api.h       lock_step(), views, export, import and checks
+ *     6  layer_command.h   command handlers
+ *     5  layer_grant.h     grants, releases, sessions, expiry and settle()
+ *     4  layer_object.h    nodes, holds, waiters and files
+ *     3  layer_record.h    digest, effects, quotas, cached results, tokens and ids
+ *     2  layer_conflict.h  conflicts, queue order and deadlocks
+ *     1  layer_index.h     accessors and containers */
 #ifndef HOLDFAST_LOCK_TABLE_H
 #define HOLDFAST_LOCK_TABLE_H
 
@@ -73,7 +84,8 @@ static inline uint64_t session_count(uint64_t session_id)
 /* The request is a lease set (lease_set.c). */
 #define WAITER_F_LEASE_SET UINT32_C(0x00800000)
 
-/* Id of the hidden directory that stores the locks of unlinked files. */
+/* Path and id of the hidden directory that stores the locks of unlinked files. */
+#define LOCK_REMOVED_PATH         "/removed"
 #define LOCK_REMOVED_DIRECTORY_ID UINT64_C(0)
 
 struct account;
@@ -295,6 +307,10 @@ struct hold_file {
     uint64_t twin;       /* Token of the next hard-linked hold in the ring; 0 = not linked. */
 };
 
+/* Value of waiter.blocker if the blocking hold was not found. Later requests may then overtake the
+ * waiter until the next review. */
+#define BLOCKER_UNKNOWN UINT64_MAX
+
 struct waiter {
     uint64_t queue_number;
     uint64_t seq;
@@ -414,6 +430,13 @@ RB_HEAD(directory_tree, directory);
 RB_HEAD(alias_tree, alias);
 RB_HEAD(hold_alias_tree, alias);
 RB_HEAD(registry_tree, registry_entry);
+
+RB_PROTOTYPE(account_tree, account, entry, account_order)
+RB_PROTOTYPE(directory_tree, directory, entry, directories_order)
+RB_PROTOTYPE(session_tree, session, id_entry, id_order)
+RB_PROTOTYPE(lapsed_tree, session, lapsed_entry, lapsed_order)
+RB_PROTOTYPE(waiter_tree, waiter, seq_entry, seq_order)
+RB_PROTOTYPE(agent_tree, agent, entry, agents_order)
 
 struct node_info {
     uint64_t node_id;
@@ -570,6 +593,25 @@ struct acquisition {
     enum lock_kind kind;
 };
 
+/* The result of a path lookup. */
+struct place {
+    struct path_node *parent; /* Deepest existing directory on the path. */
+    struct path_node *node;   /* The node at the path, or NULL. */
+    struct bytes name;        /* Last component. */
+    struct bytes rest;        /* Path below `parent`. */
+    unsigned n_missing;       /* Missing parent directories. */
+};
+
+/* Context of a command handler.  Each op_*() handler returns the result code and fills the other
+ * fields of `r`. */
+struct op {
+    struct lock_table *t;
+    const struct lock_command *c;
+    struct session *s; /* The command's session, or NULL. */
+    struct lock_result *r;
+    const struct lock_command *unresolved; /* The command as the client sent it. */
+};
+
 static inline bool table_is_fair(const struct lock_table *t)
 {
     return t->level >= LOCK_LEVEL_FAIRNESS;
@@ -588,602 +630,5 @@ static inline bool command_is_pool(const struct lock_command *c)
             (array) = xrealloc((array), (alloc) * sizeof *(array));                                \
         }                                                                                          \
     } while (0)
-
-/* path.c */
-/* Move the first component of *rest to *ret_name. Return: false if *rest is empty. */
-bool path_next(struct bytes *rest, struct bytes *ret_name);
-bool path_is_below(struct bytes path, struct bytes ancestor);
-/* Like lock_path_valid(), but also accept the paths of tree locks and of unlinked files' locks if
- * the table's feature level supports them. */
-bool path_valid(const struct lock_table *t, struct bytes path);
-/* Return from_ns plus `ms` milliseconds, capped just below LOCK_DEADLINE_NEVER. */
-uint64_t time_after_ms(uint64_t from_ns, uint64_t ms);
-
-/* entry_tree.c: the entries of one directory. */
-struct path_node *entry_tree_find(const struct path_node *directory, struct bytes name);
-struct path_node *entry_tree_from(const struct path_node *directory, struct bytes name, bool after);
-void entry_tree_insert(struct path_node *directory, struct path_node *node);
-void entry_tree_remove(struct path_node *directory, struct path_node *node);
-/* Update the summaries up to the root after the marks or the entries of `node` have changed. */
-void entry_tree_update(struct path_node *node);
-const char *entry_tree_check(const struct path_node *directory);
-
-/* path_node.c: locks and directories. */
-struct place {
-    struct path_node *parent; /* Deepest existing directory on the path. */
-    struct path_node *node;   /* The node at the path, or NULL. */
-    struct bytes name;        /* Last component. */
-    struct bytes rest;        /* Path below `parent`. */
-    unsigned n_missing;       /* Missing parent directories. */
-};
-struct path_node *node_alloc(struct bytes name);
-struct path_node *node_root_new(const struct lock_table *t);
-struct path_node *
-node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool directory);
-void node_free(struct path_node *n);
-enum lock_code
-place_find(const struct lock_table *t, struct bytes path, bool parents, struct place *ret);
-struct path_node *place_make(struct lock_table *t, const struct place *p, bool directory);
-struct path_node *node_find(const struct lock_table *t, struct bytes path);
-struct path_node *node_at(const struct lock_table *t, struct bytes path);
-bool node_has_path(const struct path_node *n, struct bytes path);
-void node_touch(struct lock_table *t, struct path_node *n, uint64_t start, uint64_t end);
-void node_prune(struct lock_table *t, struct path_node *n);
-/* Remove a node from its directory and free it. Parent directories stay even if they become
- * empty. */
-void node_remove(struct lock_table *t, struct path_node *n);
-void directory_changed(struct lock_table *t, struct path_node *directory);
-const struct lock_table *node_table(const struct path_node *n);
-size_t node_path_size(const struct path_node *n);
-void node_path_write(const struct path_node *n, char *to);
-static inline struct bytes node_name(const struct path_node *n)
-{
-    return bytes_of(n->name, n->name_size);
-}
-
-/* contention.c */
-struct contention *contention_need(struct path_node *n);
-/* Free a lock's queues and counters if the lock no longer needs them. */
-void contention_drop(struct path_node *n);
-void contention_add_hold(struct path_node *n, struct hold *h);
-void contention_remove_hold(struct path_node *n, struct hold *h);
-void contention_add_link(struct path_node *n, struct link *l);
-void contention_remove_link(struct path_node *n, struct link *l);
-
-/* ranges.c */
-struct index_entry *ranges_add(struct index_entry *m, struct index_entry *made);
-struct index_entry *
-ranges_remove(struct index_entry *m, const struct hold *h, struct index_entry **ret_entry);
-bool ranges_visit(const struct index_entry *m,
-                  uint64_t start,
-                  uint64_t end,
-                  bool exclusive_only,
-                  bool (*visit)(void *arg, struct hold *h),
-                  void *arg);
-const char *ranges_check(const struct index_entry *m, size_t *count);
-
-/* hold_index.c: find a lock's holds and waiters by owner and range. */
-struct owner_cursor {
-    struct bytes owner;
-    struct hold *at;
-    struct index_entry *index_entry;
-};
-void hold_index_add_hold(struct contention *c, struct hold *h);
-void hold_index_remove_hold(struct contention *c, const struct hold *h);
-void hold_index_add_link(struct contention *c, const struct link *l);
-void hold_index_remove_link(struct contention *c, const struct link *l);
-void hold_index_free(struct contention *c);
-void hold_index_update(struct path_node *n);
-struct owner_cursor owner_holds(const struct path_node *n, struct bytes owner);
-struct hold *owner_next(struct owner_cursor *c);
-bool owner_waits(const struct path_node *n, struct bytes owner);
-bool holds_visit(const struct path_node *n,
-                 uint64_t start,
-                 uint64_t end,
-                 bool exclusive_only,
-                 bool (*visit)(void *arg, struct hold *h),
-                 void *arg);
-bool own_visit(const struct path_node *n,
-               struct bytes owner,
-               uint64_t start,
-               uint64_t end,
-               bool (*visit)(void *arg, struct hold *h),
-               void *arg);
-bool own_add(void *arg, struct hold *h);
-void own_sort(struct lock_table *t);
-void own_collect(struct lock_table *t,
-                 const struct path_node *n,
-                 struct bytes owner,
-                 uint64_t start,
-                 uint64_t end);
-
-/* hold.c */
-struct hold *
-hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r, uint64_t token);
-struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note);
-void hold_link(struct lock_table *t, struct hold *h);
-void hold_link_piece(struct lock_table *t, struct hold *h, struct hold *twin);
-void hold_unlink(struct lock_table *t, struct hold *h);
-void hold_replace(struct lock_table *t, struct hold *h, struct hold *d);
-struct hold *hold_alloc(
-    bool extra, bool file, struct bytes owner, struct bytes note, const struct lock_holder *holder);
-struct bytes hold_owner(const struct hold *h);
-struct bytes hold_note(const struct hold *h);
-struct lock_holder hold_holder(const struct hold *h);
-static inline struct hold_extra *hold_extra(const struct hold *h)
-{
-    return h->has_extra ? (struct hold_extra *)(uintptr_t)h->tail : NULL;
-}
-static inline struct hold_file *hold_file(const struct hold *h)
-{
-    size_t at = h->has_extra ? sizeof(struct hold_extra) : 0;
-    return h->has_file ? (struct hold_file *)(uintptr_t)(h->tail + at) : NULL;
-}
-static inline uint64_t hold_mtime(const struct hold *h)
-{
-    return h->has_file ? hold_file(h)->mtime_ns : 0;
-}
-static inline uint64_t hold_twin(const struct hold *h)
-{
-    return h->has_file ? hold_file(h)->twin : 0;
-}
-static inline uint64_t hold_start(const struct hold *h)
-{
-    return h->has_extra ? hold_extra(h)->start : 0;
-}
-static inline uint64_t hold_end(const struct hold *h)
-{
-    return h->has_extra ? hold_extra(h)->end : LOCK_RANGE_END;
-}
-static inline struct session *hold_session(const struct hold *h)
-{
-    return h->has_extra ? hold_extra(h)->session : NULL;
-}
-static inline bool hold_is_lapsed(const struct hold *h)
-{
-    return hold_session(h) != NULL && hold_session(h)->lapsed;
-}
-static inline struct agent *hold_agent(const struct hold *h)
-{
-    return h->has_extra ? hold_extra(h)->agent : NULL;
-}
-static inline uint32_t hold_limit(const struct hold *h)
-{
-    return h->has_extra ? hold_extra(h)->limit : 0;
-}
-static inline bool hold_is_whole(const struct hold *h)
-{
-    return hold_start(h) == 0 && hold_end(h) == LOCK_RANGE_END;
-}
-static inline uint64_t hold_deadline(const struct hold *h)
-{
-    return h->ttl_ms == 0 ? 0 : time_after_ms(h->renewed_ns, h->ttl_ms);
-}
-static inline bool kind_is_posix(enum lock_kind kind)
-{
-    return kind == LOCK_KIND_POSIX || kind == LOCK_KIND_OFD;
-}
-/* Return true for flock(2) and fcntl(2) locks. */
-static inline bool kind_is_advisory(enum lock_kind kind)
-{
-    return kind == LOCK_KIND_FLOCK || kind_is_posix(kind);
-}
-
-static inline bool kind_is_directory(enum lock_kind kind)
-{
-    return kind == LOCK_KIND_MKDIR || kind == LOCK_KIND_DIRECTORY;
-}
-/* Return true for the lease that mkdir(2) creates for an empty directory with an ordinary name,
- * unlike NAME.lock. Such a directory is rarely meant as a lock, so from feature level
- * LOCK_LEVEL_FAIRNESS on it does not block tree locks. */
-static inline bool hold_is_provisional(const struct hold *h)
-{
-    return h->kind == LOCK_KIND_DIRECTORY;
-}
-static inline bool node_is_leased(const struct path_node *lock)
-{
-    return lock->contention != NULL ? lock->contention->n_leases > 0
-                                    : lock->holds != NULL && lock->holds->ttl_ms != 0;
-}
-/* Return the lock's only hold if it is an exclusive whole-range lease, else NULL. */
-struct hold *node_only_lease(const struct path_node *lock);
-/* Compare two holds by token and then by range start, as for qsort(3). */
-int hold_order(const struct hold *a, const struct hold *b);
-
-/* lock_directory.c: leases created by mkdir(2).  The lock on a directory's own path is stored among
- * its entries, under the empty name. */
-
-/* Return the lock on the directory's own path, or NULL. */
-struct path_node *directory_lock(const struct path_node *directory);
-/* Return the lock on the directory's own path, creating it if necessary. */
-struct path_node *directory_lock_need(struct path_node *directory);
-/* Return the node if it is a lock, or else the directory's own lock; NULL if there is none. */
-static inline struct path_node *node_lock(struct path_node *n)
-{
-    return n != NULL && n->is_directory ? directory_lock(n) : n;
-}
-/* Does the directory have no entries other than its own lock? */
-bool lock_directory_is_empty(const struct path_node *directory);
-/* Is the lock a lease that is shown as an empty directory? */
-bool lock_is_directory(const struct lock_table *t, const struct path_node *lock);
-/* Does the lock have a lease created by mkdir(2)?  False for NULL. */
-bool lock_has_mkdir_lease(const struct path_node *lock);
-/* Turn a mkdir lease into a real directory so that it can get entries.  Return: the directory. */
-struct path_node *lock_directory_open(struct lock_table *t, struct path_node *lock);
-/* Remove an empty directory, and put the lock on the directory's path back in its place in the
- * tree. */
-void lock_directory_close(struct lock_table *t, struct path_node *directory);
-/* After a directory was renamed to `moved`, move the lock on the directory's path back to the old
- * path, because that lock belongs to the name.
- * @left: the empty placeholder directory at the old path, which the lock replaces. */
-void lock_directory_part(struct lock_table *t, struct path_node *moved, struct path_node *left);
-/* After the lease that mkdir(2) created is released or expires, remove the unlocked files in its
- * directory, and mark the directory for removal once it is empty. */
-void lock_directory_ended(struct lock_table *t, const struct path_node *lock);
-/* If the file at `lock` is no longer held or awaited, unlink its names in directories whose
- * mkdir(2) lease is over. */
-void lock_directory_sweep(struct lock_table *t, const struct path_node *lock);
-
-static inline bool place_is_abandoned(const struct place *p)
-{
-    return p->parent->is_directory && p->parent->directory->abandoned;
-}
-
-/* Turn the directory of a mkdir(2) lease that is about to be released into an ordinary directory,
- * so that it outlives the lease. */
-void lock_directory_left_behind(struct lock_table *t, struct hold *h);
-/* Does the lock's path have a file or directory that is not bound to a lease?  If so, locking by
- * creation (open(2) with O_EXCL, mkdir(2), symlink(2)) fails. */
-bool node_has_persistent_entry(const struct path_node *lock);
-static inline bool kind_makes(enum lock_kind kind)
-{
-    return kind == LOCK_KIND_EXCL || kind == LOCK_KIND_SYMLINK || kind_is_directory(kind);
-}
-
-/* directory_move.c */
-
-/* Is the place inside the directory `node`, at any depth? */
-bool place_is_inside(const struct place *p, const struct path_node *node);
-struct op;
-
-/* Check that a directory, or a lease created by mkdir(2), can be renamed to the command's second
- * path.
- *
- * @ret_lapsed: on LOCK_OK, an expired session that the caller must end first, or NULL. */
-enum lock_code directory_check_move(const struct op *o,
-                                    const struct path_node *from,
-                                    struct place *ret_place,
-                                    struct session **ret_lapsed);
-/* Move a directory with its contents.  Return: `from`, which now has the new path. */
-struct path_node *
-directory_move(struct lock_table *t, struct path_node *from, const struct place *to);
-
-/* lease_links.c: rings of hard-linked leases. */
-uint64_t file_token(const struct hold *h);
-unsigned file_links(const struct lock_table *t, const struct hold *h);
-void file_join(struct lock_table *t, struct hold *h, struct hold *made);
-void file_leave(struct lock_table *t, struct hold *h);
-void file_renumber(struct lock_table *t, const struct hold *h, uint64_t token);
-const char *file_check(const struct lock_table *t, const struct hold *h);
-
-/* token.c */
-void tokens_init(struct token_index *x);
-void tokens_deinit(struct token_index *x);
-void tokens_reserve(struct token_index *x, size_t n_holds);
-void tokens_add(struct token_index *x, struct hold *h);
-void tokens_remove(struct token_index *x, struct hold *h);
-struct hold *tokens_find(const struct token_index *x, uint64_t token);
-/* Visit all holds in unspecified order.  The visitor must not add or remove holds. */
-void tokens_visit(const struct token_index *x, void (*visit)(void *arg, struct hold *h), void *arg);
-
-/* heap.c: the types of object that have a deadline. Objects with equal deadlines expire in the
- * order of these values. */
-enum heap_type { HEAP_HOLD = 0, HEAP_DELAY = 1, HEAP_SESSION = 2, HEAP_WAITER = 3 };
-void heap_add(struct lock_table *t, enum heap_type type, void *object);
-void heap_remove(struct lock_table *t, enum heap_type type, void *object);
-void heap_moved(struct lock_table *t,
-                enum heap_type type,
-                /* Restore the heap order. Call this after the object's deadline has changed. */
-                void *object);
-const char *heap_check(const struct lock_table *t);
-
-/* check.c */
-
-/* Check, in linear time, the invariants that a corrupt snapshot could violate, except the digest.
- */
-const char *check_imported(const struct lock_table *t);
-
-/* digest.c */
-void digest_hold(struct lock_table *t, const struct hold *h, bool add);
-void digest_waiter(struct lock_table *t, const struct waiter *w, bool add);
-void digest_session(struct lock_table *t, const struct session *s, bool add);
-void digest_ack(struct lock_table *t, const struct session *s, bool add);
-void digest_kept(struct lock_table *t, const struct session *s, const struct kept *k, bool add);
-void digest_directory(struct lock_table *t, const struct path_node *n, bool add);
-void digest_changed(struct lock_table *t, const struct path_node *n, bool add);
-void digest_delay(struct lock_table *t, const struct path_node *n, bool add);
-void digest_record(struct lock_table *t, const struct registry_record *r, bool add);
-void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add);
-void digest_info(struct lock_table *t, const struct node_info *i, bool add);
-void digest_file(struct lock_table *t, const struct small_file *f, bool add);
-void digest_file_name(struct lock_table *t, const struct file_name *name, bool add);
-/* Recompute the digest from all objects. */
-unsigned __int128 digest_sum(const struct lock_table *t);
-/* The mixing step of the digest and the hash tables.  It is inline because acquiring and releasing
- * one lock calls it about 70 times; inlining halves the cost. */
-static inline uint64_t digest_fold(uint64_t a, uint64_t b)
-{
-    unsigned __int128 p = (unsigned __int128)a * b;
-    return (a ^ (uint64_t)p) ^ (b ^ (uint64_t)(p >> 64));
-}
-
-/* conflict.c */
-
-/* Return true if two claims (holds or requests) conflict. Two semaphore claims count as
- * conflicting, which keeps them in queue order; node_holds_conflict() counts the slots to decide
- * whether both can be held. */
-static inline bool claims_conflict(const struct claim *a, const struct claim *b)
-{
-    return (a->exclusive || b->exclusive) && a->start <= b->end && b->start <= a->end &&
-           !bytes_equal(a->owner, b->owner);
-}
-struct claim hold_claim(const struct hold *h);
-struct claim waiter_claim(const struct waiter *w);
-bool node_holds_conflict(const struct path_node *n, const struct claim *c);
-struct hold *node_first_conflict(const struct path_node *n,
-                                 /* The conflict with the lowest range start. */
-                                 const struct claim *c);
-/* Is the lock held so that no other owner can be granted anything on it or on a tree above it? */
-bool node_is_saturated(const struct path_node *n);
-bool node_owner_blocks(const struct path_node *n, struct bytes owner, const struct claim *c);
-bool node_waiters_conflict(const struct path_node *n,
-                           const struct claim *c,
-                           uint32_t flags,
-                           const struct link *before);
-bool waiter_is_ahead(const struct link *l, const struct claim *c, uint32_t flags);
-bool claim_wants(const struct claim *c, const struct hold *h);
-
-/* overtake.c */
-
-/* May later requests overtake this waiter? */
-bool waiter_yields(const struct waiter *w);
-/* Later requests may overtake a waiter that one hold has blocked for too long. Stop that overtaking
- * if the hold still exists but no longer blocks the waiter. */
-void waiter_recheck_yield(struct lock_table *t, struct waiter *w);
-/* Schedule the next check of which waiters may be overtaken, waiters_review(). */
-void waiters_review_soon(struct lock_table *t);
-void waiters_review(struct lock_table *t); /* Update which waiters may be overtaken. */
-/* Switch the existing waiters to the time-based overtaking rule. Call this when the cluster's
- * feature level rises to LOCK_LEVEL_FAIRNESS. */
-void waiters_adopt_overtaking(struct lock_table *t);
-bool waiter_patience_valid(const struct waiter *w);
-
-/* owner_user.c */
-
-/* Return true if another user holds the lock at `p`, or a tree lock above it, under the same owner
- * name as the request. */
-bool owner_is_other_user(const struct lock_table *t,
-                         const struct place *p,
-                         const struct acquisition *r);
-
-/* waiter.c */
-struct waiter *
-waiter_new(const struct acquisition *r, uint64_t convert_token, uint64_t deadline_ns);
-void waiter_join_queue(struct lock_table *t, struct waiter *w, unsigned i, struct path_node *n);
-void waiter_leave_queue(struct lock_table *t, struct waiter *w, unsigned i);
-void waiter_enqueue(struct lock_table *t, struct waiter *w, struct path_node *const *nodes);
-void waiter_dequeue(struct lock_table *t, struct waiter *w);
-void waiter_refuse(struct lock_table *t, struct waiter *w, enum lock_code code);
-/* Schedule a recheck of the waiters that are queued behind `w`. */
-void waiter_touch(struct lock_table *t, const struct waiter *w);
-struct waiter *waiter_find(const struct session *s, uint64_t seq);
-struct bytes waiter_owner(const struct waiter *w);
-struct bytes waiter_note(const struct waiter *w);
-struct lock_holder waiter_holder(const struct waiter *w);
-uint64_t request_need(enum lock_kind kind, unsigned n_paths);
-uint64_t waiter_need(const struct waiter *w);
-struct acquisition waiter_request(const struct waiter *w);
-void waiters_refuse_converts(struct lock_table *t,
-                             struct path_node *n,
-                             uint64_t token,
-                             uint64_t start);
-void waiters_follow_convert(struct lock_table *t, const struct hold *h, uint64_t token);
-
-/* deadlock.c */
-struct agent *agent_need(struct lock_table *t, uint64_t session_id, uint64_t number);
-void agent_drop(struct lock_table *t, struct agent *a);
-bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct place *places);
-bool deadlock_on_upgrade(const struct lock_table *t, const struct waiter *w);
-
-/* grant.c */
-void grant(struct lock_table *t,
-           const struct acquisition *r,
-           struct path_node *const *nodes,
-           bool waited,
-           struct lock_result *ret);
-void grant_convert(struct lock_table *t,
-                   const struct acquisition *r,
-                   struct hold *h,
-                   struct lock_result *ret);
-bool own_all_exact(const struct acquisition *r, struct path_node *const *nodes);
-/* How an owner's existing lease relates to its new lease request for the same lock. */
-enum own_lease {
-    OWN_LEASE_NONE,    /* The owner has no matching lease. */
-    OWN_LEASE_COVERS,  /* The lease already satisfies the request. */
-    OWN_LEASE_UPGRADE, /* The lease is shared and the request is exclusive. */
-    OWN_LEASE_OTHER,   /* The lease and the request have incompatible semaphore limits. */
-};
-enum own_lease
-own_lease(const struct path_node *n, const struct acquisition *r, struct hold **ret_hold);
-struct hold *own_exact(const struct path_node *n, const struct acquisition *r, bool any_mode);
-void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code);
-void hold_end_now(struct lock_table *t, struct hold *h, enum lock_code code);
-struct file_name *hold_leave(struct lock_table *t, struct hold *h);
-struct file_name *lease_leave(struct lock_table *t, struct hold *h);
-void hold_cut(struct lock_table *t, struct hold *h, uint64_t start, uint64_t end);
-struct hold *hold_renew(struct lock_table *t,
-                        struct hold *h,
-                        uint64_t ttl_ms,
-                        uint64_t mtime_ns,
-                        uint64_t session_id,
-                        bool no_less);
-struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note);
-struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive);
-void hold_made(struct lock_table *t, const struct hold *h);
-void result_of_hold(const struct hold *h, struct lock_result *ret);
-uint64_t take_tokens(struct lock_table *t, uint64_t n);
-struct hold *
-grant_path(struct lock_table *t, const struct acquisition *r, struct path_node *n, uint64_t token);
-struct hold *
-grant_one_again(struct lock_table *t, const struct acquisition *r, struct hold *h, bool waited);
-struct lock_effect *
-emit_granted(struct lock_table *t, const struct acquisition *r, const struct hold *h, bool waited);
-
-/* lease_set.c */
-bool command_is_lease_set(const struct lock_table *t, const struct lock_command *c);
-/* Return OWN_LEASE_OTHER if a hold of the owner is incompatible with the request, OWN_LEASE_COVERS
- * if the owner's leases satisfy it on every path, and otherwise OWN_LEASE_NONE. */
-enum own_lease lease_set_own(const struct acquisition *r, struct path_node *const *nodes);
-/* Implement grant() for a lease set. */
-void lease_set_grant(struct lock_table *t,
-                     const struct acquisition *r,
-                     struct path_node *const *nodes,
-                     bool waited,
-                     struct lock_result *ret);
-/* Store the tokens of a cached grant in set_tokens.  Return: false if one of its leases has since
- * ended or been weakened. */
-bool lease_set_find_grant(const struct op *o, const struct kept *k);
-
-/* grant_waiting.c */
-void settle(struct lock_table *t);
-/* Grant a waiter that nothing blocks any more, or refuse it if one of its preconditions now
- * fails. */
-void settle_waiter(struct lock_table *t, struct waiter *w);
-bool link_grantable(const struct lock_table *t, const struct link *l);
-bool waiter_grantable(const struct lock_table *t, const struct waiter *w);
-bool hold_is_wanted(const struct hold *h, const struct waiter *except);
-
-/* session.c */
-struct session *session_find(const struct lock_table *t, uint64_t id);
-struct session *session_after(const struct lock_table *t, uint64_t id);
-struct session *session_add(struct lock_table *t, const struct session *like, struct bytes host);
-void session_end(struct lock_table *t, struct session *s);
-bool hold_is_awaited(const struct hold *h);
-void session_expire(struct lock_table *t, struct session *s);
-void session_free(struct session *s);
-bool evict_lapsed(struct lock_table *t, struct path_node *n, const struct claim *c);
-RB_PROTOTYPE(account_tree, account, entry, account_order)
-RB_PROTOTYPE(directory_tree, directory, entry, directories_order)
-RB_PROTOTYPE(session_tree, session, id_entry, id_order)
-RB_PROTOTYPE(lapsed_tree, session, lapsed_entry, lapsed_order)
-RB_PROTOTYPE(waiter_tree, waiter, seq_entry, seq_order)
-RB_PROTOTYPE(agent_tree, agent, entry, agents_order)
-
-/* results.c */
-struct kept *result_find(const struct session *s, uint64_t seq);
-void result_keep(struct lock_table *t,
-                 struct session *s,
-                 uint64_t seq,
-                 const struct lock_result *r);
-void result_update(struct lock_table *t,
-                   struct session *s,
-                   uint64_t seq,
-                   const struct lock_result *r);
-void results_ack(struct lock_table *t, struct session *s, uint64_t ack_seq);
-
-/* effect.c */
-void effects_begin(struct lock_table *t);
-void *effects_alloc(struct lock_table *t, size_t size);
-struct bytes effects_keep(struct lock_table *t, struct bytes b);
-struct bytes effects_path(struct lock_table *t, const struct path_node *n);
-struct lock_effect *effect_add(struct lock_table *t, enum lock_effect_type type);
-struct lock_effect *
-effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold *h);
-struct lock_effect *effect_waiter(struct lock_table *t,
-                                  enum lock_effect_type type,
-                                  const struct waiter *w,
-                                  const struct path_node *n);
-
-/* Context of a command handler.  Each op_*() handler returns the result code and fills the other
- * fields of `r`. */
-struct op {
-    struct lock_table *t;
-    const struct lock_command *c;
-    struct session *s; /* The command's session, or NULL. */
-    struct lock_result *r;
-    const struct lock_command *unresolved; /* The command as the client sent it. */
-};
-/* Check the command's preconditions other than `after_seq` (precondition.c). */
-enum lock_code preconditions_check(const struct op *o);
-/* Record that another client ends `h`, so that the changes in progress in its session fail. */
-void preconditions_note_break(struct lock_table *t, const struct hold *h);
-enum lock_code op_session_open(struct op *o);
-enum lock_code op_session_keepalive(struct op *o);
-enum lock_code op_session_close(struct op *o);
-enum lock_code op_session_break(struct op *o);
-enum lock_code op_acquire(struct op *o);
-enum lock_code op_acquire_any(struct op *o);
-enum lock_code op_cancel(struct op *o);
-enum lock_code op_renew(struct op *o);
-enum lock_code op_release(struct op *o);
-enum lock_code op_convert(struct op *o);
-enum lock_code op_note(struct op *o);
-enum lock_code op_break(struct op *o);
-enum lock_code op_mkdir(struct op *o);
-enum lock_code op_rmdir(struct op *o);
-enum lock_code op_setattr(struct op *o);
-enum lock_code op_link(struct op *o);
-enum lock_code op_rename(struct op *o);
-enum lock_code op_term_start(struct op *o);
-enum lock_code op_node_info(struct op *o);
-enum lock_code op_epoch(struct op *o);
-enum lock_code op_level(struct op *o);
-enum lock_code op_write(struct op *o);
-enum lock_code op_remove(struct op *o);
-enum lock_code link_file(struct op *o);
-enum lock_code rename_file(struct op *o);
-/* Validate the source path, destination path and permission bits of a LINK or RENAME of a file. */
-bool file_names_valid(const struct lock_command *c);
-/* Return the waiter flags (a subset of WAITER_F_OF_FILE) that say how a request follows its file
- * through a rename or unlink. */
-uint32_t request_file_flags(const struct lock_command *c);
-bool owner_valid(struct bytes owner);
-bool mode_valid(enum lock_mode mode);
-bool limit_valid(
-    uint32_t limit, enum lock_mode mode, enum lock_kind kind, uint64_t start, uint64_t end);
-bool ttl_valid(uint64_t ttl_ms);
-enum lock_code find_own(struct op *o, struct hold **ret_hold);
-enum lock_code convert_hold(struct op *o, struct hold *h, bool exclusive);
-enum lock_code
-queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const struct place *places);
-/* Queue an ACQUIRE whose paths are known to be valid and busy. */
-enum lock_code acquire_enqueue(struct op *o, uint32_t waiter_flags);
-bool path_excludes(struct bytes path, struct bytes other);
-void conflict_show(struct op *o);
-bool conflict_show_path(struct op *o, struct bytes path);
-enum lock_code place_free(struct op *o, struct bytes path, unsigned n_more, struct place *ret);
-size_t info_position(const struct lock_table *t, uint64_t node_id);
-
-/* pool.c */
-
-/* For a refused request for any one of several locks, put the conflicting holder that expires first
- * into the result. */
-void pool_show_conflict(struct op *o);
-/* Find the index, among the command's paths, of the path that is held with `token`.
- * Return: false if that hold is on none of the paths. */
-bool pool_find_grant(const struct op *o, uint64_t token, uint32_t *ret_index);
-/* Choose the path to grant to a waiter that needs any one of its paths and can now be granted.
- * Return: LOCK_OK, or LOCK_EXISTS if its owner already has a weaker hold on one of them. */
-enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index);
-
-/* view.c */
-struct lock_file_view view_file(const struct file_name *name);
-struct lock_node_view view_node(const struct path_node *n, struct bytes path);
-
-/* expire.c */
-
-/* Expire the leases, sessions, lock-delays and waits whose deadlines have passed by the table's
- * current time. Return: true if there were any. */
-bool expire_due(struct lock_table *t, const struct lock_command *c);
 
 #endif

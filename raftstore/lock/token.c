@@ -1,7 +1,7 @@
 /* Holds by token: linear hashing (Litwin, "Linear hashing: a new tool for file and table
  * addressing", VLDB 1980).  One bucket is split per insertion, so a million holds never cost a
  * pause. */
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_index.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,7 +1,5 @@
 /* Conflicts between tree locks and the holds above and below them.  See tree_lock.h. */
-#include "raftstore/lock/tree_lock.h"
-
-#include "raftstore/lock/identity.h"
+#include "raftstore/lock/layer_conflict.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -201,55 +199,6 @@ bool covered_visit(const struct path_node *directory,
     if (node_table(directory)->level < LOCK_LEVEL_PRECONDITIONS)
         return visit_entries(directory, true, visit, arg);
     return marks_visit(directory, mark_blocking(c), visit, arg);
-}
-
-/* ---- Expired sessions that still have holds ---- */
-
-bool lapsed_holders_add(void *arg, const struct path_node *lock)
-{
-    struct lapsed_holders *holders = arg;
-    for (const struct hold *h = lock->holds; h != NULL; h = h->next) {
-        if (!hold_is_lapsed(h))
-            continue;
-        ARRAY_RESERVE(holders->list, holders->n, holders->alloc);
-        holders->list[holders->n++] = hold_session(h);
-    }
-    return true;
-}
-
-static int expiry_order(const void *left, const void *right)
-{
-    const struct session *a = *(struct session *const *)left, *b = *(struct session *const *)right;
-    if (a->deadline_ns != b->deadline_ns)
-        return a->deadline_ns < b->deadline_ns ? -1 : 1;
-    return (a->id > b->id) - (a->id < b->id);
-}
-
-bool lapsed_holders_end(struct lock_table *t, struct lapsed_holders *holders)
-{
-    if (holders->n == 0)
-        return false;
-    qsort(holders->list, holders->n, sizeof *holders->list, expiry_order);
-    for (size_t i = 0; i < holders->n; i++) {
-        if (i + 1 == holders->n || holders->list[i] != holders->list[i + 1])
-            session_end(t, holders->list[i]);
-    }
-    free(holders->list);
-    return true;
-}
-
-bool around_evict(struct lock_table *t, const struct around *x, const struct claim *c)
-{
-    struct claim all = claim_on_all(c);
-    bool any = linked_evict(t, x, c);
-    struct lapsed_holders holders = {0};
-    for (const struct path_node *d = x->above; d != NULL && t->n_lapsed > 0; d = d->parent) {
-        if (d->directory->tree_lock != NULL)
-            any |= evict_lapsed(t, d->directory->tree_lock, &all);
-    }
-    if (x->below != NULL)
-        (void)marks_visit(x->below, MARK_LAPSED, lapsed_holders_add, &holders);
-    return lapsed_holders_end(t, &holders) || any;
 }
 
 /* ---- Holds that arrive by link or rename ---- */

@@ -19,22 +19,9 @@
 #ifndef HOLDFAST_LOCK_TREE_LOCK_H
 #define HOLDFAST_LOCK_TREE_LOCK_H
 
-#include "raftstore/lock/marks.h"
-#include "raftstore/lock/table.h"
+#include "raftstore/lock/layer_index.h"
 
 /* ---- tree_lock.c: holds above and below a lock ---- */
-
-/* Is the node a tree lock? */
-static inline bool node_is_tree_lock(const struct path_node *lock)
-{
-    return lock->parent != NULL && lock->parent->directory->tree_lock == lock;
-}
-
-/* Return the nearest directory whose tree lock would cover this lock, or NULL. */
-static inline struct path_node *node_covering(const struct path_node *lock)
-{
-    return lock->name_size == 0 || node_is_tree_lock(lock) ? lock->parent->parent : lock->parent;
-}
 
 /* The position of an existing or future lock relative to tree locks and hard links. */
 struct around {
@@ -110,21 +97,6 @@ bool covered_visit(const struct path_node *directory,
                    bool (*visit)(void *arg, const struct path_node *n),
                    void *arg);
 
-/* The expired sessions that hold a set of locks.  A session can be listed more than once. */
-struct lapsed_holders {
-    struct session **list;
-    size_t n, alloc;
-};
-/* Add the expired sessions that hold `lock` to the lapsed_holders at `arg`.  Return: true. */
-bool lapsed_holders_add(void *arg, const struct path_node *lock);
-/* End the sessions in the order of their expiry, and free the list.  Return: true if any ended. */
-bool lapsed_holders_end(struct lock_table *t, struct lapsed_holders *holders);
-
-/* End the expired sessions that block the claim through a tree lock above or a hard link. For a
- * claim on a tree lock, also end all expired sessions that hold a lock below it.
- * Return: true if any session was ended. */
-bool around_evict(struct lock_table *t, const struct around *x, const struct claim *c);
-
 /* Do the tree locks above a place allow a hold to move there from `from` (NULL for a new hold)?
  * Tree locks that cover both positions are ignored.
  * @ret_lapsed: set to an expired session that the caller must end first, if there is one.
@@ -137,7 +109,7 @@ enum lock_code place_admits(const struct place *p,
 /* Verify the tree lock counters and lists.  Return: NULL, or an error message. */
 const char *covered_check(const struct lock_table *t);
 
-/* ---- tree_lock_wait.c: queue order and grants across tree locks ---- */
+/* ---- tree_lock_wait.c: queue order across tree locks ---- */
 
 RB_PROTOTYPE(grant_candidate_tree, waiter, candidate_entry, numbers_order)
 
@@ -199,9 +171,6 @@ static inline bool tree_lock_needs_recheck(const struct lock_table *t)
     return t->n_recheck > 0 || !RB_EMPTY(&t->grant_candidates);
 }
 
-/* Grant the oldest waiter that was marked for a recheck and is no longer blocked.
- * Return: false if there is none. */
-bool tree_lock_settle(struct lock_table *t);
 void grant_candidates_remove(struct lock_table *t, struct waiter *w);
 
 #endif

@@ -2,10 +2,7 @@
 #include "raftstore/lock/view.h"
 
 #include "raftstore/base/lock_name.h"
-#include "raftstore/lock/identity.h"
-#include "raftstore/lock/quota.h"
-#include "raftstore/lock/small_file.h"
-#include "raftstore/lock/tree_lock.h"
+#include "raftstore/lock/layer_api.h"
 
 static struct bytes session_host(const struct session *s)
 {
@@ -52,24 +49,6 @@ static const struct path_node *shown_lock(const struct path_node *n)
         return n;
     const struct path_node *home = node_home(node_table(n), n);
     return node_is_created_lease(home) ? n : home;
-}
-
-struct lock_file_view view_file(const struct file_name *name)
-{
-    const struct small_file *f = name->file;
-    return (struct lock_file_view){
-        .id = f->id,
-        .hold_token = name->hold_token,
-        .mtime_ns = f->mtime_ns,
-        .written_ns = f->written_ns,
-        .changed_ns = f->changed_ns,
-        .uid = f->uid,
-        .gid = f->gid,
-        .perm = f->perm,
-        .n_links = f->n_names,
-        .is_symlink = f->is_symlink,
-        .text = bytes_of(f->text, f->size),
-    };
 }
 
 struct lock_node_view view_node(const struct path_node *n, struct bytes path)

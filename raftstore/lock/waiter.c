@@ -1,6 +1,5 @@
-/* Waiters (queued requests): allocation, indexing and refusal. */
-#include "raftstore/lock/quota.h"
-#include "raftstore/lock/tree_lock.h"
+/* Waiters (queued requests): indexing and refusal. */
+#include "raftstore/lock/layer_object.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -11,40 +10,6 @@ static int seq_order(const struct waiter *a, const struct waiter *b)
 }
 
 RB_GENERATE(waiter_tree, waiter, seq_entry, seq_order)
-
-static const unsigned char *owner_at(const struct waiter *w)
-{
-    return (const unsigned char *)&w->links[w->n_paths];
-}
-
-struct bytes waiter_owner(const struct waiter *w)
-{
-    return bytes_of(owner_at(w), w->owner_size);
-}
-
-struct bytes waiter_note(const struct waiter *w)
-{
-    return bytes_of(owner_at(w) + w->owner_size, w->note_size);
-}
-
-struct lock_holder waiter_holder(const struct waiter *w)
-{
-    struct lock_holder holder = {.pid = w->pid, .uid = w->uid, .gid = w->gid, .perm = w->perm};
-    holder_unpack(&holder, owner_at(w) + w->owner_size + w->note_size);
-    return holder;
-}
-
-/* Return how many holds a request can add.  A POSIX lock can also split one of its owner's holds.
- */
-uint64_t request_need(enum lock_kind kind, unsigned n_paths)
-{
-    return kind_is_posix(kind) ? 2u * n_paths : n_paths;
-}
-
-uint64_t waiter_need(const struct waiter *w)
-{
-    return request_need(w->kind, w->n_paths);
-}
 
 struct acquisition waiter_request(const struct waiter *w)
 {
@@ -64,41 +29,6 @@ struct acquisition waiter_request(const struct waiter *w)
         .no_less = true,
         .kind = w->kind,
     };
-}
-
-struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, uint64_t deadline_ns)
-{
-    size_t fixed = sizeof(struct waiter) + r->n_paths * sizeof(struct link);
-    assert(r->n_paths >= 1 && r->n_paths <= LOCK_POOL_MAX && r->claim.start <= r->claim.end);
-    struct waiter *w =
-        xmalloc(fixed + r->claim.owner.size + r->note.size + holder_packed_size(&r->holder));
-    memset(w, 0, fixed);
-    w->seq = r->seq;
-    w->deadline_ns = deadline_ns;
-    w->start = r->claim.start;
-    w->end = r->claim.end;
-    w->exclusive = r->claim.exclusive;
-    w->limit = r->claim.limit;
-    w->convert_token = convert_token;
-    w->session = r->session;
-    w->account = r->account;
-    w->ttl_ms = r->ttl_ms;
-    w->lock_delay_ms = r->lock_delay_ms;
-    w->flags = r->flags;
-    w->pid = r->holder.pid;
-    w->uid = r->holder.uid;
-    w->gid = r->holder.gid;
-    w->perm = r->holder.perm;
-    w->n_paths = r->n_paths;
-    w->kind = r->kind;
-    w->owner_size = (uint8_t)r->claim.owner.size;
-    w->note_size = (uint16_t)r->note.size;
-    unsigned char *p = (unsigned char *)w + fixed;
-    memcpy(p, r->claim.owner.data, r->claim.owner.size);
-    if (r->note.size > 0)
-        memcpy(p + w->owner_size, r->note.data, r->note.size);
-    holder_pack(&r->holder, p + w->owner_size + w->note_size);
-    return w;
 }
 
 /* Add a waiter to the queue of its i-th path. */

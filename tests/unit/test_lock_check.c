@@ -2,8 +2,8 @@
  * simulator rely on it after each step. */
 #include <stdlib.h>
 
+#include "raftstore/lock/layer_api.h"
 #include "raftstore/lock/restore.h"
-#include "raftstore/lock/table.h"
 #include "tests/unit/lock_script.h"
 #include "tests/unit/support.h"
 

@@ -1,0 +1,101 @@
+/* Layer 3 of the lock table (see table.h): the records that accompany a change: the digest,
+ * effects, quotas, cached results, tokens and ids. */
+#ifndef HOLDFAST_LOCK_LAYER_RECORD_H
+#define HOLDFAST_LOCK_LAYER_RECORD_H
+
+#include "raftstore/lock/layer_conflict.h"
+#include "raftstore/lock/quota.h"
+#include "raftstore/lock/restore.h"
+
+/* digest.c */
+
+void digest_hold(struct lock_table *t, const struct hold *h, bool add);
+void digest_waiter(struct lock_table *t, const struct waiter *w, bool add);
+void digest_session(struct lock_table *t, const struct session *s, bool add);
+void digest_ack(struct lock_table *t, const struct session *s, bool add);
+void digest_kept(struct lock_table *t, const struct session *s, const struct kept *k, bool add);
+void digest_directory(struct lock_table *t, const struct path_node *n, bool add);
+void digest_changed(struct lock_table *t, const struct path_node *n, bool add);
+void digest_delay(struct lock_table *t, const struct path_node *n, bool add);
+void digest_record(struct lock_table *t, const struct registry_record *r, bool add);
+void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add);
+void digest_info(struct lock_table *t, const struct node_info *i, bool add);
+void digest_file(struct lock_table *t, const struct small_file *f, bool add);
+void digest_file_name(struct lock_table *t, const struct file_name *name, bool add);
+
+/* effect.c */
+
+void effects_begin(struct lock_table *t);
+void *effects_alloc(struct lock_table *t, size_t size);
+struct bytes effects_keep(struct lock_table *t, struct bytes b);
+struct bytes effects_path(struct lock_table *t, const struct path_node *n);
+struct lock_effect *effect_add(struct lock_table *t, enum lock_effect_type type);
+struct lock_effect *
+effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold *h);
+struct lock_effect *effect_waiter(struct lock_table *t,
+                                  enum lock_effect_type type,
+                                  const struct waiter *w,
+                                  const struct path_node *n);
+
+/* results.c */
+
+struct kept *result_find(const struct session *s, uint64_t seq);
+void result_keep(struct lock_table *t,
+                 struct session *s,
+                 uint64_t seq,
+                 const struct lock_result *r);
+void result_update(struct lock_table *t,
+                   struct session *s,
+                   uint64_t seq,
+                   const struct lock_result *r);
+void results_ack(struct lock_table *t, struct session *s, uint64_t ack_seq);
+
+/* fencing.c */
+
+/* Map a reissued fencing token to the hold's first token, under which the table stores the hold. */
+uint64_t token_canonical(const struct lock_table *t, uint64_t token);
+
+/* Return the newest fencing token of the hold whose original token is `token`, or 0 if no token has
+ * been reissued for that hold. */
+uint64_t token_newest(const struct lock_table *t, uint64_t token);
+
+/* Issue a new fencing token for a hold, or for every hold of a lock. */
+void token_reissue(struct lock_table *t, uint64_t token);
+void node_reissue_tokens(struct lock_table *t, const struct path_node *n);
+
+/* After a hold has ended or changed its mode, discard the fencing tokens that were reissued for it.
+ * They stay if another byte range with the same token is still held. */
+void token_forget(struct lock_table *t, uint64_t token);
+
+int aliases_export(const struct lock_table *t,
+                   int (*visit)(void *arg, const struct lock_row *row),
+                   void *arg);
+int alias_import(struct lock_table *t, const struct lock_row *row);
+void aliases_digest(struct lock_table *sum, const struct lock_table *t);
+const char *aliases_check(const struct lock_table *t);
+void aliases_free(struct lock_table *t);
+
+/* directory_index.c */
+
+void directory_index_add(struct lock_table *t, struct path_node *directory);
+void directory_index_remove(struct lock_table *t, struct path_node *directory);
+
+/* Look up a directory by id.
+ * Return: the directory; for an empty directory that exists only as a lease created by mkdir(2),
+ * the node of that lease; NULL if the id is unknown. */
+struct path_node *directory_find(const struct lock_table *t, uint64_t id);
+
+/* When a real directory replaces the lease that mkdir(2) created, give the directory the id that
+ * clients already use for that lease. `token` is the lease's token. */
+void directory_take_lease_id(struct lock_table *t, struct path_node *directory, uint64_t token);
+
+/* lease_links.c: rings of hard-linked leases. */
+
+uint64_t file_token(const struct hold *h);
+unsigned file_links(const struct lock_table *t, const struct hold *h);
+void file_join(struct lock_table *t, struct hold *h, struct hold *made);
+void file_leave(struct lock_table *t, struct hold *h);
+void file_renumber(struct lock_table *t, const struct hold *h, uint64_t token);
+const char *file_check(const struct lock_table *t, const struct hold *h);
+
+#endif
