@@ -107,7 +107,7 @@ static int verify_parts(const struct jwks *keys,
         header = json_parse_object(bytes_of(text.data, text.size), NULL);
     buf_deinit(&text);
     if (header == NULL) {
-        *ret_reason = "the header is not a base64url JSON object";
+        *ret_reason = "the JWT header is not a base64url-encoded JSON object";
         return JWS_INVALID;
     }
     const char *typ = NULL;

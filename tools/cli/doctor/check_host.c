@@ -234,8 +234,8 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
     char *why = good ? try_handshake(context) : NULL;
     if (why != NULL)
         doctor_report(d, "certificate-refused",
-                      xasprintf("Peers will reject %s/tls.crt, according to the ca.crt and ca.crl "
-                                "in that directory: %s",
+                      xasprintf("Peers will reject %s/tls.crt, because it fails verification "
+                                "against the ca.crt and ca.crl in the same directory: %s",
                                 dir, why),
                       xstrdup("copy a complete, matching set of certificate files there, and a new "
                               "ca.crl if it has expired"));

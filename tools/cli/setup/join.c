@@ -307,9 +307,11 @@ static int write_certificate(const json_t *response,
     return host_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
 }
 
-/* Return the response's members as a NULL-terminated list of ID=RAFT,CLIENT, for free_members().
+/* Return the members in a join response as a NULL-terminated array of "ID=RAFT,CLIENT" strings.
+ * The caller frees the array and *ret_clients with free_members().
  *
- * @own: this host's node in that form, replacing member `own_id`; NULL for a mount-only host.
+ * @own: the string for this host's node, which is appended; NULL if this host runs no node.
+ * @own_id: the ID of this host's node, whose entry in the response is skipped.
  * @ret_clients: receives the other members' client addresses, comma-separated. */
 static char **
 members_of(const json_t *response, const char *own, json_int_t own_id, char **ret_clients)
