@@ -1,5 +1,5 @@
 /* `holdfast policy check`: evaluates a policy file offline and explains the decision. */
-#include "tools/cli/core/cli.h"
+#include "tools/cli/admin/admin.h"
 
 #include "raftstore/auth/policy.h"
 

@@ -1,5 +1,5 @@
 /* `holdfast snapshot save`: atomically writes the cluster's state to a SQLite database. */
-#include "tools/cli/core/cli.h"
+#include "tools/cli/admin/admin.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -324,6 +324,21 @@ int print_json(json_t *value);
 /* Append `value` as one line of a JSON stream, and free it. */
 void json_add_line(json_t *value, struct buf *out);
 
+/* Print an error message on stderr, prefixed with "holdfast: ".  Return: `code`. */
+int cli_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Print a message like cli_fail(), but drop it rather than block if standard error is full. */
+void cli_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Turn quiet mode on or off.  In quiet mode, cli_fail() records messages without printing them.
+ *
+ * Return: the messages recorded since the previous call; the caller frees them. */
+char *cli_fail_quietly(bool on);
+
+/* For the --errors option: print the messages that cli_fail() has recorded as JSON, unless
+ * print_json() has printed a result. */
+void print_json_error(int code);
+
 /* ---- holder.c -------------------------------------------------------------------------------- */
 
 /* Add the name of this process's user and the name `program`, which is borrowed, to an acquire. */
@@ -364,70 +379,5 @@ void table_add_holder(struct table *t, const struct holder *h);
  * that the first directory is unreadable. */
 typedef void (*cli_node_fn)(void *arg, const Hf__Node *node);
 int cli_walk(struct cli *cli, const char *prefix, cli_node_fn visit_node, void *arg);
-
-/* ---- locks/lock_json.c ----------------------------------------------------------------------- */
-
-/* Return as JSON the holders and waiters of a path, and the small file (data stored in the cluster)
- * at that path, if any.  With `with_text`, include the file's contents. */
-json_t *lock_json(const Hf__Node *node, bool with_text);
-
-/* Return an event as JSON, using the event names of wire/event_line.h. */
-json_t *event_json(const Hf__Event *event);
-
-/* ---- locks/file_info.c ----------------------------------------------------------------------- */
-
-/* Return true if the entry is a small file (data stored in the cluster) that no client holds or
- * waits to lock. */
-bool node_is_file(const Hf__Node *node);
-/* Return a small file's metadata as JSON.  @with_text: include its contents. */
-json_t *file_json(const Hf__File *file, bool with_text);
-/* Print a small file's metadata, and its contents if the cluster's response includes them. */
-void print_file(const Hf__File *file);
-/* Initialize the table of small files that `ls` prints; file_table_add() adds a row to it. */
-void file_table_init(struct table *t);
-void file_table_add(struct table *t, const Hf__Node *node);
-
-/* Print an error message on stderr, prefixed with "holdfast: ".  Return: `code`. */
-int cli_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-/* Print a message like cli_fail(), but drop it rather than block if standard error is full. */
-void cli_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
-
-/* Turn quiet mode on or off.  In quiet mode, cli_fail() records messages without printing them.
- *
- * Return: the messages recorded since the previous call; the caller frees them. */
-char *cli_fail_quietly(bool on);
-
-/* For the --errors option: print the messages that cli_fail() has recorded as JSON, unless
- * print_json() has printed a result. */
-void print_json_error(int code);
-
-/* ---- The subcommands ------------------------------------------------------------------------- */
-
-int cli_status(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_dev(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cluster(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_break_host(struct cli *cli, const struct cli_lock_options *opt);
-int cli_events(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_top(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_snapshot(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_member(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_member_check(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_leader(struct cli *cli, const struct cli_options *options, int n, char **words);
-int cli_policy(struct cli *cli, const struct cli_options *options, int n, char **words);
 
 #endif

@@ -114,4 +114,8 @@ char *environment_apply(const char *cluster, const char *url, const char *mount_
 /* Remove all variables that would configure a daemon or connect it to another service. */
 void environment_clear_for_daemon(void);
 
+/* ---- The subcommand -------------------------------------------------------------------------- */
+
+int cli_dev(struct cli *cli, const struct cli_options *options, int n, char **words);
+
 #endif

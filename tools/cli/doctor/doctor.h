@@ -132,4 +132,8 @@ bool doctor_membership(struct doctor *d,
                        const struct nodes_report *s,
                        const struct doctor_node *node);
 
+/* ---- The subcommand -------------------------------------------------------------------------- */
+
+int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char **words);
+
 #endif

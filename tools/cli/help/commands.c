@@ -1,6 +1,14 @@
 #include "tools/cli/help/commands.h"
+#include "tools/cli/admin/admin.h"
+#include "tools/cli/dev/dev.h"
+#include "tools/cli/doctor/doctor.h"
+#include "tools/cli/locks/locks.h"
+#include "tools/cli/run/run.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/gateway.h"
+#include "tools/cli/setup/setup.h"
+#include "tools/cli/status/status.h"
+#include "tools/cli/top/top.h"
 
 #include <stdio.h>
 

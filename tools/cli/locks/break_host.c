@@ -2,7 +2,7 @@
  *
  * Each hold is broken by its fencing token, in a request of its own.  A hold that is granted after
  * the list was shown is therefore safe, and the nodes authorize and audit every break. */
-#include "tools/cli/core/cli.h"
+#include "tools/cli/locks/locks.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -3,6 +3,7 @@
  * The lines have the format of a mount's `.holdfast/events` file.  Lines that the CLI itself adds
  * carry `from=client`.  Missed events are also reported on stderr. */
 #include "tools/cli/core/subscribe.h"
+#include "tools/cli/locks/locks.h"
 #include "tools/cli/term/async_stdout.h"
 
 #include "raftstore/base/fields.h"

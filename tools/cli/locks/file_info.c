@@ -1,5 +1,5 @@
 /* Formats small files for `holdfast show` and `holdfast ls`. */
-#include "tools/cli/core/cli.h"
+#include "tools/cli/locks/locks.h"
 
 #include <stdio.h>
 #include <string.h>

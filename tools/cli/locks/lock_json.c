@@ -1,5 +1,5 @@
 /* JSON output of locks and events for `holdfast show`, `ls` and `events`; see holdfast-json(5). */
-#include "tools/cli/core/cli.h"
+#include "tools/cli/locks/locks.h"
 
 #include "raftstore/wire/event_line.h"
 

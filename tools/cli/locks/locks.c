@@ -1,6 +1,6 @@
 /* The lock subcommands: acquire, renew, release, break, show and ls. */
+#include "tools/cli/locks/locks.h"
 #include "raftstore/client/session_retry.h"
-#include "tools/cli/core/cli.h"
 #include "tools/cli/core/wait.h"
 
 #include <errno.h>

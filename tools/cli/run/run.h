@@ -353,4 +353,8 @@ void run_hold_end(struct run *r, int exit_code);
 /* Stop tracking the leases.  Call this before closing the client. */
 void run_hold_deinit(struct run *r);
 
+/* ---- The subcommand -------------------------------------------------------------------------- */
+
+int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words);
+
 #endif

@@ -1,6 +1,7 @@
 /* `holdfast cert`: checks the arguments of its subcommands. */
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/cert_revoke.h"
+#include "tools/cli/setup/setup.h"
 
 #include <stdlib.h>
 #include <unistd.h>

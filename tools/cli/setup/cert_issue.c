@@ -1,7 +1,7 @@
 /* `holdfast cert`: creates a private CA and issues certificates for a cluster. */
-#include "tools/cli/core/cli.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
+#include "tools/cli/setup/setup.h"
 
 #include "raftstore/tls/ca.h"
 

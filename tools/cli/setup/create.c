@@ -2,6 +2,7 @@
  * hosts. */
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/invite.h"
+#include "tools/cli/setup/setup.h"
 
 #include "raftstore/tls/ca.h"
 

@@ -2,6 +2,7 @@
 #include "tools/cli/setup/invite.h"
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/advice.h"
+#include "tools/cli/setup/setup.h"
 
 #include "raftstore/base/random.h"
 

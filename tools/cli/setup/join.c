@@ -6,6 +6,7 @@
 #include "tools/cli/setup/gateway.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/setup/identities.h"
+#include "tools/cli/setup/setup.h"
 
 #include "raftstore/base/text_file.h"
 #include "raftstore/net/connect.h"

@@ -8,6 +8,7 @@
 #include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/invite.h"
 #include "tools/cli/setup/members.h"
+#include "tools/cli/setup/setup.h"
 
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"

@@ -5,6 +5,7 @@
  * --timeout. */
 #include "tools/cli/setup/members.h"
 #include "tools/cli/setup/cert_revoke.h"
+#include "tools/cli/setup/setup.h"
 #include "tools/cli/status/query_nodes.h"
 
 #include "raftstore/base/address.h"

@@ -9,6 +9,7 @@
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/join.h"
+#include "tools/cli/setup/setup.h"
 #include "tools/cli/status/query_nodes.h"
 
 #include <inttypes.h>

@@ -2,6 +2,7 @@
  * which features it may use (raftstore/wire/level.h). --hold keeps the level from rising, and
  * --release lets it rise again.  Each node stores that setting separately. */
 #include "tools/cli/status/query_nodes.h"
+#include "tools/cli/status/status.h"
 
 #include <errno.h>
 #include <inttypes.h>

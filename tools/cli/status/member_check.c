@@ -1,6 +1,7 @@
 /* `holdfast member check`: tests whether the cluster keeps its quorum if a node stops, for example
  * during a rolling restart. */
 #include "tools/cli/status/query_nodes.h"
+#include "tools/cli/status/status.h"
 
 #include <inttypes.h>
 

@@ -1,4 +1,5 @@
 /* `holdfast status`: prints the status of every node as a table, as JSON or as a health check. */
+#include "tools/cli/status/status.h"
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/quotas.h"
 #include "tools/cli/status/wrap.h"

@@ -6,6 +6,7 @@
  *
  * All locks are listed at startup and after missed events, single locks are queried when stale, and
  * the cluster's health is polled.  A long listing is displayed as it arrives. */
+#include "tools/cli/top/top.h"
 #include "tools/cli/core/subscribe.h"
 #include "tools/cli/term/terminal.h"
 #include "tools/cli/top/view.h"

@@ -1,0 +1,38 @@
+/* The subcommands that list, acquire and release locks, and their shared output functions. */
+#ifndef HOLDFAST_TOOLS_CLI_LOCKS_LOCKS_H
+#define HOLDFAST_TOOLS_CLI_LOCKS_LOCKS_H
+
+#include "tools/cli/core/cli.h"
+
+int cli_ls(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_break_host(struct cli *cli, const struct cli_lock_options *opt);
+int cli_events(struct cli *cli, const struct cli_options *options, int n, char **words);
+
+/* ---- lock_json.c ----------------------------------------------------------------------------- */
+
+/* Return as JSON the holders and waiters of a path, and the small file (data stored in the cluster)
+ * at that path, if any.  With `with_text`, include the file's contents. */
+json_t *lock_json(const Hf__Node *node, bool with_text);
+
+/* Return an event as JSON, using the event names of wire/event_line.h. */
+json_t *event_json(const Hf__Event *event);
+
+/* ---- file_info.c ----------------------------------------------------------------------------- */
+
+/* Return true if the entry is a small file (data stored in the cluster) that no client holds or
+ * waits to lock. */
+bool node_is_file(const Hf__Node *node);
+/* Return a small file's metadata as JSON.  @with_text: include its contents. */
+json_t *file_json(const Hf__File *file, bool with_text);
+/* Print a small file's metadata, and its contents if the cluster's response includes them. */
+void print_file(const Hf__File *file);
+/* Initialize the table of small files that `ls` prints; file_table_add() adds a row to it. */
+void file_table_init(struct table *t);
+void file_table_add(struct table *t, const Hf__Node *node);
+
+#endif
