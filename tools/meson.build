@@ -52,6 +52,7 @@ holdfast = executable(
     'cli/setup/join_server.c',
     'cli/setup/take_over.c',
     'cli/help/commands.c',
+    'cli/help/option_tables.c',
     'cli/help/completion.c',
     'cli/dev/dev.c',
     'cli/dev/endpoints.c',

@@ -1,10 +1,8 @@
 /* Defines and parses the mount options, which are the same for -o and for configuration files. */
 #include "fs/config/options_internal.h"
 
-#include "raftstore/base/duration.h"
 #include "raftstore/base/option_table.h"
 #include "raftstore/base/protocol.h"
-#include "raftstore/base/trace.h"
 #include "raftstore/client/client.h"
 
 #include <errno.h>
@@ -14,88 +12,187 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    OPT_FILES = 1,
-    OPT_PERSIST,
-    OPT_KEEP,
-    OPT_TTL,
-    OPT_SESSION_TTL,
-    OPT_TIMEOUT,
-    OPT_DATA,
-    OPT_TLS,
-    OPT_HOST,
-    OPT_ALLOW_OTHER,
-    OPT_NOALLOW_OTHER,
-    OPT_UNSEEN,
-    OPT_RATE,
-    OPT_RELEASE,
-    OPT_LOST,
-    OPT_GRACE,
-    OPT_DIRWATCH,
-    OPT_DIRCACHE,
-    OPT_HTTP,
-    OPT_HTTP_INSECURE,
-    OPT_OTLP,
-    OPT_OTLP_HEADERS,
-    OPT_TRACE_RATIO,
-    OPT_LOG,
-    OPT_LOG_LEVEL,
-    OPT_BACKGROUND,
-    OPT_GUARD,
-    OPT_GUARD_REQUIRED,
-    OPT_TAKE_OVER,
-    OPT_REMOUNT,
-    OPT_CONFIG,
-    OPT_KERNEL,  /* Passed on to the kernel as a mount flag. */
-    OPT_IGNORED, /* Restates a default, or is meant for mount(8), fstab or systemd. */
+/* The argument of a row's `set` handler, which returns 0 or the result of options_refuse(). */
+struct assignment {
+    struct options *options;
+    const char *name; /* The name that the user gave, if the row has several. */
+    char **ret_message;
 };
 
-/* The mount options.  One row may list several names, separated by ", ". */
+static int set_files(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    a->options->files = a->options->keep = true;
+    return 0;
+}
+
+static int set_noallow_other(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    a->options->allow_other = false;
+    return 0;
+}
+
+static int set_background(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    a->options->background = strcmp(a->name, "bg") == 0;
+    return 0;
+}
+
+static int set_guard(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    if (strcmp(a->name, "guard_required") == 0)
+        a->options->guard = GUARD_REQUIRED;
+    else
+        a->options->guard = strcmp(a->name, "guard") == 0 ? GUARD_ALWAYS : GUARD_NONE;
+    return 0;
+}
+
+static int add_kernel_flag(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    (void)value;
+    buf_printf(&a->options->fuse, "%s%s", a->options->fuse.size > 0 ? "," : "", a->name);
+    return 0;
+}
+
+static int set_host(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    /* A value of the form ":NAME" is a suffix for this machine's host name.  It may exceed the
+         * length limit, as Kubernetes names do, and is truncated later. */
+    if ((value[0] != ':' && strlen(value) > LOCK_HOST_BYTES_MAX) || strchr(value, '/') != NULL ||
+        strcmp(value, ":") == 0)
+        return options_refuse(a->ret_message,
+                              "host= must be a name of at most %u bytes without slashes",
+                              LOCK_HOST_BYTES_MAX);
+    return options_set_text(a->name, value, &a->options->host, a->ret_message);
+}
+
+static int set_unseen(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    a->options->unseen_by_uid = strcmp(value, "uid") == 0;
+    if (a->options->unseen_by_uid || strcmp(value, "token") == 0)
+        return 0;
+    return options_refuse(a->ret_message, "unseen= must be uid or token");
+}
+
+static int set_rate(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    if (rate_limit_parse(value, &a->options->rate) == 0)
+        return 0;
+    return options_refuse(a->ret_message,
+                          "rate= requires NUMBER[/s|/m|/h][:BURST], such as 100/s or "
+                          "600/m:50");
+}
+
+static int set_release(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    a->options->release_async = strcmp(value, "async") == 0;
+    if (a->options->release_async || strcmp(value, "sync") == 0)
+        return 0;
+    return options_refuse(a->ret_message, "release= must be sync or async");
+}
+
+static int set_log_level(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    if (log_level_parse(value, &a->options->log_level) == 0)
+        return 0;
+    return options_refuse(a->ret_message, "log_level= must be error, warn, info or debug");
+}
+
+static int set_lost(void *arg, const char *value)
+{
+    const struct assignment *a = arg;
+    const char *bare = strncmp(value, "SIG", 3) == 0 ? value + 3 : value;
+    a->options->lost_freeze = strcmp(value, "freeze") == 0;
+    a->options->lost_signal = 0;
+    for (int i = 1; i < NSIG; i++) {
+        const char *known = sigabbrev_np(i);
+        if (known != NULL && strcmp(known, bare) == 0)
+            a->options->lost_signal = i;
+    }
+    if (a->options->lost_freeze || a->options->lost_signal != 0)
+        return 0;
+    return options_refuse(a->ret_message, "lost= requires a signal name such as TERM, or freeze");
+}
+
+#define FIELD(member) OPTION_FIELD(struct options, member)
+
+/* The mount options.  One row may list several names, separated by ", ".  An option with neither a
+ * field nor a handler is accepted and ignored here.  A field needs an `error` unless it is a flag,
+ * a string or a duration. */
 static const struct option_row rows[] = {
-    {OPT_FILES, "files", NULL, "support lock and pid files; implies autorenew"},
-    {OPT_PERSIST, "persist", NULL, "keep every name until it is removed; implies files"},
-    {OPT_TTL, "ttl", "TIME", "set the time to live of leases (30s)"},
-    {OPT_KEEP, "autorenew, keep", NULL, "renew each lease as long as its holder lives"},
-    {OPT_SESSION_TTL, "session_ttl", "TIME", "set the session timeout (10s)"},
-    {OPT_TIMEOUT, "timeout", "TIME", "set the timeout of requests to the cluster (10s)"},
-    {OPT_DATA, "data", "DIR", "store the data of SOURCE local in DIR"},
-    {OPT_TLS, "tls", "DIR", "use TLS 1.3 with the certificates in DIR"},
-    {OPT_HOST, "host", "NAME", "report this host name (this machine's name)"},
-    {OPT_ALLOW_OTHER, "allow_other", NULL, "allow access by other users (if root mounts)"},
-    {OPT_NOALLOW_OTHER, "noallow_other", NULL, "deny access by other users (unless root mounts)"},
-    {OPT_UNSEEN, "unseen", "uid|token", "authorize invisible processes by uid or token (uid)"},
-    {OPT_RATE, "rate", "RATE", "limit lock requests per user, such as 600/m:50"},
-    {OPT_RELEASE, "release", "sync|async", "make rm wait for a durable release, or not (sync)"},
-    {OPT_LOST, "lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'"},
-    {OPT_GRACE, "grace", "TIME", "send KILL this long after lost= (0: no KILL)"},
-    {OPT_DIRWATCH, "dirwatch", NULL, "report other mounts' changes to directory watches"},
-    {OPT_DIRCACHE, "dircache", "TIME", "cache directory attributes for this long (10ms)"},
-    {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext"},
-    {OPT_HTTP_INSECURE, "http_insecure", NULL, "allow http= on a non-loopback address"},
-    {OPT_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPT_OTLP_HEADERS, "otlp_headers", "FILE", "send the HTTP headers in FILE to the collector"},
-    {OPT_TRACE_RATIO, "trace_ratio", "N", "trace this fraction of requests, 0 to 1 (0)"},
-    {OPT_LOG, "log", "FILE", "write the log to FILE"},
-    {OPT_LOG_LEVEL, "log_level", "LEVEL", "error, warn, info or debug (info)"},
-    {OPT_CONFIG, "config", "FILE", "read options from FILE, like --config"},
-    {OPT_BACKGROUND, "bg, fg", NULL, "mount even if the cluster is unreachable, or fail"},
-    {OPT_GUARD, "guard, noguard", NULL, "make the underlying directory immutable, or don't"},
-    {OPT_GUARD_REQUIRED, "guard_required", NULL, "fail if the directory cannot be made immutable"},
-    {OPT_TAKE_OVER, "take_over", NULL, "take over a running mount from its process"},
-    {OPT_REMOUNT, "remount", NULL, "change the flags below on an existing mount"},
-    {OPT_KERNEL, "ro, noexec, noatime, sync, dirsync", NULL, "set these flags as in mount(8)"},
-    {OPT_IGNORED, "rw, exec, atime, relatime, async, suid, nosuid, dev, nodev", NULL, "no effect"},
-    {OPT_IGNORED, "auto, noauto, user, nouser, users, owner, group, _netdev, nofail", NULL,
+    {"files", NULL, "support lock and pid files; implies autorenew", .set = set_files},
+    {"persist", NULL, "keep every name until it is removed; implies files", OPTION_FLAG,
+     FIELD(persist), .set = set_files},
+    {"ttl", "TIME", "set the time to live of leases (30s)", OPTION_DURATION, FIELD(ttl_ms),
+     LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
+    {"autorenew, keep", NULL, "renew each lease as long as its holder lives", OPTION_FLAG,
+     FIELD(keep)},
+    {"session_ttl", "TIME", "set the session timeout (10s)", OPTION_DURATION, FIELD(session_ttl_ms),
+     100, LOCK_TTL_MS_MAX},
+    {"timeout", "TIME", "set the timeout of requests to the cluster (10s)", OPTION_DURATION,
+     FIELD(timeout_ms), 1, 86400000},
+    {"data", "DIR", "store the data of SOURCE local in DIR", OPTION_COPY, FIELD(data)},
+    {"tls", "DIR", "use TLS 1.3 with the certificates in DIR", OPTION_COPY, FIELD(tls)},
+    {"host", "NAME", "report this host name (this machine's name)", .set = set_host},
+    {"allow_other", NULL, "allow access by other users (if root mounts)", OPTION_FLAG,
+     FIELD(allow_other)},
+    {"noallow_other", NULL, "deny access by other users (unless root mounts)",
+     .set = set_noallow_other},
+    {"unseen", "uid|token", "authorize invisible processes by uid or token (uid)",
+     .set = set_unseen},
+    {"rate", "RATE", "limit lock requests per user, such as 600/m:50", .set = set_rate},
+    {"release", "sync|async", "make rm wait for a durable release, or not (sync)",
+     .set = set_release},
+    {"lost", "SIGNAL", "signal a process that loses a lock; or 'freeze'", .set = set_lost},
+    {"grace", "TIME", "send KILL this long after lost= (0: no KILL)", OPTION_DURATION,
+     FIELD(grace_ms), 0, CLIENT_GRACE_MS_MAX},
+    {"dirwatch", NULL, "report other mounts' changes to directory watches", OPTION_FLAG,
+     FIELD(dirwatch)},
+    {"dircache", "TIME", "cache directory attributes for this long (10ms)", OPTION_DURATION,
+     FIELD(dircache_ms), 0, 3600000},
+    {"http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext", OPTION_ADDRESS,
+     FIELD(http), .error = "requires HOST:PORT"},
+    {"http_insecure", NULL, "allow http= on a non-loopback address", OPTION_FLAG,
+     FIELD(http_insecure)},
+    {"otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)", OPTION_COPY, FIELD(otlp)},
+    {"otlp_headers", "FILE", "send the HTTP headers in FILE to the collector", OPTION_COPY,
+     FIELD(otlp_headers)},
+    {"trace_ratio", "N", "trace this fraction of requests, 0 to 1 (0)", OPTION_RATIO,
+     FIELD(trace_ratio), .error = "must be a number from 0 to 1"},
+    {"log", "FILE", "write the log to FILE", OPTION_COPY, FIELD(log)},
+    {"log_level", "LEVEL", "error, warn, info or debug (info)", .set = set_log_level},
+    {"config", "FILE", "read options from FILE, like --config"},
+    {"bg, fg", NULL, "mount even if the cluster is unreachable, or fail", .set = set_background},
+    {"guard, noguard", NULL, "make the underlying directory immutable, or don't", .set = set_guard},
+    {"guard_required", NULL, "fail if the directory cannot be made immutable", .set = set_guard},
+    {"take_over", NULL, "take over a running mount from its process", OPTION_FLAG,
+     FIELD(take_over)},
+    {"remount", NULL, "change the flags below on an existing mount", OPTION_FLAG, FIELD(remount)},
+    {"ro, noexec, noatime, sync, dirsync", NULL, "set these flags as in mount(8)",
+     .set = add_kernel_flag},
+    {"rw, exec, atime, relatime, async, suid, nosuid, dev, nodev", NULL, "no effect"},
+    {"auto, noauto, user, nouser, users, owner, group, _netdev, nofail", NULL,
      "no effect here; mount(8) and systemd read them"},
-    {OPT_IGNORED, "diratime, nodiratime, strictatime, norelatime, lazytime, nolazytime", NULL,
-     "no effect"},
-    {OPT_IGNORED, "iversion, noiversion, mand, nomand, silent, loud, nosymfollow", NULL,
-     "no effect"},
-    {OPT_IGNORED, "defaults, default_permissions", NULL, "no effect"},
-    {OPT_IGNORED, "helper", "TYPE", "no effect; mount(8) may pass it on"},
-    {OPT_IGNORED, "uhelper", "TYPE", "no effect; mount(8) may pass it on"},
-    {OPT_IGNORED, "user", "NAME", "no effect; mount(8) may pass it on"},
-    {OPT_IGNORED, "comment", "TEXT", "no effect, like all options that begin with x-"},
+    {"diratime, nodiratime, strictatime, norelatime, lazytime, nolazytime", NULL, "no effect"},
+    {"iversion, noiversion, mand, nomand, silent, loud, nosymfollow", NULL, "no effect"},
+    {"defaults, default_permissions", NULL, "no effect"},
+    {"helper", "TYPE", "no effect; mount(8) may pass it on"},
+    {"uhelper", "TYPE", "no effect; mount(8) may pass it on"},
+    {"user", "NAME", "no effect; mount(8) may pass it on"},
+    {"comment", "TEXT", "no effect, like all options that begin with x-"},
     {0},
 };
 
@@ -126,7 +223,7 @@ bool options_has_name(const char *names, const char *word)
 
 void options_add_names(struct buf *out)
 {
-    for (const struct option_row *row = rows; row->id != 0; row++)
+    for (const struct option_row *row = rows; row->name != NULL; row++)
         for (const char *name = row->name; *name != '\0'; name += strspn(name, ", ")) {
             size_t n = strcspn(name, ",");
             buf_printf(out, " %.*s", (int)n, name);
@@ -141,70 +238,10 @@ void options_print_rows(void)
 
 static const struct option_row *find_row(const char *name, bool has_value)
 {
-    for (const struct option_row *row = rows; row->id != 0; row++)
+    for (const struct option_row *row = rows; row->name != NULL; row++)
         if ((row->argument != NULL) == has_value && options_has_name(row->name, name))
             return row;
     return NULL;
-}
-
-static void set_flag(struct options *o, int id, const char *name)
-{
-    switch (id) {
-    case OPT_ALLOW_OTHER:
-        o->allow_other = true;
-        break;
-    case OPT_NOALLOW_OTHER:
-        o->allow_other = false;
-        break;
-    case OPT_PERSIST:
-        o->persist = o->files = o->keep = true;
-        break;
-    case OPT_FILES:
-        o->files = o->keep = true;
-        break;
-    case OPT_KEEP:
-        o->keep = true;
-        break;
-    case OPT_DIRWATCH:
-        o->dirwatch = true;
-        break;
-    case OPT_HTTP_INSECURE:
-        o->http_insecure = true;
-        break;
-    case OPT_BACKGROUND:
-        o->background = strcmp(name, "bg") == 0;
-        break;
-    case OPT_GUARD:
-        o->guard = strcmp(name, "guard") == 0 ? GUARD_ALWAYS : GUARD_NONE;
-        break;
-    case OPT_GUARD_REQUIRED:
-        o->guard = GUARD_REQUIRED;
-        break;
-    case OPT_TAKE_OVER:
-        o->take_over = true;
-        break;
-    case OPT_REMOUNT:
-        o->remount = true;
-        break;
-    case OPT_KERNEL:
-        buf_printf(&o->fuse, "%s%s", o->fuse.size > 0 ? "," : "", name);
-        break;
-    default: /* OPT_IGNORED */
-        break;
-    }
-}
-
-static int parse_time(const char *name,
-                      const char *value,
-                      uint64_t min_ms,
-                      uint64_t max_ms,
-                      uint64_t *ret,
-                      char **ret_message)
-{
-    if (duration_parse(bytes_str(value), true, ret) == 0 && *ret >= min_ms && *ret <= max_ms)
-        return 0;
-    return options_refuse(ret_message, "%s= requires a time such as 30s, 1500ms or 2m, not '%s'",
-                          name, value);
 }
 
 int options_set_text(const char *name, const char *value, char **target, char **ret_message)
@@ -216,97 +253,15 @@ int options_set_text(const char *name, const char *value, char **target, char **
     return 0;
 }
 
-static int parse_lost(struct options *o, const char *value, char **ret_message)
+static int refuse_value(const struct option_row *row, const char *value, char **ret_message)
 {
-    const char *bare = strncmp(value, "SIG", 3) == 0 ? value + 3 : value;
-    o->lost_freeze = strcmp(value, "freeze") == 0;
-    o->lost_signal = 0;
-    for (int i = 1; i < NSIG; i++) {
-        const char *known = sigabbrev_np(i);
-        if (known != NULL && strcmp(known, bare) == 0)
-            o->lost_signal = i;
-    }
-    if (o->lost_freeze || o->lost_signal != 0)
-        return 0;
-    return options_refuse(ret_message, "lost= requires a signal name such as TERM, or freeze");
-}
-
-/* Parse the value of an option that takes a keyword, a number or an address. */
-static int parse_word(struct options *o, int id, const char *value, char **ret_message)
-{
-    switch (id) {
-    case OPT_RATE:
-        if (rate_limit_parse(value, &o->rate) == 0)
-            return 0;
+    if (row->error != NULL)
+        return options_refuse(ret_message, "%s= %s", row->name, row->error);
+    if (row->type == OPTION_DURATION)
         return options_refuse(ret_message,
-                              "rate= requires NUMBER[/s|/m|/h][:BURST], such as 100/s or "
-                              "600/m:50");
-    case OPT_UNSEEN:
-        o->unseen_by_uid = strcmp(value, "uid") == 0;
-        if (o->unseen_by_uid || strcmp(value, "token") == 0)
-            return 0;
-        return options_refuse(ret_message, "unseen= must be uid or token");
-    case OPT_RELEASE:
-        o->release_async = strcmp(value, "async") == 0;
-        if (o->release_async || strcmp(value, "sync") == 0)
-            return 0;
-        return options_refuse(ret_message, "release= must be sync or async");
-    case OPT_LOST:
-        return parse_lost(o, value, ret_message);
-    case OPT_HTTP:
-        if (address_parse(value, &o->http) == 0 && !o->http.is_unix)
-            return 0;
-        return options_refuse(ret_message, "http= requires HOST:PORT");
-    case OPT_TRACE_RATIO:
-        if (trace_ratio_parse(value, &o->trace_ratio) == 0)
-            return 0;
-        return options_refuse(ret_message, "trace_ratio= must be a number from 0 to 1");
-    case OPT_LOG_LEVEL:
-        if (log_level_parse(value, &o->log_level) == 0)
-            return 0;
-        return options_refuse(ret_message, "log_level= must be error, warn, info or debug");
-    default: /* OPT_IGNORED */
-        return 0;
-    }
-}
-
-static int
-parse_value(struct options *o, const struct option_row *row, const char *value, char **ret_message)
-{
-    const char *name = row->name;
-    switch (row->id) {
-    case OPT_TTL:
-        return parse_time(name, value, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &o->ttl_ms, ret_message);
-    case OPT_SESSION_TTL:
-        return parse_time(name, value, 100, LOCK_TTL_MS_MAX, &o->session_ttl_ms, ret_message);
-    case OPT_GRACE:
-        return parse_time(name, value, 0, CLIENT_GRACE_MS_MAX, &o->grace_ms, ret_message);
-    case OPT_TIMEOUT:
-        return parse_time(name, value, 1, UINT64_C(86400000), &o->timeout_ms, ret_message);
-    case OPT_DIRCACHE:
-        return parse_time(name, value, 0, UINT64_C(3600000), &o->dircache_ms, ret_message);
-    case OPT_DATA:
-        return options_set_text(name, value, &o->data, ret_message);
-    case OPT_TLS:
-        return options_set_text(name, value, &o->tls, ret_message);
-    case OPT_OTLP:
-        return options_set_text(name, value, &o->otlp, ret_message);
-    case OPT_OTLP_HEADERS:
-        return options_set_text(name, value, &o->otlp_headers, ret_message);
-    case OPT_LOG:
-        return options_set_text(name, value, &o->log, ret_message);
-    case OPT_HOST:
-        /* A value of the form ":NAME" is a suffix for this machine's host name.  It may exceed the
-         * length limit, as Kubernetes names do, and is truncated later. */
-        if ((value[0] != ':' && strlen(value) > LOCK_HOST_BYTES_MAX) ||
-            strchr(value, '/') != NULL || strcmp(value, ":") == 0)
-            return options_refuse(ret_message,
-                                  "host= must be a name of at most %u bytes without slashes",
-                                  LOCK_HOST_BYTES_MAX);
-        return options_set_text(name, value, &o->host, ret_message);
-    default:
-        return parse_word(o, row->id, value, ret_message);
-    }
+                              "%s= requires a time such as 30s, 1500ms or 2m, not '%s'", row->name,
+                              value);
+    return options_refuse(ret_message, "%s= requires a value", row->name);
 }
 
 /* Append an option to o->settings, and drop the earlier occurrence that it overrides. */
@@ -333,12 +288,11 @@ int options_set(struct options *o, const char *name, const char *value, char **r
     const struct option_row *row = find_row(name, value != NULL);
     if (row == NULL)
         return strncmp(name, "x-", 2) == 0 ? 0 : -ENOENT;
-    int r = 0;
-    if (value != NULL)
-        r = parse_value(o, row, value, ret_message);
-    else
-        set_flag(o, row->id, name);
-    if (r == 0 && row->id != OPT_IGNORED && row->id != OPT_CONFIG)
+    if (!option_store(row, o, value))
+        return refuse_value(row, value, ret_message);
+    struct assignment assignment = {o, name, ret_message};
+    int r = row->set != NULL ? row->set(&assignment, value) : 0;
+    if (r == 0 && (row->type != OPTION_NO_FIELD || row->set != NULL))
         record_setting(o, row, name, value);
     return r;
 }

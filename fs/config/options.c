@@ -28,16 +28,16 @@ static const char help_tail[] =
 /* The command-line flags as --help lists them.  Parsing does not use this table; see
  * parse_letters() and parse_long(). */
 static const struct option_row letters[] = {
-    {1, "-f, --foreground", NULL, "stay in the foreground, log to standard error"},
-    {1, "-v", NULL, "log more, as log_level=debug does"},
-    {1, "-o", "OPTION,...", "set mount options, listed below"},
-    {1, "--config", "FILE", "read SOURCE and options from FILE, one per line"},
-    {1, "--check", NULL, "validate the configuration and exit"},
-    {1, "-s", NULL, "ignore unknown -o options"},
-    {1, "-n", NULL, "ignored; accepted because mount(8) passes it"},
-    {1, "-t", "TYPE", "file system type: holdfast or fuse.holdfast"},
-    {1, "-V, --version", NULL, "print the version"},
-    {1, "-h, --help", NULL, "print this text"},
+    {"-f, --foreground", NULL, "stay in the foreground, log to standard error"},
+    {"-v", NULL, "log more, as log_level=debug does"},
+    {"-o", "OPTION,...", "set mount options, listed below"},
+    {"--config", "FILE", "read SOURCE and options from FILE, one per line"},
+    {"--check", NULL, "validate the configuration and exit"},
+    {"-s", NULL, "ignore unknown -o options"},
+    {"-n", NULL, "ignored; accepted because mount(8) passes it"},
+    {"-t", "TYPE", "file system type: holdfast or fuse.holdfast"},
+    {"-V, --version", NULL, "print the version"},
+    {"-h, --help", NULL, "print this text"},
     {0},
 };
 

@@ -38,11 +38,17 @@ static void add(struct option_item item)
     reader.items[reader.n_items++] = item;
 }
 
+/* Return the id of a row, or 0 for the terminating row. */
+static int id_of(const struct option_row *row)
+{
+    return row->name != NULL ? OPTION_ID_FIRST + (int)(row - reader.rows) : 0;
+}
+
 /* Return the row with this id, or the terminating row (id 0). */
 static const struct option_row *row_of(int id)
 {
     const struct option_row *row = reader.rows;
-    while (row->id != 0 && row->id != id)
+    while (row->name != NULL && id_of(row) != id)
         row++;
     return row;
 }
@@ -50,7 +56,7 @@ static const struct option_row *row_of(int id)
 static const struct option_row *row_named(const char *name)
 {
     const struct option_row *row = reader.rows;
-    while (row->id != 0 && strcmp(row->name, name) != 0)
+    while (row->name != NULL && strcmp(row->name, name) != 0)
         row++;
     return row;
 }
@@ -60,7 +66,7 @@ static const struct option_row *row_named(const char *name)
 static char *unknown_name(const char *name)
 {
     struct buf known = BUF_INIT;
-    for (const struct option_row *row = reader.rows; row->id != 0; row++)
+    for (const struct option_row *row = reader.rows; row->name != NULL; row++)
         if (row->use != OPTION_COMMAND_LINE_ONLY)
             buf_printf(&known, "%s%s", known.size > 0 ? " " : "", row->name);
     buf_add(&known, "", 1);
@@ -76,7 +82,7 @@ static char *check_line(const struct option_row *row, unsigned index)
     unsigned before = config_file_repeats(&reader.file, index);
     if (line->wrong != NULL)
         return xstrdup(line->wrong);
-    if (row->id == 0)
+    if (row->name == NULL)
         return unknown_name(line->name);
     if (row->use == OPTION_COMMAND_LINE_ONLY)
         return xasprintf("'%s' is for the command line only", row->name);
@@ -97,7 +103,7 @@ static void read_file(const char *path)
     for (unsigned i = 0; i < reader.file.n_lines; i++) {
         const struct config_line *line = &reader.file.lines[i];
         const struct option_row *row = row_named(line->name);
-        add((struct option_item){.id = row->use != OPTION_COMMAND_LINE_ONLY ? row->id : 0,
+        add((struct option_item){.id = row->use != OPTION_COMMAND_LINE_ONLY ? id_of(row) : 0,
                                  .value = line->value,
                                  .line = line->number,
                                  .wrong = check_line(row, i)});
@@ -114,7 +120,7 @@ static const char *look_ahead(const struct option *options, int argc, char **arg
     int id;
     optind = 0; /* Reset getopt. */
     while ((id = getopt_long(argc, argv, ":", options, NULL)) != -1) {
-        const char *name = row_of(id)->id != 0 ? row_of(id)->name : "";
+        const char *name = row_of(id)->name != NULL ? row_of(id)->name : "";
         if (strcmp(name, "config") == 0)
             path = optarg;
         else if (strcmp(name, "check") == 0)
@@ -129,7 +135,7 @@ static const char *only_prefix_of(const char *typed)
 {
     const char *found = NULL;
 
-    for (const struct option_row *row = reader.rows; row->id != 0; row++) {
+    for (const struct option_row *row = reader.rows; row->name != NULL; row++) {
         size_t n = strlen(row->name);
         if (strncmp(typed, row->name, n) != 0 || typed[n] != '-')
             continue;
@@ -152,7 +158,7 @@ static char *rejected_word(int id, char **argv)
     const char *typed = shown + strspn(shown, "-");
     const char *meant = only_prefix_of(typed);
     unsigned distance, best = meant != NULL ? 0 : UINT_MAX;
-    for (const struct option_row *row = reader.rows; row->id != 0; row++) {
+    for (const struct option_row *row = reader.rows; row->name != NULL; row++) {
         if (suggest_is_close(typed, row->name, &distance) && distance < best) {
             meant = row->name;
             best = distance;
@@ -282,11 +288,60 @@ int option_reader_next(int *ret_option, const char **ret_value)
     return -1;
 }
 
+/* ---- Storing values ---- */
+
+static const char *const type_errors[] = {
+    [OPTION_NONEMPTY] = "the value is empty",
+    [OPTION_COPY] = "the value is empty",
+    [OPTION_DURATION] = "must be a duration such as 5s or 1h30m",
+    [OPTION_ADDRESS] = "must be HOST:PORT",
+    [OPTION_RATIO] = "must be a number from 0 to 1",
+};
+
+static int refuse_value(const struct option_row *row, const char *value)
+{
+    const char *error = row->error != NULL ? row->error : type_errors[row->type];
+    if (error == NULL) /* OPTION_NUMBER */
+        return option_refuse("--%s %s: must be a number from %llu to %llu", row->name, value,
+                             (unsigned long long)row->min, (unsigned long long)row->max);
+    if (row->type == OPTION_NONEMPTY || row->type == OPTION_COPY)
+        return option_refuse("--%s: %s", row->name, error);
+    return option_refuse("--%s %s: %s", row->name, value, error);
+}
+
+int option_reader_parse(const struct option_row *rows, int argc, char **argv, void *options)
+{
+    const char *value = NULL;
+    int id = 0, code;
+    option_reader_open(rows, argc, argv);
+    while ((code = option_reader_next(&id, &value)) < 0 && id != 0) {
+        const struct option_row *row = row_of(id);
+        if (!option_store(row, options, value))
+            code = refuse_value(row, value);
+        else if (row->set != NULL)
+            code = row->set(options, value);
+        if (code >= 0)
+            break;
+    }
+    return code;
+}
+
+int option_set_log_level(void *arg, const char *value)
+{
+    enum log_level level;
+    (void)arg;
+    if (log_level_parse(value, &level) < 0)
+        return option_refuse("--log-level %s: must be error, warn, info or debug", value);
+    if (!option_is_checking()) /* --check ignores the log level, so that it shows all warnings. */
+        log_set_level(level);
+    return -1;
+}
+
 /* ---- Validation after parsing ---- */
 
 bool option_reader_refused(const char *name)
 {
-    int id = row_named(name)->id;
+    int id = id_of(row_named(name));
     bool found = false;
     for (unsigned i = 0; i < reader.n_items; i++)
         found |= reader.items[i].id == id && reader.items[i].is_refused;
@@ -295,7 +350,7 @@ bool option_reader_refused(const char *name)
 
 bool option_reader_given(const char *name)
 {
-    int id = row_named(name)->id;
+    int id = id_of(row_named(name));
     bool found = false;
     for (unsigned i = 0; i < reader.n_items; i++)
         found |= reader.items[i].id == id && reader.items[i].is_read && !reader.items[i].is_refused;
@@ -336,7 +391,7 @@ void option_reader_locate(const char *name, unsigned index)
         option_set_place(reader.file.path, 0);
         return;
     }
-    int id = row_named(name)->id;
+    int id = id_of(row_named(name));
     bool is_list = row_named(name)->use == OPTION_LIST;
     for (unsigned i = 0; i < reader.n_items; i++) {
         const struct option_item *item = &reader.items[i];

@@ -1,8 +1,9 @@
 #include "raftstore/base/option_table.h"
 
 #include "raftstore/base/buf.h"
-#include "raftstore/base/log.h"
+#include "raftstore/base/duration.h"
 #include "raftstore/base/option_check.h"
+#include "raftstore/base/trace.h"
 #include "raftstore/base/url.h"
 
 #include <errno.h>
@@ -13,23 +14,62 @@
 
 #define HELP_COLUMN 28
 
+static bool store_number(const struct option_row *row, void *field, const char *value)
+{
+    uint64_t number;
+    if (number_parse(bytes_str(value), &number) < 0 || number < row->min || number > row->max)
+        return false;
+    if (row->field.size == sizeof(uint64_t))
+        *(uint64_t *)field = number;
+    else
+        *(unsigned *)field = (unsigned)number;
+    return true;
+}
+
+static bool store_duration(const struct option_row *row, uint64_t *ms, const char *value)
+{
+    return duration_parse(bytes_str(value), true, ms) == 0 && *ms >= row->min && *ms <= row->max;
+}
+
+bool option_store(const struct option_row *row, void *options, const char *value)
+{
+    void *field = (char *)options + row->field.offset;
+    switch (row->type) {
+    case OPTION_NO_FIELD:
+        return true;
+    case OPTION_FLAG:
+        *(bool *)field = true;
+        return true;
+    case OPTION_TEXT:
+    case OPTION_NONEMPTY:
+        *(const char **)field = value;
+        return row->type == OPTION_TEXT || value[0] != '\0';
+    case OPTION_COPY:
+        if (value[0] == '\0')
+            return false;
+        free(*(char **)field);
+        *(char **)field = xstrdup(value);
+        return true;
+    case OPTION_NUMBER:
+        return store_number(row, field, value);
+    case OPTION_DURATION:
+        return store_duration(row, field, value);
+    case OPTION_ADDRESS:
+        return address_parse(value, field) == 0 && !((struct address *)field)->is_unix;
+    case OPTION_RATIO:
+        return trace_ratio_parse(value, field) == 0;
+    }
+    return false;
+}
+
 void option_table_getopt(const struct option_row *rows, struct option *out)
 {
-    for (; rows->id != 0; rows++) {
-        struct option *at = out, *end;
-        while (at->name != NULL && at->val < rows->id)
-            at++;
-        if (at->val == rows->id)
-            continue;
-        for (end = at; end->name != NULL; end++) {
-        }
-        memmove(at + 1, at, (size_t)(end - at) * sizeof *at);
-        *at = (struct option){
-            .name = rows->name,
-            .has_arg = rows->argument != NULL ? required_argument : no_argument,
-            .val = rows->id,
+    for (int i = 0; rows[i].name != NULL; i++)
+        out[i] = (struct option){
+            .name = rows[i].name,
+            .has_arg = rows[i].argument != NULL ? required_argument : no_argument,
+            .val = OPTION_ID_FIRST + i,
         };
-    }
 }
 
 static int print_form(const struct option_row *row, const char *before, char between)
@@ -42,7 +82,7 @@ static int print_form(const struct option_row *row, const char *before, char bet
 
 void option_table_print(const struct option_row *rows, const char *before, char between)
 {
-    for (; rows->id != 0; rows++) {
+    for (; rows->name != NULL; rows++) {
         int column = 0;
         if (rows->name[1] == '\0') { /* "  -n K, --n K" */
             column = printf("%.*s", (int)strspn(before, " "), before);
@@ -162,14 +202,4 @@ char *option_unknown(int returned, char **argv)
     char *message = xasprintf("option '%s' %s", shown, wrong);
     free(shown);
     return message;
-}
-
-int option_log_level(const char *word)
-{
-    enum log_level level;
-    if (log_level_parse(word, &level) < 0)
-        return option_refuse("--log-level %s: must be error, warn, info or debug", word);
-    if (!option_is_checking()) /* --check ignores the log level, so that it shows all warnings. */
-        log_set_level(level);
-    return -1;
 }

@@ -1,14 +1,13 @@
-/* Generates a program's getopt_long() table and --help text from one table, and reports option
+/* Describes a program's options in one table, which drives parsing and --help, and reports option
  * errors.
  *
- *     enum { OPT_DATA = OPTION_ID_FIRST, OPT_JOIN, OPT_END };
+ *     #define FIELD(member) OPTION_FIELD(struct options, member)
  *     static const struct option_row rows[] = {
- *         {OPT_DATA, "data", "DIR", "data directory, created if missing"},
- *         {OPT_JOIN, "join", NULL, "wait to be added to a cluster"},
+ *         {"join", NULL, "wait to be added to a cluster", OPTION_FLAG, FIELD(join)},
+ *         {"port", "N", "listen on this port", OPTION_NUMBER, FIELD(port), 1, 65535},
+ *         {"member", "ID=ADDRESS", "define a member", .set = add_member, .use = OPTION_LIST},
  *         {0},
  *     };
- *     struct option long_options[OPT_END - OPTION_ID_FIRST + 1] = {0};
- *     option_table_getopt(rows, long_options);
  *
  * The man page is the full reference; tests/unit/test_man_options.py compares it with --help. */
 #ifndef HOLDFAST_BASE_OPTION_TABLE_H
@@ -16,6 +15,8 @@
 
 #include <getopt.h>
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
 #define OPTION_ID_FIRST   256 /* Above the characters that getopt_long() returns. */
 #define OPTION_EXIT_USAGE 2   /* Exit status after option_refuse(). */
@@ -26,17 +27,45 @@ enum option_use {
     OPTION_COMMAND_LINE_ONLY, /* Not allowed in a configuration file. */
 };
 
+/* The syntax of an option's value.  Each comment begins with the C type of the option's field. */
+enum option_type {
+    OPTION_NO_FIELD,
+    OPTION_FLAG,     /* bool: set to true. */
+    OPTION_TEXT,     /* const char *: points to the value. */
+    OPTION_NONEMPTY, /* const char *: points to the value, which must not be empty. */
+    OPTION_COPY,     /* char *: owns a copy of the value, which must not be empty. */
+    OPTION_NUMBER,   /* unsigned or uint64_t: a decimal number from `min` to `max`. */
+    OPTION_DURATION, /* uint64_t: from `min` to `max` milliseconds. */
+    OPTION_ADDRESS,  /* struct address: HOST:PORT. */
+    OPTION_RATIO,    /* double: from 0 to 1. */
+};
+
+/* The location of an option's value in the program's struct of options. */
+struct option_field {
+    size_t offset, size;
+};
+#define OPTION_FIELD(type, member) {offsetof(type, member), sizeof(((type *)0)->member)}
+
 struct option_row {
-    int id;               /* 0 ends a table. */
-    const char *name;     /* Without the leading dashes. */
+    const char *name;     /* Without the leading dashes; NULL ends a table. */
     const char *argument; /* Argument name for --help; NULL = no argument. */
     const char *help;     /* A phrase of at most 52 bytes; the default in parentheses. */
+    enum option_type type;
+    struct option_field field;
+    uint64_t min, max;
+    const char *error; /* Explains an invalid value; NULL = the program's message for the type. */
+    /* Optional handler for an option with its own syntax or further effects.  It runs after the
+     * field, if any, is stored.  The code that applies the row defines `arg` and the result. */
+    int (*set)(void *arg, const char *value);
     enum option_use use;
 };
 
-/* Merge options into a getopt_long() table, sorted by id and without duplicates. May be called for
- * several tables.
- * @out: room for all options plus a terminator; zeroed before the first call. */
+/* Parse `value` into the row's field of `options`.
+ * Return: false if the value is invalid; the field may have changed nevertheless. */
+bool option_store(const struct option_row *row, void *options, const char *value);
+
+/* Fill a getopt_long() table.  The id of an option is OPTION_ID_FIRST plus the index of its row.
+ * @out: zeroed, with room for all options plus a terminator. */
 void option_table_getopt(const struct option_row *rows, struct option *out);
 
 /* Print the help line of each option on stdout, within 80 columns. A one-letter option is also
@@ -64,8 +93,5 @@ char *option_shown(const char *word);
 /* Return an allocated error message for an argument that getopt_long() rejected. getopt's own
  * messages would print values, so set opterr to 0 and start the option string with ":". */
 char *option_unknown(int returned, char **argv);
-
-/* Apply --log-level. Return: -1 on success, otherwise the result of option_refuse(). */
-int option_log_level(const char *word);
 
 #endif

@@ -3,15 +3,12 @@
 
 #include "raftstore/base/duration.h"
 #include "raftstore/base/option_reader.h"
-#include "raftstore/base/trace.h"
 #include "raftstore/base/version.h"
 #include "raftstore/node/node_restore.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
 
-#include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define LEVEL_WAIT_MS_MAX (UINT64_C(30) * 86400 * 1000)
@@ -39,106 +36,11 @@ static const char help_tail[] =
     "\n"
     "See holdfastd(8) for details.\n";
 
-enum {
-    OPT_ID = OPTION_ID_FIRST,
-    OPT_DATA,
-    OPT_MEMBER,
-    OPT_LISTEN,
-    OPT_JOIN,
-    OPT_BOOTSTRAP,
-    OPT_FOUND,
-    OPT_STANDBY,
-    OPT_RESTORE,
-    OPT_RESTORE_WAIT,
-    OPT_TAKE_OVER,
-    OPT_INSECURE,
-    OPT_TLS,
-    OPT_HTTP,
-    OPT_HTTP_INSECURE,
-    OPT_POLICY,
-    OPT_AUDIT,
-    OPT_OTLP,
-    OPT_OTLP_CA,
-    OPT_OTLP_HEADERS,
-    OPT_TRACE_RATIO,
-    OPT_LOG_LEVEL,
-    OPT_ELECTION,
-    OPT_HEARTBEAT,
-    OPT_SNAPSHOT_BYTES,
-    OPT_SNAPSHOT_ENTRIES,
-    OPT_LEVEL_WAIT,
-    OPT_QUOTA,
-    OPT_CONNECTIONS_MAX,
-    OPT_CONFIG,
-    OPT_CHECK,
-    OPT_VERSION,
-    OPT_HELP,
-    OPT_END,
+struct parsed {
+    struct node_config config;
+    struct options_telemetry telemetry;
+    struct options_restore restore;
 };
-
-static const struct option_row rows[] = {
-    {OPT_CONFIG, "config", "FILE", "read options from FILE; the command line wins",
-     OPTION_COMMAND_LINE_ONLY},
-    {OPT_CHECK, "check", NULL, "validate the configuration and exit", OPTION_COMMAND_LINE_ONLY},
-    {OPT_ID, "id", "N", "set this node's id, 1 or higher"},
-    {OPT_DATA, "data", "DIR", "store data in DIR, created if missing"},
-    {OPT_MEMBER, "member", "ID=RAFT,CLIENT", "define a member; repeat for all, this node too",
-     OPTION_LIST},
-    {OPT_LISTEN, "listen", "RAFT,CLIENT", "bind these instead of the member addresses"},
-    {OPT_JOIN, "join", NULL, "wait to be added by 'holdfast member add'"},
-    {OPT_BOOTSTRAP, "bootstrap", NULL, "bootstrap without waiting for all members"},
-    {OPT_FOUND, "found", NULL, "same as --bootstrap"},
-    {OPT_STANDBY, "standby", NULL, "stay a non-voter in 'holdfast cluster join'"},
-    {OPT_RESTORE, "restore", "SOURCE", "restore a backup as a new cluster and exit",
-     OPTION_COMMAND_LINE_ONLY},
-    {OPT_RESTORE_WAIT, "restore-wait", "DURATION", "wait this long for the old locks to expire",
-     OPTION_COMMAND_LINE_ONLY},
-    {OPT_TAKE_OVER, "take-over", NULL, "with --restore: supersede an unreachable cluster",
-     OPTION_COMMAND_LINE_ONLY},
-    {OPT_TLS, "tls", "DIR", "use TLS 1.3 with the certificates in DIR"},
-    {OPT_POLICY, "policy", "FILE", "authorize clients, see holdfast-policy(5)"},
-    {OPT_INSECURE, "insecure", NULL, "allow plaintext TCP beyond loopback"},
-    {OPT_HTTP, "http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext"},
-    {OPT_HTTP_INSECURE, "http-insecure", NULL, "allow --http on non-loopback addresses"},
-    {OPT_AUDIT, "audit", "FILE", "append a line for each grant, denial, break, ..."},
-    {OPT_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPT_OTLP_CA, "otlp-ca", "FILE", "trust these CAs for the collector (system CAs)"},
-    {OPT_OTLP_HEADERS, "otlp-headers", "FILE", "send the HTTP headers in FILE to the collector"},
-    {OPT_TRACE_RATIO, "trace-ratio", "N", "sample this fraction of new traces, 0 to 1 (0)"},
-    {OPT_LOG_LEVEL, "log-level", "LEVEL", "error, warn, info or debug (info)"},
-    {OPT_ELECTION, "election-timeout-ms", "N", "set the election timeout (250)"},
-    {OPT_HEARTBEAT, "heartbeat-ms", "N", "set the leader's heartbeat interval (10)"},
-    {OPT_SNAPSHOT_BYTES, "snapshot-log-bytes", "N", "take a snapshot after N log bytes (33554432)"},
-    {OPT_SNAPSHOT_ENTRIES, "snapshot-log-entries", "N",
-     "take a snapshot after N log entries (100000)"},
-    {OPT_LEVEL_WAIT, "level-wait", "DURATION", "allow rollback this long after an upgrade (10m)"},
-    {OPT_QUOTA, "quota", "NAME=N", "set a per-user quota; may be repeated", OPTION_LIST},
-    {OPT_CONNECTIONS_MAX, "connections-max", "N", "limit the number of client connections (65000)"},
-    {OPT_VERSION, "version", NULL, "print the version", OPTION_COMMAND_LINE_ONLY},
-    {OPT_HELP, "help", NULL, "print this text", OPTION_COMMAND_LINE_ONLY},
-    {0},
-};
-
-static int help(void)
-{
-    (void)fputs(help_head, stdout);
-    option_table_print(rows, "  --", ' ');
-    (void)fputs(help_tail, stdout);
-    return OPTIONS_EXIT_OK;
-}
-
-/* Parse a decimal number from 1 to `max`. Return false if `text` is invalid. */
-static bool number(const char *text, uint64_t max, uint64_t *ret)
-{
-    char *end;
-    errno = 0;
-    unsigned long long value = strtoull(text, &end, 10);
-    if (errno != 0 || end == text || *end != '\0' || text[0] < '0' || text[0] > '9' || value == 0 ||
-        value > max)
-        return false;
-    *ret = value;
-    return true;
-}
 
 /* Parse "RAFT,CLIENT". Return false if either address is invalid. */
 static bool address_pair(const char *text, struct address *ret_raft, struct address *ret_client)
@@ -167,8 +69,9 @@ static int refuse_addresses(const char *name, const char *text, const char *synt
                          syntax);
 }
 
-static int member(const char *text, struct node_config *c)
+static int add_member(void *arg, const char *text)
 {
+    struct node_config *c = &((struct parsed *)arg)->config;
     char id[24];
     const char *equals = strchr(text, '=');
     if (c->n_members == NODE_MEMBERS_MAX)
@@ -180,7 +83,7 @@ static int member(const char *text, struct node_config *c)
         return refuse_addresses("member", text, "ID=RAFTHOST:PORT,CLIENTHOST:PORT");
     memcpy(id, text, (size_t)(equals - text));
     id[equals - text] = '\0';
-    if (!number(id, INT64_MAX, &m->id))
+    if (number_parse(bytes_str(id), &m->id) < 0 || m->id == 0 || m->id > INT64_MAX)
         return option_refuse("--member %s: the id must be a positive number", text);
     if (!address_pair(equals + 1, &m->raft, &m->client))
         return refuse_addresses("member", text, "ID=RAFTHOST:PORT,CLIENTHOST:PORT");
@@ -191,163 +94,115 @@ static int member(const char *text, struct node_config *c)
     return -1;
 }
 
-static int one_number(const char *name, const char *text, uint64_t max, uint64_t *ret)
+static int set_listen(void *arg, const char *value)
 {
-    if (number(text, max, ret))
-        return -1;
-    return option_refuse("--%s %s: must be a number from 1 to %llu", name, text,
-                         (unsigned long long)max);
+    struct parsed *p = arg;
+    if (!address_pair(value, &p->config.listen_raft, &p->config.listen_client))
+        return refuse_addresses("listen", value, "RAFTHOST:PORT,CLIENTHOST:PORT");
+    return -1;
 }
 
-static int one_option(int option, const char *value, struct node_config *c)
+static int set_quota(void *arg, const char *value)
 {
-    uint64_t v = 0;
-    int rv = -1;
-    switch (option) {
-    case OPT_ID:
-        return one_number("id", value, INT64_MAX, &c->id);
-    case OPT_DATA:
-        c->data = value;
-        return -1;
-    case OPT_MEMBER:
-        return member(value, c);
-    case OPT_QUOTA:
-        return quota_option_parse(value, &c->limits);
-    case OPT_LISTEN:
-        if (!address_pair(value, &c->listen_raft, &c->listen_client))
-            return refuse_addresses("listen", value, "RAFTHOST:PORT,CLIENTHOST:PORT");
-        return -1;
-    case OPT_JOIN:
-        c->join = true;
-        return -1;
-    case OPT_BOOTSTRAP:
-    case OPT_FOUND:
-        c->found = true;
-        return -1;
-    case OPT_STANDBY:
-        c->standby = true;
-        return -1;
-    case OPT_INSECURE:
-        c->insecure = true;
-        return -1;
-    case OPT_TLS:
-        c->tls = value;
-        return -1;
-    case OPT_HTTP:
-        if (address_parse(value, &c->http) < 0 || c->http.is_unix)
-            return option_refuse("--http %s: must be HOST:PORT", value);
-        return -1;
-    case OPT_HTTP_INSECURE:
-        c->http_insecure = true;
-        return -1;
-    case OPT_POLICY:
-        c->policy = value;
-        return -1;
-    case OPT_LOG_LEVEL:
-        return option_log_level(value);
-    case OPT_ELECTION:
-        rv = one_number("election-timeout-ms", value, 60000, &v);
-        c->election_timeout_ms = (unsigned)v;
-        return rv;
-    case OPT_HEARTBEAT:
-        rv = one_number("heartbeat-ms", value, 10000, &v);
-        c->heartbeat_ms = (unsigned)v;
-        return rv;
-    case OPT_SNAPSHOT_BYTES:
-        rv = one_number("snapshot-log-bytes", value, UINT64_C(1) << 40, &v);
-        c->snapshot_log_bytes = v;
-        return rv;
-    case OPT_SNAPSHOT_ENTRIES:
-        rv = one_number("snapshot-log-entries", value, 1000000000, &v);
-        c->snapshot_log_entries = (unsigned)v;
-        return rv;
-    case OPT_CONNECTIONS_MAX:
-        if (!number(value, 1000000, &v) || v < 16)
-            return option_refuse("--connections-max %s: must be a number from 16 to 1000000",
-                                 value);
-        c->connections_max = (unsigned)v;
-        return -1;
-    case OPT_LEVEL_WAIT:
-        if (duration_parse(bytes_str(value), true, &c->level_wait_ms) < 0 ||
-            c->level_wait_ms > LEVEL_WAIT_MS_MAX)
-            return option_refuse("--level-wait %s: must be a duration such as 10m, up to 30d",
-                                 value);
-        return -1;
-    case OPT_CONFIG: /* The option reader has already read the file. */
-        c->data = c->data != NULL ? c->data : DATA_DEFAULT;
-        return -1;
-    case OPT_CHECK: /* Handled by the option reader. */
-        return -1;
-    case OPT_VERSION:
-        (void)printf("holdfastd %s\n", version_text());
-        return OPTIONS_EXIT_OK;
-    case OPT_HELP:
-        return help();
-    default:
-        return OPTIONS_EXIT_USAGE;
-    }
+    struct parsed *p = arg;
+    return quota_option_parse(value, &p->config.limits);
 }
 
-/* Parse a telemetry option. Return: -1 on success; -2 for any other option; else the exit code. */
-static int telemetry_option(int option, const char *value, struct options_telemetry *t)
+/* Handle --config.  The option reader has already read the file. */
+static int set_default_data(void *arg, const char *value)
 {
-    switch (option) {
-    case OPT_AUDIT:
-        t->audit = value;
-        return value[0] != '\0'
-                   ? -1
-                   : option_refuse("--audit: expected a file name, or - for standard error");
-    case OPT_OTLP:
-        t->otlp = value;
-        return -1;
-    case OPT_OTLP_CA:
-        t->otlp_ca = value;
-        return -1;
-    case OPT_OTLP_HEADERS:
-        t->otlp_headers = value;
-        return -1;
-    case OPT_TRACE_RATIO:
-        if (trace_ratio_parse(value, &t->trace_ratio) < 0)
-            return option_refuse("--trace-ratio %s: must be a number from 0 to 1", value);
-        return -1;
-    default:
-        return -2;
-    }
+    struct parsed *p = arg;
+    (void)value;
+    if (p->config.data == NULL)
+        p->config.data = DATA_DEFAULT;
+    return -1;
 }
 
-/* Parse a restore option. Return: -1 on success; -2 for any other option; else the exit code. */
-static int restore_option(int option, const char *value, struct options_restore *r)
+static int print_version(void *arg, const char *value)
 {
-    switch (option) {
-    case OPT_RESTORE:
-        r->source = value;
-        return -1;
-    case OPT_RESTORE_WAIT:
-        if (duration_parse(bytes_str(value), true, &r->wait_ms) < 0)
-            return option_refuse("--restore-wait %s: must be a duration such as 90s", value);
-        return -1;
-    case OPT_TAKE_OVER:
-        r->take_over = true;
-        return -1;
-    default:
-        return -2;
-    }
+    (void)arg;
+    (void)value;
+    (void)printf("holdfastd %s\n", version_text());
+    return OPTIONS_EXIT_OK;
+}
+
+static int print_help(void *arg, const char *value);
+
+#define FIELD(member)           OPTION_FIELD(struct parsed, member)
+#define TELEMETRY_FIELD(member) FIELD(telemetry.member)
+
+static const struct option_row rows[] = {
+    {"config", "FILE", "read options from FILE; the command line wins", .set = set_default_data,
+     .use = OPTION_COMMAND_LINE_ONLY},
+    {"check", NULL, "validate the configuration and exit", .use = OPTION_COMMAND_LINE_ONLY},
+    {"id", "N", "set this node's id, 1 or higher", OPTION_NUMBER, FIELD(config.id), 1, INT64_MAX},
+    {"data", "DIR", "store data in DIR, created if missing", OPTION_TEXT, FIELD(config.data)},
+    {"member", "ID=RAFT,CLIENT", "define a member; repeat for all, this node too",
+     .set = add_member, .use = OPTION_LIST},
+    {"listen", "RAFT,CLIENT", "bind these instead of the member addresses", .set = set_listen},
+    {"join", NULL, "wait to be added by 'holdfast member add'", OPTION_FLAG, FIELD(config.join)},
+    {"bootstrap", NULL, "bootstrap without waiting for all members", OPTION_FLAG,
+     FIELD(config.found)},
+    {"found", NULL, "same as --bootstrap", OPTION_FLAG, FIELD(config.found)},
+    {"standby", NULL, "stay a non-voter in 'holdfast cluster join'", OPTION_FLAG,
+     FIELD(config.standby)},
+    {"restore", "SOURCE", "restore a backup as a new cluster and exit", OPTION_TEXT,
+     FIELD(restore.source), .use = OPTION_COMMAND_LINE_ONLY},
+    {"restore-wait", "DURATION", "wait this long for the old locks to expire", OPTION_DURATION,
+     FIELD(restore.wait_ms), 0, UINT64_MAX, "must be a duration such as 90s",
+     .use = OPTION_COMMAND_LINE_ONLY},
+    {"take-over", NULL, "with --restore: supersede an unreachable cluster", OPTION_FLAG,
+     FIELD(restore.take_over), .use = OPTION_COMMAND_LINE_ONLY},
+    {"tls", "DIR", "use TLS 1.3 with the certificates in DIR", OPTION_TEXT, FIELD(config.tls)},
+    {"policy", "FILE", "authorize clients, see holdfast-policy(5)", OPTION_TEXT,
+     FIELD(config.policy)},
+    {"insecure", NULL, "allow plaintext TCP beyond loopback", OPTION_FLAG, FIELD(config.insecure)},
+    {"http", "HOST:PORT", "serve /metrics, /healthz and /readyz in plaintext", OPTION_ADDRESS,
+     FIELD(config.http)},
+    {"http-insecure", NULL, "allow --http on non-loopback addresses", OPTION_FLAG,
+     FIELD(config.http_insecure)},
+    {"audit", "FILE", "append a line for each grant, denial, break, ...", OPTION_NONEMPTY,
+     FIELD(telemetry.audit), .error = "expected a file name, or - for standard error"},
+    OPTION_TRACING_ROWS(OPTION_TEXT, TELEMETRY_FIELD),
+    {"log-level", "LEVEL", "error, warn, info or debug (info)", .set = option_set_log_level},
+    {"election-timeout-ms", "N", "set the election timeout (250)", OPTION_NUMBER,
+     FIELD(config.election_timeout_ms), 1, 60000},
+    {"heartbeat-ms", "N", "set the leader's heartbeat interval (10)", OPTION_NUMBER,
+     FIELD(config.heartbeat_ms), 1, 10000},
+    {"snapshot-log-bytes", "N", "take a snapshot after N log bytes (33554432)", OPTION_NUMBER,
+     FIELD(config.snapshot_log_bytes), 1, UINT64_C(1) << 40},
+    {"snapshot-log-entries", "N", "take a snapshot after N log entries (100000)", OPTION_NUMBER,
+     FIELD(config.snapshot_log_entries), 1, 1000000000},
+    {"level-wait", "DURATION", "allow rollback this long after an upgrade (10m)", OPTION_DURATION,
+     FIELD(config.level_wait_ms), 0, LEVEL_WAIT_MS_MAX,
+     "must be a duration such as 10m, up to 30d"},
+    {"quota", "NAME=N", "set a per-user quota; may be repeated", .set = set_quota,
+     .use = OPTION_LIST},
+    {"connections-max", "N", "limit the number of client connections (65000)", OPTION_NUMBER,
+     FIELD(config.connections_max), 16, 1000000},
+    {"version", NULL, "print the version", .set = print_version, .use = OPTION_COMMAND_LINE_ONLY},
+    {"help", NULL, "print this text", .set = print_help, .use = OPTION_COMMAND_LINE_ONLY},
+    {0},
+};
+
+static int print_help(void *arg, const char *value)
+{
+    (void)arg;
+    (void)value;
+    (void)fputs(help_head, stdout);
+    option_table_print(rows, "  --", ' ');
+    (void)fputs(help_tail, stdout);
+    return OPTIONS_EXIT_OK;
 }
 
 /* ---- Constraints between options ------------------------------------------------------------ */
 
-struct parsed {
-    struct node_config *config;
-    struct options_telemetry *telemetry;
-    struct options_restore *restore;
-};
-
 static int rule_telemetry(const struct parsed *p)
 {
-    const struct options_telemetry *t = p->telemetry;
+    const struct options_telemetry *t = &p->telemetry;
     const char *wrong = NULL;
     option_reader_locate("otlp", 0);
-    if (t->otlp != NULL && otlp_check_url(t->otlp, p->config->insecure, &wrong) < 0)
+    if (t->otlp != NULL && otlp_check_url(t->otlp, p->config.insecure, &wrong) < 0)
         return option_refuse_url("otlp", t->otlp, wrong);
     if (t->otlp == NULL && !otel_wants_spans() &&
         (t->otlp_ca != NULL || t->otlp_headers != NULL || t->trace_ratio > 0))
@@ -357,37 +212,37 @@ static int rule_telemetry(const struct parsed *p)
 
 static int rule_restore(const struct parsed *p)
 {
-    if (p->restore->source == NULL && p->restore->wait_ms != NODE_RESTORE_WAIT_AUTO)
+    if (p->restore.source == NULL && p->restore.wait_ms != NODE_RESTORE_WAIT_AUTO)
         return option_refuse("--restore-wait requires --restore");
-    if (p->restore->source == NULL && p->restore->take_over)
+    if (p->restore.source == NULL && p->restore.take_over)
         return option_refuse("--take-over requires --restore");
     return -1;
 }
 
 static int rule_bootstrap(const struct parsed *p)
 {
-    if (p->config->found && p->config->join)
+    if (p->config.found && p->config.join)
         return option_refuse("--bootstrap (--found) and --join are mutually exclusive");
     return -1;
 }
 
 static int rule_id(const struct parsed *p)
 {
-    if (p->config->id == 0 && !option_reader_refused("id"))
+    if (p->config.id == 0 && !option_reader_refused("id"))
         return option_refuse("--id is missing: specify the number of this node");
     return -1;
 }
 
 static int rule_data(const struct parsed *p)
 {
-    if (p->config->data == NULL || p->config->data[0] == '\0')
+    if (p->config.data == NULL || p->config.data[0] == '\0')
         return option_refuse("--data is missing: specify the directory of this node's data");
     return -1;
 }
 
 static int rule_member_addresses(const struct parsed *p)
 {
-    const struct node_config *c = p->config;
+    const struct node_config *c = &p->config;
     int code = -1;
     for (unsigned i = 0; i < c->n_members && c->n_members > 1 && code < 0; i++) {
         const struct node_member *m = &c->members[i];
@@ -404,21 +259,21 @@ static int rule_member_addresses(const struct parsed *p)
 
 static int rule_tls(const struct parsed *p)
 {
-    if (p->config->tls != NULL && p->config->insecure)
+    if (p->config.tls != NULL && p->config.insecure)
         return option_refuse("--tls and --insecure are mutually exclusive");
     return -1;
 }
 
 static int rule_policy(const struct parsed *p)
 {
-    if (p->config->policy != NULL && p->config->tls == NULL)
+    if (p->config.policy != NULL && p->config.tls == NULL)
         return option_refuse("--policy needs --tls: clients are authorized by their certificates");
     return -1;
 }
 
 static int rule_own_member(const struct parsed *p)
 {
-    const struct node_config *c = p->config;
+    const struct node_config *c = &p->config;
     bool own = c->id == 0 || option_reader_refused("member");
     for (unsigned i = 0; i < c->n_members; i++)
         own = own || c->members[i].id == c->id;
@@ -429,7 +284,7 @@ static int rule_own_member(const struct parsed *p)
 
 static int rule_times(const struct parsed *p)
 {
-    const struct node_config *c = p->config;
+    const struct node_config *c = &p->config;
     unsigned election_ms = c->election_timeout_ms != 0 ? c->election_timeout_ms : 250;
     unsigned heartbeat_ms = c->heartbeat_ms != 0 ? c->heartbeat_ms : 10;
     if (election_ms < 3 * heartbeat_ms)
@@ -460,21 +315,14 @@ int options_parse(int argc,
                   struct options_telemetry *ret_telemetry,
                   struct options_restore *ret_restore)
 {
-    const char *value;
-    int option, rv;
-    *ret_config = (struct node_config){.level_wait_ms = NODE_LEVEL_WAIT_MS};
-    *ret_telemetry = (struct options_telemetry){.trace_ratio = OTLP_RATIO_NONE};
-    *ret_restore = (struct options_restore){.wait_ms = NODE_RESTORE_WAIT_AUTO};
-    option_reader_open(rows, argc, argv);
-    while ((rv = option_reader_next(&option, &value)) < 0 && option != 0) {
-        rv = telemetry_option(option, value, ret_telemetry);
-        if (rv == -2)
-            rv = restore_option(option, value, ret_restore);
-        if (rv == -2)
-            rv = one_option(option, value, ret_config);
-        if (rv >= 0)
-            break;
-    }
-    const struct parsed parsed = {ret_config, ret_telemetry, ret_restore};
+    struct parsed parsed = {
+        .config.level_wait_ms = NODE_LEVEL_WAIT_MS,
+        .telemetry.trace_ratio = OTLP_RATIO_NONE,
+        .restore.wait_ms = NODE_RESTORE_WAIT_AUTO,
+    };
+    int rv = option_reader_parse(rows, argc, argv, &parsed);
+    *ret_config = parsed.config;
+    *ret_telemetry = parsed.telemetry;
+    *ret_restore = parsed.restore;
     return rv >= 0 ? rv : check_rules(&parsed);
 }

@@ -89,12 +89,12 @@ static void test_lines(void **state)
 enum { OPT_ID = OPTION_ID_FIRST, OPT_MEMBER, OPT_JOIN, OPT_LOG_LEVEL, OPT_CONFIG, OPT_VERSION };
 
 static const struct option_row rows[] = {
-    {OPT_ID, "id", "N", ""},
-    {OPT_MEMBER, "member", "ID=RAFT,CLIENT", "", OPTION_LIST},
-    {OPT_JOIN, "join", NULL, ""},
-    {OPT_LOG_LEVEL, "log-level", "LEVEL", ""},
-    {OPT_CONFIG, "config", "FILE", "", OPTION_COMMAND_LINE_ONLY},
-    {OPT_VERSION, "version", NULL, "", OPTION_COMMAND_LINE_ONLY},
+    {"id", "N", ""},
+    {"member", "ID=RAFT,CLIENT", "", .use = OPTION_LIST},
+    {"join", NULL, ""},
+    {"log-level", "LEVEL", ""},
+    {"config", "FILE", "", .use = OPTION_COMMAND_LINE_ONLY},
+    {"version", NULL, "", .use = OPTION_COMMAND_LINE_ONLY},
     {0},
 };
 static char path[] = "/tmp/holdfast-config-XXXXXX";

@@ -2,6 +2,7 @@
 #include "tools/cli/admin/admin.h"
 #include "tools/cli/dev/dev.h"
 #include "tools/cli/doctor/doctor.h"
+#include "tools/cli/help/option_tables.h"
 #include "tools/cli/locks/locks.h"
 #include "tools/cli/run/run.h"
 #include "tools/cli/setup/cert.h"
@@ -10,161 +11,8 @@
 #include "tools/cli/status/status.h"
 #include "tools/cli/top/top.h"
 
+#include <assert.h>
 #include <stdio.h>
-
-const struct option_row command_options[] = {
-    {OPTION_CLUSTER, "cluster", "HOST:PORT,...", "connect to these nodes ($HOLDFAST_CLUSTER)"},
-    {OPTION_MOUNT, "mount", "DIR", "use this mount's cluster ($HOLDFAST_MOUNT, /locks)"},
-    {OPTION_TLS, "tls", "DIR", "use the TLS certificates in DIR ($HOLDFAST_TLS)"},
-    {OPTION_JSON, "json", NULL, "print the result as JSON"},
-    {OPTION_ERRORS, "errors", NULL, "print the result and any error as JSON"},
-    {OPTION_TIMEOUT, "timeout", "DURATION", "give up after this long (10s; member changes 60s)"},
-    {OPTION_OTLP, "otlp", "URL", "send spans to this collector (OTLP/HTTP, JSON)"},
-    {OPTION_HELP, "help", NULL, "print this help, or a command's help"},
-    {OPTION_VERSION, "version", NULL, "print the version"},
-    {0},
-};
-
-static const struct option_row no_options[] = {{0}};
-
-static const struct option_row acquire_options[] = {
-    {OPTION_TTL, "ttl", "DURATION", "expire after this long unless renewed (30s)"},
-    {OPTION_SHARED, "shared", NULL, "take a shared lock"},
-    {OPTION_LIMIT, "limit", "K", "use a semaphore with up to K holders"},
-    {OPTION_N, "n", "K", "same as --limit"},
-    {OPTION_WAIT, "wait", "DURATION", "wait this long for the lock (0)"},
-    {OPTION_OWNER, "owner", "ID", "set the owner (HOST:PID:UID:RANDOM)"},
-    {OPTION_NOTE, "note", "TEXT", "attach a note that other users can see"},
-    {0},
-};
-
-static const struct option_row renew_options[] = {
-    {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
-    {OPTION_OWNER, "owner", "ID", "select the hold by its owner"},
-    {OPTION_TTL, "ttl", "DURATION", "expire this long from now (the previous TTL)"},
-    {0},
-};
-
-static const struct option_row release_options[] = {
-    {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
-    {OPTION_OWNER, "owner", "ID", "select the hold by its owner"},
-    {0},
-};
-
-static const struct option_row break_options[] = {
-    {OPTION_TOKEN, "token", "N", "select the hold by its fencing token"},
-    {OPTION_HOST, "host", "HOST", "select all holds of this host"},
-    {OPTION_SESSION, "session", "ID", "end this session, and break its locks"},
-    {OPTION_YES, "yes", NULL, "with --host: do not ask for confirmation"},
-    {0},
-};
-
-static const struct option_row run_options[] = {
-    {OPTION_WAIT, "wait", "DURATION", "wait this long; 0 fails immediately (forever)"},
-    {OPTION_ANY, "any", NULL, "take only the first lock that is free"},
-    {OPTION_AT_LEAST, "at-least", "DURATION", "hold the locks this long even if CMD exits"},
-    {OPTION_SHARED, "shared", NULL, "take shared locks"},
-    {OPTION_LIMIT, "limit", "K", "use semaphores with up to K holders each"},
-    {OPTION_N, "n", "K", "same as --limit"},
-    {OPTION_TREE, "tree", NULL, "lock directories and everything in them"},
-    {OPTION_TTL, "ttl", "DURATION", "set the session timeout (10s)"},
-    {OPTION_GRACE, "grace", "DURATION", "send KILL this long after a lock is lost (5s)"},
-    {OPTION_LOSS, "kill-after-loss", "SIGNAL", "signal CMD if the locks are lost (TERM)"},
-    {OPTION_COMMAND_ONLY, "command-only", NULL, "do not wait for the descendants of CMD"},
-    {OPTION_PGOPTIONS, "pgoptions", NULL, "pass the fencing tokens to PostgreSQL"},
-    {OPTION_NOTE, "note", "TEXT", "attach a note for other users (the name of CMD)"},
-    {OPTION_QUIET, "quiet", NULL, "print nothing if the locks are busy"},
-    {OPTION_BUSY_STATUS, "conflict-exit-code", "N", "exit with N if the locks are busy (75)"},
-    {OPTION_E, "E", "N", "same as --conflict-exit-code"},
-    {0},
-};
-
-static const struct option_row cert_options[] = {
-    {OPTION_DAYS, "days", "N", "set the validity period in days (825)"},
-    {OPTION_FORCE, "force", NULL, "create a CA although this host has a cluster"},
-    {0},
-};
-
-static const struct option_row cert_renew_options[] = {
-    {OPTION_WATCH, "watch", NULL, "keep running, and renew certificates when due"},
-    {OPTION_FORCE, "force", NULL, "sign with this node's CA key, even after expiry"},
-    {0},
-};
-
-static const struct option_row cert_revoke_options[] = {
-    {OPTION_FORCE, "force", NULL, "revoke a name that the cluster does not know"},
-    {0},
-};
-
-static const struct option_row cert_rotate_options[] = {
-    {OPTION_KEEP, "keep", "NAME", "also move this certificate; may be repeated"},
-    {OPTION_FORCE, "force", NULL, "continue although some hosts are behind"},
-    {0},
-};
-
-static const struct option_row policy_options[] = {
-    {OPTION_ROLE, "role", "ROLE", "add a role from a token; may be repeated"},
-    {OPTION_CERTIFICATE, "certificate", NULL, "treat SUBJECT as a certificate name"},
-    {0},
-};
-
-static const struct option_row status_options[] = {
-    {OPTION_CHECK, "check", NULL, "print only problems; exit 0 if there are none"},
-    {0},
-};
-
-static const struct option_row top_options[] = {
-    {OPTION_ONE_VIEW, "once", NULL, "print one snapshot as text and exit"},
-    {0},
-};
-
-static const struct option_row cluster_options[] = {
-    {OPTION_HOLD, "hold", NULL, "hold the feature level, to allow a downgrade"},
-    {OPTION_RELEASE, "release", NULL, "let the feature level rise again"},
-    {0},
-};
-
-static const struct option_row dev_options[] = {
-    {OPTION_LISTEN_UNAUTHENTICATED, "listen-unauthenticated", "HOST:PORT",
-     "serve HTTP to any client, without authentication"},
-    {0},
-};
-
-static const struct option_row create_options[] = {
-    {OPTION_NAME, "name", "HOST", "advertise this name or address (the host name)"},
-    {OPTION_PORT, "port", "N", "use port N; clients N+100, joins N+101 (7000)"},
-    {OPTION_FOR, "for", "DURATION", "expire the join tokens after this long (1h)"},
-    {OPTION_CERT_LIFETIME, "cert-lifetime", "DURATION", "issue certificates for this long (825d)"},
-    {0},
-};
-
-static const struct option_row join_options[] = {
-    {OPTION_NAME, "name", "HOST", "advertise this name or address (the host name)"},
-    {OPTION_PORT, "port", "N", "use port N for Raft, N+100 for clients (7000)"},
-    {OPTION_STANDBY, "standby", NULL, "join as a non-voter, e.g. in another region"},
-    {0},
-};
-
-static const struct option_row take_over_options[] = {
-    {OPTION_WAIT, "wait", "DURATION", "wait for unknown locks to expire (30s or more)"},
-    {OPTION_YES, "yes", NULL, "confirm that the other nodes are off"},
-    {0},
-};
-
-static const struct option_row add_user_options[] = {
-    {OPTION_ROLE, "role", "ROLE", "bind this role of the policy (user); repeatable"},
-    {0},
-};
-
-static const struct option_row invite_options[] = {
-    {OPTION_NAME, "name", "NAME", "gateway: serve HTTPS under this name; repeatable"},
-    {OPTION_FOR, "for", "DURATION", "expire the join token after this long (1h)"},
-    {OPTION_USES, "uses", "N", "admit at most N hosts (2 nodes, 100 mounts)"},
-    {OPTION_LISTED, "list", NULL, "list the unexpired join tokens"},
-    {OPTION_REVOKE, "revoke", "ID", "revoke a join token"},
-    {OPTION_ENDED, "end", "ID", "same as --revoke"},
-    {0},
-};
 
 #define LOCKS   "Locks"
 #define CLUSTER "Cluster"
@@ -806,6 +654,46 @@ const struct exit_row command_exits[] = {
     {"130", "events", "The program was interrupted, as by Ctrl-C."},
     {0},
 };
+
+/* Return the index of the row `name`, or of the terminating row if there is none. */
+static int find_option(const struct option_row *rows, const char *name)
+{
+    int i = 0;
+    while (rows[i].name != NULL && strcmp(rows[i].name, name) != 0)
+        i++;
+    return i;
+}
+
+static void merge_options(struct option_row *all, const struct option_row *rows)
+{
+    for (; rows->name != NULL; rows++) {
+        int i = find_option(all, rows->name);
+        assert(i < COMMAND_OPTIONS_MAX);
+        if (all[i].type == OPTION_NO_FIELD && all[i].set == NULL)
+            all[i] = *rows;
+    }
+}
+
+const struct option_row *command_all_options(void)
+{
+    static struct option_row all[COMMAND_OPTIONS_MAX + 1];
+    if (all[0].name == NULL) {
+        merge_options(all, command_options);
+        for (const struct command_row *row = commands; row->name != NULL; row++)
+            merge_options(all, row->options);
+    }
+    return all;
+}
+
+int command_option_index(const char *name)
+{
+    return find_option(command_all_options(), name);
+}
+
+uint64_t command_option_bit(const struct option_row *row)
+{
+    return OPTION_BIT(command_option_index(row->name));
+}
 
 char *command_name(const struct command_row *row)
 {

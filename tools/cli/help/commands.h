@@ -6,8 +6,8 @@
  *     suggest.c       "did you mean" suggestions
  *     completion.c    shell completion scripts
  *
- * A new command or option needs a row here.  An option also needs an entry in the OPTIONS section
- * of the man page, which a test compares with this table. */
+ * A new command needs a row in commands.c.  A new option needs a row in option_tables.c, and an
+ * entry in the OPTIONS section of the man page, which a test compares with the rows. */
 #ifndef HOLDFAST_TOOLS_CLI_HELP_COMMANDS_H
 #define HOLDFAST_TOOLS_CLI_HELP_COMMANDS_H
 
@@ -15,61 +15,23 @@
 
 #include "raftstore/base/option_table.h"
 
-enum option_id {
-    OPTION_CLUSTER = OPTION_ID_FIRST,
+/* Indexes of the common options, in both command_options and command_all_options(). */
+enum common_option {
+    OPTION_CLUSTER,
     OPTION_MOUNT,
+    OPTION_TLS,
     OPTION_JSON,
     OPTION_ERRORS,
     OPTION_TIMEOUT,
-    OPTION_TTL,
-    OPTION_WAIT,
-    OPTION_SHARED,
-    OPTION_TOKEN,
-    OPTION_OWNER,
-    OPTION_NOTE,
-    OPTION_ROLE,
-    OPTION_CERTIFICATE,
-    OPTION_LIMIT,
-    OPTION_N,
-    OPTION_TREE,
-    OPTION_LOSS,
-    OPTION_GRACE,
-    OPTION_COMMAND_ONLY,
-    OPTION_PGOPTIONS,
-    OPTION_ANY,
-    OPTION_AT_LEAST,
-    OPTION_QUIET,
-    OPTION_BUSY_STATUS,
-    OPTION_E,
-    OPTION_TLS,
     OPTION_OTLP,
-    OPTION_DAYS,
-    OPTION_WATCH,
-    OPTION_FORCE,
-    OPTION_KEEP,
-    OPTION_CERT_LIFETIME,
-    OPTION_CHECK,
-    OPTION_HOLD,
-    OPTION_RELEASE,
-    OPTION_NAME,
-    OPTION_PORT,
-    OPTION_FOR,
-    OPTION_USES,
-    OPTION_LISTED,
-    OPTION_REVOKE,
-    OPTION_ENDED,
-    OPTION_ONE_VIEW,
-    OPTION_STANDBY,
-    OPTION_YES,
-    OPTION_HOST,
-    OPTION_SESSION,
-    OPTION_LISTEN_UNAUTHENTICATED,
     OPTION_HELP,
     OPTION_VERSION,
-    OPTION_END,
+    N_COMMON_OPTIONS,
 };
 
-#define OPTION_BIT(id) (UINT64_C(1) << ((id) - OPTION_ID_FIRST))
+/* A set of options has one bit for each index in command_all_options(). */
+#define OPTION_BIT(index)   (UINT64_C(1) << (index))
+#define COMMAND_OPTIONS_MAX 64
 
 struct command_row {
     const char *name; /* NULL ends the table. */
@@ -96,6 +58,17 @@ struct command_row {
 
 extern const struct command_row commands[];
 extern const struct option_row command_options[]; /* Options common to all commands. */
+
+/* Return a table with the defining row of every option.  The fields and `set` handlers of the
+ * common options refer to struct cli, and all others to struct cli_options.  A handler returns an
+ * exit code. */
+const struct option_row *command_all_options(void);
+
+/* Return the index of the existing option `name` in command_all_options(). */
+int command_option_index(const char *name);
+
+/* Return the OPTION_BIT() of a row from any command's table. */
+uint64_t command_option_bit(const struct option_row *row);
 
 /* Documentation of one exit status for one command or a class of commands. */
 struct exit_row {

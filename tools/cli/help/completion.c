@@ -67,14 +67,14 @@ static void each_argument(const struct command_row *row, const char *key, word_f
 static void
 print_rows_with(const struct option_row *rows, bool directory, const char *between, uint64_t *seen)
 {
-    for (; rows->id != 0; rows++) {
-        if (rows->argument == NULL || (*seen & OPTION_BIT(rows->id)) != 0 ||
+    for (; rows->name != NULL; rows++) {
+        if (rows->argument == NULL || (*seen & command_option_bit(rows)) != 0 ||
             directory != (files_of(rows->argument) == FILES_DIRECTORIES))
             continue;
         (void)printf("%s--%s", *seen != 0 ? between : "", rows->name);
         if (rows->name[1] == '\0')
             (void)printf("%s-%s", between, rows->name);
-        *seen |= OPTION_BIT(rows->id);
+        *seen |= command_option_bit(rows);
     }
 }
 
@@ -123,8 +123,8 @@ static void bash_word(const char *key, const char *word, const char *text)
 
 static void bash_options(const struct option_row *rows, uint64_t refused)
 {
-    for (; rows->id != 0; rows++)
-        if ((refused & OPTION_BIT(rows->id)) == 0)
+    for (; rows->name != NULL; rows++)
+        if ((refused & command_option_bit(rows)) == 0)
             (void)printf(" %s%s", rows->name[1] == '\0' ? "-" : "--", rows->name);
 }
 
@@ -236,8 +236,8 @@ static void zsh_word(const char *key, const char *word, const char *text)
 
 static void zsh_options(const struct option_row *rows, uint64_t refused)
 {
-    for (; rows->id != 0; rows++)
-        if ((refused & OPTION_BIT(rows->id)) == 0)
+    for (; rows->name != NULL; rows++)
+        if ((refused & command_option_bit(rows)) == 0)
             zsh_item(rows->name[1] == '\0' ? "-" : "--", rows->name, rows->help);
 }
 
@@ -353,7 +353,7 @@ static void fish_common(const struct option_row *row)
     buf_printf(&condition, "not __holdfast_at --");
     for (const struct command_row *c = commands; c->name != NULL; c++) {
         char *name = command_name(c);
-        if ((c->refused & OPTION_BIT(row->id)) != 0)
+        if ((c->refused & command_option_bit(row)) != 0)
             buf_printf(&condition, " '%s'", name);
         free(name);
     }
@@ -369,7 +369,7 @@ static void fish_command(const struct command_row *row)
     if (row->verb != NULL && begins_name(row))
         each_verb(row->name, fish_word);
     each_argument(row, name, fish_word);
-    for (const struct option_row *o = row->options; o->id != 0; o++)
+    for (const struct option_row *o = row->options; o->name != NULL; o++)
         fish_option(o, condition);
     if (files == FILES_ANY)
         (void)printf("complete -c holdfast -n \"%s\" -F\n", condition);
@@ -421,7 +421,7 @@ static void print_fish(void)
                 "complete -c holdfast -n \"__holdfast_at --\" -F\n",
                 stdout);
     each_name("", fish_word);
-    for (const struct option_row *row = command_options; row->id != 0; row++)
+    for (const struct option_row *row = command_options; row->name != NULL; row++)
         fish_common(row);
     for (const struct command_row *row = commands; row->name != NULL; row++)
         fish_command(row);

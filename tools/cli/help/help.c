@@ -85,13 +85,13 @@ static void print_verbs(const char *name)
 static void print_options(const struct command_row *row)
 {
     struct buf common = BUF_INIT;
-    if (row->options->id != 0) {
+    if (row->options->name != NULL) {
         (void)fputs("\nOptions:\n", stdout);
         option_table_print(row->options, "  --", ' ');
     }
-    for (const struct option_row *o = command_options; o->id != 0; o++)
-        if ((row->refused & OPTION_BIT(o->id)) == 0 && o->id != OPTION_HELP &&
-            o->id != OPTION_VERSION)
+    for (const struct option_row *o = command_options; o->name != NULL; o++)
+        if ((row->refused & command_option_bit(o)) == 0 && o != &command_options[OPTION_HELP] &&
+            o != &command_options[OPTION_VERSION])
             buf_printf(&common, "%s--%s", common.size > 0 ? ", " : "", o->name);
     if (common.size > 0) {
         (void)fputs("\nCommon options (see 'holdfast help'):\n  ", stdout);
@@ -127,7 +127,7 @@ void help_print(const struct command_row *row, bool with_verb)
         return;
     }
     char *name = command_name(row);
-    const char *options = row->options->id != 0 ? " [OPTION]..." : "";
+    const char *options = row->options->name != NULL ? " [OPTION]..." : "";
     (void)printf("Usage: holdfast %s%s%s%s%s\n\n", name, row->takes_command_line ? options : "",
                  row->arguments[0] != '\0' ? " " : "", row->arguments,
                  row->takes_command_line ? "" : options);
@@ -146,9 +146,9 @@ void help_print(const struct command_row *row, bool with_verb)
 static json_t *options_json(const struct option_row *rows, uint64_t refused)
 {
     json_t *list = json_array();
-    for (const struct option_row *row = rows; row->id != 0; row++) {
+    for (const struct option_row *row = rows; row->name != NULL; row++) {
         char name[40];
-        if ((refused & OPTION_BIT(row->id)) != 0)
+        if ((refused & command_option_bit(row)) != 0)
             continue;
         (void)snprintf(name, sizeof name, "--%s", row->name);
         json_t *o = json_pack("{s:s, s:s?, s:s}", "option", name, "argument", row->argument, "help",

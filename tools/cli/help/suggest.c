@@ -109,10 +109,10 @@ static unsigned
 offer_options(struct suggestions *s, const struct option_row *rows, uint64_t refused)
 {
     unsigned n_begin = 0;
-    for (; rows->id != 0; rows++) {
+    for (; rows->name != NULL; rows++) {
         char shown[40];
         (void)snprintf(shown, sizeof shown, "--%s", rows->name);
-        if ((refused & OPTION_BIT(rows->id)) != 0 || rows->name[1] == '\0')
+        if ((refused & command_option_bit(rows)) != 0 || rows->name[1] == '\0')
             continue;
         n_begin += strncmp(rows->name, s->typed, strlen(s->typed)) == 0;
         suggest_offer(s, rows->name, shown);
