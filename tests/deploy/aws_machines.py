@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Three machines boot from what the Terraform module for AWS tells them, and are a cluster.
+"""Three machines boot with the user data of the Terraform module for AWS and form a cluster.
 
     aws_machines.py BUILDDIR SYSTEM TOLD
 
 tests/deploy/terraform runs this script.
 
-SYSTEM: a Debian with cloud-init and a stand-in for AWS: the command `aws` gives what lies in
-/srv/aws.  TOLD: for each machine its user data, and the certificates.  The real cloud-init reads the user data.
+SYSTEM is a Debian system with cloud-init and a mock `aws` command that serves /srv/aws.  TOLD has each machine's user
+data and the certificates.  The real cloud-init reads the user data.
 """
 import contextlib
 import os
@@ -18,10 +18,10 @@ sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from booted import Booted  # noqa: E402
 from cluster import Skip, check, equal, run_case, wait_for  # noqa: E402
 
-LIMIT_S = 300  # For what a busy machine does slowly.
+LIMIT_S = 300  # Long enough for a busy machine.
 FILES = ["ca.crt", "tls.crt", "tls.key"]
 BEFORE = "systemctl enable cloud-init-local cloud-init cloud-final 2>/dev/null"
-# Nobody is asked for a cloud's data; and of the modules, those remain that the user data needs.
+# Query no metadata service, and enable only the cloud-init modules that the user data needs.
 CLOUD_CONFIG = """datasource_list: [NoCloud]
 network: {config: disabled}
 cloud_init_modules: [write-files]
@@ -35,7 +35,7 @@ def ip(*words):
 
 
 def read(path):
-    """A file; "" if there is none yet."""
+    """Return a file's contents, or "" if it does not exist yet."""
     with contextlib.suppress(FileNotFoundError), open(path) as f:
         return f.read()
     return ""
@@ -59,7 +59,7 @@ class Disk:
 
 
 class Machine(Booted):
-    """An instance: a new one has a new root disk."""
+    """A simulated instance.  Each one gets a new root disk."""
 
     def __init__(self, t, name, instance=1, before=BEFORE):
         self.number = "abc".index(name) + 1
@@ -83,7 +83,7 @@ class Machine(Booted):
                  f"ln -s /dev/nvme1n1 {BY_ID}{name or disk.name}")
 
     def certify(self, kind="certs", of=None):
-        """Put a certificate where it may read its own.  Return: tls.crt."""
+        """Put a certificate where the machine fetches its own, and return tls.crt."""
         directory = os.path.join(self.t.arguments[1], kind, f"node-{of or self.number}")
         files = {name: read(os.path.join(directory, name)) for name in FILES}
         self.write(f"/srv/aws/ssm/holdfast/node-{self.number}", "".join(f"{name}:\n{files[name]}" for name in FILES))
@@ -97,7 +97,7 @@ class Machine(Booted):
 
 
 def install_in_any_order(t, new, disks):
-    """Each lacks something at first, and one has a power cut."""
+    """The installation completes although each machine first lacks a prerequisite and one loses power."""
     c = new("c")
     c.certify()
     c.says("vol-3")
@@ -119,7 +119,7 @@ def install_in_any_order(t, new, disks):
 
 
 def renew(c):
-    """A new certificate comes into the running node, and one that can't be used does not."""
+    """The running node receives a valid new certificate, but not an unusable one."""
     pid = c.show("holdfastd", "MainPID")
     new = c.certify("renewed")
     c.run("systemctl start holdfast-certificate")
@@ -147,16 +147,16 @@ def main(t):
         a.run("bash -lc 'holdfast acquire job --ttl 1h'")
         renew(c)
 
-        # Another machine with the disk of node 2 is node 2.
+        # A new machine with the disk of node 2 becomes node 2.
         b.cut_power()
-        b = new("b", 2, BEFORE + "; useradd --system other")  # The node's user gets another number.
+        b = new("b", 2, BEFORE + "; useradd --system other")  # The node's user gets another uid.
         b.certify()
         b.attach(disks[1])
         wait_for("the cluster with another machine", LIMIT_S, b.is_well, pause=1)
         check("job" in b.run("bash -lc 'holdfast ls'").stdout, "the lock is gone")
         check("new cluster" not in b.journal("holdfastd"), "it has founded a cluster")
 
-        # A copy of the disk is not.
+        # A copy of the disk must not become node 2.
         b.run("systemctl stop holdfastd; umount /var/lib/holdfast")
         b.run("sed -i s/vol-2/vol-9/ /etc/holdfast-machine/settings")
         b.attach(disks[1], "vol9")

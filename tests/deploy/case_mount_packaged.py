@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The package's script after an upgrade tells the mounts whose program was replaced to go on with the new one, and no
-others: neither those that have a program of their own, as in a container, nor those of 0.1.0, which it would end."""
+"""The package's upgrade script signals only mounts whose executable it replaced.  It skips mounts with another
+executable, as in a container, and 0.1.0 mounts, which the signal would terminate."""
 # seconds: 3
 # released: yes
 import os
@@ -16,7 +16,7 @@ from cluster import equal, run_case  # noqa: E402
 POSTINST = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "packaging", "debian",
                         "holdfast.postinst")
 
-# It sees these processes alone.
+# The package script sees only these processes.
 SCRIPT = r"""
 cd "$1"
 field() { sed -n "s/^$2=//p" $1/.holdfast/status; }

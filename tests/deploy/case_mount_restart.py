@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A real systemd restarts a mount under a hundred lockers: the numbers that they protect are right, and nobody gets an
-error.  A stop still unmounts, and a mount that was killed is dead until it is started again."""
+"""systemd restarts a mount that 100 processes use: their counters stay correct and no call fails.  Stopping the unit
+still unmounts, and a killed mount stays dead until it is restarted."""
 # seconds: 20
 # sanitized: no
 import os
@@ -14,7 +14,7 @@ from cluster import equal, run_case, wait_for  # noqa: E402
 UNIT = "holdfast-mount@locks"
 N = 100
 
-# One file for each ten of them.  What each has done is in a file of its own when it ends well.
+# Ten processes share each lock file.  Each writes its result to a separate file when it exits successfully.
 LOCKERS = """\
 import fcntl, os, sys
 def work(i):

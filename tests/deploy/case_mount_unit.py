@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Mounts from /etc/fstab under a real systemd, by `mount` and by their unit: when a daemon is killed, another one goes
-on, and systemd neither ends it nor thinks that the mount is gone.  A stop of the unit unmounts and leaves nothing.
-What the end of a keeper leaves, a restart of the unit mends."""
+"""Mounts from /etc/fstab under a real systemd, started by `mount` or by their unit.  A killed daemon is replaced, and
+systemd keeps both the new daemon and the mount.  Stopping the unit unmounts cleanly.  Restarting it recovers from the
+death of the supervisor."""
 # seconds: 10
 # sanitized: no
 import os
@@ -21,17 +21,17 @@ def read(m, field):
 
 
 def daemons(m):
-    """Those of the mount, keepers among them."""
+    """Return the mount's processes, including supervisors."""
     return m.run("pgrep -x mount.holdfast", status=None).stdout.split()
 
 
 def wait_unit(m, state):
-    """systemd hears of what others mount and unmount a moment later."""
+    """Wait for the unit's state, because systemd notices external mounts and unmounts asynchronously."""
     wait_for(f"the unit to be {state}", 90, lambda: m.show(UNIT, "ActiveState") == state)
 
 
-def goes_on(m):
-    """A program holds a lock while daemons are killed."""
+def check_lock_survives(m):
+    """Check that a program keeps its lock while daemons are killed."""
     wait_unit(m, "active")
     m.run("systemd-run --unit=holder flock -F /locks/held sleep 1000")
     wait_for("the lock", 90, lambda: m.run("flock -n /locks/held true", status=None).returncode == 1)
@@ -54,12 +54,12 @@ def is_over(m):
 
 def main(t):
     with Booted(t, before="mkdir /locks; echo 'local /locks holdfast defaults 0 0' >>/etc/fstab") as m:
-        goes_on(m)  # It was mounted as the machine booted.
+        check_lock_survives(m)  # This mount was started at boot.
         stopped = m.run(f"systemctl stop {UNIT}", status=None)
         equal(stopped.returncode, 0, f"systemctl stop, of which the journal says:\n{m.journal(UNIT)}")
         is_over(m)
         m.run("mount /locks")
-        goes_on(m)
+        check_lock_survives(m)
         m.run(f"kill -9 {read(m, 'pid')}; ! ls /locks")
         wait_for("the end of its daemon", 90, lambda: not daemons(m))
         m.run(f"systemctl restart {UNIT}")

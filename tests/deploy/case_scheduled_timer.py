@@ -31,11 +31,11 @@ def main(t):
         m.run("systemctl enable --now report.timer")
         check("report.timer" in m.run("systemctl list-timers").stdout, "the timer waits")
         m.run("systemctl start report")
-        # As on a host that comes later: no failure, and no second run.
+        # Like a host that starts late: the unit succeeds without running the job again.
         m.run("systemctl start report")
         equal((m.show("report", "Result"), m.show("report", "ExecMainStatus")), ("success", "75"), "the late one")
         equal(m.read("/root/ran"), "ran\n", "runs")
-        # A service that may write nowhere is told what it needs.
+        # In a service without writable paths, the error names the missing setting.
         line = "systemd-run --wait --pipe -q -p DynamicUser=yes %s holdfast run /locks/dynamic -- echo ran"
         check("ReadWritePaths=/locks" in m.run(line % "", status=77).stderr, "what run said on a read-only mount")
         equal(m.run(line % "-p ReadWritePaths=/locks").stdout, "ran\n", "with what it needs")
@@ -49,7 +49,7 @@ def main(t):
         check("note=sh" in m.read("/locks/daemon"), "the daemon's lock when it is ready")
         m.run("systemctl stop daemon")
         equal(m.run("systemctl is-failed daemon", status=None).stdout, "inactive\n", "a daemon that was stopped")
-        # A job that is stopped hears of it once.
+        # Stopping the unit signals the job exactly once.
         m.write("/usr/local/bin/report", SLOW, 0o755)
         m.run("holdfast release report --token $(sed -n s/^token=//p /locks/report)")
         m.run("systemctl start --no-block report")

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""The units under a real systemd, which boots once: a node and a gateway start, are reloaded, killed and stopped, as
-holdfast.conf(5) has it; logs are rotated by logrotate itself.
+"""The units under a real systemd: a node and a gateway are started, reloaded, killed and stopped as holdfast.conf(5)
+describes, and logrotate rotates their logs.
 
     case_services.py BUILDDIR [DIR]
 
-DIR: a Debian with systemd, logrotate, curl, openssl and Holdfast's packages, which are tested instead of the build.
-Nothing is written there.
+DIR is a Debian system with systemd, logrotate, curl, openssl and the Holdfast packages, which are tested instead of the
+build.  DIR is not modified.
 """
 # seconds: 40
 # sanitized: no
@@ -19,8 +19,8 @@ from booted import Booted  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 UNITS = ["holdfastd", "holdfast-gateway", "holdfast-mount@locks"]
-# Tenths, as `systemd-analyze security` counts; 100 is no protection at all.  A mount must be seen by all, so it can't
-# have name spaces of its own.
+# In tenths of a `systemd-analyze security` score; 100 means unprotected.  A mount must be visible to all processes, so
+# its unit cannot use private namespaces.
 EXPOSURE_MAX = {"holdfastd.service": 20, "holdfast-gateway.service": 20, "holdfast-invitations.service": 30,
                 "holdfast-renew.service": 30, "holdfast-mount@locks.service": 55}
 HOLDFAST = "holdfast --cluster node.test:7100 --tls certs/client-me --timeout 30s"
@@ -48,7 +48,7 @@ session_ttl 10s
 
 FSTAB = "node.test:7100 /srv/locks holdfast tls=/etc/holdfast/mount,_netdev,x-systemd.after=holdfastd.service 0 0\n"
 
-# Services that use locks until their end: on which file, and after what they begin.
+# Services that use locks until they stop, with the file that each locks and its start dependencies.
 LOCKERS = {
     "requires": ("/locks/requires", "Requires=holdfast-mount@locks.service\nAfter=holdfast-mount@locks.service"),
     "like-cron": ("/locks/like-cron", "After=remote-fs.target"),
@@ -72,20 +72,20 @@ while :; do sleep 0.1; done
 """
 
 
-def users(m):
-    """One was made by hand before there were packages; each may read what the group holdfast may."""
+def service_users_have_group_access(m):
+    """Every service user has the read access of the group holdfast, including one that predates the packages."""
     for user in UNITS[:2]:
         equal(m.run(f"id -nG {user}").stdout.split(), [user, "holdfast"], f"groups of {user}")
 
 
-def units(m):
+def units_pass_systemd_analyze(m):
     for unit, exposure in EXPOSURE_MAX.items():
         equal(m.run(f"systemd-analyze verify --man=no {unit} 2>&1").stdout, "", "verify")
         m.run(f"systemd-analyze security --offline=true --threshold={exposure} {m.show(unit, 'FragmentPath')}")
 
 
-def unconfigured(m):
-    """Each says where its options go, and is left alone."""
+def unconfigured_services_name_their_files(m):
+    """An unconfigured service names its configuration file and is not restarted."""
     for unit, place in zip(UNITS, ("node.conf", "gateway.conf", "mounts/locks.conf")):
         m.run(f"systemctl start {unit}", status=1)
         equal((m.show(unit, "ActiveState"), m.show(unit, "NRestarts")), ("failed", "0"), unit)
@@ -93,7 +93,7 @@ def unconfigured(m):
         check(f"/etc/holdfast/{place}" in said, f"{unit}: {said}")
 
 
-def certificates(m):
+def install_certificates(m):
     m.run("""
         holdfast cert certs node/1 gateway/web mount/booted client/me
         mkdir -p /etc/holdfast
@@ -105,8 +105,8 @@ def certificates(m):
     """)
 
 
-def taken_over(m):
-    """Data of a unit with DynamicUser=yes, as it was released, belong to the new user."""
+def dynamic_user_data_is_migrated(m):
+    """Data from the released unit, which had DynamicUser=yes, is transferred to the new service user."""
     m.write("/etc/hosts", "127.0.0.1 localhost node.test\n")
     m.write("/etc/holdfast/node.conf", NODE)
     m.run("systemd-run --unit=before -p Type=notify -p DynamicUser=yes -p StateDirectory=holdfast/node "
@@ -115,8 +115,8 @@ def taken_over(m):
     check(m.run("readlink -f /var/lib/holdfast/node").stdout.startswith("/var/lib/private/"), "as it used to be")
 
 
-def unresolved(m):
-    """A name that nobody knows yet: it is started again and again, and then works."""
+def service_restarts_until_its_name_resolves(m):
+    """systemd restarts the service until its host name resolves."""
     m.write("/etc/hosts", "127.0.0.1 localhost\n")
     m.write("/etc/holdfast/node.conf", NODE)
     m.write("/etc/systemd/system/holdfastd.service.d/quick.conf", "[Service]\nRestartSec=50ms\n")
@@ -129,7 +129,7 @@ def unresolved(m):
     check("kept" in m.run(f"{HOLDFAST} ls").stdout, "the data is there")
 
 
-def released_variables(m):
+def etc_default_takes_precedence(m):
     """Options in /etc/default win, and need no other file."""
     m.run("systemctl stop holdfastd; mv /etc/holdfast/node.conf /root")
     options = NODE.replace("\n", " --").removesuffix(" --")
@@ -140,14 +140,14 @@ def released_variables(m):
 
 
 def wait_for_lockers(m):
-    """The lock file is no proof: after a kill it shows the dead mount's lock until that session expires."""
+    """Wait for the lockers.  The lock file is unreliable: it shows a killed mount's lock until the session expires."""
     for name in LOCKERS:
         test = f"test -e /run/locker.$(systemctl show --value -p MainPID locker-{name})"
         wait_for(f"locker-{name} to hold its lock", 90, lambda test=test: m.run(test, status=None).returncode == 0, 0.1)
 
 
-def boot(m):
-    """All at once, as at a boot: programs that want locks begin when they are there."""
+def lockers_start_after_the_mount(m):
+    """When all units start together, services that need locks start after the mount is ready."""
     m.write("/etc/holdfast/gateway.conf", GATEWAY)
     m.write("/etc/holdfast/mounts/locks.conf", MOUNT)
     m.write("/root/locker", LOCKER_PROGRAM, 0o755)
@@ -165,8 +165,8 @@ def certificate_at(m, address):
     return m.run(f"openssl s_client -connect {address} </dev/null 2>/dev/null | openssl x509 -noout -serial").stdout
 
 
-def reload(m):
-    """New certificates are used from then on, and nobody loses a lock."""
+def reload_keeps_locks(m):
+    """A reload activates new certificates without losing a lock."""
     before = [certificate_at(m, address) for address in ("node.test:7100", "localhost:8080")]
     m.run("""
         mkdir old
@@ -183,12 +183,12 @@ def reload(m):
 
 
 def is_new(m, unit, pid):
-    """Does it run, and as another process?"""
+    """Return whether the service is running with a new pid."""
     return m.show(unit, "MainPID") not in ("0", pid) and m.show(unit, "ActiveState") == "active"
 
 
-def killed(m):
-    """Each comes back by itself, and with the mount who requires it; of a dead mount nothing is left."""
+def killed_services_restart(m):
+    """Killed services restart automatically, as do units that require the mount.  No dead mount remains."""
     before = {unit: m.show(unit, "MainPID") for unit in [*UNITS, "locker-requires"]}
     m.run(f"kill -9 {' '.join(before[unit] for unit in UNITS)}")
     for unit, pid in before.items():
@@ -198,8 +198,8 @@ def killed(m):
     equal(m.run("grep -c ' /locks fuse.holdfast' /proc/mounts").stdout, "1\n", "mounts")
 
 
-def rotated(m):
-    """By logrotate itself and what Debian has it read: who writes a log goes on in a new one."""
+def logs_reopen_after_rotation(m):
+    """After logrotate runs with the Debian configuration, each daemon writes to a new log file."""
     logs = ["/var/log/holdfast/node/audit.log", "/var/log/holdfast/gateway/audit.log", "/var/log/holdfast-mount.log"]
     m.run("curl --insecure --header 'Origin: https://page.test' https://localhost:8080/locks/none")
     sizes = m.run(f"stat -c %s {' '.join(logs)}").stdout.split()
@@ -210,9 +210,9 @@ def rotated(m):
     wait_for("the next line", 90, lambda: "path=later" in m.read(logs[0]))
 
 
-def shutdown(m):
-    """Programs end before the mount does, and until then have their locks."""
-    m.run("systemctl restart locker-like-cron")  # Its lock went with the mount's daemon.
+def lockers_stop_before_the_mount(m):
+    """At shutdown, services stop before the mount and keep their locks until they exit."""
+    m.run("systemctl restart locker-like-cron")  # It lost its lock when the mount was killed.
     wait_for_lockers(m)
     m.run("systemctl --no-block start poweroff.target", status=None)
     equal(m.unshare.wait(60), -signal.SIGINT, "its first process, as the kernel tells of a machine that is off")
@@ -228,8 +228,11 @@ def shutdown(m):
 def main(t):
     system = t.arguments[0] if t.arguments else "/"
     with Booted(t, before="id -u holdfastd >/dev/null 2>&1 || useradd --system holdfastd", system=system) as m:
-        for part in (users, units, unconfigured, certificates, taken_over, unresolved, released_variables, boot, reload,
-                     killed, rotated, shutdown):
+        for part in (service_users_have_group_access, units_pass_systemd_analyze,
+                     unconfigured_services_name_their_files, install_certificates, dynamic_user_data_is_migrated,
+                     service_restarts_until_its_name_resolves, etc_default_takes_precedence,
+                     lockers_start_after_the_mount, reload_keeps_locks, killed_services_restart,
+                     logs_reopen_after_rotation, lockers_stop_before_the_mount):
             part(m)
 
 

@@ -1,14 +1,14 @@
-# shellcheck shell=bash disable=SC2154 # Who sources this sets $suite and $root by fresh_main.
-# Tests that type commands on fresh Debians.  To be sourced, in the checkout, by a script that has these functions
-# and then calls fresh_main:
+# shellcheck shell=bash disable=SC2154 # fresh_main sets $suite and $root.
+# Library for tests that run commands on fresh Debian systems.  A test script sources it from the checkout, defines
+# these functions and calls fresh_main:
 #
-#   why_not    print why the test is not possible here, or nothing
-#   prepare    what the new system at $root gets beforehand
-#   inside     the test: `try` and others below, in name spaces of its own, with the new system at $root
+#   why_not    print why the test cannot run here, or nothing
+#   prepare    set up the new system at $root
+#   inside     run the test with `try` and the functions below, in private namespaces, with the new system at $root
 #
-# mmdebstrap makes a minimal Debian from the mirror that this machine's own packages come from.  The commands are
-# typed in a copy of it, in a chroot with mounts and processes of its own.  build-debian/ keeps the fresh systems and
-# the packages for a week: a second run is quicker.  HOLDFAST_TEST_KEEP=1 leaves build-debian/SUITE.kept.
+# mmdebstrap builds a minimal Debian from this machine's package mirror.  The commands run in a copy of it, in a chroot
+# with private mount and PID namespaces. build-debian/ caches the systems and packages for a week.  HOLDFAST_TEST_KEEP=1
+# keeps build-debian/SUITE.kept.
 
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 # The checkout may belong to another user than root.
@@ -22,16 +22,16 @@ passed() { printf 'passed   %s: %s (%d s)\n' "$suite" "$1" $((SECONDS - began));
 failed() { printf 'failed   %s: %s\n' "$suite" "$1"; began=$SECONDS; }
 skipped() { printf 'skipped  %s: %s\n' "$suite" "$1"; }
 
-# --- In the name spaces.
+# --- Functions that run inside the namespaces.
 
-# Where `su` leads: an ordinary user's PATH, and a language that this system does not have.
+# The environment after `su`: an ordinary user's PATH, and a locale that is not installed.
 typed_env=() # What else is set.
 typed() { # USER COMMAND
     timeout "$limit_s" chroot --userspec="$1" "$root" env -i HOME=/home/new TERM=dumb LANG=de_DE.UTF-8 "${typed_env[@]}" \
         PATH=/usr/local/bin:/usr/bin:/bin:/usr/local/games:/usr/games bash -c "cd ~/holdfast || exit; $2"
 }
 
-# The command ends with that status, and says that (a pattern for each) and no more on standard error.
+# Check the command's exit status, and that its standard error has only the expected patterns.
 try() { # WHAT USER STATUS COMMAND [PATTERN...]
     local what=$1 user=$2 status=$3 command=$4 got=0 p
     shift 4
@@ -43,7 +43,7 @@ try() { # WHAT USER STATUS COMMAND [PATTERN...]
 }
 explain() { failed "$1"; tail -n 40 "$root/tmp/out" "$root/tmp/err"; }
 
-# Print as many free ports of the loopback interface.
+# Print the requested number of free loopback ports.
 free_ports() { python3 tests/e2e/lib/ports.py "$1"; }
 
 # Wait up to 10 s for the end of a process.
@@ -51,12 +51,12 @@ wait_for_end() { # PID
     for _ in $(seq 100); do [ ! -d "/proc/$1" ] || sleep 0.1; done
 }
 
-# Nothing of Holdfast is there, and else what is in the list $root/var/tmp/packages.
+# Check that Holdfast is gone and that everything else matches the list $root/var/tmp/packages.
 nothing_left() { # PATTERN: what may be gone of that list
     local left
     left=$(
         chroot "$root" /var/tmp/list | diff "$root/var/tmp/packages" - | grep '^[<>]' | grep -vxE "< ($1)"
-        # Users stay, as Debian has it: files may be theirs.
+        # By Debian convention users are not removed, because they may still own files.
         grep -rIl --exclude={passwd,group,shadow,gshadow}{,-} holdfast "$root/etc"
         grep holdfast /proc/mounts | grep -F " $root/"
         pgrep -a holdfast
@@ -70,7 +70,7 @@ nothing_left() { # PATTERN: what may be gone of that list
 fresh_system() { # URI
     [ "$suite" != busybox ] || { busybox_system; return; } # The calling script defines it.
     rootfs_new "$suite" "$1" "$root" || return
-    # All files but for those that packages, these tests and anybody write at any time.
+    # List all files except those that package tools, these tests or other programs routinely write.
     cat >"$root/var/tmp/list" <<'END'
 #!/bin/sh
 find / -xdev \( -path /home -o -path /root -o -path /tmp -o -path /var/tmp -o -path /var/cache -o -path /var/lib/apt \

@@ -1,9 +1,8 @@
-# shellcheck shell=bash disable=SC2154 # Who sources this has $root and $suite, as tests/deploy/fresh.sh sets them.
-# A cluster of three machines, set up by the commands of the packages alone.  Each has the files of $root and what it
-# writes itself, processes and a network of its own; a bridge joins them.  No systemd runs there: what is to be started
-# by hand, the commands say.
+# shellcheck shell=bash disable=SC2154 # tests/deploy/fresh.sh sets $root and $suite.
+# Set up a three-machine cluster using only the packaged commands.  Each machine has a writable copy of $root, its own
+# processes and its own network on a common bridge.  Without systemd, the commands print what to start manually.
 #
-# To be run in name spaces of its own (of processes, mounts and networks), which end with all that is made here.
+# Run this in private PID, mount and network namespaces, so that everything it creates is removed on exit.
 
 declare -A first # The first process of each machine.
 
@@ -35,7 +34,7 @@ three_machines() { # [FUNCTION]
     fi
 }
 
-# Make a machine.  What $root keeps of locks and clusters is not there.
+# Create a machine without the lock and cluster state of $root.
 machine() { # NAME ADDRESS
     local files=$all/$1
     mkdir -p "$files"/{upper,work,root} &&
@@ -59,7 +58,7 @@ on() { # NAME COMMAND
         env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin sh -c "cd; $2" </dev/null
 }
 
-# Type a command that wants a node to be started: start it as it says, and type the same again.  $said: its words.
+# Run a command that needs a running node, start the node as it instructs, and run it again. $said is its output.
 with_node() { # NAME COMMAND
     local node
     said=$(on "$1" "$2 2>&1")

@@ -3,7 +3,7 @@
 
     upgrade_services.py BUILDDIR DIR
 
-DIR: a Debian with packages of Holdfast, and newer ones in /home/new/holdfast/new.  Nothing is written there.
+DIR is a Debian system with Holdfast installed and newer packages in /home/new/holdfast/new.  It is not modified.
 """
 import os
 import subprocess

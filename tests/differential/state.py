@@ -1,4 +1,4 @@
-"""What the test knows about the reference directory and its processes.
+"""The recorded state of the reference directory and its processes.
 
 Names, attributes and locks are read from the kernel and not modeled.  The test itself tracks only what a local disk
 does not have: leases, the order of waiters, and combined locks.

@@ -59,7 +59,7 @@ def expire(typist, host, directory, name):
     typist.machines[host].write(f"{directory}/tls.crt", typist.type("a", "cat old.crt"))
 
 
-def no_second_ca(typist):
+def renewal_creates_no_second_ca(typist):
     for host in ("a", "web1"):
         typist.refused(host, "holdfast cert certs gateway/web1", 1, CA)
     typist.refused("a", "holdfast cert renew node/2", 2)
@@ -67,7 +67,7 @@ def no_second_ca(typist):
     typist.refused("a", "holdfast --tls other/client-stranger --cluster a:7100 --timeout 2s cert renew", 69)
 
 
-def upgraded_cluster(typist):
+def upgraded_cluster_imports_the_ca_key(typist):
     """A cluster from 0.2.0 has the CA key only in the first host's CA directory."""
     typist.type("a", f"systemctl stop holdfast-renew; rm {AUTHORITY}; systemctl start holdfast-renew")
     typist.refused("web1", "holdfast cert renew", 1, CA)
@@ -75,7 +75,7 @@ def upgraded_cluster(typist):
     typist.type("web1", "holdfast cert renew")
 
 
-def renewal(typist):
+def renewal_keeps_certificate_attributes(typist):
     typist.type("b", f"holdfast cert {CA} client/ann=ann.example,10.1.2.3 client/bob --days 900")
     for host, directory, option in (("web1", "/etc/holdfast/tls-mount", ""), ("b", "/etc/holdfast/tls", ""),
                                     ("b", f"{CA}/client-ann", f"--tls {CA}/client-ann")):
@@ -119,7 +119,7 @@ def key_is_for_members_only(typist):
         check("malformed" in request("/etc/holdfast/tls", text), f"the request {text!r} was accepted")
 
 
-def rejoin(typist):
+def expired_hosts_can_rejoin(typist):
     expire(typist, "web1", "/etc/holdfast/tls-mount", "mount/web1")
     check(listed(typist, "web1")["mount/web1"]["expired"], "the list does not show the expiry")
     typist.refused("web1", "holdfast cert renew", 1, "expired")
@@ -134,7 +134,7 @@ def rejoin(typist):
     check(not listed(typist, "a")["client/root@a"]["expired"], "--force did not renew")
 
 
-def rotation(typist):
+def ca_rotation_keeps_locks(typist):
     def catch_up():
         for host in ("a", "b", "web1"):
             typist.type(host, "holdfast cert renew")
@@ -170,7 +170,7 @@ def rotation(typist):
     typist.type("web1", invite(typist, "b", "mount") + " && holdfast cert renew")
 
 
-def short_lived(typist):
+def short_lived_certificate_is_not_renewed(typist):
     typist.type("b", f"holdfast cert {CA} client/guest --days 2")
     typist.refused("b", f"holdfast --tls {CA}/client-guest cert renew", 1, "--days")
 
@@ -182,17 +182,17 @@ def main(t):
         typist.type("a", "echo audit /var/log/holdfast/node/audit.log >>/etc/holdfast/node.conf; "
                          "systemctl restart holdfastd")
         typist.type("web1", for_mounts)
-        no_second_ca(typist)
-        upgraded_cluster(typist)
+        renewal_creates_no_second_ca(typist)
+        upgraded_cluster_imports_the_ca_key(typist)
         typist.type("b", for_nodes)
-        renewal(typist)
+        renewal_keeps_certificate_attributes(typist)
         refusals(typist)
         key_is_for_members_only(typist)
         for pattern in ("action=renew .*mount/web1 result=done", "action=authority .*node/2", "node/9 result=failed"):
             typist.type("a", f"until grep -q '{pattern}' /var/log/holdfast/node/audit.log; do sleep 0.1; done")
-        rejoin(typist)
-        rotation(typist)
-        short_lived(typist)
+        expired_hosts_can_rejoin(typist)
+        ca_rotation_keeps_locks(typist)
+        short_lived_certificate_is_not_renewed(typist)
 
 
 if __name__ == "__main__":

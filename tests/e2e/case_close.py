@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What close() or the end of a process unlocks is free on another mount at once, and no sooner."""
+"""A lock is free on another mount as soon as its holder closes the file or exits, and not before."""
 # seconds: 10
 import errno
 import fcntl
@@ -12,7 +12,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 from case_run import realtime  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 
-ROUNDS = 150  # Of each kind.
+ROUNDS = 150  # Per kind of lock.
 EX, SH, NB, UN = fcntl.LOCK_EX, fcntl.LOCK_SH, fcntl.LOCK_NB, fcntl.LOCK_UN
 
 
@@ -30,7 +30,7 @@ def opened(mount, name):
 
 
 class Neighbour:
-    """A process on another mount, which tries to lock a file as soon as it is told to."""
+    """A process on another mount that tries to lock a file on request."""
 
     def __init__(self, mount, name, lock):
         to_it, self.say = os.pipe()
@@ -65,7 +65,7 @@ class Neighbour:
         equal(os.waitpid(self.pid, 0)[1], 0, "status of the neighbour")
 
 
-def by_close(a, other, name, lock):
+def close_releases_the_lock(a, other, name, lock):
     late = 0
     for _ in range(ROUNDS):
         fd = opened(a, name)
@@ -75,8 +75,8 @@ def by_close(a, other, name, lock):
     equal(late, 0, f"{name}: refused after close()")
 
 
-def by_last_close(a, other, name, lock):
-    """An open file with two descriptors is closed with the second of them."""
+def only_the_last_close_releases(a, other, name, lock):
+    """If two descriptors share an open file, only the second close releases its lock."""
     for _ in range(10):
         fd = opened(a, name)
         copy = os.dup(fd)
@@ -87,8 +87,8 @@ def by_last_close(a, other, name, lock):
         check(other.gets_it(), f"{name}: refused after the last close()")
 
 
-def by_death(a, other, name, lock):
-    """By exit() and by a signal; its parent is told."""
+def process_exit_releases_the_lock(a, other, name, lock):
+    """The lock is free when the parent learns that the holder has exited or was killed."""
     for i in range(20):
         to_us, ready = os.pipe()
         pid = os.fork()
@@ -108,8 +108,8 @@ def by_death(a, other, name, lock):
         check(other.gets_it(), f"{name}: refused after its holder's end")
 
 
-def by_all(a, b, other, name, lock):
-    """Of several who share it, one after the other goes."""
+def last_shared_holder_frees_the_lock(a, b, other, name, lock):
+    """A shared lock becomes free when the last holder releases it."""
     for _ in range(10):
         files = [opened(mount, name) for mount in (a, b, a)]
         for fd in files:
@@ -129,11 +129,11 @@ def main(t):
     realtime(*(node.process.pid for node in cluster.nodes.values()), *(mount.daemon() for mount in (a, b, c)))
     for name, lock in KINDS.items():
         other = Neighbour(c, name, lock)
-        by_close(a, other, name, lock)
-        by_death(a, other, name, lock)
-        if name != "fcntl":  # Any close() of the file drops the process's.
-            by_last_close(a, other, name, lock)
-            by_all(a, b, other, name, lock)
+        close_releases_the_lock(a, other, name, lock)
+        process_exit_releases_the_lock(a, other, name, lock)
+        if name != "fcntl":  # Any close() of the file releases the process's fcntl lock.
+            only_the_last_close_releases(a, other, name, lock)
+            last_shared_holder_frees_the_lock(a, b, other, name, lock)
         other.end()
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The command line goes through the mount: for ordinary users and without certificates, by the rules of files."""
+"""Ordinary users run the CLI through the mount's socket, without certificates and subject to file permissions."""
 # seconds: 15
 import json
 import os
@@ -16,17 +16,17 @@ from cluster import check, equal, run_case  # noqa: E402
 from leader import STABLE_LEADER, wait_leader_known  # noqa: E402
 
 USER, OTHER = 65534, 65533
-SECONDS = 60  # Patience; nothing here is measured.
+SECONDS = 60  # Only detects a hang.
 
 
 class Shell:
-    """`holdfast` as somebody types it."""
+    """Runs `holdfast` as a user would from a shell."""
 
     def __init__(self, t, mount):
-        self.program = shutil.copy(t.program("holdfast"), t.directory)  # The checkout may be closed to others.
+        self.program = shutil.copy(t.program("holdfast"), t.directory)  # Other users may be unable to reach the build.
         self.mount = mount
         above = t.directory
-        while above != "/":  # Let others come by.
+        while above != "/":  # Let other users traverse the path.
             os.chmod(above, os.stat(above).st_mode | 0o011)
             above = os.path.dirname(above)
 
@@ -40,7 +40,7 @@ class Shell:
 
     def env(self):
         plain = {k: v for k, v in os.environ.items() if not k.startswith("HOLDFAST_")}
-        return dict(plain, HOLDFAST_MOUNT=self.mount.dir + "\r")  # By a file of variables from Windows.
+        return dict(plain, HOLDFAST_MOUNT=self.mount.dir + "\r")  # As from an environment file with CRLF line endings.
 
     def __call__(self, uid, *words, code=0, cwd="/"):
         argv = ["env", "-C", cwd, *self.argv(uid, *words)]
@@ -50,8 +50,8 @@ class Shell:
         return done
 
 
-def everyday(sh, m):
-    """What people do, with no certificate and no address."""
+def commands_need_no_certificate(sh, m):
+    """The common commands need no certificate and no address."""
     for uid in (0, USER):
         done = sh(uid, "run", m.path("job"), "--", "sh", "-c", "echo $HOLDFAST_TOKEN; cat " + m.path("job"))
         token, text = done.stdout.split("\n", 1)
@@ -72,15 +72,15 @@ def everyday(sh, m):
         equal([n["answers"] for n in status["nodes"]], [True] * 3, "status asks every node")
 
 
-def files(sh, m):
-    """Who could not make or open the file can't lock it, nor read who holds it."""
+def file_permissions_apply(sh, m):
+    """A user who cannot create or open a file can neither lock it nor see its holder."""
     os.mkdir(m.path("closed"), 0o700)
     os.mkdir(m.path("team"), 0o755)
     os.mkdir(m.path("drop"))
     os.chmod(m.path("drop"), 0o733)
     for name in ("closed/x", "team/x"):
         sh(USER, "run", m.path(name), "--", "true", code=77)
-        sh(USER, "acquire", name, code=77)  # Without the mount's files in its way.
+        sh(USER, "acquire", name, code=77)  # A lock name does not bypass the file permissions.
         sh(USER, "acquire", name + "/deeper", code=77)
     sh(USER, "run", m.path("drop/x"), "--", "true")
     held = {name: int(sh(0, "acquire", name, "--ttl", "10m", "--owner", "root").stdout)
@@ -91,7 +91,7 @@ def files(sh, m):
     check("team/lock" in listed.stdout and "closed/lock" not in listed.stdout, f"ls: {listed.stdout}")
     check(re.search(r"\b2\b", listed.stderr), f"ls does not count the unreadable directories: {listed.stderr}")
     check("closed/lock" in sh(0, "ls").stdout, "ls of root")
-    # What another user holds is not his to give back, and its owner's name is not his to use.
+    # A user can neither release another user's lock nor use its owner name.
     for word in ("release", "renew"):
         for which in (["--token", held["lock"]], ["--owner", "root"]):
             sh(USER, word, "lock", *which, code=77)
@@ -99,20 +99,21 @@ def files(sh, m):
     again = sh(0, "acquire", "lock", "--owner", "root", "--ttl", "10m")
     equal(int(again.stdout), held["lock"], "the same owner's, once more")
     sh(USER, "acquire", "lock", code=1)
-    # A file that is there may be locked by who may open it.
+    # Any user who can open an existing file can lock it.
     sh(0, "run", m.path("team/lock"), "--wait", "0", "--", "true", code=75)
     sh(USER, "run", m.path("team/lock"), "--wait", "0", "--", "true", code=75)
     sh(OTHER, "run", m.path("closed/lock"), "--wait", "0", "--", "true", code=77)
     with open(m.path("team/file"), "w") as f:
         f.write("for all\n")
     sh(USER, "run", m.path("team/file"), "--", "true")
-    sh(USER, "run", "--at-least", "10m", m.path("team/file"), "--", "true", code=77)  # That is like making a file.
+    # This needs the same permission as creating a file.
+    sh(USER, "run", "--at-least", "10m", m.path("team/file"), "--", "true", code=77)
     for name, token in held.items():
         sh(0, "release", name, "--token", token)
 
 
-def waiting(sh, m):
-    """At a terminal `run` says for whom it waits."""
+def run_names_the_holder(sh, m):
+    """On a terminal, `run` names the holder that it waits for."""
     token = sh(0, "acquire", "wanted", "--ttl", "10m", "--owner", "root", "--note", "a long job").stdout.strip()
     master, slave = os.openpty()
     p = sh.start(USER, "run", m.path("wanted"), "--", "echo", "ran", terminal=slave)
@@ -130,9 +131,9 @@ def is_denial(frame):
     return failure is not None and wire.Failure(failure).code == "DENIED"
 
 
-def garbage(sh, m):
-    """What is no request of a program that can use the mount ends its connection, and nothing else."""
-    hello = b"\x06\x00\x00\x00\x12\x04\x08\x01\x10\x01"  # Of version 1, without the mount's key.
+def invalid_request_closes_its_connection(sh, m):
+    """An invalid or unauthorized request closes only its own connection."""
+    hello = b"\x06\x00\x00\x00\x12\x04\x08\x01\x10\x01"  # Protocol version 1, without the mount's key.
     noise = bytearray(seed.rng("garbage").randbytes(5000))
     noise[3] |= 0x80  # With a valid frame length the mount would wait for more data.
     for data in (noise, b"\xff" * 8, b"\x04\x00\x00\x00\x08\x01\x3a\x00", hello):
@@ -151,13 +152,13 @@ def garbage(sh, m):
 
 
 class Program(wire.Client):
-    """A program of a user that speaks the protocol, and knows the mount's key."""
+    """A user's raw protocol client that has the mount's key."""
 
     def __init__(self, m, uid):  # pylint: disable=super-init-not-called
         self.socket = socket.socket(socket.AF_UNIX)
         self.socket.settimeout(SECONDS)
         os.setegid(uid)
-        os.seteuid(uid)  # The kernel tells the mount who connects.
+        os.seteuid(uid)  # The mount gets the peer's credentials from the kernel.
         try:
             self.socket.connect(socket_of(m))
         finally:
@@ -180,12 +181,12 @@ def refused(function, *words, **numbers):
     return False
 
 
-def protocol(sh, m):
-    """What the command line would not ask for is refused as well."""
+def socket_rejects_other_requests(sh, m):
+    """The socket also rejects requests that the CLI never sends."""
     with open(m.path(".holdfast/status")) as f:
         mounts_session = int(f.read().split("\nsession=")[1].split()[0])
     with Program(m, USER) as p, Program(m, USER) as slow, Program(m, OTHER) as other:
-        # It may have found another node than the leader, which is where commands go.
+        # Commands must go to the leader, but the mount may have connected to a follower.
         leads = wire.one(p.hello, 4) == wire.one(p.hello, 5) == wire.one(other.hello, 4)
         check(leads, f"the mount's own node comes first: {p.hello}")
         equal(p.open_session(600000)["code"], "ok", "a session")
@@ -198,14 +199,14 @@ def protocol(sh, m):
         check(refused(p.write_file, b"file", b"text"), "write")
         check(refused(p.admin, 4), "an operator's request")
         check(refused(p.query, 3), "all locks at once")
-        # Who asks much and reads nothing costs little, and keeps nobody waiting.
+        # A client that sends many requests and reads no responses uses little memory and blocks no other client.
         before = resident_bytes(m)
         slow.socket.settimeout(1)
         try:
             for _ in range(20000):
                 slow.send_request(4, b"")
         except TimeoutError:
-            pass  # It is not read from any more.
+            pass  # The mount has stopped reading.
         sh(USER, "show", "nothing", code=66)
         check(resident_bytes(m) - before < 64 << 20, f"memory: {before}, {resident_bytes(m)}")
 
@@ -215,8 +216,8 @@ def resident_bytes(m):
         return int(f.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
-def names(sh, m):
-    """In a mount a relative name is a file's; a slash behind a directory means nothing."""
+def relative_names_resolve_as_paths(sh, m):
+    """Inside a mount, a relative name is a file path.  A directory's trailing slash is ignored."""
     os.makedirs(m.path("names/below"))
     equal(sh(USER, "acquire", "names/lock", code=77).stdout, "", "output of a refused acquire")
     os.chmod(m.path("names"), 0o777)
@@ -228,7 +229,7 @@ def names(sh, m):
     for word, here in ((m.path("names/"), "/"), ("names/", m.dir), (".", m.path("names")), ("names/", "/")):
         check("names/lock" in sh(USER, "ls", word, cwd=here).stdout, f"ls {word} in {here}")
     sh(USER, "release", "lock", "--owner", "alice", cwd=m.path("names"))
-    # A directory that is bound elsewhere, as into a container.
+    # A bind-mounted directory, as in a container.
     elsewhere = os.path.join(os.path.dirname(m.dir), "elsewhere")
     os.mkdir(elsewhere)
     subprocess.run(["mount", "--bind", m.path("names"), elsewhere], check=True)
@@ -240,8 +241,8 @@ def names(sh, m):
         subprocess.run(["umount", elsewhere], check=True)
 
 
-def pipes(sh):
-    """Who reads the first line only has had enough."""
+def closed_pipe_is_tolerated(sh):
+    """A reader may close the pipe after the first line."""
     reader, writer = os.pipe()
     os.close(reader)
     done = subprocess.run(sh.argv(0, "ls", "--json"), stdout=writer, stderr=subprocess.PIPE, text=True,
@@ -250,8 +251,8 @@ def pipes(sh):
     equal((done.returncode, done.stderr), (0, ""), "ls into a pipe that is closed")
 
 
-def certificates(c, sh):
-    """Without a mount or a certificate, that is said at once."""
+def missing_certificate_is_reported(c, sh):
+    """Without a mount or a certificate, the command immediately reports what is missing."""
     done = sh(USER, "ls", "--cluster", c.addresses(), "--timeout", "1h", code=69)
     check("--tls" in done.stderr, f"no certificate: {done.stderr}")
     done = sh(USER, "member", "list", "--cluster", c.addresses(), "--timeout", "1h", code=69)
@@ -260,8 +261,8 @@ def certificates(c, sh):
     check("--tls" in done.stderr and "holdfast release" not in done.stderr, f"acquire: {done.stderr}")
 
 
-def plain(t):
-    """Nodes without TLS ask nobody who he is: neither does the socket."""
+def plaintext_socket_does_not_authenticate(t):
+    """If the nodes run without TLS, the socket does not authenticate clients either."""
     c = t.cluster(0)
     c.add_node(4)
     c.start()
@@ -271,11 +272,11 @@ def plain(t):
     token = sh(0, "acquire", "closed/lock", "--ttl", "10m").stdout.strip()
     check("closed/lock" in sh(USER, "ls").stdout, "ls of a closed directory")
     sh(USER, "release", "closed/lock", "--token", token)
-    sh(USER, "run", m.path("closed/x"), "--", "true", code=77)  # Of a file it is the mount that says so.
+    sh(USER, "run", m.path("closed/x"), "--", "true", code=77)  # For a file path, the mount enforces the permissions.
 
 
-def one_node_away(c, sh, m):
-    """The mount was told of one node, which has ended: it knows the others, and so does status."""
+def mount_fails_over_to_discovered_nodes(c, sh, m):
+    """When the only configured node stops, the mount and `status` use the other members."""
     c.nodes[1].kill()
     wait_leader_known(c)
     status = json.loads(sh(USER, "status", "--json").stdout)
@@ -289,8 +290,8 @@ def socket_of(m):
     return os.getxattr(m.dir, "user.holdfast.socket").decode()
 
 
-def ends(c, sh, m):
-    """The socket goes with the mount; one that was left by a killed daemon is taken over."""
+def socket_is_cleaned_up(c, sh, m):
+    """The socket is removed on unmount, and a stale socket of a killed daemon is replaced."""
     path = socket_of(m)
     with open(m.path(".holdfast/status")) as f:
         check(f"socket={path}\n" in f.read(), "the socket in status")
@@ -321,17 +322,17 @@ def main(t):
     asan = {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=8"}
     m = c.mount("a", nodes=[1], options="ttl=10m,session_ttl=10m,timeout=60s", env=asan)
     sh = Shell(t, m)
-    everyday(sh, m)
-    files(sh, m)
-    waiting(sh, m)
-    garbage(sh, m)
-    protocol(sh, m)
-    names(sh, m)
-    pipes(sh)
-    certificates(c, sh)
-    one_node_away(c, sh, m)
-    ends(c, sh, m)
-    plain(t)
+    commands_need_no_certificate(sh, m)
+    file_permissions_apply(sh, m)
+    run_names_the_holder(sh, m)
+    invalid_request_closes_its_connection(sh, m)
+    socket_rejects_other_requests(sh, m)
+    relative_names_resolve_as_paths(sh, m)
+    closed_pipe_is_tolerated(sh)
+    missing_certificate_is_reported(c, sh)
+    mount_fails_over_to_discovered_nodes(c, sh, m)
+    socket_is_cleaned_up(c, sh, m)
+    plaintext_socket_does_not_authenticate(t)
 
 
 run_case(main)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A node, a gateway and a mount that were told nothing but a file each; they can be checked while they run."""
+"""A node, a gateway and a mount run from configuration files alone, and --check works while they run."""
 # seconds: 4
 import json
 import os
@@ -20,7 +20,7 @@ def save(t, name, text):
 
 
 def checked(t, name, config, *words):
-    """--check of the program finds nothing to say."""
+    """Check that the program's --check reports no problem."""
     done = subprocess.run([t.program(name), "--config", config, "--check", *words], capture_output=True, text=True,
                           timeout=60, check=False)
     equal((done.returncode, done.stderr), (0, ""), f"{name} --check")
@@ -40,7 +40,7 @@ def start_node(t, c):
     checked(t, "holdfastd", config)
     node.process = Process(t, "node1", [t.program("holdfastd"), "--config", config])
     node.wait_ready()
-    checked(t, "holdfastd", config)  # While it has the ports and the data.
+    checked(t, "holdfastd", config)  # While the node uses the ports and the data directory.
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/healthz", timeout=60) as answer:
         equal(answer.status, 200, "/healthz")
 
@@ -111,7 +111,7 @@ def mount_accepts_daemon_spellings(t):
         equal(result(text + repeated)[0], 1, f"exit status if '{repeated}' repeats an option")
 
 
-def mistyped_option(t):
+def mistyped_option_gets_a_suggestion(t):
     done = subprocess.run([t.program("holdfastd"), "--data-dir", "x"], capture_output=True, text=True, timeout=60,
                           check=False)
     equal(done.returncode, 2, "exit status for an unknown option")
@@ -120,7 +120,7 @@ def mistyped_option(t):
 
 def main(t):
     t.need_fuse()
-    mistyped_option(t)
+    mistyped_option_gets_a_suggestion(t)
     mount_accepts_daemon_spellings(t)
     c = t.cluster(1, tls=True)
     start_node(t, c)

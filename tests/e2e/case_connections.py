@@ -38,7 +38,7 @@ def failover(t, c):
     run.end()
 
 
-def limit(c):
+def connection_limit_is_enforced(c):
     node = c.wait_leader()
     clients = []
     try:
@@ -54,7 +54,7 @@ def limit(c):
         client.close()
 
 
-def options(t):
+def connection_limit_is_validated(t):
     argv = ["prlimit", "--nofile=1000", t.program("holdfastd"), "--id", "1", "--data", f"{t.directory}/single",
             "--member", f"1=127.0.0.1:{t.free_port('127.0.0.1')},127.0.0.1:{t.free_port('127.0.0.1')}"]
     for value, code, message in (("15", 2, "from 16 to 1000000"), ("many", 2, "from 16 to 1000000"),
@@ -69,10 +69,10 @@ def options(t):
 
 
 def main(t):
-    options(t)
+    connection_limit_is_validated(t)
     c = t.cluster(3, tls=True, options=(*STABLE_LEADER, "--connections-max", str(LIMIT))).start()
     failover(t, c)
-    limit(c)
+    connection_limit_is_enforced(c)
 
 
 run_case(main)

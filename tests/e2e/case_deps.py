@@ -143,7 +143,7 @@ class System:
         return result
 
 
-def debian(directory):
+def debian_gets_a_supported_libraft(directory):
     System(directory / "bookworm", "bookworm", "0.15.0-1", "0.22.1-1~bpo12+1").expect_success(
         [SOURCE], ["libraft-dev=0.22.1-1~bpo12+1"])
     System(directory / "trixie", "trixie", "0.22.1-1").expect_success([], ["libraft-dev=0.22.1-1"])
@@ -156,14 +156,14 @@ def debian(directory):
     system.expect_failure()
 
 
-def ubuntu(directory):
+def ubuntu_needs_a_locally_built_libraft(directory):
     system = System(directory / "noble", "noble", "0.22.0-1", "0.22.0-2")
     expect_remedy(system.expect_failure())
     write_raft_pc(system.root / "pkgconfig", "0.22.1")  # The user follows the advice and builds libraft.
     system.expect_success([], [])
 
 
-def without_apt(directory):
+def error_lists_packages_without_apt(directory):
     programs = directory / "bin"
     programs.mkdir()
     for name in ("id", "sort"):
@@ -197,7 +197,8 @@ def meson_checks_libraft(directory):
 
 def main(test):
     test.need_root()
-    for scenario in (debian, ubuntu, without_apt, meson_checks_libraft):
+    for scenario in (debian_gets_a_supported_libraft, ubuntu_needs_a_locally_built_libraft,
+                     error_lists_packages_without_apt, meson_checks_libraft):
         scenario(Path(test.directory))
 
 

@@ -86,7 +86,7 @@ def get(url):
         return response.read().decode()
 
 
-def concurrent_instances(t):
+def instances_are_independent(t):
     """Each instance is a separate cluster, and each kind of signal removes it."""
     endings = [(signal.SIGINT, 0), (signal.SIGTERM, 0), (signal.SIGHUP, 0), (signal.SIGKILL, -signal.SIGKILL)]
     instances = [Dev(t, name="it's,$x", env={"HOLDFAST_TLS": "/nonexistent"}) for _ in endings]
@@ -108,7 +108,7 @@ def concurrent_instances(t):
             open_files.close()
 
 
-def commands(t):
+def command_keeps_its_streams_and_status(t):
     output, _ = Dev(t, "--", "sh", "-c", 'cat; echo "$1"; exit 7', "sh", "--help").finish(7, stdin="input\n")
     equal(output, "input\n--help\n", "stdout belongs to the command")
     Dev(t, "--", "sh", "-c", "kill -USR1 $$").finish(128 + signal.SIGUSR1)
@@ -129,7 +129,7 @@ def commands(t):
     dev.finish(-signal.SIGKILL)
 
 
-def failures(t):
+def dead_component_fails_the_run(t):
     """The death of any part fails the run, even if the command then exits with 0."""
     script = "sleep 600 & trap 'exit 0' TERM; echo started; wait"
     for name in (*DAEMONS, "holdfast-dev"):
@@ -155,7 +155,7 @@ def mount_as_user(t, program):
         dev.finish(status, stdin=None if victim else "\n")
 
 
-def ordinary_user(t):
+def works_for_a_restricted_user(t):
     """An installed copy, and a user without HOME, a passwd entry, a writable working directory or FUSE."""
     above = t.directory
     while above != "/":
@@ -183,7 +183,7 @@ def ordinary_user(t):
     check("holdfast-gateway is not installed" in errors, f"a missing program: {errors}")
 
 
-def unusable_tmpdir(t):
+def unusable_tmpdir_is_tolerated(t):
     too_long = os.path.join(t.directory, *["d" * 200] * 4)
     os.makedirs(too_long)
     for tmpdir in (too_long, "/nonexistent"):
@@ -231,11 +231,11 @@ def main(t):
     t.need_fuse()
     for number in (signal.SIGINT, signal.SIGHUP):  # The test runner may have been started with nohup.
         signal.signal(number, signal.SIG_DFL)
-    concurrent_instances(t)
-    commands(t)
-    failures(t)
-    ordinary_user(t)
-    unusable_tmpdir(t)
+    instances_are_independent(t)
+    command_keeps_its_streams_and_status(t)
+    dead_component_fails_the_run(t)
+    works_for_a_restricted_user(t)
+    unusable_tmpdir_is_tolerated(t)
     service_container(t)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`holdfast doctor`: says what is wrong, with what mends it, soon, and changes nothing."""
+"""`holdfast doctor` promptly reports each problem with its remedy, and changes nothing."""
 # seconds: 35
 import errno
 import os
@@ -18,13 +18,13 @@ from rig import Clock, join_env  # noqa: E402
 
 
 def options_of(node):
-    """Those that it was started with."""
+    """Return the options with which the process was started."""
     with open(f"/proc/{node.process.pid}/cmdline") as f:
         return f.read().split("\0")[1:-1]
 
 
 def expect(found, **wanted):
-    """Exactly these findings, with these words in them."""
+    """Check for exactly these findings, each containing the given words."""
     equal(sorted(found), sorted(word.replace("_", "-") for word in wanted), f"findings ({found})")
     for word, texts in wanted.items():
         finding = found[word.replace("_", "-")]
@@ -44,8 +44,8 @@ def files_below(directory):
             for where, _, names in os.walk(directory) for name in names}
 
 
-def of_service(host, c, options):
-    """The node of /etc/default/holdfastd, whose user is not root."""
+def service_problems_are_reported(host, c, options):
+    """Doctor checks the node that /etc/default/holdfastd configures, which runs as an unprivileged user."""
     service = {"SERVICE": host.t.directory + "/service"}  # Its folders are in /mnt on that host.
     tls = service["SERVICE"] + "/tls"
     shutil.copytree(c.tls("node/1"), tls)
@@ -61,7 +61,8 @@ def of_service(host, c, options):
         os.chown(path, 54321, 54321)
     os.chown(service["SERVICE"] + "/data", 54321, 54321)
     expect(host.doctor(env=service))
-    lines = " ".join(options).replace("--", "\n")  # The same in a file; the variable has another id, and wins.
+    # The same options in a file.  The variable has another id and takes precedence.
+    lines = " ".join(options).replace("--", "\n")
     host.write("holdfast/node.conf", lines.replace("id 1", "id 7"))
     host.write("default/holdfastd", "HOLDFASTD_OPTIONS='--id 1'\n")
     expect(host.doctor(env=service))
@@ -86,7 +87,7 @@ def of_service(host, c, options):
     os.unlink(host.etc + "/default/holdfastd")
 
 
-def of_certificates(host, c, options):
+def certificate_problems_are_reported(host, c, options):
     def with_tls(directory):
         return ["--", *[directory if word == c.tls("node/1") else word for word in options]]
     expect(host.doctor(*with_tls(c.tls("node/2"))), certificate_identity=("node/2", "node/1"))
@@ -104,7 +105,7 @@ def of_certificates(host, c, options):
     check("trusted" in host.doctor(*with_tls(other + "/node-1"))["certificate-refused"], "another authority's")
 
 
-def of_mounts(host, c):
+def mount_problems_are_reported(host, c):
     m = c.mount("a")
     tls = ["--tls", c.tls("client/test")]
     expect(host.doctor(*tls, mount=m.dir))
@@ -117,16 +118,16 @@ def of_mounts(host, c):
     os.mkdir(away)
     host.write("fstab", f"{c.addresses()} {away} holdfast tls={c.tls('mount/host-a')},_netdev,nofail 0 0\n"
                         f"{c.addresses()} /elsewhere holdfast noauto 0 0\n")
-    expect(host.doctor(), not_mounted=f"mount {away}")  # And the cluster is found by that line.
+    expect(host.doctor(), not_mounted=f"mount {away}")  # Doctor finds the cluster through the fstab line.
     with open(away + "/job", "w"):
         pass
     expect(host.doctor(), not_mounted="1 file")
     host.write("fstab", "")
 
 
-def of_mount_services(host, c, node_options):
+def mount_service_problems_are_reported(host, c, node_options):
     m = c.mount("b")
-    unit = m.dir[1:].replace("-", r"\x2d").replace("/", "-")  # As systemd-escape has it.
+    unit = m.dir[1:].replace("-", r"\x2d").replace("/", "-")  # Same encoding as systemd-escape.
     file = f"holdfast/mounts/{unit}.conf"
     service = f"'holdfast-mount@{unit}'"
 
@@ -135,7 +136,8 @@ def of_mount_services(host, c, node_options):
 
     options(c.addresses())
     expect(host.doctor(mount=m.dir))
-    expect(host.doctor(), not_mounted=f"systemctl enable --now {service}")  # And the cluster is found by that file.
+    # Doctor finds the cluster through that file.
+    expect(host.doctor(), not_mounted=f"systemctl enable --now {service}")
     one, gone = c.nodes[1].client_address, f"127.0.0.1:{host.t.free_port('127.0.0.1')}"
     options(one, "cluster")
     expect(host.doctor(mount=m.dir), mount_nodes=[node.client_address for node in c.nodes.values()])
@@ -146,7 +148,7 @@ def of_mount_services(host, c, node_options):
         descriptions.add(found["mount-nodes"].splitlines()[0].replace(source, ""))
     equal(len(descriptions), 2, "different descriptions for one reachable node and for none")
     options(c.addresses())
-    # The first node of a cluster may know itself alone, and is away: the others are found by the mount.
+    # The first node lists only itself and is down, so doctor finds the other nodes through the mount.
     alone = [part for part in " ".join(node_options).split(" --") if not part.startswith(("member 2=", "member 3="))]
     c.nodes[1].kill()
     wait_leader_known(c)
@@ -168,10 +170,10 @@ def main(t):
     options = options_of(c.nodes[1])
     expect(host.doctor(), nothing="--cluster")
     expect(host.doctor("--", *options))
-    of_service(host, c, options)
-    of_certificates(host, c, options)
-    of_mounts(host, c)
-    of_mount_services(host, c, options)
+    service_problems_are_reported(host, c, options)
+    certificate_problems_are_reported(host, c, options)
+    mount_problems_are_reported(host, c)
+    mount_service_problems_are_reported(host, c, options)
     clock = Clock(t, "doctor")
     clock.set(-3600 * 10**9, 0)
     found = host.doctor("--", *options, env=join_env(clock.env))

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""`holdfast events`: the lines of a mount's event file, without one; complete over a change of leader, and
-plain about what is missing, also when the cluster is another one; for those only who may see it."""
+"""`holdfast events` prints the same lines as a mount's event file, without needing a mount.  It loses no event in a
+leader change, reports gaps and a replaced cluster, and shows only events that the caller may see."""
 # seconds: 10
 import json
 import os
@@ -15,7 +15,7 @@ from leader import LeaderClient  # noqa: E402
 
 SECONDS = 60
 COMPACT = 6  # Admin.What.
-NODE = 9  # Of the cluster with a policy, beside the other one.
+NODE = 9  # Node ID in the second cluster, which has a policy.
 
 
 class Events:
@@ -32,7 +32,7 @@ class Events:
         equal(self.lines, [first], "the first line")
 
     def until(self, word):
-        """Read on to a line with this word; that is returned."""
+        """Read up to the next line with this word, and return that line."""
         while line := self.process.stdout.readline():
             self.lines.append(line)
             if word in line:
@@ -40,7 +40,7 @@ class Events:
         raise AssertionError(f"it ended before '{word}' came: {self.told()}")
 
     def bytes_read(self):
-        """From the cluster, mostly."""
+        """Return how many bytes the process has read, mostly from the cluster."""
         with open(f"/proc/{self.process.pid}/io", encoding="ascii") as f:
             return int(f.readline().split()[1])  # rchar
 
@@ -59,8 +59,8 @@ def cycle(c, path):
     c.cli("release", path, "--token", token)
 
 
-def same_lines(t, c, m):
-    """Of the program and of the mount's file; a prefix chooses among them."""
+def output_matches_the_event_file(t, c, m):
+    """The command prints the same lines as the mount's event file, filtered by a prefix."""
     with open(m.path(".holdfast/events"), encoding="utf-8") as file:
         wait_for("the file to begin", SECONDS, lambda: "event=following" in file.readline())
         everything = Events(t, "--cluster", c.addresses())
@@ -76,7 +76,7 @@ def same_lines(t, c, m):
             e.until(last)
             e.lines, lines = [], e.lines
             equal((e.end(), e.told()), (130, ""), "Ctrl-C")
-            e.lines = lines  # What came behind is not compared.
+            e.lines = lines  # Later lines are not compared.
         equal([line for line in everything.lines if "from=cluster" in line], wanted, "the lines")
         part.until("event=released path=team/job")
         equal(part.end(signal.SIGTERM), 130, "SIGTERM")
@@ -86,20 +86,20 @@ def same_lines(t, c, m):
               [line.split("event=")[1].split()[0] for line in wanted], "the same in JSON")
 
 
-def closed_pipe(t, c):
-    """Nobody reads any more: it ends though nothing happens."""
+def exits_when_the_pipe_closes(t, c):
+    """The command exits when its reader closes the pipe, even if no event occurs."""
     e = Events(t, "--cluster", c.addresses())
     e.process.stdout.close()
     equal((e.process.wait(SECONDS), e.told()), (0, ""), "a closed pipe")
 
 
-def slow_reader(t, c):
-    """What was too much for a reader is told, and the rest comes."""
+def slow_reader_is_notified_of_a_gap(t, c):
+    """A slow reader is notified of dropped events and receives the later ones."""
     e = Events(t, "--cluster", c.addresses())
     before = e.bytes_read()
     with LeaderClient(c) as client:
         client.open_session()
-        for i in range(80):  # Each of 16 lines with a good kilobyte: a byte of these names takes four.
+        for i in range(80):  # Each round prints 16 lines of over 1 KB, because escaping quadruples these names.
             names = [b"slow/%d-%d-" % (i, k) + b"\x01" * 200 for k in range(16)]
             equal(client.command("acquire", names, f2=1, f7=b"\x01" * 100, f9=2, f13=600000)["code"], "ok", "acquire")
     wait_for("it to hear of them all", SECONDS, lambda: e.bytes_read() - before >= 80 * 16 * 300)
@@ -110,8 +110,8 @@ def slow_reader(t, c):
     equal(e.end(), 130, "after a gap")
 
 
-def leaders(t, c):
-    """Each grant comes once, whoever leads."""
+def leader_change_loses_no_event(t, c):
+    """Each grant is reported exactly once across leader changes."""
     e = Events(t, "--cluster", c.addresses())
     dead = c.wait_leader()
     cycle(c, "before")
@@ -122,7 +122,7 @@ def leaders(t, c):
     e.until("released path=then4")
     granted = [line.split("path=")[1].split()[0] for line in e.lines if "event=granted" in line]
     equal(granted, ["before", *(f"then{i}" for i in range(5))], "grants over a change of leader")
-    # All are down and up again, and remember.
+    # The event history survives a restart of all nodes.
     for node in c.nodes.values():
         node.kill()
     for node in c.nodes.values():
@@ -134,8 +134,8 @@ def leaders(t, c):
     check("event=missed" not in "".join(e.lines), f"nothing was missed: {e.lines}")
 
 
-def made_anew(t, c):
-    """Under the same addresses there is another cluster, whose log is shorter."""
+def replaced_cluster_is_reported(t, c):
+    """A new cluster with a shorter log replaces the old one at the same addresses."""
     e = Events(t, "--cluster", c.addresses())
     for i in range(20):
         cycle(c, f"old{i}")
@@ -152,8 +152,8 @@ def made_anew(t, c):
     equal(e.end(), 130, "after another cluster")
 
 
-def missed(c):
-    """A node that begins from a snapshot does not know what happened before it."""
+def compacted_events_are_reported_as_a_gap(c):
+    """A node that starts from a snapshot cannot supply earlier events."""
     e = Events(c.test, "--cluster", c.addresses(), "--tls", c.tls("client/test"))
     cycle(c, "before")
     with LeaderClient(c) as client:
@@ -168,8 +168,8 @@ def missed(c):
     equal(e.end(), 130, "after a gap in the log")
 
 
-def rights(t):
-    """Certificates, a policy, and an ordinary user of a mount."""
+def events_require_permission(t):
+    """Certificates, the policy and a mount's permissions restrict access to events."""
     policy = t.directory + "/policy.json"
     roles = {"web": [{"verbs": ["read"], "paths": ["/web"]}], "none": [{"verbs": ["acquire"], "paths": ["/x"]}],
              "all": [{"verbs": ["read", "acquire", "break", "admin"], "paths": ["/"]}]}
@@ -187,7 +187,7 @@ def rights(t):
     m = c.mount("a", options="allow_other,ttl=10m,timeout=60s")
     shutil.copy(t.program("holdfast"), t.directory)
     above = t.directory
-    while above != "/":  # Let others come by.
+    while above != "/":  # Let other users traverse the path.
         os.chmod(above, os.stat(above).st_mode | 0o011)
         above = os.path.dirname(above)
     nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
@@ -199,26 +199,26 @@ def rights(t):
         e.end()
     check(not any("secret" in line for line in web.lines), f"what a policy hides: {web.lines}")
     check(any("secret" in line for line in user.lines), f"what the mount's file tells: {user.lines}")
-    # Who can't open that file does not find the mount's socket either.
+    # A user who cannot open that file cannot find the mount's socket either.
     os.chmod(m.dir, 0o700)
     closed = subprocess.run([*nobody, t.directory + "/holdfast", "events", "--mount", m.dir, "--timeout", "2s"],
                             capture_output=True, text=True, timeout=SECONDS, check=False)
     equal((closed.returncode, closed.stdout), (69, ""), f"a closed mount: {closed.stderr}")
     m.unmount()
-    missed(c)
+    compacted_events_are_reported_as_a_gap(c)
 
 
 def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(3).start()
-    same_lines(t, c, c.mount("a"))
-    closed_pipe(t, c)
-    slow_reader(t, c)
+    output_matches_the_event_file(t, c, c.mount("a"))
+    exits_when_the_pipe_closes(t, c)
+    slow_reader_is_notified_of_a_gap(t, c)
     c.mounts["a"].unmount()
-    leaders(t, c)
-    made_anew(t, c)
-    rights(t)
+    leader_change_loses_no_event(t, c)
+    replaced_cluster_is_reported(t, c)
+    events_require_permission(t)
 
 
 if __name__ == "__main__":

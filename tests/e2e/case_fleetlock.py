@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Machines that reboot one at a time (FleetLock): a slot that outlives the gateway that gave it, an answer that is
-lost, passwords and policy, requests that are wrong."""
+"""The FleetLock reboot protocol: slots that outlive a gateway, lost responses, passwords, policy and invalid
+requests."""
 # seconds: 12
 import base64
 import json
@@ -21,8 +21,8 @@ def basic(name, password=PASSWORD):
 
 
 def let_in(t, names, deny=(), operators=()):
-    """Options of a gateway for subjects with PASSWORD: {name: the path where it may lock, "": only read all}; operators
-    may also break locks there."""
+    """Return gateway options for subjects that log in with PASSWORD.  Each name maps to the path that it may lock, or
+    to "" for read-only access to all paths.  Operators may also break locks under their path."""
     denied = {"deny": [{"verbs": ["acquire"], "paths": list(deny)}]} if deny else {}
     rules = {}
     for name, path in names.items():
@@ -43,7 +43,7 @@ def machine(name, group="default"):
 
 
 class Fleet:
-    """What machines ask of a gateway, as Zincati does."""
+    """Sends FleetLock requests to a gateway, as Zincati does."""
 
     def __init__(self, gateway, headers=None):
         self.gateway = gateway
@@ -62,14 +62,14 @@ class Fleet:
 
 
 def refused(answer, status, kind, what):
-    """The protocol's words stand in a problem document."""
+    """Check that the error is a problem document that includes the FleetLock fields."""
     document = problem(answer, status, kind, what)
     equal((document["kind"], document["value"]), (kind, document["detail"]), what)
     return document["value"]
 
 
-def slots(c, fleet):
-    """One at a time, and as many as the operator says."""
+def slots_limit_concurrent_reboots(c, fleet):
+    """A group has one slot unless the operator configures more."""
     equal(fleet.steady("web-1"), False, "a machine that has no slot")
     first = fleet.before("web-1")
     equal(first.status, 200, f"the first machine: {first}")
@@ -94,7 +94,7 @@ def slots(c, fleet):
     fleet.steady("d")
 
 
-def flatcar(fleet):
+def double_slash_is_accepted(fleet):
     """Flatcar's client appends "/v1/..." to a base URL that already ends in a slash."""
     answer = fleet.gateway.call("POST", "/fleetlock//v1/pre-reboot", machine("flatcar"), headers=fleet.headers)
     equal(answer.status, 200, "pre-reboot with a doubled slash")
@@ -103,8 +103,8 @@ def flatcar(fleet):
     equal(answer.json["released"], True, "steady-state with a doubled slash")
 
 
-def other_limit(c, fleet, options, nodes):
-    """A gateway with fewer slots: whoever has one keeps it."""
+def lower_limit_keeps_held_slots(c, fleet, options, nodes):
+    """A machine keeps its slot at a gateway that is configured with fewer slots."""
     fewer = Gateway(c, "fewer", options=("--fleetlock-slots", "web=2", *options), nodes=nodes).wait_ready()
     there = Fleet(fewer, basic("fleet"))
     token = fleet.before("a", "web").json["token"]
@@ -119,8 +119,8 @@ def other_limit(c, fleet, options, nodes):
     equal(fewer.process.end(), 0, "a clean end")
 
 
-def lost_answer(bench, fleet, options):
-    """The gateway is killed when the slot is given, but the machine does not know yet."""
+def slot_survives_a_lost_response(bench, fleet, options):
+    """The gateway is killed after the slot is granted, but before the machine receives the response."""
     behind = Gateway(bench.cluster, "behind", options=options).wait_ready()
 
     def live():
@@ -147,8 +147,8 @@ def lost_answer(bench, fleet, options):
     equal(fleet.steady("b"), True, "is back, too")
 
 
-def who_may(g):
-    """No request without a name and its password; the policy knows the name."""
+def requests_need_authorization(g):
+    """Every request needs a user name and password, and the policy applies to that user."""
     refused(Fleet(g).before("a"), 401, "unauthorized", "nobody")
     refused(Fleet(g, basic("fleet", PASSWORD + "x")).before("a"), 401, "unauthorized", "a wrong password")
     refused(Fleet(g, basic("nobody")).before("a"), 401, "unauthorized", "a wrong name")
@@ -167,8 +167,8 @@ def who_may(g):
     check(PASSWORD not in g.process.text(), "the log has a password")
 
 
-def malformed(g):
-    """Bad input is refused in words, and takes nothing."""
+def malformed_requests_take_no_slot(g):
+    """Invalid input gets an error message and acquires no slot."""
     headers = {**PROTOCOL, **basic("fleet")}
     path = "/fleetlock/v1/pre-reboot"
     for what, body in {"nothing": b"", "no JSON": b"{", "a list": [], "no machine": {},
@@ -192,12 +192,12 @@ def main(t):
     options += LONG_TIMEOUT
     g = Gateway(bench.cluster, options=("--fleetlock-slots", "web=3", *options), nodes=bench.direct).wait_ready()
     fleet = Fleet(g, basic("fleet"))
-    malformed(g)
-    who_may(g)
-    slots(bench.cluster, fleet)
-    flatcar(fleet)
-    other_limit(bench.cluster, fleet, options, bench.direct)
-    lost_answer(bench, fleet, options)
+    malformed_requests_take_no_slot(g)
+    requests_need_authorization(g)
+    slots_limit_concurrent_reboots(bench.cluster, fleet)
+    double_slash_is_accepted(fleet)
+    lower_limit_keeps_held_slots(bench.cluster, fleet, options, bench.direct)
+    slot_survives_a_lost_response(bench, fleet, options)
     counted = 'holdfast_gateway_requests_total{call="pre_reboot",status="409"}'
     check(counted in g.get("/metrics").body.decode(), "its calls are counted")
     equal(g.process.end(), 0, "a clean end")

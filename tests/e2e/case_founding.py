@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A cluster is founded by all its first members together: two that lost their data never found an
-empty one while the third, which has it, is away.  Until then options can be corrected."""
+"""Bootstrapping needs all initial members, so two wiped nodes never form an empty cluster while the node with the data
+is down.  Options can be corrected until the bootstrap completes."""
 # seconds: 20
 import os
 import re
@@ -15,7 +15,7 @@ from cluster import check, equal, run_case, wait_for  # noqa: E402
 
 
 def no_leader(nodes):
-    """Many elections long."""
+    """Check that no leader is elected for many election timeouts."""
     end = time.monotonic() + 2
     while time.monotonic() < end:
         for node in nodes:
@@ -39,7 +39,7 @@ def in_log(node, missing, why="", remedy=""):
 
 
 def waits_for(node, missing, why="", remedy=""):
-    """Its status, and its log says the same."""
+    """Check that the node's status and log both name the members that it waits for."""
     def told():
         s = node.status()
         return s and names_exactly(s["reason"], missing) and why in s["reason"] and remedy in s["reason"]
@@ -73,7 +73,7 @@ def fresh(t):
     return c
 
 
-def wiped(c):
+def wiped_nodes_do_not_bootstrap_again(c):
     one, two, three = c.nodes.values()
     c.wait_digests_equal()
     c.cli("acquire", "job", "--ttl", "1h")
@@ -92,8 +92,8 @@ def wiped(c):
     three.kill()
 
 
-def on_purpose(c):
-    """Who says so founds without the third."""
+def bootstrap_can_be_forced(c):
+    """An explicit option bootstraps the cluster without the third member."""
     for node in c.nodes.values():
         shutil.rmtree(node.data)
     one, two, _ = c.nodes.values()
@@ -102,8 +102,8 @@ def on_purpose(c):
     c.wait_leader()
 
 
-def foreign(t):
-    """One has the certificate of another authority."""
+def certificate_of_another_ca_blocks_bootstrap(t):
+    """One member has a certificate from another CA."""
     c = t.cluster(3, tls=True)
     other = os.path.join(t.directory, "other")
     subprocess.run([t.program("holdfast"), "cert", other, "node/3"], check=True, timeout=60,
@@ -127,10 +127,10 @@ def foreign(t):
 
 
 def main(t):
-    foreign(t)
+    certificate_of_another_ca_blocks_bootstrap(t)
     c = fresh(t)
-    wiped(c)
-    on_purpose(c)
+    wiped_nodes_do_not_bootstrap_again(c)
+    bootstrap_can_be_forced(c)
 
 
 if __name__ == "__main__":

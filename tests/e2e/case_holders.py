@@ -71,7 +71,7 @@ def on_terminal(t, c, width, *words):
         return s.text().strip().splitlines()
 
 
-def below_level(c, m):
+def locking_works_below_the_feature_level(c, m):
     """Locking works without names while a node may still be rolled back."""
     c.cli("acquire", "early")
     equal(names(listed(c, "early")), ("", ""), "names below level 6")
@@ -89,7 +89,7 @@ def below_level(c, m):
     os.unlink(m.path("early-excl"))
 
 
-def through_mount(t, c, m):
+def mount_holders_are_named(t, c, m):
     with running(*as_user(65534), script(t, "backup.py", LOCKER), m.dir) as locker:
         equal(locker.stdout.readline(), "held\n", "the locker's output")
         for name in "excl", "link", "dir.lock", "symlink", "flock", "posix":
@@ -114,7 +114,7 @@ def through_mount(t, c, m):
         equal(names(listed(c, "unlisted")), (str(UNLISTED_UID), "flock"), "a user without a name")
 
 
-def renamed_process(t, c, m):
+def renamed_process_shows_its_new_name(t, c, m):
     """The mount notices a new name of a process that it has cached, and displays escape it."""
     with open("/proc/self/comm", "w", encoding="utf-8") as f:
         f.write("a\x1b[2Jb")
@@ -128,7 +128,7 @@ def renamed_process(t, c, m):
         check("root: a\\x1b[2Jb (" in on_terminal(t, c, 80, "ls", "renamed")[1], "ls escapes the name")
 
 
-def through_cli(t, c, m, holdfast):
+def cli_holders_are_named(t, c, m, holdfast):
     job = script(t, "a-command-with-a-name-of-more-than-32-bytes", "#!/bin/sh\nexec cat\n")
     with running(*as_user(65534), holdfast, "run", m.path("run"), "--", job, "secret"):
         equal(names(listed(c, "run")), (NOBODY, os.path.basename(job)[:32]), "the holder of `run`")
@@ -176,10 +176,10 @@ def main(t):
     released.hold_level(c)
     c.start().wait_leader()
     m = c.mount("a", options="allow_other,host=web1,ttl=10m,timeout=60s")
-    below_level(c, m)
-    through_mount(t, c, m)
-    renamed_process(t, c, m)
-    through_cli(t, c, m, holdfast)
+    locking_works_below_the_feature_level(c, m)
+    mount_holders_are_named(t, c, m)
+    renamed_process_shows_its_new_name(t, c, m)
+    cli_holders_are_named(t, c, m, holdfast)
     paths_have_priority(t, c, m)
 
 

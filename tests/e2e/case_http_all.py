@@ -84,7 +84,7 @@ def already_held(g, h):
     equal((again.json["repeated"], g.get("/locks/own/c").json["ttl"]), (True, 9000), "all locks were held")
 
 
-def waiting(g, h):
+def waiter_acquires_nothing_early(g, h):
     """A waiter acquires nothing early, shares its grant with its retry, and keeps older holds if it disconnects."""
     names = ["wait/a", "wait/b", "wait/mine"]
     g.acquire("wait/b", "other")
@@ -105,7 +105,7 @@ def waiting(g, h):
     equal((first.json["repeated"], retry.json["repeated"]), (False, True), "repeated")
 
 
-def changed_while_waiting(g):
+def grant_accounts_for_changes_during_the_wait(g):
     """A late grant keeps a lease that the owner acquired during the wait, and acquires one that it released."""
     names = ["late/kept", "late/busy", "late/released"]
     g.acquire("late/busy", "other")
@@ -121,7 +121,7 @@ def changed_while_waiting(g):
     equal([g.release(name, "me", token=granted[name]).status for name in names], [200] * 3, "release by token")
 
 
-def undone(g):
+def unreported_grant_is_undone(g):
     """A grant that is too short to report is undone, except for a lease that another request reported."""
     token = g.acquire("undo/kept", "me", ttl=6000).json["token"]
     for _ in range(5):
@@ -146,7 +146,7 @@ def repeated(g, h):
         equal([receive(s).json["repeated"] for s in waiters], [False, True], f"waiters for {names}")
 
 
-def cached_results(c):
+def retry_returns_the_first_result(c):
     """After a leader change, a resent command reports what it did the first time (1: new, 2: repeated)."""
     def grant(connection, seq):
         command = connection.command_body("acquire", ["cached"], seq, f7="me", f9=2, f13=600000)
@@ -175,7 +175,7 @@ def invalid(g):
     equal(g.get("/locks/acquire-all").json["owner_id"], "me", "a lock named like the route")
 
 
-def null_members(g):
+def null_means_default_except_for_tokens(g):
     nulls = dict.fromkeys(("mode", "wait", "limit", "lock_delay", "note"))
     equal((g.acquire("null/a", "me", **nulls).status, take(g, ["null/b"], "me", **nulls).status), (200, 200), "acquire")
     equal(g.get("/locks/null/a").json["mode"], "exclusive", "default mode")
@@ -185,13 +185,13 @@ def null_members(g):
     equal(g.post("break", {"lock_id": "null/a", "reason": None}).status, 200, "break")
 
 
-def root(g):
+def root_redirects_to_the_ui(g):
     response = g.get("/")
     equal((response.status, urljoin("/prefix/", response.headers["location"])), (302, "/prefix/ui"), "GET /")
     problem(g.get("/", headers={"Host": "gateway.example"}), 403, "forbidden", "GET / where the web UI is unavailable")
 
 
-def access(t, c):
+def each_name_is_authorized_and_rate_limited(t, c):
     """Every name is authorized and counts against the rate limit."""
     options = case_fleetlock.let_in(t, {"ann": "ann"})
     g = Gateway(c, "policy", (*options, "--timeout", "60s", "--rate-owner", "1/h:3")).wait_ready()
@@ -203,7 +203,7 @@ def access(t, c):
     equal([g.post("acquire-all", three, headers=headers).status for _ in range(2)], [200, 429], "rate limit")
 
 
-def shutdown(g, h):
+def shutdown_fails_waiters_with_503(g, h):
     g.acquire("stop/b", "other")
     waiter = send(h, ["stop/a", "stop/b"], "me")
     wait_queued(g, ["stop/b"], 1)
@@ -212,7 +212,7 @@ def shutdown(g, h):
     wait_queued(g, ["stop/b"], 0)
 
 
-def older_nodes(t):
+def old_nodes_do_not_support_acquire_all(t):
     """Nodes of 0.2.0 cannot serve acquire-all and do not report whether a grant is new."""
     c = t.cluster(1)
     node = c.nodes[1]
@@ -245,15 +245,17 @@ def main(t):
     g, h = (Gateway(c, name, options).wait_ready() for name in ("1", "2"))
     for gateway in (g, h):
         wait_level(gateway)
-    for test in (all_or_none, already_held, waiting, repeated, second_upgrade_is_a_deadlock, shutdown):
+    for test in (all_or_none, already_held, waiter_acquires_nothing_early, repeated, second_upgrade_is_a_deadlock,
+                 shutdown_fails_waiters_with_503):
         test(g, h)
-    for test in (changed_while_waiting, undone, invalid, null_members, root):
+    for test in (grant_accounts_for_changes_during_the_wait, unreported_grant_is_undone, invalid,
+                 null_means_default_except_for_tokens, root_redirects_to_the_ui):
         test(g)
     check(g.metric('holdfast_gateway_requests_total{call="acquire_all",status="200"}') > 0, "metrics")
-    access(t, c)
+    each_name_is_authorized_and_rate_limited(t, c)
     equal(g.process.end(), 0, "exit status")
-    cached_results(c)
-    older_nodes(t)
+    retry_returns_the_first_result(c)
+    old_nodes_do_not_support_acquire_all(t)
 
 
 if __name__ == "__main__":

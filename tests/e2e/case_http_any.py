@@ -12,7 +12,7 @@ from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
 from leader import STABLE_LEADER  # noqa: E402
 
-SECONDS = 60  # Patience; nothing here is measured.
+SECONDS = 60  # Only detects a hang.
 
 
 def body(names, owner, ttl=600, **more):
@@ -24,7 +24,7 @@ def take(g, names, owner, **more):
 
 
 def send(g, names, owner, **more):
-    """Send the request and leave: the socket, whose answer can be read later."""
+    """Send the request and return the socket without reading the response."""
     s = g.socket()
     s.sendall(request("POST", "/locks/acquire-any", body(names, owner, **more)))
     return s
@@ -44,8 +44,8 @@ def wait_queued(g, names, n):
     wait_for(f"{n} to wait for each of {names}", SECONDS, lambda: all(n_queued(g, name) == n for name in names))
 
 
-def in_order(g, h):
-    """The first that is free; when none is, who gives one back soonest."""
+def first_free_lock_is_granted(g, h):
+    """The first free lock is granted.  If none is free, the error names the one that expires first."""
     names = ("a/0", "a/1", "a/2")
     for i, name in enumerate(names):
         granted = take((g, h)[i % 2], names, f"worker-{i}", ttl=3000 - i * 1000)
@@ -62,8 +62,8 @@ def in_order(g, h):
         equal(g.release(name, f"worker-{i}").status, 200, "release")
 
 
-def lost_answer(g, h):
-    """An owner that asks again, as the answer was lost, gets the lock that it has."""
+def retry_returns_the_same_lock(g, h):
+    """A retry after a lost response returns the lock that the owner already holds."""
     names = ("l/0", "l/1", "l/2")
     equal(g.acquire("l/0", "other").status, 200, "the first is taken")
     lost = send(g, names, "me", ttl=600)
@@ -76,8 +76,8 @@ def lost_answer(g, h):
     equal(g.release("l/1", "me").status, 200, "release")
 
 
-def while_waiting(g, h):
-    """The request is repeated while the first one waits yet; both are granted, and count as one."""
+def retry_shares_the_waiting_request(g, h):
+    """A retry arrives while the first request still waits.  Both succeed with the same grant."""
     names = ("w/0", "w/1")
     for name in names:
         equal(g.acquire(name, "other").status, 200, "taken")
@@ -96,8 +96,8 @@ def while_waiting(g, h):
     equal((g.release("w/0", "other").status, g.release("w/1", "me").status), (200, 200), "release")
 
 
-def at_once(g, h):
-    """Two requests of one owner at the same time, at two gateways, while locks become free: one lock, for both."""
+def concurrent_requests_of_one_owner_share_a_lock(g, h):
+    """Concurrent requests of one owner at two gateways get the same lock, even while other locks become free."""
     names = [f"o/{i}" for i in range(4)]
     for _ in range(25):
         for name in names[:2]:
@@ -138,8 +138,8 @@ def free_at_once(g, h):
     return sum(pools, [])
 
 
-def hang_up(g, h):
-    """Whoever closes the connection leaves all queues, and holds nothing."""
+def disconnect_leaves_all_queues(g, h):
+    """A client that disconnects leaves all queues and holds no lock."""
     names = ("h/0", "h/1", "h/2")
     for name in names:
         equal(g.acquire(name, "other").status, 200, "taken")
@@ -152,8 +152,8 @@ def hang_up(g, h):
     equal(holders(g, names), {}, "holders")
 
 
-def eight_workers(g, h):
-    """A pool of three: never two on one."""
+def workers_never_share_a_lock(g, h):
+    """Eight workers use a pool of three locks, and no lock has two holders."""
     names, mutex, busy, wrong, used = ("p/0", "p/1", "p/2"), threading.Lock(), set(), [], []
     all_busy = threading.Event()
 
@@ -186,7 +186,7 @@ def eight_workers(g, h):
     wait_for("all to be free", SECONDS, lambda: holders(g, names) == {})
 
 
-def malformed(g):
+def malformed_requests_are_rejected(g):
     for names in ([], "a", [1], ["a", "a"], ["a", ""], ["a", "../b"], [f"n{i}" for i in range(65)], None, {"a": 1}):
         document = problem(g.post("acquire-any", {"lock_ids": names, "owner_id": "me", "ttl": 1}), 400, "bad-request",
                            f"lock_ids {names}")
@@ -200,8 +200,8 @@ def malformed(g):
     equal(g.release("m/0", "me").status, 200, "release")
 
 
-def rates(c):
-    """It counts as often as it names locks; what is not there any more, the next ones wait for."""
+def each_name_counts_against_the_rate(c):
+    """Each named lock counts against the rate limit, and any excess delays later requests."""
     g = Gateway(c, "slow", (*PATIENT, "--rate-subject", "60/h:10", "--rate-owner", "60/h:6")).wait_ready()
 
     def left(answer):
@@ -217,12 +217,12 @@ def rates(c):
     equal(g.process.end(), 0, "a clean end")
 
 
-def large_pool(g):
+def pool_of_64_works(g):
     names = [f"large/{i}" for i in range(64)]
     equal([take(g, names, f"worker-{i}").json["lock_id"] for i in range(64)], names, "a pool of 64")
 
 
-def older_level(t):
+def route_works_below_level_5(t):
     """A cluster that is held below level 5 has no pool command, and the gateway still serves the route."""
     c = t.cluster(1)
     c.nodes[1].data += "-held"
@@ -231,9 +231,9 @@ def older_level(t):
         pass
     g = Gateway(c.start(), "held", PATIENT).wait_ready()
     equal(c.cli_json("status")["level"], 0, "level")
-    in_order(g, g)
-    lost_answer(g, g)
-    while_waiting(g, g)
+    first_free_lock_is_granted(g, g)
+    retry_returns_the_same_lock(g, g)
+    retry_shares_the_waiting_request(g, g)
 
 
 def main(t):
@@ -243,16 +243,16 @@ def main(t):
     g, h = (Gateway(c, name, options).wait_ready() for name in ("1", "2"))
     left = free_at_once(g, h)
     equal(holders(g, left), {}, "locks granted in addition to the reported one")
-    in_order(g, h)
-    lost_answer(g, h)
-    while_waiting(g, h)
-    at_once(g, h)
-    hang_up(g, h)
-    eight_workers(g, h)
-    malformed(g)
-    rates(c)
-    large_pool(g)
-    older_level(t)
+    first_free_lock_is_granted(g, h)
+    retry_returns_the_same_lock(g, h)
+    retry_shares_the_waiting_request(g, h)
+    concurrent_requests_of_one_owner_share_a_lock(g, h)
+    disconnect_leaves_all_queues(g, h)
+    workers_never_share_a_lock(g, h)
+    malformed_requests_are_rejected(g)
+    each_name_counts_against_the_rate(c)
+    pool_of_64_works(g)
+    route_works_below_level_5(t)
     check(b'requests_total{call="acquire_any",status="200"}' in g.get("/metrics").body, "metrics")
     for x in (g, h):
         equal(x.process.end(), 0, "a clean end")

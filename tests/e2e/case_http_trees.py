@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Locks of whole directories over HTTP: who is in the way is told with the lock that is, also by other protocols; and
-two owners that share a lock and both want it alone."""
+"""Tree locks over HTTP: a conflict names the blocking lock and its holder, in every protocol.  Also tests two shared
+holders that both upgrade."""
 # seconds: 8
 import os
 import sys
@@ -13,13 +13,13 @@ TREE = "deploy/.holdfast"
 
 
 def refused(answer, owner, blocker, what):
-    """A refusal names the holder and, where that is another one, the lock that it holds."""
+    """Check that the conflict names the holder, and the blocking lock if it is not the requested one."""
     equal((answer.status, answer.json["lock_acquired"], answer.json["owner_id"], answer.json.get("blocked_by")),
           (409, False, owner, blocker), f"{what}: {answer}")
 
 
-def in_a_tree(g):
-    """Somebody has the tree: nobody else gets what is in it, and is told why."""
+def tree_lock_blocks_locks_inside(g):
+    """While a tree is locked, other owners cannot lock a path in it, and the error gives the reason."""
     equal(g.acquire(TREE, "ops", ttl=600).status, 200, "the tree")
     for name in ("deploy/web", "deploy/eu/west/web"):
         refused(g.acquire(name, "ci"), "ops", TREE, name)
@@ -41,8 +41,8 @@ def in_a_tree(g):
     equal(set(problem(g.get("/locks/deploy/web"), 404, "free", "free")), {"type", "title", "status", "detail"}, "free")
 
 
-def around_a_tree(g):
-    """Somebody has something in it, perhaps the owner that wants the tree."""
+def lock_inside_blocks_the_tree_lock(g):
+    """Request a tree lock while the same owner or another owner holds a lock inside the tree."""
     equal(g.acquire("deploy/eu/web", "ci").status, 200, "a lock in it")
     for owner in ("ops", "ci"):
         refused(g.acquire(TREE, owner), "ci", "deploy/eu/web", f"the tree, for {owner}")
@@ -62,14 +62,14 @@ def around_a_tree(g):
         equal(g.release(name, owner).status, 200, "release")
 
 
-def no_semaphore(g):
+def tree_lock_rejects_a_limit(g):
     for what, body in (("acquire", {"lock_id": TREE}), ("acquire-any", {"lock_ids": ["x", TREE]})):
         answer = problem(g.post(what, {**body, "owner_id": "ops", "ttl": 30, "limit": 2}), 400, "bad-request", what)
         check("limit" in answer["detail"], f"{what} says why: {answer}")
 
 
-def other_protocols(g):
-    """An operator stops all reboots and all runs of Terraform by one lock each, which waits for those under way."""
+def tree_lock_blocks_fleetlock_and_terraform(g):
+    """One tree lock blocks all reboots or all Terraform runs, after waiting for those in progress."""
     def refusals():
         answer = g.call("POST", "/fleetlock/v1/pre-reboot", {"client_params": {"id": "web7", "group": "default"}},
                         headers={"fleet-lock-protocol": "true"})
@@ -96,8 +96,8 @@ def other_protocols(g):
         equal(g.release(tree + "/.holdfast", "ops").status, 200, tree)
 
 
-def both_want_it_alone(g, h):
-    """The second one of two is refused, since neither could ever go on."""
+def second_upgrade_is_refused(g, h):
+    """The second of two upgrades is refused because it would deadlock."""
     for owner in ("one", "two"):
         equal(g.acquire("pair", owner, mode="shared").status, 200, f"{owner} shares")
     first = g.send_acquire("pair", "one", wait=60)
@@ -116,8 +116,8 @@ def both_want_it_alone(g, h):
     equal(g.release("pair", "one").status, 200, "release")
 
 
-def share_runs_out(g, h):
-    """Who shares the lock and waits to have it alone stays in line though the shared lease ends meanwhile."""
+def upgrade_stays_queued_after_expiry(g, h):
+    """An upgrade stays queued when the owner's shared lease expires."""
     for what, locks in (("acquire", {"lock_id": "pair"}), ("acquire-any", {"lock_ids": ["pair"]})):
         equal(g.acquire("pair", "one", mode="shared", ttl=SHORT_TTL).status, 200, "one shares")
         equal(g.acquire("pair", "two", mode="shared").status, 200, "two shares")
@@ -134,12 +134,12 @@ def share_runs_out(g, h):
 
 
 def all_of_it(g, h):
-    in_a_tree(g)
-    around_a_tree(g)
-    no_semaphore(g)
-    other_protocols(g)
-    both_want_it_alone(g, h)
-    share_runs_out(g, h)
+    tree_lock_blocks_locks_inside(g)
+    lock_inside_blocks_the_tree_lock(g)
+    tree_lock_rejects_a_limit(g)
+    tree_lock_blocks_fleetlock_and_terraform(g)
+    second_upgrade_is_refused(g, h)
+    upgrade_stays_queued_after_expiry(g, h)
 
 
 def main(t):

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Three machines, three commands: the first makes a cluster, the others join by what it prints; a fourth mounts the
-locks.  Then what goes wrong is typed: words that are wrong, used up or ended, and machines that are there already."""
+"""One machine creates a cluster, two join with the command that it prints, and a fourth mounts it.  Also tests invalid,
+used and expired join tokens, and machines that have already joined."""
 # seconds: 30
 # sanitized: no
 import os
@@ -12,7 +12,7 @@ from cluster import check, equal, run_case, wait_for  # noqa: E402
 from machines import Machines  # noqa: E402
 from typist import Typist, commands, roles  # noqa: E402
 
-# Who runs the cluster is root of the first machine alone, and so no node that comes.
+# Only root on the first machine is an administrator; joining nodes are not.
 POLICY = """
 {"version": 1,
  "roles": {"user": {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}]},
@@ -31,13 +31,13 @@ def three_commands(typist):
     typist.type("c", f"""python3 -c "{TAKE_PORT}" >taken & echo $! >pid; until [ -s taken ]; do sleep 0.1; done""")
     typist.refused("c", for_nodes, 71, "journalctl -u holdfastd")
     typist.type("c", "kill $(cat pid); while kill -0 $(cat pid); do sleep 0.1; done")
-    typist.type("c", for_nodes)  # It goes on where it stopped.
+    typist.type("c", for_nodes)  # The second run resumes the join.
     equal(roles(typist, "c"), {1: "voter", 2: "voter", 3: "voter"}, "three machines")
     typist.type("web1", for_mounts)
     return for_nodes, for_mounts
 
 
-def locks(typist):
+def joined_hosts_share_locks(typist):
     for host in ("a", "b", "c", "web1"):
         typist.type(host, f"set -C; echo mine >/locks/{host} && echo renew 10m >>/locks/{host}")
         typist.refused("web1", f"set -C; echo mine >/locks/{host}", 1, "cannot overwrite")
@@ -46,8 +46,8 @@ def locks(typist):
     check("need root" in said and "chown" not in said, f"doctor without root: {said}")
 
 
-def one_is_lost(typist):
-    """Also mounts that were there before the other nodes find these."""
+def mounts_survive_a_lost_node(typist):
+    """Mounts fail over to nodes that joined after the mounts started."""
     typist.type("a", "kill -9 $(cat /run/holdfastd.pid)")
     for host in ("a", "b", "c", "web1"):
         wait_for(f"a lock on {host}", 60, lambda host=host: typist.type(
@@ -55,8 +55,8 @@ def one_is_lost(typist):
     typist.type("a", "systemctl start holdfastd")
 
 
-def with_policy(typist):
-    """A new node judges clients by the policy that the others have."""
+def new_node_inherits_the_policy(typist):
+    """A new node authorizes clients with the cluster's existing policy."""
     for host in ("a", "b", "c"):
         typist.machines[host].write("/etc/holdfast/who.json", POLICY)
         typist.type(host, "echo 'policy /etc/holdfast/who.json' >>/etc/holdfast/node.conf; systemctl restart holdfastd")
@@ -75,8 +75,8 @@ def with_policy(typist):
     typist.refused("d", "holdfast --cluster d:7100 --tls /etc/holdfast/tls-mount break x --token 1", 77, "policy")
 
 
-def without_systemd(typist):
-    """Each command says what is to be started, and goes on when that runs."""
+def join_works_without_systemd(typist):
+    """Without systemd, each command prints what to start and continues once that is running."""
     def start_node(host, text):
         said = typist.type(host, text, 1)
         start = re.search(r"(runuser -u holdfastd -- holdfastd --config \S+\.conf)", said)
@@ -97,7 +97,7 @@ def without_systemd(typist):
     typist.refused("f", "set -C; echo x >/locks/job", 1, "cannot overwrite")
 
 
-def refusals(typist, for_nodes, for_mounts):
+def invalid_joins_are_refused(typist, for_nodes, for_mounts):
     word = for_nodes.split()[-1]
     wrong = word[:-1] + ("0" if word[-1] != "0" else "1")
     errors = {typist.refused("d", f"holdfast cluster join {bad}", 2).replace(bad, "") for bad in (wrong, word[:-3])}
@@ -116,7 +116,7 @@ def refusals(typist, for_nodes, for_mounts):
     check(len(roles(typist, "b")) == 3, "a machine came twice")
     equal(len(typist.ask("cluster create", "a", "holdfast cluster create")["invitations"]), 2, "again")
 
-    # The same word again does not bring a node back that has lost its data, and does not say that it did.
+    # Reusing the join token neither readmits a node that has lost its data nor reports success.
     typist.type("c", "systemctl stop holdfastd; mv /var/lib/holdfast/node /root/kept")
     typist.refused("c", for_nodes, 1, "node 3", "journalctl -u holdfastd", "data")
     typist.type("c", "systemctl stop holdfastd; rm -r /var/lib/holdfast/node; mv /root/kept /var/lib/holdfast/node; "
@@ -140,11 +140,11 @@ def main(t):
     with Machines(t, ["a", "b", "c", "d", "e", "f", "web1"]) as machines:
         typist = Typist(t, machines)
         words = three_commands(typist)
-        locks(typist)
-        one_is_lost(typist)
-        refusals(typist, *words)
-        with_policy(typist)
-        without_systemd(typist)
+        joined_hosts_share_locks(typist)
+        mounts_survive_a_lost_node(typist)
+        invalid_joins_are_refused(typist, *words)
+        new_node_inherits_the_policy(typist)
+        join_works_without_systemd(typist)
 
 
 if __name__ == "__main__":

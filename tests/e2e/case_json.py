@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What `holdfast --json` prints of a real cluster has exactly the fields that holdfast-json(5) describes."""
+"""The output of `holdfast --json` has exactly the fields that holdfast-json(5) describes."""
 # seconds: 12
 import json
 import os
@@ -44,7 +44,7 @@ SEEN = set()
 
 
 def judge(value, kind, where):
-    """Is the value of this type?"""
+    """Check a value against its documented type."""
     if kind.endswith(" or null"):
         if value is None:
             return
@@ -76,8 +76,8 @@ def judge_object(value, shape, where):
     equal(unknown, [], f"{where}: fields that {os.path.basename(PAGE)} does not describe")
 
 
-def judge_events(events, m):
-    """The lines of `events`; it ends behind the one of a lock that got another name."""
+def check_events(events, m):
+    """Check the lines of `events`, up to the event for a renamed lock."""
     os.close(m.acquire("moved"))
     os.rename(m.path("moved"), m.path("moved2"))
     for line in events.stdout:
@@ -137,7 +137,7 @@ def main(t):
     for extra in ([], ["--certificate"]):
         ask("policy check", "policy", "check", policy, "mount/x", "read", "a", *extra, ok=False)
     m = c.mount("a")
-    judge_events(events, m)
+    check_events(events, m)
     judge_object(json.loads(subprocess.run([t.program("holdfast"), "status", "--json", "--mount", m.dir], check=True,
                                            timeout=60, stdout=subprocess.PIPE).stdout), "status", "status of a mount")
     c.nodes[3].kill()
@@ -150,10 +150,10 @@ def main(t):
     failed = c.cli("show", "free", "--errors", ok=False)
     judge(json.loads(failed.stdout), "error", "error")
     equal(json.loads(failed.stdout)["exit_status"], 66, "exit status in an error")
-    # What the page has and no answer had: a name that is wrong there, or is gone.
+    # A documented field that appears in no output is misspelled or obsolete.
     never = {(shape, name) for shape, fields in SHAPES.items() for name in fields} - SEEN
-    never.discard(("node", "reason"))  # Of nodes that can't serve.
-    never.discard(("events", "bytes"))  # Of a gap.
+    never.discard(("node", "reason"))  # Only for nodes that cannot serve.
+    never.discard(("events", "bytes"))  # Only for a gap.
     never -= {("hold", "via"), ("waiter", "via")}  # These need a gateway: case_holder_hosts.py checks them.
     never -= {(shape, name) for shape in SHAPES if shape.startswith("member ") for name in SHAPES[shape]}
     never -= {(shape, name) for shape in MACHINES for name in SHAPES[shape]}

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Key servers as they are: busy, empty, damaged, slow, choosy.  A gateway is ready when it could check a token, says
-why when it could not, and asks no more often than it should."""
+"""Key servers that are busy, empty, corrupt or slow, or that require credentials.  The gateway is ready only when it
+can verify tokens, reports the reason otherwise, and limits its request rate."""
 # seconds: 2
 # sanitized: no
 import gzip
@@ -39,7 +39,7 @@ class Keys:
         wait_for("the gateway to serve", 60, lambda: self.records("address", "version"))
 
     def log(self):
-        """What it wrote; the test's own first line has the whole command."""
+        """Return the log without its first line, in which the test records the command."""
         return self.g.process.text().partition("\n")[2]
 
     def records(self, *keys, **values):
@@ -49,7 +49,7 @@ class Keys:
         return self.records("from", "why", "next_try_s")
 
     def fetch(self):
-        """Have the keys read again, as an operator would, and wait for what comes of it."""
+        """Trigger a key reload as an operator would, and wait for the result."""
         n = len(self.server.requests)
         self.g.process.signal(signal.SIGHUP)
         wait_for("the keys to be asked for", 60, lambda: len(self.server.requests) > n)
@@ -74,8 +74,8 @@ def refused_without_keys(k, key, what):
     check(1 <= int(answer.headers["retry-after"]) <= 30, f"{what}: Retry-After: {answer.headers}")
 
 
-def without_keys(k, key):
-    """Nothing usable came yet: the server is left alone, and /readyz says what is wrong."""
+def gateway_is_not_ready_without_keys(k, key):
+    """Until it has usable keys, the gateway limits its requests and /readyz gives the reason."""
     k.unready("429")
     line, = k.failures()
     check(1200 <= int(line["next_try_s"]) <= 1260, line)
@@ -98,14 +98,14 @@ def without_keys(k, key):
         equal([k.server.address in x["from"] for x in lines], [True], f"lines about {name}")
 
 
-def with_keys(k, key, other):
+def failed_fetch_keeps_the_keys(k, key, other):
     k.server.answer(key_set(key, {**other.jwk(), "use": "enc"}))
     k.fetch()
     k.g.wait_ready()
     equal(len(k.records("why", level="info", key="b")), 1, "a key for encryption is nothing to warn of")
     problem(k.get(key), 404, "free", "a good token")
     equal(k.g.metric("holdfast_gateway_token_keys"), 1, "usable keys")
-    # What is no key set changes nothing, and tokens with unknown keys don't make the gateway ask more often.
+    # An invalid key set is ignored, and tokens with unknown keys do not raise the request rate.
     for status, body in ((500, "oops"), (200, "<html>We are back soon</html>"), (200, '{"keys": [{"kty'),
                          (302, key_set(other)), (503, "{}")):
         n = len(k.failures())
@@ -133,8 +133,8 @@ def with_keys(k, key, other):
     k.g.wait_ready()
 
 
-def slow(k, key, other):
-    """While a set trickles in, known tokens are served, and one by a new key waits for it."""
+def slow_download_delays_only_new_keys(k, key, other):
+    """During a slow key download, known tokens are accepted and a token with a new key waits."""
     rest = threading.Event()
     answers = []
     k.server.answer(key_set(key, other), hold=rest)
@@ -151,8 +151,8 @@ def slow(k, key, other):
     problem(k.get(Key("c")), 401, "unauthorized", "a key that the server does not have")
 
 
-def credentials(t, c, key):
-    """A server that wants a token, as Kubernetes does; the token is renewed in its file."""
+def key_server_token_is_sent_and_reloaded(t, c, key):
+    """The key server requires a token, as Kubernetes does, and the token file is replaced."""
     token = os.path.join(t.directory, "key-server-token")
     server = KeyServer()
     server.answer(key_set(key))
@@ -171,8 +171,8 @@ def credentials(t, c, key):
     check("t0ken" not in k.log(), "the log has the server's token")
 
 
-def discovery(t, c, key):
-    """Without --jwks the issuer itself says where its keys are."""
+def keys_are_discovered_from_the_issuer(t, c, key):
+    """Without --jwks, the gateway discovers the key set's URL from the issuer."""
     token = os.path.join(t.directory, "issuer-token")
     with open(token, "w") as f:
         f.write("first")
@@ -198,8 +198,8 @@ def discovery(t, c, key):
           [(configuration, "Bearer first"), ("/certs", None)], "who got the credential")
 
 
-def proxies(c):
-    """A key server elsewhere is reached by the proxy of the environment, one on this machine is not."""
+def only_remote_servers_use_the_proxy(c):
+    """The environment's proxy is used for a remote key server, but not for a local one."""
     with socket.create_server(("127.0.0.1", 0)) as proxy, socket.create_server(("127.0.0.1", 0)) as near:
         address = f"127.0.0.1:{proxy.getsockname()[1]}"
         env = {**os.environ, "https_proxy": f"http://me:{SECRET}@{address}", "no_proxy": ""}
@@ -231,13 +231,13 @@ def main(t):
     server, key, other = KeyServer(), Key("a"), Key("b")
     server.answer("slow down", 429, Retry_After=1200)
     k = Keys(c, "1", server, user=f"me:{SECRET}@", query=f"?key={SECRET}")
-    without_keys(k, key)
-    with_keys(k, key, other)
-    slow(k, key, other)
+    gateway_is_not_ready_without_keys(k, key)
+    failed_fetch_keeps_the_keys(k, key, other)
+    slow_download_delays_only_new_keys(k, key, other)
     check(SECRET not in k.log() and SECRET not in str(k.g.get("/metrics").body), "the URL's secrets are told")
-    credentials(t, c, key)
-    discovery(t, c, key)
-    proxies(c)
+    key_server_token_is_sent_and_reloaded(t, c, key)
+    keys_are_discovered_from_the_issuer(t, c, key)
+    only_remote_servers_use_the_proxy(c)
 
 
 run_case(main)

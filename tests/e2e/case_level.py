@@ -55,19 +55,19 @@ def holders(c):
 
 
 def held_from_the_start(t):
-    """A cluster that an operator holds at level 0, as one that was upgraded: each node remembers it in a file."""
+    """Start a cluster that is held at feature level 0, as after an upgrade.  Each node stores the hold in a file."""
     c = t.cluster(3, tls=True, options=["--level-wait", "1s"])
     for node in c.nodes.values():
         os.mkdir(node.data)
         with open(os.path.join(node.data, "level-held"), "w"):
             pass
     c.start()
-    c.cli("acquire", "used", "--timeout", "60s")  # Only one that was used has something to go back to.
+    c.cli("acquire", "used", "--timeout", "60s")  # An unused cluster has no state to roll back to.
     return c
 
 
-def one_version(t, c):
-    """All programs and all that they show say the same."""
+def programs_report_one_version(t, c):
+    """All programs and outputs report the same version."""
     s = status(c)
     versions = {n["version"] for n in s["nodes"]}
     equal(len(versions), 1, f"versions: {versions}")
@@ -79,7 +79,7 @@ def one_version(t, c):
     check(lines[0].endswith("VERSION") and lines[1].endswith(version), f"the column: {lines}")
 
 
-def held(c):
+def held_level_is_reported(c):
     wait_until_held_by(c, [1, 2, 3])
     s = status(c)
     equal((s["level"], s["level_rises_ms"]), (0, 0), "level, rises")
@@ -89,8 +89,8 @@ def held(c):
     wait_for("--check to accept a held level", 60, lambda: problems(c) == (0, []), 0.1)
 
 
-def one_is_away(c):
-    """It may hold the level: so a release is not done, and says who."""
+def release_names_an_unreachable_node(c):
+    """An unreachable node may hold the feature level, so --release does not complete and names that node."""
     away = c.followers()[0]
     away.kill()
     wait_for("--check to report the node", 60, lambda: problems(c) == (1, [("away", away.id)]), 0.1)
@@ -109,7 +109,7 @@ def one_is_away(c):
     equal(status(c)["level"], 0, "level: one holder is enough")
 
 
-def released(c):
+def level_rises_after_release(c):
     c.cli("cluster", "level", "--release")
     newest = status(c)["level_newest"]
     wait_for("the level to rise", 60, lambda: status(c)["level"] == newest, 0.1)
@@ -119,7 +119,7 @@ def released(c):
     equal(holders(c), {1: True, 2: True, 3: True}, "holders")
 
 
-def no_majority(c):
+def lost_quorum_is_reported(c):
     for node in c.followers():
         node.kill()
     wait_for("the leader to give up", 60, lambda: problems(c)[0] == 69, 0.1)
@@ -131,13 +131,13 @@ def no_majority(c):
 
 def main(t):
     c = held_from_the_start(t)
-    one_version(t, c)
-    held(c)
-    one_is_away(c)
-    released(c)
+    programs_report_one_version(t, c)
+    held_level_is_reported(c)
+    release_names_an_unreachable_node(c)
+    level_rises_after_release(c)
     for wrong in (["cluster"], ["cluster", "fly"], ["cluster", "level", "--hold", "--release"], ["ls", "--check"]):
         equal(c.cli(*wrong, ok=False).returncode, 2, f"holdfast {' '.join(wrong)}")
-    no_majority(c)
+    lost_quorum_is_reported(c)
 
 
 if __name__ == "__main__":

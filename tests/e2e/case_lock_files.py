@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""What programs expect of their lock files, from one host to another: on a local disk all of it holds.
+"""Common lock file idioms behave across hosts as they do on a local disk.
 
-Mounts a and b have the option files; c and d have none, and keep what does not contradict leases."""
+Mounts a and b use the option files.  Mounts c and d do not, and support the idioms that are compatible with leases."""
 # seconds: 20
 # sanitized: no
 import copy
@@ -20,8 +20,8 @@ EX, NB, UN = fcntl.LOCK_EX, fcntl.LOCK_NB, fcntl.LOCK_UN
 
 
 def is_locked(mount, name):
-    """By flock, for another host.  (Unlocks by itself: without the option files a name can't be removed
-    while another host has it locked, and close() may return a moment before its lock has ended.)"""
+    """Return whether flock finds the file locked.  The probe unlocks explicitly, because close() may return before the
+    release, and without the option files a name cannot be removed while another host has it locked."""
     fd = os.open(mount.path(name), os.O_RDWR)
     try:
         fcntl.flock(fd, EX | NB)
@@ -55,8 +55,8 @@ def below(mount, directory):
     return view
 
 
-def made_and_locked(here, there):
-    """O_EXCL, then flock: held as long as it is locked, and the file stays (Symfony, Java)."""
+def created_file_stays_locked_by_flock(here, there):
+    """After O_EXCL and flock, the lock is held until the unlock and the file remains (Symfony, Java)."""
     fd = here.acquire("made")
     fcntl.flock(fd, EX | NB)
     yield "who made a file and locked it has lost it", lambda: is_locked(there, "made")
@@ -72,8 +72,8 @@ def made_and_locked(here, there):
         os.unlink(here.path(name))
 
 
-def prepared(here, there):
-    """install(1), Ansible: a file for others, with its mode."""
+def installed_file_keeps_its_mode(here, there):
+    """install(1) and Ansible create a file with a given mode for other programs to lock."""
     subprocess.run(["install", "-m", "666", "/dev/null", here.path("prepared")], check=True)
     yield "a prepared file is gone", lambda: os.path.exists(there.path("prepared"))
     equal(os.stat(there.path("prepared")).st_mode & 0o777, 0o666, "mode")
@@ -81,8 +81,8 @@ def prepared(here, there):
     os.unlink(here.path("prepared"))
 
 
-def renamed_by_links(here, there):
-    """Dovecot: lock a file of one's own, link it to the lock's name, go on with the descriptor."""
+def lock_follows_a_hard_link(here, there):
+    """Dovecot locks a private file, links it to the lock's name and keeps using the descriptor."""
     fd = here.acquire("own")
     fcntl.lockf(fd, EX | NB)
     os.link(here.path("own"), here.path("linked"))
@@ -95,8 +95,8 @@ def renamed_by_links(here, there):
     os.close(fd)
 
 
-def stamp(here, there):
-    """Once a day in the cluster: what was written under the lock is there for the next one."""
+def next_holder_reads_the_stamp(here, there):
+    """A daily job's stamp, written under the lock, is visible to the next holder."""
     with open(here.path("stamp"), "ab") as f:
         fcntl.flock(f, EX)
         f.write(b"today\n")
@@ -106,8 +106,8 @@ def stamp(here, there):
     os.unlink(here.path("stamp"))
 
 
-def living_maker(here, there, how):
-    """Its lock lasts as long as it lives, however it made it, and no longer."""
+def lock_lasts_as_long_as_its_creator(here, there, how):
+    """A lock is held exactly as long as its creator lives, whichever call created it."""
     holder = subprocess.Popen(["bash", "-c", how % here.path("maker") + "; echo; read"], start_new_session=True,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     holder.stdout.readline()
@@ -118,8 +118,8 @@ def living_maker(here, there, how):
     wait_for("the lock of a dead process to end", 60, lambda: not os.path.lexists(there.path("maker")))
 
 
-def text(here, there):
-    """Reads say what was written, whoever holds what."""
+def read_returns_the_contents(here, there):
+    """A read returns the written contents, whether or not the file is locked."""
     fd = here.acquire("text")
     for part in (b"one\n", b"x" * 350, b"\nrenew\n"):
         os.write(fd, part)
@@ -136,8 +136,8 @@ def text(here, there):
     os.close(fd)
 
 
-def opened_when_it_exists(here, there):
-    """filelock 3.13 to 3.20: a lock file that exists is opened without O_CREAT, and its holder may go before."""
+def existing_lock_file_opens_without_o_creat(here, there):
+    """filelock 3.13 to 3.20 opens an existing lock file without O_CREAT, and the holder may release it first."""
     with open(here.path("exists"), "a", encoding="utf-8") as f:
         fcntl.flock(f, EX)
         check(os.path.exists(there.path("exists")), "a lock that is held")
@@ -153,12 +153,14 @@ def main(t):
     plain = [c.mount(name, options=f"ttl={TTL_S}s,timeout=60s,session_ttl=10m") for name in "cd"]
     pairs = [(a, b), [below(m, "plain") for m in plain], [below(m, "mixed") for m in (a, plain[0])]]
     makers = ("set -C; echo $$ >'%s'", "mkdir '%s'", "ln -s text '%s'")
-    outlast_ttl([*(part(*pair) for pair in pairs for part in (made_and_locked, prepared)),
-                 *(living_maker(below(a, f"m{i}"), below(b, f"m{i}"), how) for i, how in enumerate(makers))])
+    outlast_ttl([*(part(*pair) for pair in pairs
+                   for part in (created_file_stays_locked_by_flock, installed_file_keeps_its_mode)),
+                 *(lock_lasts_as_long_as_its_creator(below(a, f"m{i}"), below(b, f"m{i}"), how)
+                   for i, how in enumerate(makers))])
     for here, there in pairs:
-        for part in (renamed_by_links, stamp):
+        for part in (lock_follows_a_hard_link, next_holder_reads_the_stamp):
             part(here, there)
-    for part in (text, opened_when_it_exists):
+    for part in (read_returns_the_contents, existing_lock_file_opens_without_o_creat):
         part(a, b)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Logs that nobody reads: a node, a mount and a gateway work on, count what they drop, and tell it."""
+"""A node, a mount and a gateway keep working when their log is not read, and report how many lines they dropped."""
 # seconds: 1
 import contextlib
 import http.client
@@ -14,7 +14,7 @@ from gateway import Gateway  # noqa: E402
 
 
 class FullPipe:
-    """A place for programs whose standard error is a pipe that is full."""
+    """A `place` for cluster.Process in which standard error is a full pipe."""
 
     def __init__(self, t, name):
         self.path = os.path.join(t.directory, name + ".fifo")
@@ -40,7 +40,7 @@ class FullPipe:
 
 
 def dropped(address, component):
-    """What the metrics say."""
+    """Return the number of dropped lines from the metrics."""
     connection = http.client.HTTPConnection(address, timeout=60)
     connection.request("GET", "/metrics")
     lines = connection.getresponse().read().decode().splitlines()
@@ -50,7 +50,7 @@ def dropped(address, component):
 
 
 def probe(node):
-    """What a load balancer's health check sends to the wrong port."""
+    """Imitate a load balancer's health check on the wrong port."""
     with socket.create_connection((node.host, node.client_port), timeout=60) as s:
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
         equal(s.recv(100), b"", "the answer to what is no frame")

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
-"""A node's address can be changed, before and after it was started there; what can't be done is said
-at once, with the remedy: by the command that asks for it, and by the node that can't work or whose
-clock is off."""
+"""A node's address can be changed before or after it starts at the new one.  An impossible change fails immediately
+with a remedy, and a node that cannot work or has a wrong clock logs a remedy too."""
 # seconds: 20
 import os
 import re
@@ -12,11 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
-WAITED_LONG = 55  # s; members' commands give up after 60, if nothing is final before.
+WAITED_LONG = 55  # Seconds.  Membership commands time out after 60 unless they fail earlier.
 
 
 def move(c, node):
-    """Other ports from now on, as far as its own options go."""
+    """Give the node new ports in its own options only."""
     test = c.test
     node.raft_port, node.client_port = test.free_port(node.host), test.free_port(node.host)
     node.raft_address = f"{node.host}:{node.raft_port}"
@@ -40,7 +39,7 @@ def set_clock(path, ahead_s):
 
 
 def wrong_clock(c, ahead_s):
-    """An environment in which the wall clock is wrong, and the file that says by how much."""
+    """Return an environment with a skewed wall clock, and the file that sets the offset."""
     path = os.path.join(c.test.directory, "clock")
     with open(path, "wb") as f:
         f.write(struct.pack("<qq", ahead_s * 10**9, 0))
@@ -48,7 +47,7 @@ def wrong_clock(c, ahead_s):
                   "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 
 
-def moved(c):
+def address_can_be_changed(c):
     c.wait_digests_equal()  # The follower must have recorded its address.
     node, other = c.followers()
     node.kill()
@@ -73,7 +72,7 @@ def moved(c):
     other.start()
     node.member = right
     in_log(other, "option=", "recorded=", "127.0.0.1:1,127.0.0.1:2", node.raft_address)
-    # First the command, then the node; and the leader's own.
+    # Run the command before moving the node, and move the leader itself.
     leader = c.wait_leader()
     cluster = c.addresses()
     move(c, leader)
@@ -87,8 +86,8 @@ def moved(c):
     equal(c.cli("member", "move", "9=127.0.0.1:1,127.0.0.1:2", ok=False).returncode, 1, "no such node")
 
 
-def not_there(c):
-    """Nodes that nobody has started."""
+def unstarted_node_is_reported(c):
+    """Membership commands for nodes that were never started."""
     new = c.add_node(4)
     new.joining = True
     c.nodes.pop(4)
@@ -109,7 +108,7 @@ def not_there(c):
     new.process.end()
 
 
-def no_majority(c):
+def commands_explain_a_lost_quorum(c):
     c.wait_leader()
     one, two, three = c.nodes.values()
     two.kill()
@@ -126,9 +125,9 @@ def no_majority(c):
 
 def main(t):
     c = t.cluster(3).start()
-    moved(c)
-    not_there(c)
-    no_majority(c)
+    address_can_be_changed(c)
+    unstarted_node_is_reported(c)
+    commands_explain_a_lost_quorum(c)
 
 
 if __name__ == "__main__":

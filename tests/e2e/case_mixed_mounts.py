@@ -22,7 +22,7 @@ from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s,dircache=0"
 
 
-def leases(holder, other):
+def leases_exclude_the_other_mount(holder, other):
     fd = holder.acquire("lease")
     os.write(fd, b"a note")
     os.write(fd, b"renew 20m")
@@ -44,7 +44,7 @@ def leases(holder, other):
     os.unlink(holder.path("link"))
 
 
-def flock_handoff(holder, other):
+def flock_passes_to_the_other_mount(holder, other):
     held, waiting = (os.open(m.path("flock"), os.O_CREAT | os.O_RDWR) for m in (holder, other))
     fcntl.flock(held, fcntl.LOCK_EX)
     expect_errno(errno.EAGAIN, lambda: fcntl.flock(waiting, fcntl.LOCK_SH | fcntl.LOCK_NB), "flock of a held file")
@@ -59,7 +59,7 @@ def flock_handoff(holder, other):
     os.close(waiting)
 
 
-def byte_ranges(holder, other):
+def byte_ranges_conflict(holder, other):
     first, second = (os.open(m.path("ranges"), os.O_CREAT | os.O_RDWR) for m in (holder, other))
     fcntl.lockf(first, fcntl.LOCK_EX, 10, 0)
     fcntl.lockf(second, fcntl.LOCK_EX | fcntl.LOCK_NB, 10, 10)
@@ -70,7 +70,7 @@ def byte_ranges(holder, other):
         os.close(fd)
 
 
-def small_files(writer, reader):
+def small_files_are_shared(writer, reader):
     content = bytes(range(256))
     with open(writer.path("file"), "wb") as f:
         f.write(content)
@@ -80,7 +80,7 @@ def small_files(writer, reader):
     expect_errno(errno.ENOENT, lambda: os.stat(writer.path("file")), "stat of a removed file")
 
 
-def tree_locks(holder, other):
+def tree_locks_exclude_the_other_mount(holder, other):
     os.makedirs(holder.path("tree"), exist_ok=True)
     os.close(holder.acquire("tree/.holdfast"))
     check(other.try_acquire("tree/job") is None, "a lock inside a locked tree was granted")
@@ -172,10 +172,10 @@ def main(t):
     t.need_fuse()
     check(t.arguments, "missing argument COMMIT: the release to test with")
     commit = t.arguments[0]
-    checks = [leases, flock_handoff, byte_ranges]
+    checks = [leases_exclude_the_other_mount, flock_passes_to_the_other_mount, byte_ranges_conflict]
     has_files_and_trees = released.is_at_least(commit, "0.2.0")
     if has_files_and_trees:
-        checks += [small_files, tree_locks]
+        checks += [small_files_are_shared, tree_locks_exclude_the_other_mount]
     if released.is_at_least(commit, "0.3.0"):
         checks += [writes_under_flock, renames_under_flock]
     c = t.cluster(1)

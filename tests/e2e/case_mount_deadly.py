@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Requests that kill each daemon that tries them: while it deals with them, or later, when the cluster is asked.  Their
-callers get EIO; others see a pause, and keep what they hold."""
+"""A request that crashes every daemon, either on arrival or when it reaches the cluster, fails with EIO.  Other
+processes only see a pause and keep their locks."""
 # seconds: 5
 # sanitized: no
 import os
@@ -16,7 +16,7 @@ from inotify import CREATE, Inotify  # noqa: E402
 
 
 class Innocent(threading.Thread):
-    """Looks for a file that is not there until it is told to stop."""
+    """Looks up a missing file repeatedly until it is stopped."""
 
     def __init__(self, path):
         super().__init__(daemon=True)
@@ -42,9 +42,9 @@ def write(path, text):
         f.write(text)
 
 
-def not_told_twice(t, c):
-    """A mount repeats for its watchers that a file was removed elsewhere, and its daemon dies of it.  Meanwhile there
-    is another file of that name, which the next daemon must leave alone."""
+def replayed_unlink_spares_a_new_file(t, c):
+    """The daemon crashes while replaying a remote unlink for inotify watchers.  The next daemon must not remove a new
+    file of the same name."""
     until = t.directory + "/until"
     os.mkfifo(until)
     a = c.mount("watched", options="dirwatch", env={
@@ -56,7 +56,7 @@ def not_told_twice(t, c):
         watch.wait(CREATE)
         daemon = a.daemon()
         os.unlink(b.path("again"))
-        with open(until, "w", encoding="utf-8"):  # When the daemon is there.
+        with open(until, "w", encoding="utf-8"):  # Blocks until the daemon opens the FIFO.
             write(b.path("again"), "new")
         wait_for("another daemon", 60, lambda: a.daemon() not in (None, daemon))
         os.listdir(a.dir)
@@ -69,7 +69,7 @@ def main(t):
     t.faults = True
     c = t.cluster(1).start()
     c.wait_files()
-    not_told_twice(t, c)
+    replayed_unlink_spares_a_new_file(t, c)
     a = c.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m", env={
         "LD_PRELOAD": t.program("deathio.so"), "DEATHIO_READ": "kills-at-once", "DEATHIO_WRITE": "kills-later"})
     held = a.acquire("held")

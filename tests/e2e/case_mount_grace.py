@@ -44,7 +44,7 @@ def wait_signalled(holder):
     holder.stdout.buffer.peek()
 
 
-def partitioned(bench):
+def partitioned_holder_dies_before_the_next_grant(bench):
     """Session holds and leases, with a daemon restart before the loss and another during the grace period."""
     m = mount(bench, "partitioned", "lost=TERM,grace=2s")
     holders = {how: hold(bench, m, how, how) for how in ("flock", "fcntl", "lease")}
@@ -63,7 +63,7 @@ def partitioned(bench):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
-def resumed(bench):
+def resumed_session_releases_after_the_grace(bench):
     """A resumed session keeps a lost lock until the grace period ends, then releases it even if it is still open."""
     m = mount(bench, "resumed", "lost=TERM,grace=2s")
     holder = hold(bench, m, "resumed", "child")
@@ -75,7 +75,7 @@ def resumed(bench):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
-def exits_in_time(bench):
+def early_exit_releases_the_lock(bench):
     """A holder that exits during the grace period hands the lock on without waiting for the rest."""
     m = mount(bench, "exits", "lost=TERM,grace=1h")
     os.close(m.acquire("released"))
@@ -93,7 +93,7 @@ def exits_in_time(bench):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
-def frozen(bench):
+def frozen_holder_resumes_or_is_killed(bench):
     """A frozen holder continues if the session resumes during the grace period, and is killed otherwise."""
     m = mount(bench, "frozen", "lost=freeze,grace=3s")
     p, _, other = hold(bench, m, "frozen", "flock")
@@ -110,7 +110,7 @@ def frozen(bench):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
-def broken_and_terminated(bench):
+def break_and_unmount_kill_the_holder(bench):
     m = mount(bench, "terminated", "lost=TERM,grace=2s")
     p, _, other = hold(bench, m, "broken", "flock")
     bench.cluster.cli("break", "broken", "--token", bench.b.token("broken"))
@@ -124,7 +124,8 @@ def broken_and_terminated(bench):
 
 
 def main(t):
-    try_all(t, partitioned, resumed, exits_in_time, frozen, broken_and_terminated)
+    try_all(t, partitioned_holder_dies_before_the_next_grant, resumed_session_releases_after_the_grace,
+            early_exit_releases_the_lock, frozen_holder_resumes_or_is_killed, break_and_unmount_kill_the_holder)
 
 
 if __name__ == "__main__":

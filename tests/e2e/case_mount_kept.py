@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""What a service manager kept of a mount while it restarted it: the next start goes on with it.  If that can't be, the
-manager is told to keep it no longer.  Else each further start would get it, and who uses the mount wait for ever."""
+"""A restarted mount resumes from the descriptors that the service manager stored.  If it cannot, it asks the manager to
+drop them.  Otherwise every later start would receive them again, and users of the mount would hang."""
 # seconds: 5
 import array
 import os
@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 from cluster import check, equal, expect_errno, run_case  # noqa: E402
 from errno import ECONNABORTED, ENOTCONN  # noqa: E402
 
-# As systemd passes descriptors: from 3 on.
+# Passes descriptors starting at 3, as systemd does.
 START = """
 import os, sys
 names, *fds = sys.argv[1].split(" ")
@@ -26,7 +26,7 @@ os.execv(sys.argv[2], sys.argv[2:])
 
 
 class Manager:
-    """What of systemd a service sees."""
+    """A mock of systemd's interface to a service."""
 
     def __init__(self, t, argv):
         self.argv = argv
@@ -38,7 +38,7 @@ class Manager:
         self.process = None
 
     def start(self, *more):
-        # Out of the way of the numbers that they get.
+        # Avoid collisions with the target descriptor numbers.
         fds = [os.dup2(fd, 50 + i) for i, fd in enumerate(self.kept.values())]
         argv = [sys.executable, "-c", START, " ".join([":".join(self.kept), *map(str, fds)]), *self.argv, *more]
         with open(self.log, "ab") as log:
@@ -48,7 +48,7 @@ class Manager:
             os.close(fd)
 
     def hear(self):
-        """Take one message.  Return: its first word."""
+        """Receive one message and return its first word."""
         size = array.array("i", [0]).itemsize
         text, control, _, _ = self.socket.recvmsg(4096, socket.CMSG_SPACE(size))
         fields = dict(line.split("=", 1) for line in text.decode().split("\n"))
@@ -84,7 +84,7 @@ def main(t):
     try:
         manager.start()
         manager.hear_until("READY".__eq__)
-        # No file stays open there: each fork() of ours would close it, and wait for a mount that it holds itself.
+        # Keep no file open: a forked child would close it, and block on a mount whose descriptor it also holds.
         os.close(os.open(directory + "/x", os.O_CREAT | os.O_EXCL | os.O_RDWR))
         token = read(directory, "x", "token")
         manager.stop_for_a_restart()

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
-"""A mount's daemon is killed while a thread of it, which tells inotify of others' changes, waits for a directory that
-a program has locked with a request.  The dead can't be waited for until somebody answers that request: another daemon
-does, and nobody notices."""
+"""The daemon is killed while its inotify thread waits for a directory's inode lock, which a pending request holds.  The
+daemon cannot be reaped until that request completes, so the next daemon must serve it without a visible error."""
 # seconds: 5
 import contextlib
 import os
@@ -19,7 +18,7 @@ PATIENCE_S = 60
 
 
 class Maker(threading.Thread):
-    """Makes a file and removes it, again and again."""
+    """Creates and removes a file in a loop."""
 
     def __init__(self, path):
         super().__init__(daemon=True)
@@ -47,7 +46,7 @@ def states(pid):
     except (FileNotFoundError, ProcessLookupError):
         return found
     for tid in threads:
-        # One may end meanwhile.
+        # The thread may have exited.
         with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{tid}/stat", encoding="utf-8") as f:
             found[int(tid)] = f.read().rsplit(")", 1)[1].split()[0]
     return found
@@ -58,10 +57,10 @@ def sits_in_mount(pid):
 
 
 def stop_node_under(mount, node):
-    """Stop the node when that leaves a thread of the mount's daemon waiting.  Return: the daemon's pid."""
+    """Stop the node at a moment when this blocks a thread of the mount's daemon.  Return the daemon's pid."""
     def is_caught():
         node.process.stop()
-        for _ in range(5):  # Whatever is under way comes to its end.
+        for _ in range(5):  # Let the requests in flight complete.
             time.sleep(0.01)
             if sits_in_mount(mount.daemon()):
                 return mount.daemon()

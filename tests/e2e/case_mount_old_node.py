@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A mount with more locks than a node tells at once, on a node of 0.1.0, which can't go on where it stopped: another
-daemon looks through them once, and does not ask for ever."""
+"""A 0.1.0 node cannot paginate its list of locks.  If a mount holds more than one page, a new daemon reads the list
+once instead of looping forever."""
 # seconds: 5
 # released: yes
 # sanitized: no

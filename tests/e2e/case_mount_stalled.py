@@ -46,7 +46,7 @@ def holder_keeps_its_lock(t, m, kind):
     equal(holder.end(), -signal.SIGTERM, f"the signal that ended the holder of {holder.name}")
 
 
-def stopped_daemon(t, c):
+def stopped_daemon_is_replaced(t, c):
     holder_keeps_its_lock(t, c.mount("session", options=f"{SHORT_SESSION},lost=KILL"), "flock")
     holder_keeps_its_lock(t, c.mount("leases", options=SHORT_LEASES), "kept")
     holder_keeps_its_lock(t, local_mount(t, c, "local", f"{SHORT_SESSION},lost=KILL"), "flock")
@@ -59,7 +59,7 @@ def stopped_daemon(t, c):
     equal(holder.wait(60), -signal.SIGKILL, "the signal for an expired lease")
 
 
-def stuck_daemon(t, c, how):
+def next_daemon_completes_a_hung_request(t, c, how):
     """The next daemon completes the request in which its predecessor hung."""
     m = c.mount(how, options=SHORT_SESSION,
                 env={"LD_PRELOAD": t.program("deathio.so"), "DEATHIO_READ": "poison", "DEATHIO_HANG": how})
@@ -67,14 +67,14 @@ def stuck_daemon(t, c, how):
     check("state=stuck" in m.process.text(), "the log does not report the stuck daemon")
 
 
-def every_daemon_stuck(t, c):
+def request_that_hangs_every_daemon_fails(t, c):
     m = local_mount(t, c, "poisoned", "session_ttl=2s,timeout=60s",
                     {"LD_PRELOAD": t.program("deathio.so"), "DEATHIO_WRITE": "deadly", "DEATHIO_HANG": "sleep"})
     expect_errno(errno.EIO, lambda: os.stat(m.path("deadly")), "a request that hangs every daemon")
     os.close(m.acquire("harmless"))
 
 
-def frozen_machine(t, c):
+def frozen_machine_keeps_its_daemon(t, c):
     """The supervisor does not blame the daemon for time in which both were stopped."""
     m = c.mount("frozen", options=f"{SHORT_SESSION},lost=KILL")
     holder = hold(t, m, "flock")
@@ -92,7 +92,7 @@ def break_mount(c, m):
     m.kill_daemon()
 
 
-def no_successor(t, c):
+def supervisor_signals_without_a_daemon(t, c):
     """Without a daemon, the supervisor has to send the signals."""
     m = c.mount("no-daemon", options="ttl=2s,session_ttl=6s,timeout=60s,lost=USR1")
     flock, lease = hold(t, m, "flock"), hold(t, m, "lease")
@@ -109,7 +109,7 @@ def no_successor(t, c):
           "the signals that ended the holders")
 
 
-def grace_without_daemon(t, c):
+def supervisor_kills_after_the_grace(t, c):
     """The supervisor kills holders that ignore the signal, also those that the last daemon signaled."""
     m = c.mount("grace", options="ttl=2s,session_ttl=6s,timeout=60s,lost=USR1,grace=3s")
     ignore = "trap '' USR1; "
@@ -126,13 +126,13 @@ def main(t):
     t.need_root()
     t.need_fuse()
     c = t.cluster(1, tls=True).start()
-    stopped_daemon(t, c)
-    stuck_daemon(t, c, "sleep")
-    stuck_daemon(t, c, "spin")
-    every_daemon_stuck(t, c)
-    frozen_machine(t, c)
-    no_successor(t, c)
-    grace_without_daemon(t, c)
+    stopped_daemon_is_replaced(t, c)
+    next_daemon_completes_a_hung_request(t, c, "sleep")
+    next_daemon_completes_a_hung_request(t, c, "spin")
+    request_that_hangs_every_daemon_fails(t, c)
+    frozen_machine_keeps_its_daemon(t, c)
+    supervisor_signals_without_a_daemon(t, c)
+    supervisor_kills_after_the_grace(t, c)
 
 
 if __name__ == "__main__":

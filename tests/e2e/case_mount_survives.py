@@ -1,8 +1,7 @@
 #!/usr/bin/python3
-"""The daemon of a mount is killed again and again, at random moments, twice within 50 ms, and while another one
-begins: programs that lock through the mount see nothing but a pause.  The number that the lock protects is right, what
-is held all the time is never lost, whoever waits for it gets it, and no call fails or hangs.  Somebody watches the
-directory, so a thread of the dead may sit in the mount."""
+"""The mount's daemon is killed repeatedly: at random times, twice within 50 ms, and during startup.  Programs see only
+a pause: the protected counter is correct, no lock is lost, every waiter is granted, and no call fails or hangs.  An
+inotify watch is active, so a thread of the killed daemon may be blocked in the mount."""
 # seconds: 15
 import os
 import shutil
@@ -18,9 +17,9 @@ from seed import rng  # noqa: E402
 
 BURSTS = 30  # Each has one to three kills.
 PATIENCE_S = 60
-OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"  # For so long another daemon may take to begin.
+OPTIONS = "ttl=10m,session_ttl=10m,timeout=60s"  # Leaves a new daemon ample time to start.
 
-# Add one to a number under the lock until there is the last file; then say how often, and what the longest round took.
+# Increments a counter under the lock until the stop file exists, then prints the number of rounds and the longest one.
 LOCKER = r"""
 import errno, fcntl, os, sys, time
 kind, path, count, enough = sys.argv[1:]
@@ -61,7 +60,7 @@ except OSError as e:
 print(n, f"{worst:.3f}", flush=True)
 """
 
-# Hold it all the time, and use it.
+# Holds and uses one lock throughout the test.
 HOLDER = r"""
 import fcntl, os, sys, time
 kind, path = sys.argv[1:]
@@ -81,10 +80,10 @@ os.close(fd)
 
 
 def kill_daemons(mount):
-    """Return: how many."""
+    """Kill the daemon repeatedly, and return the number of kills."""
     n, random = 0, rng("kills")
     for _ in range(BURSTS):
-        os.statvfs(mount.dir)  # The mount would end if none of them got to serve.
+        os.statvfs(mount.dir)  # Let a daemon serve a request, or the supervisor would give up.
         time.sleep(random.uniform(0.02, 0.4))
         wait_for("a daemon to kill", PATIENCE_S, mount.kill_daemon)
         n += 1
@@ -105,7 +104,7 @@ def start(*arguments):
 
 
 def reap(process, what):
-    """Return: what it has said, once it has ended well."""
+    """Wait for the process to exit successfully, and return its output."""
     try:
         said, _ = process.communicate(timeout=PATIENCE_S)
     except subprocess.TimeoutExpired:

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A mount goes on with the program that is installed now, and keeps what is held and who waits; but not with one that
-can't.  What kill -9 of its keeper leaves is a dead mount."""
+"""A mount upgrades to the installed executable and keeps its locks and waiters, but refuses an incompatible executable.
+kill -9 of the supervisor leaves a dead mount."""
 # seconds: 15
 import contextlib
 import fcntl
@@ -34,7 +34,7 @@ def waiters(path):
 
 
 def install(program, text=None):
-    """As a package does: another file takes the place of the old one."""
+    """Replace the executable with a new file, as a package manager does."""
     if text is None:
         shutil.copy(program + ".built", program + ".new")
     else:
@@ -48,8 +48,8 @@ def restarts(directory, n):
     wait_for(f"restart {n}", 60, lambda: int(status(directory)["restarts"]) == n)
 
 
-def upgrades(program, directory, read_log):
-    """Of a mount that is there."""
+def upgrade_keeps_locks_and_waiters(program, directory, read_log):
+    """Upgrade a running mount."""
     pid = int(status(directory)["pid"])
     path = directory + "/held"
     with open(path, "w", encoding="utf-8") as held:
@@ -74,12 +74,12 @@ def upgrades(program, directory, read_log):
 
 
 def is_new(pid):
-    """Does a keeper run the program that is installed?"""
+    """Return whether the supervisor runs the installed executable."""
     return not os.readlink(f"/proc/{pid}/exe").endswith("(deleted)")
 
 
-def made_from_within(program, source):
-    """`cd /locks; mount.holdfast SOURCE .`: the new program finds nothing through the mount, which waits for it."""
+def mount_on_the_working_directory_upgrades(program, source):
+    """After `cd /locks; mount.holdfast SOURCE .`, the new executable must not access the mount, which waits for it."""
     os.mkdir("within")
     subprocess.run([program, source, ".", "-o", "timeout=60s,log=../within.log"], check=True, timeout=60,
                    cwd="within")
@@ -94,7 +94,7 @@ def made_from_within(program, source):
 
 @contextlib.contextmanager
 def foreground(*argv):
-    """Its keeper is our child."""
+    """Run a mount whose supervisor is a child of this process."""
     with subprocess.Popen(argv) as keeper:
         try:
             yield keeper
@@ -102,7 +102,7 @@ def foreground(*argv):
             keeper.terminate()
 
 
-def told_too_early(program, c):
+def upgrade_signal_during_startup_is_safe(program, c):
     """The package is upgraded while the mount still waits for the cluster."""
     os.mkdir("early")
     c.nodes[1].process.stop()
@@ -120,8 +120,8 @@ def told_too_early(program, c):
         check(is_new(keeper.pid), "the old program goes on where it was told early")
 
 
-def asked_in_vain(program, source):
-    """The new program never says whether it can go on; locks that live shorter than it may take stay."""
+def hung_upgrade_check_loses_no_lock(program, source):
+    """The new executable hangs in the compatibility check.  Locks with a TTL below the check's timeout stay held."""
     os.mkdir("vain")
     with foreground(program, source, "vain", "-f", "-o", "session_ttl=3s,timeout=60s,log=vain.log") as keeper:
         wait_for("the mount", 60, lambda: is_mounted(os.path.abspath("vain")))
@@ -134,7 +134,7 @@ def asked_in_vain(program, source):
     install(program)
 
 
-def other_libfuse(t, program, source):
+def upgrade_checks_libfuse(t, program, source):
     """An upgrade needs no custom I/O from libfuse, and is refused if libfuse cannot serve the mount."""
     os.mkdir("libfuse")
     script = (f"#!/bin/sh\nexport LD_PRELOAD={t.build}/tests/e2e/nofuse.so {{}}\n"
@@ -172,15 +172,15 @@ def main(t):
         with open(t.directory + "/back.log", encoding="utf-8") as f:
             return f.read()
 
-    upgrades(program, back, read_log)
+    upgrade_keeps_locks_and_waiters(program, back, read_log)
     pid = int(status(back)["pid"])
     unmount(back)
     wait_for("its end", 60, lambda: not os.path.exists(f"/proc/{pid}"))
 
-    made_from_within(program, c.addresses())
-    told_too_early(program, c)
-    asked_in_vain(program, c.addresses())
-    other_libfuse(t, program, c.addresses())
+    mount_on_the_working_directory_upgrades(program, c.addresses())
+    upgrade_signal_during_startup_is_safe(program, c)
+    hung_upgrade_check_loses_no_lock(program, c.addresses())
+    upgrade_checks_libfuse(t, program, c.addresses())
 
     a = c.mount("a")
     fd = os.open(a.path("x"), os.O_CREAT | os.O_RDWR)

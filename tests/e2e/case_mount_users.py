@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""With TLS, a daemon restart of any kind costs an ordinary user nothing.
+"""With TLS, an ordinary user's jobs survive every kind of daemon restart.
 
 Jobs under `holdfast run` keep their locks and their places in the queue, and processes keep their locks, open
 files and watches.  One user's jobs cannot use up the mount's socket.

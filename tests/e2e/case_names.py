@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""A name server that is silent, beside a leader that died: no lock is lost, and no program waits for it.
+"""The leader dies while the DNS server does not respond: no lock is lost, and no program blocks on DNS.
 
-In a network and with files of its own: the name servers are the test's.
+The test runs its own DNS servers in private network and mount namespaces.
 """
 # seconds: 15
 import ctypes
@@ -19,12 +19,12 @@ from cluster import Missing, equal, run_case, wait_for  # noqa: E402
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 GOOD, SILENT = "127.0.0.62", "127.0.0.61"
-# So long getaddrinfo() takes with the silent one: far longer than anything that is waited for here.
+# With the unresponsive server, getaddrinfo() blocks far longer than any timeout in this test.
 OPTIONS = "options timeout:30 attempts:5\n"
 
 
-def answer(server, answered):
-    """Each name is 127.0.0.1; there is no IPv6 address.  `answered`: a set, for the queries' names."""
+def serve_dns(server, answered):
+    """Resolve every name to 127.0.0.1, without an IPv6 address.  Add the queried names to the set `answered`."""
     while True:
         query, client = server.recvfrom(512)
         end = 12
@@ -40,7 +40,7 @@ def answer(server, answered):
 
 class NameServers:
     def __init__(self, t):
-        """Enter the network of their own."""
+        """Enter a private network namespace."""
         t.need_root()
         if not shutil.which("ip"):
             raise Missing("iproute2", "e2e")
@@ -54,7 +54,7 @@ class NameServers:
             self.sockets[host] = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
             self.sockets[host].bind((host, 53))
         self.answered = set()
-        threading.Thread(target=answer, args=(self.sockets[GOOD], self.answered), daemon=True).start()
+        threading.Thread(target=serve_dns, args=(self.sockets[GOOD], self.answered), daemon=True).start()
         self.use(GOOD)
         self.write("hosts", "127.0.0.1 localhost\n")
         self.write("nsswitch.conf", "hosts: files dns\n")
@@ -75,14 +75,14 @@ class NameServers:
             pass
 
 
-def leader_dies(c, names):
-    """The mount goes on with the next one, which it has never spoken to, and keeps its lock."""
-    names.answered.clear()  # Nodes asked for their own.
+def failover_needs_no_dns(c, names):
+    """The mount switches to a new leader that it has never contacted, and keeps its lock."""
+    names.answered.clear()  # Discard the nodes' queries.
     mount = c.mount("a", options="ttl=10m,session_ttl=60s,timeout=60s")
     lock = mount.acquire("held")
     token = mount.token("held")
     leader = c.wait_leader()
-    # They are looked up while all is well.
+    # The names are resolved before the outage.
     wait_for("all names to be known", 60, lambda: {f"node{i}" for i in c.nodes} <= names.answered)
     names.use(SILENT)
     leader.kill()
@@ -95,8 +95,8 @@ def leader_dies(c, names):
     equal(events.value(event="lost"), 0, "lost sessions")
 
 
-def programs_end(t, c, names):
-    """Who never got an address says so when his time is up, and ends."""
+def programs_time_out_without_dns(t, c, names):
+    """A program that cannot resolve any address reports that and exits at its timeout."""
     done = c.cli("member", "list", "--timeout", "3s", cluster="new.test:7100", ok=False)
     equal(done.returncode, 69, f"exit status of holdfast: {done.stderr}")
     names.wait_silent_asked(b"new")
@@ -116,8 +116,8 @@ def main(t):
         node.client_address = f"node{node.id}.test:{node.client_port}"
         node.member = f"{node.id}={node.raft_address},{node.client_address}"
     c.start()
-    leader_dies(c, names)
-    programs_end(t, c, names)
+    failover_needs_no_dns(c, names)
+    programs_time_out_without_dns(t, c, names)
 
 
 if __name__ == "__main__":

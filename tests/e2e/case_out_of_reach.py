@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A gateway that gets no answer from the cluster says why, in its log and in /readyz: wrong port, no
-certificates, no majority.  And it says when that is over."""
+"""A gateway that cannot reach the cluster reports the cause in its log and in /readyz: a wrong port, missing
+certificates or no quorum.  It also reports the recovery."""
 # seconds: 7
 import os
 import sys
@@ -16,14 +16,14 @@ def outages(gateway, address):
     return [x["why"] for x in logged(gateway.process.text(), "why", level="warn") if address in x["why"]]
 
 
-def told(gateway, address, keyword):
-    """Its log has the line, once, and the keyword in it."""
+def check_logged_once(gateway, address, keyword):
+    """Check that the gateway logs the outage once, with this keyword."""
     reasons = wait_for(f"{gateway.name} to say why", 60, lambda: outages(gateway, address))
     equal(len(reasons), 1, "lines of one reason")
     check(keyword in reasons[0], f"{gateway.name}: '{keyword}' in {reasons[0]}")
 
 
-def unready(gateway, *words):
+def check_not_ready(gateway, *words):
     def has_reason():
         answer = gateway.get("/readyz")
         equal(answer.status, 503, "/readyz")
@@ -50,8 +50,8 @@ def main(t):
     gateways = [Gateway(c, f"-{i}", ["--no-auth", *(["--tls", tls] if tls else [])], nodes=address)
                 for i, (address, tls, _) in enumerate(cases)]
     for gateway, (address, _, keyword) in zip(gateways, cases):
-        told(gateway, address, keyword)
-        unready(gateway, address, keyword)
+        check_logged_once(gateway, address, keyword)
+        check_not_ready(gateway, address, keyword)
     c.nodes[2].start()
     c.nodes[3].start()
     wait_for("the end to be told", 60, lambda: logged(gateways[-1].process.text(), "after_s", level="warn"))

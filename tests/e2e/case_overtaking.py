@@ -87,7 +87,7 @@ def passed_once(b, name, reader, writer, waited_for):
     finish(waiter, f"the writer of {name}")
 
 
-def two_trees(b):
+def two_tree_waiters_cause_no_deadlock(b):
     jobs = [b.shell(f"flock {first}/{i} sh -c 'echo; read line; flock {second}/{i} true'", mount, "two")
             for i, (mount, first, second) in enumerate(((b.a, "db", "web"), (b.b, "web", "db")))]
     for job in jobs:
@@ -102,7 +102,7 @@ def two_trees(b):
         equal(process.wait(SECONDS), 0, "two jobs and two tree waiters")
 
 
-def empty_directory(b):
+def empty_directory_does_not_block_a_tree_lock(b):
     finish(b.shell("mkdir -p deploy/web && flock deploy/.holdfast true && test -d deploy/web", b.a, "empty"),
            "a tree with an empty directory")
 
@@ -141,8 +141,8 @@ def main(t):
         (passed_once, "once-shared", f"{b.run} --shared f --", "flock f", "f"),
         (passed_once, "once-tree", f"{b.run} job$$ --", "flock .holdfast", ".holdfast"),
         (passed_once, "once-pool", f"{b.run} --any p q --", f"{b.run} p q --", "p"),
-        (two_trees,),
-        (empty_directory,),
+        (two_tree_waiters_cause_no_deadlock,),
+        (empty_directory_does_not_block_a_tree_lock,),
         (inside_own_tree, "under-run", f"{b.run} --tree . -- flock job true", "Resource deadlock avoided"),
         (inside_own_tree, "run-under", f"flock .holdfast {b.run} job -- true", "would wait for itself"),
         (own_process, "flock"),

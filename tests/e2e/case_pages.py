@@ -22,7 +22,7 @@ from usage import Usage  # noqa: E402
 
 ROOT = os.path.join(HERE, "..", "..")
 LIMIT_S = 400  # For one page; a restore waits for 30 s.
-READY_S = 5  # For a daemon to listen or to mount; what does neither is given this time.
+READY_S = 5  # How long to wait for a background command to listen or mount.
 NO_CLUSTER = "<!-- the test of this page starts without a cluster -->"
 SETUP = pages.Block("the cluster for the page", "sh", host="a", text="""holdfast cluster create
 token() { holdfast cluster invite "$1" --json | jq -r '.invitations[0].word'; }
@@ -33,7 +33,7 @@ WORK = "#!/bin/sh\n# What the locks on the pages are for.\n"
 
 
 class Reader:
-    """Types the blocks of a page."""
+    """Runs the code blocks of a page."""
 
     def __init__(self, machines):
         self.machines = machines
@@ -41,7 +41,7 @@ class Reader:
         self.daemons = []
 
     def finish(self, block, command, output):
-        """Wait for its end, and judge that; its output."""
+        """Wait for the command to exit, check the result and return its output."""
         status = command.wait(max(self.end - time.monotonic(), 0))
         output.seek(0)
         text = output.read()
@@ -80,7 +80,7 @@ class Reader:
             pages.check_session(session, text, block.where)
 
     def close(self):
-        """A daemon may have been ended by the page, but not by a failure."""
+        """Check that no daemon has failed.  The page may have stopped one deliberately."""
         for block, command, output in self.daemons:
             if command.wait(0) is not None and command.status < 128:
                 self.finish(block, command, output)

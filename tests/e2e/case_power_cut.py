@@ -26,7 +26,8 @@ ssh b "echo 'a:7100,b:7100,c:7100 /locks holdfast tls=/etc/holdfast/mount,timeou
 sed -i 's/_netdev/timeout=2s,_netdev/' /etc/fstab
 ssh b mount /locks
 """
-POWER_CUT = "umount -l /locks 2>/dev/null; rm -rf /run/*.pid /run/holdfast; kill -9 -1"  # (All but the first process.)
+# Kills every process except init.
+POWER_CUT = "umount -l /locks 2>/dev/null; rm -rf /run/*.pid /run/holdfast; kill -9 -1"
 TAKE = "( set -C; echo $$ > /locks/job ) && rm /locks/job"
 
 

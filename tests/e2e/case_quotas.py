@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Quotas: a user who exhausts a resource is refused by name, and other users are still served."""
+"""A user who exhausts a quota gets an error that names it, and other users are still served."""
 # seconds: 5
 # sanitized: no
 import errno
@@ -56,7 +56,7 @@ def quota(c, name):
     return next(q for q in c.cli_json("status")["quotas"] if q["name"] == name)
 
 
-def users_of_a_mount(c, m):
+def quota_is_per_mount_user(c, m):
     loops = {
         "file_bytes": (lambda i: write(m.path(f"text{i}"), 1024), 4, errno.ENOSPC),
         "files": (lambda i: write(m.path(f"name{i}"), 0), 40 - 5, errno.ENOSPC),  # Five names from the loop above.
@@ -73,11 +73,11 @@ def users_of_a_mount(c, m):
     equal(result, repr((None, None, None)), "another user of the mount")
 
 
-def reserve(m):
+def pid_file_is_allowed_above_the_quota(m):
     equal(as_user(GREEDY, lambda: write(m.path("pid"), 8, os.O_EXCL))[0], "None", "a pid file above the quota")
 
 
-def gateway(c):
+def quota_applies_over_http(c):
     g = Gateway(c, "1", PATIENT).wait_ready()
     for i in range(QUOTAS["holds"]):
         equal(g.acquire(f"http{i}", "me").status, 200, "a lease within the quota")
@@ -88,7 +88,7 @@ def gateway(c):
     problem(g.post("acquire-all", several), 503, "limit", "several leases above the quota")
 
 
-def same_owner(t, c):
+def users_of_one_owner_name_are_distinct(t, c):
     """Without a mount to check it, the lock table still tells two users of one owner name apart."""
     holdfast = shutil.copy(t.program("holdfast"), t.directory)
     argv = [holdfast, "--cluster", c.addresses(), "acquire", "backup", "--owner", "backup", "--ttl", "10m"]
@@ -109,10 +109,10 @@ def main(t):
     c = t.cluster(1, options=options).start()
     m = c.mount("a", options="ttl=10m,timeout=60s,session_ttl=10m,files,persist,host=a")
     leases = c.mount("b", options="ttl=10m,timeout=60s,session_ttl=10m,files,host=a")
-    users_of_a_mount(c, m)
-    reserve(leases)
-    gateway(c)
-    same_owner(t, c)
+    quota_is_per_mount_user(c, m)
+    pid_file_is_allowed_above_the_quota(leases)
+    quota_applies_over_http(c)
+    users_of_one_owner_name_are_distinct(t, c)
     c.nodes[1].kill()
     c.options.clear()
     c.nodes[1].start()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Standbys in a region that is 200 ms away: they get no vote, follow under load, serve their mounts, and don't hold up
-the others when they are cut off.  Nobody takes over from a cluster that works."""
+"""Standbys in a region 200 ms away do not vote, keep up under load, serve their mounts, and do not delay the voters
+during a partition.  A take-over from a working cluster is refused."""
 # seconds: 25
 # sanitized: no
 import os

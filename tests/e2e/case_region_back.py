@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A region comes back after the other one took over.  Its cluster has lower tokens, gets no client back, and ends as
-soon as it hears of the new one.  Its machines follow that, then the lead goes home, and no lock is lost."""
+"""A region returns after a take-over.  Its old cluster has lower tokens, regains no client, and stops when it learns of
+the new cluster.  Its machines then join the new cluster and take back the leadership without losing a lock."""
 # seconds: 35
 # sanitized: no
 import os
@@ -18,7 +18,7 @@ LOCK = "(set -C; echo mine >/locks/%s)"
 
 
 def take_over(regions):
-    """What to type on the machines of the first region, when they are back."""
+    """Take over, and return the command to run on the first region's machines when they return."""
     regions.kill_nodes(["a", "b"])
     regions.refused("w1", TAKE_OVER, 1, "c:7100", "systemctl stop holdfastd")
     regions.kill_nodes(["c"])
@@ -26,8 +26,8 @@ def take_over(regions):
     return commands(regions.type("w1", TAKE_OVER))[1]
 
 
-def two_clusters(regions):
-    """The old one runs again, cut off: a term that begins now has the tokens of now."""
+def old_cluster_has_lower_tokens(regions):
+    """Restart the old cluster behind a partition.  A new term derives its tokens from the current time."""
     for host in FIRST:
         regions.type(host, "systemctl start holdfastd")
     for host in ("a", "w1"):
@@ -36,8 +36,8 @@ def two_clusters(regions):
     check(regions.token("w1", "job") > regions.token("a", "job"), "the old cluster has higher tokens")
 
 
-def nobody_goes_back(regions):
-    """The new cluster is away for a while, and the old one can be reached."""
+def no_client_returns_to_the_old_cluster(regions):
+    """Clients do not use the reachable old cluster, even while the new one is down."""
     regions.type("w1", "systemctl stop holdfastd")
     regions.links()
     regions.type("a", LOCK % "old")
@@ -46,14 +46,14 @@ def nobody_goes_back(regions):
     regions.type("w1", "systemctl start holdfastd")
 
 
-def old_cluster_ends(regions):
+def old_cluster_stops(regions):
     for host in FIRST:
         wait_for(f"the end of the old node on {host}", 60, lambda host=host: regions.type(
             host, "kill -0 $(cat /run/holdfastd.pid) 2>/dev/null && echo runs || :") == "", 0.2)
         regions.refused(host, "systemctl start holdfastd", 1, "holdfast cluster join", "exit status 3")
 
 
-def go_home(regions):
+def failback_keeps_locks(regions):
     job = regions.token("a", "job")
     regions.type("w1", f"holdfast renew job --token {job} --ttl 10m")
     regions.type("a", """set -e
@@ -71,13 +71,13 @@ def main(t):
         regions = Regions(t, machines)
         regions.found()
         join = take_over(regions)
-        two_clusters(regions)
-        nobody_goes_back(regions)
-        old_cluster_ends(regions)
+        old_cluster_has_lower_tokens(regions)
+        no_client_returns_to_the_old_cluster(regions)
+        old_cluster_stops(regions)
         for host in FIRST:
             regions.type(host, join)
         equal(roles(regions, "w1"), {1: "standby", 2: "standby", 3: "voter", 5: "standby"}, "roles after the return")
-        go_home(regions)
+        failback_keeps_locks(regions)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A region is lost, and the other one goes on by one command, which is killed at every step.  No lock has two holders,
-and nothing that the standbys had is lost."""
+"""After a region is lost, the other takes over with one command, which the test kills at every step.  No lock has two
+holders, and no state that the standbys had replicated is lost."""
 # seconds: 35
 # sanitized: no
 import os
@@ -22,8 +22,8 @@ until [ -e /tmp/resume ]; do sleep 0.1; done
 """
 RUN = """holdfast run --ttl 2s /locks/held -- sh -c 'echo $HOLDFAST_TOKEN >token; exec sleep 1000'; echo $? >ended"""
 DATA = "/var/lib/holdfast/node"
-# Two files change before the data does.  Then that changes place by renaming its files: each try does one more of
-# it, and the last ones the rest.
+# A take-over changes two files and then moves the data by a series of renames.  Each attempt gets one rename further,
+# and the last attempts complete the remaining steps.
 AT_EACH_STEP = """
 n=3
 until LD_PRELOAD=%s DEATHIO_RENAME=$n %s 2>>log; do
@@ -43,7 +43,7 @@ def main(t):
         long = regions.token("a", "long")
         regions.kill_nodes(FIRST)
 
-        # Whoever takes over stops the node for it: here somebody seems to begin on w2 as well.
+        # A take-over stops the local node.  Simulate a concurrent take-over on w2.
         program = regions.type("w1", "command -v holdfastd").strip()
         machines["w1"].write("/opt/pausing/holdfastd", PAUSING_NODE % {"program": program}, 0o755)
         with open(os.path.join(t.directory, "begun"), "w+") as output:

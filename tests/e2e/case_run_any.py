@@ -10,7 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 from case_run import LISTENER, SECONDS, mentions, try_all  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 
-# Notes in a file when it begins and ends, and on which lock.
+# Logs its start, its end and its lock to a file.
 WORKER = r"""
 import os, sys, time
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
@@ -26,8 +26,8 @@ def paths(mount, *names):
     return [mount.path(n) for n in names]
 
 
-def first_free(bench):
-    """In the order given; the command knows which, and nothing else is held."""
+def first_free_lock_is_acquired(bench):
+    """run acquires only the first free lock in argument order, and passes its name to the command."""
     a, b = paths(bench.a, "p0", "p1"), paths(bench.b, "p0", "p1")
     script = 'echo "$HOLDFAST_LOCK $HOLDFAST_TOKEN $HOLDFAST_TOKENS"; grep ^token= "$HOLDFAST_LOCK"'
     done = bench.code(0, "--any", *a, "--", "sh", "-c", script)
@@ -46,8 +46,8 @@ def first_free(bench):
     bench.end(other)
 
 
-def waiting(bench):
-    """In all lines, until one is free; whoever is interrupted leaves nothing behind."""
+def waits_in_all_queues(bench):
+    """run queues for every lock until one is free, and leaves all queues when it is interrupted."""
     names = ("w0", "w1", "w2")
     held = [bench.listener(p) for p in paths(bench.a, *names)]
     for number in (signal.SIGINT, signal.SIGTERM):
@@ -60,7 +60,7 @@ def waiting(bench):
     p = bench.start("--any", *paths(bench.b, *names), "--", sys.executable, "-c", LISTENER)
     for name in names:
         bench.wait_waiters(name, 1)
-    behind = bench.start(bench.a.path("w2"), "--", "true")  # Its turn comes when the other has left the line.
+    behind = bench.start(bench.a.path("w2"), "--", "true")  # Granted once the earlier waiter has left the queue.
     bench.wait_waiters("w2", 2)
     bench.end(held.pop(1))
     equal(p.stdout.readline().split()[0], "ready", "the command")
@@ -74,8 +74,8 @@ def waiting(bench):
         bench.wait_free(name)
 
 
-def both_at_once(bench):
-    """Two become free in the same moment: one is given back."""
+def simultaneous_grants_leave_one_lock(bench):
+    """If two locks become free simultaneously, run keeps only one."""
     names = ("t0", "t1")
     held = bench.listener(*paths(bench.a, *names))
     p = bench.start("--any", *paths(bench.b, *names), "--", sys.executable, "-c", LISTENER)
@@ -88,8 +88,8 @@ def both_at_once(bench):
     bench.end(p)
 
 
-def eight_jobs(bench):
-    """A pool of three: never two on one."""
+def jobs_never_share_a_lock(bench):
+    """Eight jobs use a pool of three locks, and no lock has two holders."""
     log = os.path.join(bench.t.directory, "pool")
     open(log, "w").close()
     names = ("j0", "j1", "j2")
@@ -114,8 +114,8 @@ def eight_jobs(bench):
         bench.wait_free(name)
 
 
-def quiet(bench):
-    """That others have the lock is not worth a word; what goes wrong is."""
+def quiet_hides_only_conflicts(bench):
+    """A lock conflict prints nothing, but errors are still reported."""
     path = bench.a.path("quiet")
     held = bench.listener(path)
     for words, code in ((["--quiet"], 75), (["--quiet", "-E", "0"], 0),
@@ -135,8 +135,8 @@ def quiet(bench):
         bench.code(2, *words, path, "--", "true")
 
 
-def patterns(bench):
-    """The shell gives a pattern that no file fits as it is: no job runs on a device called "*"."""
+def unmatched_glob_is_rejected(bench):
+    """The shell passes an unmatched pattern literally, and no job may run on a device named "*"."""
     os.mkdir(bench.a.path("devices"))
     pool = ["--any", bench.a.path("devices/*")]
     done = bench.code(2, *pool, "--", "echo", "ran")
@@ -144,13 +144,13 @@ def patterns(bench):
     bench.code(2, "--any", bench.a.path("free"), bench.a.path("devices/phone?"), "--", "true")
     open(bench.a.path("devices/*"), "w").close()
     bench.code(0, *pool, "--", "true")
-    # Of several names the wrong one is told.
+    # The error identifies the invalid name.
     done = bench.code(1, "--any", bench.a.path("devices"), bench.a.path("free"), "--", "echo", "ran")
     named = [mentions(done.stderr, bench.a.path(name)) for name in ("devices", "free")]
     equal((done.stdout, named, "directory" in done.stderr), ("", [True, False], True), done.stderr)
 
 
-def usage(bench):
+def invalid_arguments_are_rejected(bench):
     bench.code(2, "--any", "--", "true")
     bench.code(2, "--any", *(bench.a.path(f"u{i}") for i in range(65)), "--", "true")
     bench.code(2, "--any", *paths(bench.a, "u0", "u0"), "--", "true")
@@ -158,7 +158,9 @@ def usage(bench):
 
 
 def main(t):
-    try_all(t, first_free, waiting, both_at_once, eight_jobs, quiet, patterns, usage)
+    try_all(t, first_free_lock_is_acquired, waits_in_all_queues, simultaneous_grants_leave_one_lock,
+            jobs_never_share_a_lock, quiet_hides_only_conflicts, unmatched_glob_is_rejected,
+            invalid_arguments_are_rejected)
 
 
 if __name__ == "__main__":

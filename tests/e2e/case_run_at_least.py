@@ -13,8 +13,8 @@ from case_run import LISTENER, SECONDS, TAKER, flock_free, mentions, realtime, t
 from cluster import boot_ns, check, equal, run_case  # noqa: E402
 
 
-def slots(bench):
-    """Two hosts whose clocks differ: once per slot, whoever comes first."""
+def job_runs_once_per_slot(bench):
+    """The job runs once per time slot on two hosts with different clocks."""
     log = os.path.join(bench.t.directory, "slots")
     open(log, "w").close()
     line = ["--wait", "0", "--quiet", "--at-least", "10m"]
@@ -32,8 +32,8 @@ def slots(bench):
         equal(f.read().split(), ["0", "1", "2"], "runs")
 
 
-def outcomes(bench):
-    """It stays whatever became of the command, but not if there was none."""
+def lock_is_kept_if_the_command_started(bench):
+    """The lock is kept whatever the command's result, unless the command did not start."""
     names = ("o0", "o1")
     for script, code in (("exit 7", 7), ("kill -TERM $$", 143)):
         bench.code(code, "--at-least", "10m", *(bench.a.path(n) for n in names), "--", "sh", "-c", script)
@@ -47,7 +47,7 @@ def outcomes(bench):
     bench.code(127, "--at-least", "10m", *(bench.a.path(n) for n in names), "--", "/no/such/program")
     for name in names:
         check(flock_free(bench.b, name), f"{name} after no command")
-    # A semaphore's place, too.
+    # The same applies to a semaphore slot.
     bench.code(0, "-n", "2", "--at-least", "10m", bench.a.path("places"), "--", "true")
     bench.code(0, "-n", "2", "--wait", "0", bench.a.path("places"), "--", "true")
     bench.code(0, "-n", "2", "--at-least", "10m", bench.a.path("places"), "--", "true")
@@ -58,8 +58,8 @@ def taker(mount, name):
     return subprocess.Popen([sys.executable, "-c", TAKER, mount.path(name)], stdout=subprocess.PIPE, text=True)
 
 
-def killed(bench):
-    """kill -9 of run, as the last thing that its command does: the lock stays for its time, from the grant on."""
+def lock_outlives_a_killed_run(bench):
+    """If the command kills run with SIGKILL, the lock is still held for the full period from the grant."""
     before = boot_ns()
     p = bench.start("--ttl", "3s", "--grace", "0", "--at-least", "5s", bench.a.path("killed"), "--", "sh", "-c",
                     "kill -9 $PPID")
@@ -68,7 +68,7 @@ def killed(bench):
     taken = int(other.stdout.readline())
     check(taken - before >= 5e9, f"granted to another after {(taken - before) / 1e9:.3f} s")
     equal(other.wait(SECONDS), 0, "the other")
-    # One that is killed while it waits keeps nobody from the lock for that long.
+    # A run that is killed while waiting does not block the lock for the --at-least period.
     held = bench.listener(bench.a.path("killed"))
     p = bench.start("--ttl", "3s", "--grace", "0", "--at-least", "1h", bench.b.path("killed"), "--", "true")
     bench.wait_waiters("killed", 1)
@@ -78,8 +78,8 @@ def killed(bench):
     bench.code(0, "--wait", "50s", bench.a.path("killed"), "--", "true")
 
 
-def long_job(bench):
-    """It takes longer than --at-least: the lock is kept, and free as soon as it ends, or soon after its death."""
+def long_job_holds_until_it_exits(bench):
+    """A job that outlasts --at-least keeps its lock, which is released when it exits or soon after it is killed."""
     line = ["--ttl", "3s", "--grace", "1s", "--at-least", "3500ms"]
     for end in (bench.end, lambda p: (p.kill(), p.wait(SECONDS))):
         p = bench.listener(*line, bench.a.path("long"))
@@ -93,8 +93,8 @@ def long_job(bench):
         equal(other.wait(SECONDS), 0, "the other")
 
 
-def lost(bench):
-    """Cut off, or broken: the command is told, and in time."""
+def loss_signals_the_command(bench):
+    """The command is signaled in time after a partition or a break."""
     for least in ("2s", "4s"):
         p = bench.listener("--ttl", "3s", "--grace", "0", "--at-least", least, bench.a.path("lost"), host="cut-off")
         realtime(p.pid, p.command)
@@ -115,8 +115,8 @@ def lost(bench):
     bench.wait_free("whole")
 
 
-def pools(bench):
-    """With --any: neither who is interrupted nor who gets two at once leaves a lease behind."""
+def pool_leaks_no_lease(bench):
+    """With --any, neither an interrupted run nor two simultaneous grants leak a lease."""
     names = ("q0", "q1")
     locks = [[mount.path(n) for n in names] for mount in (bench.a, bench.b)]
     held = bench.listener(*locks[0])
@@ -137,7 +137,8 @@ def pools(bench):
 
 
 def main(t):
-    try_all(t, slots, outcomes, killed, long_job, lost, pools)
+    try_all(t, job_runs_once_per_slot, lock_is_kept_if_the_command_started, lock_outlives_a_killed_run,
+            long_job_holds_until_it_exits, loss_signals_the_command, pool_leaks_no_lease)
 
 
 if __name__ == "__main__":

@@ -82,7 +82,7 @@ def start_unanswered(bench, name, *words, **options):
     return p
 
 
-def lost_response(bench):
+def retry_finds_the_first_session(bench):
     """The retry finds the session of the first attempt, also at a new leader."""
     for name, words, user, kills in (("lost-1", (bench.mount.path("lost-1"),), NOBODY, False),
                                      ("lost-2", (*bench.by_name, "lost-2"), {}, True)):
@@ -102,7 +102,7 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = QuietBench(t)
-    for part in (two_entries, reported_as_release, lost_response):
+    for part in (two_entries, reported_as_release, retry_finds_the_first_session):
         part(bench)
 
 

@@ -32,7 +32,7 @@ class SocketClient(Client):
         return self.command("session-open", [path], f7=owner, f9=2, f13=600000, f50=self.number)
 
 
-def permissions(bench):
+def acquire_checks_directory_permissions(bench):
     """The mount checks the directory's mode for an acquire that arrives with the open."""
     for mode, granted in ((0o755, False), (0o777, True)):
         directory = f"mode{mode:o}"
@@ -44,7 +44,7 @@ def permissions(bench):
         equal(len(bench.show(f"{directory}/x")["holds"]), int(granted), f"holds in {directory}")
 
 
-def retried_open(bench):
+def retried_open_gets_the_first_session(bench):
     """A retry on a new connection gets the first session, and may use it."""
     with SocketClient(bench.mount) as first, SocketClient(bench.mount) as second:
         opened = first.open_with("retried")
@@ -58,7 +58,8 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = QuietBench(t, tls=True)
-    for part in (two_entries, reported_as_release, permissions, retried_open):
+    for part in (two_entries, reported_as_release, acquire_checks_directory_permissions,
+                 retried_open_gets_the_first_session):
         part(bench)
 
 

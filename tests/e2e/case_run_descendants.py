@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""holdfast run keeps its locks until the last descendant of the command has ended, and tells them all."""
+"""holdfast run keeps its locks until the command's last descendant exits, and signals all descendants."""
 # seconds: 25
 import ctypes
 import os
@@ -14,9 +14,9 @@ from case_run import mentions  # noqa: E402
 from cluster import boot_ns, check, equal, run_case, wait_for  # noqa: E402
 from seed import rng  # noqa: E402
 
-SECONDS = 60  # Patience; nothing here is measured.
+SECONDS = 60  # Only detects a hang.
 
-# LOG NAME: notes each signal, and goes on.
+# Arguments: LOG NAME.  Logs each signal and keeps running.
 NOTER = r"""
 import os, signal, sys, time
 log = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND | os.O_CREAT)
@@ -28,7 +28,7 @@ while True:
     time.sleep(0.2)  # pause() misses a signal that arrives just before the call.
 """
 
-# Three generations' worth of it: a child, a daemon that was forked twice and has its own session, the command.
+# Three NOTER processes: a child, a double-forked daemon in its own session, and the command.
 FAMILY = r"""
 "$@" child &
 (setsid "$@" daemon &)
@@ -45,7 +45,7 @@ def state(pid):
 
 
 class Log:
-    """What processes wrote, line by line."""
+    """The lines that the test's processes have logged."""
 
     def __init__(self, t, name):
         self.path = os.path.join(t.directory, name)
@@ -56,11 +56,11 @@ class Log:
             return f.read().splitlines()
 
     def wait(self, *wanted):
-        """Until these lines are there, in any order."""
+        """Wait for these lines, in any order."""
         wait_for(f"{wanted} in {self.path}", SECONDS, lambda: set(wanted) <= set(self.lines()))
 
     def pids(self, *names):
-        """Of those who said that they are there."""
+        """Return the pids of the processes that have logged their start."""
         def found():
             said = dict(line.split() for line in self.lines())
             return all(name in said for name in names) and [int(said[name]) for name in names]
@@ -83,7 +83,7 @@ class Bench:
                                 stderr=subprocess.PIPE, process_group=0, **more)
 
     def family(self, name, options=(), script=FAMILY):
-        """A family of noters: (run, log, {who: pid})."""
+        """Start a tree of NOTER processes, and return (run, log, {name: pid})."""
         log = Log(self.t, name)
         p = self.start(name, "sh", "-c", script, "sh", sys.executable, "-c", NOTER, log.path, options=options)
         names = ("child", "daemon", "command")
@@ -94,7 +94,7 @@ class Bench:
 
 
 def full_pipe():
-    """Both ends of one whose reader has stopped."""
+    """Return both ends of a full pipe."""
     ends = os.pipe()
     os.set_blocking(ends[1], False)
     try:
@@ -105,8 +105,8 @@ def full_pipe():
     return ends
 
 
-def kept(bench):
-    """Whoever outlives the command has the lock, however he was started; the status is the command's."""
+def descendants_keep_the_lock(bench):
+    """Any descendant that outlives the command keeps the lock held. run exits with the command's status."""
     scripts = {"left-child": "sleep 1000 & echo $!; exit 3",
                "left-daemon": "(setsid sh -c 'echo $$; exec sleep 1000' &); kill -INT $$"}
     pipe = full_pipe()
@@ -115,10 +115,10 @@ def kept(bench):
     for name, p in {name: bench.start(name, "sh", "-c", script, options=["--ttl", "4s"])
                     for name, script in scripts.items()}.items():
         pid = int(p.stdout.readline())
-        said = p.stderr.readline()  # Some seconds later, beyond the ttl.
+        said = p.stderr.readline()  # Arrives after more than one TTL.
         check(all(mentions(said, word) for word in (pid, "sleep", "sh")), f"what run said: {said}")
         check(not bench.is_free(name) and p.poll() is None, "the lock of a command that left something")
-        p.send_signal(signal.SIGUSR1)  # Was for the command.
+        p.send_signal(signal.SIGUSR1)  # Forwarded only to the command.
         os.kill(pid, signal.SIGKILL)
         equal(p.wait(SECONDS), 3 if name == "left-child" else 130, "exit code")
         check(bench.is_free(name), "the lock when all have ended")
@@ -127,7 +127,7 @@ def kept(bench):
     def end_ms():
         return boot_ns() / 1e6 + int(bench.b.read("unread")["remaining_ms"])
 
-    # It had something to say as well, and can't.
+    # run also has a message to print, but cannot write it.
     before = end_ms()
     wait_for("it to be kept for longer", SECONDS, lambda: end_ms() > before + 4000, 0.2)
     os.kill(int(unread.stdout.readline()), signal.SIGKILL)
@@ -136,8 +136,8 @@ def kept(bench):
         os.close(end)
 
 
-def ended(bench):
-    """The service of a shell that is told to end."""
+def sigterm_stops_background_services(bench):
+    """Terminate a shell that has started a service."""
     p = bench.start("ended", "sh", "-c", "sleep 1000 & echo $!; wait; true")
     pid = int(p.stdout.readline())
     p.terminate()
@@ -145,7 +145,7 @@ def ended(bench):
     equal(state(pid), "gone", "the service")
     check(bench.is_free("ended"), "the lock when all have ended")
     random = rng("ended")
-    for _ in range(10):  # While it starts them.
+    for _ in range(10):  # Terminate the shell while it forks.
         p = bench.start("ended", "sh", "-c", "echo; for i in $(seq 40); do sleep 1000 & done; wait")
         p.stdout.readline()
         time.sleep(random.random() / 50)
@@ -153,8 +153,8 @@ def ended(bench):
         equal(p.wait(SECONDS), 143, "exit code")
 
 
-def told(bench):
-    """What is to end the command goes to everybody, once; the rest is for the command."""
+def terminating_signals_reach_all_descendants(bench):
+    """Terminating signals reach each descendant once.  Other signals reach only the command."""
     p, log, pids = bench.family("told")
     names = [f"SIG{n}" for n in ("USR1", "HUP", "INT", "QUIT", "TERM")]
     for name in names:
@@ -163,7 +163,7 @@ def told(bench):
     os.kill(pids["command"], signal.SIGKILL)
     wait_for("the command's end", SECONDS, lambda: state(pids["command"]) == "gone")
     check(not bench.is_free("told"), "the lock when the command has ended")
-    p.send_signal(signal.SIGHUP)  # Once more, for those who are left.
+    p.send_signal(signal.SIGHUP)  # Signal the remaining processes.
     wait_for("them to hear that", SECONDS,
              lambda: all(log.lines().count(f"{who} SIGHUP") == 2 for who in ("child", "daemon")))
     for who in ("child", "daemon"):
@@ -173,8 +173,8 @@ def told(bench):
     equal(sorted(log.lines()), sorted(wanted + [f"{who} {name}" for who in pids for name in names[1:]]), "the log")
 
 
-def clean_up(bench):
-    """What they start in answer to a signal may do its work."""
+def cleanup_processes_can_finish(bench):
+    """Processes started by a signal handler can finish their work."""
     script = """trap 'sh -c "sleep 0.1; echo clean"; exit 4' TERM
                 echo ready; while :; do sleep 0.01; done"""
     for code, *words in ((4, "bash", "-c", script), (143, "sh", "-c", 'bash -c "$1" & wait', "sh", script)) * 5:
@@ -184,8 +184,8 @@ def clean_up(bench):
         equal((p.wait(SECONDS), p.stdout.read()), (code, "clean\n"), "its exit code and words")
 
 
-def nested(bench):
-    """A run below another one tells its own command: that hears it once."""
+def nested_command_is_signaled_once(bench):
+    """A nested run forwards the signal, and its command receives it only once."""
     log = Log(bench.t, "nested")
     inner = bench.argv("inner", sys.executable, "-c", NOTER, log.path, "command")
     p = bench.start("outer", "sh", "-c", '"$@"; exit 5', "sh", *inner)
@@ -199,8 +199,8 @@ def nested(bench):
     equal(log.lines(), [f"command {pid}", "command SIGHUP", "command SIGTERM"], "what the command heard")
 
 
-def strangers(bench):
-    """Children of the shell that became run are not the command's: this one waits for the end of run's output."""
+def inherited_children_are_ignored(bench):
+    """run ignores children inherited from the shell that executed it.  This child waits for run's output to close."""
     script = 'exec "$@" > >(cat; echo "the end")'
     done = subprocess.run(["bash", "-c", script, "bash", *bench.argv("strangers", "sh", "-c", "echo out; exit 6")],
                           capture_output=True, text=True, timeout=SECONDS, check=False)
@@ -216,12 +216,12 @@ def strangers(bench):
     os.kill(stranger, signal.SIGKILL)
 
 
-def lost(bench):
-    """All are told of a loss, also who was stopped; run does not wait for ever for those who can't or won't end."""
+def loss_signals_all_descendants(bench):
+    """A loss signals all descendants, including stopped ones, and run does not wait forever for them to exit."""
     libc = ctypes.CDLL(None, use_errno=True)
     frozen = bench.start("frozen", "sh", "-c", "echo $$; exec sleep 1000", options=["--grace", "0"])
     pid = int(frozen.stdout.readline())
-    equal(libc.ptrace(16, pid, None, None), 0, "PTRACE_ATTACH")  # It hears nothing from now on.
+    equal(libc.ptrace(16, pid, None, None), 0, "PTRACE_ATTACH")  # The traced process now receives no signals.
     os.waitpid(pid, 0)
     deaf, log, pids = bench.family("deaf", ["--grace", "0"])
     os.kill(pids["daemon"], signal.SIGSTOP)
@@ -232,15 +232,15 @@ def lost(bench):
     os.kill(pids["command"], signal.SIGKILL)
     for p, left in ((frozen, pid), (deaf, 2)):
         equal(p.wait(SECONDS), 79, "exit code")
-        loss, rest = p.stderr.readline(), p.stderr.readline()  # Others have it, too: it does not end.
+        loss, rest = p.stderr.readline(), p.stderr.readline()  # Other processes keep the pipe open.
         check("operator" in loss and mentions(rest, left), f"what run said: {loss}{rest}")
     wait_for("the kernel to kill what was frozen", SECONDS, lambda: os.waitpid(pid, os.WNOHANG)[0] == pid)
     for who in ("child", "daemon"):
         os.kill(pids[who], signal.SIGKILL)
 
 
-def command_only(bench):
-    """The way of the released version: only the command counts, but for a loss."""
+def command_only_ignores_descendants(bench):
+    """As in the previous release, run tracks only the command, except when it signals a loss."""
     only = ["--command-only"]
     p = bench.start("only", "sh", "-c", "sleep 1000 >/dev/null 2>&1 & echo $!; exit 3", options=only)
     equal(p.wait(SECONDS), 3, "exit code")
@@ -258,8 +258,9 @@ def command_only(bench):
         os.kill(pids[who], signal.SIGKILL)
 
 
-def terminal(bench):
-    """Ctrl-C reaches the terminal's group, once; those outside hear of it if it ends the command."""
+def ctrl_c_is_delivered_once(bench):
+    """Ctrl-C reaches the foreground process group once.  Other descendants are signaled if it terminates the
+    command."""
     for name, last in (("survives", 'exec "$@" command'), ("ends", '(exec "$@" command) & exec sleep 1000')):
         log = Log(bench.t, name)
         argv = bench.argv(name, "sh", "-c", f'"$@" child & (setsid "$@" daemon &) ; {last}', "sh", sys.executable,
@@ -289,7 +290,10 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = Bench(t)
-    for part in (ended, told, clean_up, nested, strangers, command_only, terminal, kept, lost):
+    for part in (sigterm_stops_background_services, terminating_signals_reach_all_descendants,
+                 cleanup_processes_can_finish, nested_command_is_signaled_once, inherited_children_are_ignored,
+                 command_only_ignores_descendants, ctrl_c_is_delivered_once, descendants_keep_the_lock,
+                 loss_signals_all_descendants):
         part(bench)
 
 

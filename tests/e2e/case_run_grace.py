@@ -69,7 +69,7 @@ def killed_before_grant(bench):
         os.close(fd)
 
 
-def reconnected(bench):
+def reconnect_holds_until_the_command_exits(bench):
     """If the cluster returns during the grace period, the lock is held until the command exits, and no longer."""
     runs = {name: bench.listener("--ttl", "3s", "--grace", "1h", *words, bench.a.path(name), host="cut-off")
             for name, words in (("session", []), ("lease", ["--at-least", "1s"]))}
@@ -86,7 +86,7 @@ def reconnected(bench):
         check(int(others[name].communicate(timeout=SECONDS)[0]) > before, f"{name}: granted while the command ran")
 
 
-def clean_exit(bench):
+def grace_does_not_delay_a_release(bench):
     """The grace period delays neither a release nor the end of --at-least."""
     path = bench.a.path("clean")
     for words in (["--grace", "1h"], ["--grace", "1d", "--ttl", "30d"]):
@@ -99,7 +99,7 @@ def clean_exit(bench):
         bench.code(2, "--grace", value, path, "--", "true")
 
 
-def default_length(bench):
+def session_ttl_includes_the_default_grace(bench):
     for words, ttl_ms in (([], 35000), (["--grace", "0"], 30000)):
         p = bench.listener(*words, bench.a.path("default"))
         with open(bench.b.path(".holdfast/sessions")) as f:
@@ -107,14 +107,14 @@ def default_length(bench):
         bench.end(p)
 
 
-def broken(bench):
+def break_kills_the_command(bench):
     p = bench.listener("--grace", "1s", bench.a.path("broken"))
     bench.cluster.cli("break", "broken", "--token", p.token)
     equal(p.wait(SECONDS), 79, "exit code")
     equal(state(p.command), "gone", "the command")
 
 
-def stopped(bench):
+def grace_starts_at_the_deadline(bench):
     """The grace period starts at the deadline, not when a stopped run continues."""
     p = bench.listener("--ttl", "1s", "--grace", "4s", bench.a.path("stopped"))
     realtime(p.pid, p.command)
@@ -129,7 +129,8 @@ def stopped(bench):
 
 
 def main(t):
-    try_all(t, killed_before_grant, reconnected, clean_exit, default_length, broken, stopped)
+    try_all(t, killed_before_grant, reconnect_holds_until_the_command_exits, grace_does_not_delay_a_release,
+            session_ttl_includes_the_default_grace, break_kills_the_command, grace_starts_at_the_deadline)
 
 
 if __name__ == "__main__":

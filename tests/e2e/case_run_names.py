@@ -51,7 +51,7 @@ class NameBench(Bench):
         check(text in done.stderr, f"{words}: expected {text!r} in {done.stderr!r}")
 
 
-def same_lock(bench):
+def name_is_one_lock_in_all_interfaces(bench):
     """A name is the same lock for run, acquire and the HTTP API, and its directories are created."""
     cluster, name = bench.cluster, "jobs/a b/nightly"
     gateway = Gateway(cluster, options=("--no-auth", "--tls", cluster.tls("gateway/test"))).wait_ready()
@@ -72,7 +72,7 @@ def same_lock(bench):
     bench.code(127, "option", "--", "/no/such/program")
 
 
-def several(bench):
+def several_names_are_acquired_together(bench):
     held = bench.listener("all/b")
     bench.busy("new/a", "all/b")
     waiter = bench.start("new/a", "all/b", "--", "sh", "-c", "echo $HOLDFAST_TOKENS")
@@ -82,7 +82,7 @@ def several(bench):
     equal(len(set(waiter.communicate(timeout=SECONDS)[0].split())), 2, "number of tokens")
 
 
-def pool(bench):
+def any_works_with_names(bench):
     names = ["rack1/gpu", "rack2/gpu"]
     held = [bench.listener("--any", *names) for _ in names]
     bench.busy("--any", *names)
@@ -93,7 +93,7 @@ def pool(bench):
     bench.end(held[0])
 
 
-def modes(bench):
+def lock_modes_work_with_names(bench):
     for mode, excluded in ((["--shared"], []), (["--limit", "2"], ["--limit", "2"])):
         held = [bench.listener(*mode, "modes/x") for _ in range(2)]
         bench.busy(*excluded, "modes/x")
@@ -111,14 +111,14 @@ def modes(bench):
     check("ended with status 3" in json.dumps(bench.show("cron/report")), "the note of --at-least is missing")
 
 
-def nested(bench):
+def nested_deadlock_is_refused(bench):
     inner = ["--", bench.program, "run", "--timeout", "60s"]
     bench.refused(2, "would wait for itself", "outer", *inner, "outer")
     bench.refused(2, "would wait for itself", "--tree", "outers", *inner, "outers/job")
     equal(bench.output("outer", *inner, "inner", "--", "sh", "-c", "echo $HOLDFAST_LOCK"), ["inner"], "nested run")
 
 
-def wait_message(bench):
+def waiter_prints_a_message(bench):
     held = bench.listener("--note", "backup", "slow")
     master, terminal = pty.openpty()
     waiter = bench.start("slow", "--", "true", stderr=terminal)
@@ -133,7 +133,7 @@ def wait_message(bench):
     os.close(terminal)
 
 
-def refusals(bench):
+def path_on_a_missing_mount_is_refused(bench):
     """A path on a missing mount is never used as a name."""
     absent = os.path.join(bench.t.directory, "absent")
     for options in ([], ["--cluster", bench.cluster.addresses()]):
@@ -162,7 +162,7 @@ def refusals(bench):
     bench.code(0, "deploy", "mnt/job", "--", "true")
 
 
-def killed(bench):
+def command_dies_with_a_killed_run(bench):
     """After kill -9 of run, its command is dead before the lock is granted again."""
     held = bench.listener("--ttl", "3s", "--grace", "0", "killed")
     held.kill()
@@ -171,7 +171,7 @@ def killed(bench):
     held.wait(SECONDS)
 
 
-def lost(bench):
+def loss_signals_the_command(bench):
     held = bench.listener("broken")
     bench.cluster.cli("break", "broken", "--token", held.token)
     equal(held.stdout.readline().split()[0], "SIGTERM", "signal after a break")
@@ -188,7 +188,9 @@ def lost(bench):
 
 def main(t):
     bench = NameBench(t, tls=True)
-    for part in (same_lock, several, pool, modes, nested, wait_message, refusals, killed, lost):
+    for part in (name_is_one_lock_in_all_interfaces, several_names_are_acquired_together, any_works_with_names,
+                 lock_modes_work_with_names, nested_deadlock_is_refused, waiter_prints_a_message,
+                 path_on_a_missing_mount_is_refused, command_dies_with_a_killed_run, loss_signals_the_command):
         part(bench)
 
 

@@ -12,7 +12,7 @@ from case_run_names import NameBench  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 
 
-def conflicts(bench, mount):
+def name_conflicts_with_flock(bench, mount):
     held = bench.listener("cron/job")
     check(not flock_free(mount, "cron/job"), "flock acquired a lock that run holds by name")
     waiter = subprocess.Popen(["flock", mount.path("cron/job"), "true"])
@@ -26,7 +26,7 @@ def conflicts(bench, mount):
         bench.busy("--tree", "files")
 
 
-def ambiguous(bench, mount):
+def mount_path_takes_precedence(bench, mount):
     """HOLDFAST_CLUSTER does not change which lock a path on a mount refers to."""
     home, cluster = bench.home, bench.cluster.addresses()
     os.mkdir(mount.path("jobs"))
@@ -50,7 +50,7 @@ def ambiguous(bench, mount):
     bench.variables = [f"HOLDFAST_CLUSTER={cluster}"]
 
 
-def inaccessible(bench):
+def inaccessible_path_is_not_a_name(bench):
     """A path on another user's private mount is not used as a name."""
     private = bench.cluster.mount("private", options="ttl=10m,timeout=60s,noallow_other")
     bench.home = private.dir
@@ -62,9 +62,9 @@ def main(t):
     t.need_fuse()
     bench = NameBench(t, tls=False)
     mount = bench.cluster.mount("a")
-    conflicts(bench, mount)
-    ambiguous(bench, mount)
-    inaccessible(bench)
+    name_conflicts_with_flock(bench, mount)
+    mount_path_takes_precedence(bench, mount)
+    inaccessible_path_is_not_a_name(bench)
 
 
 if __name__ == "__main__":

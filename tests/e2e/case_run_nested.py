@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""holdfast run below holdfast run: it never waits for one that waits for it."""
+"""A nested holdfast run never deadlocks with an outer run."""
 # seconds: 10
 # sanitized: no
 import os
@@ -13,7 +13,7 @@ ITSELF = "itself"
 
 
 def run_in(bench, code, outer, inner, *more, **options):
-    """A run with the arguments `outer`, which starts one with `inner`; what they print."""
+    """Start a run with the arguments `outer` whose command is a run with `inner`, and return their output."""
     argv = bench.argv(*inner, "--", "echo", "ran")
     for words in more:
         argv = bench.argv(*words, "--", *argv)
@@ -31,31 +31,32 @@ def granted(bench, outer, inner, *more):
     equal(run_in(bench, 0, outer, inner, *more).stdout, "ran\n", f"{inner} in {outer}")
 
 
-def same_lock(bench):
+def same_lock_is_refused(bench):
     job, other = bench.a.path("job"), bench.a.path("other")
     refused(bench, 2, [job], [job], "job")
     refused(bench, 2, [job], [bench.b.path("job")])
     refused(bench, 2, [other, job], [job, bench.a.path("third")])
     refused(bench, 2, [job], [job], more=([other],))
     granted(bench, [job], [other])
-    # Whoever names a limit gets the answer that comes at its end.
+    # With an explicit wait limit, the result is the same as when that limit expires.
     for wait in ("0", "1h"):
         refused(bench, 75, [job], ["--wait", wait, job])
     equal(run_in(bench, 9, [job], ["--wait", "1h", "--quiet", "-E", "9", job]).stderr, "", "what --quiet says")
     refused(bench, 2, ["--at-least", "1s", job], [job])
 
 
-def without_the_variable(bench):
-    """sudo(8) gives those below a new environment and stays above them, as this shell does."""
+def nesting_is_detected_without_the_variable(bench):
+    """sudo(8) resets the environment and remains an ancestor of its command, as this shell does."""
     job, stays = bench.a.path("job"), ["sh", "-c", '"$@"; exit $?', "sh", "env", "-i", "PATH=" + os.environ["PATH"]]
     inner = [*stays, *bench.argv(job, "--", "echo", "ran")]
-    for argv in (inner, [*stays, *bench.argv(bench.a.path("other"), "--"), *inner]):  # It is handed on from there.
+    # Deeper runs inherit the information.
+    for argv in (inner, [*stays, *bench.argv(bench.a.path("other"), "--"), *inner]):
         done = bench.code(2, job, "--", *argv)
         check(ITSELF in done.stderr and done.stdout == "", f"below {argv}: {done}")
 
 
-def modes(bench):
-    """What several can have, those below have as well, as far as it goes."""
+def compatible_modes_are_granted(bench):
+    """A nested run can share a lock with the outer run, up to the lock's limit."""
     job = bench.a.path("several")
     granted(bench, ["--shared", job], ["--shared", job])
     refused(bench, 2, ["--shared", job], [job])
@@ -68,7 +69,7 @@ def modes(bench):
     refused(bench, 2, pool[1:], pool)
 
 
-def trees(bench):
+def conflicting_tree_locks_are_refused(bench):
     wait_for("the level of tree locks", SECONDS, lambda: bench.cluster.cli_json("status")["level"] >= 3, 0.1)
     os.makedirs(bench.a.path("deploy/web"))
     deploy, job = bench.a.path("deploy"), bench.a.path("deploy/web/job")
@@ -80,7 +81,7 @@ def trees(bench):
     granted(bench, ["--tree", bench.a.path("deploy/web")], [bench.a.path("deploy/job")])
 
 
-def somebody_between(bench):
+def nested_reader_overtakes_a_writer(bench):
     """A nested shared run overtakes a writer that waits for the outer run."""
     job = bench.a.path("between")
     inner = bench.argv("--shared", job, "--", "echo", "ran")
@@ -93,8 +94,8 @@ def somebody_between(bench):
     equal(exclusive.communicate(timeout=SECONDS)[0], "exclusive\n", "the one between them")
 
 
-def not_above(bench):
-    """The variable may be old, or with somebody for whom the holder does not wait."""
+def stale_variable_is_ignored(bench):
+    """The variable may be stale, or inherited by a process that the holder does not wait for."""
     job = bench.a.path("left")
     held = bench.listener(job)
     env = {**os.environ, "HOLDFAST_HELD": f"1 {held.token}"}
@@ -105,7 +106,7 @@ def not_above(bench):
     for text in (env["HOLDFAST_HELD"], "", "nonsense", "-1 99999999999999999999999", "7 " * 1000):
         bench.code(0, job, "--", "true", env={**env, "HOLDFAST_HELD": text})
 
-    # It has lost the lock: to those below it is as free as to anybody.
+    # The outer run has lost the lock, so its descendants can acquire it like any other process.
     inner = bench.argv(job, "--", "echo", "ran")
     outer = bench.start("--kill-after-loss", "CONT", "--grace", "1h", job, "--", "sh", "-c",
                         'echo; read line; "$@"', "sh", *inner)
@@ -116,8 +117,8 @@ def not_above(bench):
     equal((outer.returncode, out), (79, "ran\n"), f"below one that has lost its lock: {err}")
 
 
-def command_only(bench):
-    """What the command leaves behind waits for the end of the run that does not wait for it."""
+def descendant_may_wait_with_command_only(bench):
+    """If the outer run waits only for its command, a background descendant may wait for its lock."""
     job = bench.a.path("only")
     inner = bench.argv(job, "--", "echo", "ran")
     done = bench.code(3, "--command-only", job, "--", "sh", "-c", '"$@" & exit 3', "sh", *inner)
@@ -125,7 +126,9 @@ def command_only(bench):
 
 
 def main(t):
-    try_all(t, same_lock, without_the_variable, modes, trees, somebody_between, not_above, command_only)
+    try_all(t, same_lock_is_refused, nesting_is_detected_without_the_variable, compatible_modes_are_granted,
+            conflicting_tree_locks_are_refused, nested_reader_overtakes_a_writer, stale_variable_is_ignored,
+            descendant_may_wait_with_command_only)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Files saved by Windows' Notepad: a node, a mount and a gateway start with them; a deny that was typed in another
-Unicode form than the lock's name stops the lock everywhere."""
+"""A node, a mount and a gateway accept files saved by Windows Notepad.  A deny rule applies in every interface, even if
+it uses another Unicode normalization form than the lock's name."""
 # seconds: 2
 # sanitized: no
 import base64
@@ -33,7 +33,7 @@ POLICY = {
 
 
 def save(file, text):
-    """As Notepad does."""
+    """Save a file with Notepad's encoding and line endings."""
     with open(file, "w", encoding="utf-8-sig", newline="\r\n") as f:
         f.write(text)
     return file
@@ -67,11 +67,11 @@ def make_token():
 class TlsGateway(Gateway):
     def connection(self, timeout=90):
         context = ssl.create_default_context(cafile=self.ca)
-        context.check_hostname = False  # Names are another test's.
+        context.check_hostname = False  # Another test covers host names.
         return http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=context)
 
 
-def through_mount(m):
+def mount_denies_both_forms(m):
     os.mkdir(m.path("jobs"))
     for name in (COMPOSED, APART):
         expect_errno(errno.EACCES, lambda n=name: m.acquire(n), f"mount: {name!a}")
@@ -79,14 +79,14 @@ def through_mount(m):
     os.unlink(m.path("jobs/cafe"))
 
 
-def through_command_line(c):
+def cli_denies_both_forms(c):
     for name, code in ((COMPOSED, 77), (APART, 77), ("jobs/cafe", 0)):
         done = subprocess.run([c.test.program("holdfast"), "acquire", name, "--ttl", "10m", "--cluster", c.addresses(),
                                "--tls", c.tls("client/alice")], capture_output=True, text=True, timeout=60, check=False)
         equal(done.returncode, code, f"client: {name!a}: {done.stderr}")
 
 
-def through_gateway(t, c, policy):
+def gateway_denies_both_forms(t, c, policy):
     keys, token = make_token()
     own = c.tls("gateway/api")
     TlsGateway.ca = os.path.join(c.certificates, "ca.crt")
@@ -116,9 +116,9 @@ def main(t):
     save_again(c.tls("node/1"))
     save_again(c.tls("mount/host-a"))
     c.start()
-    through_mount(c.mount("a"))
-    through_command_line(c)
-    through_gateway(t, c, policy)
+    mount_denies_both_forms(c.mount("a"))
+    cli_denies_both_forms(c)
+    gateway_denies_both_forms(t, c, policy)
 
 
 run_case(main)

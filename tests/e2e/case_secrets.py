@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Secrets stand in URLs, options, variables, headers and files, and in queries by mistake.  None of them is found in
-anything that is written: logs at their loudest, audits, metrics, spans, what commands print, names of processes."""
+"""Secrets are passed in URLs, options, variables, headers, files and query strings.  None may appear in verbose logs,
+audit logs, metrics, spans, command output or process titles."""
 # seconds: 7
 # sanitized: no
 import base64
@@ -21,11 +21,11 @@ from fields import logged  # noqa: E402
 from gateway import LONG_TIMEOUT, Gateway  # noqa: E402
 from key_server import ISSUER, Key, KeyServer, key_set  # noqa: E402
 
-CONTROL = "jobs/control-word"  # A lock's name, which may be seen.
+CONTROL = "jobs/control-word"  # A lock name that is expected in the output.
 
 
 class Secrets:
-    """Each has its place in its name, and bytes that are written otherwise in URLs and in base64."""
+    """Test secrets.  Each names where it is used, and has bytes that URL and base64 encodings change."""
 
     def __init__(self):
         self.all = {}
@@ -40,7 +40,7 @@ class Secrets:
 
 
 def forms(secret):
-    """The ways in which it may be written: as it is, escaped, and in base64 behind up to two other bytes."""
+    """The encodings of a secret: literal, escaped, and base64 at each of the three alignments."""
     data = secret.encode()
     yield data
     for safe in ("", "/", "/+~"):
@@ -49,7 +49,7 @@ def forms(secret):
     yield json.dumps(secret)[1:-1].replace("/", "\\/").encode()
     for before in range(3):
         coded = base64.b64encode(b"x" * before + data)
-        inner = coded[(0, 2, 3)[before]:len(coded) // 4 * 4 - 4]  # Without what depends on its neighbours.
+        inner = coded[(0, 2, 3)[before]:len(coded) // 4 * 4 - 4]  # Drop the characters that depend on adjacent bytes.
         yield inner
         yield inner.replace(b"+", b"-").replace(b"/", b"_")
 
@@ -58,7 +58,7 @@ def places_of(secret, texts):
     return sorted({where for where, text in texts.items() if any(f in text for f in forms(secret))})
 
 
-def search_works():
+def search_finds_every_encoding():
     """The search finds a secret however it is written."""
     secret = Secrets().new("example")
     for what in (secret, urllib.parse.quote(secret, safe=""), json.dumps({"a": secret}),
@@ -74,8 +74,8 @@ def file(t, name, content):
     return path
 
 
-def calls(g, key, secrets):
-    """Requests with secrets where they belong, and where they don't."""
+def send_requests_with_secrets(g, key, secrets):
+    """Send requests with secrets in both the right and the wrong places."""
     good = key.bearer()["Authorization"]
     secrets.all["a good token"] = good.split(".")[2]
     secrets.all["claims of a good token"] = good.split(".")[1]
@@ -93,7 +93,7 @@ def calls(g, key, secrets):
 
 
 def mistakes(t, secrets):
-    """What is said of options that are wrong."""
+    """Collect the error messages for invalid options."""
     said = b""
     node = ["holdfastd", "--id", "1", "--data", "/nonexistent", "--member", "1=127.0.0.1:1,127.0.0.1:2"]
     gateway = ["holdfast-gateway", "--listen", "127.0.0.1:0", "--cluster", "127.0.0.1:1"]
@@ -114,11 +114,11 @@ def mistakes(t, secrets):
 
 
 def written(t, c, gateways, collectors, more):
-    """All that anybody may read, by where it stands."""
+    """Return all readable output, keyed by its source."""
     texts = dict(more)
     for path in glob.glob(t.directory + "/**", recursive=True):
         if os.path.isfile(path) and not path.startswith((t.planted, os.path.join(t.directory, "mnt-"))):
-            with open(path, "rb") as f:  # The test's own lines have the command.
+            with open(path, "rb") as f:  # The test's own log lines contain the command line.
                 texts[os.path.basename(path)] = re.sub(rb"(?m)^--- .*$", b"", f.read())
     for g in gateways:
         texts[f"metrics of {g.name}"] = g.get("/metrics").body
@@ -134,7 +134,7 @@ def written(t, c, gateways, collectors, more):
 
 
 def main(t):
-    search_works()
+    search_finds_every_encoding()
     secrets = Secrets()
     t.planted = os.path.join(t.directory, "planted")
     os.mkdir(t.planted)
@@ -176,11 +176,11 @@ def main(t):
                     f"otlp_headers={headers('mount')}")
     os.close(mount.acquire("from-the-mount"))
     for g in gateways:
-        calls(g, key, secrets)
-    # Servers that fail have much to be told of.
+        send_requests_with_secrets(g, key, secrets)
+    # Failing servers cause additional log messages.
     keys.answer("no", status=500)
     for g in gateways:
-        g.process.signal(1)  # SIGHUP: the keys are asked for again.
+        g.process.signal(1)  # SIGHUP reloads the keys.
     wait_for("a key server that fails to be told of", 60, lambda: all(
         logged(g.process.text(), "why", "next_try_s") for g in gateways))
     wait_for("a collector that refuses to be told of", 60,
@@ -191,7 +191,7 @@ def main(t):
     for path in (audits[0], audits[1] + "a"):
         wait_for("an audit line with the control word", 60, lambda p=path: CONTROL in pathlib.Path(p).read_text())
     texts = written(t, c, gateways, [taker], {"what is said of wrong options": mistakes(t, secrets)})
-    # What may be seen is found, in each kind of place.
+    # Positive control: the search finds non-secret values in each kind of output.
     for word, where in ((CONTROL, ("node1.log", "node-audit", "gateway-audita", "spans 0", "holdfast ls --json")),
                         (keys.address, ("gatewaya.log", "gatewayb.log")), (f"127.0.0.1:{no.port}", ("gatewayb.log",)),
                         ("holdfast_gateway_spans_total", ("metrics of gatewaya",))):

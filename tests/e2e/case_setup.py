@@ -59,7 +59,7 @@ def local_mounts(typist):
     return for_nodes
 
 
-def other_cluster(typist, for_nodes):
+def join_refuses_a_mount_of_another_cluster(typist, for_nodes):
     typist.type("b", "holdfastd --id 1 --data other --member 1=127.0.0.1:9000,127.0.0.1:9100 >log 2>&1 & "
                      "until grep -q ' version=' log; do sleep 0.1; done")
     typist.type("b", "mkdir -p /locks && mount.holdfast 127.0.0.1:9100 /locks")
@@ -72,7 +72,7 @@ def other_cluster(typist, for_nodes):
     typist.refused("b", "set -C; echo b >/locks/job", 1, "cannot overwrite")
 
 
-def gateway(typist):
+def gateway_joins_with_one_command(typist):
     join = commands(typist.type("a", "holdfast cluster invite gateway"))[0]
     check("http://127.0.0.1:8080/ui" in typist.type("gw", join), "the output does not name the web UI")
     get = "curl -sfL http://127.0.0.1:8080"
@@ -86,7 +86,7 @@ def gateway(typist):
     equal(findings(typist, "gw"), ["gateway-down"], "findings with a stopped gateway")
 
 
-def dead_host(typist):
+def locks_of_a_dead_host_can_be_broken(typist):
     def held():
         return sorted(lock["path"] for lock in typist.ask("ls", "a", "holdfast ls")["locks"])
 
@@ -119,9 +119,9 @@ def dead_host(typist):
 def main(t):
     with Machines(t, ["a", "b", "web1", "gw"]) as machines:
         typist = Typist(t, machines)
-        other_cluster(typist, local_mounts(typist))
-        gateway(typist)
-        dead_host(typist)
+        join_refuses_a_mount_of_another_cluster(typist, local_mounts(typist))
+        gateway_joins_with_one_command(typist)
+        locks_of_a_dead_host_can_be_broken(typist)
 
 
 if __name__ == "__main__":

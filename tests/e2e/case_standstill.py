@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Nodes that stand still for longer than their time-outs, since they are stopped or their disks hang, cause no
-election: the leader stays, and nobody stands."""
+"""Nodes that stall for longer than the election timeout, because they are stopped or their disks hang, start no
+election and keep their leader."""
 # seconds: 25
 # sanitized: no
 import os
@@ -14,16 +14,16 @@ from leader import LeaderClient, stop_node  # noqa: E402
 from load import Load  # noqa: E402
 
 ELECTION_MS = 2000
-LONG_S = 4.5  # A time-out is drawn between one and two of the above.
+LONG_S = 4.5  # The randomized election timeout is one to two times the value above.
 
 
 def elections(c):
-    """By node: its term, and how often it has stood."""
+    """Return each node's term and number of candidacies."""
     return {n.id: (s["term"], s["elections"]) for n in c.nodes.values() for s in [n.wait_ready()]}
 
 
 def hang(t, c, load):
-    """All disks at once, with a write under way at every node."""
+    """Stall all disks simultaneously while every node has a write in flight."""
     trigger = os.path.join(t.directory, "hang")
     for node in c.nodes.values():
         node.process.end()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Locks for Terraform's backend `http`: each method with each answer, repeated requests, and what is malformed."""
+"""Locking for Terraform's `http` backend: every method and response, retries and malformed requests."""
 # seconds: 1
 import os
 import re
@@ -16,8 +16,8 @@ def info(lock_id, **more):
             "Created": "2026-12-24T10:00:00.5Z", "Path": "", **more}
 
 
-def protocol(g):
-    """Each method, with each answer."""
+def methods_follow_the_protocol(g):
+    """Cover every response of every method."""
     ann, bob, path = basic("ann"), basic("bob"), "/terraform/eu/prod"
 
     def ask(method, body, who=ann, where=path):
@@ -75,7 +75,7 @@ def main(t):
     names = dict.fromkeys(("ann", "bob", "operator"), "/terraform")
     options = (*let_in(t, names, operators=["operator"]), *LONG_TIMEOUT)
     g = Gateway(t.cluster(1).start(), options=options).wait_ready()
-    protocol(g)
+    methods_follow_the_protocol(g)
     equal(g.process.end(), 0, "a clean end")
 
 

@@ -36,7 +36,7 @@ def reachable(event):
     return [n["node_id"] for n in event["nodes"] if n["reachable"]]
 
 
-def member_list(c):
+def member_list_comes_from_the_leader(c):
     """The list has the leader's knowledge, whichever node the command contacts first."""
     c.wait_digests_equal()
     for node in c.followers() * 15:
@@ -48,7 +48,7 @@ def member_list(c):
     c.cli("member", "remove", 9)
 
 
-def terminal(c):
+def status_fits_the_terminal(c):
     argv = [c.test.program("holdfast"), "status", "--timeout", "60s", "--cluster", c.addresses()]
     for width in (60, 80):
         lines = on_terminal(argv, width)
@@ -69,7 +69,7 @@ def on_terminal(argv, width):
     return output.decode().splitlines()
 
 
-def stalled_nodes(c):
+def stalled_nodes_are_reported(c):
     g = Gateway(c).wait_ready()
     events = Events(g, "/events")
     wait_cluster(events, "three reachable nodes", lambda e: reachable(e) == [1, 2, 3])
@@ -92,7 +92,7 @@ def mount_status(t, mount):
                           capture_output=True, text=True, check=True, timeout=90).stdout
 
 
-def local_mount(t, c):
+def local_mount_is_reported(t, c):
     local = Mount(c, "private", [SimpleNamespace(client_address="local")], f"data={t.directory}/private")
     shared = c.mount("shared")
     check("local mount" in mount_status(t, local), "a local mount is not reported")
@@ -101,7 +101,7 @@ def local_mount(t, c):
         equal(mount.unmount(), 0, "unmount")
 
 
-def may_break(c):
+def break_permission_follows_the_certificate(c):
     """Without a node policy, the kind of the gateway's certificate decides."""
     for identity, allowed in (("gateway/web", False), ("client/web", True)):
         g = Gateway(c, identity.replace("/", "-"), options=(*PATIENT, "--tls", c.tls(identity))).wait_ready()
@@ -130,7 +130,7 @@ def readyz(port):
         return None, ""
 
 
-def certificates(t):
+def expiring_certificates_are_reported(t):
     """Node 1 has a short-lived but fresh certificate.  Those of node 2, the mount and the gateway are expiring."""
     c = t.cluster(3, tls=True)
     clock, env = wrong_clock(c, 0)
@@ -142,7 +142,7 @@ def certificates(t):
     c.nodes[3].start()
     c.nodes[2].start(env=env, options=("--http", f"127.0.0.1:{node_port}"))
     c.wait_leader()
-    may_break(c)
+    break_permission_follows_the_certificate(c)
     if c.wait_leader().id == 2:  # The leader's status does not include a follower's certificate.
         c.cli("leader", "transfer", 1)
     mount = c.mount("a", options=f"ttl=10m,timeout=60s,http=127.0.0.1:{mount_port}", env=env)
@@ -188,14 +188,14 @@ def main(t):
         raise Missing("python3-cryptography", "e2e")
     t.need_fuse()
     c = t.cluster(3).start()
-    member_list(c)
-    terminal(c)
-    local_mount(t, c)
-    stalled_nodes(c)
+    member_list_comes_from_the_leader(c)
+    status_fits_the_terminal(c)
+    local_mount_is_reported(t, c)
+    stalled_nodes_are_reported(c)
     for node in c.nodes.values():
         node.kill()
         shutil.rmtree(node.data)  # The next cluster uses the same directories.
-    certificates(t)
+    expiring_certificates_are_reported(t)
 
 
 if __name__ == "__main__":

@@ -23,10 +23,11 @@ sys.path.insert(0, os.path.join(HERE, "lib"))
 from cluster import Mount, check, equal, run_case  # noqa: E402
 from restored import restore  # noqa: E402
 
-RAFT_PORT, CLIENT_PORT = 28000, 28100  # And the node's id: the addresses that the data has.
+RAFT_PORT, CLIENT_PORT = 28000, 28100  # Plus the node's id.  The stored data fixes these ports.
 MOUNT_OPTIONS = "ttl=10m,timeout=60s"
 PATIENT = ("--timeout", "60s")
-CHANGES = ("remaining_ms", "expires", "since", "session", "lapsed", "host")  # As time goes on, and sessions end.
+# These fields change as time passes and sessions expire.
+CHANGES = ("remaining_ms", "expires", "since", "session", "lapsed", "host")
 
 
 @dataclass
@@ -50,7 +51,7 @@ ARCHIVES = {
 
 
 def essence(text):
-    """What is held, without what changes by itself."""
+    """Return the held locks without the fields that change over time."""
     table = json.loads(text)
     for lock in table["locks"]:
         lock["holds"] = sorted(({k: v for k, v in h.items() if k not in CHANGES} for h in lock["holds"]),
@@ -63,12 +64,12 @@ def essence(text):
 
 
 def compare(got, wanted, what):
-    """Lock by lock: a difference is readable."""
+    """Compare one lock at a time, so that a difference is readable."""
     equal(sorted(got["directories"]), sorted(wanted["directories"]), f"{what}: directories")
     locks = {lock["path"]: lock for lock in got["locks"]}
     equal(sorted(locks), sorted(lock["path"] for lock in wanted["locks"]), f"{what}: locks")
     for lock in wanted["locks"]:
-        # What a later version tells beyond that is no difference.
+        # Ignore fields that later versions add.
         equal({k: locks[lock["path"]].get(k) for k in lock if k != "holds"},
               {k: v for k, v in lock.items() if k != "holds"}, f"{what}: {lock['path']}")
         equal(len(locks[lock["path"]]["holds"]), len(lock["holds"]), f"{what}: holds of {lock['path']}")
@@ -113,7 +114,7 @@ def check_locks(m, wanted):
 
 
 def use(c, contents, wanted, listing):
-    """The cluster works on: mounts show what is held, renew and release it, and new tokens are higher."""
+    """Mounts can show, renew and release the stored locks, and new tokens are higher."""
     highest = max(h["token"] for lock in wanted["locks"] for h in lock["holds"])
     m = c.mount("m", options=MOUNT_OPTIONS)
     check_locks(m, wanted)

@@ -2,10 +2,10 @@
 """Check the threat model in docs/operations/security.md.  Each entry of its column "Cannot" has a test:
 
 ordinary user
-    read or lock a file against its mode       user_is_confined; case_command_line.files
+    read or lock a file against its mode       user_is_confined; case_command_line.file_permissions_apply
     renew or release another user's lock       user_is_confined; fs/fs_authority.test_other_uid
     have another user's process signaled       case_lost_signal_users
-    exceed the quotas                          case_quotas.users_of_a_mount; case_session_quota
+    exceed the quotas                          case_quotas.quota_is_per_mount_user; case_session_quota
 root on a mount host
     use, move or block a denied path           root_is_confined; case_node_policy.mounts; case_deny_above
     act as another host                        case_tls.rights; case_node_policy.bare

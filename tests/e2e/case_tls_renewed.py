@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Certificates that somebody replaces are taken up by nodes, mounts and gateways, though nobody tells them."""
+"""Nodes, mounts and gateways load replaced certificates automatically, without a signal."""
 # seconds: 21
 import os
 import shutil

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""`holdfast top` at a terminal: what the screen shows when locks are taken, waited for, expired and broken,
-with keys, other sizes and hostile names; however it ends, the terminal is as before."""
+"""`holdfast top` displays acquired, contended, expired and broken locks, handles keys, resizing and hostile names, and
+always restores the terminal on exit."""
 # seconds: 25
 import contextlib
 import os
@@ -39,8 +39,8 @@ def acquire(c, path, owner, *words):
     return c.cli("acquire", path, "--owner", owner, *words).stdout.strip()
 
 
-def lives(t, c, s):
-    """What happens to a lock is seen."""
+def lock_changes_are_shown(t, c, s):
+    """The screen shows each change of a lock's state."""
     token = acquire(c, "jobs/nightly", "ann", "--ttl", "10h")
     row = row_of(s, "jobs/nightly", "ann")
     equal((row[1:3], row[5:]), (["1", "exclusive"], ["ann"]), "its row")
@@ -61,8 +61,8 @@ def lives(t, c, s):
     s.wait("its end", lambda s: [r.split()[1:] for r in s.rows("short")] == [["1", "free"]])
 
 
-def notes(c, s):
-    """Of a lock that was there, of one that is taken, and when one changes."""
+def notes_are_shown(c, s):
+    """Notes appear for existing and new locks, and are updated when they change."""
     def ends(name, words):
         return lambda s: any(row.endswith(words) for row in s.rows(name))
 
@@ -78,8 +78,8 @@ def notes(c, s):
     s.type("\x1b")
 
 
-def looks(c, s):
-    """Names of any kind, keys, and other sizes."""
+def names_keys_and_resizing_are_handled(c, s):
+    """The display handles unusual names, key presses and resizing."""
     acquire(c, "部署/生产", "\x1b[2J\x1b]0;owned\x07\u202eeve", "--ttl", "10m")
     acquire(c, "long/" + "x" * 200 + "/end", "dora", "--ttl", "10m")
     s.wait("a hostile owner", lambda s: "\\x1b[2J" in s.text())
@@ -100,8 +100,8 @@ def looks(c, s):
     s.wait("a large one", lambda s: "name" in s.line(-1) and "TAKEN" in s.text())
 
 
-def stops(s):
-    """Ctrl-Z gives the terminal back, and `fg` takes it again; also when there was no time to give it back."""
+def suspend_restores_the_terminal(s):
+    """Ctrl-Z restores the terminal and `fg` redraws it, also after a stop that the program could not handle."""
     def stopped():
         return os.waitid(os.P_PID, s.process.pid, os.WSTOPPED | os.WNOHANG)
 
@@ -114,7 +114,7 @@ def stops(s):
     wait_for("it to be stopped", 60, stopped)
     while s.read(0.1):
         pass
-    s.size(s.width, s.height)  # Nothing is seen there any more.
+    s.size(s.width, s.height)  # Clears the screen.
     s.process.send_signal(signal.SIGCONT)
     s.wait("a whole picture", is_drawn)
 
@@ -124,11 +124,11 @@ def main(t):
     c.wait_leader()
     acquire(c, "jobs/noted", "ann", "--ttl", "10m", "--note", "call ann")
     with top(t, c) as s:
-        notes(c, s)
+        notes_are_shown(c, s)
     with top(t, c) as s:
-        lives(t, c, s)
-        looks(c, s)
-        stops(s)
+        lock_changes_are_shown(t, c, s)
+        names_keys_and_resizing_are_handled(c, s)
+        suspend_restores_the_terminal(s)
         s.type("q")
         equal(s.end("q"), 0, "exit status of q")
     with top(t, c, "long/") as s:
@@ -138,7 +138,7 @@ def main(t):
         equal(s.end("Ctrl-C"), 130, "exit status of Ctrl-C")
     for number in signal.SIGHUP, signal.SIGQUIT:
         with top(t, c) as s:
-            s.type("\x13")  # Ctrl-S: nothing is written any more.
+            s.type("\x13")  # Ctrl-S suspends output.
             s.process.send_signal(number)
             equal(s.end(number), 130, f"exit status of {number.name}")
     once = c.cli("top").stdout
@@ -150,7 +150,7 @@ def main(t):
     equal(dumb.end("a dumb terminal"), 0, "exit status at a dumb terminal")
     check(dumb.rows("jobs/noted")[0].endswith("ann call ann"), dumb.text())
     dumb.close()
-    # The leader goes; then a majority.
+    # Stop the leader, then lose the quorum.
     with top(t, c, width=160) as s:
         dead = c.wait_leader()
         dead.kill()

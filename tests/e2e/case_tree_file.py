@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The lock of a directory's tree as its file .holdfast, on two hosts: everybody sees who has it, whoever locks waits in
-one line, it survives what other locks do, and ends with its holder's mount."""
+"""Tree locks through a directory's .holdfast file, on two hosts: both see the holder, all waiters share one queue, and
+the lock survives the same faults as other locks and is released with its holder's mount."""
 # seconds: 7
 # sanitized: no
 import errno
@@ -24,7 +24,7 @@ def open_lock(m, name=TREE):
 
 
 def is_free(m, name="deploy/web/job"):
-    """Can a lock be had?"""
+    """Return whether the lock can be acquired."""
     fd = open_lock(m, name)
     try:
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -36,7 +36,7 @@ def is_free(m, name="deploy/web/job"):
 
 
 def shown(m):
-    """What a mount tells of it, but for the time that is left.  (Each numbers what flock has locked itself.)"""
+    """Return a mount's view of the lock without the remaining time.  Each mount numbers flocked files separately."""
     st = os.stat(m.path(TREE))
     report = m.read(TREE)
     del report["remaining_ms"], report["expires"]
@@ -44,8 +44,8 @@ def shown(m):
     return st.st_ino if report["ttl_ms"] != "0" else None, st.st_mode, st.st_mtime_ns, report
 
 
-def leased(a, b):
-    """By O_EXCL."""
+def o_excl_acquires_the_tree(a, b):
+    """Creating .holdfast with O_EXCL acquires the tree as a lease."""
     watch = inotify.Inotify()
     watch.watch(b.path("deploy"), inotify.CREATE | inotify.DELETE)
     fd = a.acquire(TREE)
@@ -71,8 +71,8 @@ def leased(a, b):
     os.close(fd)
 
 
-def locked(a, b):
-    """By flock, which waits until nobody has anything in there."""
+def flock_waits_for_locks_inside(a, b):
+    """flock of .holdfast waits until no lock is held inside the directory."""
     below = open_lock(b, "deploy/web/job")
     fcntl.flock(below, fcntl.LOCK_EX)
     command = ["flock", a.path(TREE), "sh", "-c", "echo locked; read line"]
@@ -95,8 +95,8 @@ def locked(a, b):
     check(is_free(b) and is_free(a), "free as soon as it is closed")
 
 
-def ends(b):
-    """With the mount of its holder, at the latest."""
+def tree_lock_is_released_with_its_mount(b):
+    """A tree lock does not outlive its holder's mount indefinitely."""
     os.mkdir(b.path("other"))
     began = time.monotonic()  # Before the session is opened, so both TTLs count from a later time.
     a = b.cluster.mount("three", options=f"ttl={SHORT_TTL_S}s,session_ttl={SHORT_TTL_S}s,timeout=60s,host=three")
@@ -125,9 +125,9 @@ def main(t):
     a, b = (cluster.mount(name, options=OPTIONS + name) for name in ("one", "two"))
     wait_for("the level of tree locks", 60, lambda: cluster.cli_json("status")["level"] >= 3, 0.1)
     os.makedirs(a.path("deploy/web"))
-    leased(a, b)
-    locked(a, b)
-    ends(b)
+    o_excl_acquires_the_tree(a, b)
+    flock_waits_for_locks_inside(a, b)
+    tree_lock_is_released_with_its_mount(b)
 
 
 run_case(main)

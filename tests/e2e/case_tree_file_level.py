@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Where a node may be too old for the locks of whole directories, their name is refused on mounts, and begins to work
-when the cluster's level rises.  A mount of 0.1.0 is kept out as by any lock, and does not see it."""
+"""Mounts refuse tree locks until the cluster's feature level supports them.  A tree lock excludes a 0.1.0 mount like
+any other lock, but is invisible to it."""
 # seconds: 4
 # released: yes
 # sanitized: no
@@ -15,7 +15,7 @@ from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 TREE = "deploy/.holdfast"
 
 
-def beside_older_mount(old):
+def old_mount_does_not_list_the_tree_lock(old):
     """A name that is listed and can't be looked up would make `ls -l`, find and others fail."""
     equal(os.listdir(old.path("deploy")), [], "what an older mount shows")
     check(old.try_acquire("deploy/job") is None, "it gets a lock in there")
@@ -48,7 +48,7 @@ def main(t):
 
     wait_for("the name to be one", 60, works)
     equal(os.listdir(m.path("deploy")), [".holdfast"], "what is there")
-    beside_older_mount(released.with_programs(c, old).mount("old"))
+    old_mount_does_not_list_the_tree_lock(released.with_programs(c, old).mount("old"))
 
 
 run_case(main)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Locks on whole directories: by holdfast run --tree, and against all who lock a file in there by any other means."""
+"""Tree locks acquired by holdfast run --tree conflict with every way of locking a file in the directory."""
 # seconds: 10
 # sanitized: no
 import fcntl
@@ -21,7 +21,7 @@ class Bench:
     def __init__(self, t):
         t.need_root()
         t.need_fuse()
-        # Ordinary users run it, too, and the checkout may be in a home that is closed to them.
+        # Ordinary users may be unable to reach the build.
         self.holdfast = shutil.copy(t.program("holdfast"), t.directory)
         above = t.directory
         while above != "/":
@@ -55,8 +55,8 @@ def end(p):
     return out
 
 
-def excludes(b):
-    """Every way to lock a file in there is refused as if the file were locked."""
+def tree_lock_blocks_locks_inside(b):
+    """Every way of locking a file in the tree fails as if the file were locked."""
     holder = b.run("--tree", b.path("deploy"))
     equal(holder.stdout.readline(), "locked\n", "the holder")
     try:
@@ -98,8 +98,8 @@ def excludes(b):
     os.close(fd)
 
 
-def waits(b):
-    """It waits for those who hold a file in there, and who comes later waits behind it."""
+def tree_lock_waits_in_order(b):
+    """A tree lock waits for the holders inside the tree, and later requests queue behind it."""
     fd = os.open(b.path("deploy/web/job"), os.O_CREAT | os.O_RDWR)
     fcntl.flock(fd, fcntl.LOCK_EX)
     began = time.monotonic()
@@ -122,8 +122,8 @@ def waits(b):
     end(later)
 
 
-def passes(b):
-    """Who waits for the directory does not keep a script that has a lock in there from another one."""
+def holder_overtakes_a_tree_waiter(b):
+    """A tree waiter does not block a script that holds one lock in the tree from acquiring another."""
     first, second = b.path("deploy/web/first"), b.path("deploy/second")
     for script in (f"exec 8>{first} 9>{second}; flock 8; echo has one; read line; flock -w 60 9",
                    f"flock {first} sh -c 'echo has one; read line; flock -w 60 {second} true'",
@@ -144,8 +144,8 @@ def passes(b):
         end(tree)
 
 
-def told(b):
-    """At a terminal `run` says for whom it waits."""
+def run_names_the_holder(b):
+    """On a terminal, `run` names the holder that it waits for."""
     tree, job, other = ["--tree", b.path("deploy")], [b.path("deploy/web/job")], [b.path("deploy/other")]
     for first, second, named in ((tree, job, [job[0], "deploy"]), (tree, [*job, *other], [job[0], "deploy"]),
                                  (tree, tree, [tree[1]]), (job, tree, [tree[1], "deploy/web/job"])):
@@ -162,12 +162,12 @@ def told(b):
             end(waiter)
             try:
                 equal(terminal.readline(), "", "what else it says")
-            except OSError:  # The end of a terminal.
+            except OSError:  # The terminal was closed.
                 pass
 
 
-def whose(b):
-    """Nobody can lock a directory like /tmp for all."""
+def shared_directory_cannot_be_locked(b):
+    """A user cannot lock the tree of a shared directory such as /tmp."""
     os.mkdir(b.path("public"))
     os.chmod(b.path("public"), 0o1777)
     os.mkdir(b.path("open"))
@@ -181,11 +181,11 @@ def whose(b):
 
 def main(t):
     b = Bench(t)
-    excludes(b)
-    waits(b)
-    passes(b)
-    told(b)
-    whose(b)
+    tree_lock_blocks_locks_inside(b)
+    tree_lock_waits_in_order(b)
+    holder_overtakes_a_tree_waiter(b)
+    run_names_the_holder(b)
+    shared_directory_cannot_be_locked(b)
 
 
 run_case(main)

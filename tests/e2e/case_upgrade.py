@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""A cluster is upgraded one node at a time, taken back, and upgraded for good, under load from programs of
-both versions.  The feature level then rises under the same load.
+"""A cluster is upgraded one node at a time, rolled back and upgraded again, under load from programs of both versions.
+The feature level then rises under the same load.
 
     case_upgrade.py BUILDDIR OLD [NEW]
 
-Nodes, mounts, gateways and command lines of the commit OLD (the runner passes each release) and of the build (or the
-commit NEW).  Each client writes down what it asked and was told, and every lock is judged as tests/chaos does
-it: tokens only go up, no lock is lost or granted twice.
+The test mixes nodes, mounts, gateways and CLIs of commit OLD (the runner passes each release) and of the build (or
+commit NEW).  Each client records its requests and responses, and the history is checked as in tests/chaos: tokens only
+increase, and no lock is lost or granted twice.
 """
 # seconds: 40
 # released: yes
@@ -31,11 +31,11 @@ from released import hold_level, programs, release_level, start_node, wait_newes
 from restored import flock, told  # noqa: E402
 
 TTL_MS = 3000
-RATE = 30  # So many times a second each process on a mount tries to lock.
+RATE = 30  # Lock attempts per second of each process on a mount.
 LOCKS = {"oexcl": 4, "flock": 4, "http": 2}
-LOG_BYTES = "4000"  # Little: who was away for a moment is sent an image.
+LOG_BYTES = "4000"  # Small, so that a node needs a snapshot after a brief outage.
 PATIENT = ("--timeout", "60s")
-FIRST_UID = 30000  # Each needs a user of its own (tests/linear/worker.c).
+FIRST_UID = 30000  # Each worker needs its own uid (tests/linear/worker.c).
 
 
 class Load:
@@ -72,12 +72,13 @@ class Load:
         self.processes.append(Process(t, name, [str(a) for a in argv]))
 
     def command_lines(self):
-        """One owner who uses the command lines of both versions in turn."""
+        """Act as one owner that alternates between the CLIs of both versions."""
         writer = history.Writer(self.log("cli"), time.monotonic_ns)
         rng = seed.rng("cli")
 
         def ask(what, lock, *options, **keys):
-            # By "http" the judge knows owners who name themselves, and whose lost grants are given back.
+            # To the checker, "http" means that the client chooses its owner name and that undelivered grants are
+            # released.
             n = writer.invoke("cli", what, lock, by="http", **keys)
             done = rng.choice(list(self.versions.values())).cli(what, lock, "--owner", "cli", *options, ok=False)
             if done.returncode == 0:
@@ -101,7 +102,7 @@ class Load:
             self.error = e
 
     def has_grants(self):
-        """Return whether every locking style has been granted a lock.  An empty history would pass the judge."""
+        """Return whether every locking style has been granted a lock.  An empty history would pass the checker."""
         granted = [op for op in history.read(self.directory).ops if op.kind == "acquire" and op.outcome == "ok"]
         return {op.by for op in granted} >= set(LOCKS) and any(op.client == "cli" for op in granted)
 
@@ -117,7 +118,7 @@ class Load:
         check(self.error is None, f"a command line: {self.error}")
 
     def kill(self):
-        """At once: one that waits for another's request can't be killed."""
+        """Kill all together, because a process that is blocked behind another's request cannot exit."""
         self.stopping.set()
         for p in self.processes:
             p.expected = True
@@ -157,7 +158,7 @@ class Kept:
 
 
 class Steps:
-    """What the operator does."""
+    """The operator's upgrade steps."""
 
     def __init__(self, versions, load, kept):
         self.versions = versions
@@ -197,18 +198,18 @@ class Steps:
             return int(re.search(rb"^holdfast_node_images_installed_total (\d+)$", response.read(), re.M)[1])
 
     def lead(self, number):
-        """Hand leadership to a node, by its own version's command line."""
+        """Transfer leadership to a node, using the CLI of that node's version."""
         text = f"node {number} ({self.word[number]}) leads"
         self.load.events.fault("once", "transfer", text)
 
-        def leads():  # On a busy machine it may miss its chance, and the old leader goes on.
+        def leads():  # On a busy machine the transfer can time out, and the old leader remains.
             done = self.versions[self.word[number]].cli("leader", "transfer", number, ok=False)
             return done.returncode == 0 and self.c.leader() is self.c.nodes[number]
         wait_for(text, 60, leads, 0.1)
         self.verify(text)
 
     def verify(self, when):
-        """What is wrong is remembered: the histories of what comes next tell more."""
+        """Record failures and continue, because later histories help the diagnosis."""
         when += " (nodes: " + ", ".join(f"{n} {word}" for n, word in self.word.items()) + ")"
         try:
             self.c.wait_digests_equal()
@@ -217,7 +218,7 @@ class Steps:
             self.wrong.append(f"{when}: {e}")
 
     def all_to(self, word, order):
-        """One node at a time; each leads in its new version, then one leads that is still of the other."""
+        """Replace one node at a time.  Each replaced node leads, followed by a node of the other version."""
         for i, number in enumerate(order):
             self.replace(number, word)
             self.lead(number)
@@ -245,7 +246,7 @@ def main(t):
         hold_level(c)
         steps.lead(1)
         began = time.monotonic_ns()
-        steps.replace(1, "old")  # What a leader's restart costs without an upgrade.
+        steps.replace(1, "old")  # Baseline: a leader restart without an upgrade.
         usual = time.monotonic_ns()
         steps.all_to("new", (3, 2, 1))
         steps.all_to("old", (2, 1, 3))

@@ -31,13 +31,13 @@ enum { HOSTS = 3, USERS = 8, LOCKS = 4, KIND_USER = 20 };
 
 enum step {
     IDLE,
-    ASKS,     /* For its lock. */
-    HAS,      /* It acts as if it had it. */
-    GIVES,    /* Back. */
-    GIVEN_UP, /* Nobody waits for what it asked for. */
+    ASKS,     /* Requests its lock. */
+    HAS,      /* Believes that it holds the lock. */
+    GIVES,    /* Releases the lock. */
+    GIVEN_UP, /* No caller waits for the result. */
 };
 
-/* What a user's next process must know. */
+/* The state that a user's next process needs to resume. */
 struct saved_user {
     uint32_t number;
     uint32_t step;
@@ -50,17 +50,17 @@ struct user {
     struct host *host;
     struct saved_user saved;
     uint64_t place;  /* Of that record. */
-    uint64_t handle; /* ASKS: of the command. */
+    uint64_t handle; /* The command in flight, in the step ASKS. */
     uv_timer_t timer;
 };
 
-/* What all processes see. */
+/* State shared by all processes. */
 struct shared {
     pid_t keeper;                    /* Part of all owners' names. */
-    _Atomic uint32_t holders[LOCKS]; /* Number of the user who acts as if he had it, + 1. */
+    _Atomic uint32_t holders[LOCKS]; /* 1 + the index of the holder. */
     _Atomic uint64_t n_rounds, n_restored;
     _Atomic bool is_quiet[HOSTS];
-    _Atomic bool stops; /* Nobody begins anything more. */
+    _Atomic bool stops; /* Start no further operations. */
     _Atomic bool ends;
 };
 
@@ -78,7 +78,7 @@ struct host {
 
 static struct shared *shared;
 static uint64_t seed = 1;
-static const char *addresses, *path; /* path: NULL: one of LOCKS. */
+static const char *addresses, *path; /* If path is NULL, use one of LOCKS. */
 
 static void fail(const struct user *u, const char *what)
 {
@@ -102,7 +102,7 @@ static void act_later(struct user *u, uint64_t ms_max)
     (void)uv_timer_start(&u->timer, on_timer, random_below(&u->host->random, ms_max + 1), 0);
 }
 
-/* From now on it relies on the lock.  Its process may have died right before or after this. */
+/* The user now relies on the lock.  Its process may die just before or after this call. */
 static void begin_to_use(struct user *u)
 {
     uint32_t nobody = 0, me = u->saved.number + 1;
@@ -185,7 +185,7 @@ static void on_asked(void *arg, const struct client_result *r)
     }
 }
 
-/* Whether it waits depends on nothing but the attempt: the next process asks for the same. */
+/* The choice to wait depends only on the attempt, so the next process sends the same request. */
 static void ask(struct user *u)
 {
     bool waits = path != NULL || u->saved.attempt % 4 != 0;
@@ -200,14 +200,14 @@ static void on_timer(uv_timer_t *timer)
 {
     struct user *u = timer->data;
     struct host *h = u->host;
-    if (u->saved.step == ASKS) { /* It takes too long. */
+    if (u->saved.step == ASKS) { /* The wait has timed out. */
         save(u, GIVEN_UP);
         client_cancel(h->client, u->handle);
     } else if (u->saved.step == HAS) {
         end_to_use(u);
         if (random_below(&h->random, 2) == 0) {
             give_back(u);
-        } else { /* As close(2) does: nobody waits for the answer. */
+        } else { /* Like close(2), do not wait for the response. */
             save(u, IDLE);
             if (give(u, LOCK_OP_RELEASE, false, NULL, NULL) < 0)
                 fail(u, "a release is refused");
@@ -258,7 +258,7 @@ static void go_on(struct user *u)
     case GIVES:
         give_back(u);
         break;
-    default: /* Whatever it had asked for is nobody's. */
+    default: /* Its pending request is abandoned. */
         save(u, IDLE);
         act_later(u, 2);
         break;
@@ -343,7 +343,7 @@ static void kill_one(struct keeper *k, unsigned host)
     int status;
     (void)kill(k->hosts[host], SIGKILL);
     (void)waitpid(k->hosts[host], &status, 0);
-    if (WIFEXITED(status)) /* By itself, and has said why. */
+    if (WIFEXITED(status)) /* The child has already printed the reason. */
         exit(1);
     k->n_killed++;
     shared->is_quiet[host] = false;
@@ -358,7 +358,7 @@ static bool all_quiet(const struct keeper *k)
     return quiet;
 }
 
-/* Has one of them ended by itself? */
+/* Fail if a host's process has exited unexpectedly. */
 static void check_hosts(const struct keeper *k)
 {
     for (unsigned i = 0; i < k->n_hosts; i++)
@@ -382,7 +382,7 @@ static void run_chaos(struct keeper *k, double seconds)
         unsigned host = (unsigned)random_below(&random, HOSTS);
         paused_us += pause_below(&random, 120000);
         kill_one(k, host);
-        while (random_below(&random, 3) == 0) { /* While the next one begins. */
+        while (random_below(&random, 3) == 0) { /* Kill the successor during its startup. */
             paused_us += pause_below(&random, 10000);
             kill_one(k, host);
         }

@@ -5,7 +5,7 @@
  * FAILIO_AFTER  this many calls succeed, and all later ones fail with EIO
  * FAILIO_FILE   count calls only while this file exists, so that a test can choose the moment
  * FAILIO_HANG   if set, the call blocks until that file is removed instead of failing */
-/* Both names of each function are wanted, not one for the other. */
+/* Define both the plain and the 64-bit name of each function, without aliasing. */
 #undef _FILE_OFFSET_BITS
 
 #include <dlfcn.h>
@@ -57,7 +57,7 @@ static bool must_fail(const char *call, int fd)
     return fail;
 }
 
-/* The function behind ours; a program without it could not have called us. */
+/* Return the interposed function, which must exist because the program has called it. */
 static void *next(const char *name)
 {
     void *f = dlsym(RTLD_NEXT, name);

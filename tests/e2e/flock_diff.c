@@ -48,8 +48,8 @@ struct step {
 };
 
 struct result {
-    int value; /* 0, or an errno; GETLK: type. */
-    int pid;   /* GETLK: whose; FORK: of the new process. */
+    int value; /* 0, an errno, or the lock type for GETLK. */
+    int pid;   /* The holder for GETLK, or the child for FORK. */
 };
 
 struct sequence {
@@ -58,7 +58,7 @@ struct sequence {
 };
 
 struct worker {
-    int commands[2]; /* Pipes; all processes have all of them. */
+    int commands[2]; /* Pipes, shared by all processes. */
     int results[2];
     int pidfd; /* -1: not running. */
     int pid;
@@ -324,7 +324,7 @@ print(const struct sequence *s, const struct result *a, const struct result *b, 
     }
 }
 
-/* Return: 0 the same. */
+/* Return: 0 if the results match. */
 static int compare(const char *local, const char *mount, uint64_t seed)
 {
     struct sequence s;

@@ -51,7 +51,7 @@ static int hold(int fd)
     puts("locked");
     if (fflush(stdout) != 0)
         return failed("stdout");
-    (void)getchar(); /* A line, or the end: both mean "let go". */
+    (void)getchar(); /* Unlock after a line or EOF. */
     return lockf(fd, F_ULOCK, 0) == 0 ? 0 : failed("F_ULOCK");
 }
 
@@ -59,7 +59,7 @@ static int attempt(int fd)
 {
     int tested = lockf(fd, F_TEST, 0) == 0 ? 0 : errno;
     int locked = lockf(fd, F_TLOCK, 0) == 0 ? 0 : errno;
-    /* Nobody comes or goes while the test attempts: both must say the same. */
+    /* The holder does not change during the attempt, so both calls must agree. */
     if ((tested == 0) != (locked == 0)) {
         fprintf(stderr, "lockf_locker: F_TEST: %s, F_TLOCK: %s\n", strerror(tested),
                 strerror(locked));

@@ -32,7 +32,7 @@ shared_library(
   dependencies: cc.find_library('dl', required: false),
   override_options: ['b_sanitize=none'],
 )
-# Nothing of it is compiled: once is enough.
+# This test uses no compiled code, so one build configuration is enough.
 if get_option('b_sanitize') == 'none'
   test('pages', find_program('test_pages.py'), suite: 'unit')
 endif

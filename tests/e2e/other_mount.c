@@ -17,9 +17,9 @@
 #include <unistd.h>
 
 static char sides[2 * PATH_MAX];
-static const char *other; /* In `sides`; NULL: there is one only. */
+static const char *other; /* Mount B in `sides`, or NULL. */
 static unsigned n_forks;
-static bool away; /* Does this process see the other one? */
+static bool away; /* Whether this process uses mount B. */
 
 static void on_fork(void)
 {
@@ -47,7 +47,7 @@ static void on_child(void)
     away = !away;
     check(setenv("AWAY", away ? "1" : "0", 1), "other_mount: setenv");
     if (strncmp(directory, sides, strlen(sides)) == 0)
-        check(chdir(directory), "other_mount: chdir"); /* The same, over there. */
+        check(chdir(directory), "other_mount: chdir"); /* The same path on mount B. */
 }
 
 __attribute__((constructor)) static void start(void)

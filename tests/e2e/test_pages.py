@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""lib/pages.py and lib/usage.py: can a page fail?"""
+"""Check that lib/pages.py and lib/usage.py detect errors in a documentation page."""
 import os
 import sys
 import unittest
@@ -35,7 +35,7 @@ $ holdfast run /locks/job -- \\
 
 
 class Blocks(unittest.TestCase):
-    def test_comments_steer_the_block_below(self):
+    def test_comments_control_the_next_block(self):
         daemon, file, session = pages.blocks("x.md", PAGE)
         self.assertEqual((daemon.host, daemon.background, daemon.text, daemon.where),
                          ("a", True, "holdfastd --id 1\n", "x.md:6"))
@@ -43,13 +43,13 @@ class Blocks(unittest.TestCase):
         self.assertEqual(session.status, 75)
         self.assertEqual(pages.commands(session.text, ""), [("holdfast run /locks/job -- \\\n    ./work", ["..."])])
 
-    def test_what_would_not_be_run_is_refused(self):
+    def test_block_that_would_not_run_is_rejected(self):
         for text in ("```\nls\n```\n", "```bash\nls\n```\n", "```sh\nls\n", "<!-- host: a -->\n\n```sh\nls\n```\n",
                      "<!-- host -->\n```sh\nls\n```\n", "<!-- not run: why -->\n"):
             with self.assertRaises(pages.Wrong, msg=text):
                 pages.blocks("x.md", text)
 
-    def test_code_in_sentences_is_found(self):
+    def test_inline_code_is_found(self):
         spans = pages.spans("x.md", PAGE + "\nTo see more, run `tests/run\nmodel` or `holdfast ls`.\n")
         self.assertEqual([(s.where, s.text) for s in spans],
                          [("x.md:25", "tests/run model"), ("x.md:26", "holdfast ls")])
@@ -70,7 +70,7 @@ class Sessions(unittest.TestCase):
                 ("a\n...\nd", "a\nb\nc\nd"), ("...", ""), ("", "")):
             self.assertTrue(self.same(wanted, got), (wanted, got))
 
-    def test_words_and_lines_may_not(self):
+    def test_words_and_lines_must_match(self):
         for wanted, got in (
                 ("mine", "yours"), ("mine", ""), ("", "mine"), ("mine", "mine\nmine"), ("host=web1", "host=web2"),
                 ("1 voter leader", "1 voter follower"), ("a\n...\nd", "a\nb\nc"), ("9 MiB", "9 GiB")):
@@ -86,7 +86,7 @@ class Sessions(unittest.TestCase):
 
 
 class Usage(unittest.TestCase):
-    def test_the_words_of_each_command(self):
+    def test_script_is_split_into_commands_and_words(self):
         self.assertEqual(
             list(words_of('CC=clang meson setup \\\n  b && ninja -C b >log 2>&1  # builds\n'
                           'for s in a b; do tests/run "$s" | tail -n 1; done\n')),

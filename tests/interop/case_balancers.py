@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Gateways behind nginx and HAProxy as Debian ships them, at their defaults, plain and with TLS to the gateways: every
-route, events, waits, shared connections, time-outs; and gateways that stop or are killed while requests run."""
+"""Gateways behind Debian's nginx and HAProxy with default settings, over plaintext and TLS.  Covers every route,
+events, waits, shared connections, timeouts, and gateways that stop or are killed during requests."""
 # seconds: 25
 # sanitized: no
 import concurrent.futures
@@ -22,7 +22,7 @@ from signer import Signer  # noqa: E402
 
 
 class Client(Gateway):
-    """Who reaches the gateways at that port, with a token."""
+    """A client that reaches the gateways through one port, with an access token."""
 
     def __init__(self, port, token):  # pylint: disable=super-init-not-called
         self.host = "127.0.0.1"
@@ -50,8 +50,8 @@ def routes(front, name):
         equal(front.get(path).status, 200, path)
 
 
-def events(front, name):
-    """Each event is there before the next thing happens."""
+def events_are_not_buffered(front, name):
+    """Each event arrives before the next operation, so the proxy does not buffer the stream."""
     stream = front.events(f"/locks/{name}/e/events")
     equal(stream.until("state")["held"], False, "the state")
     for _ in range(3):
@@ -73,8 +73,8 @@ def waits(front, direct, name):
     equal(front.release(lock, "waiter").status, 200, "release")
 
 
-def shared(front):
-    """Some ask with HEAD, others with GET: the proxy may send them over the same connections."""
+def head_and_get_share_connections(front):
+    """The proxy may send HEAD and GET requests of different clients over the same connections."""
     def ask(i):
         found = Counter()
         c = front.connection()
@@ -89,8 +89,8 @@ def shared(front):
     equal(dict(found), {("HEAD", 200): 40, ("GET", 200): 80}, "answers on shared connections")
 
 
-def timeouts(hasty, direct, name):
-    """The proxy gives up on a wait: the request leaves the queue, and no lock is left that nobody knows of."""
+def proxy_timeout_leaks_no_lock(hasty, direct, name):
+    """When the proxy times out a wait, the request leaves the queue and no orphaned lock remains."""
     lock = f"{name}/t"
     direct.acquire(lock, "holder", ttl=600)
     equal(hasty.acquire(lock, "waiter", wait=600).status, 504, "the proxy's answer")
@@ -108,13 +108,13 @@ def timeouts(hasty, direct, name):
 
 
 class Storm:
-    """Acquires through both proxies while one of two gateways ends again and again; nobody repeats a request."""
+    """Acquires locks through both proxies, without retries, while one of two gateways stops repeatedly."""
 
     def __init__(self, what, fronts, direct):
         self.what = what
         self.direct = direct
         self.stop = threading.Event()
-        self.answers = {}  # By lock: (status, token); (None, None): none came.
+        self.answers = {}  # (status, token) by lock, or (None, None) without a response.
         self.grants = Counter()
         self.stream = direct.events(f"/locks/{what}/events")
         self.stream.until("state")
@@ -135,7 +135,7 @@ class Storm:
         c.close()
 
     def end(self):
-        """Each lock was granted once at most, and those that were answered are held; how many got no lock."""
+        """Check that no lock was granted twice and that acknowledged locks are held.  Return the number of failures."""
         self.stop.set()
         for client in self.clients:
             client.result()
@@ -153,8 +153,8 @@ class Storm:
         return {lock: status for lock, (status, _) in self.answers.items() if status != 200}
 
 
-def hang_ups(front, direct, name):
-    """Who leaves while it waits has left the queue, too."""
+def disconnect_leaves_the_queue(front, direct, name):
+    """A waiter that disconnects leaves the queue."""
     lock = f"{name}/h"
     direct.acquire(lock, "holder", ttl=600)
     with front.socket() as s:
@@ -166,15 +166,15 @@ def hang_ups(front, direct, name):
     direct.release(lock, "holder")
 
 
-def documented(signer, fronts, tls, direct):
+def packaged_configurations_work(signer, fronts, tls, direct):
     """The configurations of packaging/proxy pass long tokens and client disconnects.  nginx also moves a waiter to the
     other gateway (HAProxy may choose the stopping gateway again until it runs out of retries)."""
     for name, front in fronts:
         long = Client(front.port, signer.token("somebody", 18000))
         check(len(long.headers["Authorization"]) > 16384, "a long token")
         routes(long, name)
-        events(long, name)
-        hang_ups(front, direct, name)
+        events_are_not_buffered(long, name)
+        disconnect_leaves_the_queue(front, direct, name)
     locks = [f"{name}/moves-{i}" for name, _ in fronts[:1] for i in range(4)]
     with concurrent.futures.ThreadPoolExecutor(len(locks)) as pool:
         for lock in locks:
@@ -196,8 +196,8 @@ def documented(signer, fronts, tls, direct):
         equal([w.result().status for w in waiters], [200] * len(locks), "waits that went on at the other gateway")
 
 
-def endings(g, fronts, direct):
-    """Clients notice nothing of a gateway that stops; of one that is killed they may."""
+def graceful_stop_fails_no_request(g, fronts, direct):
+    """A graceful gateway stop is invisible to clients.  A killed gateway may fail requests."""
     ways = {"stopped": lambda: equal(g.process.end(), 0, "a clean end"), "killed": lambda: g.process.kill()}
     for what, end in ways.items():
         storm = Storm(what, fronts, direct)
@@ -263,12 +263,12 @@ def main(t):
     def one(name):
         front = fronts[name]
         if name.endswith("hasty"):
-            timeouts(front, direct, name)
+            proxy_timeout_leaks_no_lock(front, direct, name)
             return
         routes(front, name)
-        events(front, name)
+        events_are_not_buffered(front, name)
         waits(front, direct, name)
-        shared(front)
+        head_and_get_share_connections(front)
 
     with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
         for name, done in [(name, pool.submit(one, name)) for name in names]:
@@ -277,9 +277,10 @@ def main(t):
             except Exception:
                 print("behind", name)
                 raise
-    documented(signer, [(f"page-{i}", Client(port, signer.token("somebody"))) for i, port in enumerate(pages)],
-               tls[0], direct)
-    endings(plain[0], [(name, fronts[name]) for name in ("nginx", "haproxy")], direct)
+    packaged_configurations_work(
+        signer, [(f"page-{i}", Client(port, signer.token("somebody"))) for i, port in enumerate(pages)],
+        tls[0], direct)
+    graceful_stop_fails_no_request(plain[0], [(name, fronts[name]) for name in ("nginx", "haproxy")], direct)
 
 
 if __name__ == "__main__":

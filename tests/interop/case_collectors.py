@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Collectors as they are: hosted ones with a base URL, a key and protobuf alone; those that OpenTelemetry's variables
-name; and what spans of HTTP calls tell."""
+"""Export to OpenTelemetry collectors: base URLs, API keys, protobuf-only collectors, the standard environment
+variables, and the attributes of HTTP spans."""
 # seconds: 15
 # sanitized: no
 import base64
@@ -23,8 +23,8 @@ def trace(n):
     return {"traceparent": f"00-{n:032x}-00f067aa0ba902b7-01"}, f"{n:032x}"
 
 
-def variables(c):
-    """Only the environment names a collector: a hosted one, with a key."""
+def environment_configures_the_collector(c):
+    """Environment variables alone configure a hosted collector with an API key."""
     hosted = Collector(path="/otlp/v1/traces")
     key = "Basic MTIzNDU2Omdsa19hYmM9"
     env = {"OTEL_EXPORTER_OTLP_ENDPOINT": hosted.url + "/otlp",
@@ -48,8 +48,8 @@ def variables(c):
     hosted.close()
 
 
-def options(t, c):
-    """A base URL as an option, and a file of headers that changes."""
+def options_configure_the_collector(t, c):
+    """Options set the base URL and a headers file, whose changes take effect."""
     hosted, custom = Collector(path="/otlp/v1/traces", message="the quota is used up"), Collector(path="/custom")
     file = os.path.join(t.directory, "headers")
     with open(file, "w") as f:
@@ -75,8 +75,8 @@ def options(t, c):
     custom.close()
 
 
-def binary(t, c):
-    """Some take protobuf's own encoding alone, and say so with 415."""
+def export_falls_back_to_protobuf(t, c):
+    """Some collectors accept only binary protobuf, and respond to JSON with 415."""
     hosted = Collector(binary=True, message="well done")
     g = Gateway(c, name="binary", options=("--no-auth", "--otlp", hosted.url)).wait_ready()
     header, name = trace(0x61)
@@ -102,8 +102,8 @@ def server_span(collector, name):
         s for s in collector.of(name) if s.service == "holdfast-gateway" and s.kind == 2])[0]
 
 
-def http_spans(c, collector):
-    """The conventions for HTTP servers."""
+def http_spans_follow_the_conventions(c, collector):
+    """Spans follow OpenTelemetry's semantic conventions for HTTP servers."""
     g = Gateway(c, name="http", options=("--no-auth", "--timeout", "10s", "--otlp", collector.url)).wait_ready()
     document = g.get("/openapi.json").json
     wanted = {}
@@ -139,8 +139,8 @@ def http_spans(c, collector):
     check(below and all(s.error and s.attributes["error.type"].startswith("E") for s in below), f"{below}")
 
 
-def who(c, collector):
-    """Node and mount find the collector in the environment, too, and no two of them are one instance."""
+def each_daemon_is_a_distinct_instance(c, collector):
+    """Nodes and mounts also read the collector from the environment, and each reports a distinct instance."""
     mount = Mount(c, "m", c.nodes.values(), "ttl=10m,timeout=60s", env={
         "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": collector.url + "/v1/traces"})
     os.close(mount.acquire("by-mount"))
@@ -163,11 +163,11 @@ def main(t):
     c = t.cluster(1)
     c.nodes[1].start(env={"OTEL_EXPORTER_OTLP_ENDPOINT": everything.url})
     c.wait_leader()
-    who(c, everything)
-    variables(c)
-    options(t, c)
-    binary(t, c)
-    http_spans(c, everything)
+    each_daemon_is_a_distinct_instance(c, everything)
+    environment_configures_the_collector(c)
+    options_configure_the_collector(t, c)
+    export_falls_back_to_protobuf(t, c)
+    http_spans_follow_the_conventions(c, everything)
     everything.close()
 
 

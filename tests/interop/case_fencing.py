@@ -51,7 +51,7 @@ def put(path, text):
 
 
 class Shell:
-    """Runs what stands on the page, where /locks is a mount and /srv a directory."""
+    """Runs the page's examples, with a mount for /locks and a directory for /srv."""
 
     def __init__(self, t, mount, env):
         self.directory = os.path.join(t.directory, "home")
@@ -69,7 +69,7 @@ class Shell:
         return done.stdout
 
 
-def postgresql(page, server, shell):
+def postgresql_rejects_a_former_holder(page, server, shell):
     server.psql("CREATE TABLE report (id serial, text text)")
     install, run = page.blocks("PostgreSQL", "sh")
     shell(install)
@@ -91,7 +91,7 @@ def postgresql(page, server, shell):
     refused(server.try_psql(by_itself.replace(TOKEN, str(int(highest) - 1))).stderr, "LK001")
     server.psql(by_itself.replace(TOKEN, highest))
     server.psql(*page.blocks("Connections without a token", "sql"), "UPDATE report SET text = 'by hand'")
-    # The statements in the sentences at the end, in their order.
+    # Run the inline statements at the end of the page, in order.
     for statement in re.findall("`((?:SELECT|DROP) .*?)`", page.texts["Maintenance"]):
         if "last_value" in statement:
             equal(server.psql(statement), f"reports/nightly|{highest}", statement)
@@ -103,7 +103,7 @@ def postgresql(page, server, shell):
 
 
 def any_database(page, execute, same=1):
-    """execute: run one statement; how many rows it changed.  same: what it says of a row that had these values."""
+    """`execute` runs a statement and returns the number of changed rows.  `same` is its result for a no-op update."""
     update, tables, transaction = page.blocks("Other SQL databases", "sql")
 
     def run(text, token):
@@ -124,7 +124,7 @@ def sqlite_execute():
 
 
 def mysql_execute():
-    """SQLite, but it counts as MySQL and MariaDB do: only rows that are not as they were."""
+    """Execute in SQLite, but count only rows whose values change, as MySQL and MariaDB do."""
     connection = sqlite3.connect(":memory:", isolation_level=None)
 
     def rows():
@@ -140,7 +140,7 @@ def mysql_execute():
 
 def postgresql_execute(server):
     def execute(statement):
-        """Here each statement is a transaction of its own; psql tells the count behind the command's name."""
+        """Run a statement in its own transaction. psql prints the row count after the command's name."""
         if statement.strip() in ("BEGIN", "COMMIT"):
             return 0
         done = subprocess.run(["psql", "-XAt", "-v", "ON_ERROR_STOP=1", "-c", statement], env=server.env(), check=True,
@@ -149,7 +149,7 @@ def postgresql_execute(server):
     return execute
 
 
-def files(page, shell):
+def readers_ignore_a_former_holders_file(page, shell):
     write, read = page.blocks("Files", "sh")
     put(os.path.join(shell.directory, "work"), "#!/bin/sh\necho $HOLDFAST_TOKEN\n")
     for token, newest in ((TOKEN, TOKEN), (OLDER, TOKEN), (NEWER, NEWER)):
@@ -157,7 +157,7 @@ def files(page, shell):
         equal(shell(read), newest + "\n", "what a reader sees")
 
 
-def service(page):
+def service_rejects_a_former_holder(page):
     names = {}
     exec(page.blocks("Your own service", "python")[0], names)  # pylint: disable=exec-used
     fence = names["Fence"]()
@@ -178,12 +178,12 @@ def main(t):
     os.mkdir(mount.path("reports"))
     with Server(t) as server:
         shell = Shell(t, mount, server.env())
-        postgresql(page, server, shell)
+        postgresql_rejects_a_former_holder(page, server, shell)
         for execute in (sqlite_execute(), postgresql_execute(server)):
             any_database(page, execute)
         any_database(page, mysql_execute(), same=0)
-        files(page, shell)
-    service(page)
+        readers_ignore_a_former_holders_file(page, shell)
+    service_rejects_a_former_holder(page)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The gateway and the programs that people call it with: queries as curl, requests, URLSearchParams and Java write
-them, cursors on their way, numbers that stay exact in jq and JavaScript, and web pages of other origins."""
+"""The gateway with common HTTP clients: query encodings of curl, requests, URLSearchParams and Java, cursor round
+trips, exact numbers in jq and JavaScript, and cross-origin requests."""
 # seconds: 12
 # sanitized: no
 import json
@@ -32,7 +32,7 @@ class Ask {
     }
 }
 """
-# A page of one name at a time, as a beginner writes it: the first cursor is null.
+# A naive client that pages through one name at a time, and sends null as its first cursor.
 PAGES = """const [url, prefix] = process.argv.slice(1), names = [];
 let cursor = null;
 do {
@@ -50,8 +50,8 @@ def run(*words, text=None):
     return done.stdout
 
 
-def queries(t, g, url):
-    """A prefix with all that queries treat specially finds the same locks, whoever asks."""
+def all_query_encodings_match(t, g, url):
+    """A prefix with all the reserved query characters finds the same locks in every client."""
     prefix = "my jobs/a+b&c=d%~*'()\u00e9#;"
     name = prefix + "/x"
     equal(g.acquire(name, "me", ttl=600).status, 200, "acquire")
@@ -72,8 +72,8 @@ def queries(t, g, url):
     g.release(name, "me")
 
 
-def cursors(g, url):
-    """All names in pages of one, with each cursor sent as it is, escaped, and twice by the beginner."""
+def cursors_survive_escaping(g, url):
+    """Page through all names one at a time, with literal, escaped and doubly escaped cursors."""
     names = sorted(["c/1", "c/100% sure", "c/b&c=d", "c/c+d", "c/d e", "c/null", "c/~", "c/\u00e9", "c/z."],
                    key=str.encode)
     for name in names:
@@ -88,7 +88,7 @@ def cursors(g, url):
             cursor = page.json["cursor"]
         equal(found, names, f"cursors sent {how}")
     equal(json.loads(run("node", "--input-type=module", "-e", PAGES, url, "c/")), names, "cursors by URLSearchParams")
-    # What a gateway of version 0.1.0 gave for the same names, escaped as it had to be.
+    # The cursors that a 0.1.0 gateway returned for these names, with the escaping that they needed.
     for before, behind in zip(names, names[1:]):
         old = urllib.parse.quote(before, safe="/-._!$&'()*+,;=:@|").replace("~", "%7E")
         page = g.get(f"/locks?prefix=c/&limit=1&cursor={urllib.parse.quote(old, safe='')}")
@@ -97,8 +97,9 @@ def cursors(g, url):
         g.release(name, "me")
 
 
-def numbers(c, g):
-    """5.0 is an integer, 650.1 is 650.1, and what is above 2^53 has a string beside it.  Bodies may be files."""
+def numbers_stay_exact(c, g):
+    """5.0 is accepted as an integer, 650.1 is preserved, and values above 2^53 also appear as strings.  Request bodies
+    may come from files."""
     body = b'{"lock_id":"n/s","owner_id":"me","ttl":6.0e2,"limit":5.0}'
     equal(g.post("acquire", body).status, 200, "a limit of 5.0")
     equal(g.get("/locks/n/s").json["limit"], 5, "the limit")
@@ -131,7 +132,7 @@ def numbers(c, g):
         equal(json.loads(node), wanted, "JavaScript")
 
     def large(value, where):
-        """Integers that a double does not have, and no string beside them."""
+        """Find integers that a double cannot represent and that lack a companion string field."""
         if isinstance(value, dict):
             for key, v in value.items():
                 yield from large(v, f"{where}.{key}")
@@ -159,7 +160,7 @@ def events_example():
 
 
 def page(t, g, origin, token):
-    """What a page of this origin sees, by the rules of the Fetch standard."""
+    """Return what the Fetch standard exposes to a page of this origin."""
     directory = os.path.join(t.directory, "web")
     if not os.path.exists(directory):
         shutil.copytree(os.path.join(HERE, "web"), directory)
@@ -171,7 +172,7 @@ def page(t, g, origin, token):
 
 
 def preflight(g, asked):
-    """It has no body, and the next request on the connection is understood."""
+    """A preflight response has no body, and the connection stays usable."""
     connection = g.connection()
     a = g.call("OPTIONS", "/locks/acquire", headers=asked, connection=connection)
     equal((a.status, a.body, a.headers.get("content-length"), a.headers.get("content-type")), (204, b"", None, None),
@@ -180,8 +181,8 @@ def preflight(g, asked):
     connection.close()
 
 
-def pages(t, c):
-    """Pages use a gateway with a token: preflights, errors and events; others see nothing."""
+def cors_admits_only_allowed_origins(t, c):
+    """Allowed origins can use preflights, errors and events with a token.  Other origins can read nothing."""
     issuer = Issuer(t)
     policy = os.path.join(t.directory, "policy.json")
     with open(policy, "w", encoding="utf-8") as f:
@@ -204,8 +205,8 @@ def pages(t, c):
     check("WWW-Authenticate" in seen["no token"]["headers"] and "RateLimit" in seen["show"]["headers"], f"{seen}")
     unseen = page(t, g, other, token)
     check(all("allows the origin null" in str(x) for x in unseen.values()), f"another page: {unseen}")
-    rate_fields(g, issuer.bearer("counted"))
-    # Preflights come without a token, and are not for programs.
+    rate_limit_headers_are_sent(g, issuer.bearer("counted"))
+    # Preflight requests carry no token and are only for browsers.
     asked = {"Origin": app, "Access-Control-Request-Method": "POST", "Access-Control-Request-Headers": "authorization"}
     preflight(g, asked)
     problem(g.call("OPTIONS", "/locks/acquire", headers={**asked, "Origin": other}), 403, "forbidden", "another's")
@@ -231,8 +232,8 @@ def pages(t, c):
         check(done.returncode == 2 and keyword in done.stderr, f"{options[-1]}: {done}")
 
 
-def rate_fields(g, bearer):
-    """RateLimit and RateLimit-Policy, of each limit in force."""
+def rate_limit_headers_are_sent(g, bearer):
+    """RateLimit and RateLimit-Policy describe each active limit."""
     def fields(answer):
         def hour(match):
             check(3000 < int(match.group(1)) <= 3600, f"until one more: {answer.headers}")
@@ -258,11 +259,11 @@ def main(t):
     c = t.cluster(1).start()
     g = Gateway(c).wait_ready()
     url = f"http://127.0.0.1:{g.port}/locks"
-    queries(t, g, url)
-    cursors(g, url)
-    numbers(c, g)
+    all_query_encodings_match(t, g, url)
+    cursors_survive_escaping(g, url)
+    numbers_stay_exact(c, g)
     equal(g.process.end(), 0, "a clean end")
-    pages(t, c)
+    cors_admits_only_allowed_origins(t, c)
 
 
 if __name__ == "__main__":

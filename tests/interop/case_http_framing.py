@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""What libmicrohttpd makes of the gateway's answers, on Debian 12 and on 13: for every method on every path, with
-and without a body, the answer ends where its head says, and the next request on the connection gets its own.  Heads
-that two may read differently are refused, and nothing is done that can't be answered."""
+"""HTTP framing with the libmicrohttpd of Debian 12 and 13.  For every method and path, with and without a body, the
+response has its declared length and the connection stays in sync.  Ambiguous headers are rejected, and no request is
+executed unless it can get a response."""
 # seconds: 15
 # sanitized: no
 import concurrent.futures
@@ -30,7 +30,7 @@ NEXT = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 
 def bodies(version):
-    """[(headers, what follows the head)]"""
+    """Return the request body variants as [(headers, body bytes)]."""
     size = f"Content-Length: {len(BODY)}\r\n"
     yield "", b""
     yield size, BODY
@@ -40,19 +40,19 @@ def bodies(version):
 
 
 def ask(c, method, path, version, head, body):
-    """Send a request as a careful client does, and read its answer."""
+    """Send a request as a conforming client does, and read the response."""
     c.send(f"{method} {path} HTTP/{version}\r\nHost: localhost\r\n{head}\r\n".encode())
     stream = method == "GET" and path.endswith("/events")
     if "Expect:" in head:
         r = c.reply(method, version, stream)
         if r.status != 100:
-            return r  # It did not want the body, and must end the connection, for it may come all the same.
+            return r  # The server refused the body and must close the connection, because the client may still send it.
     c.send(body)
     return c.reply(method, version, stream)
 
 
 def follow(c, r, method, path):
-    """What comes behind the answer?  True: the connection lasts, and the next request got its own answer."""
+    """Return True if the connection stays open and the next request gets its own response."""
     if r.body is None:
         check(b"event: state" in (c.chunk() if "transfer-encoding" in r.headers else c.take(100)), "the first event")
         return False
@@ -67,7 +67,7 @@ def follow(c, r, method, path):
 
 
 def table(g):
-    """Every row on the connection of the one before, as long as that lasts."""
+    """Send every combination, reusing the connection while it stays open."""
     c, n, shared = None, 0, 0
     for version, lines in LINES.items():
         for method, path, line, (size, body) in itertools.product(METHODS, PATHS, lines, list(bodies(version))):
@@ -87,17 +87,18 @@ def table(g):
     return n
 
 
-# libmicrohttpd 0.9.75 lets all of framing() through to the gateway, which refuses it with a problem document.
-# Since 1.0 it refuses these itself, with a web page, and a space with a way to the path that has %20 for it.
+# libmicrohttpd 0.9.75 passes all requests of framing() to the gateway, which rejects them with a problem document.
+# Since 1.0 the library rejects these itself with an HTML page, and redirects a path with a space to its %20 form.
 REFUSED_BY_LIBRARY = {"another coding": 400, "identity": 400, "a space before the colon": 400,
                       "a line that ends with CR": 400, "no host": 400, "a space": 301}
-# 0.9.75 adds a line that begins with a space to the name before, and makes a length that nobody else sees:
-# refused.  1.0 adds it to the value, as RFC 9112 has it: no length, no body, and "0" is no request.
+# libmicrohttpd 0.9.75 appends a continuation line to the previous header's name, which yields a length that other
+# parsers do not see, so the request is rejected. 1.0 appends it to the value, as RFC 9112 specifies: the request has no
+# length and no body, and the following "0" is an invalid request.
 JOINED_BY_LIBRARY = ("a length in two lines", "chunks in two lines")
 
 
 def framing(g):
-    """Heads that two may read differently: refused, and nothing behind them is taken for a request."""
+    """Ambiguous framing is rejected, and the bytes that follow are not parsed as a request."""
     new = g.library_version() >= (1, 0, 0)
     body = json.dumps(ACQUIRE).encode()
     behind = request("GET", "/healthz")
@@ -140,8 +141,8 @@ def framing(g):
         equal(a.headers["allow"], "GET, HEAD, POST", f"{method} instead of POST")
 
 
-def targets(g):
-    """In each form that RFC 9112 has for them."""
+def all_request_target_forms_are_handled(g):
+    """Send each request-target form of RFC 9112."""
     a = g.call("OPTIONS", "*")
     equal((a.status, a.headers["allow"]), (204, "GET, HEAD, POST, OPTIONS"), "OPTIONS *")
     for target, status in (("http://localhost/healthz", 200), ("HTTPS://else.where:1/healthz?a=/b", 200),
@@ -149,8 +150,8 @@ def targets(g):
         equal(g.get(target).status, status, target)
 
 
-def heads(g):
-    """A token of 16 KiB has room for company; beyond the limit nothing is done that can't be answered."""
+def header_limit_is_enforced(g):
+    """A 16 KiB token fits together with other headers.  Above the limit, no request is executed without a response."""
     token = b"Authorization: Bearer " + b"x" * 16384 + b"\r\n"
     size = None
     for n in range(0, 200, 4):
@@ -168,8 +169,8 @@ def heads(g):
     check(size is not None and 16384 + 6000 < size < 32768, f"heads of up to {size} bytes were accepted")
 
 
-def in_turn(g):
-    """On one connection: what comes with a request, or behind it in pieces and after a while, gets its own answer."""
+def pipelined_requests_get_their_responses(g):
+    """Pipelined, fragmented and delayed requests on one connection each get their own response."""
     held = b"GET /locks/held HTTP/1.1\r\nHost: localhost\r\n\r\n"
     c = Connection((g.host, g.port))
 
@@ -185,7 +186,7 @@ def in_turn(g):
         for piece in pieces:
             c.send(piece)
         answered(len(pieces) > 0, what)
-    for pause in (0.1, 1.2):  # libmicrohttpd looks after it again when it has been idle for a second.
+    for pause in (0.1, 1.2):  # The connection returns to libmicrohttpd after one idle second.
         time.sleep(pause)
         c.send(held)
         answered(1, f"after {pause} s")
@@ -195,8 +196,8 @@ def in_turn(g):
     c.close()
 
 
-def last_moments(c):
-    """Requests at about the time when their idle connection ends: answered, or not done."""
+def idle_timeout_loses_no_response(c):
+    """A request that races with the idle timeout either gets a response or has no effect."""
     g = Gateway(c, "brief", options=("--no-auth", "--idle-timeout", "500ms")).wait_ready()
     observer = Gateway(c, "observer").wait_ready()  # Has no short idle timeout.
 
@@ -228,13 +229,13 @@ def last_moments(c):
 
 
 def on(c, name, env):
-    """The whole table with one library; its version."""
+    """Run all checks with one library, and return its version."""
     g = Gateway(c, name, env=env).wait_ready()
     equal(g.acquire("held", "me", ttl=3600).status, 200, "a lock that is held")
     framing(g)
-    targets(g)
-    in_turn(g)
-    heads(g)
+    all_request_target_forms_are_handled(g)
+    pipelined_requests_get_their_responses(g)
+    header_limit_is_enforced(g)
     n = table(g)
     version = ".".join(map(str, g.library_version()))
     equal(g.process.end(), 0, "a clean end")
@@ -243,7 +244,7 @@ def on(c, name, env):
 
 def main(t):
     c = t.cluster(1).start()
-    last_moments(c)
+    idle_timeout_loses_no_response(c)
     print("; ".join(on(c, name, env) for name, env in (("own", {}), ("other", other_debian.environment(t)))))
 
 

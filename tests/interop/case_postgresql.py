@@ -17,7 +17,7 @@ from postgres import FENCING, PATIENCE_S, Server, Session, refused  # noqa: E402
 
 OLDER, NO_TOKEN = "LK001", "LK002"  # Documented in packaging/postgresql/README.md.
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
-ODD = "Reports/night_2-é$"  # No letter of it means anything to PostgreSQL or a shell.
+ODD = "Reports/night_2-é$"  # Neither PostgreSQL nor a shell may interpret these characters.
 
 
 def token(number, lock="job"):
@@ -41,8 +41,8 @@ def write(text, name="report"):
     return f"INSERT INTO {name} (text) VALUES ('{text}')"
 
 
-def tokens(server):
-    """Older ones are refused; without one the table's owner decides."""
+def older_tokens_are_refused(server):
+    """Older tokens are refused.  The table's owner decides whether a write without a token is allowed."""
     table(server)
     table(server, "notes", needs_token=False)
     server.psql(write("10"), **token(10))
@@ -59,8 +59,8 @@ def tokens(server):
     server.psql("DROP TABLE report, notes")
 
 
-def rights(server):
-    """Whoever writes needs no more rights than before."""
+def writers_need_no_new_privileges(server):
+    """Fencing requires no additional privileges from writers."""
     table(server)
     server.psql("CREATE ROLE writer LOGIN", PGUSER="postgres")
     server.psql("GRANT INSERT ON report TO writer", "GRANT USAGE ON SEQUENCE report_id_seq TO writer")
@@ -77,8 +77,9 @@ def rights(server):
     server.psql("REVOKE USAGE ON SCHEMA holdfast FROM writer", "DROP TABLE report")
 
 
-def transactions(server):
-    """A transaction that began before the newest holder's can't commit after it; nobody waits for its client."""
+def stale_transaction_cannot_commit(server):
+    """An older holder's transaction cannot commit after the newest holder's, which does not wait for the older
+    client."""
     table(server)
     server.psql(write("first"), **token(40))
     number = 40
@@ -92,21 +93,21 @@ def transactions(server):
         new = holder(server, number)
         new.ok(f"BEGIN ISOLATION LEVEL {level}")
         new.ok(write(level))
-        refused(reader(write("old")), OLDER)  # Before the new one has committed.
+        refused(reader(write("old")), OLDER)  # Before the new holder has committed.
         new.ok("COMMIT")
         refused(old("COMMIT"), OLDER)
         for session in (old, reader, new):
             equal(session.close(), 0, "exit status of psql")
     equal(rows(server), ",".join(("first", *LEVELS)), "rows")
 
-    # What is rolled back was seen all the same.
+    # A token is remembered even if its transaction rolls back.
     number += 1
     new = holder(server, number)
     new.ok("BEGIN")
     new.ok(write("never"))
     new.ok("ROLLBACK")
     refused(server.try_psql(write("old"), **token(number - 1)).stderr, OLDER)
-    # A part of a transaction is: the check before the commit goes with it, and comes back with the next write.
+    # Rolling back to a savepoint discards the commit-time check, and the next write schedules it again.
     new.ok("BEGIN")
     new.ok("SAVEPOINT a")
     new.ok(write("never"))
@@ -117,14 +118,14 @@ def transactions(server):
     new.close()
     equal(rows(server), ",".join(("first", *LEVELS)), "rows")
 
-    # The check before the commit is in the way of other changes, unless it comes earlier.
+    # A pending commit-time check blocks other changes, unless it is run early.
     number += 1
     change = "TRUNCATE report; ALTER TABLE report ADD more text; CREATE INDEX ON report (more); DROP TABLE report"
     refused(server.try_psql(f"{write('last')}; {change}", **token(number)).stderr, "55006", "pending trigger events")
     server.psql(f"{write('last')}; SET CONSTRAINTS ALL IMMEDIATE; {change}", **token(number))
 
 
-def one_holder(server):
+def connections_of_one_holder_do_not_block(server):
     """Connections of one holder don't wait for each other, even where one of them waits for the other to commit."""
     table(server)
     for level in LEVELS:
@@ -151,7 +152,7 @@ def one_holder(server):
     new.close()
     check(rows(server).endswith(",old,new"), rows(server))
 
-    # Then it reads all that the other has written.
+    # The new holder then sees everything that the former holder wrote.
     for number, level in enumerate(LEVELS, 54):
         old, new = holder(server, number - 1), holder(server, number)
         old.ok("BEGIN")
@@ -168,8 +169,8 @@ def one_holder(server):
     server.psql("DROP TABLE report")
 
 
-def partitions(server):
-    """Those of a table are checked as well, also where they are written to by their own names or come later."""
+def partitions_are_fenced(server):
+    """Partitions are fenced too, including those that are written directly or added later."""
     server.psql("CREATE TABLE report (id serial, text text) PARTITION BY LIST (text)",
                 "CREATE TABLE report_a PARTITION OF report FOR VALUES IN ('a')",
                 "SELECT holdfast.fence('report', 'job')",
@@ -194,7 +195,7 @@ def partitions(server):
     server.psql("DROP TABLE report")
 
 
-def family(server):
+def related_tables_share_a_fence(server):
     """A new holder fences off the former one immediately, whichever table of a family either of them names."""
     families = [
         ("CREATE TABLE report (id serial, text text)", "CREATE TABLE middle () INHERITS (report)",
@@ -229,8 +230,8 @@ def family(server):
     server.psql("SELECT holdfast.unfence('report')", write("none", "later"), "DROP TABLE report CASCADE")
 
 
-def dump(server):
-    """A dump takes all of it to another database, with the highest tokens."""
+def dump_preserves_tokens(server):
+    """A dump copies the fences and their highest tokens to another database."""
     table(server)
     server.psql(write("70"), **token(70))
     server.psql("CREATE DATABASE copy")
@@ -252,7 +253,7 @@ def dump(server):
     server.psql("GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader", "GRANT USAGE ON SCHEMA holdfast TO reader",
                 "GRANT SELECT ON ALL SEQUENCES IN SCHEMA public TO reader")
     subprocess.run("pg_dump >/dev/null", shell=True, check=True, timeout=PATIENCE_S, env=server.env(PGUSER="reader"))
-    # One table alone, where nobody has been told of its lock.
+    # Fence a single table in a database that has no record of its lock.
     server.psql("DROP SCHEMA holdfast CASCADE", "DROP TABLE report", PGDATABASE="copy")
     server.psql("-f", FENCING, PGDATABASE="copy")
     subprocess.run("pg_dump --table report | psql -XqAt -v ON_ERROR_STOP=1 -d copy >/dev/null", shell=True, check=True,
@@ -263,8 +264,8 @@ def dump(server):
     server.psql("DROP DATABASE copy", "DROP TABLE report")
 
 
-def order(server):
-    """Many holders at once: no transaction commits after one of a later holder."""
+def commits_follow_token_order(server):
+    """With many concurrent holders, no transaction commits after that of a later holder."""
     table(server)
     newest = [100]
     committed_tokens = set()
@@ -298,8 +299,8 @@ def order(server):
     server.psql("DROP TABLE report")
 
 
-def frozen(t, server, cluster):
-    """The real thing: a holder is frozen with an open transaction, and wakes up when another host has the lock."""
+def frozen_holder_is_fenced(t, server, cluster):
+    """A holder is frozen with an open transaction, and resumes after another host has acquired the lock."""
     a, b = cluster.mount("a"), cluster.mount("b")
     run = [t.program("holdfast"), "run", "--pgoptions"]
     table(server)
@@ -339,8 +340,8 @@ for lock in sys.argv[1:]:
 """
 
 
-def several(t, server, cluster):
-    """Each lock has its own token; what was in PGOPTIONS stays; a run in a run adds to it."""
+def each_lock_passes_its_token(t, server, cluster):
+    """Each lock has its own token, existing PGOPTIONS are kept, and a nested run adds to them."""
     mount = cluster.mounts["a"]
     locks = [ODD, "long" * 60, "job"]
     os.mkdir(mount.path("Reports"))
@@ -357,8 +358,8 @@ def several(t, server, cluster):
     server.psql("DROP TABLE report")
 
 
-def trees(t, server, cluster):
-    """Whoever has locked a directory may write under each lock in it, until somebody else has had that lock."""
+def tree_token_covers_locks_inside(t, server, cluster):
+    """A tree lock's holder may write under any lock in the tree, until another owner has acquired that lock."""
     wait_for("the level of tree locks", PATIENCE_S, lambda: cluster.cli_json("status")["level"] >= 3, 0.1)
     mount = cluster.mounts["a"]
     os.makedirs(mount.path("deploy/web"))
@@ -386,8 +387,8 @@ def trees(t, server, cluster):
     refused(server.try_psql("SELECT holdfast.enter('/')").stderr, NO_TOKEN)
 
 
-def pool(t, server, cluster):
-    """Of several locks, one of which was taken, the program has the token for that one."""
+def pool_passes_the_granted_token(t, server, cluster):
+    """With a pool, the program receives the token of the lock that was granted."""
     mount = cluster.mounts["a"]
     server.psql(*(f"CREATE TABLE {name} (text text)" for name in "ab"),
                 *(f"SELECT holdfast.fence('{name}', 'pool-{name}')" for name in "ab"))
@@ -404,8 +405,8 @@ def pool(t, server, cluster):
     server.psql("DROP TABLE a, b")
 
 
-def bad_options(t, cluster):
-    """What can't work is said before anything is locked."""
+def invalid_options_fail_before_locking(t, cluster):
+    """Invalid options are reported before any lock is acquired."""
     mount = cluster.mounts["a"]
     for words, says in ((["--shared", mount.path("job")], "exclusive"), (["-n", "2", mount.path("job")], "exclusive"),
                         ([mount.path("É" * 120 + str(i)) for i in range(14)], "9000")):
@@ -423,14 +424,16 @@ def main(t):
     with Server(t, "track_commit_timestamp=on") as server:
         server.install()
         server.install()
-        for part in (tokens, rights, transactions, one_holder, partitions, family, dump, order):
+        for part in (older_tokens_are_refused, writers_need_no_new_privileges, stale_transaction_cannot_commit,
+                     connections_of_one_holder_do_not_block, partitions_are_fenced, related_tables_share_a_fence,
+                     dump_preserves_tokens, commits_follow_token_order):
             part(server)
         cluster.wait_leader()
-        frozen(t, server, cluster)
-        several(t, server, cluster)
-        trees(t, server, cluster)
-        pool(t, server, cluster)
-        bad_options(t, cluster)
+        frozen_holder_is_fenced(t, server, cluster)
+        each_lock_passes_its_token(t, server, cluster)
+        tree_token_covers_locks_inside(t, server, cluster)
+        pool_passes_the_granted_token(t, server, cluster)
+        invalid_options_fail_before_locking(t, cluster)
 
         table(server)
         server.psql("DROP SCHEMA holdfast CASCADE", write("free"))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""packaging/s3/s3-update.sh on a real S3 server, and on a stand-in that fails: a former holder changes nothing."""
+"""packaging/s3/s3-update.sh rejects a former holder's writes, on a real S3 server and on a failing mock."""
 # seconds: 3
 # sanitized: no
 import http.server
@@ -22,11 +22,11 @@ WORK = ["sh", "-c", 'printf %s "$NAME" >>"$1"; eval "$MEANWHILE"', "sh"]
 
 
 def start(t):
-    """MinIO.  Return: its address."""
+    """Start MinIO and return its address."""
     if why := programs.why_without("minio", package="minio-server"):
         raise Skip(why)
     address = f"127.0.0.1:{t.free_port('127.0.0.1')}"
-    # Without its page for browsers, and it asks nobody for newer versions.
+    # Disable the web console and the update check.
     env = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off",
            "HOME": t.directory}
     Process(t, "minio", ["minio", "server", "--address", address, os.path.join(t.directory, "data")], env)
@@ -34,7 +34,7 @@ def start(t):
 
 
 def temporary(answer):
-    """Credentials as machines and CI jobs have them: they need a third word."""
+    """Temporary credentials, as instances and CI jobs use them, which include a session token."""
     names = {"AWS_ACCESS_KEY_ID": "AccessKeyId", "AWS_SECRET_ACCESS_KEY": "SecretAccessKey",
              "AWS_SESSION_TOKEN": "SessionToken"}
     return {name: re.search(f"<{word}>(.*)</{word}>", answer)[1] for name, word in names.items()}
@@ -52,7 +52,7 @@ def curl(service, *words):
                            f"{KEY}:{SECRET}", *words], capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
 
-def failures():
+def failed_read_prevents_the_write():
     """After a failed read, the script must not write.  AWS requires the payload header in every request."""
     requests = []
 
@@ -77,7 +77,7 @@ def failures():
 
 
 def main(t):
-    failures()
+    failed_read_prevents_the_write()
     address = start(t)
     url = address + "/bucket/report"
     wait_for("the bucket", PATIENCE_S, lambda: curl("s3", "--request", "PUT", address + "/bucket").returncode == 0, 0.2)

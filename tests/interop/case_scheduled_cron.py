@@ -15,7 +15,7 @@ from works_with import two_hosts  # noqa: E402
 PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "guides", "run.md")
 REPORT = "#!/bin/sh\necho the report\n"
 SENDMAIL = "#!/bin/sh\ncat >>/run/mail\n"
-# What is due each minute is due at cron's start.
+# Run the per-minute jobs when cron starts.
 CRON = r"""
 rm -f /etc/cron.d/* /run/crond.reboot /run/mail /run/status
 sed 's/^\* \* \* \* \*\(.*\)/@reboot\1; echo $? >\/run\/status/' /root/crontab >/etc/cron.d/report

@@ -89,7 +89,7 @@ class States(http.server.ThreadingHTTPServer):
 
 
 class Terraform:
-    """The program in a directory of its own.  It needs no provider, and asks nobody on a network."""
+    """Runs Terraform in a private directory, without providers or external network access."""
 
     def __init__(self, t, name, text):
         self.directory = os.path.join(t.directory, name)
@@ -116,7 +116,7 @@ class Terraform:
         p = self.start(*words)
         out = p.communicate(timeout=60)[0]
         equal(p.returncode, status, f"terraform {' '.join(words)}: {out}")
-        return " ".join(out.split())  # It breaks lines where it likes.
+        return " ".join(out.split())  # Terraform wraps lines unpredictably.
 
 
 def locks_at_gateway(t, g):
@@ -143,7 +143,7 @@ def locks_at_gateway(t, g):
     check("No changes" in two.run(0, "plan"), "the other one sees it")
     equal(holder(), None, "a plan is over")
 
-    # One that is killed leaves its lock.
+    # A killed run leaves its lock held.
     os.remove(os.path.join(one.directory, "go"))
     os.remove(os.path.join(one.directory, "running"))
     apply = one.start("apply", "-auto-approve", "-replace=terraform_data.slow")

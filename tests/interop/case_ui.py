@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""/ui in a real browser: a lock taken in a shell appears, expires and is broken; names and notes that would pass for
-something else; the keyboard alone, and what a screen reader is told; both colour schemes."""
+"""/ui in a real browser: locks that appear, expire and are broken, deceptive names and notes, keyboard and screen
+reader access, and both colour schemes."""
 # seconds: 45
 import os
 import subprocess
@@ -14,8 +14,8 @@ from gateway import Gateway, problem  # noqa: E402
 from page import NAMES, open_page, shows, visit  # noqa: E402
 
 
-def served(g):
-    """The page's files, their headers, and who does not get them."""
+def files_are_served_with_their_headers(g):
+    """Check the web UI's files, their headers and their access control."""
     page = g.get("/ui")
     equal((page.status, page.headers["content-type"]), (200, "text/html; charset=utf-8"), "the page")
     policy = page.headers["content-security-policy"]
@@ -28,7 +28,7 @@ def served(g):
         problem(g.get(path), 404, "not-found", path)
     equal((g.get("/ui/").status, g.get("/ui/").headers["location"]), (308, "../ui"), "with a slash")
     problem(g.call("POST", "/ui", {}), 405, "method", "POST")
-    # Another name that leads here is a page's trick, or a proxy: without tokens it gets nothing.
+    # An unknown Host means DNS rebinding or a proxy, so it is refused unless the gateway requires tokens.
     problem(g.get("/ui", headers={"Host": "evil.example"}), 403, "forbidden", "another name")
     own = {"Host": "localhost:1234", "Origin": "http://localhost:1234", "Sec-Fetch-Site": "same-origin"}
     body = {"lock_id": "web/x", "owner_id": "me", "ttl": 5}
@@ -44,7 +44,7 @@ def wait_change(b, tone, lock):
     b.wait_visible(f'#changes-list .change.{tone} a[title="{lock}"]')
 
 
-def from_a_shell(c, b):
+def shell_lock_is_shown(c, b):
     """The page shows a lock that a program in a shell acquires and releases."""
     m = c.mount("shell")
     os.mkdir(m.path("jobs"))
@@ -60,7 +60,7 @@ def from_a_shell(c, b):
     equal(m.unmount(), 0, "unmounted")
 
 
-def expires(g, b):
+def expiry_is_shown(g, b):
     def held_and_shown():
         equal(g.acquire("jobs/brief", "worker-7", ttl=3, note="back at noon").status, 200, "acquire")
         return b.run(shows("jobs/brief")) and "back at noon" in b.text(".row:not([hidden]) .note")
@@ -71,8 +71,8 @@ def expires(g, b):
     b.wait_visible("#nothing")
 
 
-def is_broken(g, b, audit):
-    """With the keyboard alone: find it, look at it, take it away, and say why."""
+def lock_can_be_broken_by_keyboard(g, b, audit):
+    """Find, inspect and break a lock with a reason, using only the keyboard."""
     token = g.acquire("jobs/stuck", "worker-7", ttl=600).json["token"]
     g.acquire("jobs/other", "worker-8", ttl=600)
     waiter = g.send_acquire("jobs/stuck", "worker-9", ttl=600, wait=600)
@@ -128,8 +128,8 @@ def is_broken(g, b, audit):
     visit(b, g)
 
 
-def whole_directory(g, b):
-    """What a lock of a directory means is said there, and at a lock in it."""
+def tree_lock_is_explained(g, b):
+    """A tree lock is explained both on its own entry and on the locks inside it."""
     equal(g.acquire("deploy/.holdfast", "ops", ttl=600).status, 200, "the directory")
     b.wait("the lock", shows("deploy/.holdfast"))
     b.run("location.hash = '#/deploy/web'")
@@ -146,8 +146,8 @@ def whole_directory(g, b):
     visit(b, g)
 
 
-def hostile(g, b):
-    """Texts of others stay texts, and can't pass for others."""
+def hostile_text_is_escaped(g, b):
+    """Untrusted text is rendered as plain text and cannot imitate another name."""
     markup = "<img src=x onerror=\"document.title='caught'\"><b>bold</b>"
     evil = "pay/\u202egnp.exe\u202c\u200b"
     g.acquire(evil, "admin\u2066\u00a0(verified)", ttl=600, note=markup)
@@ -175,9 +175,9 @@ def hostile(g, b):
         g.release(lock["lock_id"], lock["owner_id"])
 
 
-def looks(g, b):
-    """Both schemes, and a telephone: nothing is cut off, every text can be read, and all that can be used has a name.
-    For pictures to show (HOLDFAST_PICTURES), the locks are taken one after the other."""
+def layout_is_readable_and_accessible(g, b):
+    """In both colour schemes and on a phone, no text is clipped or unreadable and every control has a name.  For
+    screenshots (HOLDFAST_PICTURES), the locks are acquired one at a time."""
     visit(b, g)
     b.wait_visible("#nothing")
     for i, (name, owner, note) in enumerate((
@@ -244,7 +244,7 @@ return found;
 """
 
 
-def realistic(c, g, b):
+def long_entries_are_shown_in_full(c, g, b):
     """Long names, shared locks, waiters and notes are shown whole at 1280 and 390 pixels, and a search finds them."""
     m = c.mount("runner", options="ttl=10m,timeout=60s,host=build-runner-07.example.com")
     os.mkdir(m.path("backup"))
@@ -293,7 +293,7 @@ def realistic(c, g, b):
     equal(m.unmount(), 0, "unmounted")
 
 
-def holder_labels(b):
+def holder_labels_use_the_known_fields(b):
     """A holder's label uses what is known about it."""
     cases = [
         ({"user": "alice", "program": "backup.sh", "pid": 4242, "host": "web1"}, "alice: backup.sh (4242) on web1"),
@@ -331,18 +331,18 @@ def main(t):
     c = t.cluster(3).start()
     audit = os.path.join(t.directory, "audit.log")
     g = Gateway(c, options=("--no-auth", "--timeout", "60s", "--audit", audit)).wait_ready()
-    served(g)
+    files_are_served_with_their_headers(g)
     b = open_page(t, g)
     b.wait_visible("#nothing")
     b.picture("nothing")
-    from_a_shell(c, b)
-    expires(g, b)
-    is_broken(g, b, audit)
-    whole_directory(g, b)
-    hostile(g, b)
-    looks(g, b)
-    holder_labels(b)
-    realistic(c, g, b)
+    shell_lock_is_shown(c, b)
+    expiry_is_shown(g, b)
+    lock_can_be_broken_by_keyboard(g, b, audit)
+    tree_lock_is_explained(g, b)
+    hostile_text_is_escaped(g, b)
+    layout_is_readable_and_accessible(g, b)
+    holder_labels_use_the_known_fields(b)
+    long_entries_are_shown_in_full(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
     equal(g.process.end(), 0, "a clean end")

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""/ui with 100 000 locks: one list and one stream, rows for those in view only, and no pause while it scrolls.
-Of a queue that is too long to be told in full, it says how many more wait."""
+"""/ui with 100 000 locks uses one listing and one stream, renders only visible rows, and scrolls smoothly.  For a
+truncated queue it shows the number of remaining waiters."""
 # seconds: 45
 # sanitized: no
 import json
@@ -20,8 +20,8 @@ from page import open_page, visit  # noqa: E402
 N = 100000  # Locks.
 
 
-def many(c, g, b):
-    """100 000 locks: one list, one stream, and rows for those in view only."""
+def only_visible_rows_are_rendered(c, g, b):
+    """With 100 000 locks, the UI uses one listing and one stream and renders only the visible rows."""
     argv = [c.test.program("holdfast-bench"), "--cluster", c.addresses(), "--locks", str(N), "--directories", "64",
             "--ttl", "3600", "--json", "--no-baseline", "fill"]
     done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=300)
@@ -53,8 +53,8 @@ def many(c, g, b):
     check(n_asked <= n_rows, f"{n_asked} locks were asked for by themselves")  # Late events may cause some.
 
 
-def queue(c, g, b):
-    """1030 wait for one lock, and a cluster tells of 1024."""
+def truncated_queue_shows_the_remainder(c, g, b):
+    """A lock has 1030 waiters, of which the cluster lists 1024."""
     equal(g.acquire("hot", "holder", ttl=600).status, 200, "acquire")
     sockets = []
     for i in range(1030):
@@ -72,7 +72,7 @@ def queue(c, g, b):
 
 
 def requests(g, call):
-    """Answered calls of a kind."""
+    """Count the completed requests of one kind."""
     return sum(float(line.rsplit(" ", 1)[1]) for line in g.get("/metrics").body.decode().splitlines()
                if line.startswith(f'holdfast_gateway_requests_total{{call="{call}"'))
 
@@ -94,8 +94,8 @@ def main(t):
     c = t.cluster(3, options=("--election-timeout-ms", "5000")).start()
     g = Gateway(c, options=("--no-auth", "--timeout", "60s")).wait_ready()
     b = open_page(t, g)
-    many(c, g, b)
-    queue(c, g, b)
+    only_visible_rows_are_rendered(c, g, b)
+    truncated_queue_shows_the_remainder(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
     equal(g.process.end(), 0, "a clean end")

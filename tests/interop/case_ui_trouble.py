@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""/ui when something is wrong: slow answers, nodes away, no majority, no gateway, no token, no right.  It says what to
-do, and does not pass off the past as the present."""
+"""/ui with slow responses, stopped nodes, no quorum, no gateway, no token or no permission.  It shows a remedy and
+never presents stale data as current."""
 # seconds: 50
 # sanitized: no
 import os
@@ -35,8 +35,8 @@ def wait_rejected(b):
     b.wait_visible("#sign-in-why:not(:empty)")
 
 
-def trouble(c, g, b):
-    """What goes wrong is said, with what to do, and passes by itself."""
+def outages_are_shown_with_a_remedy(c, g, b):
+    """Each outage is shown with a remedy, and the message clears automatically."""
     equal(g.acquire("jobs/held", "worker", ttl=600).status, 200, "acquire")
     visit(b, g)
     b.devtools("Network.enable")
@@ -80,8 +80,8 @@ def trouble(c, g, b):
     b.wait_numbers("#count", 1)  # Without a time of day.
 
 
-def hasty_proxy(t, g, b):
-    """Behind a proxy that ends each answer soon, the gateway is not said to be away."""
+def proxy_timeout_is_not_an_outage(t, g, b):
+    """A proxy that closes responses early does not make the UI report the gateway as unreachable."""
     port = t.free_port("127.0.0.1")
     forward = f"proxy_pass http://127.0.0.1:{g.port}; proxy_set_header Host localhost;"
     balancers.nginx(t, f"server {{ listen 127.0.0.1:{port}; location / {{ {forward} }} "
@@ -93,15 +93,15 @@ def hasty_proxy(t, g, b):
 
 
 def is_of_the_past(b):
-    """What was known is still shown, and for when that was true."""
+    """Check that stale data is still shown, with the time at which it was current."""
     b.wait("since when", f"return {CLOCK_TIME}.test({COUNT})")
     equal(b.numbers("#count")[0], 1, "the number of locks")
     check(b.run(shows("jobs/held")), "the lock")
     equal(b.text("#nothing"), "", "nobody is told that a lock is free")
 
 
-def tokens(c, b):
-    """With access tokens it asks for one, and keeps it in memory alone."""
+def token_is_kept_only_in_memory(c, b):
+    """The UI prompts for an access token and keeps it only in memory."""
     signer = Signer(c.test)
     policy = signer.write(c.test, "readers.json", {
         "version": 1, "roles": {"reader": {"allow": [{"verbs": ["read", "acquire"], "paths": ["/"]}]}},
@@ -141,8 +141,8 @@ def tokens(c, b):
     check(token.encode() not in open(g.process.log, "rb").read(), "the log has no token")
 
 
-def password(c, b):
-    """A name and its password do as well."""
+def password_login_works(c, b):
+    """The UI also accepts a user name and password."""
     g = Gateway(c, "passwords", options=let_in(c.test, {"ann": "/"})).wait_ready()
     equal(g.acquire("secret/lock", "worker", ttl=600, headers=basic("ann")).status, 200, "acquire")
     b.open(f"http://127.0.0.1:{g.port}/ui#/")
@@ -157,7 +157,7 @@ def password(c, b):
     equal(g.process.end(), 0, "a clean end")
 
 
-def certificates(b):
+def certificate_expiry_is_shown(b):
     """The health bar names an expiring or expired certificate, and does not call an unknown node unreachable."""
     def verdict(node=(), **cluster):
         nodes = [{"node_id": 2, "address": "b:7100", "role": "voter", "reachable": True, **dict(node)}]
@@ -175,11 +175,11 @@ def main(t):
     c = t.cluster(3).start()
     g = Gateway(c).wait_ready()
     b = open_page(t, g)
-    certificates(b)
-    tokens(c, b)
-    password(c, b)
-    hasty_proxy(t, g, b)
-    trouble(c, g, b)
+    certificate_expiry_is_shown(b)
+    token_is_kept_only_in_memory(c, b)
+    password_login_works(c, b)
+    proxy_timeout_is_not_an_outage(t, g, b)
+    outages_are_shown_with_a_remedy(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
     equal(g.process.end(), 0, "a clean end")

@@ -11,7 +11,7 @@ sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from cluster import run_case  # noqa: E402
 from works_with import Program, run  # noqa: E402
 
-# What is due at three is due at cron's start.
+# Run the 03:00 jobs when cron starts.
 CRON = r"""
 rm -f /run/crond.reboot /run/status
 sed 's/^0 3 \* \* \*\(.*\)/@reboot\1; echo $? >\/run\/status/' /root/line >/etc/cron.d/report

@@ -32,7 +32,7 @@ context.detach_process, context.stdout, context.stderr = False, sys.stdout, sys.
 with context:
     subprocess.run(["work"])
 """
-# As ctdbd does it: the helper says 0 when it has the lock, and holds it until it has ended.
+# Imitates ctdbd: the helper prints 0 once it has the lock, and holds the lock until it exits.
 CTDB = """
 lock=$(sed 's/^recovery lock = //' <<<'LINE')
 exec 3< <(exec /usr/libexec/ctdb/ctdb_mutex_fcntl_helper "$lock")

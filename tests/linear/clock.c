@@ -28,7 +28,8 @@ struct control {
 
 static const struct control *control;
 
-/* Found at their first use: constructors of other libraries look at clocks before ours ran. */
+/* Resolved on first use, because other libraries' constructors may read a clock before ours
+ * runs. */
 static int real_gettime(clockid_t clock, struct timespec *t)
 {
     static int (*f)(clockid_t, struct timespec *);
@@ -38,7 +39,8 @@ static int real_gettime(clockid_t clock, struct timespec *t)
     return f(clock, t);
 }
 
-/* How far the steady clocks are ahead: what came together before the last change, and since. */
+/* The offset of the monotonic clocks: the drift up to the last change, plus the drift since
+ * then. */
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 static int64_t rate_ppm;
 static int64_t since_ns;

@@ -12,7 +12,7 @@ shared_library(
   dependencies: [cc.find_library('dl', required: false), threads_dep],
   override_options: ['b_sanitize=none'], # It is loaded before a sanitizer's own library.
 )
-# Nothing of it is compiled: once is enough.
+# These tests use no compiled code, so one build configuration is enough.
 if get_option('b_sanitize') == 'none'
   test('linear', find_program('test_linear.py'), suite: 'unit', priority: 10, timeout: 300)
   test('file_model', find_program('test_file_model.py'), suite: 'unit')

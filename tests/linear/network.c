@@ -39,20 +39,20 @@
 
 #define HOSTS_MAX   32u
 #define PACKET_MAX  2048u
-#define PACKETS_MAX 20000u /* On their way; more are lost, as in a full queue. */
+#define PACKETS_MAX 20000u /* In flight; any more are dropped. */
 #define MILLION     UINT64_C(1000000)
 
 struct path {
     bool drop;
     uint64_t delay_us;
     uint64_t jitter_us;
-    uint64_t loss, twice, reorder; /* In a million. */
+    uint64_t loss, twice, reorder; /* Per million packets. */
     uint64_t last_due_ns;          /* Without `reorder`, nothing overtakes. */
 };
 
 struct packet {
     uint64_t due_ns;
-    uint64_t order; /* Of equals the first. */
+    uint64_t order; /* Breaks ties: the earlier packet first. */
     unsigned to;
     size_t size;
     unsigned char data[PACKET_MAX];
@@ -68,7 +68,7 @@ struct network {
     struct host hosts[HOSTS_MAX];
     unsigned n_hosts;
     struct path paths[HOSTS_MAX][HOSTS_MAX];
-    struct packet *heap[PACKETS_MAX]; /* The next one first. */
+    struct packet *heap[PACKETS_MAX]; /* Earliest due time first. */
     size_t n_packets;
     uint64_t n_order;
     struct random random;
@@ -126,7 +126,7 @@ static bool set_mtu(const struct host *h, int mtu)
     return ioctl(h->control, SIOCSIFMTU, &r) == 0;
 }
 
-/* Leaves the process in the new name space. */
+/* Leaves the process in the new namespace. */
 static void host_make(struct host *h, unsigned number, const char *tun)
 {
     struct ifreq r = {.ifr_name = "hf0"};
@@ -185,7 +185,7 @@ static struct packet *heap_pop(struct network *net)
 
 static void deliver(struct network *net, unsigned to, const void *data, size_t size)
 {
-    /* What the host's queue has no room for is lost, as elsewhere. */
+    /* Drop the packet if the host's queue is full, as a real network does. */
     if (write(net->hosts[to].tun, data, size) == (ssize_t)size)
         net->passed++;
     else
@@ -273,7 +273,7 @@ static void run_due(struct network *net)
 
 /* ---- commands ---- */
 
-/* A host's index, n_hosts for "*"; larger: neither. */
+/* Return: a host's index, n_hosts for "*", or a larger value if the name is invalid. */
 static unsigned host_named(const struct network *net, const char *word)
 {
     unsigned long i;

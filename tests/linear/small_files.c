@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define NAMES_NS  (4000 * MS) /* So long they use the same names. */
+#define NAMES_NS  (4000 * MS) /* How long one set of names is used. */
 #define TEXT_LEN  40u
 #define TEXT_SIZE 65536u
 
@@ -27,7 +27,7 @@ static void write_text(struct worker *w, const char *path)
     memset(text + strlen(text), '\n', TEXT_LEN - strlen(text));
     int fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0666);
     if (fd < 0)
-        return; /* Nothing was asked for yet. */
+        return; /* No request was sent. */
     unsigned n = worker_invoke(w, "write", path, keys);
     int error = write(fd, text, TEXT_LEN) == TEXT_LEN ? 0 : errno;
     worker_answer(w, n, error, "");
@@ -37,7 +37,7 @@ static void write_text(struct worker *w, const char *path)
 static void read_text(struct worker *w, const char *path)
 {
     static char text[TEXT_SIZE];
-    char keys[64] = " held=1"; /* What is held tells of its holder. */
+    char keys[64] = " held=1"; /* A held file reads as its lock report. */
 
     unsigned n = worker_invoke(w, "look", path, "");
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -59,7 +59,7 @@ static void remove_file(struct worker *w, const char *path)
     worker_answer(w, n, unlink(path) < 0 ? errno : 0, "");
 }
 
-/* What is made so is a lock as well, which is given back soon. */
+/* A file created this way is also a lock, which is released shortly afterwards. */
 static void make_file(struct worker *w, const char *path)
 {
     char keys[64];
@@ -84,7 +84,7 @@ void small_files_cycle(struct worker *w)
     char path[PATH_LEN];
     uint64_t i = random_below(&w->random, w->n_locks);
 
-    /* Some look at what was left some time ago. */
+    /* Sometimes use the names of an earlier period. */
     uint64_t epoch = worker_now_ns() / NAMES_NS;
     bool looks_back = random_below(&w->random, 8) == 0;
     (void)snprintf(path, sizeof path, "file%" PRIu64 "/%" PRIu64, i,

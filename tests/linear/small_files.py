@@ -1,12 +1,12 @@
-"""Are small files what was written?  Judged name by name, from what their users were told (small_files.c):
+"""Check the history of each small file, using the results that its clients recorded (small_files.c):
 
-- A text that is read was written, and nothing took its place between the end of its write and the call.
-- A name that is free was removed, or never written.
-- O_EXCL makes what does not exist, is refused where something does, and nobody writes or makes the same
-  name while its maker has it.
+- A read returns text that was written, and not overwritten between the end of that write and the read.
+- A missing name was removed or never written.
+- O_EXCL succeeds only for a missing name and fails only for an existing one.  No other client writes or
+  creates that name while its creator holds it.
 
-Each needs one earlier operation that explains it, and whatever surely came between forbids that one.  (So an
-answer may be wrong by the order of several others, and pass.  Texts are unique, so that is seldom.)
+Each result needs an earlier operation that explains it, with no conflicting operation definitely in between.  This can
+miss a violation that depends on the order of several operations, but unique texts make that rare.
 """
 from history import FOREVER, MS
 
@@ -15,7 +15,7 @@ FREE, HELD, ANY = "", "(held)", "(anything)"
 
 
 class Step:
-    """What an operation leaves behind: a text, FREE, or HELD."""
+    """The state after an operation: a text, FREE or HELD."""
 
     def __init__(self, op, value):
         self.op, self.value, self.inv, self.resp = op, value, op.inv, op.resp
@@ -29,7 +29,7 @@ def left_by(op):
 
 
 def seen_by(op):
-    """What its answer says of the file as it found it; None: nothing."""
+    """Return the file state that an operation's result implies, or None."""
     if op.kind == "look" and op.outcome == "ok":
         return FREE if "free" in op.keys else HELD if "held" in op.keys else op.keys.get("text")
     if op.kind == "make" and op.outcome != "unknown":
@@ -40,7 +40,7 @@ def seen_by(op):
 
 
 def fits(step, seen):
-    # A lease ends by itself, too; and what is held may have a text as well.
+    # A lease can also expire, and a held file can also have contents.
     if seen == FREE:
         return step.value in (FREE, HELD)
     return step.value != FREE if seen in (ANY, HELD) else step.value == seen
@@ -61,7 +61,7 @@ def judge_name(ops):
 
 
 def judge_makers(ops):
-    """Who made it has it until he asks for its removal, or his lease is over by his own clock."""
+    """Check that a creator holds its file until it requests the removal or the lease expires by its own clock."""
     ends = {(op.client, op.of): op.inv for op in ops if op.kind == "unmake"}
     for made in ops:
         if made.kind != "make" or made.outcome != "ok":
@@ -74,7 +74,7 @@ def judge_makers(ops):
 
 
 def judge(history):
-    """Sentences; none if all is well."""
+    """Return a message for each violation."""
     names = {}
     for op in history.ops:
         if op.by == STYLE:

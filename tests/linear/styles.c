@@ -91,7 +91,7 @@ static uint64_t path_token(const char *path)
     return token_of(getxattr(path, "user.holdfast.token", text, sizeof text - 1), text);
 }
 
-/* By the path, where another may hold it by now: the owner must be this process, and stay. */
+/* Read the token by path.  Another process may hold the lock by now, so verify the owner. */
 static void mkdir_token(struct worker *w, struct hold *h)
 {
     char owner[512];
@@ -134,7 +134,7 @@ static int link_acquire(struct worker *w, struct hold *h, bool wait)
     }
     int error = errno_of(link(h->temporary, h->path));
     (void)close(fd);
-    /* The temporary's own lease may have run out. */
+    /* The temporary file's lease may have expired. */
     return error == EPERM || error == ENOENT || error == ESTALE ? ECANCELED : error;
 }
 

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #define TEXT_MAX 65536u
-#define OTHER    "-2" /* rename: what the other name of a lock ends in. */
+#define OTHER    "-2" /* The suffix of a renamed lock. */
 
 static volatile sig_atomic_t stopping;
 
@@ -48,7 +48,7 @@ uint64_t worker_now_ns(void)
 
 /* ---- the history ---- */
 
-/* One line in one write, so that it is there whenever the process is killed. */
+/* Write each line with one call, so that a kill never leaves a partial line. */
 static void put(struct worker *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void put(struct worker *w, const char *format, ...)
 {
@@ -76,9 +76,9 @@ static void answer(struct worker *w, unsigned n, uint64_t ns, const char *outcom
     put(w, "%" PRIu64 " r %s %u %s%s\n", ns, w->name, n, outcome, keys);
 }
 
-/* What an errno says about the operation.
+/* Record the result that an errno implies.
  *
- * Return: false when it says nothing certain. */
+ * Return: false if the outcome is unknown. */
 static bool answer_error(struct worker *w, unsigned n, uint64_t ns, int error)
 {
     char keys[64];
@@ -127,8 +127,8 @@ void worker_answer(struct worker *w, unsigned n, int error, const char *keys)
 
 /* ---- reading ---- */
 
-/* The client behind an owner's text: of a mount "HOST/BOOT/PID.START/COUNT", of the gateway
- * "http//NAME", else the text itself. */
+/* Extract the client from an owner name: "HOST/BOOT/PID.START/COUNT" for a mount, "http//NAME" for
+ * the gateway.  Any other name is used unchanged. */
 static void client_name(const char *owner, char *out, size_t size)
 {
     const char *boot = strchr(owner, '/');
@@ -142,7 +142,7 @@ static void client_name(const char *owner, char *out, size_t size)
         (void)snprintf(out, size, "%.*s", (int)size - 1, owner);
 }
 
-/* The holders in a lock's text (a block of lines each) as " tokens=T/CLIENT,...". */
+/* Format the holders in a lock report as " tokens=T/CLIENT,...". */
 static void holders(const struct worker *w, char *text, char *out, size_t size, uint64_t *ret_mine)
 {
     char client[64] = "?";
@@ -187,13 +187,13 @@ int worker_read(struct worker *w, const char *lock, int fd, uint64_t *ret_token)
     return 0;
 }
 
-/* Look at a lock from outside. */
+/* Read a lock's state without holding it. */
 static void look(struct worker *w, const struct hold *h)
 {
     struct stat st;
     uint64_t ns;
 
-    /* An open file stays the lock's that it was opened as, also when that gets another name. */
+    /* An open descriptor keeps referring to the same lock after a rename. */
     if (random_below(&w->random, 3) == 0 || strcmp(w->style->name, "mkdir") == 0 ||
         strcmp(w->style->name, "rename") == 0) {
         unsigned n = worker_invoke(w, "read", h->path, w->at);
@@ -252,7 +252,7 @@ static void name_hold(const struct hold *h, char *out, size_t size, const char *
     (void)snprintf(out, size, " of=%u%s%s", h->n, token, more);
 }
 
-/* Choose a lock (0 is the hot one), and how. */
+/* Choose a lock (0 is the most contended) and a mode. */
 static void choose(struct worker *w, struct hold *h)
 {
     unsigned i = 0;
@@ -342,7 +342,7 @@ static bool check(struct worker *w, struct hold *h)
     return true;
 }
 
-/* rename: on to the lock's other name.  Return: false when nothing is certain any more. */
+/* Rename the lock to its other name.  Return: false if the outcome is unknown. */
 static bool move(struct worker *w, struct hold *h)
 {
     char keys[PATH_LEN + 128];
@@ -384,7 +384,7 @@ static void release(struct worker *w, struct hold *h)
         answer(w, n, ns, "ok", "");
 }
 
-/* Hold for a while; now and then past the deadline, to see that it is lost. */
+/* Hold the lock for a while, sometimes past the deadline to check that it is lost. */
 static bool hold_on(struct worker *w, struct hold *h)
 {
     unsigned kind = (unsigned)random_below(&w->random, 40);
@@ -446,12 +446,12 @@ int main(int argc, char **argv)
     }
     w.log = open(argv[7], O_CREAT | O_APPEND | O_WRONLY | O_CLOEXEC, 0644);
     uid_t uid = (uid_t)strtoul(argv[6], NULL, 10);
-    /* By relative names, so that once the mount is gone nothing means the directory under it. */
+    /* Use relative paths, so that none reaches the underlying directory after an unmount. */
     if (w.log < 0 || chdir(argv[1]) < 0 || setresuid(uid, uid, uid) < 0) {
         perror("linear_worker");
         return 2;
     }
-    (void)umask(0);                         /* Everybody may open what another one locked. */
+    (void)umask(0);                         /* All users may open the lock files. */
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM); /* After the change of user, which would undo it. */
     struct sigaction term = {.sa_handler = on_term};
     struct sigaction alarm_action = {.sa_handler = on_alarm};
@@ -480,7 +480,7 @@ int main(int argc, char **argv)
         due_ns += rate > 0 ? (uint64_t)(1e9 / rate) : 0;
         uint64_t now_ns = worker_now_ns();
         if (due_ns + 1000 * MS < now_ns)
-            due_ns = now_ns; /* It was held up: that is not made up for. */
+            due_ns = now_ns; /* Do not catch up after a delay. */
         else if (rate > 0 && due_ns > now_ns)
             pause_ns(due_ns - now_ns);
     }

@@ -16,9 +16,9 @@
 
 struct worker;
 
-/* What the worker holds, or asks for. */
+/* A lock that the worker holds or requests. */
 struct hold {
-    char path[PATH_LEN]; /* From the mount's root on, which is the working directory. */
+    char path[PATH_LEN]; /* Relative to the mount's root, the working directory. */
     int fd;              /* -1: none. */
     unsigned n;          /* Number of the acquire. */
     uint64_t token;      /* 0 = not known. */
@@ -28,17 +28,16 @@ struct hold {
     char temporary[PATH_LEN]; /* link: the file that it is linked from; "" = none. */
 };
 
-/* How a program locks.  Each function does one call that the history has, and returns 0 or an
- * errno (ECANCELED: the lock was not even asked for); `acquire` leaves in the hold what the others
- * need. */
+/* A locking idiom.  Each function performs one operation of the history and returns 0 or an errno
+ * (ECANCELED if no request was sent).  `acquire` stores in the hold what the others need. */
 struct style {
     const char *name;
     bool lease;    /* It has a ttl, and can be renewed. */
-    bool can_wait; /* Its acquire can stand in the queue. */
+    bool can_wait; /* Its acquire can wait in the queue. */
     int (*acquire)(struct worker *w, struct hold *h, bool wait);
     void (*token)(struct worker *w, struct hold *h); /* Find out h->token; optional. */
-    int (*renew)(struct worker *w, struct hold *h);  /* NULL: it needs none. */
-    int (*check)(struct worker *w, struct hold *h);  /* Does it stand?  NULL: it can't be told. */
+    int (*renew)(struct worker *w, struct hold *h);  /* NULL if no renewal is needed. */
+    int (*check)(struct worker *w, struct hold *h);  /* Verify the hold; optional. */
     int (*release)(struct worker *w, struct hold *h);
     /* Optional: open a file before the acquire, and set h->path.  Return: false to skip a turn. */
     bool (*open)(struct worker *w, struct hold *h);
@@ -48,7 +47,7 @@ struct style {
 struct worker {
     const struct style *style;
     char name[24]; /* p and the process id. */
-    char at[64];   /* " at=MOUNT": what it sees by a name is what that mount says. */
+    char at[64];   /* " at=MOUNT": the mount that resolves its names. */
     uint64_t ttl_ns;
     unsigned n_locks;
     unsigned n; /* Operations so far. */
@@ -63,7 +62,7 @@ extern const struct style styles[];
 uint64_t worker_now_ns(void);
 void worker_pause_ms(struct worker *w, uint64_t min, uint64_t max);
 
-/* Write the call of an operation into the history, and the answer that has just come.
+/* Record an operation's invocation and its response in the history.
  *
  * @more, @keys: "" or begin with a blank; keys are those of a success.
  * Return: the operation's number. */
@@ -79,7 +78,7 @@ int changing_names_acquire(struct worker *w, struct hold *h, bool wait);
 int changing_names_check(struct worker *w, struct hold *h);
 void changing_names_change(struct worker *w);
 
-/* Read what stands at a lock, by its descriptor, and write that into the history.
+/* Read a lock's state through its descriptor and record it in the history.
  *
  * @ret_token: NULL, or set to the token of the one hold that is this process's (0 = none).
  * Return: 0 or an errno. */

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""peers-load, the load of tools/bench/peers, on Holdfast itself: every way in works, and so does the disk alone."""
+"""peers-load, the load generator of tools/bench/peers, works with every Holdfast interface and with a plain disk."""
 # seconds: 52
 # sanitized: no
 import json
@@ -12,7 +12,7 @@ sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 
-SECONDS = 3  # Of each measurement.  The test needs one completed operation in that time.
+SECONDS = 3  # Per measurement.  The test needs one completed operation in that time.
 
 
 def run(t, *arguments):
@@ -21,7 +21,7 @@ def run(t, *arguments):
 
 
 def load(t, figure, *arguments):
-    """What a run found, in which the figure is not 0."""
+    """Return the results of a run, after checking that the measured value is not 0."""
     done = run(t, "--seconds", str(SECONDS), *arguments)
     equal(done.returncode, 0, f"{arguments}: {done.stdout}{done.stderr}")
     found = json.loads(done.stdout)
@@ -35,8 +35,8 @@ def verify(t, figure, service, mode, targets, clients=4):
     return found
 
 
-def a_killed_leader_is_seen(t, c, nodes):
-    """The gap begins with the kill and ends by itself."""
+def leader_kill_is_measured(t, c, nodes):
+    """The measured outage starts with the kill and ends without intervention."""
     argv = [t.program("peers-load"), "--clients", "3", "--seconds", "10", "native", "gap", *nodes]
     leader = c.wait_leader()
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as p:
@@ -65,9 +65,9 @@ def main(t):
         verify(t, "cycles_per_s", "reopen", "cycle", mounts)
         verify(t, "handovers_per_s", "reopen", "handoff", mounts)
     load(t, "entry_p50_us", "disk", "sync", t.directory)
-    # What it took is given back.
+    # The benchmark releases its locks.
     wait_for("the locks to be released", 60, lambda: c.wait_leader().status()["locks"] == 0)
-    a_killed_leader_is_seen(t, c, nodes)
+    leader_kill_is_measured(t, c, nodes)
 
     for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
                   ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"]):

@@ -1,10 +1,9 @@
 /* The schema of a Terraform provider, from its generated bindings for JavaScript.
  *
- * A binding has a class for each type of resource and for each block in it.  Their accessors read attributes by functions
- * that name a type, such as getStringAttribute('location'), and put values into HCL by tables that tell blocks from
- * attributes.  So with classes of ours below them they describe themselves.  What they do not tell: which optional
- * attributes the provider fills in if they are left out (here: `id` alone), how many blocks there may be if it is more
- * than one, which arguments are deprecated, and what a value may be. */
+ * A binding has a class for each resource type and each of its blocks.  The accessors read attributes through typed
+ * functions, such as getStringAttribute('location'), and the HCL conversion tables distinguish blocks from attributes.
+ * Substituting our own base classes therefore reveals the schema.  It does not reveal which optional attributes are
+ * computed (only `id` is assumed to be), block limits above one, deprecated arguments or valid values. */
 "use strict";
 const fs = require("fs");
 const Module = require("module");
@@ -50,7 +49,7 @@ Module._load = (name, ...rest) => (name === "cdktn" || name === "cdktf" ? base :
 const capital = (word) => word[0].toUpperCase() + word.slice(1);
 const simple = {string: "string", number: "number", boolean: "bool", any: "dynamic"};
 
-/* What can be given in HCL, by name: {isBlock, kind, of}. */
+/* The arguments that HCL accepts, by name: {isBlock, kind, of}. */
 function given(writer) {
     const entry = /(\w+): \{\s*value: .*\s*isBlock: (true|false),\s*type: "(\w+)",\s*storageClassType: "(\w+)"/g;
     return Object.fromEntries(
@@ -63,7 +62,7 @@ function tableOf({of}, binding) {
     return given(binding[`${writer[0].toLowerCase()}${writer.slice(1)}ToHclTerraform`]);
 }
 
-/* The block that an object of a binding stands for: {attributes, blocks}. */
+/* The schema of the block that a binding's object represents: {attributes, blocks}. */
 function describe(object, table, binding) {
     const block = {attributes: [], blocks: []};
     const methods = Object.getPrototypeOf(object);
@@ -97,7 +96,7 @@ function describe(object, table, binding) {
     return block;
 }
 
-/* The same for the provider itself.  Nobody reads its attributes, so there is only a table. */
+/* Describe the provider's own configuration, which has a conversion table but no accessors. */
 function describeProvider(table, binding) {
     const block = {attributes: [], blocks: []};
     for (const [name, entry] of Object.entries(table)) {
@@ -118,7 +117,7 @@ function typeOf(block) {
         ...block.blocks.map(({name, nesting, inner}) => [name, [nesting, typeOf(inner)]])])];
 }
 
-/* What a file of the binding describes by its class that is derived from `parent`; null if there is no such file. */
+/* Return the schema of the file's subclass of `parent`, or null if the file does not exist. */
 function read(folder, file, parent) {
     const index = path.join(folder, "lib", file, "index.js");
     if (!fs.existsSync(index))

@@ -2,10 +2,10 @@
  *
  *     node with-schemas.js MODULE NAME=BINDING... -- COMMAND...
  *
- * MODULE is a folder with *.tf, NAME a provider of hashicorp, BINDING the folder of its bindings (see bindings.js).
- * Terraform can initialise, validate, and test with `mock_provider`.  It is told where the providers are by
- * TF_REATTACH_PROVIDERS; they speak its plugin protocol, version 5, on sockets that only this user can reach.
- * Exit status: that of the command. */
+ * MODULE is a directory with *.tf files, NAME a hashicorp provider, and BINDING the directory of its bindings (see
+ * bindings.js).  Terraform can initialise, validate, and test with `mock_provider`.  It finds the providers through
+ * TF_REATTACH_PROVIDERS; they serve plugin protocol 5 on sockets that only this user can reach.  The exit status is
+ * that of the command. */
 "use strict";
 const {spawn} = require("child_process");
 const fs = require("fs");
@@ -23,7 +23,8 @@ function varint(value) {
     return Buffer.from([...bytes, value]);
 }
 
-/* A message of [number, value]: numbers and truths, or text and messages.  Those that are 0 or false are left out. */
+/* Encode a message from [field number, value] pairs of numbers, booleans, strings or messages.  Values that are 0 or
+ * false are omitted. */
 function message(...fields) {
     return Buffer.concat(fields.filter(([, value]) => value !== 0 && value !== false).flatMap(([number, value]) => {
         if (typeof value === "number" || value === true)
@@ -48,7 +49,7 @@ const encodeMap = (number, blocks) => Object.entries(blocks).map(
 
 /* ---- gRPC ------------------------------------------------------------------------------------------------------------ */
 
-/* Answer GetSchema, and all else with an empty message: there is nothing to complain of. */
+/* Serve GetSchema.  Every other call gets an empty response, which means success. */
 function serve(socket, known) {
     const answer = message([1, encodeSchema(known.provider)], ...encodeMap(2, known.resources), ...encodeMap(3, known.dataSources));
     const server = http2.createServer({settings: {maxConcurrentStreams: 100}});

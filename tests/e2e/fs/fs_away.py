@@ -1,4 +1,4 @@
-"""A mount that is made while its cluster is away, and what is below a mount."""
+"""Mounting while the cluster is unreachable, and guarding the directory underneath the mount point."""
 import contextlib
 import os
 import signal
@@ -13,7 +13,7 @@ from mountlib import (Daemon, Mount, Node, acquire, fails, free_ports, is_mounte
 
 # seconds: 11
 OPTIONS = None
-ALERT = b"\x15\x03\x03\x00\x02\x02\x28"  # How a server that speaks TLS answers what is none (RFC 8446, 6).
+ALERT = b"\x15\x03\x03\x00\x02\x02\x28"  # A TLS server's response to plaintext (RFC 8446, 6).
 
 
 @contextlib.contextmanager
@@ -48,8 +48,8 @@ def read(path):
         return f.read()
 
 
-def test_cluster_comes_later():
-    """It comes up, says so, grants nothing, and works as soon as the cluster does."""
+def test_mount_starts_before_its_cluster():
+    """The mount starts, reports the outage, grants nothing, and works as soon as the cluster does."""
     with base_with_mount_point() as (base, d):
         ports = free_ports(2)
         address, log = "127.0.0.1:%d" % ports[1], base + "/log"
@@ -83,8 +83,8 @@ def test_cluster_comes_later():
             node.close()
 
 
-def test_systemd_is_told():
-    """Called with -f by a unit of Type=notify: what is ordered behind it finds the mount."""
+def test_systemd_is_notified_when_the_mount_is_ready():
+    """With -f in a Type=notify unit, the mount exists before dependent units start."""
     with base_with_mount_point() as (base, d), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notices:
         notices.bind(base + "/notify")
         notices.settimeout(60)
@@ -92,15 +92,15 @@ def test_systemd_is_told():
                         base + "/log", dict(os.environ, NOTIFY_SOCKET=base + "/notify"))
         try:
             assert notices.recv(100) == b"READY=1" and is_mounted(d)
-            daemon.signal(signal.SIGHUP)  # A reload, also where there is nothing to read again.
+            daemon.signal(signal.SIGHUP)  # Reload, although there are no files to reread.
             wait_until(lambda: "reload" in read(base + "/log"))
             assert is_mounted(d)
         finally:
             daemon.stop()
 
 
-def test_refused_for_good():
-    """Whoever is told that he needs certificates has to do something: that is no outage."""
+def test_missing_certificates_are_not_an_outage():
+    """Missing certificates need action from the operator, so the mount does not treat them as an outage."""
     server = socket.create_server(("127.0.0.1", 0))
 
     def serve():
@@ -120,8 +120,8 @@ def test_refused_for_good():
     server.close()
 
 
-def test_nobody_locks_below():
-    """While nothing is mounted, nobody makes a file there; what is there already is told."""
+def test_unmounted_directory_rejects_new_files():
+    """No file can be created in the unmounted directory, and existing files are reported."""
     with base_with_mount_point() as (base, d):
         options = "guard,data=%s/data" % base
         with open(d + "/old", "w", encoding="utf-8"):
@@ -143,8 +143,8 @@ def test_nobody_locks_below():
         subprocess.run(["umount", d], check=True)
 
 
-def test_guard_is_required():
-    """There is a mount only if nobody can have locked a plain file in its place."""
+def test_mount_fails_without_a_guarded_directory():
+    """Mounting succeeds only if no process can have locked a plain file underneath the mount point."""
     with base_with_mount_point() as (base, d):
         options = "guard_required,data=%s/data" % base
         with open(d + "/old", "w", encoding="utf-8"):
@@ -162,8 +162,8 @@ def test_guard_is_required():
             acquire(d + "/x")
 
 
-def test_mount_point_is_a_link():
-    """A dead mount is mounted anew, and a living one is not covered."""
+def test_existing_mount_is_detected_through_a_symlink():
+    """A dead mount is replaced, and a live mount is not mounted over."""
     with Mount() as m:
         link, far = m.base + "/link", m.base + "/far"
         os.symlink("mnt", link)

@@ -1,4 +1,4 @@
-"""Containers: the programs, the mount, or a part of what it shows in name spaces of their own."""
+"""Containers: the callers, the mount or one of its subdirectories are in separate namespaces."""
 import fcntl
 import os
 import subprocess
@@ -10,7 +10,7 @@ OPTIONS = "ttl=10m"
 
 
 def contained(script, *words, **options):
-    """A script as the first process of a container; the daemon sees into it."""
+    """Run a script as PID 1 of a container whose processes the daemon can see."""
     argv = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", script, "script", *words]
     if subprocess.run(["unshare", "--pid", "--fork", "true"], check=False, capture_output=True).returncode:
         raise unittest.SkipTest("no pid name spaces here")
@@ -21,8 +21,8 @@ def ok(done):
     assert done.returncode == 0, done
 
 
-def test_first_process(m):
-    """`docker run IMAGE job.sh`: it takes, renews and releases, by helpers and by itself."""
+def test_pid_1_acquires_renews_and_releases(m):
+    """As in `docker run IMAGE job.sh`, PID 1 acquires, renews and releases, directly and through child processes."""
     p = m.path("first.lock")
     ok(contained("(set -C; echo $$ > \"$1\") && touch \"$1\" && echo renew > \"$1\" && rm \"$1\"; exit $?", p))
     ok(contained("mkdir \"$1\" && touch \"$1\" && rmdir \"$1\"; exit $?", p))
@@ -31,7 +31,7 @@ def test_first_process(m):
 
 
 class ContainedMount(Mount):
-    """Its daemon is in a container, and we are not."""
+    """A mount whose daemon runs in a container, while the test runs outside."""
 
     def argv(self):
         return ["unshare", "--pid", "--fork", "--kill-child", *super().argv()]
@@ -43,7 +43,7 @@ class ContainedMount(Mount):
 
 
 def release_of_others(p):
-    """What other users may not do."""
+    """Attempt the operations that other users are denied."""
     def other():
         for change in (os.unlink, os.utime):
             with fails("EPERM", "EACCES"):
@@ -52,8 +52,8 @@ def release_of_others(p):
     in_child(other, NOBODY)
 
 
-def test_mount_in_a_container(_):
-    """A DaemonSet, or a CSI driver: who calls can't be seen, so the user decides."""
+def test_invisible_callers_are_authorized_by_uid(_):
+    """In a DaemonSet or CSI driver the mount cannot see the calling process, so it authorizes by uid."""
     with ContainedMount("ttl=10m,keep") as m:
         with open(os.path.join(m.base, "mount.log"), encoding="utf-8") as f:
             warnings = [line for line in f if "unseen=uid" in line]
@@ -73,8 +73,8 @@ def test_mount_in_a_container(_):
             os.unlink(p)
 
 
-def test_unseen_have_no_authority(_):
-    """The option for those who trust no other container of the same user."""
+def test_option_denies_invisible_callers(_):
+    """With this option, the same uid in another container is not trusted."""
     with ContainedMount("ttl=10m,unseen=token") as m:
         p = m.path("unseen")
         fd = acquire(p)
@@ -86,8 +86,8 @@ def test_unseen_have_no_authority(_):
         os.close(fd)
 
 
-def test_mount_beside_the_script(m):
-    """Both are in one container, of which the script is the first process."""
+def test_script_locks_through_a_mount_in_its_container(m):
+    """The mount and the script share a container, in which the script is PID 1."""
     where = os.path.join(m.base, "inside")
     os.mkdir(where)
     ok(contained("\"$1\" local \"$2\" -o \"timeout=60s,data=$3,log=$3.log\" && (set -C; : > \"$2/x\") && "
@@ -95,8 +95,8 @@ def test_mount_beside_the_script(m):
                  program("mount.holdfast"), where, where + ".data"))
 
 
-def test_orphans(m):
-    """The first process adopts those of other sessions: it inherits nothing from them."""
+def test_pid_1_inherits_no_lock_from_orphans(m):
+    """PID 1 adopts orphans of other sessions but does not inherit their leases."""
     p = m.path("orphan")
     done = contained("setsid -w bash -c '(set -C; : > \"$1\")' sh \"$1\"; rm -f \"$1\"; exit $?", p)
     assert done.returncode != 0 and "not permitted" in done.stderr, done
@@ -105,8 +105,8 @@ def test_orphans(m):
     say(p, "release " + show(p)["token"])
 
 
-def test_beside_the_container(m):
-    """What started the container has nothing to do with the locks in it."""
+def test_container_parent_has_no_rights_over_its_locks(m):
+    """The process that started a container has no rights over the locks acquired in it."""
     p = m.path("beside")
     ok(contained("exec setsid bash -c '(set -C; : > \"$1\"); exit $?' sh \"$1\"", p))
     with fails("EPERM"):
@@ -114,8 +114,8 @@ def test_beside_the_container(m):
     say(p, "release " + show(p)["token"])
 
 
-def test_part_of_the_mount(m):
-    """`docker run -v /locks/team:/locks`, Kubernetes' subPath: the command line knows what the locks are called."""
+def test_cli_resolves_names_in_a_bind_mounted_subdirectory(m):
+    """The CLI resolves lock names under `docker run -v /locks/team:/locks` or a Kubernetes subPath."""
     whole, part = m.path("team"), os.path.join(m.base, "part")
     os.makedirs(os.path.join(whole, "sub"))
     os.mkdir(part)
@@ -134,7 +134,7 @@ def test_part_of_the_mount(m):
                            (f"run '{part}/job' '{whole}/job' -- true", (f"{part}/job", f"{whole}/job", "lock"))):
         done = inside(f"$0 {command}")
         assert done.returncode == 2 and all(word in done.stderr for word in words), done
-    ok(inside(f"( exec 9>'{part}/script'; flock 9 )"))  # Locks it, and makes no file.
+    ok(inside(f"( exec 9>'{part}/script'; flock 9 )"))  # Locks the name without creating a file.
     assert os.listdir(whole) == ["sub"], os.listdir(whole)
     take(os.path.join(whole, "job"))
     for command, words in ((f"show '{part}/job'", "exclusive"), (f"ls '{part}'", "team/job")):

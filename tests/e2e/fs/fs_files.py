@@ -1,4 +1,4 @@
-"""Files that nobody holds: written, touched, linked, chmodded."""
+"""Small files: write, touch, link and chmod."""
 import fcntl
 import os
 import subprocess
@@ -25,7 +25,7 @@ def shell(command):
     return subprocess.run(["sh", "-c", command], check=False, capture_output=True, text=True)
 
 
-def test_written(m):
+def test_written_contents_can_be_read_back(m):
     p = m.path("written")
     write(p, b"one\n")
     write(p, b"two\n", os.O_WRONLY | os.O_APPEND)
@@ -39,7 +39,7 @@ def test_written(m):
     os.ftruncate(fd, 5)
     assert os.pread(fd, 100, 0) == b"Three"
     with fails("EFBIG"):
-        while True:  # A part may fit.
+        while True:  # A write may be partial.
             os.write(fd, b"x" * 20000)
     with fails("EFBIG"):
         os.pwrite(fd, b"x", 16384)
@@ -56,8 +56,8 @@ def test_written(m):
         os.stat(p)
 
 
-def test_made_by_opening(m):
-    """Emptying a file makes it; to open and lock it alone does not."""
+def test_truncation_creates_a_file_but_locking_does_not(m):
+    """Truncation creates the file.  Opening and locking alone do not."""
     p = m.path("opened")
     assert shell(": > '%s'" % p).returncode == 0
     assert os.path.exists(p)
@@ -72,7 +72,7 @@ def test_made_by_opening(m):
         assert not os.path.exists(p), command
     os.close(os.open(p, os.O_CREAT | os.O_RDWR))
     assert not os.path.exists(p)
-    # Another one has the lock first: the kernel forgets the name of what is open.
+    # Another process holds the lock first, so the kernel drops the name of the open file.
     fd = os.open(p, os.O_CREAT | os.O_WRONLY | os.O_TRUNC)
     assert shell("flock '%s' true" % p).returncode == 0 and not os.path.exists(p)
     assert os.readlink(f"/proc/self/fd/{fd}").endswith(" (deleted)")
@@ -83,7 +83,7 @@ def test_made_by_opening(m):
     assert not os.path.exists(p)
 
 
-def test_attributes(m):
+def test_attributes_can_be_set(m):
     p = m.path("attributes")
     assert shell("umask 027; touch '%s'" % p).returncode == 0
     assert os.stat(p).st_mode & 0o7777 == 0o640
@@ -97,19 +97,19 @@ def test_attributes(m):
     os.unlink(p)
 
 
-def test_prepared(m):
-    """What install(1) makes is a file for others, and no lock."""
+def test_install_creates_an_unlocked_file(m):
+    """install(1) creates a small file, not a lease."""
     p = m.path("prepared")
     assert shell("install -m 666 /dev/null '%s'" % p).returncode == 0
     assert os.stat(p).st_mode & 0o777 == 0o666
-    assert read(p) == b""  # Else it would tell who has it.
+    assert read(p) == b""  # A held file would return its lock report.
     with fails("EEXIST"):
         acquire(p)
     os.unlink(p)
 
 
-def test_mode_of_a_lease(m):
-    """chmod(1) of a lock file leaves it a lock, which ends with its lease."""
+def test_lease_stays_a_lease_after_chmod(m):
+    """A lease remains a lease after chmod(1), and still expires."""
     p = m.path("mode")
     maker = subprocess.Popen(["sh", "-c", "set -C; echo text > '%s'; chmod 666 '%s'; echo; exec sleep 100" % (p, p)],
                              stdout=subprocess.PIPE, start_new_session=True)
@@ -126,8 +126,8 @@ def test_mode_of_a_lease(m):
     assert not os.path.exists(p)
 
 
-def test_text_under_a_lock(m):
-    """Text written under flock is there for the next holder; meanwhile a read tells who holds it."""
+def test_next_holder_reads_text_written_under_flock(m):
+    """Text written under flock is kept for the next holder.  While the lock is held, a read returns the lock report."""
     p = m.path("stamp")
     assert shell("exec 9>>'%s'; flock 9; echo today >&9; grep note=today '%s'" % (p, p)).returncode == 0
     assert read(p) == b"today\n"
@@ -137,8 +137,8 @@ def test_text_under_a_lock(m):
     os.unlink(p)
 
 
-def test_number_while_open(m):
-    """Java refuses a second lock of one process by the number of the file, which it asks for before the first."""
+def test_inode_number_is_stable_while_open(m):
+    """Java detects a process's second lock on a file by the inode number, which it reads before the first lock."""
     p = m.path("number")
     with open(p, "w+b", buffering=0) as f:
         number = os.fstat(f.fileno()).st_ino
@@ -153,7 +153,7 @@ def test_number_while_open(m):
     os.unlink(p)
 
 
-def test_hard_links(m):
+def test_hard_links_share_inode_and_link_count(m):
     own, lock = m.path("own"), m.path("lock")
     write(own, b"host 1\n")
     os.link(own, lock)
@@ -166,8 +166,8 @@ def test_hard_links(m):
     os.unlink(own)
 
 
-def test_rename(m):
-    """A new text is published by rename(2)."""
+def test_rename_publishes_new_contents(m):
+    """rename(2) replaces a file's contents."""
     p, q = m.path("new"), m.path("state")
     write(q, b"old")
     write(p, b"new")
@@ -179,8 +179,8 @@ def test_rename(m):
     os.unlink(q)
 
 
-def test_closed_while_renamed(m):
-    """A lock that is given back in the same instant in which its file gets another name does not stay behind."""
+def test_close_during_a_rename_releases_the_lock(m):
+    """A lock that is released during a rename of its file does not leak."""
     p, q = m.path("closed"), m.path("renamed")
     for _ in range(200):
         write(p, b"text")
@@ -194,8 +194,8 @@ def test_closed_while_renamed(m):
         os.unlink(q)
 
 
-def test_renamed_with_ranges(m):
-    """What a process has locked by fcntl beside its flock goes with the file, and ends with the descriptor."""
+def test_range_locks_follow_a_rename(m):
+    """fcntl locks held together with a flock follow the renamed file and are released on close."""
     p, q = m.path("ranges"), m.path("moved")
     write(p, b"text")
     fd = os.open(p, os.O_RDWR)
@@ -209,15 +209,15 @@ def test_renamed_with_ranges(m):
     os.unlink(q)
 
 
-def test_renew_makes_nothing(m):
-    """A command to a lock that is not there any more must not leave a file, which would look like one."""
+def test_renewal_of_a_missing_lock_creates_no_file(m):
+    """A command written to a released lock must not create a file, which would look like a held lock."""
     p = m.path("gone")
     for command in ("renew", "keep", "release"):
         assert shell("echo %s > '%s'" % (command, p)).returncode != 0
         assert not os.path.exists(p)
 
 
-def test_df(m):
+def test_statvfs_counts_file_contents(m):
     before = os.statvfs(m.dir)
     p = m.path("large")
     write(p, b"x" * 16384)

@@ -1,6 +1,6 @@
-"""The option keep: a lease lasts as long as its maker, or who inherits from it.
+"""With the keep option, a lease lasts as long as its creator or the process that inherits it.
 
-The ttl is so long that nothing here ends by it."""
+The TTL is long enough that no lease expires during these tests."""
 import os
 import signal
 import subprocess
@@ -12,7 +12,7 @@ from mountlib import Helper, Mount, acquire, check_kept, say, take, wait_expired
 # seconds: 26
 OPTIONS = "keep,ttl=10m"
 
-# Makes a lock, goes into the background as a daemon with the open file, and says its process id there.
+# Creates a lock, daemonizes with the file open, and reports the daemon's pid.
 DAEMON = r"""
 import os, signal, sys
 fd = os.open(sys.argv[1], os.O_CREAT | os.O_EXCL | os.O_RDWR)
@@ -34,27 +34,27 @@ def ends(p):
 
 
 def script():
-    """One that we inherit nothing from."""
+    """Start a shell whose leases the test process does not inherit."""
     return Helper(session=True)
 
 
 def daemon(p):
-    """Start DAEMON as from a prompt; its process id."""
+    """Start DAEMON as an interactive shell would, and provide its pid."""
     done = subprocess.run([sys.executable, "-c", DAEMON, p], check=True, stdout=subprocess.PIPE, text=True,
                           process_group=0)
     return int(done.stdout)
 
 
-def test_maker(m):
+def test_lease_outlasts_its_ttl_while_the_creator_lives(m):
     p = m.path("maker")
     take(p)
     check_kept(p, past_ttl=True)
     os.unlink(p)
 
 
-def test_killed_maker(m):
+def test_lease_is_released_when_its_creator_is_killed(m):
     p = m.path("killed.lock")
-    with script() as shell:  # It lives on, and inherits nothing.
+    with script() as shell:  # The shell survives but inherits no lease.
         for command in ("set -C; : > \"$1\"; kill -9 $$", "mkdir \"$1\"; kill -9 $$", "ln -s text \"$1\"; kill $$",
                         "sh -c \"(set -C; : > \\\"$1\\\"); true\"; kill -9 $$"):
             status, _ = shell.run(f"sh -c '{command}' sh '{p}'")
@@ -62,8 +62,8 @@ def test_killed_maker(m):
             ends(p)
 
 
-def test_subshells(m):
-    """Two deep; the script goes on with the lock, and it ends with the script."""
+def test_script_inherits_from_nested_subshells(m):
+    """A script inherits the lock from a doubly nested subshell and holds it until it exits."""
     p = m.path("subshells")
     with script() as shell:
         shell.ok(f"( ( set -C; echo $$ > '{p}' ) )")
@@ -72,8 +72,8 @@ def test_subshells(m):
     ends(p)
 
 
-def test_failed_helper(m):
-    """The script may care for that, or not: it lives."""
+def test_script_inherits_from_a_failed_subshell(m):
+    """The script keeps the lease whatever the subshell's exit status, because it may ignore that status."""
     p = m.path("failed")
     with script() as shell:
         shell.run(f"( set -C; : > '{p}'; exit 3 )")
@@ -81,8 +81,8 @@ def test_failed_helper(m):
         shell.ok(f"rm '{p}'")
 
 
-def test_wrapper(m):
-    """A script that calls a program which makes the lock by link(2), typed at a prompt."""
+def test_shell_inherits_only_from_a_successful_wrapper(m):
+    """An interactive shell runs a wrapper script whose child creates the lock with link(2)."""
     p = m.path("wrapper")
     text = f"""sh -c 'set -C; : > "$1.tmp"; ln "$1.tmp" "$1"; rm "$1.tmp"; exit "$2"' sh '{p}'"""
     with script() as shell:
@@ -90,21 +90,21 @@ def test_wrapper(m):
         shell.ok(text + " 0")
         check_kept(p)
         shell.ok(f"rm '{p}'")
-        assert shell.run(text + " 1")[0] == 1  # What went wrong leaves nothing behind.
+        assert shell.run(text + " 1")[0] == 1  # A failed wrapper leaves no lock.
         ends(p)
         shell.ok(text + " 0")
     ends(p)
 
 
-def test_session_of_its_own(m):
+def test_lease_is_not_inherited_across_setsid(m):
     p = m.path("session")
     with script() as shell:
         shell.ok(f"setsid -w mkdir '{p}.lock'")
         ends(p + ".lock")
 
 
-def test_inherited_descriptor(m):
-    """A daemon has the open file: the lock ends with that, and not with who started the daemon."""
+def test_lease_follows_a_daemon_with_the_descriptor(m):
+    """The lock follows the daemon that has the file open, not the process that started the daemon."""
     p = m.path("daemon")
     for number in (signal.SIGUSR1, signal.SIGKILL):
         pid = daemon(p)
@@ -115,8 +115,8 @@ def test_inherited_descriptor(m):
             os.kill(pid, signal.SIGKILL)
 
 
-def test_child_in_the_background(m):
-    """It got the descriptor by chance; the script goes on with the lock when it is killed."""
+def test_lease_survives_a_killed_background_child(m):
+    """A background child inherits the descriptor by accident.  The script keeps the lock when the child is killed."""
     p = m.path("background")
     with script() as shell:
         shell.ok(f"( set -C; exec 9> '{p}'; sleep 1000 & echo $! > '{m.base}/pid' ) > /dev/null")
@@ -126,8 +126,8 @@ def test_child_in_the_background(m):
     ends(p)
 
 
-def test_written_keep(m):
-    """It is for one process, as on any mount."""
+def test_keep_command_binds_the_lease_to_one_process(m):
+    """An explicit keep command applies to a single process, as on any mount."""
     p = m.path("written")
     with script() as shell:
         shell.ok(f"( set -C; : > '{p}'; set +C; echo keep > '{p}' )")
@@ -137,8 +137,8 @@ def test_written_keep(m):
     ends(p)
 
 
-def test_released(m):
-    """Nothing is left of it, and the next one is another's."""
+def test_released_lease_does_not_affect_the_next_holder(m):
+    """A released lease leaves no state that could affect the name's next holder."""
     p = m.path("released")
     fd = acquire(p)
     os.write(fd, b"release")
@@ -149,8 +149,8 @@ def test_released(m):
     ends(p)
 
 
-def test_killed_mount(_):
-    """Then the ttl counts, for makers that live, too."""
+def test_lease_expires_after_the_mount_is_killed(_):
+    """Without the mount, the TTL applies even if the creator is alive."""
     with Mount("keep") as m:
         p = m.path("left")
         take(p)

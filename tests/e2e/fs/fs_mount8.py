@@ -9,9 +9,8 @@ from mountlib import free_ports, is_mounted, need, program, remove
 
 OPTIONS = None
 
-# Scripts that have used a file unmount lazily: the daemon can keep the mount busy for an instant
-# (fs/watch/inotify_thread.h).
-# mount(8) finds its helpers in /sbin only: there they are for this script, and for nobody else.
+# Scripts that have used a file unmount lazily, because the daemon can keep the mount busy for an instant
+# (fs/watch/inotify_thread.h). mount(8) looks for helpers only in /sbin, so they are placed there for this script only.
 PREPARE = """
 set -eu
 cd "$BASE"
@@ -30,7 +29,7 @@ say() { printf '%s: ' "$1"; shift; "$@" 2>&1 || echo "status $?"; }
 
 
 def run(script):
-    """The script's output; what it mounts nobody else sees."""
+    """Run the script in a private mount namespace and return its output."""
     base = tempfile.mkdtemp(prefix="holdfast-fs-")
     fstab = os.path.exists("/etc/fstab")
     if not fstab:
@@ -49,8 +48,8 @@ def run(script):
         remove(base)
 
 
-def test_fake():
-    """-f judges the arguments, and mounts nothing."""
+def test_fake_mount_only_validates_arguments():
+    """-f validates the arguments and mounts nothing."""
     out = run("""
         say good mount -f -v -t holdfast local "$BASE/mnt" -o "timeout=60s,data=$BASE/data"
         say bad_option mount -f -t holdfast local "$BASE/mnt" -o nonsense
@@ -67,8 +66,8 @@ def test_fake():
     assert "successfully mounted" in out, out
 
 
-def test_fstab():
-    """With what others have in such lines; the cluster is away."""
+def test_fstab_entry_accepts_generic_options():
+    """An fstab line with common generic options mounts while the cluster is down."""
     (port,) = free_ports(1)
     out = run("""
         echo "127.0.0.1:%d $BASE/mnt fuse.holdfast %s,log=$BASE/log,timeout=500ms 0 0" >fstab
@@ -83,8 +82,8 @@ def test_fstab():
     assert "Connection timed out" in out, out
 
 
-def test_remount():
-    """The kernel's part of a mount can be changed."""
+def test_remount_changes_kernel_flags():
+    """A remount can change the flags that the kernel handles."""
     out = run("""
         mount -t fuse.holdfast local "$BASE/mnt" -o "timeout=60s,data=$BASE/data"
         touch "$BASE/mnt/x"
@@ -101,8 +100,8 @@ def test_remount():
     assert re.search(r"nothing: mount.holdfast: .*remount.*\nstatus \d+\n", out), out
 
 
-def test_local_is_no_path():
-    """`local` in a directory that has an entry of that name."""
+def test_source_local_is_not_treated_as_a_path():
+    """The source `local` works even if the working directory has an entry of that name."""
     out = run("""
         mkdir local
         mount -t holdfast local "$BASE/mnt" -o "timeout=60s,data=$BASE/data"
@@ -114,8 +113,8 @@ def test_local_is_no_path():
     assert out.startswith("local ") and re.search(r"path: .*/usr/bin.* local:", out), out
 
 
-def test_nobody_locks_below():
-    """mount(8) mounts what stays: below it nobody can write any more, but where everybody may it is left alone."""
+def test_underlying_directory_is_write_protected():
+    """mount(8) write-protects the underlying directory, unless it is world-writable."""
     out = run("""
         mount -t tmpfs -o mode=755 tmpfs /mnt
         mkdir /mnt/locks
@@ -136,7 +135,7 @@ def test_nobody_locks_below():
     assert re.search(r"/mnt/locks: touch: .*not permitted", out), out
 
 
-def test_ordinary_user():
+def test_ordinary_user_mounts_an_fstab_entry():
     """A line with `user` in fstab.  mount(8) runs with the rights of root, and the helper with the user's."""
     need("fusermount3", "fuse3")
     out = run("""

@@ -1,4 +1,4 @@
-"""A mount with `-o files`: what programs do that know only files, and no locks."""
+"""With `-o files`, programs that are unaware of locks see ordinary file behaviour."""
 import contextlib
 import fcntl
 import os
@@ -11,7 +11,7 @@ OPTIONS = "files"
 
 
 def work_in(directory):
-    """What a script does after `cd`."""
+    """Perform the operations of a typical script after `cd`."""
     os.mkdir("inner")
     with open("inner/file", "w", encoding="utf-8") as f:
         f.write("text")
@@ -23,8 +23,8 @@ def work_in(directory):
     assert os.path.samestat(os.stat("."), os.stat(directory))
 
 
-def test_working_directory(m):
-    """It stays the same when something is made in it, for whoever was there before."""
+def test_working_directory_survives_new_entries(m):
+    """A process's working directory stays valid when an entry is created in it."""
     p = m.path("work")
     os.mkdir(p)
     made = os.stat(p).st_ino
@@ -37,7 +37,7 @@ def test_working_directory(m):
     finally:
         os.chdir("/")
     os.rmdir(p)
-    os.mkdir(p)  # Another one, and no longer the old inode.
+    os.mkdir(p)  # A new directory with a new inode.
     assert os.stat(p).st_ino != made
     os.rmdir(p)
 
@@ -54,7 +54,7 @@ def two_mounts():
                 os.chdir("/")
 
 
-def test_working_directory_of_another_mount(_):
+def test_directory_created_on_another_mount_works_as_cwd(_):
     with two_mounts() as (a, b):
         os.mkdir(a.path("work"))
         os.chdir(b.path("work"))
@@ -76,7 +76,7 @@ def wait_evicted(path):
         os.close(fd)
 
 
-def test_working_directory_is_a_lock_of_another_mount(_):
+def test_lock_directory_of_another_mount_works_as_cwd(_):
     """The mount's search for inotify watches must not evict the name of a working directory."""
     with two_mounts() as (a, b):
         for name in ("work", "job.lock"):
@@ -87,8 +87,8 @@ def test_working_directory_is_a_lock_of_another_mount(_):
             assert os.getcwd() == b.path(name)
 
 
-def test_made_and_still_open(m):
-    """The name is there before it is closed, for others on the host."""
+def test_new_file_is_visible_before_close(m):
+    """Other processes on the host see a new file before it is closed."""
     p = m.path("open")
     fd = os.open(p, os.O_CREAT | os.O_RDWR, 0o600)
     with fails("EEXIST"):
@@ -107,17 +107,17 @@ def test_made_and_still_open(m):
     assert not os.path.exists(p)
 
 
-def test_prepared(m):
-    """It stays when its maker is gone."""
+def test_prepared_file_outlives_its_creator(m):
+    """The file remains after its creator exits."""
     p = m.path("prepared")
     subprocess.run(["setsid", "-w", "install", "-m", "666", "/dev/null", p], check=True)
-    with fails("ENODATA"):  # Nobody holds it.
+    with fails("ENODATA"):  # The file is not locked.
         os.getxattr(p, "user.holdfast.token")
     os.unlink(p)
 
 
-def test_owner(m):
-    """What root makes for another user, as `install -o` does, is a file."""
+def test_file_created_for_another_user_is_not_a_lease(m):
+    """A file that root creates for another user, as `install -o` does, is not a lease."""
     p = m.path("owner")
     fd = acquire(p)
     os.fchown(fd, NOBODY, NOBODY)
@@ -127,8 +127,8 @@ def test_owner(m):
     assert not os.path.exists(p)
 
 
-def test_number_of_a_locked_file(m):
-    """Programs lock a file, and then compare what they have open with what stands at the path."""
+def test_locked_descriptor_and_path_have_the_same_inode(m):
+    """Programs lock a file and then compare the inode of the descriptor with that of the path."""
     p = m.path("number")
     for _ in range(20):
         for _ in range(2):

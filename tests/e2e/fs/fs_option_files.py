@@ -8,8 +8,8 @@ from mountlib import acquire, fails
 OPTIONS = "files"
 
 
-def test_link_with_a_text(m):
-    """As liblockfile and procmail lock: a file of their own with a text gets a second name, which is the lock."""
+def test_link_of_a_file_with_contents_acquires_a_lock(m):
+    """liblockfile and procmail write a private file and link it to the lock's name."""
     own, lock, other = m.path("own"), m.path("report.lock"), m.path("other")
     fd = acquire(own)
     os.write(fd, b"0\n")
@@ -27,8 +27,8 @@ def test_link_with_a_text(m):
     assert os.listdir(m.dir) == []
 
 
-def test_times_of_a_held_file(m):
-    """lockfile-touch and others set the time of their lock file, by which the next one judges its age."""
+def test_holder_can_set_the_mtime(m):
+    """Programs such as lockfile-touch set the lock file's mtime, which contenders use to detect a stale lock."""
     p = m.path("times")
     for text in (b"", b"0\n"):
         fd = acquire(p)

@@ -22,8 +22,8 @@ def test_a_release_needs_no_read():
             assert name not in gate.queried and not os.path.exists(other.path(name))
 
 
-def test_stat_and_open_ask_the_cluster():
-    """The mount has not heard that its lease was released, or that another host has the name now."""
+def test_stat_and_open_query_the_cluster():
+    """The mount has not yet learned that its lease was released, or that another host now has the name."""
     with gated() as (m, other, gate):
         for check in os.stat, lambda path: os.open(path, os.O_RDONLY), os.unlink:
             take(m.path("job"))
@@ -42,7 +42,7 @@ def test_stat_and_open_ask_the_cluster():
         assert os.path.exists(other.path("job"))
 
 
-def test_fstat_after_a_release():
+def test_fstat_shows_no_links_after_a_release():
     with gated() as (m, _, _):
         fd = acquire(m.path("job"))
         os.unlink(m.path("job"))

@@ -30,7 +30,7 @@ def read_with_poll(fd, size):
         text += chunk
 
 
-def test_poll_before_each_read(_):
+def test_poll_reports_readable_before_each_read(_):
     for options in ("", "files"):
         with Mount(options) as m:
             for text in (b"", b"one\ntwo\n"):
@@ -78,7 +78,7 @@ def test_writers_and_lockers_are_not_readable(m):
         assert events(fd) == 0
 
 
-def test_busybox_read(m):
+def test_busybox_read_gets_every_line(m):
     need("busybox", "busybox")
     write(m.path("lines"), b"one\ntwo\n")
     script = 'while read -r line; do echo "<$line>"; done <"$0"'

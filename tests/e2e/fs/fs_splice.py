@@ -66,21 +66,21 @@ def check_report(path):
     return expected
 
 
-def test_held_lock(m):
+def test_splice_returns_the_lock_report(m):
     take(m.path("job"))
     say(m.path("job"), "a note")
     for path in (m.path("job"), control(m, "locks/job")):
         assert check_report(path).endswith(b"note=a note\n")
 
 
-def test_busybox_cat(m):
+def test_busybox_cat_prints_the_report(m):
     need("busybox", "busybox")
     take(m.path("busybox"))
     output = subprocess.check_output(["busybox", "cat", m.path("busybox")], timeout=60)
     assert without_times(output) == check_report(m.path("busybox"))
 
 
-def test_report_of_many_holders(m):
+def test_report_of_many_holders_is_complete(m):
     with contextlib.ExitStack() as stack:
         for _ in range(100):
             fcntl.flock(stack.enter_context(opened(m.path("shared"), os.O_RDWR | os.O_CREAT)), fcntl.LOCK_SH)
@@ -101,7 +101,7 @@ def test_each_open_sees_the_current_report(m):
                 assert check_report(name).endswith(b"note=%s\n" % note.encode())
 
 
-def test_change_of_holder(m):
+def test_report_follows_a_change_of_holder(m):
     path = m.path("handed")
     with opened(path, os.O_RDWR | os.O_CREAT) as holder:
         os.write(holder, b"text\n")
@@ -139,7 +139,7 @@ def test_mode_changes_apply_while_a_reader_is_open(m):
         in_child(check_refused, NOBODY)
 
 
-def test_concurrent_readers(m):
+def test_concurrent_readers_get_complete_reports(m):
     path = m.path("popular")
     take(path)
     expected = check_report(path)
@@ -151,7 +151,7 @@ def test_concurrent_readers(m):
     at_once(check, range(1000))
 
 
-def test_concurrent_readers_of_different_locks(m):
+def test_readers_of_different_locks_get_their_own_reports(m):
     """Size notifications that are sent together reach the right files."""
     expected = {}
     for i in range(16):
@@ -167,7 +167,7 @@ def test_concurrent_readers_of_different_locks(m):
     at_once(check, list(expected) * 20)
 
 
-def test_control_files(m):
+def test_control_files_can_be_spliced(m):
     def keys(text):
         assert text.endswith(b"\n") and b"\0" not in text, text
         return {re.match(rb"[a-z_#]*", line)[0] for line in text.splitlines()}
@@ -180,7 +180,7 @@ def test_control_files(m):
                 assert keys(fetch(control(m, name), method)) == expected, name
 
 
-def test_small_files(_):
+def test_small_files_can_be_spliced(_):
     for options in ("", "files"):
         with Mount(options) as m:
             for text in (b"one\n", b"two\n", b"0123456789" * 1000, b"x\n"):

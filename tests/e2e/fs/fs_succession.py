@@ -1,4 +1,4 @@
-"""A program takes the mount of another one over, as where a new container takes the place of an old one."""
+"""A new process takes over a running mount, as when a container is replaced."""
 import fcntl
 import os
 import signal
@@ -11,8 +11,8 @@ from mountlib import Daemon, acquire, fails, is_mounted, program, show, take, wa
 OPTIONS = None
 
 
-def test_locks_and_files_go_on():
-    """Twice in a row; the old program waits for its end, and leaves the mount alone."""
+def test_locks_and_open_files_survive_a_takeover():
+    """After each of two takeovers, the old process waits to be stopped and leaves the mount alone."""
     with mounted("take_over") as m:
         lease, mine, other = (open(m.path(name), mode, encoding="utf-8")
                               for name, mode in (("lease", "x"), ("locked", "w"), ("locked", "w")))
@@ -25,7 +25,7 @@ def test_locks_and_files_go_on():
                 m.daemon = Daemon(m.argv(), log)
                 wait_until(lambda o=old: int(show(control(m, "status"))["pid"]) != o.pid)
                 assert int(show(control(m, "status"))["pid"]) == m.daemon.pid
-                assert old.process.poll() is None  # Who has started it must not do so again.
+                assert old.process.poll() is None  # If it exited, its service manager would restart it.
                 with fails("EAGAIN"):
                     fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 old.stop()
@@ -40,12 +40,12 @@ def test_locks_and_files_go_on():
             assert waiter.communicate(timeout=60)[0] == b"mine\n"
 
 
-def test_who_dies_before_it_serves_changes_nothing():
-    """The old program starts a daemon again."""
+def test_old_mount_resumes_if_its_successor_dies():
+    """The old supervisor starts a new daemon."""
     with mounted("take_over") as m, open(m.path("locked"), "w", encoding="utf-8") as mine:
         fcntl.flock(mine, fcntl.LOCK_EX)
         before = daemon(m)
-        # To judge the state that it was given, it needs a file as large.
+        # Validating the received state needs a file of the same size.
         done = subprocess.run(["sh", "-c", 'ulimit -f 0 && exec "$@"', "sh", *m.argv()], check=False, timeout=60,
                               capture_output=True, text=True)
         assert done.returncode == -signal.SIGXFSZ, done
@@ -55,8 +55,8 @@ def test_who_dies_before_it_serves_changes_nothing():
         take(m.path("x"))
 
 
-def test_only_who_offers_it():
-    """Without the option a living mount stays where it is, and a dead one is mounted anew."""
+def test_takeover_requires_the_option():
+    """Without the option, a live mount is left alone and a dead mount is replaced."""
     with mounted() as m:
         argv = [program("mount.holdfast"), m.source, m.dir, "-f", "-o", "take_over"]
         done = subprocess.run(argv, check=False, timeout=60, capture_output=True, text=True)

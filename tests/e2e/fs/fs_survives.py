@@ -1,5 +1,4 @@
-"""What a program has open when the mount's daemon is killed goes on with the next one: each is killed at the worst
-moment that a test can choose."""
+"""Open files keep working when the mount's daemon is killed.  Each test kills it at the worst moment that it can."""
 import concurrent.futures
 import contextlib
 import os
@@ -20,7 +19,7 @@ OPTIONS = None
 
 @contextlib.contextmanager
 def mounted(options=""):
-    """A mount whose daemon may be killed, with a node of its own."""
+    """Start a mount with a separate node, so that the mount's daemon can be killed."""
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         node = Node(base)
         try:
@@ -32,14 +31,14 @@ def mounted(options=""):
 
 
 def kill(m, by=signal.SIGKILL):
-    """End what serves the mount, without a warning."""
+    """Kill the mount's daemon."""
     pids = []
     wait_until(lambda: pids.append(daemon(m)) or pids[-1] is not None)
     os.kill(pids[-1], by)
     wait_until(lambda: not is_running(pids[-1]))  # Otherwise the next call could signal the same process.
 
 
-def test_open_files():
+def test_open_files_survive_a_crash():
     with mounted() as m:
         os.mkdir(m.path("d"))
         fd = os.open(m.path("d", "free"), os.O_CREAT | os.O_RDWR, 0o640)
@@ -56,7 +55,7 @@ def test_open_files():
         os.close(fd)
 
 
-def test_a_text_is_of_one_moment():
+def test_read_stays_consistent_across_a_crash():
     with mounted() as m:
         fd = acquire(m.path("l"))
         for path in (m.path("l"), control(m, "status"), control(m, "locks/l")):
@@ -70,8 +69,8 @@ def test_a_text_is_of_one_moment():
         os.close(fd)
 
 
-def test_a_directory_is_read_on():
-    """Each name once, though others come and go behind the reader, and its page is read by several daemons."""
+def test_readdir_resumes_after_a_crash():
+    """Each name is listed once, although entries change during the listing and several daemons serve it."""
     with mounted() as m:
         os.mkdir(m.path("d"))
         names = ["%03d" % i + "x" * 200 for i in range(400)]
@@ -91,7 +90,7 @@ def test_a_directory_is_read_on():
         assert sorted(os.listdir(control(m, "locks/d"))) == wanted
 
 
-def test_who_waits_in_poll_is_woken():
+def test_poll_wakes_after_a_crash():
     with mounted() as m, concurrent.futures.ThreadPoolExecutor() as pool, select.epoll() as epoll:
         fds = [os.open(m.path(name), os.O_CREAT | os.O_RDWR) for name in ("polled", "epolled")]
         waits = select.poll()
@@ -106,14 +105,14 @@ def test_who_waits_in_poll_is_woken():
         take(m.path("epolled"))
         assert polled.result() == [(fds[0], select.POLLIN)]
         assert epolled.result() == [(fds[1], select.EPOLLIN)]
-        kill(m)  # It is so until it is read.
+        kill(m)  # The descriptor stays ready until it is read.
         assert waits.poll(0) == [(fds[0], select.POLLIN)]
         for fd in fds:
             os.close(fd)
 
 
-def test_watched_files():
-    """Nobody makes a system call when a lock runs out: the next daemon tells of it."""
+def test_watcher_sees_an_expiry_after_a_crash():
+    """The next daemon reports a lock's expiry to watchers, although no system call triggers it."""
     with mounted() as m, Inotify() as n:
         take(m.path("watched"))
         n.watch(m.path("watched"), DELETE_SELF)
@@ -122,7 +121,7 @@ def test_watched_files():
         n.wait(DELETE_SELF)
 
 
-def test_events_are_read_on():
+def test_event_stream_resumes_after_a_crash():
     with mounted() as m, Events(m) as e:
         take(m.path("a"))
         e.wait("granted", path="a")
@@ -143,11 +142,11 @@ def test_events_are_read_on():
         assert [path for event, path in told if event == b"granted"] == [b"a", b"b", b"c"], told
 
 
-def test_a_loss_between_two_daemons_is_told():
+def test_loss_between_two_daemons_is_reported():
     with mounted() as m, Events(m) as e:
         fd = acquire(m.path("short"))
         expire_soon(fd)
-        m.daemon.signal(signal.SIGSTOP)  # Who would start the next one.
+        m.daemon.signal(signal.SIGSTOP)  # Keep the supervisor from starting the next daemon.
         kill(m)
         time.sleep(0.5)
         m.daemon.signal(signal.SIGCONT)

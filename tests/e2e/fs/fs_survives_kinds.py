@@ -1,4 +1,4 @@
-"""Each kind of mount goes on when its daemon is killed: of ordinary users, by fstab, and in containers."""
+"""Every kind of mount survives the death of its daemon: unprivileged, from fstab, and in a container."""
 import ctypes
 import errno
 import fcntl
@@ -20,7 +20,7 @@ CLONE_NEWNS = 0x20000
 
 
 def children(pid):
-    """Those that live."""
+    """Return the live children of a process."""
     with open(f"/proc/{pid}/task/{pid}/children", encoding="utf-8") as f:
         found = [int(child) for child in f.read().split()]
     return [child for child in found if state(child) not in "ZX"]
@@ -35,13 +35,13 @@ def state(pid):
 
 
 def kill(keeper):
-    """kill -9 of what serves the mount."""
+    """Send SIGKILL to the mount's daemon."""
     wait_until(lambda: children(keeper))
     os.kill(children(keeper)[-1], signal.SIGKILL)
 
 
-def goes_on(m, keeper, uid=None):
-    """What is held when its daemon is killed, twice, is held by the same program, and by nobody else."""
+def check_locks_survive(m, keeper, uid=None):
+    """Kill the daemon twice, and check that the same process still holds its locks exclusively."""
     def use():
         fd = acquire(m.path("lease"))
         mine, other = (os.open(m.path("locked"), os.O_CREAT | os.O_RDWR) for _ in range(2))
@@ -62,12 +62,12 @@ def goes_on(m, keeper, uid=None):
 
 
 class UsersMount(Mount):
-    """Of an ordinary user, by fusermount3."""
+    """An ordinary user's mount, made with fusermount3."""
 
     def __init__(self, options=""):
         need("fusermount3", "fuse3")
         base = tempfile.mkdtemp(prefix="holdfast-fs-")
-        self.program = shutil.copy(program("mount.holdfast"), base)  # The build may be where the user can't look.
+        self.program = shutil.copy(program("mount.holdfast"), base)  # The user may be unable to reach the build.
         os.mkdir(base + "/mnt")
         for name in (base, base + "/mnt"):
             os.chown(name, NOBODY, NOBODY)
@@ -87,14 +87,14 @@ class UsersMount(Mount):
 
 
 def apart(function):
-    """What it mounts nobody else sees, but for containers below a directory in /mnt."""
+    """Use a private mount namespace.  Only containers see its mounts, through a directory in /mnt."""
     if subprocess.run(["unshare", "--mount", "--pid", "--fork", "true"], check=False, capture_output=True).returncode:
         raise unittest.SkipTest("no name spaces here")
 
     def alone():
         assert ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0
         subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-        # A mount ends with the last name space that has it: other tests wait for theirs.
+        # Drop the copies of other tests' mounts, which cannot exit while any namespace has them.
         subprocess.run(["umount", "--all", "--lazy", "--types", "fuse.holdfast"], check=False)
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/mnt"], check=True)
         subprocess.run(["mount", "--make-shared", "/mnt"], check=True)
@@ -103,31 +103,31 @@ def apart(function):
     in_child(alone)
 
 
-def test_ordinary_user():
+def test_unprivileged_mount_survives_a_crash():
     with fuse_for_all(), UsersMount() as m:
-        goes_on(m, m.daemon.pid, NOBODY)
+        check_locks_survive(m, m.daemon.pid, NOBODY)
         with fails("EACCES"):  # As before.
             os.listdir(m.dir)
-        m.daemon.stop()  # The daemon at hand has not made the mount, and unmounts it.
+        m.daemon.stop()  # The unmount works although a previous daemon made the mount.
         assert not is_mounted(m.dir)
 
 
 def cover(path, text):
-    """A file has another content."""
+    """Mount other contents over a file."""
     with open("/mnt/" + os.path.basename(path), "w", encoding="utf-8") as f:
         f.write(text)
         os.fchmod(f.fileno(), 0o755)
     subprocess.run(["mount", "--bind", f.name, path], check=True)
 
 
-def test_ordinary_user_for_all():
-    """With `allow_other`; and where nobody may mount or unmount any more."""
+def test_unprivileged_allow_other_mount_survives_a_crash():
+    """The mount uses `allow_other`, and recovers even when mounting and unmounting are no longer permitted."""
     def use():
         cover("/etc/fuse.conf", "user_allow_other\n")
         with UsersMount("allow_other") as m:
             cover(shutil.which("fusermount3"), "#!/bin/sh\nexit 1\n")
-            goes_on(m, m.daemon.pid, NOBODY)
-            goes_on(m, m.daemon.pid)
+            check_locks_survive(m, m.daemon.pid, NOBODY)
+            check_locks_survive(m, m.daemon.pid)
             m.daemon.stop()
             assert is_mounted(m.dir)
             with fails("ENOTCONN"):
@@ -138,7 +138,7 @@ def test_ordinary_user_for_all():
 
 
 class ContainedMount(Mount):
-    """In a container that shares what it mounts below /mnt, as its first process or as one of others."""
+    """A mount that runs in a container, as PID 1 or not, and propagates to the host below /mnt."""
 
     def __init__(self, prepare="true", first=True):
         self.prepare, self.first = prepare, first
@@ -150,7 +150,7 @@ class ContainedMount(Mount):
                 "mount -t proc proc /proc; " + script, "container", *super().argv()]
 
     def keeper(self):
-        """Its number out here."""
+        """Return the supervisor's pid in the test's namespace."""
         first = children(self.daemon.pid)[0]
         return first if self.first else children(first)[0]
 
@@ -161,33 +161,34 @@ class ContainedMount(Mount):
         super().close()
 
 
-def test_containers():
-    """The keeper is the first process, or has an init; and where nothing can be written but what was mounted."""
+def test_mount_in_a_container_survives_a_crash():
+    """The supervisor runs as PID 1 or under an init process, and on a read-only file system."""
     read_only = "mount -o remount,bind,ro /; test ! -w /"
 
     def use():
         for arguments in ((), ("true", False), (read_only,)):
             with ContainedMount(*arguments) as m:
-                goes_on(m, m.keeper())
+                check_locks_survive(m, m.keeper())
 
     apart(use)
 
 
 class OddlyNumberedMount(ContainedMount):
-    """Its container has the /proc of this machine, and its keeper the number that another process has here."""
+    """A mount in a container that sees the host's /proc, in which the supervisor's pid belongs to another process."""
 
     def __init__(self, number):
         self.number = number
         super().__init__(first=False)
 
     def argv(self):
-        script = ('export ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0; '  # It would look into that /proc, too.
+        # LeakSanitizer would read the wrong /proc too.
+        script = ('export ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0; '
                   'echo $(($1 - 1)) >/proc/sys/kernel/ns_last_pid; shift; "$@"; exit $?')
         return ["unshare", "--pid", "--fork", "--kill-child", "bash", "-ec", script, "container", str(self.number),
                 *Mount.argv(self)]
 
 
-def test_a_stopped_process_has_the_same_number():
+def test_recovery_ignores_a_stopped_process_with_the_same_pid():
     if not os.path.exists("/proc/sys/kernel/ns_last_pid"):
         raise unittest.SkipTest("processes can't be numbered here")
 
@@ -196,7 +197,7 @@ def test_a_stopped_process_has_the_same_number():
             other.send_signal(signal.SIGSTOP)
             try:
                 with OddlyNumberedMount(other.pid) as m:
-                    goes_on(m, m.keeper())
+                    check_locks_survive(m, m.keeper())
             finally:
                 other.kill()
 
@@ -204,14 +205,14 @@ def test_a_stopped_process_has_the_same_number():
 
 
 class LimitedMount(Mount):
-    """Its files may not be large."""
+    """A mount with a low file size limit."""
 
     def argv(self):
         return ["prlimit", "--fsize=100000", *super().argv()]
 
 
-def test_small_files():
-    """`ulimit -f` leaves a mount without another daemon, but not without one."""
+def test_file_size_limit_disables_only_crash_recovery():
+    """Under `ulimit -f` the mount works, but cannot replace a crashed daemon."""
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         node = Node(base)
         try:
@@ -226,8 +227,8 @@ def test_small_files():
             node.close()
 
 
-def test_children_are_ignored():
-    """Whoever starts it may ignore SIGCHLD: its exit status is right all the same."""
+def test_exit_status_is_correct_with_sigchld_ignored():
+    """The exit status is correct even if the parent ignores SIGCHLD."""
     ignore = "import os, sys; from signal import *; signal(SIGCHLD, SIG_IGN); os.execv(sys.argv[1], sys.argv[1:])"
     done = subprocess.run([sys.executable, "-c", ignore, program("mount.holdfast"), "nonsense", "/mnt", "-f"],
                           check=False, capture_output=True, text=True, timeout=60)
@@ -235,12 +236,12 @@ def test_children_are_ignored():
 
 
 def limit(keeper, soft, hard):
-    """How many processes its user may have when it makes another one."""
+    """Set the limit on the user's processes that applies to the next fork."""
     in_child(lambda: resource.prlimit(keeper, resource.RLIMIT_NPROC, (soft, hard)), NOBODY)
 
 
-def test_no_process_is_free():
-    """The machine, or a limit, allows no other process for a moment: the mount waits."""
+def test_recovery_waits_while_fork_fails():
+    """If the process limit temporarily prevents a new daemon, the mount waits."""
     with fuse_for_all(), UsersMount() as m:
         keeper = m.daemon.pid
         most = resource.getrlimit(resource.RLIMIT_NPROC)[1]
@@ -248,7 +249,7 @@ def test_no_process_is_free():
         kill(keeper)
         wait_until(lambda: f" error={errno.EAGAIN}\n" in read(m.daemon.log))
         limit(keeper, most, most)
-        goes_on(m, keeper, NOBODY)
+        check_locks_survive(m, keeper, NOBODY)
 
 
 def read(path):

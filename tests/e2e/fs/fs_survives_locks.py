@@ -1,5 +1,5 @@
-"""Locks when the mount's daemon is killed: those that are held, and those that are just being taken, given back or
-waited for.  The node is stopped meanwhile, so that nothing is answered before the daemon dies."""
+"""The mount's daemon is killed while locks are held, acquired, released or waited for.  The node is stopped during the
+calls, so that no response arrives before the daemon dies."""
 import contextlib
 import fcntl
 import os
@@ -21,7 +21,7 @@ MAKE = os.O_CREAT | os.O_TRUNC | os.O_WRONLY
 
 @contextlib.contextmanager
 def mounted(options=""):
-    """A mount whose daemon may be killed, another one that knows nothing of it, and their node."""
+    """Yield a mount whose daemon may be killed, an independent second mount, and their node."""
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         node = Node(base)
         try:
@@ -33,7 +33,7 @@ def mounted(options=""):
 
 
 class Call(threading.Thread):
-    """A system call that may take its time."""
+    """Runs a blocking system call in a thread."""
 
     def __init__(self, call, *args):
         super().__init__(daemon=True)
@@ -47,7 +47,7 @@ class Call(threading.Thread):
             self.error = e
 
     def returned(self):
-        """Its result, which there must be soon."""
+        """Wait briefly for the call to finish, and return its result."""
         self.join(60)
         assert not self.is_alive(), "it does not return"
         if self.error is not None:
@@ -56,7 +56,7 @@ class Call(threading.Thread):
 
 
 def waits(thread):
-    """Does the thread sit in a call to the mount?"""
+    """Return whether the thread is blocked in a call to the mount."""
     try:
         with open(f"/proc/self/task/{thread.native_id}/stack", encoding="utf-8") as f:
             return "request_wait_answer" in f.read()
@@ -65,20 +65,20 @@ def waits(thread):
 
 
 def begin(m, node, *calls):
-    """Begin calls one after the other, and let the daemon have them; the node hears nothing of them yet."""
+    """Start the calls in order and wait until the daemon has read them.  The node does not receive them yet."""
     fd = os.open(m.path("beside"), os.O_CREAT | os.O_RDWR)
     node.daemon.signal(signal.SIGSTOP)
     threads = []
     for call in calls:
         threads.append(Call(*call))
         wait_until(lambda: waits(threads[-1]) or not threads[-1].is_alive())
-    os.fsync(fd)  # The daemon answers in the order in which it reads.
+    os.fsync(fd)  # The daemon handles requests in order.
     os.close(fd)
     return threads
 
 
 def kill_under(m, node, *calls, by=signal.SIGKILL):
-    """Begin calls, and kill the daemon before any of them can be answered."""
+    """Start the calls, and kill the daemon before any of them completes."""
     threads = begin(m, node, *calls)
     for _ in range(2):
         before = daemon(m)
@@ -89,7 +89,7 @@ def kill_under(m, node, *calls, by=signal.SIGKILL):
 
 
 def lock_in_time(fd, call=fcntl.flock):
-    """Wait for a lock that nobody has.  (Who only tries makes the cluster ask whether it is in use.)"""
+    """Acquire a free lock with a blocking call.  A non-blocking call would make the cluster probe the holder."""
     Call(call, fd, fcntl.LOCK_EX).returned()
 
 
@@ -108,7 +108,7 @@ def is_free(m, name):
         os.close(fd)
 
 
-def test_held():
+def test_held_locks_survive_a_crash():
     with mounted() as (m, other, _):
         whole, part, made = open_lock(m, "whole"), open_lock(m, "part"), acquire(m.path("made"))
         fcntl.flock(whole, fcntl.LOCK_EX)
@@ -140,8 +140,8 @@ def test_held():
         os.close(acquire(other.path("made")))
 
 
-def test_both_kinds():
-    """The second locker of a descriptor relies on the first one's hold."""
+def test_flock_and_fcntl_on_one_descriptor_survive_a_crash():
+    """The second kind of lock on a descriptor relies on the hold of the first."""
     with mounted() as (m, other, _):
         fd = open_lock(m, "a")
         fcntl.flock(fd, fcntl.LOCK_EX)
@@ -155,7 +155,7 @@ def test_both_kinds():
         os.close(fd)
 
 
-def test_locked_what_was_made():
+def test_lock_on_an_own_lease_survives_a_crash():
     with mounted("keep") as (m, other, _):
         fd = acquire(m.path("a"))
         fcntl.flock(fd, fcntl.LOCK_EX)
@@ -166,7 +166,7 @@ def test_locked_what_was_made():
         wait_until(lambda: is_free(other, "a"))
 
 
-def test_taken():
+def test_acquire_in_flight_completes_after_a_crash():
     with mounted() as (m, other, node):
         flocked, ranges, both = open_lock(m, "flocked"), open_lock(m, "ranges"), open_lock(m, "both")
         fcntl.flock(both, fcntl.LOCK_SH)
@@ -178,7 +178,7 @@ def test_taken():
             assert not is_free(other, name)
 
 
-def test_whole_directories():
+def test_tree_locks_survive_a_crash():
     with mounted() as (m, other, node):
         for name in "a", "b":
             os.mkdir(m.path(name))
@@ -192,21 +192,21 @@ def test_whole_directories():
             assert is_free(other, name + "/job") and not os.listdir(other.path(name))
 
 
-def test_given_back():
+def test_release_in_flight_completes_after_a_crash():
     with mounted() as (m, other, node):
         flocked, made = open_lock(m, "flocked"), acquire(m.path("made"))
         fcntl.flock(flocked, fcntl.LOCK_EX)
         kill_under(m, node, (fcntl.flock, flocked, fcntl.LOCK_UN), (os.write, made, b"release\n"))
         assert is_free(other, "flocked")
         os.close(acquire(other.path("made")))
-        fcntl.flock(flocked, fcntl.LOCK_EX)  # Nothing that was on its way takes it away again.
+        fcntl.flock(flocked, fcntl.LOCK_EX)  # No earlier release in flight may undo this lock.
         kill(m)
         os.fsync(flocked)
         assert not is_free(other, "flocked")
 
 
-def test_shared_after_a_signal():
-    """A lock that becomes less counts as less at once, also where its call is repeated after a signal."""
+def test_interrupted_downgrade_takes_effect_immediately():
+    """A downgrade takes effect immediately, even if the call is restarted after a signal."""
     with mounted() as (m, other, node):
         fd = open_lock(m, "a")
         fcntl.flock(fd, fcntl.LOCK_EX)
@@ -232,10 +232,10 @@ def make(m, name):
     return m.path(name)
 
 
-def test_without_a_node():
-    """What was never sent is carried out by the next daemon."""
+def test_unsent_requests_run_after_a_crash():
+    """The next daemon executes requests that were never sent."""
     with mounted() as (m, other, node):
-        wait_until(lambda: os.path.exists(make(m, "file")))  # A new cluster has files after a moment.
+        wait_until(lambda: os.path.exists(make(m, "file")))  # Wait until the new cluster supports small files.
         locked, unlocked, released = open_lock(m, "locked"), open_lock(m, "unlocked"), acquire(m.path("released"))
         made = os.open(m.path("a-name-of-its-own"), MAKE)
         fcntl.flock(unlocked, fcntl.LOCK_EX)
@@ -257,7 +257,7 @@ def test_without_a_node():
 
 
 def make_and_remove(m):
-    """Each name is this process's alone: whatever it does must succeed, and once."""
+    """No other process uses these names, so every call must succeed and take effect once."""
     with open(m.path("file"), "w", encoding="utf-8") as f:
         f.write("text")
     os.link(m.path("file"), m.path("linked"))
@@ -279,8 +279,8 @@ def make_and_remove(m):
     os.close(fd)
 
 
-def test_names():
-    """A request by name is seldom met by a kill: so there are many of both."""
+def test_create_and_remove_survive_repeated_crashes():
+    """A kill rarely hits a name operation in flight, so the test repeats both many times."""
     with mounted() as (m, _, _):
         over, random = [], rng("kills")
 
@@ -292,14 +292,14 @@ def test_names():
         for _ in range(40):
             caller.join(random.uniform(0.1, 0.2))
             assert caller.is_alive(), caller.error
-            os.statvfs(m.dir)  # The mount would end if none of them got to serve.
+            os.statvfs(m.dir)  # Let a daemon serve a request, or the supervisor would give up.
             kill(m)
         over.append(True)
         caller.returned()
         assert os.listdir(m.dir) == [], os.listdir(m.dir)
 
 
-def test_place_in_the_queue():
+def test_waiter_keeps_its_queue_position():
     with mounted() as (m, other, _):
         held, first, second = open_lock(other, "a"), open_lock(m, "a"), open_lock(other, "a")
         fcntl.flock(held, fcntl.LOCK_EX)
@@ -317,8 +317,8 @@ def test_place_in_the_queue():
         two.returned()
 
 
-def test_kept():
-    """A lease that is kept for a process goes on, and ends with it."""
+def test_kept_lease_survives_until_its_process_exits():
+    """A lease that is kept for a process survives the crash and is released when the process exits."""
     with mounted() as (m, other, _):
         helper = Helper(session=True)
         helper.ok(f"(set -C; :>{m.path('a')}) && echo keep >{m.path('a')}")
@@ -333,8 +333,8 @@ def test_kept():
         wait_until(lambda: not os.path.exists(other.path("a")))
 
 
-def test_lost():
-    """Nobody hears from the cluster for longer than the session lasts: whoever goes on tells of it."""
+def test_next_daemon_reports_an_expired_session():
+    """If the cluster is unreachable for longer than the session TTL, the next daemon reports the loss."""
     with mounted("session_ttl=3s,lost=USR1") as (m, _, node):
         signals = []
         signal.signal(signal.SIGUSR1, lambda number, frame: signals.append(number))
@@ -356,21 +356,21 @@ def test_lost():
             signal.signal(signal.SIGUSR1, signal.SIG_DFL)
 
 
-def test_renamed_under_who_leans():
-    """The lock that another one relies on is unlocked before the file gets another name."""
+def test_flock_that_outlives_an_fcntl_lock_is_released_after_a_rename():
+    """The flock relies on the hold of an fcntl lock, which is unlocked before the rename."""
     with mounted() as (m, other, _):
         fd = open_lock(m, "a")
         fcntl.lockf(fd, fcntl.LOCK_EX)
         fcntl.flock(fd, fcntl.LOCK_EX)
-        os.close(os.dup(fd))  # Unlocks the first.
+        os.close(os.dup(fd))  # Releases the fcntl lock.
         kill(m)
         os.rename(m.path("a"), m.path("b"))
         fcntl.flock(fd, fcntl.LOCK_UN)
         lock_in_time(open_lock(other, "b"))
 
 
-def test_broken_while_interrupted():
-    """A signal is handled while a call waits.  Meanwhile it gets the lock, but that is broken, and another has it."""
+def test_interrupted_waiter_does_not_get_a_broken_lock():
+    """While a waiter handles a signal, its lock is granted, broken and acquired by another process."""
     with mounted() as (m, other, node), Client("127.0.0.1", node.client, 60) as third:
         fd, theirs, news = open_lock(m, "a"), open_lock(other, "a"), []
         fcntl.flock(theirs, fcntl.LOCK_EX)
@@ -404,9 +404,9 @@ def test_broken_while_interrupted():
             signal.signal(signal.SIGUSR1, old)
 
 
-def test_given_back_after_faults():
-    """A daemon that comes after several faults tries one request at a time, and hears meanwhile what the others have
-    done: nobody has lost what he gave back."""
+def test_released_lock_is_not_reported_lost_after_crashes():
+    """After repeated crashes, the daemon retries one request at a time and receives events for the others.  It must not
+    report a released lock as lost."""
     with mounted("lost=USR1") as (m, other, node):
         m.daemon.faults = True
         signals = []
@@ -415,7 +415,7 @@ def test_given_back_after_faults():
             flocked, made = open_lock(m, "flocked"), [acquire(m.path(f"made{i}")) for i in range(4)]
             fcntl.flock(flocked, fcntl.LOCK_EX)
             kill_under(m, node, *((os.write, fd, b"release\n") for fd in made), (fcntl.flock, flocked, fcntl.LOCK_UN),
-                       by=signal.SIGALRM)  # A sanitizer does not handle it, and may hang where it does.
+                       by=signal.SIGALRM)  # Sanitizers do not handle this signal; their handlers can hang.
             assert is_free(other, "flocked")
             assert not signals
         finally:
@@ -427,8 +427,8 @@ def state(process):
         return f.read().rsplit(")", 1)[1].split()[0]
 
 
-def test_stopped():
-    """Who may have lost his lock does not run, whatever the last daemon did to him before it died."""
+def test_frozen_holder_stays_stopped_across_a_crash():
+    """A process that may have lost its lock stays stopped, whichever signal the previous daemon sent last."""
     with mounted("session_ttl=3s,lost=freeze") as (m, _, node):
         holder = subprocess.Popen(["flock", "-F", m.path("a"), "sh", "-c", "echo; exec sleep 1000"],
                                   stdout=subprocess.PIPE)

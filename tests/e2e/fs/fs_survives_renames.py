@@ -1,5 +1,5 @@
-"""Locks of files that get another name, with whatever else happens before the mount hears that it was done: the node
-does what it is asked for, and its answers are kept."""
+"""Calls and crashes that occur while the rename of a locked file is in flight.  The node executes each request, but the
+test delays its responses."""
 import contextlib
 import fcntl
 import os
@@ -21,7 +21,7 @@ SHOWN_AT_ONCE = 1024
 
 
 class Answers(LateAnswers):
-    """Kept from the last one of several words on."""
+    """A relay that delays responses once it has seen a given request."""
 
     def __init__(self):
         super().__init__()
@@ -34,14 +34,14 @@ class Answers(LateAnswers):
             self.keep_from(self.words.pop(0))
 
     def keep_behind(self, old, new, *words):
-        """Behind a command that has both names."""
+        """Delay responses, starting at the command that contains both names."""
         self.words = list(words)
         self.keep_from(f"{old}{chr(PATHS << 3 | 2)}{chr(len(new))}{new}")
 
 
 @contextlib.contextmanager
 def mounted(options="", relay=Answers):
-    """A mount behind a relay, and another one."""
+    """Yield a mount behind a relay, a second mount, and the relay."""
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         raft, front, behind = free_ports(3)
         answers = relay()
@@ -50,7 +50,7 @@ def mounted(options="", relay=Answers):
         try:
             node.wait_ready()
             with Mount(options, node.address) as m, Mount("host=other", f"127.0.0.1:{behind}") as other:
-                wait_until(lambda: os.path.exists(make(m, "file")))  # A new cluster has files after a moment.
+                wait_until(lambda: os.path.exists(make(m, "file")))  # Wait until the new cluster supports small files.
                 os.unlink(m.path("file"))
                 yield m, other, answers
         finally:
@@ -59,15 +59,15 @@ def mounted(options="", relay=Answers):
 
 
 def rename(m, answers, old, new):
-    """Return: the call, whose answer is kept."""
+    """Start a rename whose response is delayed, and return the call."""
     answers.keep_behind(old, new)
     call = Call(os.rename, m.path(old), m.path(new))
     wait_until(lambda: answers.held)
     return call
 
 
-def test_locked_meanwhile():
-    """What its holder asks for is locked, or unlocked, under the new name."""
+def test_lock_during_a_rename_uses_the_new_name():
+    """The holder's lock and unlock requests apply to the new name."""
     with mounted() as (m, other, answers):
         ranges, shared = open_lock(m, "ranges"), open_lock(m, "shared")
         for start in 0, 100:
@@ -102,7 +102,7 @@ def check_upgrade_fails(fd, other, answers):
     Call(fcntl.flock, theirs, fcntl.LOCK_EX).returned()  # The lost lock is released under its new name.
 
 
-def test_rename_times_out():
+def test_rename_timeout_loses_the_lock():
     """A lock on a name is lost if the outcome of its rename is unknown, because the old name would lock nothing."""
     with mounted("timeout=5s,session_ttl=60s") as (m, other, answers):
         fd = open_lock(m, "old")
@@ -112,7 +112,7 @@ def test_rename_times_out():
         check_upgrade_fails(fd, other, answers)
 
 
-def test_rename_times_out_while_frozen():
+def test_rename_timeout_kills_a_frozen_holder():
     """With lost=freeze the holder is killed, because a resumed session would continue it without its lock."""
     program = ("import fcntl, os, signal, sys; fcntl.flock(os.open(sys.argv[1], os.O_CREAT | os.O_RDWR), fcntl.LOCK_EX)"
                "\ntry: os.rename(*sys.argv[1:])\nfinally: signal.pause()")
@@ -166,12 +166,12 @@ def unlock_meanwhile(dies):
         lock_in_time(open_lock(other, "new"))
 
 
-def test_unlocked_meanwhile():
+def test_unlock_during_a_rename_completes():
     """A signal does not interrupt the unlock."""
     unlock_meanwhile(False)
 
 
-def test_unlocked_before_the_end():
+def test_unlock_during_a_rename_survives_a_crash():
     unlock_meanwhile(True)
 
 
@@ -193,8 +193,8 @@ def test_idle_owner_follows_the_file():
         assert is_free(other, "new")
 
 
-def test_locked_again():
-    """A file is locked by the name that it has, also through a descriptor that has locked it by another one."""
+def test_second_lock_uses_the_current_name():
+    """A lock uses the file's current name, even if the descriptor has locked it under an earlier name."""
     with mounted() as (m, other, _):
         for i, call in enumerate((fcntl.flock, fcntl.lockf)):
             os.mkdir(m.path("d"))
@@ -207,8 +207,8 @@ def test_locked_again():
             assert not is_free(other, f"e{i}/b")
 
 
-def test_held_meanwhile():
-    """The cluster has the lock under its new name, and the next daemon is asked for it before it knows."""
+def test_lock_stays_held_across_a_crash_during_a_rename():
+    """Another mount tries the new name before the next daemon has learned the result of the rename."""
     with mounted() as (m, other, answers):
         for i in range(5):
             fd = open_lock(m, f"old{i}")
@@ -223,8 +223,8 @@ def test_held_meanwhile():
             os.close(fd)
 
 
-def test_closed_meanwhile():
-    """Nothing stays locked, though the mount holds more than the cluster tells at once."""
+def test_close_during_a_rename_releases_the_lock():
+    """No lock leaks, even if the mount holds more locks than fit in one response."""
     with mounted() as (m, other, answers):
         many = open_lock(m, "many")
         for i in range(SHOWN_AT_ONCE + 10):
@@ -234,15 +234,15 @@ def test_closed_meanwhile():
             fcntl.flock(fd, fcntl.LOCK_EX)
             call = rename(m, answers, f"old{i}", f"new{i}")
             os.close(fd)
-            os.fsync(many)  # The daemon has heard of it.
+            os.fsync(many)  # Wait until the daemon has processed the close.
             kill(m)
             answers.let_go()
             call.returned()
             lock_in_time(open_lock(other, f"new{i}"))
 
 
-def test_linked_too_late():
-    """A lease that has ended before link(2) could return is not told to be there."""
+def test_late_link_does_not_report_a_lost_lease():
+    """link(2) does not report a lease that was lost before the call could return."""
     with mounted("ttl=1s") as (m, other, answers):
         os.close(os.open(m.path("file"), os.O_CREAT | os.O_EXCL))
         answers.keep_behind("file", "lock")

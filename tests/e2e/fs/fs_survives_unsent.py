@@ -1,5 +1,5 @@
-"""What a program asked for when the node had just gone away, and the daemon died before it could send it: the next one
-carries it out, and tells of no success that there was not."""
+"""The daemon dies with a request that it could not send because the node was down.  The next daemon executes the
+request and never reports a false success."""
 import contextlib
 import os
 import socket
@@ -15,7 +15,7 @@ OPTIONS = None
 
 
 class Node(Answers):
-    """Goes away behind the answer to the kernel's first question about a name."""
+    """A node that becomes unreachable after responding to the first lookup of a name."""
 
     def __init__(self):
         super().__init__()
@@ -48,7 +48,7 @@ class Node(Answers):
 
 
 def interrupted(m, node, name, call, *args):
-    """Call it when the node is away and the daemon is killed twice; return its result."""
+    """Make the call while the node is unreachable, kill the daemon twice, and return the result."""
     if name is None:
         node.go_away()
     else:
@@ -57,7 +57,7 @@ def interrupted(m, node, name, call, *args):
     if name is not None:
         wait_until(lambda: node.held)
         node.go_away()
-    time.sleep(0.1)  # The kernel hears that answer, and asks for what is wanted.
+    time.sleep(0.1)  # Let the kernel receive the lookup result and send the operation.
     wait_until(lambda: waits(caller))
     kill(m)
     os.fsync(m.beside)
@@ -67,7 +67,7 @@ def interrupted(m, node, name, call, *args):
     return caller.returned()
 
 
-def test_names_and_attributes():
+def test_unsent_name_and_attribute_changes_run_after_a_crash():
     with mounted(relay=Node) as (m, other, node):
         m.beside = os.open(m.path("beside"), os.O_CREAT | os.O_RDWR)
         os.close(acquire(m.path("leased")))

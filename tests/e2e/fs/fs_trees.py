@@ -1,4 +1,4 @@
-"""The lock of all that is in a directory, as its file .holdfast."""
+"""Tree locks through a directory's .holdfast file."""
 import fcntl
 import os
 import subprocess
@@ -10,7 +10,7 @@ OPTIONS = ""
 
 
 def directory(m, name, mode=0o755):
-    """Return: its path and that of its lock."""
+    """Create a directory, and return its path and the path of its tree lock."""
     os.mkdir(m.path(name))
     os.chmod(m.path(name), mode)
     return m.path(name), m.path(name, ".holdfast")
@@ -21,7 +21,7 @@ def open_lock(path, flags=os.O_RDWR | os.O_CREAT):
 
 
 def is_locked(d):
-    """Does somebody have the tree?"""
+    """Return whether the tree is locked."""
     try:
         take(d + "/probe")
     except FileExistsError:
@@ -30,8 +30,8 @@ def is_locked(d):
     return False
 
 
-def test_acquired(m):
-    """By O_EXCL it is a lease like any other."""
+def test_o_excl_acquires_a_tree_lease(m):
+    """A tree lock created with O_EXCL behaves like any other lease."""
     d, lock = directory(m, "acquired")
     with fails("ENOENT"):
         os.stat(lock)
@@ -46,7 +46,7 @@ def test_acquired(m):
         assert show(lock)["ttl_ms"] == "900000"
         assert int(os.getxattr(lock, "user.holdfast.token")) == int(report["token"])
         assert is_locked(d)
-        with fails("EPERM"):  # It is not ours.
+        with fails("EPERM"):  # Another process holds it.
             os.unlink(lock)
         with fails("EPERM"):
             say(lock, "a text")
@@ -57,7 +57,7 @@ def test_acquired(m):
     os.rmdir(d)
 
 
-def test_by_symlink(m):
+def test_symlink_acquires_a_tree_lease(m):
     d, lock = directory(m, "linked")
     os.symlink("who@where", lock)
     assert os.readlink(lock) == "who@where" and is_locked(d)
@@ -68,8 +68,8 @@ def test_by_symlink(m):
     os.rmdir(d)
 
 
-def test_flock(m):
-    """While it is locked it is a file, and nothing is left of it."""
+def test_tree_file_exists_only_while_flocked(m):
+    """.holdfast appears as a file while it is locked, and disappears afterwards."""
     d, lock = directory(m, "flocked")
     fd, other = open_lock(lock), open_lock(lock, os.O_RDONLY | os.O_CREAT)
     assert os.listdir(d) == []  # Opening locks nothing.
@@ -95,8 +95,8 @@ def test_flock(m):
     os.rmdir(d)
 
 
-def test_locked_what_was_made(m):
-    """The lease of who made it gives way to his lock, as for any file; but no file stays."""
+def test_flock_replaces_the_creators_lease(m):
+    """The creator's lock replaces its lease, as for any file, but no file remains afterwards."""
     d, lock = directory(m, "made")
     fd = acquire(lock)
     fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -108,15 +108,15 @@ def test_locked_what_was_made(m):
     assert is_locked(d)
     os.close(fd)
     take(lock)
-    fd = open_lock(lock, os.O_RDONLY)  # The way of `F=...; flock $F`.
+    fd = open_lock(lock, os.O_RDONLY)  # As `F=...; flock $F` opens it.
     fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     os.close(fd)
     assert os.listdir(d) == []
     os.rmdir(d)
 
 
-def test_conflicts(m):
-    """Whoever has something in there is in the way, and nothing is shown of who was refused."""
+def test_lock_inside_blocks_the_tree_lock(m):
+    """Any lock inside the tree conflicts, and a refused request leaves nothing visible."""
     d, lock = directory(m, "busy")
     os.mkdir(d + "/deep")
     take(d + "/deep/job")
@@ -137,8 +137,8 @@ def test_conflicts(m):
     os.rmdir(d)
 
 
-def test_searches(m):
-    """Who looks for any name that is free hears that there is none, and soon; who tries locks hears of each."""
+def test_mktemp_in_a_locked_tree_fails_with_ebusy(m):
+    """In a locked tree, mktemp's search for a free name stops with EBUSY, while lock attempts always get EEXIST."""
     d, lock = directory(m, "searched")
     take(lock)
     for i in range(600):
@@ -152,7 +152,7 @@ def test_searches(m):
 
 
 def no_other_use(m, d, lock):
-    """It is no file, no directory, and has no parts and no other name."""
+    """Check that the name cannot be used as a small file or directory, for byte ranges, or under another name."""
     fd = open_lock(lock)
     for call in fcntl.lockf, lambda f, how: fcntl.fcntl(f, fcntl.F_GETLK, bytes(32)):
         with fails("EINVAL"):
@@ -191,12 +191,12 @@ def no_other_use(m, d, lock):
     os.rmdir(d)
 
 
-def test_no_other_use(m):
+def test_tree_file_rejects_other_operations(m):
     no_other_use(m, *directory(m, "no-other"))
 
 
-def test_option_files(_):
-    """Programs that know only files don't know this name: it means the same there."""
+def test_tree_lock_works_with_the_files_option(_):
+    """.holdfast has the same meaning with the option files, because ordinary programs do not use that name."""
     with Mount("files") as m:
         d, lock = m.path("plain"), m.path("plain/.holdfast")
         os.mkdir(d)
@@ -225,8 +225,8 @@ def test_rename_past_the_path_limits_fails(m):
         os.removedirs(m.path(top, "e", *levels))
 
 
-def test_too_deep(m):
-    """Where no lock can be, there is nothing to lock as a whole."""
+def test_directory_at_the_path_limit_has_no_tree_lock(m):
+    """A directory too deep to contain a lock has no tree lock."""
     d = m.path(*["deep"] * 16)
     os.makedirs(d)
     for name in "job", ".holdfast":
@@ -237,8 +237,8 @@ def test_too_deep(m):
     os.removedirs(d)
 
 
-def test_top(m):
-    """There it is the directory that tells about the mount."""
+def test_root_has_the_control_directory_instead_of_a_tree_lock(m):
+    """In the mount's root, .holdfast is the control directory."""
     with fails("EEXIST"):
         acquire(m.path(".holdfast"))
     with fails("EEXIST"):
@@ -247,7 +247,7 @@ def test_top(m):
 
 
 def refused(path, error):
-    """To one who may read it, by whatever way."""
+    """Check that every way of locking fails for a user who has read access."""
     with fails(error):
         acquire(path)
     with fails(error):
@@ -260,7 +260,7 @@ def refused_though_it_is_there(path, error):
     fd = os.open(path, os.O_RDONLY)
     os.read(fd, 4096)
     for how in fcntl.LOCK_SH, fcntl.LOCK_EX:
-        with fails(error):  # And does not wait.
+        with fails(error):  # Fails without waiting.
             fcntl.flock(fd, how)
     os.close(fd)
 
@@ -274,13 +274,13 @@ def whose(m, name, mode, error):
     os.rmdir(d)
 
 
-def test_whose(m):
-    """Nobody keeps others out of what is not his to write."""
+def test_tree_lock_needs_write_permission(m):
+    """A user cannot lock a tree without write permission."""
     whose(m, "public", 0o1777, "EPERM")
     whose(m, "closed", 0o755, "EACCES")
 
 
-def test_whose_by_group(m):
+def test_group_write_permission_allows_a_tree_lock(m):
     d, lock = directory(m, "team", 0o775)
     os.chown(d, 0, 4321)
 

@@ -1,8 +1,8 @@
-"""A machine of its own on which a real systemd runs, for tests of services.
+"""An isolated machine that runs a real systemd, for testing services.
 
-Its files are those of this machine with Holdfast installed; what is written there stays in memory and apart.  It has
-its own processes, mounts, cgroups and network (loopback alone), so that nothing of this machine is touched.  Needs
-root, overlayfs, and a cgroup2 hierarchy in which groups may be made.
+The machine sees this host's files with Holdfast installed, and writes to a private overlay in memory.  It has its own
+processes, mounts, cgroups and loopback network, so the host is not affected.  Needs root, overlayfs and a writable
+cgroup2 hierarchy.
 """
 import contextlib
 import ctypes
@@ -15,7 +15,7 @@ from cluster import Failed, Missing, Skip, wait_for
 from machines import CLONE_NEWNS, forget_mounts, install, write
 
 SYSTEMD = "/lib/systemd/systemd"
-# Such a machine has no use for them.
+# Units that a test machine does not need.
 MASKED = ["dev-hugepages.mount", "getty.target", "modprobe@.service", "sys-kernel-debug.mount",
           "sys-kernel-tracing.mount", "systemd-logind.service", "systemd-modules-load.service",
           "systemd-sysctl.service", "systemd-update-utmp.service"]
@@ -25,8 +25,7 @@ echo $$ >"$1/cgroup.procs"
 exec unshare --cgroup --mount --net --uts --ipc --pid --fork --kill-child --propagation private -- \
     bash -c "$3" init "$2"
 """
-# What is the kernel's, and so this machine's, can't be changed from there: its settings, its swap.  A read-only /sys
-# tells udev that there is nothing for it to do.
+# Protect the host's kernel settings and swap from the machine.  A read-only /sys also disables udev.
 FIRST_PROCESS = """
 set -e
 cd "$1"
@@ -56,7 +55,7 @@ exec env -i container=test PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bi
 
 
 def new_cgroup(name):
-    """A group of our own below the one that we are in."""
+    """Create a cgroup below the current one."""
     with open("/proc/self/mounts") as f:
         roots = [line.split()[1] for line in f if line.split()[2] == "cgroup2"]
     with open("/proc/self/cgroup") as f:
@@ -77,9 +76,8 @@ class Booted:
     """Usage: `with Booted(t) as machine: machine.run("systemctl start holdfastd")`.  Basic.target is up then."""
 
     def __init__(self, t, before="true", system="/", name="booted"):
-        """before: what is typed there before it boots.
-        system: a Debian in a directory that has Holdfast; "/": this machine's, with the build that is tested.
-        name: its host name, if a test has several."""
+        """`before` is a command to run before the boot.  `system` is the directory of a Debian system with Holdfast, or
+        "/" for this host with the build under test.  `name` is the host name, for tests with several machines."""
         t.need_root()
         t.need_fuse()
         if not os.path.exists(system + SYSTEMD):
@@ -92,7 +90,7 @@ class Booted:
         self.system = system
         self.cgroup = None
         self.unshare = None
-        self.pid = None  # Of its systemd.
+        self.pid = None  # The pid of the machine's systemd.
 
     def __enter__(self):
         if ctypes.CDLL(None).unshare(CLONE_NEWNS) < 0:
@@ -114,10 +112,10 @@ class Booted:
             os.mkdir(path)
         if self.system == "/":
             install(self.t, installed)
-        for path in ("/etc/systemd/system", "/var/log", "/var/lib/systemd"):  # What this machine starts or has told.
+        for path in ("/etc/systemd/system", "/var/log", "/var/lib/systemd"):  # Hide the host's services and logs.
             os.makedirs(installed + path, exist_ok=True)
             os.setxattr(installed + path, "trusted.overlay.opaque", b"y")
-        os.mkdir(installed + "/var/log/journal")  # So it can be read when the machine is off.
+        os.mkdir(installed + "/var/log/journal")  # Keeps the journal readable after shutdown.
         for unit in MASKED:
             os.symlink("/dev/null", f"{installed}/etc/systemd/system/{unit}")
         write(installed + "/etc/hostname", self.name + "\n")
@@ -146,7 +144,7 @@ class Booted:
         return self.run("systemctl is-active basic.target", status=None).stdout == "active\n"
 
     def run(self, text, status=0, seconds=180):
-        """Type a command there, as root; it must end with that status (None: any)."""
+        """Run a command as root and check its exit status.  None accepts any status."""
         enter = ["nsenter", "--target", self.pid, "--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup", "--"]
         done = subprocess.run([*enter, "bash", "-c", "cd /root; " + text], stdin=subprocess.DEVNULL, text=True,
                               capture_output=True, timeout=seconds, check=False)
@@ -155,7 +153,7 @@ class Booted:
         return done
 
     def read(self, path):
-        """A file of it; "" if there is none."""
+        """Return the contents of a file on the machine, or "" if it does not exist."""
         return self.run(f"cat {path}", status=None).stdout
 
     def write(self, path, text, mode=0o644):
@@ -166,18 +164,18 @@ class Booted:
         return self.run(f"systemctl show --value -p {what} {unit}").stdout.strip()
 
     def journal(self, unit):
-        """What a unit has said, and systemd about it."""
+        """Return a unit's journal, including systemd's messages about it."""
         return self.run(f"journalctl --sync; journalctl -u {unit} -o cat --no-pager").stdout
 
     def last_words(self):
-        """The end of its journal, also when it is off."""
+        """Return the end of the journal, even if the machine is off."""
         return subprocess.run(["journalctl", "--directory", self.root + "/var/log/journal", "--lines=100", "--no-pager",
                                "--output=short-precise"], capture_output=True, text=True, check=False).stdout
 
     def cut_power(self):
-        """Its files stay as they are: turn_on() boots it again."""
+        """Kill the machine but keep its files, so that turn_on() can boot it again."""
         if self.unshare:
-            self.unshare.kill()  # With it goes all that runs there.
+            self.unshare.kill()  # This kills every process on the machine.
             self.unshare.wait(20)
         if self.cgroup:
             wait_for("its processes to end", 90, lambda: remove_cgroup(self.cgroup))
@@ -189,7 +187,7 @@ class Booted:
 
 
 def remove_cgroup(path):
-    """Return: is it gone?  A process may take a moment to leave."""
+    """Return whether the cgroup was removed.  Its processes may take a moment to exit."""
     for directory, _, _ in os.walk(path, topdown=False):
         with contextlib.suppress(OSError):
             os.rmdir(directory)

@@ -19,7 +19,7 @@ VISIBLE = "return [...document.querySelectorAll(arguments[0])].some((e) => e.che
 
 
 class Driver(Process):
-    """Ends its browser with it, also where a case has failed: that is in a process group of its own."""
+    """The WebDriver process.  Stopping it also stops the browser's process group, even after a test failure."""
     quit = None
 
     def end(self, seconds=60):
@@ -31,7 +31,7 @@ class Driver(Process):
 
 
 class Browser:
-    """One window; ends with the test."""
+    """A browser window that closes when the test exits."""
 
     def __init__(self, test, size=(1360, 860)):
         for program, package in (("chromium", "chromium"), ("chromedriver", "chromium-driver")):
@@ -82,11 +82,11 @@ class Browser:
         self.post("/url", {"url": url})
 
     def run(self, script, *arguments):
-        """The body of a function in the page; returns what it returns, also of a promise."""
+        """Run a function body in the page and return its result, awaiting a promise."""
         return self.post("/execute/sync", {"script": script, "args": list(arguments)})
 
     def text(self, selector):
-        """What is shown; "" if it is not there or hidden."""
+        """Return an element's visible text, or "" if it is missing or hidden."""
         return self.run("const e = document.querySelector(arguments[0]);"
                         "return e?.checkVisibility() ? e.innerText : '';", selector)
 
@@ -108,14 +108,14 @@ class Browser:
             raise Failed(f"{failed}: it shows {self.text(selector)[:300]!r}") from None
 
     def wait_text(self, selector, wanted, seconds=60):
-        """Until the element shows it."""
+        """Wait until the element shows the text."""
         try:
             return wait_for(f"{wanted!r} in {selector}", seconds, lambda: wanted in self.text(selector), 0.1)
         except Failed as failed:
             raise Failed(f"{failed}: it shows {self.text(selector)[:300]!r}") from None
 
     def wait(self, what, script, *arguments, seconds=60):
-        """Until this function in the page returns something true."""
+        """Wait until the function returns a true value in the page."""
         try:
             return wait_for(what, seconds, lambda: self.run(script, *arguments), 0.1)
         except Failed as failed:
@@ -126,7 +126,7 @@ class Browser:
         self.post(f"/element/{element}/click")
 
     def press(self, *keys):
-        """Keys by name (Tab, Enter), or texts to type, to wherever the keyboard is."""
+        """Send named keys (Tab, Enter) or text to the focused element."""
         actions = []
         for key in keys:
             for character in [KEYS[key]] if key in KEYS else key:
@@ -134,16 +134,16 @@ class Browser:
         self.post("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
 
     def spoken(self):
-        """(role, name) of all that the browser tells a screen reader of, in order."""
+        """Return (role, name) for each node of the accessibility tree, in order."""
         nodes = self.devtools("Accessibility.getFullAXTree")["nodes"]
         return [(n["role"]["value"], n.get("name", {}).get("value", "")) for n in nodes if not n["ignored"]]
 
     def paste(self, text):
-        """At once, to where the keyboard is."""
+        """Insert text into the focused element in one step."""
         self.devtools("Input.insertText", text=text)
 
     def spent(self):
-        """(seconds of CPU, bytes of memory) that the page has taken, from the first call on."""
+        """Return the page's CPU seconds and memory bytes, measured from the first call."""
         self.devtools("Performance.enable", timeDomain="threadTicks")
         told = {m["name"]: m["value"] for m in self.devtools("Performance.getMetrics")["metrics"]}
         return told["TaskDuration"], told["JSHeapUsedSize"]
@@ -153,7 +153,7 @@ class Browser:
                       mobile=mobile)
 
     def scheme(self, name):
-        """light or dark, as the system would say."""
+        """Emulate the system's light or dark colour scheme."""
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": name}])
 
     def picture(self, name):
@@ -165,8 +165,8 @@ class Browser:
         return data
 
     def complaints(self):
-        """What the browser has written to the console since it was asked last: errors of scripts, and breaches of the
-        content policy.  Calls that are refused are no fault of the page."""
+        """Return the script errors and content security policy violations logged since the last call.  Rejected HTTP
+        requests are ignored."""
         return [f"{line['level']}: {line['message']}" for line in self.post("/se/log", {"type": "browser"})
                 if line["level"] in ("SEVERE", "WARNING") and "Failed to load resource" not in line["message"]]
 

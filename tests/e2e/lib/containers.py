@@ -1,4 +1,4 @@
-"""Podman for tests: it keeps all that it makes in a directory, and runs in name spaces that end with the test."""
+"""Run podman with all its state in one directory, in namespaces that are removed when the test exits."""
 import json
 import os
 import resource
@@ -8,10 +8,10 @@ import time
 from programs import require
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
-# A network, mounts and processes of their own.
+# Private network, mount and PID namespaces.
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount", "--propagation", "private", "--pid",
               "--fork", "--kill-child", "--mount-proc",
-              # The process of a mount, which another test waits for, ends with the last name space that has it.
+              # Drop the copies of other tests' mounts, which cannot exit while any namespace has them.
               "sh", "-c", 'umount --all --lazy --types fuse.holdfast; exec "$@"', "sh"]
 
 
@@ -38,7 +38,7 @@ def output(*command):
 
 
 def configure(work):
-    """Podman keeps all in `work`, and asks neither for systemd nor for more than this machine allows."""
+    """Configure podman to keep its state in `work`, and to run without systemd within this machine's limits."""
     limits = []
     for name in ("nofile", "nproc"):
         most = resource.getrlimit(getattr(resource, f"RLIMIT_{name.upper()}"))[1]
@@ -62,7 +62,7 @@ network_config_dir = "{work}/networks"
 
 
 def why_not(work):
-    """Why containers can't run here, or nothing: one of this machine's own system is tried."""
+    """Try to run a container, and return the reason if that fails."""
     if os.geteuid() != 0:
         return "only root may mount"
     require("deploy", "podman")
@@ -75,8 +75,8 @@ def why_not(work):
 
 
 def own_name_server():
-    """In the name spaces: podman's asks this one for names that it does not know, and is silent until it has an answer.
-    Here it is refused at once."""
+    """Make upstream DNS queries in the namespaces fail immediately.  Podman's DNS server forwards unknown names and
+    blocks until it has a response."""
     with open("resolv.conf", "w") as f:
         f.write("nameserver 192.0.2.53\n")
     for command in ("ip link set lo up", "ip address add 192.0.2.53 dev lo",
@@ -85,7 +85,7 @@ def own_name_server():
 
 
 def packages(suite="trixie"):
-    """The option for packages of this commit, if there are some."""
+    """Return the option that reuses this commit's packages, if they exist."""
     commit = output("git", "-c", "safe.directory=*", "describe", "--always", "--dirty", "--abbrev=7", "--exclude=*")
     made = f"build-debian/{suite}.builder/build"
     if "dirty" not in commit.stdout and os.path.isdir(os.path.join(ROOT, made)):

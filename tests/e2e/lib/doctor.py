@@ -1,11 +1,11 @@
-"""`holdfast doctor` on a host of its own: without it, it would look into the mounts of other tests."""
+"""Run `holdfast doctor` on an isolated host, so that it does not inspect the mounts of other tests."""
 import json
 import os
 import subprocess
 
 from cluster import Skip, check, equal
 
-# A host of its own: other files in /etc, and of other tests' mounts only those that are named.
+# An isolated host with its own /etc, which sees only the named mounts.
 HOST = """
 etc=$1 keep=$2
 shift 2
@@ -36,7 +36,7 @@ class Host:
             f.write(text)
 
     def ask(self, *words, mount="-", env=None):
-        """What `holdfast doctor --json` says there."""
+        """Return the output of `holdfast doctor --json` on the isolated host."""
         path = os.path.dirname(self.t.program("holdfastd")) + ":" + os.environ["PATH"]
         argv = ["unshare", "-m", "bash", "-c", HOST, "host", self.etc, mount, self.t.program("holdfast"), "doctor",
                 "--json", *words]
@@ -50,9 +50,9 @@ class Host:
         return told
 
     def doctor(self, *words, **options):
-        """What is found: {its word: the sentences and the remedies}."""
+        """Return the findings as {identifier: messages and remedies}."""
         found = {}
         for f in self.ask(*words, **options)["findings"]:
-            if f["finding"] != "disk":  # How full this machine's is has nothing to do with the test.
+            if f["finding"] != "disk":  # The test host's free disk space is irrelevant.
                 found[f["finding"]] = f"{found.get(f['finding'], '')}{f['text']}\n{f['remedy']}\n"
         return found

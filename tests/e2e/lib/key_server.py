@@ -1,4 +1,4 @@
-"""A key server of the test's own, which may be unwilling, empty, slow or choosy, and the keys that it has."""
+"""A mock key server and its keys.  It can fail, return no keys, respond slowly or require credentials."""
 import base64
 import http.server
 import json
@@ -37,12 +37,12 @@ def key_set(*keys):
 
 
 class KeyServer:
-    """Answers GET as it was told last; `requests` has the path and headers of each."""
+    """Serves the configured response to each GET, and records its path and headers in `requests`."""
 
     def __init__(self):
         self.requests = []
-        self.places = {}  # Bodies of paths that are always answered alike.
-        self.wanted = None  # An Authorization header without which nobody gets the keys.
+        self.places = {}  # Fixed response bodies, by path.
+        self.wanted = None  # The Authorization header that requests must have.
         self.answer("")
         outer = self
 
@@ -62,7 +62,7 @@ class KeyServer:
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
     def answer(self, body, status=200, hold=None, **headers):
-        """From now on.  hold: an Event; the second half of the body comes when it is set."""
+        """Set the response to later requests.  The second half of the body is delayed until the Event `hold` is set."""
         self.now = (body if isinstance(body, bytes) else body.encode(), status, hold, headers)
 
     def serve(self, request):
@@ -70,7 +70,7 @@ class KeyServer:
         if request.path in self.places:
             body, status, hold, headers = self.places[request.path].encode(), 200, None, {}
         if self.wanted is not None and request.headers["Authorization"] != self.wanted:
-            # As Kubernetes says it.
+            # The error format of Kubernetes.
             body, status, hold, headers = json.dumps({"kind": "Status", "apiVersion": "v1", "status": "Failure",
                                                       "reason": "Unauthorized", "code": 401}).encode(), 401, None, {}
         request.send_response(status)

@@ -1,7 +1,7 @@
-"""A Kubernetes cluster of one machine, for tests: its own programs, from the API to the kubelet.
+"""A single-machine Kubernetes cluster for tests, with the real programs from the API server to the kubelet.
 
-It lives in a directory and in name spaces of the test (containers.NAMESPACES), and ends with them.  Pods find names by
-CoreDNS and Services by kube-proxy, as everywhere.
+The cluster lives in the test's directory and namespaces (containers.NAMESPACES) and is removed with them.  Pods use
+CoreDNS and kube-proxy as usual.
 """
 import contextlib
 import glob
@@ -25,7 +25,7 @@ MACHINE = "machine"
 PATIENCE_S = 180
 CNI = "/usr/lib/cni"  # Debian's plugins for networks of pods.
 SOCKET = "/run/containerd/containerd.sock"
-# What the kubelet sets for the whole machine.  It gets files in their place.
+# The kubelet would change these host-wide settings, so they are replaced with plain files.
 SYSCTLS = ("kernel/panic", "kernel/panic_on_oops", "kernel/keys/root_maxbytes", "kernel/keys/root_maxkeys",
            "vm/overcommit_memory", "vm/panic_on_oom")
 
@@ -78,7 +78,7 @@ KUBELET = {
 
 
 def wait_for(what, condition, patience_s=PATIENCE_S):
-    """Its first true result."""
+    """Poll a condition and return its first true result."""
     end = time.monotonic() + patience_s
     while not (result := condition()):
         assert time.monotonic() < end, f"waited in vain for {what}"
@@ -87,7 +87,7 @@ def wait_for(what, condition, patience_s=PATIENCE_S):
 
 
 def why_not():
-    """Why there can be no cluster here, or nothing."""
+    """Return the reason why a cluster cannot run here, if any."""
     if os.geteuid() != 0:
         return "only root may make name spaces"
     programs.require("deploy", "openssl", "runc", "containerd", "ctr", "iptables")
@@ -103,7 +103,7 @@ def kubectl(*words, text=None):
 
 
 def do(*words, text=None):
-    """What `kubectl` prints; it must succeed."""
+    """Run `kubectl`, check that it succeeds and return its output."""
     done = kubectl(*words, text=text)
     assert done.returncode == 0, f"kubectl {' '.join(words)}: {done.returncode}\n{done.stdout}{done.stderr}"
     return done.stdout
@@ -125,7 +125,7 @@ def add_text(archive, name, text):
 
 
 def why_no_pods(image):
-    """Try one.  Return: why this machine runs none, or nothing."""
+    """Try to run a pod, and return the reason if that fails."""
     wait_for("the account that pods have", lambda: kubectl("get", "serviceaccount", "default").returncode == 0)
     do("run", "trial", f"--image={image}", "--overrides", json.dumps({"spec": {"containers": [
         {"name": "trial", "image": image, "resources": {"limits": {"memory": "64Mi"}}}]}}))
@@ -136,7 +136,7 @@ def why_no_pods(image):
 
 
 def remove_cgroups():
-    """What containerd leaves on the machine, after the end of the name spaces: groups that are in use stay."""
+    """Remove the unused cgroups that containerd leaves behind after the namespaces are gone."""
     for path in glob.glob("/sys/fs/cgroup/k8s.io") + glob.glob("/sys/fs/cgroup/*/k8s.io"):
         for folder, _, _ in os.walk(path, topdown=False):
             with contextlib.suppress(OSError):
@@ -144,7 +144,7 @@ def remove_cgroups():
 
 
 class Cluster:
-    """Everything that runs.  `place` is an empty directory."""
+    """The running cluster components.  `place` is an empty directory."""
 
     def __init__(self, place):
         self.place = place
@@ -168,7 +168,7 @@ class Cluster:
 
     def start(self, name, *options):
         with open(f"{self.place}/{name}.log", "w") as log:
-            subprocess.Popen([name, *options], stdout=log, stderr=log)  # It ends with the name space.
+            subprocess.Popen([name, *options], stdout=log, stderr=log)  # Exits with the namespace.
 
     def write(self, name, text):
         cni = CNI if os.path.exists(f"{CNI}/host-local") else f"{os.path.dirname(shutil.which('cnitool'))}/../lib/cni"
@@ -176,7 +176,7 @@ class Cluster:
             f.write(text.replace("PLACE", self.place).replace("CNI", cni))
 
     def prepare_machine(self):
-        """With its own /run, names and settings."""
+        """Set up a private /run, name resolution and kernel settings."""
         for command in ("mount -t tmpfs tmpfs /run", "ip link set lo up", f"ip address add {ADDRESS} dev lo",
                         f"ip route add 10.96.0.0/16 dev lo src {ADDRESS}"):
             subprocess.run(command.split(), check=True)
@@ -212,7 +212,7 @@ class Cluster:
         wait_for("the API", lambda: kubectl("get", "--raw", "/readyz").returncode == 0)
 
     def load(self, layer, images):
-        """Images that the kubelet finds, made of one layer: {name: what its configuration has}."""
+        """Import single-layer images for the kubelet, given as {name: image configuration}."""
         with open(layer, "rb") as f:
             digest = hashlib.file_digest(f, "sha256").hexdigest()
         manifest = []
@@ -228,7 +228,7 @@ class Cluster:
                         "native", f"{self.place}/images.tar"], check=True, stdout=subprocess.DEVNULL)
 
     def logs(self):
-        """What its programs last said, for a test that fails."""
+        """Return the end of each component's log, for a failure report."""
         for name in sorted(os.listdir(self.place)):
             if name.endswith(".log"):
                 with open(f"{self.place}/{name}") as f:

@@ -1,8 +1,8 @@
-"""Machines of their own for tests that type what a user types: with a name, a network, processes and files.
+"""Simulated machines for tests that run a user's commands, each with its own host name, network, processes and files.
 
-Each is a set of name spaces.  Its files are those of this machine with Holdfast installed; what is written
-there stays in memory and apart.  All that runs on them ends with this process, however that ends: the first
-process of each machine reads a pipe.  Needs root, overlayfs and TUN devices.
+A machine is a set of namespaces.  It sees this host's files with Holdfast installed, and writes to a private overlay in
+memory.  Its init process reads a pipe from this process, so the machine stops however this process exits.  Needs root,
+overlayfs and TUN devices.
 """
 import ctypes
 import glob
@@ -20,8 +20,8 @@ sys.path.insert(0, os.path.join(TESTS, "linear"))
 from network import Network  # noqa: E402
 
 CLONE_NEWNS = 0x20000
-# Of this machine's own Holdfast, if it has one, nothing is seen.
-# An overlay on / shows the files that tests/isolate has hidden, so they are hidden again.
+# Hide any Holdfast that is installed on the host.  An overlay on / exposes the files that tests/isolate has hidden, so
+# they are hidden again.
 HIDDEN = ["/locks", "/etc/fstab", *filter(None, os.environ.get("HOLDFAST_TEST_HIDDEN", "").split(":"))]
 
 FIRST_PROCESS = """
@@ -49,10 +49,10 @@ def write(path, text, mode=0o644):
 
 
 def install(t, directory):
-    """What such a machine has that this one has not: the programs of this build, and nothing of another Holdfast."""
+    """Build the overlay that installs this build's programs and hides any other Holdfast installation."""
     subprocess.run(["meson", "install", "--quiet", "--no-rebuild", "-C", t.build, "--destdir", directory],
                    check=True, timeout=60, stdout=subprocess.DEVNULL)
-    helpers = directory + os.path.realpath("/sbin")  # mount(8) looks there only.
+    helpers = directory + os.path.realpath("/sbin")  # The only directory that mount(8) searches.
     os.makedirs(helpers, exist_ok=True)
     for helper in ("mount.holdfast", "mount.fuse.holdfast"):
         os.symlink("/usr/local/sbin/" + helper, os.path.join(helpers, helper))
@@ -61,11 +61,11 @@ def install(t, directory):
     for path in HIDDEN:
         if not os.path.lexists(directory + path):
             os.makedirs(os.path.dirname(directory + path), exist_ok=True)
-            os.mknod(directory + path, 0o020000, 0)  # Overlayfs takes it for "there is nothing".
+            os.mknod(directory + path, 0o020000, 0)  # An overlayfs whiteout.
 
 
 def connect(directory, hosts):
-    """They know one another, and there are programs that reach the others."""
+    """Let the machines resolve each other's names and run commands on each other."""
     write(directory + "/etc/hosts", "127.0.0.1 localhost\n::1 localhost\n" +
           "".join(f"{h.address} {h.name}\n" for h in hosts))
     for program in glob.glob(os.path.join(TESTS, "e2e", "machine", "*")):
@@ -81,7 +81,7 @@ class Command:
             socket.send_fds(self.socket, [text.encode()], [nothing.fileno(), output.fileno(), output.fileno()])
 
     def wait(self, seconds):
-        """Its exit status; None: it still runs."""
+        """Wait for the exit status.  Return None if the command is still running."""
         if self.status is None and select.select([self.socket], [], [], seconds)[0]:
             self.status = self.socket.recv(1)[0]
             self.socket.close()
@@ -102,7 +102,7 @@ class Machine:
         self.first = None
 
     def start(self, directory):
-        """When all have their files: each sees those of the others, for scp."""
+        """Start the machine.  The files of all machines must exist first, because scp accesses them."""
         self.first = subprocess.Popen(
             self.host.argv(["unshare", "--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child", "--",
                             "bash", "-c", FIRST_PROCESS, "first", self.root, self.name, directory]),
@@ -110,11 +110,11 @@ class Machine:
         check(self.first.stdout.readline() == "ready\n", f"the machine {self.name} can't be made")
 
     def run(self, text, output):
-        """Begin a command there: as root, in root's home, with its output in that file."""
+        """Start a command as root in root's home, with its output redirected to a file."""
         return Command(os.path.join(os.path.dirname(self.root), "ssh"), text, output)
 
     def ears(self):
-        """How many sockets listen there, and how many mounts there are: more, when a daemon is ready."""
+        """Count listening sockets and mounts.  The count rises when a daemon is ready."""
         n = 0
         for name in ("net/tcp", "net/tcp6"):
             with open(f"/proc/{self.first.pid}/{name}") as f:
@@ -126,16 +126,16 @@ class Machine:
         write(self.root + path, text, mode)
 
     def copy(self, file, directory):
-        """Bring a file of this machine: what lies below /tmp here is not seen there."""
+        """Copy a file from the host, whose /tmp the machine cannot see."""
         return os.path.join(directory, os.path.basename(shutil.copy(file, self.root + directory)))
 
     def stop(self):
-        self.first.kill()  # With it goes all that runs there.
+        self.first.kill()  # This kills every process on the machine.
         self.first.wait(20)
 
 
 def forget_mounts():
-    """A mount's process ends with the last name space that has the mount: other tests wait for theirs."""
+    """Drop the copies of other tests' mounts, which cannot exit while any namespace has them."""
     with open("/proc/self/mounts") as f:
         found = [line.split()[1] for line in f if line.split()[2] == "fuse.holdfast"]
     for directory in found:

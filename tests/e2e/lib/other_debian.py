@@ -1,5 +1,4 @@
-"""The libmicrohttpd of the other Debian, 13's on 12 and 12's on 13: the gateway must be right on both, and its
-binary runs on either."""
+"""Fetch Debian 13's libmicrohttpd on Debian 12, and the reverse.  The same gateway binary must work with both."""
 import fcntl
 import glob
 import os
@@ -20,7 +19,7 @@ def codename():
 
 
 def mirror(here):
-    """The address that this machine's own packages come from."""
+    """Return the URL of this machine's package mirror."""
     done = subprocess.run(["apt-get", "indextargets", "--format", "$(RELEASE) $(COMPONENT) $(REPO_URI)",
                            "Created-By: Packages"], capture_output=True, text=True, timeout=LIMIT_S, check=True)
     for line in done.stdout.splitlines():
@@ -31,7 +30,7 @@ def mirror(here):
 
 
 def download(directory, suite, uri):
-    """Unpack the package with an apt of its own: the machine's sources and packages stay as they are."""
+    """Download and unpack the package with private apt state, leaving the machine's sources and packages unchanged."""
     for name in ("lists/partial", "archives/partial", "root"):
         os.makedirs(os.path.join(directory, name), exist_ok=True)
     sources = os.path.join(directory, "sources.list")
@@ -51,7 +50,8 @@ def download(directory, suite, uri):
 
 
 def environment(test):
-    """With this a gateway runs on the other library, which is fetched once for a build; Skip: it can't be had."""
+    """Return an environment that selects the other library, downloading it once per build.  Raise Skip if it is
+    unavailable."""
     suite = {"bookworm": "trixie", "trixie": "bookworm"}.get(here := codename())
     if suite is None:
         raise Skip(f"'{here}' is neither Debian 12 nor 13")

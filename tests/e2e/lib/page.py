@@ -1,4 +1,4 @@
-"""The gateway's page in a real browser, for the cases that look at it."""
+"""Open the gateway's web UI in a real browser."""
 from browser import Browser
 
 # The names that the list shows, as a reader sees them.
@@ -7,12 +7,12 @@ NAMES = ("return [...document.querySelectorAll('.row a')].filter((a) => a.checkV
 
 
 def shows(name):
-    """A script: does the list show this lock?"""
+    """Return a script that checks whether the list shows this lock."""
     return f"{NAMES}.includes('{name}')"
 
 
 def open_page(t, g):
-    """A browser that shows a gateway's page, which is live."""
+    """Open the gateway's web UI in a browser, and wait until it is live."""
     b = Browser(t)
     visit(b, g)
     return b

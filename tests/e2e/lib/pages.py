@@ -1,6 +1,6 @@
-"""Pages of the manual: their code blocks, how these are to be run, and whether an output is the one on the page.
+"""Parse the code blocks of the manual, and compare actual output with the documented output.
 
-The kind of a block says what happens to it:
+A block's language determines how it is tested:
 
     ```sh        commands: run with `bash -e`; must succeed
     ```console   a session: lines with "$ " (and "> " for the rest of a command) are run, the lines below each
@@ -8,9 +8,8 @@ The kind of a block says what happens to it:
                  line "..." stands for any lines.
     others       not run
 
-Comments directly above a block steer it, as in <!-- host: a -->; see COMMENTS.  Each block begins in root's home
-with a shell of its own.  There, web1 has a program ./work that does nothing.  ssh, scp and systemctl work between
-the machines (tests/e2e/machine).
+Comments directly above a block control it, as in <!-- host: a -->; see COMMENTS.  Each block runs in a new shell in
+root's home, where web1 has a no-op program ./work. ssh, scp and systemctl work on all machines (tests/e2e/machine).
 """
 import re
 from dataclasses import dataclass
@@ -37,7 +36,7 @@ FENCE = re.compile(r"( *)(```+)(.*)")
 
 
 class Wrong(Failed):
-    """Something on a page that is to be mended; the text says where."""
+    """An error in a documentation page.  The message gives its location."""
 
 
 @dataclass
@@ -95,7 +94,7 @@ def blocks(name, text):
 
 
 def spans(name, text):
-    """The `code` in its sentences and tables."""
+    """Find the inline code spans in a page's text and tables."""
     text = re.sub(r"^ *```.*?^ *```$", lambda m: "\n" * m[0].count("\n"), text, flags=re.M | re.S)
     return [Block(f"{name}:{text.count(chr(10), 0, m.start()) + 1}", "sh", " ".join(m[1].split()))
             for m in re.finditer(r"`([^`]+)`", text)]
@@ -116,7 +115,7 @@ VARIES = re.compile(r"""
 
 
 def plain(line):
-    """A line of output without what may differ."""
+    """Normalize the parts of an output line that may vary."""
     line = re.sub(r"^(-?bash: )line \d+: ", r"\1", line)
     return " ".join(VARIES.sub("#", line).split())
 
@@ -137,7 +136,7 @@ def commands(text, where):
 
 
 def same(wanted, got):
-    """Are these the lines that the page has?"""
+    """Return whether the output matches the lines on the page."""
     if not wanted:
         return not got
     if wanted[0].strip() == "...":
@@ -149,7 +148,7 @@ MARK = "\x01"
 
 
 def session_script(session):
-    """What bash is to run, so that its output can be taken apart."""
+    """Return a bash script for a session, whose output can be split by command."""
     return "".join(f"{command}\nprintf '{MARK}'\n" for command, _ in session)
 
 

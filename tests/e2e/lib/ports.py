@@ -1,4 +1,4 @@
-"""Free TCP ports for daemons.  As a program, with a number: prints as many of the loopback interface."""
+"""Find free TCP ports for daemons.  Run as a program with an argument N, it prints N free loopback ports."""
 import itertools
 import os
 import socket

@@ -1,4 +1,4 @@
-"""A PostgreSQL server for a test, on a socket in the test's directory, and psql to speak to it."""
+"""A PostgreSQL server on a socket in the test's directory, and psql clients for it."""
 import glob
 import os
 import re
@@ -9,14 +9,14 @@ import programs
 from cluster import Failed, Missing, Process, check, equal, wait_for
 
 FENCING = os.path.join(programs.ROOT, "packaging", "postgresql", "fencing.sql")
-USER = 65534  # Nobody: PostgreSQL does not run as root.
+USER = 65534  # PostgreSQL refuses to run as root.
 DEBIAN = "/usr/lib/postgresql/*/bin"  # Debian has only the clients on PATH.
 MARK = "-- end --"
 PATIENCE_S = 60
 
 
 class Server:
-    """The role `owner` owns the database `app` and is no superuser.  To be used by `with`."""
+    """A PostgreSQL server, as a context manager.  The unprivileged role `owner` owns the database `app`."""
 
     def __init__(self, t, *settings):
         t.need_root()
@@ -27,13 +27,13 @@ class Server:
         os.mkdir(self.directory)
         os.chown(self.directory, USER, USER)
         above = t.directory
-        while above != "/":  # Let it come by.
+        while above != "/":  # Let the server's user traverse the path.
             if not os.stat(above).st_mode & 0o001:
                 os.chmod(above, os.stat(above).st_mode | 0o011)
             above = os.path.dirname(above)
         data = os.path.join(self.directory, "data")
         self.as_user = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups", "env", "-C", self.directory]
-        # Nothing is to survive the machine's end, so nothing waits for the disk.
+        # The data is temporary, so syncing is disabled.
         subprocess.run([*self.as_user, "initdb", "--no-sync", "--auth=trust", "--username=postgres", "--locale=C.UTF-8",
                         "--encoding=UTF8", "-D", data], check=True, timeout=PATIENCE_S, stdout=subprocess.DEVNULL)
         argv = [*self.as_user, "postgres", "-D", data, "-k", self.directory]
@@ -58,7 +58,7 @@ class Server:
         return {**os.environ, **self.environment, **more}
 
     def try_psql(self, *words, **env):
-        """Run statements, each a transaction; or options of psql, if the first is one."""
+        """Run each statement in its own transaction.  If the first argument is an option, pass all as psql options."""
         argv = ["psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose"]
         for word in words:
             argv += [word] if words[0].startswith("-") else ["-c", word]
@@ -66,7 +66,7 @@ class Server:
                               timeout=PATIENCE_S, check=False)
 
     def psql(self, *words, **env):
-        """The same, which must succeed; what it prints."""
+        """Run psql, check that it succeeds and return its output."""
         done = self.try_psql(*words, **env)
         equal(done.returncode, 0, f"exit status of psql {words}: {done.stdout}{done.stderr}")
         return done.stdout.rstrip("\n")
@@ -76,7 +76,7 @@ class Server:
 
 
 def refused(text, code, *words):
-    """Does it say so, with this SQLSTATE?"""
+    """Check for an error with this SQLSTATE and message."""
     found = re.search(r"^(?:psql:.*?: )?ERROR:  (\w{5}): ", text, re.M)
     equal(found and found[1], code, f"SQLSTATE of {text!r}")
     message = text.partition("\nCONTEXT:")[0]  # The rest has source text and line numbers.
@@ -85,7 +85,7 @@ def refused(text, code, *words):
 
 
 class Session:
-    """One connection, by a psql of its own; `argv` goes before it."""
+    """One connection through a separate psql process.  `argv` is a command prefix."""
 
     def __init__(self, server, argv=(), options="", **env):
         self.server = server
@@ -98,7 +98,7 @@ class Session:
         self.pid = int(self("SELECT pg_backend_pid()"))
 
     def send(self, sql):
-        """Without waiting for its answer, which get() returns."""
+        """Send a statement without waiting. get() returns the result."""
         self.popen.stdin.write(f"{sql};\n\\echo {MARK}\n")
         self.popen.stdin.flush()
 
@@ -115,13 +115,13 @@ class Session:
         return self.get()
 
     def ok(self, sql):
-        """It must succeed."""
+        """Run a statement and check that it succeeds."""
         text = self(sql)
         check("ERROR:" not in text, f"{sql}: {text}")
         return text
 
     def wait_blocked(self):
-        """Until what was sent waits for a lock of another transaction."""
+        """Wait until the statement blocks on another transaction's lock."""
         wait_for("a session to wait for a lock", PATIENCE_S, lambda: self.server.psql(
             f"SELECT wait_event_type = 'Lock' FROM pg_stat_activity WHERE pid = {self.pid}", PGUSER="postgres") == "t")
 

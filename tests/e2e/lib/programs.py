@@ -32,8 +32,8 @@ def install(package: str) -> str:
 def why_without(*names: str, package: str) -> str:
     """Put the named programs on PATH, installing the package if necessary.
 
-    Return "" on success, or the reason to skip the test if there is no micromamba to install with.  An installation
-    that fails raises AssertionError: a tool that could have been installed is no reason to skip."""
+    Return "" on success, or the reason to skip the test if micromamba is missing.  A failed installation raises
+    AssertionError, so that it cannot silently skip the test."""
     missing = [name for name in names if not shutil.which(name)]
     if not missing:
         return ""

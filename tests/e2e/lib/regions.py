@@ -1,4 +1,4 @@
-"""Two regions: machines a, b and c with the votes, and far away w1 and w2 with standbys."""
+"""Two regions: the voters a, b and c, and the remote standbys w1 and w2."""
 import json
 import re
 
@@ -6,12 +6,12 @@ from cluster import check, equal, wait_for
 from typist import Typist, commands
 
 FIRST, SECOND = ["a", "b", "c"], ["w1", "w2"]
-FAR = {"delay_us": 100000, "jitter_us": 10000, "loss": 5000}  # 200 ms there and back; one of 200 packets is lost.
+FAR = {"delay_us": 100000, "jitter_us": 10000, "loss": 5000}  # A round trip of 200 ms and 0.5% packet loss.
 
 
 class Regions(Typist):
     def links(self, **what):
-        """What happens to packets between the regions, both ways."""
+        """Configure the links between the regions in both directions."""
         for a in FIRST:
             for w in SECOND:
                 one, other = self.machines[a].host, self.machines[w].host
@@ -19,7 +19,7 @@ class Regions(Typist):
                 one.network.link(other, one, **what)
 
     def found(self):
-        """The standbys come while votes are missing, and get none."""
+        """Bootstrap the cluster.  The standbys join while it is short of voters, and must not be promoted."""
         self.type("a", "holdfast cluster create")
         word = commands(self.type("a", "holdfast cluster invite node --uses 9"))[0]
         self.type("b", word)
@@ -30,7 +30,7 @@ class Regions(Typist):
               {**dict.fromkeys(FIRST, "voter"), **dict.fromkeys(SECOND, "standby")}, "roles")
 
     def members(self, host):
-        """By the names of their machines."""
+        """Return the members, keyed by host name."""
         listed = json.loads(self.type(host, "holdfast member list --json"))["members"]
         return {m["raft_address"].split(":")[0]: m for m in listed}
 

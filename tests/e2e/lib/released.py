@@ -17,7 +17,7 @@ def is_at_least(commit, version):
 
 
 def programs(commit):
-    """The directory with a commit's programs; built when it is not there."""
+    """Return the directory with a commit's programs, building them if necessary."""
     done = subprocess.run([BUILD, commit], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if done.returncode == 77:
         raise Skip(done.stderr.strip().removeprefix("skipped: "))
@@ -27,8 +27,7 @@ def programs(commit):
 
 
 def with_programs(cluster, directory):
-    """The same cluster, for programs in this directory: nodes, mounts and gateways that are started
-    through what is returned are of that version, and so is its command line."""
+    """Return a view of the cluster that runs nodes, mounts, gateways and the CLI from this directory."""
     test = copy.copy(cluster.test)  # Shallow: processes, ports, nodes and mounts stay common.
     test.program = lambda name: os.path.join(directory, name)
     same = copy.copy(cluster)
@@ -43,8 +42,8 @@ def start_node(cluster, node, options=()):
 
 
 def hold_level(cluster):
-    """Keep the cluster's level as it is, so that its nodes can go back to the version before.  Nodes that know no
-    levels can't be told: their successors find the wish in the data directory."""
+    """Hold the cluster's feature level so that its nodes can be rolled back.  For nodes that predate feature levels,
+    record the hold in the data directory, where the upgraded node finds it."""
     for node in cluster.nodes.values():
         with open(os.path.join(node.data, "level-held"), "w", encoding="utf-8"):
             pass

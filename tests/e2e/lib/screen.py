@@ -1,7 +1,7 @@
-"""A program at a pseudo-terminal, and what a person would see there.
+"""Run a program on a pseudo-terminal and emulate its screen.
 
-The screen understands what `holdfast top` sends: text, where the cursor goes, clearing, the other screen.
-Anything else makes the test fail, so a name that commands the terminal shows.
+The emulator supports only what `holdfast top` sends: text, cursor movement, clearing and the alternate screen.  Any
+other sequence fails the test, which detects escape sequences injected through lock names.
 """
 import contextlib
 import fcntl
@@ -29,16 +29,16 @@ def columns(character):
 class Screen:
     def __init__(self, argv, width=100, height=24, env=None):
         self.master, slave = os.openpty()
-        self.slave = slave  # Kept, to look at its settings when the program has ended.
+        self.slave = slave  # Kept open to check the terminal settings after the program exits.
         self.width = width
         self.shrinking = False  # Output for the previous width can arrive until the program clears the screen.
         self.size(width, height)
         self.before = termios.tcgetattr(slave)
         self.pending = b""
-        self.other = False  # Is the other screen shown?
-        self.hidden = False  # Is the cursor?
+        self.other = False  # Whether the alternate screen is active.
+        self.hidden = False  # Whether the cursor is hidden.
         self.wrapping = True
-        self.before_lines = []  # Of the first screen: what was printed.
+        self.before_lines = []  # Lines printed on the primary screen.
         environment = {**os.environ, "TERM": "xterm-256color", **(env or {})}
         self.process = subprocess.Popen(["setsid", "--ctty", "--wait", *map(str, argv)], stdin=slave, stdout=slave,
                                         stderr=slave, env=environment)
@@ -53,7 +53,7 @@ class Screen:
     def type(self, keys):
         os.write(self.master, keys.encode())
 
-    # ---- What comes ----
+    # ---- Reading output ----
 
     def put(self, character):
         wide = columns(character)
@@ -104,7 +104,7 @@ class Screen:
                 self.obey(*found.groups())
                 at = found.end()
             elif "\udc80" <= text[at] <= "\udcff":
-                break  # The rest of a character is still to come.
+                break  # Incomplete character.
             else:
                 self.put(text[at])
                 at += 1
@@ -113,14 +113,14 @@ class Screen:
             raise Failed(f"no sequence: {self.pending!r}")
 
     def read(self, seconds):
-        """Take what comes within this time.  Return: did something?"""
+        """Process the output that arrives within the timeout, and return whether there was any."""
         if not select.select([self.master], [], [], seconds)[0]:
             return False
-        with contextlib.suppress(OSError):  # It has ended.
+        with contextlib.suppress(OSError):  # The program has exited.
             self.feed(os.read(self.master, 65536))
         return True
 
-    # ---- What is seen ----
+    # ---- Inspecting the screen ----
 
     def text(self):
         return "\n".join("".join(line).rstrip() for line in self.lines)
@@ -133,7 +133,7 @@ class Screen:
         return [" ".join(line.split()) for line in self.text().splitlines() if line.split()[:1] == [name]]
 
     def wait(self, what, function, seconds=60):
-        """Until function(self) is true of the screen; that is returned."""
+        """Wait until function(self) is true, and return its result."""
         end = time.monotonic() + seconds
         while not (found := function(self)):
             if time.monotonic() > end:
@@ -142,7 +142,7 @@ class Screen:
         return found
 
     def end(self, what, seconds=60):
-        """It ends by itself; the terminal must be as it was.  Return: its exit status."""
+        """Wait for the program to exit, check that it restored the terminal, and return its exit status."""
         end = time.monotonic() + seconds
         while self.process.poll() is None:
             if time.monotonic() > end:

@@ -1,4 +1,4 @@
-"""Access tokens of an issuer that is a key in a file."""
+"""Sign access tokens for a mock issuer whose key is in a file."""
 import base64
 import json
 import os
@@ -42,7 +42,7 @@ class Signer:
         return path
 
     def token(self, subject, size=0, life_s=3600):
-        """`size`: filled up to about so many bytes, as groups do."""
+        """Return a token padded to about `size` bytes, like one with many groups."""
         now = int(time.time())
         claims = {"iss": "signer", "aud": "locks", "sub": subject, "iat": now, "exp": now + life_s}
         claims["groups"] = "g" * max(0, size * 3 // 4 - 300)

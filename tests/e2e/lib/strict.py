@@ -1,5 +1,5 @@
-"""An HTTP/1.1 client that takes nothing on trust: each answer is read to its last byte as RFC 9112 frames it, so
-that the next answer on the same connection begins where the last one ended."""
+"""A strict HTTP/1.1 client.  It reads each response exactly as RFC 9112 frames it, so a framing error shows in the next
+response on the connection."""
 import re
 import socket
 
@@ -20,7 +20,7 @@ def match(pattern, line, what):
 
 
 class Reply:
-    """An answer.  `body` is None where the end of the connection ends it, which read_to_end() waits for."""
+    """A response.  `body` is None if the connection's close delimits it; read_to_end() reads such a body."""
 
     def __init__(self, status, headers):
         self.status = status
@@ -74,7 +74,7 @@ class Connection:
         return found
 
     def chunk(self):
-        """The next one; b"" is the last."""
+        """Read the next chunk. b"" marks the end of the body."""
         size = int(match(CHUNK, self.line(), "chunk's size")[1], 16)
         if size == 0:
             self.headers()
@@ -85,7 +85,7 @@ class Connection:
         return data
 
     def reply(self, method, version="1.1", stream=False):
-        """The next answer; that to 100-continue is one of its own.
+        """Read the next response. "100 Continue" counts as a separate response.
 
         `version`: the request's.  `stream`: leave the body alone, read it with chunk()."""
         status = int(match(STATUS, self.line(), "status line")[1])
@@ -119,12 +119,12 @@ class Connection:
         return r
 
     def ended(self):
-        """The other side ends the connection, and says no more."""
+        """Expect the peer to close the connection without sending more data."""
         while not self.got:
             try:
                 if not self.fill():
                     return
-            except ConnectionError:  # It did not want what came behind.
+            except ConnectionError:  # The peer closed with unread data.
                 return
         raise Failed(f"behind the last answer came {self.got[:300]!r}")
 

@@ -32,14 +32,14 @@ class Typist:
         return said
 
     def ask(self, shape, host, text):
-        """The answer in JSON, which must have the fields that holdfast-json(5) describes."""
+        """Return a command's JSON output, after checking its fields against holdfast-json(5)."""
         value = json.loads(self.type(host, text + " --json"))
         judge_object(value, shape, text)
         return value
 
 
 def commands(said):
-    """What is to be typed on other machines."""
+    """Extract the commands that the output tells the user to run on other machines."""
     return re.findall(r"^    (holdfast cluster join \S+(?: --standby)?)$", said, re.M)
 
 

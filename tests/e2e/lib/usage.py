@@ -1,4 +1,4 @@
-"""Commands that are not run, but looked up: are there such programs, with such options?"""
+"""Check that the programs and options in a command exist, without running it."""
 import json
 import os
 import re
@@ -11,12 +11,12 @@ from pages import Wrong, commands
 KEYWORDS = {"do", "then", "else", "elif", "if", "while", "until", "!", "{", "time", "exec", "nice", "env"}
 NO_COMMANDS = {"for", "case", "done", "fi", "}", "esac"}
 
-# TARGET, *: names that the reader puts in.
+# TARGET and * are placeholders.
 OURS = re.compile(rf"(\.ci|build-test|tests|tools)/[^A-Z*]*( |$)|meson |({'|'.join(map(re.escape, PROGRAMS))})( |$)")
 
 
 def words_of(text):
-    """The words of each command of a script.  What stands in quotes is not looked into."""
+    """Split each command of a script into words.  Quoted text is not parsed."""
     for line in text.replace("\\\n", " ").splitlines():
         lexer = shlex.shlex(re.sub(r"(?<=\s)\d(?=[<>])", "", line), posix=True, punctuation_chars=True)
         lexer.whitespace_split = True
@@ -40,7 +40,7 @@ class Usage:
         self.texts = {}
 
     def find(self, program, where):
-        """The path of a program of ours; None: the shell's, the system's or the reader's."""
+        """Return the path of a project program, or None for any other command."""
         if program == "./work":
             return None
         if program in PROGRAMS:
@@ -56,7 +56,7 @@ class Usage:
         return path
 
     def text(self, path):
-        """What a program says about its options; of a script: itself."""
+        """Return a program's help text, or the source of a script."""
         if path not in self.texts:
             with open(path, "rb") as f:
                 text = f.read()
@@ -77,7 +77,7 @@ class Usage:
                 raise Wrong(f"{where}: {words[0]} has no option {option}")
 
     def check_tests(self, words, where):
-        """The names in `meson test -C DIR NAME...`."""
+        """Check the test names in `meson test -C DIR NAME...`."""
         with open(os.path.join(self.test.build, "meson-info", "intro-tests.json")) as f:
             known = {test["name"] for test in json.load(f)}
         for before, word in zip(words[1:], words[2:]):
@@ -85,7 +85,7 @@ class Usage:
                 raise Wrong(f"{where}: there is no test {word}")
 
     def check(self, block):
-        """Every command of a block."""
+        """Check every command of a block."""
         if block.kind == "console":
             text = "\n".join(command for command, _ in commands(block.text, block.where))
         elif block.kind == "sh":
@@ -100,6 +100,6 @@ class Usage:
                 self.check_tests(words, block.where)
 
     def check_span(self, span):
-        """`Code` in a sentence, if that is a command of ours.  A file's name can stand there, too."""
+        """Check an inline code span if it is a Holdfast command.  A span can also be a file name."""
         if OURS.match(span.text):
             self.check(span)

@@ -16,7 +16,7 @@ from machines import Machines
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..")
 PAGE = os.path.join(ROOT, "docs", "guides", "existing-programs.md")
-PATIENCE_S = 60  # For what comes at once, on a machine that does other things too.
+PATIENCE_S = 60  # Timeout for quick operations on a busy machine.
 MOUNTS = {"any": ["/plain", "/locks"], "`files`": ["/locks"]}
 NODE = "mkdir -p /var/lib/holdfast && exec holdfastd --insecure --id 1 --data /var/lib/holdfast/node" \
     " --member 1=web1:7000,web1:7100"
@@ -36,13 +36,13 @@ cat /proc/[0-9]*/stat | cut -d' ' -f1 | xargs
 class Program:
     name: str  # In the table.
     script: str  # Holds the lock while `work` runs.
-    waits: bool = False  # What the second one does; if not, it ends with the status `refused`.
+    waits: bool = False  # Whether the second instance waits.  Otherwise it exits with the status `refused`.
     refused: int = 1
-    says: str = ""  # What the second one prints then; HOST: where the first one is.
+    says: str = ""  # The second instance's message.  HOST is replaced by the holder's host.
     before: str = ""  # Run on both hosts.
-    pid_file: str = ""  # In /locks, with the process id of its maker.
-    once_a_day: bool = False  # Then the next one has nothing to do.
-    after_kill: str = ""  # Run on the host of a killed one, where only the program itself cleans up.
+    pid_file: str = ""  # A file in /locks that contains its creator's pid.
+    once_a_day: bool = False  # If true, the second run has nothing to do.
+    after_kill: str = ""  # Cleanup to run after a kill, for locks that only the program itself removes.
     files: dict = field(default_factory=dict)  # Path: text with LINE.
 
 
@@ -77,7 +77,7 @@ class Host:
         self.directory = os.path.join(directory, machine.name)
         self.output = None
         self.command = None
-        self.own = self.run(MOUNT, PATIENCE_S).split()  # Processes that are there for all programs.
+        self.own = self.run(MOUNT, PATIENCE_S).split()  # Processes that belong to the host, not to a tested program.
 
     def path(self, name):
         return os.path.join(self.directory, name)
@@ -88,7 +88,7 @@ class Host:
                 os.unlink(self.path(name))
 
     def run(self, script, seconds=PATIENCE_S, status=0):
-        """Run it to its end; its output."""
+        """Run a script to completion and return its output."""
         with tempfile.TemporaryFile("w+", errors="replace") as output:
             ended = self.machine.run(script, output).wait(seconds)
             output.seek(0)
@@ -98,13 +98,13 @@ class Host:
         return text
 
     def begin(self, script):
-        """The program that holds the lock, or wants to."""
+        """Start the program that acquires the lock."""
         self.forget("works", "enough")
         self.output = tempfile.TemporaryFile("w+", errors="replace")
         self.command = self.machine.run(script, self.output)
 
     def works(self):
-        """Has it the lock?  The ids of `work` and its ancestors."""
+        """Return the pids of `work` and its ancestors if the program holds the lock."""
         try:
             with open(self.path("works")) as f:
                 return f.read().split()
@@ -132,20 +132,20 @@ class Host:
         return status
 
     def end(self, what):
-        """Enough work: the program ends by itself."""
+        """Let `work` finish, so that the program exits normally."""
         with open(self.path("enough"), "w"):
             pass
         equal(self.wait_ended(what), 0, f"{what}: exit status; it said:\n{self.said()}")
 
     def kill(self):
-        """kill -9 of all that the program started."""
+        """Send SIGKILL to every process that the program started."""
         self.run(f'for p in /proc/[0-9]*; do p=${{p#/proc/}}; case " {" ".join(self.own)} $$ " in *" $p "*) ;;'
                  ' *) kill -9 "$p" 2>/dev/null ;; esac; done; true')
         self.wait_ended("a killed program")
 
 
 def keep_out(program, what, holder, other, script):
-    """While one has the lock, the other waits, or ends with a status that says so."""
+    """While one instance holds the lock, the other waits or exits with its conflict status."""
     other.begin(script)
     if program.waits:
         end = time.monotonic() + 0.5
@@ -160,7 +160,7 @@ def keep_out(program, what, holder, other, script):
 
 
 def wait_next(program, what, other, script):
-    """The other one gets what is free now."""
+    """Wait for the other instance to acquire the released lock."""
     began = time.monotonic()
     if not program.waits:
         other.begin(script)
@@ -180,7 +180,7 @@ def check_pid(program, what, holder, other, mount):
 
 
 def try_program(program, hosts, line, mount):
-    """One host's has the lock and ends; the other's has it and is killed."""
+    """The program holds the lock on one host and exits, then holds it on the other and is killed."""
     def put_in(text):
         return re.sub(r"/locks\b", mount, text.replace("LINE", line))
 
@@ -219,7 +219,7 @@ def try_program(program, hosts, line, mount):
 
 @contextlib.contextmanager
 def two_hosts(t, prepare=lambda machine: None):
-    """web1 and web2 with their mounts.  `prepare`: for each machine, what it needs."""
+    """Start web1 and web2 with their mounts.  `prepare` has the setup for each machine."""
     with Machines(t, ["web1", "web2"]) as machines:
         for machine in machines.values():
             prepare(machine)

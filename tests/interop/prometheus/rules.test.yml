@@ -57,7 +57,7 @@ tests:
       - {series: 'up{cluster="main",instance="c",job="something-else"}', values: "0x14"}
       - {series: 'holdfast_node_voters{cluster="main",instance="a"}', values: "3x14"}
       - {series: 'holdfast_node_voters_in_touch{cluster="main",instance="a"}', values: "3x4 2x10"}
-      # Five voters bear one that is away; a sole voter is always at its edge.
+      # Five voters tolerate one failure.  A single voter never has a margin.
       - {series: 'holdfast_node_voters{cluster="five",instance="f"}', values: "5x14"}
       - {series: 'holdfast_node_voters_in_touch{cluster="five",instance="f"}', values: "4x14"}
       - {series: 'holdfast_node_voters{cluster="one",instance="o"}', values: "1x14"}
@@ -85,7 +85,7 @@ tests:
   - name: slow commits
     interval: 15s
     input_series:
-      # 100 a scrape below 8 ms; after 10 minutes 5 of a 100 take up to a second.
+      # Each scrape has 100 observations below 8 ms.  After 10 minutes, 5 in 100 take up to a second.
       - {series: 'holdfast_node_commit_duration_seconds_bucket{cluster="main",instance="a",le="0.008192"}', values: "0+100x40 4000+95x40"}
       - {series: 'holdfast_node_commit_duration_seconds_bucket{cluster="main",instance="a",le="1.048576"}', values: "0+100x80"}
       - {series: 'holdfast_node_commit_duration_seconds_bucket{cluster="main",instance="a",le="+Inf"}', values: "0+100x80"}

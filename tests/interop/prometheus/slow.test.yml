@@ -1,4 +1,4 @@
-# promtool test rules: those that wait for days, evaluated less often.
+# promtool tests for the rules that wait for days, with a longer evaluation interval.
 rule_files:
   - ../../../packaging/prometheus/holdfast.rules.yml
 

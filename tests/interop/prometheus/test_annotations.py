@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Does each alert say what is wrong, what it means, and where the manual tells what to do?
+"""Check that each alert states the problem and its impact, and links to the remedy in the manual.
 
     test_annotations.py RULES SOURCE
 
-tests/lint/links looks whether the sections exist."""
+tests/lint/links checks that the sections exist."""
 import re
 import sys
 
