@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-static void test_commands(void **state)
+static void test_commands_are_authorized_by_path(void **state)
 {
     enum { WEB, GATEWAY, AUDITOR, ROOT };
     static const struct {
@@ -21,7 +21,8 @@ static void test_commands(void **state)
         {WEB, LOCK_OP_ACQUIRE, "ops/deep/a", NULL, ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/x", NULL, ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/x", "web/y", ACCESS_YES},
-        {WEB, LOCK_OP_ACQUIRE, "web/x", "db", ACCESS_NO}, /* All of several. */
+        /* Every path of the command must be allowed. */
+        {WEB, LOCK_OP_ACQUIRE, "web/x", "db", ACCESS_NO},
         {WEB, LOCK_OP_ACQUIRE, "db", "web/x", ACCESS_NO},
         {WEB, LOCK_OP_ACQUIRE, "website", NULL, ACCESS_NO},
         {WEB, LOCK_OP_ACQUIRE, "we", NULL, ACCESS_NO},
@@ -29,7 +30,7 @@ static void test_commands(void **state)
         {WEB, LOCK_OP_ACQUIRE, "//web/x", NULL, ACCESS_NO},
         {WEB, LOCK_OP_ACQUIRE, "x/../web", NULL, ACCESS_NO},
         {WEB, LOCK_OP_ACQUIRE, "", NULL, ACCESS_NO},
-        {WEB, LOCK_OP_ACQUIRE, "ops/deep", NULL, ACCESS_NO}, /* The way there is not the goal. */
+        {WEB, LOCK_OP_ACQUIRE, "ops/deep", NULL, ACCESS_NO}, /* Parent of an allowed path. */
         {WEB, LOCK_OP_ACQUIRE, "ops/deep/a/b", NULL, ACCESS_YES},
         {WEB, LOCK_OP_ACQUIRE, "web/secret", NULL, ACCESS_NO},
         {WEB, LOCK_OP_ACQUIRE, "web/secret/x", NULL, ACCESS_NO},
@@ -64,7 +65,7 @@ static void test_commands(void **state)
         {WEB, LOCK_OP_RENAME, "web/a", "web/secret/b", ACCESS_NO},
         {WEB, LOCK_OP_RENAME, "web/secret/a", "web/b", ACCESS_NO},
         {WEB, LOCK_OP_CANCEL, NULL, NULL, ACCESS_YES},
-        {WEB, LOCK_OP_RENEW, NULL, NULL, ACCESS_NO}, /* Malformed: what it would be about? */
+        {WEB, LOCK_OP_RENEW, NULL, NULL, ACCESS_NO}, /* Malformed: no path. */
         {WEB, LOCK_OP_TERM_START, NULL, NULL, ACCESS_NO},
         {WEB, LOCK_OP_EPOCH, NULL, NULL, ACCESS_NO},
         {WEB, LOCK_OP_LEVEL, NULL, NULL, ACCESS_NO},
@@ -97,7 +98,7 @@ static void test_commands(void **state)
         if (access_command(a, &there, &c, &denial) != cases[i].answer)
             fail_msg("case %zu: op %d %s %s by %s", i, (int)cases[i].op, cases[i].a, cases[i].b,
                      a->identity->name);
-        /* Who does not lead takes no commands: the leader judges. */
+        /* A follower accepts no commands, so it leaves authorization to the leader. */
         assert_int_equal(access_command(a, &elsewhere, &c, &denial), ACCESS_YES);
     }
     for (size_t i = 0; i < 4; i++)
@@ -105,8 +106,7 @@ static void test_commands(void **state)
     end(&w);
 }
 
-/* Without a policy the certificate's kind decides. */
-static void test_kinds(void **state)
+static void test_certificate_kind_decides_without_a_policy(void **state)
 {
     static const struct identity other = {IDENTITY_MOUNT, 0, "other"};
     static const struct {
@@ -151,8 +151,8 @@ static void test_kinds(void **state)
     }
 }
 
-/* A client by the Unix socket of a node with a policy has no certificate: it is the node's user. */
-static void test_no_certificate(void **state)
+/* A client on the Unix socket has no certificate, even if the node has a policy. */
+static void test_unix_socket_client_acts_as_the_node_user(void **state)
 {
     struct world w;
     struct access a = {0};
@@ -168,7 +168,7 @@ static void test_no_certificate(void **state)
     end(&w);
 }
 
-static void test_sessions(void **state)
+static void test_client_may_use_only_its_own_sessions(void **state)
 {
     struct world w;
     struct access_denial denial;
@@ -178,7 +178,7 @@ static void test_sessions(void **state)
                   n = access_of(&w, &node1), r = access_of(&w, &root);
     struct access_state there = leader(&w), fresh = {w.table, true, false};
 
-    /* Whose is it? */
+    /* These commands check who owns the session. */
     static const enum lock_op ops[] = {LOCK_OP_SESSION_KEEPALIVE, LOCK_OP_SESSION_CLOSE,
                                        LOCK_OP_CANCEL, LOCK_OP_ACQUIRE, LOCK_OP_RELEASE};
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
@@ -192,14 +192,14 @@ static void test_sessions(void **state)
         assert_int_equal(access_command(&g, &there, &others, &denial), ACCESS_YES);
         assert_int_equal(access_command(&g, &there, &own, &denial), ACCESS_NO_SESSION);
         assert_int_equal(access_command(&a, &there, &none, &denial), ACCESS_NO_SESSION);
-        assert_null(denial.why); /* It is nobody's. */
+        assert_null(denial.why); /* The session does not exist. */
         assert_int_equal(access_command(&a, &there, &zero, &denial), ACCESS_NO_SESSION);
-        /* A new leader may not have heard of it. */
+        /* A new leader may not have applied the session's creation yet. */
         assert_int_equal(access_command(&a, &fresh, &none, &denial), ACCESS_LATER);
         assert_int_equal(access_command(&a, &fresh, &own, &denial), ACCESS_YES);
     }
 
-    /* Opening one. */
+    /* Opening a session. */
     struct lock_command open = command(0, LOCK_OP_SESSION_OPEN, NULL, NULL);
     open.host = bytes_str("web1");
     assert_int_equal(access_command(&a, &there, &open, &denial), ACCESS_YES);
@@ -214,7 +214,7 @@ static void test_sessions(void **state)
     open.host = bytes_str("web1:node-7");
     assert_int_equal(access_command(&a, &there, &open, &denial), ACCESS_YES);
 
-    /* A host that is one of many with its certificate has a session of its own. */
+    /* Hosts that share a certificate have separate sessions. */
     uint64_t session_of_part = open_session(&w, "web1:node-7");
     uint64_t session_of_another = open_session(&w, "web11");
     struct lock_command renew = command(session_of_part, LOCK_OP_SESSION_KEEPALIVE, NULL, NULL);
@@ -246,8 +246,7 @@ static void test_sessions(void **state)
     end(&w);
 }
 
-/* Holds that are named by their token alone. */
-static void test_tokens(void **state)
+static void test_hold_named_by_token_is_authorized_by_its_real_path(void **state)
 {
     struct world w;
     struct access_denial denial;
@@ -266,18 +265,18 @@ static void test_tokens(void **state)
         c.flags = LOCK_F_ANYWHERE;
         c.token = in_web;
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_YES);
-        /* It stands elsewhere than the path says; which must not be told. */
+        /* The hold is at a denied path, which the response must not reveal. */
         c.token = in_db;
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_NO);
         assert_true(denial.is_secret);
-        /* Nobody has it yet, but might before the command's turn comes. */
+        /* The token is unused, but may be issued before the command is applied. */
         c.token = next;
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_YES_BOUND);
         assert_int_equal(access_command(&a, &fresh, &c, &denial), ACCESS_LATER);
         c.paths[0] = bytes_str("db/x");
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_NO);
         assert_false(denial.is_secret);
-        /* Without the flag the path counts, where the hold must stand, too. */
+        /* Without the flag the hold must be at the given path, so that path is checked. */
         c.flags = 0;
         c.token = in_web;
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_NO);
@@ -294,7 +293,7 @@ static void test_tokens(void **state)
     b.token = in_db;
     assert_int_equal(access_command(&r, &there, &b, &denial), ACCESS_YES);
 
-    /* The sentence that the client gets names no path that it did not name. */
+    /* The error message reveals no path that the client did not send. */
     struct lock_command c = command(w.session_web1, LOCK_OP_RENEW, "web/y", NULL);
     c.flags = LOCK_F_ANYWHERE;
     c.token = in_db;
@@ -339,8 +338,7 @@ static uint64_t lease(struct world *w, const char *path)
     return r.token;
 }
 
-/* Small files that are named by their number alone. */
-static void test_file_numbers(void **state)
+static void test_file_named_by_number_is_authorized_by_its_real_path(void **state)
 {
     static const enum lock_op ops[] = {LOCK_OP_WRITE, LOCK_OP_REMOVE, LOCK_OP_LINK, LOCK_OP_RENAME};
     struct world w;
@@ -370,7 +368,7 @@ static void test_file_numbers(void **state)
         c.token = leased;
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_NO);
         assert_true(denial.is_secret);
-        c.token = leased + 1000; /* Nobody's yet. */
+        c.token = leased + 1000; /* No file has this number yet. */
         assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_YES_BOUND);
         assert_int_equal(access_command(&a, &fresh, &c, &denial), ACCESS_LATER);
         if (two) {
@@ -383,8 +381,7 @@ static void test_file_numbers(void **state)
     end(&w);
 }
 
-/* What one holds oneself can be given back whatever the policy says by now. */
-static void test_own_release(void **state)
+static void test_own_hold_can_be_released_under_any_policy(void **state)
 {
     struct world w;
     struct access_denial denial;
@@ -419,7 +416,7 @@ static void test_own_release(void **state)
 }
 
 /* An acquire that is part of SESSION_OPEN needs the same rights as a separate one. */
-static void test_open_with_acquire(void **state)
+static void test_open_with_acquire_needs_the_acquire_permission(void **state)
 {
     struct world w;
     struct access_denial denial;
@@ -439,10 +436,14 @@ static void test_open_with_acquire(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commands),     cmocka_unit_test(test_open_with_acquire),
-        cmocka_unit_test(test_kinds),        cmocka_unit_test(test_no_certificate),
-        cmocka_unit_test(test_sessions),     cmocka_unit_test(test_tokens),
-        cmocka_unit_test(test_file_numbers), cmocka_unit_test(test_own_release),
+        cmocka_unit_test(test_commands_are_authorized_by_path),
+        cmocka_unit_test(test_open_with_acquire_needs_the_acquire_permission),
+        cmocka_unit_test(test_certificate_kind_decides_without_a_policy),
+        cmocka_unit_test(test_unix_socket_client_acts_as_the_node_user),
+        cmocka_unit_test(test_client_may_use_only_its_own_sessions),
+        cmocka_unit_test(test_hold_named_by_token_is_authorized_by_its_real_path),
+        cmocka_unit_test(test_file_named_by_number_is_authorized_by_its_real_path),
+        cmocka_unit_test(test_own_hold_can_be_released_under_any_policy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

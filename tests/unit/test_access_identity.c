@@ -177,7 +177,7 @@ static void test_hard_link_does_not_open_a_denied_name(void **state)
     assert_int_equal(check(f, c), ACCESS_NO);
 }
 
-static void test_removed_file_is_judged_by_its_last_path(void **state)
+static void test_removed_file_is_authorized_by_its_last_path(void **state)
 {
     struct fixture *f = *state;
     remove_file(f, "web/f", f->web);
@@ -251,7 +251,7 @@ int main(void)
         TEST(test_only_the_log_names_the_resolved_path),
         TEST(test_unknown_ids_are_not_submitted),
         TEST(test_hard_link_does_not_open_a_denied_name),
-        TEST(test_removed_file_is_judged_by_its_last_path),
+        TEST(test_removed_file_is_authorized_by_its_last_path),
         TEST(test_holder_keeps_control_of_a_removed_file),
         TEST(test_queries_ignore_the_hint),
         TEST(test_events_of_removed_files),

@@ -29,7 +29,7 @@ static enum access_decision ask(struct access *a,
     return access_query(a, table, &q, &denial);
 }
 
-static void test_queries(void **state)
+static void test_queries_are_authorized(void **state)
 {
     static const struct {
         Hf__Query__What what;
@@ -43,7 +43,7 @@ static void test_queries(void **state)
         {HF__QUERY__WHAT__SHOW, "web/x", true, false, true, false},
         {HF__QUERY__WHAT__SHOW, "web/secret", false, false, true, false},
         {HF__QUERY__WHAT__SHOW, "db", false, false, true, false},
-        {HF__QUERY__WHAT__SHOW, "ops", true, false, true, false}, /* On the way. */
+        {HF__QUERY__WHAT__SHOW, "ops", true, false, true, false}, /* Parent of an allowed path. */
         {HF__QUERY__WHAT__SHOW, "ops/deep/b", false, false, true, false},
         {HF__QUERY__WHAT__SHOW, "", true, false, true, false},
         {HF__QUERY__WHAT__LIST, "", true, false, true, false},
@@ -75,7 +75,7 @@ static void test_queries(void **state)
     const Hf__Query__What token = HF__QUERY__WHAT__TOKEN, session = HF__QUERY__WHAT__SESSION;
     assert_int_equal(ask(&a, w.table, token, "", in_web), ACCESS_YES);
     assert_int_equal(ask(&a, w.table, token, "", in_db), ACCESS_NO);
-    assert_int_equal(ask(&a, NULL, token, "", in_db), ACCESS_YES); /* Judged with the answer. */
+    assert_int_equal(ask(&a, NULL, token, "", in_db), ACCESS_YES); /* Checked with the response. */
     assert_int_equal(ask(&a, w.table, token, "", mine), ACCESS_YES);
     assert_int_equal(ask(&b, w.table, token, "", mine), ACCESS_NO);   /* The other mount. */
     assert_int_equal(ask(&g, w.table, token, "", in_db), ACCESS_YES); /* It may acquire there. */
@@ -129,7 +129,7 @@ static void expect_list(struct world *w,
     buf_deinit(&l.text);
 }
 
-static void test_lists(void **state)
+static void test_lists_omit_denied_entries(void **state)
 {
     static const char *const paths[] = {
         "web/a",        "web/secret/x", "web/z",     "web2", "web!",       "db/x",
@@ -173,8 +173,8 @@ static void test_lists(void **state)
     end(&w);
 }
 
-/* What a policy allows in one spelling is listed in each, and what it denies in none. */
-static void test_lists_of_spellings(void **state)
+/* An allowed name is listed in every spelling, and a denied name in none. */
+static void test_list_filter_applies_to_every_spelling(void **state)
 {
     static const char *const paths[] = {"b/x",
                                         "cafe\u0301/a",
@@ -206,9 +206,8 @@ static void test_lists_of_spellings(void **state)
     end(&w);
 }
 
-/* A cursor through a list, one entry at a time, shows each entry once, whatever is hidden between.
- */
-static void test_cursors(void **state)
+/* With a page size of one, each visible entry appears exactly once. */
+static void test_pagination_skips_hidden_entries(void **state)
 {
     struct world w;
     char path[64], want[64];
@@ -234,13 +233,13 @@ static void test_cursors(void **state)
     end(&w);
 }
 
-static void test_events(void **state)
+static void test_events_are_filtered_by_the_policy(void **state)
 {
     static const struct {
         const char *path, *path2;
         enum lock_effect_type type;
-        uint64_t session; /* 1: its own. */
-        const char *told; /* The path that is told; NULL: nothing. */
+        uint64_t session; /* 1: the subscriber's own session. */
+        const char *told; /* The reported path; NULL: no event. */
         enum lock_effect_type as;
     } cases[] = {
         {"web/x", "", LOCK_EFFECT_GRANTED, 0, "web/x", LOCK_EFFECT_GRANTED},
@@ -259,7 +258,8 @@ static void test_events(void **state)
         {"web/x", "", LOCK_EFFECT_FILE, 0, "web/x", LOCK_EFFECT_FILE},
         {"web/secret/x", "", LOCK_EFFECT_FILE, 1, NULL, 0},
         {"db", "", LOCK_EFFECT_REMOVED, 1, NULL, 0},
-        {"ops", "", LOCK_EFFECT_FILE, 0, NULL, 0}, /* The way there is a directory. */
+        /* A file cannot be the parent of an allowed path. */
+        {"ops", "", LOCK_EFFECT_FILE, 0, NULL, 0},
         {"", "", LOCK_EFFECT_SESSION_ENDED, 0, NULL, 0},
         {"", "", LOCK_EFFECT_SESSION_ENDED, 1, "", LOCK_EFFECT_SESSION_ENDED},
     };
@@ -285,7 +285,7 @@ static void test_events(void **state)
         if (told != &e)
             assert_int_equal(told->path2.size, 0);
     }
-    /* To name another's session does not help. */
+    /* Naming another client's session grants no access. */
     struct lock_effect room,
         e = {.type = LOCK_EFFECT_GRANTED, .path = bytes_str("db"), .session_id = w.session_gateway};
     assert_null(access_effect(&a, w.table, w.session_gateway, &e, &room));
@@ -294,8 +294,8 @@ static void test_events(void **state)
     end(&w);
 }
 
-/* A new policy counts at once; what is shared by connections is given up with the last of them. */
-static void test_update(void **state)
+/* Connections share the old policy, which is freed when the last of them drops it. */
+static void test_policy_update_applies_immediately(void **state)
 {
     struct world w;
     struct access_denial denial;
@@ -309,7 +309,8 @@ static void test_update(void **state)
     struct access_policy *none = load("{\"version\":1,\"roles\":{}}");
     access_policy_unref(w.policy);
     w.policy = none;
-    assert_int_equal(access_command(&again, &there, &c, &denial), ACCESS_YES); /* Not yet told. */
+    /* Not updated yet. */
+    assert_int_equal(access_command(&again, &there, &c, &denial), ACCESS_YES);
     access_update(&a, &web1, w.policy);
     access_update(&again, &web1, w.policy);
     assert_int_equal(access_command(&a, &there, &c, &denial), ACCESS_NO);
@@ -319,9 +320,9 @@ static void test_update(void **state)
     end(&w);
 }
 
-/* What was begun with a right goes on without it: a waiter that was denied when it asks again would
- * still get the lock one day, and nobody would know. */
-static void test_repeated(void **state)
+/* If the retry were denied, the request would stay queued and later get the lock without the
+ * client's knowledge. */
+static void test_retry_of_a_queued_request_survives_a_policy_change(void **state)
 {
     struct world w;
     struct access_denial denial;
@@ -343,7 +344,7 @@ static void test_repeated(void **state)
     w.policy = load("{\"version\":1,\"roles\":{}}");
     access_update(&a, &web1, w.policy);
     assert_int_equal(access_command(&a, &there, &waits, &denial), ACCESS_YES);
-    /* That would show who holds what he names now. */
+    /* The response would reveal the holder of the path that the retry names. */
     assert_int_equal(access_command(&a, &there, &refused, &denial), ACCESS_NO);
     waits.seq = w.seq + 1;
     assert_int_equal(access_command(&a, &there, &waits, &denial), ACCESS_NO);
@@ -351,7 +352,7 @@ static void test_repeated(void **state)
     end(&w);
 }
 
-static void test_log(void **state)
+static void test_denial_log_is_rate_limited(void **state)
 {
     struct world w;
     struct access_log log = {0};
@@ -380,14 +381,14 @@ static void test_log(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queries),
-        cmocka_unit_test(test_lists),
-        cmocka_unit_test(test_lists_of_spellings),
-        cmocka_unit_test(test_cursors),
-        cmocka_unit_test(test_events),
-        cmocka_unit_test(test_update),
-        cmocka_unit_test(test_repeated),
-        cmocka_unit_test(test_log),
+        cmocka_unit_test(test_queries_are_authorized),
+        cmocka_unit_test(test_lists_omit_denied_entries),
+        cmocka_unit_test(test_list_filter_applies_to_every_spelling),
+        cmocka_unit_test(test_pagination_skips_hidden_entries),
+        cmocka_unit_test(test_events_are_filtered_by_the_policy),
+        cmocka_unit_test(test_policy_update_applies_immediately),
+        cmocka_unit_test(test_retry_of_a_queued_request_survives_a_policy_change),
+        cmocka_unit_test(test_denial_log_is_rate_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

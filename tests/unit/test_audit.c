@@ -80,7 +80,7 @@ static char *content(const char *name)
     return text;
 }
 
-/* The line behind its time. */
+/* Return the part of the line after the timestamp. */
 static const char *behind_ts(const char *line)
 {
     assert_memory_equal(line, "ts=20", 5);
@@ -88,7 +88,7 @@ static const char *behind_ts(const char *line)
     return line + 3 + 24 + 1;
 }
 
-static void test_quoting(void **state)
+static void test_untrusted_text_is_quoted(void **state)
 {
     (void)state;
     static const struct {
@@ -106,10 +106,10 @@ static void test_quoting(void **state)
         {{"\xc2\x9b"
           "31m",
           5},
-         "path=\"\\xc2\\x9b31m\""}, /* C1: terminals obey it. */
+         "path=\"\\xc2\\x9b31m\""}, /* C1 terminal control. */
         {{"sch\xc3\xb6n", 6}, "path=\"sch\xc3\xb6n\""},
         {{"\xe2\x80\xa8", 3}, "path=\"\xe2\x80\xa8\""},
-        {{"a\xe2\x80\xaetxt.b", 9}, "path=\"a\\xe2\\x80\\xaetxt.b\""}, /* It turns the direction. */
+        {{"a\xe2\x80\xaetxt.b", 9}, "path=\"a\\xe2\\x80\\xaetxt.b\""}, /* Bidirectional override. */
         {{"\xe2\x81\xa9\xd8\x9c", 5}, "path=\"\\xe2\\x81\\xa9\\xd8\\x9c\""},
         {{"", 0}, ""},
     };
@@ -146,7 +146,7 @@ static void grant(struct audit *a, const char *path, uint64_t index, uint64_t n)
     audit_end(a);
 }
 
-static void test_position(void **state)
+static void test_last_position_is_recovered_on_open(void **state)
 {
     (void)state;
     struct audit_position last = {1, 1, 1};
@@ -163,7 +163,7 @@ static void test_position(void **state)
     assert_int_equal(last.n, 1);
     assert_int_equal(last.term, 3);
     audit_close(a);
-    /* A line that a crash has cut off is none, and the next one stands alone. */
+    /* A line truncated by a crash is ignored, and the next record starts a new line. */
     int fd = open(file, O_WRONLY | O_APPEND);
     assert_int_equal(write(fd, "ts=x event=grant index=8 n=0", 28), 28);
     (void)close(fd);
@@ -174,7 +174,7 @@ static void test_position(void **state)
     assert_non_null(strstr(content(file), "event=grant index=8 n=0\nts=2"));
     a = open_it(&last);
     assert_int_equal(last.index, 9);
-    /* Many lines without one behind it. */
+    /* The last position is found even if many lines without a position follow it. */
     for (unsigned i = 0; i < 500; i++)
         grant(a, "d", 0, 0);
     audit_close(a);
@@ -183,7 +183,7 @@ static void test_position(void **state)
     audit_close(a);
 }
 
-static void test_rotate(void **state)
+static void test_log_rotation(void **state)
 {
     (void)state;
     char old[140];
@@ -201,15 +201,16 @@ static void test_rotate(void **state)
     assert_non_null(strstr(content(file), "path=behind\n"));
 }
 
-/* A reader that does not read: nobody waits for it, and what was lost is told. */
-static void test_bounds(void **state)
+/* Logging does not block on a stalled reader, and the log reports the number of dropped lines. */
+static void test_blocked_reader_causes_reported_drops(void **state)
 {
     (void)state;
     struct audit *a;
     struct audit_position last;
     char *sentence = NULL;
     assert_int_equal(mkfifo(file, 0600), 0);
-    assert_int_equal(audit_open(file, 0, &a, &last, &sentence), -ENXIO); /* Nobody would read. */
+    /* The FIFO has no reader. */
+    assert_int_equal(audit_open(file, 0, &a, &last, &sentence), -ENXIO);
     assert_non_null(strstr(sentence, "audit.log"));
     free(sentence);
     int fd = open(file, O_RDONLY | O_NONBLOCK);
@@ -243,7 +244,7 @@ static void test_bounds(void **state)
     }
     assert_int_equal(seen + told, n);
     assert_int_equal(told, dropped);
-    while (audit_counts(a).lines < seen) /* They are counted behind the write that we have read. */
+    while (audit_counts(a).lines < seen) /* The counter is updated after the write. */
         (void)poll(NULL, 0, 1);
     struct audit_counts counts = audit_counts(a);
     assert_int_equal(counts.lines, seen);
@@ -253,8 +254,7 @@ static void test_bounds(void **state)
     (void)close(fd);
 }
 
-/* A full disk: lines are lost, that is counted, and later told. */
-static void test_full(void **state)
+static void test_full_disk_causes_reported_drops(void **state)
 {
     (void)state;
     struct audit *a;
@@ -272,11 +272,11 @@ static void test_full(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_quoting, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_position, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_rotate, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_bounds, setup, teardown),
-        cmocka_unit_test(test_full),
+        cmocka_unit_test_setup_teardown(test_untrusted_text_is_quoted, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_last_position_is_recovered_on_open, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_log_rotation, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_blocked_reader_causes_reported_drops, setup, teardown),
+        cmocka_unit_test(test_full_disk_causes_reported_drops),
     };
     (void)setenv("TZ", "UTC", 1);
     return cmocka_run_group_tests(tests, NULL, NULL);

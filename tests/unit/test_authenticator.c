@@ -111,7 +111,7 @@ static void rig_close(struct rig *rig)
     unlink(rig->policy);
 }
 
-/* Enter with a token from an address.  Return: as authenticator_authenticate(). */
+/* Authenticate with a token from an address.  Return: as authenticator_authenticate(). */
 static int enter_from(struct rig *rig,
                       const char *peer,
                       const char *name,
@@ -151,7 +151,7 @@ static void check_refused(struct rig *rig, const char *name, unsigned status, co
     assert_null(strchr(r.challenge, '\n'));
 }
 
-static void test_entering(void **state)
+static void test_only_valid_tokens_authenticate(void **state)
 {
     static const char *const no_token[] = {NULL, "", "Basic YTpi", "Bearer", "bearer", "Bearer: x"};
     struct rig rig = {0};
@@ -166,7 +166,7 @@ static void test_entering(void **state)
             authenticator_authenticate(rig.guard, no_token[i], bytes_str(""), NULL, &caller, &r),
             1);
         assert_int_equal(r.status, 401);
-        /* RFC 6750, 3.1: without a token no error is told. */
+        /* RFC 6750, 3.1: without a token the challenge has no error code. */
         assert_string_equal(r.challenge, "Bearer realm=\"holdfast\"");
     }
     assert_int_equal(
@@ -176,7 +176,7 @@ static void test_entering(void **state)
     check_refused(&rig, "thief", 401, "invalid_token");
     check_refused(&rig, "exp_over", 401, "invalid_token");
     check_refused(&rig, "scope_none", 403, "insufficient_scope");
-    for (int i = 0; i < 2; i++) { /* The second time it is known. */
+    for (int i = 0; i < 2; i++) { /* The second request hits the cache. */
         assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
         assert_string_equal(authenticator_caller_subject(caller), "ci");
         assert_int_equal(authenticator_caller_end_s(caller), MADE_NOW_S + 330);
@@ -192,7 +192,7 @@ static void test_entering(void **state)
     buf_deinit(&header);
     assert_int_equal(authenticator_counts(rig.guard).unauthenticated, 6 + 1 + 3);
     assert_int_equal(authenticator_counts(rig.guard).denied, 1);
-    /* A caller outlives the guard. */
+    /* A caller object outlives the authenticator. */
     rig_close(&rig);
     assert_string_equal(authenticator_caller_subject(caller), "ci");
     assert_ptr_equal(authenticator_caller_ref(caller), caller);
@@ -201,8 +201,8 @@ static void test_entering(void **state)
     authenticator_caller_unref(NULL);
 }
 
-/* Who sends too many bad tokens is not heard any more: not even with a good one, if it is new. */
-static void test_failures(void **state)
+/* A throttled address is rejected even with a valid token, unless that token is cached. */
+static void test_repeated_failures_throttle_the_address(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -223,7 +223,7 @@ static void test_failures(void **state)
     }
     assert_int_equal(authenticator_counts(rig.guard).throttled, 3);
     assert_int_equal(authenticator_counts(rig.guard).unauthenticated, 2);
-    /* A token that was found good before; another address; one that is not known. */
+    /* Throttling spares a cached token, another address and an unknown address. */
     assert_int_equal(enter_from(&rig, "a", "rs256", &caller, &r), 0);
     authenticator_caller_unref(caller);
     assert_int_equal(enter_from(&rig, "b", "es256", &caller, &r), 0);
@@ -232,7 +232,7 @@ static void test_failures(void **state)
         assert_int_equal(enter_from(&rig, "", "thief", &caller, &r), 1);
         assert_int_equal(r.status, 401);
     }
-    /* It passes. */
+    /* The throttle expires. */
     mono_ns += 10 * NS_PER_S;
     assert_int_equal(enter_from(&rig, "a", "eddsa", &caller, &r), 0);
     authenticator_caller_unref(caller);
@@ -243,8 +243,8 @@ static void test_failures(void **state)
     rig_close(&rig);
 }
 
-/* What is known when only the head has come. */
-static void test_look(void **state)
+/* Credentials are checked before the request body arrives. */
+static void test_early_check_of_request_headers(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -274,7 +274,7 @@ static void test_look(void **state)
 }
 
 /* RFC 9068: access tokens only, by their type. */
-static void test_strict(void **state)
+static void test_strict_mode_accepts_only_access_tokens(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -297,7 +297,7 @@ static void test_strict(void **state)
     rig_close(&rig);
 }
 
-static void test_rotation(void **state)
+static void test_key_rotation_takes_effect(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -305,7 +305,7 @@ static void test_rotation(void **state)
     (void)state;
     rig_prepare(&rig);
     rig_open(&rig);
-    /* A key that is not known: wait for newer keys, which have it. */
+    /* An unknown key triggers a fetch, and the request waits for the new key set. */
     write_keys(&rig, "jwks");
     assert_int_equal(enter(&rig, "rotated_out", &caller, &r), -EAGAIN);
     while (rig.n_woken == 0)
@@ -313,16 +313,16 @@ static void test_rotation(void **state)
     assert_int_equal(enter(&rig, "rotated_out", &caller, &r), 0);
     authenticator_caller_unref(caller);
     caller = NULL;
-    /* Another that is not known, soon after: no. */
+    /* A second unknown key soon afterwards is rejected without a fetch. */
     check_refused(&rig, "kid_unknown", 401, "invalid_token");
-    /* One that was let in is not let in any more when its key is gone. */
+    /* A previously accepted token is rejected once its key is removed. */
     write_keys(&rig, "rotated");
     mono_ns += 10 * NS_PER_S;
     assert_int_equal(enter(&rig, "kid_unknown", &caller, &r), -EAGAIN);
     while (rig.n_woken == 1)
         (void)uv_run(&rig.loop, UV_RUN_ONCE);
     check_refused(&rig, "rotated_out", 401, "invalid_token");
-    /* Keys that can't be confirmed any more let nobody in. */
+    /* All tokens are rejected when the key set is stale and cannot be refreshed. */
     assert_int_equal(enter(&rig, "rs256", &caller, &r), 0);
     authenticator_caller_unref(caller);
     caller = NULL;
@@ -333,8 +333,8 @@ static void test_rotation(void **state)
     rig_close(&rig);
 }
 
-/* Ready means that a token could be checked, and a token that can't be is not to blame. */
-static void test_without_keys(void **state)
+/* Without keys no token can be verified.  That is a server error, not an invalid token. */
+static void test_not_ready_without_keys(void **state)
 {
     static const struct {
         const char *keys;
@@ -362,7 +362,7 @@ static void test_without_keys(void **state)
         assert_int_equal(enter(&rig, "rs256", &caller, &r), 1);
         assert_true(r.status == 503 && r.retry_after_s == 1 && r.challenge[0] == '\0');
         assert_int_equal(authenticator_counts(rig.guard).no_keys, 1);
-        /* They come. */
+        /* The keys become available. */
         write_keys(&rig, "jwks");
         authenticator_reload(rig.guard);
         while (!authenticator_is_ready(rig.guard))
@@ -406,7 +406,7 @@ static void on_policy(void *arg, const char *why)
     n_reloads++;
 }
 
-static void test_policy(void **state)
+static void test_policy_is_enforced_and_reloaded(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -425,12 +425,12 @@ static void test_policy(void **state)
     assert_true(authenticator_may_read(rig.guard, caller, bytes_str("deploy")));
     assert_false(authenticator_may_read(rig.guard, none, bytes_str("deploy")));
     assert_int_equal(authenticator_counts(rig.guard).denied, 3);
-    /* Read again, off the loop; for those who are in already, too. */
+    /* The reload runs off the event loop and also affects authenticated callers. */
     write_file(rig.policy, POLICY("/jobs"));
     assert_false(authenticator_may_read(rig.guard, caller, bytes_str("jobs")));
     reload(&rig, caller, "jobs", true);
     assert_false(allows(&rig, caller, POLICY_ACQUIRE, "deploy/a"));
-    /* A bad one changes nothing; several at once are fine, as is an end in the middle. */
+    /* An invalid policy is ignored.  Concurrent reloads and closing during a reload are safe. */
     write_file(rig.policy, "{\"version\":1,\"roles\":{},\"x\":1}");
     int before = n_reloads;
     authenticator_reload(rig.guard);
@@ -446,7 +446,7 @@ static void test_policy(void **state)
     rig_close(&rig);
 }
 
-static void test_rates(void **state)
+static void test_subjects_and_owners_are_rate_limited(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -461,11 +461,11 @@ static void test_rates(void **state)
     assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
     assert_true(s.limit == 3 && s.remaining == 2);
     assert_true(authenticator_take_owner(rig.guard, caller, bytes_str("me"), &s, &r));
-    assert_true(s.limit == 1 && s.remaining == 0 && s.reset_s == 10); /* The tighter one. */
+    assert_true(s.limit == 1 && s.remaining == 0 && s.reset_s == 10); /* The stricter limit. */
     assert_false(authenticator_take_owner(rig.guard, caller, bytes_str("me"), &s, &r));
     assert_true(r.status == 429 && r.retry_after_s == 10 && r.challenge[0] == '\0');
     assert_true(authenticator_take_owner(rig.guard, caller, bytes_str("you"), &s, &r));
-    /* Another subject's owner of the same name has its own. */
+    /* The same owner name under another subject has a separate limit. */
     struct authenticator_caller *other = NULL;
     assert_int_equal(enter(&rig, "sub_utf8", &other, &r), 0);
     assert_true(authenticator_take_owner(rig.guard, other, bytes_str("me"), &s, &r));
@@ -478,7 +478,7 @@ static void test_rates(void **state)
     mono_ns += NS_PER_S;
     assert_true(authenticator_take_subject(rig.guard, caller, &s, &r));
     assert_int_equal(authenticator_counts(rig.guard).rate_limited, 2);
-    /* What it was let in for is as much work as three requests. */
+    /* An expensive request is charged as three requests. */
     struct rate_state subject = {0}, owner = {0};
     authenticator_charge(rig.guard, caller, bytes_str("you"), 2, &subject, &owner);
     assert_true(subject.limit == 3 && subject.remaining == 0 && subject.reset_s == 5);
@@ -490,7 +490,7 @@ static void test_rates(void **state)
     rig_close(&rig);
 }
 
-static void test_without_tokens(void **state)
+static void test_callers_are_anonymous_without_a_key_set(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -518,7 +518,7 @@ static void test_without_tokens(void **state)
     rig_close(&rig);
 }
 
-/* Enter with "Basic NAME:PASSWORD".  Return: as authenticator_authenticate(). */
+/* Authenticate with "Basic NAME:PASSWORD".  Return: as authenticator_authenticate(). */
 static int enter_basic_with(struct rig *rig,
                             const char *peer,
                             const char *credentials,
@@ -558,8 +558,8 @@ static void reload_all(struct rig *rig)
 
 #define PASSWORD "3b0a8f52c1d94e6f8b7a"
 
-/* Programs that know no tokens: a password of their own, or a token in its place. */
-static void test_basic(void **state)
+/* Clients without bearer token support send a password, or a token as the password. */
+static void test_basic_authentication(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -589,7 +589,8 @@ static void test_basic(void **state)
         assert_int_equal(
             authenticator_authenticate(rig.guard, NULL, bytes_str("a"), NULL, &caller, &r), 1);
         assert_string_equal(r.challenge, "Bearer realm=\"holdfast\""); /* Never Basic. */
-        /* Who guesses is not told that he was right; who came in from there before is let in all the same. */
+        /* A throttled address cannot confirm a guessed password, but its earlier logins still
+         * work. */
         for (int i = 0; i < 8; i++) {
             const char *peer = i < 4 ? "a" : "e";
             assert_int_equal(enter_basic(&rig, peer, "fleet:" PASSWORD "x", &caller, &r), 1);
@@ -612,7 +613,7 @@ static void test_basic(void **state)
         if (with_tokens)
             authenticator_caller_unref(caller);
         buf_deinit(&token);
-        /* A file that is bad changes nothing; a good one counts. */
+        /* An invalid password file is ignored, and a valid one takes effect. */
         write_file(passwords, "fleet:short\n");
         reload_all(&rig);
         assert_int_equal(enter_basic(&rig, "d", "fleet:" PASSWORD, &caller, &r), 0);
@@ -756,7 +757,7 @@ static void test_failed_logins_starve_no_other_client(void **state)
     unlink(path);
 }
 
-static void test_bad_start(void **state)
+static void test_invalid_configuration_fails_at_startup(void **state)
 {
     struct rig rig = {0};
     char *sentence = NULL;
@@ -789,17 +790,17 @@ static int load(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_entering),
-        cmocka_unit_test(test_failures),
-        cmocka_unit_test(test_look),
-        cmocka_unit_test(test_strict),
-        cmocka_unit_test(test_rotation),
-        cmocka_unit_test(test_without_keys),
-        cmocka_unit_test(test_policy),
-        cmocka_unit_test(test_rates),
-        cmocka_unit_test(test_without_tokens),
-        cmocka_unit_test(test_bad_start),
-        cmocka_unit_test(test_basic),
+        cmocka_unit_test(test_only_valid_tokens_authenticate),
+        cmocka_unit_test(test_repeated_failures_throttle_the_address),
+        cmocka_unit_test(test_early_check_of_request_headers),
+        cmocka_unit_test(test_strict_mode_accepts_only_access_tokens),
+        cmocka_unit_test(test_key_rotation_takes_effect),
+        cmocka_unit_test(test_not_ready_without_keys),
+        cmocka_unit_test(test_policy_is_enforced_and_reloaded),
+        cmocka_unit_test(test_subjects_and_owners_are_rate_limited),
+        cmocka_unit_test(test_callers_are_anonymous_without_a_key_set),
+        cmocka_unit_test(test_invalid_configuration_fails_at_startup),
+        cmocka_unit_test(test_basic_authentication),
         cmocka_unit_test(test_hashed_logins),
         cmocka_unit_test(test_failed_logins_starve_no_other_client),
     };

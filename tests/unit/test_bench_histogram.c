@@ -18,7 +18,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void test_empty(void **state)
+static void test_empty_histogram(void **state)
 {
     struct histogram *h = calloc(1, sizeof *h);
 
@@ -29,7 +29,7 @@ static void test_empty(void **state)
 }
 
 /* Every quantile lies at or above the true one, and at most 1/32 above. */
-static void test_quantiles(void **state)
+static void test_quantile_error_is_bounded(void **state)
 {
     struct histogram *h = calloc(1, sizeof *h);
     uint64_t *values = calloc(N, sizeof *values);
@@ -57,7 +57,7 @@ static void test_quantiles(void **state)
     free(h);
 }
 
-static void test_merge(void **state)
+static void test_histograms_merge(void **state)
 {
     struct histogram *a = calloc(1, sizeof *a);
     struct histogram *b = calloc(1, sizeof *b);
@@ -81,9 +81,9 @@ static void test_merge(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_empty),
-        cmocka_unit_test(test_quantiles),
-        cmocka_unit_test(test_merge),
+        cmocka_unit_test(test_empty_histogram),
+        cmocka_unit_test(test_quantile_error_is_bounded),
+        cmocka_unit_test(test_histograms_merge),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,7 @@
 
     test_check.py HOLDFAST HOLDFASTD GATEWAY MOUNT CONF
 
-CONF is the directory of the examples.  Exit status: 0 passed; 1 not.
+CONF is the directory of the examples.  Exit status: 0 passed; 1 failed.
 """
 import os
 import re
@@ -26,7 +26,7 @@ POLICY = '{"version": 1, "roles": {}, "bindings": []}'
 
 
 def listing(directory):
-    """All that a program could have changed there."""
+    """Return the state of a directory, to detect changes by a program."""
     found = {}
     for path, folders, files in os.walk(directory):
         for name in [".", *folders, *files]:
@@ -55,7 +55,7 @@ class Check(unittest.TestCase):
             f.write(text)
 
     def check(self, program, text, *words):
-        """Return status and the lines on standard error, without the program and with FILE for the file."""
+        """Return the exit status and the stderr lines, without the program name and with the path as FILE."""
         self.save("x.conf", text)
         before = listing(self.base)
         done = subprocess.run([program, "--config", self.at("x.conf"), "--check", *words], capture_output=True,
@@ -104,7 +104,7 @@ class Check(unittest.TestCase):
         self.assertEqual(self.printed(MOUNT, "\u00a0source\u00a0local\nttl\u00a0=\u00a05s\nfiles\u00a0# on\n"),
                          ["source local", "ttl 5s", "files"])
 
-    def test_near_misses(self):
+    def test_suspicious_values_are_reported(self):
         gateway = "listen 127.0.0.1:1\ncluster 127.0.0.1:1\npolicy policy.json\nissuer {}\naudience {}\n"
         issuer = "https://x.invalid/a"
         for program, text, wanted in [
@@ -125,7 +125,7 @@ class Check(unittest.TestCase):
         self.wrong(MOUNT, "source local\ndata ~/data\n", "FILE:2: data: .*~")
         self.good(MOUNT, "source local\ndata /srv/Dave\u2019s caf\u00e9, old\n")
 
-    def test_reasons(self):
+    def test_errors_name_their_cause(self):
         self.wrong(NODE, "id 1\nmember 1=127.0.0.1:1, 127.0.0.1:2\n", "FILE:2: member .*space")
         self.wrong(MOUNT, "source 127.0.0.1:1, 127.0.0.1:2\n", "FILE:1: source: .*space")
         gateway = "listen 127.0.0.1:1\ncluster 127.0.0.1:1\nissuer i\naudience a\n"
@@ -150,7 +150,7 @@ class Check(unittest.TestCase):
         for pattern, line in zip(wanted, lines):
             self.assertRegex(line, "^" + pattern)
 
-    def test_node(self):
+    def test_valid_node_configuration(self):
         with socket.create_server(("127.0.0.1", 0)) as taken:  # No port is opened.
             port = taken.getsockname()[1]
             node = f"id 1\ndata data\ntls certs/node-1\nmember 1=127.0.0.1:{port},127.0.0.1:{port}\n"
@@ -161,7 +161,7 @@ class Check(unittest.TestCase):
             self.assertRegex(lines[0], r"^FILE:1: warning: .*\bid\b")
         self.assertFalse(os.path.exists(self.at("data")))
 
-    def test_node_wrong(self):
+    def test_invalid_node_configuration(self):
         self.wrong(
             NODE,
             "id 1\nidd 1\ntls certs/node-2\npolicy headers\nmember 1=0.0.0.0:1,127.0.0.1:1\nmember 2=x\n"
@@ -185,13 +185,13 @@ class Check(unittest.TestCase):
                    "FILE:2: member: .*0.0.0.0",
                    "FILE:3: http: .*0.0.0.0")
 
-    def test_what_cannot_be_known(self):
+    def test_unverifiable_settings_cause_warnings(self):
         status, lines = self.check(NODE, "id 1\ninsecure\nmember 1=nosuch.invalid:1,127.0.0.1:2\naudit none/there\n")
         self.assertEqual(status, 0)
         self.assertRegex(lines[0], "^FILE:3: warning: member: .*nosuch")
         self.assertRegex(lines[1], "^FILE:4: warning: audit: .*none/")
 
-    def test_gateway(self):
+    def test_gateway_configuration(self):
         gateway = "listen 127.0.0.1:1\ncluster 127.0.0.1:1,127.0.0.1:2\ntls certs/gateway-web1\n"
         self.good(GATEWAY, gateway + "no-auth\n")
         self.good(GATEWAY, gateway + "issuer https://x.invalid\naudience a\naudience b\npolicy policy.json\n")
@@ -209,7 +209,7 @@ class Check(unittest.TestCase):
         self.wrong(GATEWAY, gateway + "passwords policy.json\npolicy policy.json\n",
                    "FILE:4: passwords: policy.json: ")
 
-    def test_mount(self):
+    def test_mount_configuration(self):
         mount = "source 127.0.0.1:1,127.0.0.1:2\ntls certs/mount-web1\n"
         self.good(MOUNT, mount)
         self.good(MOUNT, mount, self.base)
@@ -221,14 +221,14 @@ class Check(unittest.TestCase):
                    "FILE:7: log: .*certs.*directory", "FILE:6: otlp_headers: none: No such file")
         self.wrong(MOUNT, "ttl 5s\n", ".*SOURCE")
 
-    def test_examples(self):
-        """Each line without its # is an option; all of them together pass, with certificates at their places."""
+    def test_example_files_are_valid(self):
+        """Each example passes with all of its options uncommented, once the certificates exist."""
         for name, program in {"node.conf": NODE, "gateway.conf": GATEWAY, "mount.conf": MOUNT}.items():
             with self.subTest(name), open(os.path.join(CONF, name), encoding="utf-8") as f:
                 example = f.read()
                 self.assertNotRegex(example, "(?m)^[^#\n]")  # Nothing is configured yet.
                 self.assertGreaterEqual(len(re.findall("(?m)^#[a-z]", example)), 4)
-                for i, letter in enumerate("abc", 1):  # Instead of names that this machine does not know.
+                for i, letter in enumerate("abc", 1):  # Replace host names that do not resolve here.
                     example = re.sub(fr"\b{letter}:(?=\d)", f"127.0.0.{i}:", example)
                 identity = {NODE: "node-1", GATEWAY: "gateway-web1", MOUNT: "mount-web1"}[program]
                 example = re.sub("/etc/holdfast/(tls-mount|tls-gateway|tls|https)", f"certs/{identity}", example)

@@ -16,7 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* A child that runs a script and is there to be told: it said so. */
+/* Start a child that runs a script, and wait until it reports that it is ready. */
 static pid_t start(const char *script)
 {
     int fds[2];
@@ -42,7 +42,7 @@ static void reap_all(struct descendants *d)
         descendants_reaped(d, pid);
 }
 
-static void those_from_before_are_none(void **state)
+static void preexisting_children_are_not_descendants(void **state)
 {
     struct descendants d;
     (void)state;
@@ -63,7 +63,8 @@ static void those_from_before_are_none(void **state)
         descendants_reaped(&d, pid);
     }
     assert_false(descendants_are_left(&d));
-    /* What strangers leave behind can't be told from what the command left: better too many. */
+    /* Orphans of unrelated children look like orphans of the command, so both count as
+     * descendants. */
     assert_int_equal(kill(stranger, SIGKILL), 0);
     assert_int_equal(waitpid(stranger, NULL, 0), stranger);
     descendants_reaped(&d, stranger);
@@ -74,7 +75,7 @@ static void those_from_before_are_none(void **state)
     descendants_deinit(&d);
 }
 
-static void nobody_is_told_twice(void **state)
+static void no_process_is_signalled_twice(void **state)
 {
     struct descendants d;
     (void)state;
@@ -84,19 +85,19 @@ static void nobody_is_told_twice(void **state)
     descendants_begin_signal(&d, getpgrp());
     descendants_signal(&d, SIGKILL, 0);
     assert_int_equal(waitpid(-1, NULL, 0), elsewhere);
-    assert_int_equal(waitpid(-1, NULL, WNOHANG), 0); /* Nor whom he has below him. */
+    assert_int_equal(waitpid(-1, NULL, WNOHANG), 0); /* No other process has exited. */
     descendants_signal(&d, SIGKILL, 0);
     pid_t later = start("echo; exec sleep 1000");
     descendants_signal(&d, SIGKILL, 0);
     assert_int_equal(waitpid(-1, NULL, 0), later);
     assert_int_equal(waitpid(-1, NULL, WNOHANG), 0);
-    descendants_begin_signal(&d, -1); /* Of the next one. */
+    descendants_begin_signal(&d, -1); /* Start a new round of signals. */
     descendants_signal(&d, SIGKILL, here);
     reap_all(&d);
     descendants_deinit(&d);
 }
 
-static void who_is_stopped_hears_of_the_loss(void **state)
+static void stopped_process_receives_the_loss_signal(void **state)
 {
     struct descendants d;
     int status;
@@ -108,7 +109,7 @@ static void who_is_stopped_hears_of_the_loss(void **state)
     assert_true(WIFSTOPPED(status));
     assert_false(process_has_pending(pid, SIGTERM));
     assert_int_equal(kill(pid, SIGTERM), 0);
-    assert_true(process_has_pending(pid, SIGTERM)); /* It can't take it. */
+    assert_true(process_has_pending(pid, SIGTERM)); /* A stopped process cannot handle it. */
     assert_false(process_has_pending(pid, SIGINT));
     descendants_stop(&d, SIGTERM, pid);
     assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -118,8 +119,8 @@ static void who_is_stopped_hears_of_the_loss(void **state)
     descendants_deinit(&d);
 }
 
-/* A signal that is blocked waits as well, but for its process' own reasons. */
-static void who_blocks_a_signal_is_not_frozen(void **state)
+/* A blocked signal is also pending, but the process is still running. */
+static void process_that_blocks_a_signal_is_not_frozen(void **state)
 {
     sigset_t set, old;
     (void)state;
@@ -186,10 +187,10 @@ static void unreadable_proc_is_not_an_exit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(those_from_before_are_none),
-        cmocka_unit_test(nobody_is_told_twice),
-        cmocka_unit_test(who_is_stopped_hears_of_the_loss),
-        cmocka_unit_test(who_blocks_a_signal_is_not_frozen),
+        cmocka_unit_test(preexisting_children_are_not_descendants),
+        cmocka_unit_test(no_process_is_signalled_twice),
+        cmocka_unit_test(stopped_process_receives_the_loss_signal),
+        cmocka_unit_test(process_that_blocks_a_signal_is_not_frozen),
         cmocka_unit_test(descendants_are_stopped_without_a_free_descriptor),
         cmocka_unit_test(unreadable_proc_is_not_an_exit),
     };

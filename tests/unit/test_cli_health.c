@@ -14,7 +14,7 @@
 #define NOW_S INT64_C(1800000000)
 #define DAY_S INT64_C(86400)
 
-/* Three nodes that are well; node 1 leads.  Each test makes one thing worse. */
+/* Three healthy nodes; node 1 leads.  Each test introduces one fault. */
 struct cluster {
     struct nodes_report s;
     Hf__Status status[3];
@@ -82,7 +82,7 @@ static void assert_healthy(const struct cluster *c, int64_t own_s)
     json_decref(list);
 }
 
-static void nodes_are_judged(void **state)
+static void unhealthy_nodes_are_reported(void **state)
 {
     struct cluster c;
     (void)state;
@@ -108,7 +108,7 @@ static void nodes_are_judged(void **state)
     assert_problem(&c, "lag", 2, " 9900 ");
 }
 
-static void a_missing_leader_is_told(void **state)
+static void missing_leader_is_reported(void **state)
 {
     struct cluster c;
     (void)state;
@@ -123,7 +123,7 @@ static void a_missing_leader_is_told(void **state)
     assert_problem(&c, "majority", 0, " 1 | 3 ");
 }
 
-static void tables_are_compared(void **state)
+static void digest_mismatch_is_reported(void **state)
 {
     struct cluster c;
     (void)state;
@@ -131,20 +131,20 @@ static void tables_are_compared(void **state)
     c.status[2].digest_lo = 1;
     assert_true(health_tables_differ(&c.s));
     assert_problem(&c, "digests", 0, "digest");
-    c.status[2].applied_index = 99; /* It is behind: nothing can be said. */
+    c.status[2].applied_index = 99; /* Digests at different indexes are not comparable. */
     assert_healthy(&c, 0);
-    c.status[1].tables_differ = true; /* But the nodes compare old ones. */
+    c.status[1].tables_differ = true; /* The nodes themselves compare earlier digests. */
     assert_problem(&c, "digests", 0, "digest");
 }
 
-static void disks_and_certificates_are_judged(void **state)
+static void disk_and_certificate_problems_are_reported(void **state)
 {
     struct cluster c;
     (void)state;
     set_up(&c);
     c.metrics[1][0].value = UINT64_C(9000000000);
     assert_problem(&c, "disk", 2, " 9000 MB");
-    c.status[1].n_metrics = 1; /* Of 0.1.0: its size is not known. */
+    c.status[1].n_metrics = 1; /* Version 0.1.0 does not report the size. */
     assert_healthy(&c, 0);
     c.status[1].n_metrics = 0;
     assert_healthy(&c, 0);
@@ -204,13 +204,13 @@ static void assert_keeper(const struct cluster *c, const char *wanted)
     json_decref(list);
 }
 
-static void what_keeps_the_level_is_told(void **state)
+static void feature_level_blocker_is_reported(void **state)
 {
     struct cluster c;
     (void)state;
     set_up(&c);
     c.status[1].level_held = true;
-    assert_keeper(&c, ""); /* There is none to rise to. */
+    assert_keeper(&c, ""); /* No higher feature level is available. */
     for (unsigned i = 0; i < 3; i++)
         c.status[i].level = 0;
     assert_int_equal(health_level_newest(&c.s), 1);
@@ -230,13 +230,13 @@ static void what_keeps_the_level_is_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nodes_are_judged),
-        cmocka_unit_test(a_missing_leader_is_told),
-        cmocka_unit_test(tables_are_compared),
-        cmocka_unit_test(disks_and_certificates_are_judged),
+        cmocka_unit_test(unhealthy_nodes_are_reported),
+        cmocka_unit_test(missing_leader_is_reported),
+        cmocka_unit_test(digest_mismatch_is_reported),
+        cmocka_unit_test(disk_and_certificate_problems_are_reported),
         cmocka_unit_test(expiry_is_relative_to_the_lifetime),
         cmocka_unit_test(versions_may_differ_for_a_day),
-        cmocka_unit_test(what_keeps_the_level_is_told),
+        cmocka_unit_test(feature_level_blocker_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""`holdfast` as a person meets it: help, "did you mean", and completion in real shells.
+"""Tests the help of `holdfast`, its "did you mean" suggestions, and completion in real shells.
 
     test_cli_help.py PROGRAM [OtherShells]
 
-Exit status: 0 passed; 1 not.  Asks no cluster.  OtherShells tests completion in zsh and fish;
+Exit status: 0 passed; 1 failed.  Needs no cluster.  OtherShells tests completion in zsh and fish;
 tests/interop/case_completion.py runs that.
 """
 import json
@@ -28,7 +28,7 @@ VERBS = [command["command"].split()[1] for command in TABLE["commands"] if comma
 
 
 class Help(unittest.TestCase):
-    def test_each_command(self):
+    def test_each_command_has_help(self):
         whole = run("--help").stdout
         self.assertEqual(run("help").stdout, whole)
         for command in TABLE["commands"]:
@@ -62,7 +62,7 @@ class Help(unittest.TestCase):
                 self.assertEqual(told.stderr.count("\n"), 1)
 
     def test_errors_in_json(self):
-        """Only who asks for it finds something on standard output when there is no answer."""
+        """An error appears on standard output only if the caller requests JSON."""
         for words in (["acquire", "a//b"], ["nonsense"], ["ls", "--nonsense"]):
             bare, told = run(*words, "--json"), run(*words, "--errors")
             self.assertEqual((bare.returncode, bare.stdout), (2, ""))
@@ -71,7 +71,7 @@ class Help(unittest.TestCase):
             self.assertEqual(told.stderr, f"holdfast: {error['error']}\n")
 
 
-# Each line before the cursor, and what is to be offered there.
+# The text before the cursor, and the expected completions.
 LINES = {
     "holdfast ": NAMES,
     "holdfast mem": ["member"],
@@ -101,7 +101,7 @@ _holdfast holdfast "${COMP_WORDS[COMP_CWORD]}" "${COMP_WORDS[COMP_CWORD - 1]}"
 printf '%s\\n' "${COMPREPLY[@]}"
 """
 
-# What the completion system would be given, with its functions in the place of the menu.
+# Stubs replace the zsh completion functions and print the candidates.
 ZSH = """
 compdef() { :; }
 _files() { local f; for f in one*; do [[ $1 != -/ || -d $f ]] && print -r -- $f; done; }
@@ -133,15 +133,15 @@ class Completion(unittest.TestCase):
             with self.subTest(line):
                 self.assertEqual(self.offered([*argv, line], line), sorted(wanted))
 
-    def test_bash(self):
+    def test_bash_completion(self):
         self.check(["bash", "--norc", "-c", BASH, "bash", HOLDFAST])
 
 
 class OtherShells(Completion):
-    def test_zsh(self):
+    def test_zsh_completion(self):
         self.check(["zsh", "-f", "-c", ZSH, "zsh", HOLDFAST])
 
-    def test_fish(self):
+    def test_fish_completion(self):
         self.check(["fish", "--no-config", "-c", 'eval "$argv[1] completion fish" | source; complete -C "$argv[2]"',
                     HOLDFAST])
 

@@ -17,7 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void signals_are_read(void **state)
+static void signal_names_are_parsed(void **state)
 {
     static const struct {
         const char *text;
@@ -56,8 +56,7 @@ static void names_are_joined(void **state)
     }
 }
 
-/* Nothing of this is on a mount, and all of it is told so. */
-static void other_files_are_refused(void **state)
+static void paths_outside_a_mount_are_rejected(void **state)
 {
     char directory[] = "/tmp/hf-unit-XXXXXX", loop[64], self[64];
     static const char *const names[] = {"/", "/etc", "/etc/passwd", "/no/such/directory/x",
@@ -82,7 +81,7 @@ static void other_files_are_refused(void **state)
     assert_int_equal(rmdir(directory), 0);
 }
 
-static void locks_of_directories_cover_what_is_in_them(void **state)
+static void tree_locks_cover_their_descendants(void **state)
 {
     static const struct {
         const char *tree, *lock;
@@ -107,7 +106,7 @@ static void locks_of_directories_cover_what_is_in_them(void **state)
 }
 
 /* PostgreSQL finds the same names: tests/interop/case_postgresql.py. */
-static void tokens_become_options(void **state)
+static void tokens_become_postgresql_options(void **state)
 {
     char job[] = "job", other[] = "Reports/night_2-é";
     const struct place places[] = {{.path = job}, {.path = other}};
@@ -129,7 +128,7 @@ static void tokens_become_options(void **state)
     }
 }
 
-static void statuses_become_codes(void **state)
+static void wait_statuses_map_to_exit_codes(void **state)
 {
     (void)state;
     assert_int_equal(child_exit_code(W_EXITCODE(0, 0)), 0);
@@ -191,18 +190,18 @@ static int run_shell(const char *script)
     return code;
 }
 
-static void a_command_ends(void **state)
+static void exit_status_of_the_command_is_returned(void **state)
 {
     (void)state;
     assert_int_equal(run_shell("exit 0"), 0);
     assert_int_equal(run_shell("exit 42"), 42);
     assert_int_equal(run_shell("kill -KILL $$"), 128 + SIGKILL);
-    /* What it leaves behind is waited for, but its status doesn't count. */
+    /* Background processes are awaited, but their exit status is ignored. */
     assert_int_equal(run_shell("(sleep 0.05; exit 3) & exit 4"), 4);
     assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
 }
 
-static void some_commands_can_not_be_executed(void **state)
+static void exec_failures_are_reported(void **state)
 {
     static const struct {
         const char *name;
@@ -227,8 +226,8 @@ static void some_commands_can_not_be_executed(void **state)
     }
 }
 
-/* Before the command is there a signal is ours, then it is the command's. */
-static void signals_go_where_they_should(void **state)
+/* `holdfast run` handles a signal itself until the command has started. */
+static void signals_are_forwarded_once_the_command_runs(void **state)
 {
     struct rig rig;
     char *words[] = {"sh", "-c", "trap 'exit 9' TERM; echo; while :; do sleep 0.01; done", NULL};
@@ -252,8 +251,8 @@ static void signals_go_where_they_should(void **state)
     (void)close(out);
 }
 
-/* A command, its child, and a grandchild whose parent has ended: all are told. */
-static void a_whole_tree_is_signalled(void **state)
+/* The signal reaches the command, its child and an orphaned grandchild. */
+static void all_descendants_are_signalled(void **state)
 {
     struct rig rig;
     char *words[] = {"sh", "-c",
@@ -273,7 +272,7 @@ static void a_whole_tree_is_signalled(void **state)
     assert_true(orphan > 0 && kill(orphan, 0) == 0);
     child_stop(&rig.child, SIGKILL);
     assert_int_equal(rig_end(&rig), 128 + SIGKILL);
-    assert_int_equal(kill(orphan, 0), -1); /* It became ours. */
+    assert_int_equal(kill(orphan, 0), -1); /* The orphan was reparented to this process. */
     (void)close(fds[0]);
     (void)close(fds[1]);
     (void)close(out);
@@ -282,16 +281,16 @@ static void a_whole_tree_is_signalled(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(signals_are_read),
+        cmocka_unit_test(signal_names_are_parsed),
         cmocka_unit_test(names_are_joined),
-        cmocka_unit_test(other_files_are_refused),
-        cmocka_unit_test(locks_of_directories_cover_what_is_in_them),
-        cmocka_unit_test(tokens_become_options),
-        cmocka_unit_test(statuses_become_codes),
-        cmocka_unit_test(a_command_ends),
-        cmocka_unit_test(some_commands_can_not_be_executed),
-        cmocka_unit_test(signals_go_where_they_should),
-        cmocka_unit_test(a_whole_tree_is_signalled),
+        cmocka_unit_test(paths_outside_a_mount_are_rejected),
+        cmocka_unit_test(tree_locks_cover_their_descendants),
+        cmocka_unit_test(tokens_become_postgresql_options),
+        cmocka_unit_test(wait_statuses_map_to_exit_codes),
+        cmocka_unit_test(exit_status_of_the_command_is_returned),
+        cmocka_unit_test(exec_failures_are_reported),
+        cmocka_unit_test(signals_are_forwarded_once_the_command_runs),
+        cmocka_unit_test(all_descendants_are_signalled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

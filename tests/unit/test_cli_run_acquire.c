@@ -16,14 +16,14 @@
 #define LOCKS        3
 #define REQUESTS_MAX 32u
 
-/* What happens when all that was asked for waits; ends with 0. */
+/* Events that occur once all requests are queued.  A list ends with 0. */
 enum event { FREE_0 = 1, FREE_1, FREE_2, FREE_BOTH, WAIT_ENDS, SESSION_ENDS, SIGNAL };
 
 struct request {
     client_result_cb cb;
     void *arg;
     uint64_t wait_ms;
-    unsigned lock, n; /* The first one, and how many. */
+    unsigned lock, n; /* The first lock and the number of locks. */
     bool is_pool;
     bool canceled;
     char owner[CLI_OWNER_BYTES];
@@ -32,12 +32,12 @@ struct request {
 static struct {
     bool taken[LOCKS];
     const enum event *events;
-    struct request requests[REQUESTS_MAX]; /* Without an answer, in their order. */
+    struct request requests[REQUESTS_MAX]; /* Pending requests, oldest first. */
     unsigned n;
-    uint64_t token;                  /* Of the last grant. */
-    char said[64];                   /* Locks that were asked for, released, ... */
-    char owners[2][CLI_OWNER_BYTES]; /* Of the first and the last request. */
-    int holds_fail;                  /* run_hold_begin() does, so many times. */
+    uint64_t token;                  /* Token of the last grant. */
+    char said[64];                   /* Trace of requests and releases. */
+    char owners[2][CLI_OWNER_BYTES]; /* Owners of the first and the last request. */
+    int holds_fail;                  /* Number of run_hold_begin() calls that fail. */
     bool leases;
     bool has_pools; /* The cluster is at level 5 or above. */
 } fake;
@@ -48,7 +48,7 @@ static void say(const char *format, unsigned lock)
     (void)snprintf(fake.said + n, sizeof fake.said - n, format, lock);
 }
 
-/* ---- In the place of the client library, and of the rest of the program ------------------ */
+/* ---- Stubs for the client library and the rest of the program ---------------------------- */
 
 int client_command(struct client *c,
                    const Hf__Command *command,
@@ -95,7 +95,7 @@ void cli_make_owner(char out[CLI_OWNER_BYTES])
     (void)snprintf(out, CLI_OWNER_BYTES, "owner %u", n++);
 }
 
-/* Answer the oldest request for a lock; `lock` LOCKS: for any. */
+/* Complete the oldest request for `lock`, or for any lock if `lock` is LOCKS. */
 static void answer(unsigned lock, uint32_t code)
 {
     unsigned i = 0;
@@ -122,7 +122,7 @@ static void answer(unsigned lock, uint32_t code)
 
 static void happen(struct cli *cli, enum event event)
 {
-    assert_int_not_equal(event, 0); /* It waits for what never comes. */
+    assert_int_not_equal(event, 0); /* Without another event the wait would never finish. */
     if (event <= FREE_2) {
         answer((unsigned)(event - FREE_0), LOCK_OK);
     } else if (event == FREE_BOTH) {
@@ -234,12 +234,12 @@ void run_release(struct run *r)
 /* ---- Cases ------------------------------------------------------------------------------- */
 
 struct trial {
-    const char *taken; /* "110": the first two locks are. */
+    const char *taken; /* "110": the first two locks are held. */
     enum event events[4];
     bool all, no_wait, leases, has_pools;
     int holds_fail;
     int code;
-    int first; /* The lock that it gets; -1 = none. */
+    int first; /* The lock that is acquired; -1 = none. */
     const char *said;
 };
 
@@ -284,14 +284,14 @@ static void check_trial(const struct trial *c)
         assert_int_equal(r.n, c->all ? LOCKS : 1);
         assert_int_not_equal(r.token, 0);
     }
-    for (unsigned i = 0; i < fake.n; i++) /* The lines are left. */
+    for (unsigned i = 0; i < fake.n; i++) /* All remaining waits are canceled. */
         assert_true(fake.requests[i].canceled);
     while (fake.n > 0)
         answer(LOCKS, LOCK_CANCELED);
     assert_true(TAILQ_EMPTY(&r.requests));
 }
 
-static void any_one_is_taken(void **state)
+static void any_mode_acquires_one_lock(void **state)
 {
     static const struct trial trials[] = {
         {"000", {0}, .first = 0, .said = "?0 "},
@@ -306,14 +306,14 @@ static void any_one_is_taken(void **state)
          .code = 130,
          .first = -1,
          .said = "?0 ?1 ?2 w0 w1 w2 settle "},
-        /* Two at a time: the first that is told counts. */
+        /* If two locks are granted together, the first response wins. */
         {"111", {FREE_BOTH}, .first = 1, .said = "?0 ?1 ?2 w0 w1 w2 -0 "},
         {"111", {SESSION_ENDS, FREE_1}, .first = 1, .said = "?0 ?1 ?2 w0 w1 w2 ?0 ?1 ?2 w0 w1 w2 "},
         /* A current cluster needs one request. */
         {"110", {0}, .has_pools = true, .first = 2, .said = "w0 "},
         {"111", {0}, .has_pools = true, .no_wait = true, .code = 75, .first = -1, .said = "?0 "},
         {"111", {SESSION_ENDS, FREE_1}, .has_pools = true, .first = 1, .said = "w0 w0 "},
-        /* Granted while we slept. */
+        /* Granted while the process was suspended. */
         {"011", {0}, .holds_fail = 1, .first = 0, .said = "?0 release ?0 "},
     };
     (void)state;
@@ -321,8 +321,8 @@ static void any_one_is_taken(void **state)
         check_trial(&trials[i]);
 }
 
-/* Whatever status the caller wants for that: without a lock nothing may run. */
-static void no_lock_is_no_success(void **state)
+/* This holds for any exit status that the caller chooses for a conflict. */
+static void command_never_runs_without_a_lock(void **state)
 {
     const struct trial c = {"111", {0}, .no_wait = true, .first = -1, .said = "?0 ?1 ?2 "};
     (void)state;
@@ -331,7 +331,7 @@ static void no_lock_is_no_success(void **state)
     busy_status = EXIT_TIMED_OUT;
 }
 
-static void all_are_taken(void **state)
+static void all_mode_acquires_every_lock(void **state)
 {
     static const struct trial trials[] = {
         {"000", {0}, .all = true, .first = 0, .said = "w0 "},
@@ -344,9 +344,9 @@ static void all_are_taken(void **state)
         check_trial(&trials[i]);
 }
 
-/* A lease may have been granted without an answer: its owner gets it again.  What hung on a session
- * that has ended is no hold for the next one. */
-static void owners_fit(void **state)
+/* The response to a lease grant may have been lost, so the retry uses the same owner.  A hold of an
+ * expired session must not be reused, so the owner changes. */
+static void only_leases_keep_their_owner_in_a_new_session(void **state)
 {
     struct trial c = {
         "111", {SESSION_ENDS, FREE_1}, .first = 1, .said = "?0 ?1 ?2 w0 w1 w2 ?0 ?1 ?2 w0 w1 w2 "};
@@ -362,10 +362,10 @@ static void owners_fit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(any_one_is_taken),
-        cmocka_unit_test(no_lock_is_no_success),
-        cmocka_unit_test(all_are_taken),
-        cmocka_unit_test(owners_fit),
+        cmocka_unit_test(any_mode_acquires_one_lock),
+        cmocka_unit_test(command_never_runs_without_a_lock),
+        cmocka_unit_test(all_mode_acquires_every_lock),
+        cmocka_unit_test(only_leases_keep_their_owner_in_a_new_session),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-static void durations_are_read(void **state)
+static void durations_are_parsed(void **state)
 {
     static const struct {
         const char *text;
@@ -34,7 +34,7 @@ static void durations_are_read(void **state)
         {"1", 0, 1000},
         {"1x", -EINVAL, 0},
         {"1s ", -EINVAL, 0},
-        {"1s1m", -EINVAL, 0}, /* The wrong way round. */
+        {"1s1m", -EINVAL, 0}, /* Units in the wrong order. */
         {"1s1s", -EINVAL, 0},
         {"1m30", -EINVAL, 0},
         {"18446744073709551615", -EINVAL, 0},
@@ -51,7 +51,7 @@ static void durations_are_read(void **state)
     }
 }
 
-static void durations_are_written(void **state)
+static void durations_are_formatted(void **state)
 {
     char out[32];
     (void)state;
@@ -66,7 +66,7 @@ static void durations_are_written(void **state)
     assert_string_equal(text_of_wall(UINT64_C(1795501201123), out), "2026-11-24T06:20:01Z");
 }
 
-static void numbers_are_whole_and_fit(void **state)
+static void numbers_must_be_integers_in_range(void **state)
 {
     uint64_t value = 7;
     (void)state;
@@ -79,8 +79,8 @@ static void numbers_are_whole_and_fit(void **state)
     assert_int_equal(text_number(" 1", &value), -EINVAL);
 }
 
-/* A lock's name may hold anything; a terminal must not obey it. */
-static void strange_bytes_are_escaped(void **state)
+/* A lock name can contain any bytes, which the terminal must not interpret. */
+static void unsafe_bytes_are_escaped(void **state)
 {
     static const struct {
         const char *in, *out;
@@ -96,8 +96,8 @@ static void strange_bytes_are_escaped(void **state)
         {"\xff\xfe", "\\xff\\xfe"},
         {"\xc0\xaf", "\\xc0\\xaf"},                      /* Overlong. */
         {"\xed\xa0\x80", "\\xed\\xa0\\x80"},             /* Surrogate. */
-        {"\xe2\x82", "\\xe2\\x82"},                      /* Cut off. */
-        {"a\xe2\x80\xaetxt.b", "a\\xe2\\x80\\xaetxt.b"}, /* Turns the direction. */
+        {"\xe2\x82", "\\xe2\\x82"},                      /* Truncated. */
+        {"a\xe2\x80\xaetxt.b", "a\\xe2\\x80\\xaetxt.b"}, /* Bidirectional override. */
         {"\xf0\x9f\x94\x92", "\xf0\x9f\x94\x92"},
     };
     (void)state;
@@ -126,7 +126,7 @@ assert_cell(const char *value, size_t width, enum text_width_cut cut, const char
     buf_deinit(&out);
 }
 
-static void cells_have_their_width(void **state)
+static void cells_have_the_requested_width(void **state)
 {
     (void)state;
     assert_cell("job", 5, TEXT_CUT_END, "job  ");
@@ -141,8 +141,8 @@ static void cells_have_their_width(void **state)
     assert_cell("xy", 1, TEXT_CUT_END, "…");
 }
 
-/* Neither commands for the terminal, nor what makes a name read like another one. */
-static void cells_are_harmless(void **state)
+/* Cells contain neither terminal commands nor characters that disguise a name. */
+static void cells_contain_no_control_characters(void **state)
 {
     (void)state;
     assert_cell("a\x1b[2Jb", 10, TEXT_CUT_END, "a\\x1b[2Jb ");
@@ -187,9 +187,12 @@ static void tables_fit_the_width(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(durations_are_read),        cmocka_unit_test(durations_are_written),
-        cmocka_unit_test(numbers_are_whole_and_fit), cmocka_unit_test(strange_bytes_are_escaped),
-        cmocka_unit_test(cells_have_their_width),    cmocka_unit_test(cells_are_harmless),
+        cmocka_unit_test(durations_are_parsed),
+        cmocka_unit_test(durations_are_formatted),
+        cmocka_unit_test(numbers_must_be_integers_in_range),
+        cmocka_unit_test(unsafe_bytes_are_escaped),
+        cmocka_unit_test(cells_have_the_requested_width),
+        cmocka_unit_test(cells_contain_no_control_characters),
         cmocka_unit_test(tables_fit_the_width),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,7 +21,7 @@
 
 /* ---- Keys ------------------------------------------------------------------------------- */
 
-static void keys_are_read(void **state)
+static void key_presses_are_decoded(void **state)
 {
     static const struct {
         const char *bytes;
@@ -45,7 +45,7 @@ static void keys_are_read(void **state)
     }
 }
 
-/* ---- The board -------------------------------------------------------------------------- */
+/* ---- The model -------------------------------------------------------------------------- */
 
 static Hf__Event event(uint32_t type, const char *path, const char *owner, uint64_t token)
 {
@@ -68,7 +68,7 @@ happen(struct top_model *b, uint32_t type, const char *path, const char *owner, 
     top_model_apply_event(b, &e, NOW_MS, false);
 }
 
-/* One who waits has his name's first letter for his session. */
+/* A waiter's session id is the first letter of its name. */
 static void
 wait_for(struct top_model *b, uint32_t type, const char *path, const char *owner, uint64_t token)
 {
@@ -79,7 +79,7 @@ wait_for(struct top_model *b, uint32_t type, const char *path, const char *owner
     top_model_apply_event(b, &e, NOW_MS, false);
 }
 
-/* "job: a b | c": who holds it and who waits; "" without any lock. */
+/* The format is "job: a b | c" for holders a and b and waiter c, or "" for no locks. */
 static void assert_board(struct top_model *b, const char *wanted)
 {
     struct buf out = BUF_INIT;
@@ -100,7 +100,7 @@ static void assert_board(struct top_model *b, const char *wanted)
     buf_deinit(&out);
 }
 
-static void events_keep_it_up(void **state)
+static void events_update_the_model(void **state)
 {
     struct top_model b;
     (void)state;
@@ -120,11 +120,12 @@ static void events_keep_it_up(void **state)
     Hf__Event moved = event(LOCK_EFFECT_RENAMED, "job", "b", 3);
     moved.path2 = pack_binary(bytes_str("work"));
     top_model_apply_event(&b, &moved, NOW_MS, false);
-    assert_board(&b, "another: x; job:; work: b"); /* It was taken in the last minute. */
+    /* "job" stays listed because it was acquired in the last minute. */
+    assert_board(&b, "another: x; job:; work: b");
     assert_int_equal(b.n_taken, 3);
     happen(&b, LOCK_EFFECT_SESSION_ENDED, "", "", 0);
     top_model_refresh(&b, NOW_MS + 61000);
-    assert_int_equal(b.n_by_name, 2); /* That is over. */
+    assert_int_equal(b.n_by_name, 2); /* The minute has passed. */
     assert_int_equal(b.n_taken, 0);
     top_model_deinit(&b);
 }
@@ -197,8 +198,8 @@ static void list_lock(struct top_model *b, const char *path, const char *owner, 
     list_noted(b, path, owner, token, "");
 }
 
-/* A list is older than events that came while it was on its way: these count once more. */
-static void an_old_list_does_no_harm(void **state)
+/* Events that arrive while a list request is in flight are applied again on top of the list. */
+static void stale_list_does_not_undo_events(void **state)
 {
     struct top_model b;
     (void)state;
@@ -215,7 +216,7 @@ static void an_old_list_does_no_harm(void **state)
     top_model_list_end(&b);
     assert_board(&b, "job: b");
     assert_int_equal(b.n_taken, 1); /* Once. */
-    /* And a newer one than events that are late. */
+    /* The list can also be newer than a delayed event. */
     list_lock(&b, "job", "c", 3);
     top_model_apply_event(&b, &granted, NOW_MS, false);
     happen(&b, LOCK_EFFECT_ENDED, "job", "b", 2);
@@ -224,8 +225,8 @@ static void an_old_list_does_no_harm(void **state)
     top_model_deinit(&b);
 }
 
-/* After a gap, what is neither in the list nor in events since is gone. */
-static void a_list_ends_what_it_lacks(void **state)
+/* A lock is removed if neither the list nor a later event mentions it. */
+static void list_after_a_gap_removes_missing_locks(void **state)
 {
     struct top_model b;
     (void)state;
@@ -240,8 +241,7 @@ static void a_list_ends_what_it_lacks(void **state)
     top_model_deinit(&b);
 }
 
-/* Where events don't tell enough, the cluster is asked. */
-static void parts_make_it_unsure(void **state)
+static void ambiguous_events_trigger_a_query(void **state)
 {
     struct top_model b;
     (void)state;
@@ -258,8 +258,8 @@ static void parts_make_it_unsure(void **state)
     top_model_deinit(&b);
 }
 
-/* Notes are in no event: they are asked for where somebody looks, unless locks change hands too fast. */
-static void notes_are_asked_for(void **state)
+/* Events carry no notes, so notes are queried unless the holders change too quickly. */
+static void notes_of_visible_locks_are_queried(void **state)
 {
     struct top_model b;
     (void)state;
@@ -313,7 +313,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* The line without attributes and blanks at its end; each has exactly the width. */
+/* Check the line's width, and return it without attributes and trailing spaces. */
 static void read_line(const struct buf *line, size_t width, char out[512])
 {
     size_t n = 0;
@@ -364,7 +364,7 @@ static void fill(struct screen *s)
     wait_for(&s->board, LOCK_EFFECT_QUEUED, "quiet", "dora", 0);
 }
 
-static void the_picture(void **state)
+static void screen_is_rendered(void **state)
 {
     struct screen *s = *state;
     fill(s);
@@ -391,8 +391,8 @@ static void the_picture(void **state)
     assert_screen(s, 3, 1, (const char *[]){"al…"});
 }
 
-/* They have a column from the first one that is seen, if there is room. */
-static void noted(void **state)
+/* The column appears with the first visible note, if the screen is wide enough. */
+static void notes_get_a_column(void **state)
 {
     struct screen *s = *state;
     list_noted(&s->board, "job", "ann", 1, "a\x1b[2J\xe9\x83\xa8");
@@ -412,13 +412,13 @@ static void noted(void **state)
                       "job            0s      ann           a\\x1b[2J\xe9\x83\xa8",
                       "most often taken   q quit   h help   / search",
                   });
-    assert_int_equal(type(s, "/2j"), TOP_SORT); /* It is looked for, too. */
+    assert_int_equal(type(s, "/2j"), TOP_SORT); /* The search also covers notes. */
     top_view_sort(&s->view, &s->board);
     assert_int_equal(s->view.n, 1);
 }
 
-/* Before the list has come whole, and without any lock. */
-static void nothing_to_show(void **state)
+/* The screen is empty while the list is incomplete, and when there are no locks. */
+static void empty_screen_is_rendered(void **state)
 {
     struct screen *s = *state;
     s->news.reading = true;
@@ -442,11 +442,11 @@ static void nothing_to_show(void **state)
                   });
 }
 
-static void searching(void **state)
+static void search_filters_the_locks(void **state)
 {
     struct screen *s = *state;
     fill(s);
-    assert_int_equal(type(s, "/DOR"), TOP_SORT); /* Of an owner; capitals don't count. */
+    assert_int_equal(type(s, "/DOR"), TOP_SORT); /* Search by owner, ignoring case. */
     assert_screen(s, 80, 6,
                   (const char *[]){
                       "all is well",
@@ -463,7 +463,7 @@ static void searching(void **state)
     assert_int_equal(type(s, "q"), TOP_QUIT);
 }
 
-static void moving(void **state)
+static void navigation_keys_move_through_the_list(void **state)
 {
     struct screen *s = *state;
     char name[16], line[512];
@@ -488,8 +488,8 @@ static void moving(void **state)
     }
 }
 
-/* Of more than the cluster lists, the number is right all the same, and events don't settle it. */
-static void more_than_are_listed(void **state)
+/* The cluster lists only some of the waiters, so events alone cannot maintain the count. */
+static void truncated_list_shows_the_total_count(void **state)
 {
     struct screen *s = *state;
     Hf__Node node = HF__NODE__INIT;
@@ -516,8 +516,8 @@ static void more_than_are_listed(void **state)
     assert_false(TAILQ_EMPTY(&s->board.stale));
 }
 
-/* Of many who share or wait, some stand for all, unless it is the only lock. */
-static void crowds(void **state)
+/* The lists are not abbreviated if only one lock is shown. */
+static void long_holder_and_waiter_lists_are_abbreviated(void **state)
 {
     struct screen *s = *state;
     happen(&s->board, LOCK_EFFECT_GRANTED, "a", "x", 1);
@@ -544,22 +544,23 @@ static void crowds(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_are_read),
-        cmocka_unit_test(events_keep_it_up),
+        cmocka_unit_test(key_presses_are_decoded),
+        cmocka_unit_test(events_update_the_model),
         cmocka_unit_test(removed_files_are_not_shown),
         cmocka_unit_test(a_rename_with_waiters_needs_a_query),
         cmocka_unit_test(only_the_prefix_is_shown),
-        cmocka_unit_test(an_old_list_does_no_harm),
-        cmocka_unit_test(a_list_ends_what_it_lacks),
-        cmocka_unit_test(parts_make_it_unsure),
-        cmocka_unit_test(notes_are_asked_for),
-        cmocka_unit_test_setup_teardown(the_picture, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(noted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(nothing_to_show, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(searching, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(moving, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(crowds, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(more_than_are_listed, set_up, tear_down),
+        cmocka_unit_test(stale_list_does_not_undo_events),
+        cmocka_unit_test(list_after_a_gap_removes_missing_locks),
+        cmocka_unit_test(ambiguous_events_trigger_a_query),
+        cmocka_unit_test(notes_of_visible_locks_are_queried),
+        cmocka_unit_test_setup_teardown(screen_is_rendered, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(notes_get_a_column, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(empty_screen_is_rendered, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(search_filters_the_locks, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(navigation_keys_move_through_the_list, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(long_holder_and_waiter_lists_are_abbreviated, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(truncated_list_shows_the_total_count, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

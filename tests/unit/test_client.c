@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void an_acquire_is_answered_with_a_safe_deadline(void **state)
+static void acquire_returns_a_safe_deadline(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -26,7 +26,7 @@ static void an_acquire_is_answered_with_a_safe_deadline(void **state)
     harness_deinit(&h);
 }
 
-static void results_are_acknowledged_and_numbers_grow(void **state)
+static void results_are_acknowledged_and_sequence_numbers_increase(void **state)
 {
     struct harness h;
     struct outcome o[50];
@@ -46,14 +46,14 @@ static void results_are_acknowledged_and_numbers_grow(void **state)
     harness_deinit(&h);
 }
 
-static void a_follower_names_the_leader(void **state)
+static void follower_redirects_to_the_leader(void **state)
 {
     struct harness h;
     struct outcome o;
     (void)state;
     harness_init(&h, 3);
     harness_lead(&h, 2);
-    harness_client(&h, 1, 3000); /* Knows the follower only. */
+    harness_client(&h, 1, 3000); /* The client knows only the follower. */
     harness_acquire(&h, 0, 0, 2000, &o);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, 0);
@@ -62,7 +62,7 @@ static void a_follower_names_the_leader(void **state)
     harness_deinit(&h);
 }
 
-static void a_leader_that_steps_down_is_left(void **state)
+static void client_leaves_a_leader_that_steps_down(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -71,7 +71,7 @@ static void a_leader_that_steps_down_is_left(void **state)
     harness_client(&h, 7, 3000);
     harness_acquire(&h, 0, 0, 2000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    harness_lead(&h, 1); /* Commands to the first are refused now: NOT_LEADER. */
+    harness_lead(&h, 1); /* The first node now rejects commands with NOT_LEADER. */
     for (int i = 0; i < 3; i++) {
         harness_acquire(&h, 0, 0, 2000, &o);
         RUN_UNTIL(&h, o.n == 1);
@@ -83,7 +83,7 @@ static void a_leader_that_steps_down_is_left(void **state)
     harness_deinit(&h);
 }
 
-/* Nobody says who leads but the answer to a ping. */
+/* Only the response to a ping identifies the leader. */
 static bool
 answer_pings_only(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -93,9 +93,9 @@ answer_pings_only(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__C
            frame->body_case != HF__CLIENT_FRAME__BODY_HELLO;
 }
 
-/* As a mount that has been there since before the other nodes, and had nothing to ask when one of them took the
- * lead: a ping's answer names that one, but not where it is. */
-static void a_leader_that_was_no_member_yet_is_found(void **state)
+/* An idle mount connected before the other nodes joined, and one of them now leads.  The ping
+ * response has the leader's id but not its address. */
+static void leader_that_joined_later_is_discovered(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -110,11 +110,11 @@ static void a_leader_that_was_no_member_yet_is_found(void **state)
     harness_acquire(&h, 0, 0, 5000, &o);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, 0);
-    assert_true(h.nodes[0].n_connections <= 3); /* It was asked once more, not again and again. */
+    assert_true(h.nodes[0].n_connections <= 3); /* Only one more request was needed. */
     harness_deinit(&h);
 }
 
-/* Executes, then breaks the connection instead of answering: once. */
+/* Execute one command, then close the connection instead of responding. */
 static bool
 execute_and_reset(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -133,7 +133,7 @@ static struct {
     bool busy;
 } window;
 
-/* The first command is refused for load as long as `busy`; measures how far the rest gets. */
+/* Reject the first command while `busy` is set, and record how far later commands get. */
 static bool
 refuse_the_first(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -149,9 +149,9 @@ refuse_the_first(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Co
     return true;
 }
 
-/* The cluster keeps 4096 results behind the oldest unanswered one, and refuses more.  The last 512
- * numbers are for what keeps or ends holds. */
-static void numbers_stay_within_what_the_cluster_keeps(void **state)
+/* The cluster keeps 4096 results after the oldest unanswered command and rejects further commands.
+ * The last 512 numbers are reserved for commands that renew or release holds. */
+static void sequence_numbers_stay_within_the_result_window(void **state)
 {
     enum { N = 5000 };
     struct harness h;
@@ -179,7 +179,7 @@ static void numbers_stay_within_what_the_cluster_keeps(void **state)
     free(o);
 }
 
-static void a_lost_answer_is_asked_for_again_and_executed_once(void **state)
+static void command_with_a_lost_response_is_retried_and_executed_once(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -198,7 +198,7 @@ static void a_lost_answer_is_asked_for_again_and_executed_once(void **state)
     harness_deinit(&h);
 }
 
-static void the_next_leader_is_found_at_once_when_one_dies(void **state)
+static void new_leader_is_found_immediately_after_a_crash(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -207,7 +207,7 @@ static void the_next_leader_is_found_at_once_when_one_dies(void **state)
     harness_client(&h, 7, 3000);
     harness_acquire(&h, 0, 0, 2000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    h.nodes[0].down = true; /* Killed: and no new leader yet. */
+    h.nodes[0].down = true; /* The leader is killed and has no successor yet. */
     h.nodes[1].leader_id = h.nodes[2].leader_id = 0;
     h.nodes[1].leader_address[0] = h.nodes[2].leader_address[0] = '\0';
     fake_node_reset(&h.nodes[0]);
@@ -223,7 +223,7 @@ static void the_next_leader_is_found_at_once_when_one_dies(void **state)
     harness_deinit(&h);
 }
 
-static void a_silent_leader_is_noticed(void **state)
+static void unresponsive_leader_is_detected(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -232,7 +232,7 @@ static void a_silent_leader_is_noticed(void **state)
     harness_client(&h, 7, 3000);
     harness_acquire(&h, 0, 0, 2000, &o);
     RUN_UNTIL(&h, o.n == 1);
-    h.nodes[0].mute = true; /* As SIGSTOP: the connection stays. */
+    h.nodes[0].mute = true; /* As with SIGSTOP, the connection stays open. */
     harness_acquire(&h, 0, 0, 5000, &o);
     harness_lead(&h, 1);
     uint64_t start = clock_boot_ns(clock_system());
@@ -255,7 +255,7 @@ busy_thrice(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command
     return true;
 }
 
-static void busy_is_tried_again_until_the_deadline(void **state)
+static void busy_response_is_retried_until_the_deadline(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -274,7 +274,7 @@ static void busy_is_tried_again_until_the_deadline(void **state)
     assert_int_equal(o.status, -EBUSY);
     assert_true(1000000 - n_busy < 40);
     n_busy = 0;
-    harness_acquire(&h, 0, 0, 2000, &o); /* Refused ones leave nothing behind. */
+    harness_acquire(&h, 0, 0, 2000, &o); /* Rejected commands leave no pending state. */
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(fake_find(&h.cluster, LOCK_OP_ACQUIRE, 1)->ack_seq + 1,
                      fake_find(&h.cluster, LOCK_OP_ACQUIRE, 1)->seq);
@@ -290,7 +290,7 @@ static struct {
     unsigned n;
 } held;
 
-/* Keeps acquires without an answer. */
+/* Withhold the responses to acquires. */
 static bool
 hold_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -304,7 +304,7 @@ hold_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comma
     return true;
 }
 
-static void a_grant_that_nobody_waits_for_is_released(void **state)
+static void orphaned_grant_is_released(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -316,7 +316,7 @@ static void a_grant_that_nobody_waits_for_is_released(void **state)
     harness_acquire(&h, 60000, 0, 100, &o);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, -ETIMEDOUT);
-    h.nodes[0].script = NULL; /* From now on it is executed: by the repetition. */
+    h.nodes[0].script = NULL; /* The next retry is executed. */
     RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RELEASE, 0) != NULL);
     const struct fake_executed *acquire = fake_find(&h.cluster, LOCK_OP_ACQUIRE, 0);
     assert_int_equal(acquire->seq, held.seq);
@@ -326,8 +326,9 @@ static void a_grant_that_nobody_waits_for_is_released(void **state)
     harness_deinit(&h);
 }
 
-/* However many they are: a hold on the session that nobody knows of would stay as long as that. */
-static void no_orphan_is_forgotten(void **state)
+/* An orphan is a grant whose caller has timed out.  If the client forgot one, the lock would stay
+ * held for the life of the session. */
+static void all_orphaned_grants_are_released(void **state)
 {
     enum { ORPHANS = 1030 };
     struct harness h;
@@ -357,7 +358,7 @@ static void no_orphan_is_forgotten(void **state)
         n_answered += o[i].n == 1 && o[i].status == -ETIMEDOUT;
     assert_int_equal(n_answered, ORPHANS);
     h.nodes[0].script = NULL;
-    /* They are asked for a few at a time, not all at once. */
+    /* The client retries them in small batches. */
     for (int i = 0; i < 600 && client_info(h.client).n_pending > 0; i++)
         harness_run_ms(&h, 100);
     while (fake_find(&h.cluster, LOCK_OP_RELEASE, n_released) != NULL)
@@ -366,9 +367,9 @@ static void no_orphan_is_forgotten(void **state)
     harness_deinit(&h);
 }
 
-/* The owner asks again before the fate of its first request is known.  It must not be given the
- * orphan's hold, which is about to be released. */
-static void the_owner_of_an_orphan_waits_for_its_end(void **state)
+/* The owner sends a second acquire while the outcome of the first is unknown.  It must not receive
+ * the orphaned hold, which is about to be released. */
+static void acquire_waits_for_the_release_of_its_owners_orphan(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -395,8 +396,8 @@ static void the_owner_of_an_orphan_waits_for_its_end(void **state)
     harness_deinit(&h);
 }
 
-/* Nobody answers at all: no node, then no session. */
-static void without_a_node_time_runs_out(void **state)
+/* No node responds, so no session opens. */
+static void request_times_out_without_a_reachable_node(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -429,7 +430,7 @@ send_garbage(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comman
     return true;
 }
 
-static void garbage_ends_the_connection_only(void **state)
+static void malformed_frame_closes_only_the_connection(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -444,7 +445,7 @@ static void garbage_ends_the_connection_only(void **state)
     harness_deinit(&h);
 }
 
-static void another_protocol_version_is_said(void **state)
+static void protocol_version_mismatch_is_reported(void **state)
 {
     struct harness h;
     struct outcome o = {0};
@@ -471,7 +472,7 @@ no_quorum_twice(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Com
     return true;
 }
 
-static void a_query_is_asked_again(void **state)
+static void query_is_retried(void **state)
 {
     struct harness h;
     struct outcome o = {0};
@@ -494,8 +495,8 @@ static void a_query_is_asked_again(void **state)
     harness_deinit(&h);
 }
 
-/* A pinned client asks that very node, whoever leads; a follower answers queries. */
-static void a_pinned_client_stays(void **state)
+/* The client ignores which node leads, and a follower answers its queries. */
+static void pinned_client_stays_on_its_node(void **state)
 {
     struct harness h;
     struct outcome o = {0};
@@ -531,7 +532,7 @@ static bool snapshot(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf
     return true;
 }
 
-static void admin_requests_are_not_repeated_when_they_may_be_done(void **state)
+static void admin_request_with_an_unknown_outcome_is_not_retried(void **state)
 {
     struct harness h;
     struct outcome o = {0};
@@ -553,7 +554,7 @@ static void admin_requests_are_not_repeated_when_they_may_be_done(void **state)
     harness_deinit(&h);
 }
 
-static void mistakes_are_refused_at_once(void **state)
+static void invalid_requests_are_rejected_immediately(void **state)
 {
     struct harness h;
     Hf__Command command = HF__COMMAND__INIT;
@@ -580,8 +581,8 @@ static void mistakes_are_refused_at_once(void **state)
     harness_deinit(&h);
 }
 
-/* An old node would skip the field that it does not know, and do the rest. */
-static void what_is_too_new_for_the_nodes_is_not_sent(void **state)
+/* An old node would ignore the unknown field and execute the rest of the command. */
+static void command_above_the_feature_level_is_not_sent(void **state)
 {
     struct harness h;
     struct outcome o = {.status = 1};
@@ -590,7 +591,7 @@ static void what_is_too_new_for_the_nodes_is_not_sent(void **state)
     harness_init(&h, 1);
     harness_client(&h, 1, 3000);
     command.op = LOCK_OP_ACQUIRE;
-    command.level = 1; /* The first field that is not of level 0. */
+    command.level = 1; /* The first field that needs a feature level above 0. */
     assert_int_equal(client_command(h.client, &command, 2000, harness_on_result, &o, NULL), 0);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, -EOPNOTSUPP);
@@ -637,7 +638,7 @@ static void a_command_is_retried_if_a_node_behind_the_feature_level_rejects_it(v
     harness_deinit(&h);
 }
 
-static void few_on_the_wire_the_rest_in_line(void **state)
+static void requests_above_the_in_flight_limit_are_queued(void **state)
 {
     struct harness h;
     struct outcome o[20];
@@ -663,29 +664,29 @@ static void few_on_the_wire_the_rest_in_line(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_acquire_is_answered_with_a_safe_deadline),
-        cmocka_unit_test(results_are_acknowledged_and_numbers_grow),
-        cmocka_unit_test(a_follower_names_the_leader),
-        cmocka_unit_test(a_leader_that_steps_down_is_left),
-        cmocka_unit_test(a_leader_that_was_no_member_yet_is_found),
-        cmocka_unit_test(numbers_stay_within_what_the_cluster_keeps),
-        cmocka_unit_test(a_lost_answer_is_asked_for_again_and_executed_once),
-        cmocka_unit_test(the_next_leader_is_found_at_once_when_one_dies),
-        cmocka_unit_test(a_silent_leader_is_noticed),
-        cmocka_unit_test(busy_is_tried_again_until_the_deadline),
-        cmocka_unit_test(a_grant_that_nobody_waits_for_is_released),
-        cmocka_unit_test(no_orphan_is_forgotten),
-        cmocka_unit_test(the_owner_of_an_orphan_waits_for_its_end),
-        cmocka_unit_test(without_a_node_time_runs_out),
-        cmocka_unit_test(garbage_ends_the_connection_only),
-        cmocka_unit_test(another_protocol_version_is_said),
-        cmocka_unit_test(a_query_is_asked_again),
-        cmocka_unit_test(a_pinned_client_stays),
-        cmocka_unit_test(admin_requests_are_not_repeated_when_they_may_be_done),
-        cmocka_unit_test(mistakes_are_refused_at_once),
-        cmocka_unit_test(what_is_too_new_for_the_nodes_is_not_sent),
+        cmocka_unit_test(acquire_returns_a_safe_deadline),
+        cmocka_unit_test(results_are_acknowledged_and_sequence_numbers_increase),
+        cmocka_unit_test(follower_redirects_to_the_leader),
+        cmocka_unit_test(client_leaves_a_leader_that_steps_down),
+        cmocka_unit_test(leader_that_joined_later_is_discovered),
+        cmocka_unit_test(sequence_numbers_stay_within_the_result_window),
+        cmocka_unit_test(command_with_a_lost_response_is_retried_and_executed_once),
+        cmocka_unit_test(new_leader_is_found_immediately_after_a_crash),
+        cmocka_unit_test(unresponsive_leader_is_detected),
+        cmocka_unit_test(busy_response_is_retried_until_the_deadline),
+        cmocka_unit_test(orphaned_grant_is_released),
+        cmocka_unit_test(all_orphaned_grants_are_released),
+        cmocka_unit_test(acquire_waits_for_the_release_of_its_owners_orphan),
+        cmocka_unit_test(request_times_out_without_a_reachable_node),
+        cmocka_unit_test(malformed_frame_closes_only_the_connection),
+        cmocka_unit_test(protocol_version_mismatch_is_reported),
+        cmocka_unit_test(query_is_retried),
+        cmocka_unit_test(pinned_client_stays_on_its_node),
+        cmocka_unit_test(admin_request_with_an_unknown_outcome_is_not_retried),
+        cmocka_unit_test(invalid_requests_are_rejected_immediately),
+        cmocka_unit_test(command_above_the_feature_level_is_not_sent),
         cmocka_unit_test(a_command_is_retried_if_a_node_behind_the_feature_level_rejects_it),
-        cmocka_unit_test(few_on_the_wire_the_rest_in_line),
+        cmocka_unit_test(requests_above_the_in_flight_limit_are_queued),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

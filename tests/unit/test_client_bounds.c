@@ -24,25 +24,24 @@ static const struct breaker_rule rule = {
 
 enum step { FAIL, TRIP, SUCCEED, BEGIN, ABANDON };
 
-/* What each step makes of it; pauses at their longest (random = all ones is not the longest one:
- * ns / 2 + random % (ns / 2 + 1) is, at random = ns / 2). */
-static void breaker_steps(void **state)
+/* The steps use the longest backoff: ns / 2 + random % (ns / 2 + 1) peaks at random = ns / 2. */
+static void breaker_follows_its_state_transitions(void **state)
 {
     static const struct {
         uint64_t at_ms;
         enum step step;
         uint64_t random;
         enum breaker_state then;
-        uint64_t pause_ms; /* Until it is due; UINT64_MAX = never. */
+        uint64_t pause_ms; /* Time until the next attempt; UINT64_MAX = never. */
         bool opened;
     } table[] = {
         {100, FAIL, 10 * MS, BREAKER_CLOSED, 20, false},
         {130, FAIL, 20 * MS, BREAKER_CLOSED, 40, false},
-        {140, SUCCEED, 0, BREAKER_CLOSED, 0, false}, /* Not in a row. */
-        {150, FAIL, 0, BREAKER_CLOSED, 10, false},   /* Half of it is random. */
+        {140, SUCCEED, 0, BREAKER_CLOSED, 0, false}, /* Not consecutive. */
+        {150, FAIL, 0, BREAKER_CLOSED, 10, false},   /* Half of the backoff is random. */
         {170, FAIL, 0, BREAKER_CLOSED, 20, false},
         {200, FAIL, 250 * MS, BREAKER_OPEN, 500, true},
-        {210, FAIL, 0, BREAKER_OPEN, 490, false}, /* Begun before it opened. */
+        {210, FAIL, 0, BREAKER_OPEN, 490, false}, /* Started before the breaker opened. */
         {220, TRIP, 0, BREAKER_OPEN, 480, false},
         {700, BEGIN, 0, BREAKER_HALF_OPEN, UINT64_MAX, false},
         {700, ABANDON, 0, BREAKER_OPEN, 0, false},
@@ -53,11 +52,11 @@ static void breaker_steps(void **state)
         {3900, BEGIN, 0, BREAKER_HALF_OPEN, UINT64_MAX, false},
         {3900, FAIL, 2000 * MS, BREAKER_OPEN, 4000, true},
         {7900, BEGIN, 0, BREAKER_HALF_OPEN, UINT64_MAX, false},
-        {7900, FAIL, 2000 * MS, BREAKER_OPEN, 4000, true}, /* No longer than that. */
+        {7900, FAIL, 2000 * MS, BREAKER_OPEN, 4000, true}, /* The maximum backoff. */
         {11900, BEGIN, 0, BREAKER_HALF_OPEN, UINT64_MAX, false},
         {11950, SUCCEED, 0, BREAKER_CLOSED, 0, false},
-        {12000, TRIP, 250 * MS, BREAKER_OPEN, 500, true}, /* As at first. */
-        {12001, SUCCEED, 0, BREAKER_CLOSED, 0, false},    /* It answered after all. */
+        {12000, TRIP, 250 * MS, BREAKER_OPEN, 500, true}, /* The initial backoff. */
+        {12001, SUCCEED, 0, BREAKER_CLOSED, 0, false},    /* A late response. */
         {12002, ABANDON, 0, BREAKER_CLOSED, 0, false},
         {12003, BEGIN, 0, BREAKER_CLOSED, 0, false},
     };
@@ -95,8 +94,8 @@ static void breaker_steps(void **state)
     assert_int_equal(b.n_opened, 6);
 }
 
-/* Who has nothing better puts up with a shorter pause only. */
-static void breaker_impatience(void **state)
+/* A caller that has no other node to try accepts only a shorter backoff. */
+static void caller_can_cap_the_breaker_backoff(void **state)
 {
     struct breaker b = {0};
     (void)state;
@@ -110,7 +109,7 @@ static void breaker_impatience(void **state)
     assert_false(breaker_allows(&b, 9000 * MS, 0)); /* One attempt at a time. */
 }
 
-static void breaker_best_one(void **state)
+static void best_breaker_is_selected(void **state)
 {
     struct breaker a = {0}, b = {0}, c = {0};
     const struct breaker *list[] = {&a, NULL, &b, &c};
@@ -121,20 +120,20 @@ static void breaker_best_one(void **state)
     (void)breaker_trip(&c, &rule, 1, 0);
     breaker_begin(&c);
     (void)breaker_fail(&c, &rule, 2, 0);
-    assert_int_equal(breaker_best(list, 4), 2); /* Left alone longest of those opened once. */
+    assert_int_equal(breaker_best(list, 4), 2); /* Idle longest among those that opened once. */
     breaker_begin(&b);
     assert_int_equal(breaker_best(list, 4), 0);
     breaker_begin(&a);
     assert_int_equal(breaker_best(list, 4), 3);
     breaker_begin(&c);
-    assert_int_equal(breaker_best(list, 4), 4); /* Each has its attempt under way. */
+    assert_int_equal(breaker_best(list, 4), 4); /* Each breaker has an attempt in flight. */
     breaker_succeed(&c);
     assert_int_equal(breaker_best(list, 4), 3);
 }
 
-/* Random lives: it opens only by failures, never stays shut out for longer than the longest pause,
- * and an answer always closes it. */
-static void breaker_random(void **state)
+/* Only failures open the breaker, it never blocks for longer than the maximum backoff, and a
+ * response always closes it. */
+static void breaker_invariants_hold_for_random_input(void **state)
 {
     struct random r = {.state = 42};
     struct breaker b = {0};
@@ -180,13 +179,13 @@ static unsigned take_all(struct retry_budget *b, uint64_t now)
     return n;
 }
 
-static void budget_steps(void **state)
+static void retry_budget_grows_with_requests_and_expires(void **state)
 {
     struct retry_budget b;
     uint64_t now = 1000 * NS_PER_S;
     (void)state;
     retry_budget_init(&b, 20, 10);
-    assert_int_equal(take_all(&b, now), 10); /* The floor. */
+    assert_int_equal(take_all(&b, now), 10); /* The minimum budget. */
     for (unsigned i = 0; i < 100; i++)
         retry_budget_request(&b, now);
     assert_int_equal(take_all(&b, now), 20);
@@ -195,7 +194,7 @@ static void budget_steps(void **state)
         retry_budget_request(&b, now);
     assert_int_equal(take_all(&b, now), 10);
     assert_int_equal(retry_budget_left(&b, now), 0);
-    now += 5 * NS_PER_S; /* The first hundred are out of the span, with their thirty. */
+    now += 5 * NS_PER_S; /* The first 100 requests and their 30 retries have left the window. */
     assert_int_equal(take_all(&b, now), 10);
     now += 3600 * NS_PER_S;
     assert_int_equal(retry_budget_left(&b, now), 10);
@@ -204,17 +203,17 @@ static void budget_steps(void **state)
     assert_false(retry_budget_take(&b, now));
     for (unsigned i = 0; i < 25; i++)
         retry_budget_request(&b, now);
-    assert_false(retry_budget_take(&b, now)); /* 10 + 5 are gone. */
+    assert_false(retry_budget_take(&b, now)); /* 10 + 5 retries are used up. */
     for (unsigned i = 0; i < 5; i++)
         retry_budget_request(&b, now);
     assert_true(retry_budget_take(&b, now));
     assert_true(b.n_refused > 4);
-    now -= 1800 * NS_PER_S; /* A clock that ran back counts as one that stands. */
+    now -= 1800 * NS_PER_S; /* A clock that goes backwards is treated as stopped. */
     assert_false(retry_budget_take(&b, now));
 }
 
-/* At no time have more been granted, within any span, than its requests and the floor allow. */
-static void budget_random(void **state)
+/* The retries in any window stay within the minimum budget plus the share earned by requests. */
+static void retry_budget_is_never_exceeded(void **state)
 {
     enum { N = 60000 };
     static uint64_t requests_ns[N], takes_ns[N];
@@ -232,7 +231,7 @@ static void budget_random(void **state)
             retry_budget_request(&b, now);
             continue;
         }
-        /* Slices: what is in the span began at most one slice earlier. */
+        /* The window consists of slices, so it starts at most one slice earlier. */
         uint64_t begin = now / NS_PER_S * NS_PER_S - 9 * NS_PER_S;
         while (first_request < n_requests && requests_ns[first_request] < begin)
             first_request++;
@@ -250,7 +249,7 @@ static void budget_random(void **state)
 
 /* ---- Bulkhead --------------------------------------------------------------------------- */
 
-static void one_full_class_refuses_no_other(void **state)
+static void full_class_does_not_block_other_classes(void **state)
 {
     struct bulkhead b;
     (void)state;
@@ -261,7 +260,7 @@ static void one_full_class_refuses_no_other(void **state)
             n++;
         assert_int_equal(n, b.limits[c].all_max);
         assert_int_equal(b.n_refused[c], 1);
-        bulkhead_force(&b, c); /* What the client has to do itself always goes. */
+        bulkhead_force(&b, c); /* The client's internal requests are always admitted. */
         for (unsigned other = c + 1; other < CLIENT_CLASSES; other++) {
             assert_true(bulkhead_enter(&b, other));
             bulkhead_leave(&b, other, BULKHEAD_UNSENT);
@@ -272,8 +271,7 @@ static void one_full_class_refuses_no_other(void **state)
         assert_true(bulkhead_has_room(&b, c));
 }
 
-/* Random moves against a count of our own. */
-static void bulkhead_random(void **state)
+static void bulkhead_matches_a_reference_model(void **state)
 {
     struct random r = {.state = 3};
     struct bulkhead b;
@@ -319,14 +317,14 @@ static void bulkhead_random(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(breaker_steps),
-        cmocka_unit_test(breaker_impatience),
-        cmocka_unit_test(breaker_best_one),
-        cmocka_unit_test(breaker_random),
-        cmocka_unit_test(budget_steps),
-        cmocka_unit_test(budget_random),
-        cmocka_unit_test(one_full_class_refuses_no_other),
-        cmocka_unit_test(bulkhead_random),
+        cmocka_unit_test(breaker_follows_its_state_transitions),
+        cmocka_unit_test(caller_can_cap_the_breaker_backoff),
+        cmocka_unit_test(best_breaker_is_selected),
+        cmocka_unit_test(breaker_invariants_hold_for_random_input),
+        cmocka_unit_test(retry_budget_grows_with_requests_and_expires),
+        cmocka_unit_test(retry_budget_is_never_exceeded),
+        cmocka_unit_test(full_class_does_not_block_other_classes),
+        cmocka_unit_test(bulkhead_matches_a_reference_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
 #include "client_lives.h"
 #include "raftstore/client/lease.h"
 
-/* @executes: it is done before the process dies. */
+/* @executes: the cluster executes the command before the process dies. */
 static void repeat_one(bool executes)
 {
     struct harness h;
@@ -30,15 +30,16 @@ static void repeat_one(bool executes)
     lives_end(&h);
 }
 
-static void the_same_command_has_the_same_number(void **state)
+static void resumed_command_keeps_its_sequence_number(void **state)
 {
     (void)state;
     repeat_one(false);
     repeat_one(true);
 }
 
-/* The process dies in its callback: what that has changed is not committed, nor is the answer. */
-static void an_answer_is_told_again_if_its_effects_are_lost(void **state)
+/* The process dies in the result callback, so neither the callback's changes nor the result are
+ * committed. */
+static void uncommitted_result_is_delivered_again(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -47,7 +48,7 @@ static void an_answer_is_told_again_if_its_effects_are_lost(void **state)
     lives_start(&h, 5000);
     RUN_UNTIL(&h, client_session_live(h.client));
     harness_acquire(&h, 10000, 0, 5000, &o);
-    while (o.n == 0) /* Nothing is written behind that. */
+    while (o.n == 0) /* Stop before the next commit. */
         (void)uv_run(&h.loop, UV_RUN_ONCE);
     lives_kill_now(&h);
     lives_start(&h, 5000);
@@ -58,9 +59,8 @@ static void an_answer_is_told_again_if_its_effects_are_lost(void **state)
     lives_end(&h);
 }
 
-/* It was answered before anybody claimed it: what the answer says may be over, so it is asked for once
- * more. */
-static void a_late_claim_asks_again(void **state)
+/* A result that arrived before the command was claimed may be stale. */
+static void late_claim_resends_the_command(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -82,7 +82,7 @@ static void a_late_claim_asks_again(void **state)
     lives_end(&h);
 }
 
-/* @late: it is answered before. */
+/* @late: the old command completes before the new one is submitted. */
 static void leave_one(bool late)
 {
     struct harness h;
@@ -96,14 +96,15 @@ static void leave_one(bool late)
     lives_restart(&h, 5000);
     if (late)
         lives_catch_up(&h);
-    harness_acquire(&h, 20000, 0, 5000, &next); /* Another one, of the same owner. */
+    harness_acquire(&h, 20000, 0, 5000, &next); /* A new acquire by the same owner. */
     lives_catch_up(&h);
-    assert_int_equal(next.n, 0); /* It would get the hold that is to be released. */
+    /* It must wait, or it would get the hold that is being released. */
+    assert_int_equal(next.n, 0);
     client_settle(h.client);
     RUN_UNTIL(&h, next.n == 1);
     assert_int_equal(lives_executed(&h, LOCK_OP_RELEASE, 0)->token,
                      lives_executed(&h, LOCK_OP_ACQUIRE, 0)->result_token);
-    /* Somebody may have renamed it meanwhile. */
+    /* Another client may have renamed the lock in the meantime. */
     assert_true((lives_executed(&h, LOCK_OP_RELEASE, 0)->flags & LOCK_F_ANYWHERE) != 0);
     assert_int_equal(next.token, lives_executed(&h, LOCK_OP_ACQUIRE, 1)->result_token);
     assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 1);
@@ -112,15 +113,15 @@ static void leave_one(bool late)
     lives_end(&h);
 }
 
-static void what_nobody_claims_is_undone(void **state)
+static void unclaimed_grant_is_released(void **state)
 {
     (void)state;
     leave_one(false);
     leave_one(true);
 }
 
-/* Nobody may remember what was given back: it is done, also if it was never sent. */
-static void a_release_is_not_forgotten(void **state)
+/* No caller may remain to retry a release, so the client completes it even if it was never sent. */
+static void pending_release_survives_a_restart(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -147,7 +148,7 @@ static void a_release_is_not_forgotten(void **state)
     lives_end(&h);
 }
 
-static void a_release_comes_before_what_follows(void **state)
+static void resumed_release_precedes_new_commands(void **state)
 {
     struct harness h;
     struct outcome o, release, again;
@@ -162,7 +163,7 @@ static void a_release_comes_before_what_follows(void **state)
     harness_acquire(&h, 10000, 0, 5000, &again);
     RUN_UNTIL(&h, again.n == 1);
     assert_true(lives_executed(&h, LOCK_OP_RELEASE, 0) < lives_executed(&h, LOCK_OP_ACQUIRE, 0));
-    /* The same once more is claimed as well: nothing was done with that hold since. */
+    /* An identical release is claimed too, because the hold has not been used since. */
     harness_release(&h, 4711, &release);
     RUN_UNTIL(&h, release.n == 1);
     assert_int_equal(lives_n_executed(&h, LOCK_OP_RELEASE), 1);
@@ -189,8 +190,8 @@ refuse_releases(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Com
     return command != NULL && command->op == LOCK_OP_RELEASE && lives_be_busy(k, frame, command);
 }
 
-/* Unlock, and the process dies.  Whoever locks then has the lock: the unlock must not come behind, though
- * the cluster had no time for it at first. */
+/* The process dies after an unlock that the busy cluster has not executed.  That unlock must not
+ * run after a later lock request and release its hold. */
 static void an_unlock_is_not_overtaken(void **state)
 {
     struct harness h;
@@ -213,8 +214,9 @@ static void an_unlock_is_not_overtaken(void **state)
     lives_end(&h);
 }
 
-/* Unlock, lock, unlock: the second one must not be taken for the first one, which is done. */
-static void what_follows_ends_the_claims_before_it(void **state)
+/* In the sequence unlock, lock, unlock, the second unlock must not claim the result of the
+ * first. */
+static void new_command_invalidates_earlier_claims(void **state)
 {
     struct harness h;
     struct outcome o, lock, unlock;
@@ -234,9 +236,9 @@ static void what_follows_ends_the_claims_before_it(void **state)
     lives_end(&h);
 }
 
-/* A number must never stand for two commands, and results that may be asked for again are not
- * acknowledged; fake_execute() looks. */
-static void numbers_are_never_used_twice(void **state)
+/* fake_execute() checks that no two commands share a number, and that a result is not acknowledged
+ * while a retry may need it. */
+static void sequence_numbers_are_never_reused(void **state)
 {
     struct harness h;
     struct outcome o[200];
@@ -247,7 +249,7 @@ static void numbers_are_never_used_twice(void **state)
         lives_start(&h, 60000);
         for (unsigned i = 0; i < 200; i++)
             harness_release(&h, 1000 * life + i + 1, &o[i]);
-        unsigned wanted = h.cluster.n_executed + 150; /* Some have no answer yet. */
+        unsigned wanted = h.cluster.n_executed + 150; /* Some commands are still pending. */
         while (h.cluster.n_executed < wanted)
             (void)uv_run(&h.loop, UV_RUN_ONCE);
         lives_kill(&h);
@@ -263,7 +265,7 @@ static void numbers_are_never_used_twice(void **state)
         if (h.cluster.executed[i].seq > seq)
             seq = h.cluster.executed[i].seq;
     }
-    assert_true(seq < 1000 + 5 * 100 + 100); /* And none are wasted. */
+    assert_true(seq < 1000 + 5 * 100 + 100); /* No numbers are wasted. */
     lives_end(&h);
 }
 
@@ -281,9 +283,9 @@ static uint64_t append(struct harness *h, struct outcome *o)
     return handle;
 }
 
-/* The cluster was too old for a command, so it was not sent.  But the next process has sent it, and the one
- * behind that must not believe that nothing was done. */
-static void what_was_too_new_may_be_done_later(void **state)
+/* The first process withholds a command because the cluster is too old.  The second one sends it,
+ * so the third must not assume that it never executed. */
+static void command_above_the_feature_level_may_execute_after_a_restart(void **state)
 {
     struct harness h;
     struct outcome o, again, other;
@@ -306,9 +308,9 @@ static void what_was_too_new_may_be_done_later(void **state)
     lives_end(&h);
 }
 
-/* Two processes later somebody asks for the same.  He gets an outcome of his own, and not that of what
- * nobody wanted. */
-static void what_nobody_claimed_is_nobodys(void **state)
+/* Two restarts later, an identical request gets its own result, not that of the abandoned
+ * command. */
+static void abandoned_command_cannot_be_claimed_later(void **state)
 {
     struct harness h;
     struct outcome o, other;
@@ -332,7 +334,7 @@ static void what_nobody_claimed_is_nobodys(void **state)
     lives_end(&h);
 }
 
-/* Leases outlive the session, so what gives one back does as well. */
+/* Leases outlive the session, so their pending releases must too. */
 static void a_release_outlives_its_session(void **state)
 {
     struct harness h;
@@ -355,8 +357,8 @@ static void a_release_outlives_its_session(void **state)
     lives_end(&h);
 }
 
-/* A lease was granted, nobody has claimed that yet, and the session ends. */
-static void a_grant_is_undone_after_its_session(void **state)
+/* The session expires after the grant and before any caller claims it. */
+static void unclaimed_lease_is_released_after_its_session_expires(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -379,8 +381,7 @@ static void a_grant_is_undone_after_its_session(void **state)
     lives_end(&h);
 }
 
-/* It is claimed while it waits to be repeated. */
-static void a_claim_keeps_it_going(void **state)
+static void command_claimed_during_backoff_is_still_retried(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -417,7 +418,8 @@ follow(struct harness *h, uint64_t token, uint64_t deadline_boot_ns, int *n_lost
                             on_lease_lost, n_lost);
 }
 
-/* What a renewal says counts from its own sending, and from what was done before it. */
+/* A renewal's deadline depends on when it was sent and on earlier renewals, so a new renewal cannot
+ * reuse an old result. */
 static void renewals_of_leases_are_not_claimed(void **state)
 {
     struct harness h;
@@ -431,7 +433,7 @@ static void renewals_of_leases_are_not_claimed(void **state)
     struct client_lease *l = follow(&h, o.token, o.deadline_boot_ns, &n_lost);
     lives_go_deaf(&h, true);
     lives_pass_ms(LEASE_MS / 2);
-    lives_catch_up(&h); /* It wakes up. */
+    lives_catch_up(&h); /* Let the client's timers run. */
     RUN_UNTIL(&h, lives_deaf.n >= 1);
     struct client_lease_state was = client_lease_state(l);
     client_lease_free(l);
@@ -447,8 +449,8 @@ static void renewals_of_leases_are_not_claimed(void **state)
     lives_end(&h);
 }
 
-/* Nobody relies on it any more, but a renewal of the dead process may still be done. */
-static void a_lease_that_is_lost_is_not_renewed(void **state)
+/* The lease is no longer in use, but a renewal by the dead process may still execute. */
+static void lost_lease_is_not_renewed(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -461,7 +463,7 @@ static void a_lease_that_is_lost_is_not_renewed(void **state)
     struct client_lease *l = follow(&h, o.token, o.deadline_boot_ns, &n_lost);
     lives_go_deaf(&h, false);
     lives_pass_ms(LEASE_MS / 2);
-    lives_catch_up(&h); /* It wakes up. */
+    lives_catch_up(&h); /* Let the client's timers run. */
     RUN_UNTIL(&h, lives_deaf.n >= 1);
     struct client_lease_state was = client_lease_state(l);
     client_lease_free(l);
@@ -506,22 +508,22 @@ static void a_lost_lease_is_not_released_in_its_grace_period(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_same_command_has_the_same_number),
-        cmocka_unit_test(an_answer_is_told_again_if_its_effects_are_lost),
-        cmocka_unit_test(a_late_claim_asks_again),
-        cmocka_unit_test(what_nobody_claims_is_undone),
-        cmocka_unit_test(a_release_is_not_forgotten),
-        cmocka_unit_test(a_release_comes_before_what_follows),
+        cmocka_unit_test(resumed_command_keeps_its_sequence_number),
+        cmocka_unit_test(uncommitted_result_is_delivered_again),
+        cmocka_unit_test(late_claim_resends_the_command),
+        cmocka_unit_test(unclaimed_grant_is_released),
+        cmocka_unit_test(pending_release_survives_a_restart),
+        cmocka_unit_test(resumed_release_precedes_new_commands),
         cmocka_unit_test(an_unlock_is_not_overtaken),
-        cmocka_unit_test(what_was_too_new_may_be_done_later),
-        cmocka_unit_test(what_nobody_claimed_is_nobodys),
+        cmocka_unit_test(command_above_the_feature_level_may_execute_after_a_restart),
+        cmocka_unit_test(abandoned_command_cannot_be_claimed_later),
         cmocka_unit_test(a_release_outlives_its_session),
-        cmocka_unit_test(a_grant_is_undone_after_its_session),
-        cmocka_unit_test(what_follows_ends_the_claims_before_it),
-        cmocka_unit_test(numbers_are_never_used_twice),
-        cmocka_unit_test(a_claim_keeps_it_going),
+        cmocka_unit_test(unclaimed_lease_is_released_after_its_session_expires),
+        cmocka_unit_test(new_command_invalidates_earlier_claims),
+        cmocka_unit_test(sequence_numbers_are_never_reused),
+        cmocka_unit_test(command_claimed_during_backoff_is_still_retried),
         cmocka_unit_test(renewals_of_leases_are_not_claimed),
-        cmocka_unit_test(a_lease_that_is_lost_is_not_renewed),
+        cmocka_unit_test(lost_lease_is_not_renewed),
         cmocka_unit_test(a_lost_lease_is_not_released_in_its_grace_period),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

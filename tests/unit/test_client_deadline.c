@@ -10,12 +10,12 @@
 #include "raftstore/base/random.h"
 #include "raftstore/client/deadline.h"
 
-static void nothing_known_is_zero(void **state)
+static void unknown_deadline_is_zero(void **state)
 {
     (void)state;
     struct deadline_pair p = {0};
     assert_int_equal(deadline_boot_ns(&p, 5), 0);
-    deadline_learn(&p, 100, 0); /* No stamp: nothing learned. */
+    deadline_learn(&p, 100, 0); /* A response without a timestamp is ignored. */
     assert_int_equal(deadline_boot_ns(&p, 5), 0);
     deadline_learn(&p, 100, 7);
     assert_int_equal(deadline_boot_ns(&p, 0), 0);
@@ -30,19 +30,18 @@ static void allowance_is_a_128th_and_5_ms(void **state)
     assert_uint_in_range(d, 1127 * NS_PER_S - 5 * NS_PER_MS - 1, 1127 * NS_PER_S - 5 * NS_PER_MS);
 }
 
-static void edges_saturate(void **state)
+static void extreme_values_saturate(void **state)
 {
     (void)state;
     struct deadline_pair p = {1000, 500};
-    assert_int_equal(deadline_boot_ns(&p, 500), 1); /* Over at the stamp. */
+    assert_int_equal(deadline_boot_ns(&p, 500), 1); /* Already expired at the timestamp. */
     assert_int_equal(deadline_boot_ns(&p, 499), 1);
     assert_int_equal(deadline_boot_ns(&p, 501), 1); /* Less than the allowance. */
     p = (struct deadline_pair){UINT64_MAX - 10, 500};
     assert_true(deadline_boot_ns(&p, UINT64_MAX) <= UINT64_MAX - UINT64_MAX / 256);
 }
 
-/* The kept pair is the one that promises most, for any deadline. */
-static void best_pair_is_kept(void **state)
+static void clock_pair_with_the_latest_deadline_is_kept(void **state)
 {
     (void)state;
     struct random r = {42};
@@ -84,10 +83,10 @@ static void grace_period_starts_at_the_deadline_at_the_latest(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_known_is_zero),
+        cmocka_unit_test(unknown_deadline_is_zero),
         cmocka_unit_test(allowance_is_a_128th_and_5_ms),
-        cmocka_unit_test(edges_saturate),
-        cmocka_unit_test(best_pair_is_kept),
+        cmocka_unit_test(extreme_values_saturate),
+        cmocka_unit_test(clock_pair_with_the_latest_deadline_is_kept),
         cmocka_unit_test(grace_period_does_not_move_the_loss),
         cmocka_unit_test(grace_period_starts_at_the_deadline_at_the_latest),
     };

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- Help ------------------------------------------------------------------------------- */
+/* ---- Helpers ---------------------------------------------------------------------------- */
 
 static void ask(struct harness *h, uint64_t timeout_ms, struct outcome *o)
 {
@@ -21,7 +21,7 @@ static void ask(struct harness *h, uint64_t timeout_ms, struct outcome *o)
     assert_int_equal(client_query(h->client, &q, timeout_ms, false, harness_on_reply, o), 0);
 }
 
-/* A command on "a/b" by this owner; a wait_ms makes it one that waits. */
+/* Submit a command on "a/b" for this owner.  A nonzero wait_ms makes it blocking. */
 static int give(struct harness *h,
                 uint32_t op,
                 const char *owner,
@@ -57,7 +57,7 @@ static bool breaker_is(const struct harness *h, unsigned i, const char *state)
     return strcmp(node_of(h, i).breaker, state) == 0;
 }
 
-/* What the node keeps without an answer, or refuses; and how often it was asked. */
+/* The requests that the node withholds or rejects, and how many it has received. */
 static struct {
     bool queries, acquires, waits;
     bool busy;
@@ -91,7 +91,7 @@ static void harness_keep(struct harness *h, unsigned n_nodes, struct client_conf
 
 /* ---- Classes ---------------------------------------------------------------------------- */
 
-static void a_flood_of_reads_holds_up_nothing_else(void **state)
+static void read_flood_does_not_block_other_classes(void **state)
 {
     enum { MAX = 16384, FLIGHT = 4096 };
     struct harness h;
@@ -121,7 +121,7 @@ static void a_flood_of_reads_holds_up_nothing_else(void **state)
     assert_int_equal(s.classes[CLIENT_READ].line, MAX - FLIGHT);
     assert_int_equal(s.classes[CLIENT_READ].refused, 1);
     assert_int_equal(s.classes[CLIENT_WRITE].refused, 0);
-    /* They are asked again where they are answered. */
+    /* The queries are retried once the node responds. */
     kept.queries = false;
     fake_node_reset(&h.nodes[0]);
     for (unsigned i = 0; i < MAX; i++)
@@ -132,7 +132,7 @@ static void a_flood_of_reads_holds_up_nothing_else(void **state)
     free(o);
 }
 
-static void waits_and_writes_have_their_own_places(void **state)
+static void waits_and_writes_have_separate_limits(void **state)
 {
     struct harness h;
     struct outcome waits[20], writes[20], w, r;
@@ -142,24 +142,24 @@ static void waits_and_writes_have_their_own_places(void **state)
     for (unsigned i = 0; i < 20; i++)
         harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 60000, &waits[i]);
     RUN_UNTIL(&h, kept.n_waits == 2);
-    harness_acquire(&h, 0, 0, 5000, &w); /* Of the same owner: behind them. */
+    harness_acquire(&h, 0, 0, 5000, &w); /* Queued behind the owner's other commands. */
     assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "other", 0, 5000, &w), 0);
     RUN_UNTIL(&h, w.n == 1);
     assert_int_equal(w.status, 0);
     kept.acquires = true;
     for (unsigned i = 0; i < 20; i++)
         assert_int_equal(give(&h, LOCK_OP_ACQUIRE, "another", 0, 60000, &writes[i]), 0);
-    RUN_UNTIL(&h, kept.n_acquires == 5); /* Four, and the one before. */
+    RUN_UNTIL(&h, kept.n_acquires == 5); /* Four new acquires and the earlier one. */
     harness_release(&h, w.token, &r);
-    RUN_UNTIL(&h, r.n == 1); /* With all places of both taken. */
+    RUN_UNTIL(&h, r.n == 1); /* The release completes although both classes are full. */
     assert_int_equal(r.status, 0);
     assert_int_equal(kept.n_waits, 2);
     assert_int_equal(kept.n_acquires, 5);
     harness_deinit(&h);
 }
 
-/* Releases overtake acquires in line, but none of their own owner. */
-static void those_of_one_owner_keep_their_order(void **state)
+/* A release overtakes queued acquires, except those of its own owner. */
+static void commands_of_one_owner_stay_in_order(void **state)
 {
     struct harness h;
     struct outcome blocker, acquire, again, mine, other;
@@ -186,7 +186,7 @@ static void those_of_one_owner_keep_their_order(void **state)
     harness_deinit(&h);
 }
 
-static void a_full_class_of_writes_is_refused_at_once(void **state)
+static void write_is_rejected_immediately_when_its_class_is_full(void **state)
 {
     enum { MAX = 16384 };
     struct harness h;
@@ -202,7 +202,7 @@ static void a_full_class_of_writes_is_refused_at_once(void **state)
     RUN_UNTIL(&h, r.n == 1);
     for (unsigned i = 0; i < MAX; i++)
         RUN_UNTIL(&h, o[i].n == 1);
-    /* Those that were never sent leave nothing; the others' outcome is found out. */
+    /* Unsent commands are dropped.  The client still resolves the outcome of the others. */
     assert_true(client_stats(h.client).classes[CLIENT_WRITE].line == 0);
     kept.acquires = false;
     fake_node_reset(&h.nodes[0]);
@@ -211,9 +211,9 @@ static void a_full_class_of_writes_is_refused_at_once(void **state)
     free(o);
 }
 
-/* ---- Repetitions ------------------------------------------------------------------------ */
+/* ---- Retries ---------------------------------------------------------------------------- */
 
-static void repetitions_of_commands_are_bounded(void **state)
+static void command_retries_are_bounded(void **state)
 {
     enum { N = 500 };
     struct harness h;
@@ -227,12 +227,12 @@ static void repetitions_of_commands_are_bounded(void **state)
         assert_int_equal(give(&h, LOCK_OP_ACQUIRE, owner, 0, 3600000, &o[i]), 0);
     }
     for (unsigned i = 0; i < N; i++) {
-        RUN_UNTIL(&h, o[i].n == 1); /* Long before its time is up. */
+        RUN_UNTIL(&h, o[i].n == 1); /* Long before the timeout. */
         assert_int_equal(o[i].status, -EBUSY);
     }
     assert_uint_in_range(kept.n_acquires, N + 100, N + N / 5 + 100);
     assert_true(client_stats(h.client).retries_refused >= N);
-    harness_release(&h, 7, &r); /* What ends holds is not for the budget. */
+    harness_release(&h, 7, &r); /* Releases are exempt from the retry budget. */
     RUN_UNTIL(&h, r.n == 1);
     kept.busy = kept.acquires = false;
     harness_acquire(&h, 0, 0, 5000, &r);
@@ -241,7 +241,7 @@ static void repetitions_of_commands_are_bounded(void **state)
     harness_deinit(&h);
 }
 
-static void repetitions_of_queries_are_bounded(void **state)
+static void query_retries_are_bounded(void **state)
 {
     enum { N = 500 };
     struct harness h;
@@ -259,7 +259,7 @@ static void repetitions_of_queries_are_bounded(void **state)
     harness_deinit(&h);
 }
 
-/* Each connection breaks once something was asked on it. */
+/* Close each connection after its first request. */
 static bool
 break_on_query(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -271,7 +271,7 @@ break_on_query(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comm
     return true;
 }
 
-static void broken_connections_make_no_storm(void **state)
+static void broken_connections_cause_no_retry_storm(void **state)
 {
     enum { N = 200 };
     struct harness h;
@@ -283,7 +283,7 @@ static void broken_connections_make_no_storm(void **state)
         ask(&h, 1500, &o[i]);
     for (unsigned i = 0; i < N; i++)
         RUN_UNTIL(&h, o[i].n == 1);
-    /* At most twice a second everything at once, beside the budget. */
+    /* In addition to the budget, all requests are resent at most twice a second. */
     assert_true(client_stats(h.client).retries <= 4 * N + N / 5 + 100);
     h.nodes[0].script = NULL;
     ask(&h, 8000, &o[0]);
@@ -294,8 +294,8 @@ static void broken_connections_make_no_storm(void **state)
 
 /* ---- Breakers --------------------------------------------------------------------------- */
 
-/* The way to the leader is cut; the others still say that he leads. */
-static void queries_leave_a_leader_that_is_silent(void **state)
+/* The client is partitioned from the leader, which the other nodes still report as leader. */
+static void queries_avoid_an_unresponsive_leader(void **state)
 {
     struct harness h;
     struct outcome o, w;
@@ -312,7 +312,7 @@ static void queries_leave_a_leader_that_is_silent(void **state)
     assert_false(breaker_is(&h, 0, "closed"));
     assert_int_equal(node_of(&h, 0).n_opened, 1);
     uint64_t start = clock_boot_ns(clock_system());
-    for (unsigned i = 0; i < 200; i++) { /* None of them pays for it again. */
+    for (unsigned i = 0; i < 200; i++) { /* Later queries do not wait for that node again. */
         ask(&h, 8000, &o);
         RUN_UNTIL(&h, o.n == 1);
         assert_int_not_equal(o.index, h.nodes[0].id);
@@ -326,8 +326,9 @@ static void queries_leave_a_leader_that_is_silent(void **state)
     harness_deinit(&h);
 }
 
-/* With a leader, a node that is down is looked after now and then, and closes when it is back. */
-static void a_node_that_is_back_is_noticed(void **state)
+/* While a leader is known, the client probes a failed node periodically and closes its breaker when
+ * it recovers. */
+static void recovered_node_is_detected(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -337,7 +338,7 @@ static void a_node_that_is_back_is_noticed(void **state)
     harness_lead(&h, 1);
     ask(&h, 8000, &o);
     RUN_UNTIL(&h, o.n == 1 && client_info(h.client).leader_id == h.nodes[1].id);
-    RUN_UNTIL(&h, node_of(&h, 0).n_opened > 1); /* Tried, and found silent. */
+    RUN_UNTIL(&h, node_of(&h, 0).n_opened > 1); /* The node was probed and did not respond. */
     unsigned before = h.nodes[0].n_connections;
     h.nodes[0].mute = false;
     RUN_UNTIL(&h, breaker_is(&h, 0, "closed"));
@@ -347,7 +348,7 @@ static void a_node_that_is_back_is_noticed(void **state)
     harness_deinit(&h);
 }
 
-static void all_open_keeps_nobody_from_trying(void **state)
+static void client_still_connects_when_all_breakers_are_open(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -371,9 +372,9 @@ static void all_open_keeps_nobody_from_trying(void **state)
     harness_deinit(&h);
 }
 
-/* ---- Figures ---------------------------------------------------------------------------- */
+/* ---- Metrics ---------------------------------------------------------------------------- */
 
-static void metrics_tell_it(void **state)
+static void client_metrics_are_exported(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -400,17 +401,17 @@ static void metrics_tell_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_flood_of_reads_holds_up_nothing_else),
-        cmocka_unit_test(waits_and_writes_have_their_own_places),
-        cmocka_unit_test(those_of_one_owner_keep_their_order),
-        cmocka_unit_test(a_full_class_of_writes_is_refused_at_once),
-        cmocka_unit_test(repetitions_of_commands_are_bounded),
-        cmocka_unit_test(repetitions_of_queries_are_bounded),
-        cmocka_unit_test(broken_connections_make_no_storm),
-        cmocka_unit_test(queries_leave_a_leader_that_is_silent),
-        cmocka_unit_test(a_node_that_is_back_is_noticed),
-        cmocka_unit_test(all_open_keeps_nobody_from_trying),
-        cmocka_unit_test(metrics_tell_it),
+        cmocka_unit_test(read_flood_does_not_block_other_classes),
+        cmocka_unit_test(waits_and_writes_have_separate_limits),
+        cmocka_unit_test(commands_of_one_owner_stay_in_order),
+        cmocka_unit_test(write_is_rejected_immediately_when_its_class_is_full),
+        cmocka_unit_test(command_retries_are_bounded),
+        cmocka_unit_test(query_retries_are_bounded),
+        cmocka_unit_test(broken_connections_cause_no_retry_storm),
+        cmocka_unit_test(queries_avoid_an_unresponsive_leader),
+        cmocka_unit_test(recovered_node_is_detected),
+        cmocka_unit_test(client_still_connects_when_all_breakers_are_open),
+        cmocka_unit_test(client_metrics_are_exported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

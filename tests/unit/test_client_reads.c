@@ -148,7 +148,7 @@ static void test_one_probe_serves_many_reads(void **state)
     assert_int_equal(world.n_probes, 1);
 }
 
-static void test_later_term(void **state)
+static void test_later_term_does_not_confirm_a_read(void **state)
 {
     (void)state;
     connect_all();
@@ -158,7 +158,7 @@ static void test_later_term(void **state)
 }
 
 /* A standby, a wiped node and a node of another cluster all have a key that is not listed. */
-static void test_not_a_voter(void **state)
+static void test_non_voter_does_not_confirm_a_read(void **state)
 {
     (void)state;
     world.key[1] = 99;
@@ -167,7 +167,7 @@ static void test_not_a_voter(void **state)
     assert_int_equal(read_once(), CONFIRMED);
 }
 
-static void test_one_voter_at_two_addresses(void **state)
+static void test_voter_at_two_addresses_counts_once(void **state)
 {
     (void)state;
     world.voters[2] = 21;
@@ -178,7 +178,7 @@ static void test_one_voter_at_two_addresses(void **state)
     assert_int_equal(read_once(), CONFIRMED);
 }
 
-static void test_voters_are_added(void **state)
+static void test_added_voter_causes_one_read_index_fallback(void **state)
 {
     (void)state;
     connect_all();
@@ -190,7 +190,7 @@ static void test_voters_are_added(void **state)
 }
 
 /* A probe that left before a read began does not confirm it, even if its pong arrives later. */
-static void test_earlier_probe(void **state)
+static void test_earlier_probe_does_not_confirm_a_read(void **state)
 {
     struct outcome first, second;
     (void)state;
@@ -208,7 +208,7 @@ static void test_earlier_probe(void **state)
     assert_int_equal(second.index, CONFIRMED);
 }
 
-static void test_frozen_followers(void **state)
+static void test_frozen_followers_cause_a_read_index_fallback(void **state)
 {
     (void)state;
     connect_all();
@@ -230,7 +230,7 @@ static void test_frozen_followers(void **state)
     RUN_UNTIL(&h, read_once() == UNCONFIRMED);
 }
 
-static void test_old_followers(void **state)
+static void test_old_followers_are_not_probed(void **state)
 {
     (void)state;
     h.nodes[1].reports_term = h.nodes[2].reports_term = false;
@@ -253,7 +253,7 @@ static void test_leader_asks_for_read_index(void **state)
 }
 
 /* A result must not overtake an earlier response that waits for its confirmation. */
-static void test_order_of_frames(void **state)
+static void test_responses_keep_their_order(void **state)
 {
     struct outcome read, acquire = {0};
     (void)state;
@@ -277,15 +277,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_one_probe_serves_many_reads),
-        TEST(test_later_term),
-        TEST(test_not_a_voter),
-        TEST(test_one_voter_at_two_addresses),
-        TEST(test_voters_are_added),
-        TEST(test_earlier_probe),
-        TEST(test_frozen_followers),
-        TEST(test_old_followers),
+        TEST(test_later_term_does_not_confirm_a_read),
+        TEST(test_non_voter_does_not_confirm_a_read),
+        TEST(test_voter_at_two_addresses_counts_once),
+        TEST(test_added_voter_causes_one_read_index_fallback),
+        TEST(test_earlier_probe_does_not_confirm_a_read),
+        TEST(test_frozen_followers_cause_a_read_index_fallback),
+        TEST(test_old_followers_are_not_probed),
         TEST(test_leader_asks_for_read_index),
-        TEST(test_order_of_frames),
+        TEST(test_responses_keep_their_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,7 +26,7 @@ static void a_session_keeps_its_grace_period(void **state)
     lives_end(&h);
 }
 
-static void the_session_goes_on(void **state)
+static void session_survives_a_restart(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -41,7 +41,7 @@ static void the_session_goes_on(void **state)
     unsigned n_keepalives = h.cluster.n_keepalives;
     lives_start(&h, 5000);
     client_check_session(h.client);
-    assert_true(client_session_live(h.client)); /* At once. */
+    assert_true(client_session_live(h.client)); /* Live without a round trip. */
     assert_int_equal(client_info(h.client).session_id, 1);
     assert_int_equal(client_info(h.client).session_deadline_boot_ns, deadline);
     assert_int_equal(lives_n_claimable(&h), 0);
@@ -58,7 +58,7 @@ static void the_session_goes_on(void **state)
     lives_end(&h);
 }
 
-static void a_loss_is_told_before_anything_else(void **state)
+static void session_loss_is_reported_first(void **state)
 {
     struct harness h;
     (void)state;
@@ -73,14 +73,14 @@ static void a_loss_is_told_before_anything_else(void **state)
     client_check_session(h.client);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_LOST], 1);
     client_check_session(h.client);
-    /* The cluster kept it. */
+    /* The cluster has kept the session. */
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_RESUMED] == 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_LOST], 1);
     assert_int_equal(h.cluster.n_opens, 1);
     lives_end(&h);
 }
 
-static void a_session_that_ended_meanwhile_is_told_of(void **state)
+static void session_expiry_during_a_restart_is_reported(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -104,7 +104,7 @@ static void a_session_that_ended_meanwhile_is_told_of(void **state)
     lives_end(&h);
 }
 
-/* A close that is on its way may reach the cluster after the successor's first words. */
+/* A close that is in flight may reach the cluster after the new process's first request. */
 static void a_session_that_is_being_closed_is_not_used(void **state)
 {
     struct harness h;
@@ -127,7 +127,7 @@ static void a_session_that_is_being_closed_is_not_used(void **state)
     lives_end(&h);
 }
 
-static void a_cluster_whose_time_ran_back_is_another_one(void **state)
+static void cluster_time_regression_means_a_different_cluster(void **state)
 {
     struct harness h;
     (void)state;
@@ -154,7 +154,7 @@ static void tell(struct harness *h, uint64_t index)
     fake_event(h->nodes[0].subscriber, &e);
 }
 
-static void events_go_on_where_they_were(void **state)
+static void events_resume_at_the_saved_position(void **state)
 {
     struct harness h;
     (void)state;
@@ -167,11 +167,11 @@ static void events_go_on_where_they_were(void **state)
     RUN_UNTIL(&h, h.n_events == 3);
     lives_restart(&h, 5000);
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 2);
-    assert_int_equal(h.nodes[0].subscribed_from, 20); /* There may be a third one at 21. */
+    assert_int_equal(h.nodes[0].subscribed_from, 20); /* Index 21 may have a third event. */
     assert_int_equal(h.nodes[0].subscribed_session, 1);
     tell(&h, 21);
     tell(&h, 21);
-    tell(&h, 21); /* It is there. */
+    tell(&h, 21); /* The third event. */
     tell(&h, 22);
     RUN_UNTIL(&h, h.n_events > 3 && h.event_indices[h.n_events - 1] == 22);
     assert_int_equal(h.event_indices[3], 21);
@@ -195,7 +195,7 @@ note_subscriptions(struct fake_conn *k, const Hf__ClientFrame *f, const Hf__Comm
     return false;
 }
 
-/* What happened to those paths meanwhile is told as well, as far as they are still wanted. */
+/* Events that occurred during the restart are delivered for the paths that are still watched. */
 static void watched_paths_are_resumed(void **state)
 {
     static const char *const prefixes[] = {"x", "y/z"};
@@ -212,13 +212,13 @@ static void watched_paths_are_resumed(void **state)
     lives_restart(&h, 5000);
     RUN_UNTIL(&h, subscriptions.n == 2);
     assert_int_equal(subscriptions.n_prefixes[0], 2);
-    assert_int_equal(subscriptions.n_prefixes[1], 0); /* Nobody has asked for any again. */
+    assert_int_equal(subscriptions.n_prefixes[1], 0); /* The new process has watched no path. */
     lives_end(&h);
 }
 
 /* ---- Records ----------------------------------------------------------------------------- */
 
-static void records_of_no_known_kind_are_refused(void **state)
+static void unknown_record_kinds_are_rejected(void **state)
 {
     struct harness h;
     struct client *c;
@@ -230,7 +230,7 @@ static void records_of_no_known_kind_are_refused(void **state)
     lives_kill(&h);
     assert_int_equal(client_check_records(lives_records), 0);
     records_put(lives_records, &place, 1,
-                bytes_of("\x08\x01", 2)); /* It needs more than is known. */
+                bytes_of("\x08\x01", 2)); /* The record requires a newer reader. */
     assert_int_equal(client_check_records(lives_records), -EBADMSG);
     struct client_config config = {.loop = &h.loop,
                                    .addresses = h.nodes[0].address,
@@ -248,15 +248,15 @@ static void records_of_no_known_kind_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_session_goes_on),
+        cmocka_unit_test(session_survives_a_restart),
         cmocka_unit_test(a_session_keeps_its_grace_period),
-        cmocka_unit_test(a_loss_is_told_before_anything_else),
-        cmocka_unit_test(a_session_that_ended_meanwhile_is_told_of),
+        cmocka_unit_test(session_loss_is_reported_first),
+        cmocka_unit_test(session_expiry_during_a_restart_is_reported),
         cmocka_unit_test(a_session_that_is_being_closed_is_not_used),
-        cmocka_unit_test(a_cluster_whose_time_ran_back_is_another_one),
-        cmocka_unit_test(events_go_on_where_they_were),
+        cmocka_unit_test(cluster_time_regression_means_a_different_cluster),
+        cmocka_unit_test(events_resume_at_the_saved_position),
         cmocka_unit_test(watched_paths_are_resumed),
-        cmocka_unit_test(records_of_no_known_kind_are_refused),
+        cmocka_unit_test(unknown_record_kinds_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

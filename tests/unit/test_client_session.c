@@ -8,10 +8,8 @@ static uint64_t now_boot(void)
     return clock_boot_ns(clock_system());
 }
 
-/* Run the loop until so many keepalives came.
- *
- * @ret_own_ns: how long that took, without the times for which this process did not run.
- * Return: how long it took. */
+/* Run the loop until the given number of keepalives has arrived.  @ret_own_ns: the elapsed time,
+ * excluding periods in which this process did not run.  Return: the elapsed time. */
 static uint64_t until_keepalives(struct harness *h, unsigned n, uint64_t *ret_own_ns)
 {
     uint64_t start = now_boot(), before = start, stalled = 0;
@@ -27,7 +25,7 @@ static uint64_t until_keepalives(struct harness *h, unsigned n, uint64_t *ret_ow
     return before - start;
 }
 
-static void one_keepalive_a_third_of_the_ttl(void **state)
+static void keepalive_is_sent_every_third_of_the_ttl(void **state)
 {
     enum { TTL_MS = 2100, N = 4 };
     struct harness h;
@@ -37,7 +35,7 @@ static void one_keepalive_a_third_of_the_ttl(void **state)
     harness_init(&h, 1);
     harness_client(&h, 1, TTL_MS);
     RUN_UNTIL(&h, client_session_live(h.client));
-    for (int i = 0; i < 10; i++) /* Whatever hangs on it. */
+    for (int i = 0; i < 10; i++) /* The number of holds does not affect the rate. */
         harness_acquire(&h, 0, 0, 10000, &o[i]);
     unsigned already = h.cluster.n_keepalives;
     uint64_t took = until_keepalives(&h, already + N, &own_ns);
@@ -66,7 +64,7 @@ static void a_silent_cluster_means_jeopardy_then_loss_at_the_deadline(void **sta
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_LOST] == 1);
     uint64_t at = h.session_event_boot_ns[CLIENT_SESSION_LOST];
     assert_true(at >= deadline && at - deadline < 2000 * NS_PER_MS);
-    /* The cluster kept it: courtesy. */
+    /* The cluster has kept the lapsed session, so it resumes. */
     h.nodes[0].mute = false;
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_RESUMED] == 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_SAFE], 0);
@@ -98,7 +96,7 @@ drop_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comma
     return command != NULL && command->op == LOCK_OP_ACQUIRE;
 }
 
-static void an_ended_session_answers_its_commands_and_another_is_opened(void **state)
+static void expired_session_fails_its_commands_and_is_replaced(void **state)
 {
     struct harness h;
     struct outcome o, next;
@@ -113,7 +111,7 @@ static void an_ended_session_answers_its_commands_and_another_is_opened(void **s
     assert_int_equal(o.status, 0);
     assert_int_equal(o.code, LOCK_NO_SESSION);
     h.nodes[0].script = NULL;
-    harness_acquire(&h, 0, 0, 5000, &next); /* Never sent: for the new session. */
+    harness_acquire(&h, 0, 0, 5000, &next); /* An unsent command moves to the new session. */
     RUN_UNTIL(&h, next.n == 1);
     assert_int_equal(next.code, LOCK_OK);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_ENDED], 1);
@@ -124,7 +122,7 @@ static void an_ended_session_answers_its_commands_and_another_is_opened(void **s
     harness_deinit(&h);
 }
 
-static void a_command_may_be_what_tells_of_the_end(void **state)
+static void command_result_can_report_session_expiry(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -141,7 +139,7 @@ static void a_command_may_be_what_tells_of_the_end(void **state)
     harness_deinit(&h);
 }
 
-static bool lapsed; /* The session has run out: a keepalive resumes it. */
+static bool lapsed; /* The session has lapsed; a keepalive resumes it. */
 
 static bool
 refuse_while_lapsed(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
@@ -156,14 +154,14 @@ refuse_while_lapsed(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf_
     return true;
 }
 
-/* A lapsed session refuses commands as an ended one does, but it need not be given up. */
-static void a_lapsed_session_is_resumed_not_given_up(void **state)
+/* A lapsed session rejects commands like an expired one, but can be resumed. */
+static void lapsed_session_is_resumed(void **state)
 {
     struct harness h;
     struct outcome o;
     (void)state;
     harness_init(&h, 1);
-    harness_client(&h, 1, 60000); /* Its next keepalive: after 20 s. */
+    harness_client(&h, 1, 60000); /* The next keepalive is due after 20 s. */
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 1);
     h.nodes[0].script = refuse_while_lapsed;
     lapsed = true;
@@ -175,8 +173,8 @@ static void a_lapsed_session_is_resumed_not_given_up(void **state)
     harness_deinit(&h);
 }
 
-/* An old copy of the cluster's data may know the session, but not all that we had by it. */
-static void a_cluster_whose_time_ran_back_has_not_our_session(void **state)
+/* An old copy of the cluster's data may contain the session but lack some of its holds. */
+static void cluster_time_regression_invalidates_the_session(void **state)
 {
     struct harness h;
     (void)state;
@@ -189,12 +187,13 @@ static void a_cluster_whose_time_ran_back_has_not_our_session(void **state)
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 2);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_ENDED], 1);
     unsigned n = h.cluster.n_keepalives;
-    RUN_UNTIL(&h, h.cluster.n_keepalives > n + 1); /* Its time is the time now. */
+    /* The client has adopted the new cluster time. */
+    RUN_UNTIL(&h, h.cluster.n_keepalives > n + 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_ENDED], 1);
     harness_deinit(&h);
 }
 
-static void closing_ends_the_session_and_fails_the_rest(void **state)
+static void close_terminates_the_session_and_fails_pending_requests(void **state)
 {
     struct harness h;
     struct outcome o, query = {0};
@@ -229,7 +228,7 @@ static void closing_does_not_wait_longer_than_the_grace(void **state)
     harness_deinit(&h);
 }
 
-static void abandoning_ends_nothing(void **state)
+static void abandon_leaves_the_session_open(void **state)
 {
     struct harness h;
     (void)state;
@@ -247,7 +246,7 @@ static struct {
     uint64_t id; /* Frame of the open that is not answered yet. */
 } slow;
 
-/* Answers the first open only when a second one comes, and that one right after it. */
+/* Withhold the response to the first open until a second one arrives, then respond to both. */
 static bool
 answer_opens_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -270,7 +269,7 @@ answer_opens_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__C
     return true;
 }
 
-/* Two opens on their way make two sessions; the deadline is that of the one that we use. */
+/* Two opens in flight create two sessions.  The deadline must be that of the session in use. */
 static void a_second_open_does_not_lengthen_the_first_session(void **state)
 {
     struct harness h;
@@ -290,7 +289,7 @@ static void a_second_open_does_not_lengthen_the_first_session(void **state)
     harness_deinit(&h);
 }
 
-/* A cluster that was made anew, or restored, has a time of its own. */
+/* A recreated or restored cluster has its own clock. */
 static void deadlines_do_not_mix_the_times_of_two_clusters(void **state)
 {
     struct harness h;
@@ -301,7 +300,7 @@ static void deadlines_do_not_mix_the_times_of_two_clusters(void **state)
     harness_acquire(&h, 30000, 0, 10000, &o);
     RUN_UNTIL(&h, o.n == 1);
     h.cluster.session_ended = 1;
-    h.cluster.start_ns -= 3600 * NS_PER_S; /* Now it is an hour later there. */
+    h.cluster.start_ns -= 3600 * NS_PER_S; /* The cluster's clock is now an hour ahead. */
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_OPENED] == 2);
     harness_acquire(&h, 30000, 0, 10000, &o);
     RUN_UNTIL(&h, o.n == 1);
@@ -322,7 +321,7 @@ static bool refuse_first_subscribe(struct fake_conn *k,
     return true;
 }
 
-static void a_refused_subscription_is_asked_for_again(void **state)
+static void rejected_subscription_is_retried(void **state)
 {
     struct harness h;
     (void)state;
@@ -342,10 +341,10 @@ static struct {
     uint64_t session_id;
     unsigned n;
     unsigned n_cancels;
-    uint32_t cancel_code; /* What the target of a cancel becomes, by event; OK: it was granted. */
+    uint32_t cancel_code; /* The result event of a canceled request; OK: it was granted. */
 } waiting;
 
-/* Queues every acquire; cancels are answered, and end the wait. */
+/* Queue every acquire.  A cancel succeeds and completes the wait. */
 static bool
 queue_acquires(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -392,7 +391,7 @@ static void grant_by_event(struct harness *h, uint64_t index, uint64_t token)
     fake_event(h->nodes[0].subscriber, &e);
 }
 
-static void a_wait_ends_with_the_event(void **state)
+static void grant_event_completes_a_wait(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -416,7 +415,7 @@ static void a_wait_ends_with_the_event(void **state)
     assert_int_equal(o.token, 4711);
     assert_true(o.deadline_boot_ns != 0 && o.deadline_boot_ns <= real);
     assert_true(real - o.deadline_boot_ns < 2000 * NS_PER_MS);
-    assert_int_equal(h.n_events, 0); /* The owner asked for none. */
+    assert_int_equal(h.n_events, 0); /* The caller did not subscribe to events. */
     harness_deinit(&h);
 }
 
@@ -437,9 +436,9 @@ static void a_wait_survives_a_reconnect_and_a_gap(void **state)
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 2);
     assert_int_equal(h.nodes[0].subscribed_from, 7);
     harness_run_ms(&h, 50);
-    assert_int_equal(waiting.n, 1); /* Resumed: nothing to ask. */
+    assert_int_equal(waiting.n, 1); /* The event stream resumed, so no retry is needed. */
     h.nodes[0].gap = true;
-    h.nodes[0].script = NULL; /* Granted meanwhile: the kept result says so. */
+    h.nodes[0].script = NULL; /* The stored result reports a grant made in the meantime. */
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.code, LOCK_OK);
@@ -447,7 +446,7 @@ static void a_wait_survives_a_reconnect_and_a_gap(void **state)
     harness_deinit(&h);
 }
 
-/* Repetitions are not answered, or by a failure. */
+/* Retries get no response, or a failure. */
 static int refusal; /* -1: none. */
 
 static bool
@@ -488,8 +487,8 @@ static void ask_after_a_gap(int failure, bool is_reset)
     harness_deinit(&h);
 }
 
-/* A question after a gap is repeated until it is answered. */
-static void a_wait_survives_a_gap_whose_question_is_lost(void **state)
+/* After an event gap, the client retries the acquire until it gets a response. */
+static void wait_survives_a_lost_retry_after_a_gap(void **state)
 {
     (void)state;
     ask_after_a_gap(-1, true);
@@ -499,7 +498,7 @@ static void a_wait_survives_a_gap_whose_question_is_lost(void **state)
     ask_after_a_gap(HF__FAILURE__CODE__SHUTTING_DOWN, true);
 }
 
-/* What was subscribed to while it led before is told still: ahead of the new subscription. */
+/* Send an event for the subscription of the previous term before confirming the new one. */
 static bool tell_first(struct fake_conn *k, const Hf__ClientFrame *f, const Hf__Command *command)
 {
     if (f->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE) {
@@ -512,7 +511,7 @@ static bool tell_first(struct fake_conn *k, const Hf__ClientFrame *f, const Hf__
     return queue_acquires(k, f, command);
 }
 
-static void a_wait_survives_a_leader_that_comes_back(void **state)
+static void wait_survives_reelection_of_the_same_leader(void **state)
 {
     struct harness h;
     struct outcome o, other;
@@ -527,7 +526,7 @@ static void a_wait_survives_a_leader_that_comes_back(void **state)
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 1);
     uint64_t seq = waiting.seq, id = h.nodes[0].leader_id;
     h.nodes[0].script = NULL;
-    h.nodes[0].leader_id = 0; /* It leads no more, nor does anybody. */
+    h.nodes[0].leader_id = 0; /* The cluster has no leader now. */
     harness_acquire(&h, 0, 0, 5000, &other);
     RUN_UNTIL(&h, client_info(h.client).leader_id == 0);
     h.nodes[0].script = tell_first;
@@ -535,14 +534,14 @@ static void a_wait_survives_a_leader_that_comes_back(void **state)
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 2);
     assert_int_equal(h.nodes[0].n_connections, 1); /* The same one. */
     assert_int_equal(h.nodes[0].subscribed_from, 7);
-    waiting.seq = seq;            /* The other one was asked again. */
-    grant_by_event(&h, 20, 4711); /* Happened before what was told first. */
+    waiting.seq = seq;            /* The other acquire was retried. */
+    grant_by_event(&h, 20, 4711); /* Older than the event that was delivered first. */
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.token, 4711);
     harness_deinit(&h);
 }
 
-static void a_canceled_wait_is_answered_once(void **state)
+static void canceled_wait_completes_once(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -561,7 +560,7 @@ static void a_canceled_wait_is_answered_once(void **state)
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.code, LOCK_CANCELED);
     RUN_UNTIL(&h, client_info(h.client).n_pending == 0);
-    /* A grant that raced in, and the event of it lost: the repetition tells. */
+    /* A grant races with the cancel and its event is lost, so the retry reports it. */
     waiting.cancel_code = LOCK_OK;
     handle = harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &o);
     RUN_UNTIL(&h, waiting.n == 2);
@@ -571,7 +570,7 @@ static void a_canceled_wait_is_answered_once(void **state)
     h.nodes[0].script = NULL;
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.code, LOCK_OK);
-    /* Before it was sent: by itself. */
+    /* An unsent request is canceled locally. */
     h.nodes[0].down = true;
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, !client_info(h.client).connected);
@@ -583,7 +582,7 @@ static void a_canceled_wait_is_answered_once(void **state)
     harness_deinit(&h);
 }
 
-static void an_old_command_waits_and_new_ones_go_on(void **state)
+static void waiting_command_does_not_block_new_commands(void **state)
 {
     struct harness h;
     struct outcome o, other;
@@ -600,7 +599,7 @@ static void an_old_command_waits_and_new_ones_go_on(void **state)
         harness_acquire(&h, 0, 0, 5000, &other);
         RUN_UNTIL(&h, other.n == 1);
     }
-    /* What is still unanswered is never acknowledged. */
+    /* A pending command is never acknowledged. */
     assert_true(fake_find(&h.cluster, LOCK_OP_ACQUIRE, 4)->ack_seq < seq);
     waiting.seq = seq;
     grant_by_event(&h, 3, 9);
@@ -608,8 +607,9 @@ static void an_old_command_waits_and_new_ones_go_on(void **state)
     harness_deinit(&h);
 }
 
-/* One that waits for long is acknowledged all the same, or the session's results would pile up. */
-static void a_long_wait_does_not_hold_up_results(void **state)
+/* A long wait is parked: its number is acknowledged so that the session's results do not pile
+ * up. */
+static void long_wait_does_not_block_acknowledgements(void **state)
 {
     struct harness h;
     struct outcome o, other;
@@ -636,7 +636,7 @@ static void a_long_wait_does_not_hold_up_results(void **state)
     harness_deinit(&h);
 }
 
-/* And when events were missed, it is canceled and asked for anew. */
+/* After an event gap, a parked (already acknowledged) wait is canceled and requested again. */
 static void a_parked_wait_survives_a_gap(void **state)
 {
     struct harness h;
@@ -672,26 +672,26 @@ static void a_parked_wait_survives_a_gap(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_keepalive_a_third_of_the_ttl),
+        cmocka_unit_test(keepalive_is_sent_every_third_of_the_ttl),
         cmocka_unit_test(a_silent_cluster_means_jeopardy_then_loss_at_the_deadline),
         cmocka_unit_test(jeopardy_ends_when_a_keepalive_is_acknowledged),
-        cmocka_unit_test(an_ended_session_answers_its_commands_and_another_is_opened),
-        cmocka_unit_test(a_command_may_be_what_tells_of_the_end),
-        cmocka_unit_test(a_lapsed_session_is_resumed_not_given_up),
-        cmocka_unit_test(a_cluster_whose_time_ran_back_has_not_our_session),
-        cmocka_unit_test(closing_ends_the_session_and_fails_the_rest),
+        cmocka_unit_test(expired_session_fails_its_commands_and_is_replaced),
+        cmocka_unit_test(command_result_can_report_session_expiry),
+        cmocka_unit_test(lapsed_session_is_resumed),
+        cmocka_unit_test(cluster_time_regression_invalidates_the_session),
+        cmocka_unit_test(close_terminates_the_session_and_fails_pending_requests),
         cmocka_unit_test(closing_does_not_wait_longer_than_the_grace),
-        cmocka_unit_test(abandoning_ends_nothing),
+        cmocka_unit_test(abandon_leaves_the_session_open),
         cmocka_unit_test(a_second_open_does_not_lengthen_the_first_session),
-        cmocka_unit_test(a_refused_subscription_is_asked_for_again),
+        cmocka_unit_test(rejected_subscription_is_retried),
         cmocka_unit_test(deadlines_do_not_mix_the_times_of_two_clusters),
-        cmocka_unit_test(a_wait_ends_with_the_event),
+        cmocka_unit_test(grant_event_completes_a_wait),
         cmocka_unit_test(a_wait_survives_a_reconnect_and_a_gap),
-        cmocka_unit_test(a_wait_survives_a_gap_whose_question_is_lost),
-        cmocka_unit_test(a_wait_survives_a_leader_that_comes_back),
-        cmocka_unit_test(a_canceled_wait_is_answered_once),
-        cmocka_unit_test(an_old_command_waits_and_new_ones_go_on),
-        cmocka_unit_test(a_long_wait_does_not_hold_up_results),
+        cmocka_unit_test(wait_survives_a_lost_retry_after_a_gap),
+        cmocka_unit_test(wait_survives_reelection_of_the_same_leader),
+        cmocka_unit_test(canceled_wait_completes_once),
+        cmocka_unit_test(waiting_command_does_not_block_new_commands),
+        cmocka_unit_test(long_wait_does_not_block_acknowledgements),
         cmocka_unit_test(a_parked_wait_survives_a_gap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

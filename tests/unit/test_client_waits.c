@@ -2,8 +2,8 @@
 #include "client_lives.h"
 
 static struct {
-    uint64_t seq; /* Of the last acquire that was queued. */
-    uint64_t id;  /* Of its frame. */
+    uint64_t seq; /* Sequence number of the last queued acquire. */
+    uint64_t id;  /* Frame id of that acquire. */
     unsigned n;
     unsigned n_cancels;
     uint64_t canceled_seq;
@@ -52,7 +52,7 @@ static uint64_t begin_to_wait(struct harness *h, struct outcome *o)
     return waiting.seq;
 }
 
-static void a_place_in_the_queue_stays(void **state)
+static void queue_position_survives_a_restart(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -72,8 +72,7 @@ static void a_place_in_the_queue_stays(void **state)
     lives_end(&h);
 }
 
-/* Who asks for no events gets those of what he waits for. */
-static void a_wait_is_told_of_without_other_events(void **state)
+static void waiter_receives_its_grant_without_an_event_subscription(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -102,8 +101,8 @@ queue_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command 
     return true;
 }
 
-/* The answer to a repetition comes behind the grant. */
-static void a_late_answer_changes_nothing(void **state)
+/* The response to a retry arrives after the grant. */
+static void late_response_is_ignored(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -117,12 +116,12 @@ static void a_late_answer_changes_nothing(void **state)
     lives_catch_up(&h);
     h.nodes[0].script = NULL;
     harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &again);
-    RUN_UNTIL(&h, again.n == 1); /* It is asked for once more. */
+    RUN_UNTIL(&h, again.n == 1); /* The acquire is sent again. */
     assert_int_equal(again.code, LOCK_OK);
     lives_end(&h);
 }
 
-static void a_wait_that_nobody_wants_is_canceled(void **state)
+static void unclaimed_wait_is_canceled(void **state)
 {
     struct harness h;
     struct outcome o;
@@ -136,8 +135,7 @@ static void a_wait_that_nobody_wants_is_canceled(void **state)
     lives_end(&h);
 }
 
-/* The one who was canceled is not whoever asks for the same now. */
-static void a_canceled_wait_is_nobody_elses(void **state)
+static void new_request_does_not_claim_a_canceled_wait(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -156,7 +154,7 @@ static void a_canceled_wait_is_nobody_elses(void **state)
     RUN_UNTIL(&h, lives_deaf.n >= 1);
     h.nodes[0].script = queue;
     lives_restart(&h, 5000);
-    assert_true(client_claimable_next(h.client, 0, &k)); /* The cancel is none. */
+    assert_true(client_claimable_next(h.client, 0, &k)); /* The cancel itself is not claimable. */
     assert_true(k.canceled);
     assert_false(client_claimable_next(h.client, k.handle, &k));
     harness_acquire(&h, 0, LOCK_WAIT_FOREVER, 5000, &again);
@@ -177,7 +175,7 @@ static void count(void *arg, const struct client_result *r)
     ++*(int *)arg;
 }
 
-/* Its number was acknowledged: only the event tells of the grant. */
+/* Park a wait: its number is acknowledged, so only an event can report the grant. */
 static void park(struct harness *h)
 {
     int n = 0;
@@ -191,7 +189,7 @@ static void park(struct harness *h)
     assert_true(lives_executed(h, LOCK_OP_RELEASE, 1099)->ack_seq > waiting.seq);
 }
 
-static void a_parked_wait_goes_on(void **state)
+static void parked_wait_survives_a_restart(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -203,15 +201,16 @@ static void a_parked_wait_goes_on(void **state)
     client_settle(h.client);
     RUN_UNTIL(&h, h.nodes[0].n_subscribes >= 2);
     lives_catch_up(&h);
-    assert_int_equal(waiting.n, 1); /* There is nothing to ask: the cluster has it in its queue. */
+    assert_int_equal(waiting.n, 1); /* No retry is needed, because the request is still queued. */
     grant(&h, 20, seq);
     RUN_UNTIL(&h, again.n == 1);
     assert_int_equal(again.token, 4711);
     lives_end(&h);
 }
 
-/* The event comes before anybody has claimed it.  The next client would not hear of it. */
-static void a_parked_wait_that_is_granted_early_is_asked_for_anew(void **state)
+/* The grant event arrives before the wait is claimed, and would not be delivered to the next
+ * process. */
+static void parked_wait_granted_before_its_claim_is_requested_again(void **state)
 {
     struct harness h;
     struct outcome o, again;
@@ -253,13 +252,13 @@ static void missed_events_are_a_gap(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_place_in_the_queue_stays),
-        cmocka_unit_test(a_wait_is_told_of_without_other_events),
-        cmocka_unit_test(a_late_answer_changes_nothing),
-        cmocka_unit_test(a_wait_that_nobody_wants_is_canceled),
-        cmocka_unit_test(a_canceled_wait_is_nobody_elses),
-        cmocka_unit_test(a_parked_wait_goes_on),
-        cmocka_unit_test(a_parked_wait_that_is_granted_early_is_asked_for_anew),
+        cmocka_unit_test(queue_position_survives_a_restart),
+        cmocka_unit_test(waiter_receives_its_grant_without_an_event_subscription),
+        cmocka_unit_test(late_response_is_ignored),
+        cmocka_unit_test(unclaimed_wait_is_canceled),
+        cmocka_unit_test(new_request_does_not_claim_a_canceled_wait),
+        cmocka_unit_test(parked_wait_survives_a_restart),
+        cmocka_unit_test(parked_wait_granted_before_its_claim_is_requested_again),
         cmocka_unit_test(missed_events_are_a_gap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

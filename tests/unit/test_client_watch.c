@@ -15,7 +15,7 @@ static void push(struct harness *h, uint64_t index)
     push_at(h, index, "a/b");
 }
 
-static void events_resume_without_loss_or_repetition(void **state)
+static void events_resume_without_loss_or_duplicates(void **state)
 {
     struct harness h;
     const char *const prefixes[] = {"a", NULL};
@@ -28,7 +28,7 @@ static void events_resume_without_loss_or_repetition(void **state)
     harness_run_ms(&h, 10);
     push(&h, 11);
     push(&h, 12);
-    push(&h, 12); /* And a third of index 12 that the break swallows. */
+    push(&h, 12); /* A third event of index 12 is lost with the connection. */
     RUN_UNTIL(&h, h.n_events == 3);
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 2);
@@ -58,7 +58,7 @@ static void on_watch(void *arg, uint64_t version, uint64_t index)
     watching.index = index;
 }
 
-static void prefixes_are_replaced_without_loss_or_repetition(void **state)
+static void prefixes_are_replaced_without_loss_or_duplicates(void **state)
 {
     struct harness h;
     const char *const first[] = {"a"}, *const second[] = {"a", "b/c"};
@@ -68,7 +68,7 @@ static void prefixes_are_replaced_without_loss_or_repetition(void **state)
     watching.n = 0;
     harness_client_with(&h, 1, (struct client_config){.on_watch = on_watch});
     harness_run_ms(&h, 20);
-    assert_int_equal(h.nodes[0].n_subscribes, 0); /* Nothing is wanted. */
+    assert_int_equal(h.nodes[0].n_subscribes, 0); /* No path is watched. */
     assert_int_equal(client_watch(h.client, first, 1), 1);
     RUN_UNTIL(&h, watching.n == 1);
     assert_int_equal(watching.version, 1);
@@ -78,18 +78,18 @@ static void prefixes_are_replaced_without_loss_or_repetition(void **state)
     RUN_UNTIL(&h, h.n_events == 2);
     h.nodes[0].applied_index = 13;
     assert_int_equal(client_watch(h.client, second, 2), 2);
-    push_at(&h, 13, "a"); /* Told before the node reads the new ones. */
+    push_at(&h, 13, "a"); /* Sent before the node reads the new prefixes. */
     RUN_UNTIL(&h, watching.n == 2);
     assert_string_equal(h.nodes[0].subscribed_prefixes, "a,b/c");
     assert_int_equal(h.nodes[0].subscribed_from, 0);
     assert_int_equal(watching.version, 2);
     assert_int_equal(watching.index, 13);
     assert_int_equal(h.n_events, 3);
-    push_at(&h, 14, "b/cc"); /* Not below. */
+    push_at(&h, 14, "b/cc"); /* Not below a prefix. */
     push_at(&h, 14, "b/c/d");
     RUN_UNTIL(&h, h.n_events == 4);
     assert_int_equal(client_watch(h.client, NULL, 0), 3);
-    push_at(&h, 15, "a"); /* On its way: not wanted any more. */
+    push_at(&h, 15, "a"); /* In flight, but no longer watched. */
     h.nodes[0].applied_index = 15;
     RUN_UNTIL(&h, watching.n == 3);
     assert_int_equal(h.n_events, 4);
@@ -105,8 +105,9 @@ lose_subscribe(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comm
     return frame->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE;
 }
 
-/* The connection breaks with the replacement under way: the old one is resumed, then replaced. */
-static void a_replacement_survives_a_reconnect(void **state)
+/* The connection breaks while the replacement is in flight.  The old subscription is resumed, then
+ * replaced. */
+static void prefix_replacement_survives_a_reconnect(void **state)
 {
     struct harness h;
     const char *const first[] = {"a"}, *const second[] = {"b"}, *const third[] = {"b", "c"};
@@ -133,7 +134,7 @@ static void a_replacement_survives_a_reconnect(void **state)
     assert_int_equal(watching.version, 3);
     assert_int_equal(watching.index, 11);
     assert_int_equal(h.n_gaps, 0);
-    /* A leader that has not yet applied what we have heard of. */
+    /* The leader has not yet applied the events that the client has received. */
     push_at(&h, 20, "b");
     RUN_UNTIL(&h, h.n_events == 2);
     h.nodes[0].script = lose_subscribe;
@@ -143,7 +144,7 @@ static void a_replacement_survives_a_reconnect(void **state)
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, watching.n == 3);
     assert_int_equal(h.n_gaps, 1);
-    push_at(&h, 20, "a"); /* Told of by the gap. */
+    push_at(&h, 20, "a"); /* Covered by the gap notification. */
     push_at(&h, 21, "a");
     RUN_UNTIL(&h, h.n_events == 3);
     assert_int_equal(h.event_indices[2], 21);
@@ -167,8 +168,8 @@ static void too_many_prefixes_change_nothing(void **state)
     harness_deinit(&h);
 }
 
-/* After a reconnect the node has another log: shorter, or as long by now, but younger. */
-static void another_log_is_a_gap(void **state)
+/* After a reconnect the node has a different log, which is either shorter or was created later. */
+static void different_log_is_reported_as_a_gap(void **state)
 {
     static const struct {
         uint64_t index, stamp_ns;
@@ -188,7 +189,8 @@ static void another_log_is_a_gap(void **state)
         e.stamp_ns = 7000;
         fake_event(h.nodes[0].subscriber, &e);
         RUN_UNTIL(&h, h.n_events == 1);
-        h.nodes[0].applied_index = 499; /* It goes on there, without knowing better. */
+        /* The node resumes at that index and cannot detect the mismatch. */
+        h.nodes[0].applied_index = 499;
         h.nodes[0].counted_index = table[i].index;
         h.nodes[0].counted_stamp_ns = table[i].stamp_ns;
         fake_node_reset(&h.nodes[0]);
@@ -205,11 +207,11 @@ static void another_log_is_a_gap(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(events_resume_without_loss_or_repetition),
-        cmocka_unit_test(prefixes_are_replaced_without_loss_or_repetition),
-        cmocka_unit_test(a_replacement_survives_a_reconnect),
+        cmocka_unit_test(events_resume_without_loss_or_duplicates),
+        cmocka_unit_test(prefixes_are_replaced_without_loss_or_duplicates),
+        cmocka_unit_test(prefix_replacement_survives_a_reconnect),
         cmocka_unit_test(too_many_prefixes_change_nothing),
-        cmocka_unit_test(another_log_is_a_gap),
+        cmocka_unit_test(different_log_is_reported_as_a_gap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,7 +25,7 @@ static int64_t now_s(void)
     return (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
 }
 
-/* ---- The word ------------------------------------------------------------------------------------ */
+/* ---- The join token -------------------------------------------------------------------------- */
 
 static struct join_token a_word(void)
 {
@@ -37,7 +37,7 @@ static struct join_token a_word(void)
     return word;
 }
 
-static void a_word_is_read_as_it_was_written(void **state)
+static void join_token_round_trips(void **state)
 {
     (void)state;
     struct join_token word = a_word(), read;
@@ -49,7 +49,7 @@ static void a_word_is_read_as_it_was_written(void **state)
     assert_string_equal(read.address.host, "a");
     assert_int_equal(read.address.port, 7101);
 
-    /* By hand: small letters, no dashes, O for 0. */
+    /* As a user might type it: lowercase, no dashes, O for 0. */
     char *to = other;
     for (const char *c = text; *c != '\0'; c++)
         if (*c != '-')
@@ -67,7 +67,7 @@ static void a_word_is_read_as_it_was_written(void **state)
     assert_string_equal(read.address.host, "fd00::1");
 }
 
-static void typing_errors_are_found(void **state)
+static void typos_in_a_join_token_are_detected(void **state)
 {
     (void)state;
     static const char symbols[] = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
@@ -122,7 +122,7 @@ static json_t *members(void *arg, char **ret_message)
     return json_incref(arg);
 }
 
-/* What is the same on all nodes. */
+/* Return the settings that all nodes share. */
 static json_t *shared(void *arg, char **ret_message)
 {
     (void)arg;
@@ -197,7 +197,7 @@ static json_t *ask(const struct machine *m, const char *address)
     char *text = json_dumps(o, 0);
     json_t *answer = admission_respond(&a, bytes_str(text), &told);
     assert_non_null(told);
-    assert_null(strstr(told, hex)); /* The log does not know it. */
+    assert_null(strstr(told, hex)); /* The secret is not logged. */
     free(told);
     free(text);
     json_decref(o);
@@ -238,7 +238,7 @@ static char *new_authority(const char *name)
     return dir;
 }
 
-static void a_word_lets_in_whom_it_is_for(void **state)
+static void join_token_admits_only_the_intended_hosts(void **state)
 {
     (void)state;
     char *dir = new_authority("rules");
@@ -252,9 +252,9 @@ static void a_word_lets_in_whom_it_is_for(void **state)
     check_refused(&b, "127.0.0.1:7000", "--name");
     check_refused(&b, "a:7000", "member remove 4");
     check_refused(&late, "e:7000", "120 minutes");
-    assert_int_equal(check_admitted(&b, "b:7000"), 5); /* Refusals have used nothing up. */
-    assert_int_equal(check_admitted(&b, "b:7000"),
-                     5); /* The answer was lost: the same one again. */
+    /* Rejected requests do not consume the token. */
+    assert_int_equal(check_admitted(&b, "b:7000"), 5);
+    assert_int_equal(check_admitted(&b, "b:7000"), 5); /* A retry after a lost response. */
     assert_int_equal(check_admitted(&c, "c:7000"), 6);
     check_refused(&d, "d:7000", "used");
     assert_int_equal(check_admitted(&c, "c:7000"), 6);
@@ -328,7 +328,7 @@ static void a_join_does_not_extend_a_short_lived_certificate(void **state)
     free(dir);
 }
 
-static void nonsense_is_refused(void **state)
+static void malformed_join_request_is_rejected(void **state)
 {
     (void)state;
     static const char *const texts[] = {
@@ -353,7 +353,7 @@ static void nonsense_is_refused(void **state)
 
 /* ---- The exchange --------------------------------------------------------------------------------- */
 
-/* The inviting machine: answers a question with the same text.  Return: its exit status. */
+/* The inviting host, which echoes one request.  Return: its exit status. */
 static int serve(int fd, const char *node_dir, const char *authority)
 {
     struct buf question = BUF_INIT;
@@ -364,7 +364,7 @@ static int serve(int fd, const char *node_dir, const char *authority)
     return exchange_respond(x, bytes_of(question.data, question.size), 60000) == 0 ? 0 : 4;
 }
 
-/* @node_dir: what the other side shows.  Return: as exchange_request(). */
+/* @node_dir: the certificate that the server presents.  Return: as exchange_request(). */
 static int exchange(const char *node_dir,
                     const char *authority,
                     const uint8_t fingerprint[FINGERPRINT_BYTES],
@@ -414,7 +414,7 @@ static char *issue(const char *dir, const char *uri)
     return out;
 }
 
-static void only_a_node_of_the_right_authority_is_trusted(void **state)
+static void only_a_node_of_the_expected_ca_is_trusted(void **state)
 {
     (void)state;
     uint8_t fingerprint[FINGERPRINT_BYTES];
@@ -427,7 +427,7 @@ static void only_a_node_of_the_right_authority_is_trusted(void **state)
     assert_int_equal(exchange(node, one_crt, fingerprint, &status), 0);
     assert_int_equal(WEXITSTATUS(status), 0);
     assert_int_equal(exchange(stranger, other_crt, fingerprint, &status), -EACCES);
-    assert_int_not_equal(WEXITSTATUS(status), 0); /* It has seen no question. */
+    assert_int_not_equal(WEXITSTATUS(status), 0); /* The server received no request. */
     assert_int_equal(exchange(stranger, one_crt, fingerprint, &status), -EACCES);
     assert_int_equal(exchange(mount, one_crt, fingerprint, &status), -EACCES);
     fingerprint[15] ^= 1;
@@ -456,13 +456,13 @@ static int remove_base(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_word_is_read_as_it_was_written),
-        cmocka_unit_test(typing_errors_are_found),
-        cmocka_unit_test(a_word_lets_in_whom_it_is_for),
+        cmocka_unit_test(join_token_round_trips),
+        cmocka_unit_test(typos_in_a_join_token_are_detected),
+        cmocka_unit_test(join_token_admits_only_the_intended_hosts),
         cmocka_unit_test(a_join_succeeds_only_if_the_cluster_records_it),
         cmocka_unit_test(a_join_does_not_extend_a_short_lived_certificate),
-        cmocka_unit_test(nonsense_is_refused),
-        cmocka_unit_test(only_a_node_of_the_right_authority_is_trusted),
+        cmocka_unit_test(malformed_join_request_is_rejected),
+        cmocka_unit_test(only_a_node_of_the_expected_ca_is_trusted),
     };
     return cmocka_run_group_tests(tests, make_base, remove_base);
 }

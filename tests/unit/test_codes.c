@@ -1,4 +1,4 @@
-/* The names of the protocol's numbers. */
+/* Tests the names of the protocol's numeric codes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include "raftstore/base/protocol.h"
 
-static void unknown_numbers_have_a_name_too(void **state)
+static void unknown_codes_have_a_name(void **state)
 {
     (void)state;
     assert_string_equal(lock_code_name(UINT32_MAX), "?");
@@ -24,7 +24,7 @@ static void unknown_numbers_have_a_name_too(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(unknown_numbers_have_a_name_too),
+        cmocka_unit_test(unknown_codes_have_a_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-/* A subscriber that remembers what it was given. */
+/* A subscriber that records its events. */
 struct sink {
     struct events_sub sub;
     unsigned n;
@@ -73,7 +73,7 @@ static void add(struct events *e, uint64_t index, uint64_t session_id, const cha
     events_add(e, index, index, 0, &effects, 0);
 }
 
-static void test_prefixes(void **state)
+static void test_subscribers_receive_events_by_prefix(void **state)
 {
     static const struct {
         const char *prefix, *path;
@@ -112,7 +112,7 @@ static void test_rename_matches_both_names(void **state)
     events_free(e);
 }
 
-static void test_subscribing_again_replaces(void **state)
+static void test_new_subscription_replaces_the_old_one(void **state)
 {
     struct events *e = events_new();
     struct sink s = {0};
@@ -165,8 +165,8 @@ static void test_replay_finds_every_session(void **state)
     events_free(e);
 }
 
-/* The ring forgets the oldest, says so, and replays the rest in order. */
-static void test_ring_bounds(void **state)
+/* The ring reports the gap and replays the remaining events in order. */
+static void test_full_ring_drops_the_oldest_events(void **state)
 {
     struct events *e = events_new();
     uint64_t n = EVENTS_RECORDS_MAX + 5000;
@@ -188,7 +188,7 @@ static void test_ring_bounds(void **state)
     events_free(e);
 }
 
-static void test_ring_gives_memory_back(void **state)
+static void test_ring_frees_the_memory_of_old_events(void **state)
 {
     struct events *e = events_new();
     (void)state;
@@ -225,7 +225,7 @@ static void test_too_many_prefixes(void **state)
     events_free(e);
 }
 
-static void test_histogram(void **state)
+static void test_histogram_reports_recent_quantiles(void **state)
 {
     struct histogram h = {0};
     (void)state;
@@ -237,22 +237,22 @@ static void test_histogram(void **state)
     histogram_add(&h, 1, UINT64_MAX);
     assert_true(histogram_permille(&h, 1000) > 1000);
     histogram_add(&h, 3 * HISTOGRAM_WINDOW_NS, 3);
-    histogram_add(&h, 5 * HISTOGRAM_WINDOW_NS, 3); /* The old ones are out of both windows. */
+    histogram_add(&h, 5 * HISTOGRAM_WINDOW_NS, 3); /* The old samples have left both windows. */
     assert_int_equal(histogram_permille(&h, 1000), 3);
 }
 
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_prefixes),
+        cmocka_unit_test(test_subscribers_receive_events_by_prefix),
         cmocka_unit_test(test_replay_finds_every_session),
         cmocka_unit_test(test_rename_matches_both_names),
-        cmocka_unit_test(test_subscribing_again_replaces),
+        cmocka_unit_test(test_new_subscription_replaces_the_old_one),
         cmocka_unit_test(test_many_sessions),
-        cmocka_unit_test(test_ring_bounds),
-        cmocka_unit_test(test_ring_gives_memory_back),
+        cmocka_unit_test(test_full_ring_drops_the_oldest_events),
+        cmocka_unit_test(test_ring_frees_the_memory_of_old_events),
         cmocka_unit_test(test_too_many_prefixes),
-        cmocka_unit_test(test_histogram),
+        cmocka_unit_test(test_histogram_reports_recent_quantiles),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,7 +53,7 @@ static void count_removal(void *n_saved, struct byte_range *r)
     *(uint64_t *)n_saved -= r->place;
 }
 
-static void test_random(void **state)
+static void test_random_operations_match_a_byte_array(void **state)
 {
     uint64_t x = 12345;
     (void)state;
@@ -72,7 +72,7 @@ static void test_random(void **state)
             compare(&h, bytes);
             n_saved += mark_new(&h, start, end);
             assert_int_equal(n_saved, h.n);
-            assert_int_equal(n_holders, 1 + (h.n > 0)); /* One is counted besides. */
+            assert_int_equal(n_holders, 1 + (h.n > 0)); /* The counter starts at 1. */
         }
         if (round % 2 == 0)
             byte_ranges_uncount(&h);
@@ -82,7 +82,7 @@ static void test_random(void **state)
     }
 }
 
-static void test_end(void **state)
+static void test_range_at_the_maximum_offset(void **state)
 {
     struct byte_ranges h = {0};
     uint64_t end;
@@ -108,8 +108,8 @@ static void test_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random),
-        cmocka_unit_test(test_end),
+        cmocka_unit_test(test_random_operations_match_a_byte_array),
+        cmocka_unit_test(test_range_at_the_maximum_offset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

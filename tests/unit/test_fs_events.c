@@ -25,7 +25,7 @@ static void assert_text(const struct buf *b, const char *expected)
 
 /* ---- Fields ----------------------------------------------------------------------------- */
 
-static void test_fields(void **state)
+static void test_fields_are_escaped(void **state)
 {
     static const struct {
         struct bytes value;
@@ -39,7 +39,7 @@ static void test_fields(void **state)
         {{"q\"b\\", 4}, "k=\"q\\\"b\\\\\"\n"},
         {{"\xc3\xa4", 2}, "k=\"\xc3\xa4\"\n"},
         {{"\xc2\x9b", 2}, "k=\"\\xc2\\x9b\"\n"},          /* A C1 control. */
-        {{"\xff\xc3", 2}, "k=\"\\xff\\xc3\"\n"},          /* No UTF-8, cut off. */
+        {{"\xff\xc3", 2}, "k=\"\\xff\\xc3\"\n"},          /* Invalid and truncated UTF-8. */
         {{"\xed\xa0\x80", 3}, "k=\"\\xed\\xa0\\x80\"\n"}, /* A surrogate. */
         {{"a\0b", 3}, "k=\"a\\x00b\"\n"},
     };
@@ -85,7 +85,7 @@ static void test_newest_token_is_shown(void **state)
     buf_deinit(&out);
 }
 
-static void test_lines(void **state)
+static void test_events_are_formatted_as_lines(void **state)
 {
     Hf__Event e = HF__EVENT__INIT;
     (void)state;
@@ -127,14 +127,14 @@ static void test_lines(void **state)
                     "from=cluster\n");
     e.type = LOCK_EFFECT_FILE;
     e.path = pack_binary(bytes_str("notes"));
-    e.token = 17; /* The file's number, which is nobody's business. */
+    e.token = 17; /* The file number is internal and is not printed. */
     assert_line(&e, "time=1970-01-01T00:00:00.000Z event=written path=notes session=9 index=0 "
                     "from=cluster\n");
     e.type = LOCK_EFFECT_REMOVED;
     assert_line(&e, "time=1970-01-01T00:00:00.000Z event=removed path=notes session=9 index=0 "
                     "from=cluster\n");
     e.path = pack_binary(bytes_of(NULL, 0));
-    e.type = 4711; /* Of a later version. */
+    e.type = 4711; /* An event type of a later version. */
     assert_line(&e, "time=1970-01-01T00:00:00.000Z event=other session=9 index=0 from=cluster\n");
 }
 
@@ -204,7 +204,7 @@ static void test_log_grows(void **state)
     assert_int_equal(all.size, 100000);
     assert_int_equal(number_at(&all, 99900), 999);
     assert_false(event_log_has_more(&l, &r));
-    /* What comes now comes alone, also for one who began at the end, as tail -n 0 does. */
+    /* A reader gets only the new lines, even if it started at the end like tail -n 0. */
     struct buf end = take(&l, &other, 100000, 100);
     assert_int_equal(end.size, 0);
     add(&l, 1000);
@@ -212,7 +212,7 @@ static void test_log_grows(void **state)
     assert_int_equal(more.size, 100);
     assert_int_equal(number_at(&more, 0), 1000);
     assert_int_equal(number_at(&same, 0), 1000);
-    /* Behind the end there is nothing, yet. */
+    /* A read beyond the end returns nothing. */
     struct buf beyond = take(&l, &r, 1000000, 100);
     assert_int_equal(beyond.size, 0);
     buf_deinit(&all);
@@ -222,8 +222,8 @@ static void test_log_grows(void **state)
     assert_int_equal(l.end, 0);
 }
 
-/* A reader falls behind: it is told, and goes on at a whole line. */
-static void test_gap(void **state)
+/* After the gap notice, the reader continues at the start of a line. */
+static void test_slow_reader_receives_a_gap_notice(void **state)
 {
     static const size_t sizes[] = {1, 37, 100, 4096, 200000};
     (void)state;
@@ -242,7 +242,7 @@ static void test_gap(void **state)
         assert_non_null(end);
         size_t behind = (size_t)(end - (const char *)rest.data) + 1;
         uint64_t lost = strtoull((const char *)rest.data + strlen("\n" GAP), NULL, 10);
-        /* The bytes told are those between what was read and what comes. */
+        /* The notice reports the number of skipped bytes. */
         unsigned next = number_at(&rest, behind);
         assert_int_equal(next * 100, 250 + lost);
         assert_true(next * 100 >= l.begin);
@@ -258,8 +258,8 @@ static void test_gap(void **state)
     }
 }
 
-/* tail -n: reads blocks from the end backwards, then on from where it found its lines. */
-static void test_backwards(void **state)
+/* Like tail -n, read blocks backwards from the end, then forwards from the first wanted line. */
+static void test_log_can_be_read_backwards(void **state)
 {
     struct event_log l;
     struct event_reader r = {0};
@@ -271,7 +271,7 @@ static void test_backwards(void **state)
     assert_int_equal(block.size, l.end % 8192);
     struct buf before = take(&l, &r, l.end - l.end % 8192 - 8192, 8192);
     assert_int_equal(before.size, 8192);
-    /* From the beginning, which is kept no more. */
+    /* Read from offset 0, which has been discarded. */
     struct buf head = take(&l, &r, 0, 300);
     assert_memory_equal(head.data, GAP, strlen(GAP));
     struct buf rest = take_all(&l, &r, 65536);
@@ -284,7 +284,7 @@ static void test_backwards(void **state)
     event_log_clear(&l);
 }
 
-/* It falls behind once more while it reads of the gap. */
+/* The reader falls behind again while it reads the gap notice. */
 static void test_gap_after_gap(void **state)
 {
     struct event_log l;
@@ -308,8 +308,9 @@ static void test_gap_after_gap(void **state)
     event_log_clear(&l);
 }
 
-/* Another daemon has the last lines only.  A reader near the end misses nothing, one far behind is told. */
-static void test_log_goes_on(void **state)
+/* The next daemon has only the last lines.  A reader near the end misses nothing, and one far
+ * behind receives a gap notice. */
+static void test_log_survives_a_daemon_restart(void **state)
 {
     struct event_log old, l;
     struct event_reader near = {0}, far = {0};
@@ -346,14 +347,14 @@ static void test_log_goes_on(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_fields),
-        cmocka_unit_test(test_lines),
+        cmocka_unit_test(test_fields_are_escaped),
+        cmocka_unit_test(test_events_are_formatted_as_lines),
         cmocka_unit_test(test_newest_token_is_shown),
         cmocka_unit_test(test_log_grows),
-        cmocka_unit_test(test_gap),
-        cmocka_unit_test(test_backwards),
+        cmocka_unit_test(test_slow_reader_receives_a_gap_notice),
+        cmocka_unit_test(test_log_can_be_read_backwards),
         cmocka_unit_test(test_gap_after_gap),
-        cmocka_unit_test(test_log_goes_on),
+        cmocka_unit_test(test_log_survives_a_daemon_restart),
     };
     return cmocka_run_group_tests_name("fs_events", tests, NULL, NULL);
 }

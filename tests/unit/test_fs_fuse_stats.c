@@ -14,7 +14,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/prometheus.h"
 
-static void test_answers(void **state)
+static void test_replies_are_counted_and_timed(void **state)
 {
     struct fuse_stats t = {0};
     (void)state;
@@ -28,7 +28,7 @@ static void test_answers(void **state)
     fuse_stats_begin(&t, FUSE_SETLKW, 8, 1000);
     fuse_stats_end(&t);
     fuse_stats_begin(&t, FUSE_INTERRUPT, 9, 1000);
-    fuse_stats_reply(&t, 8, EINTR, 50000); /* In the middle of another one. */
+    fuse_stats_reply(&t, 8, EINTR, 50000); /* During another request. */
     fuse_stats_end(&t);
     fuse_stats_reply(&t, 8, EINTR, 50000); /* Once only. */
     fuse_stats_reply(&t, 0, 0, 50000);     /* A notification. */
@@ -37,18 +37,19 @@ static void test_answers(void **state)
     assert_int_equal(t.kinds[FUSE_SETLKW]->counts[EINTR], 1);
     assert_int_equal(t.kinds[FUSE_SETLKW]->counts[0], 0);
     assert_null(t.kinds[FUSE_FORGET]);
-    fuse_stats_begin(&t, 4711, 10, 1000); /* Of a later kernel. */
+    fuse_stats_begin(&t, 4711, 10, 1000); /* An opcode of a later kernel. */
     fuse_stats_reply(&t, 10, 4711, 50000);
     fuse_stats_end(&t);
     assert_int_equal(t.kinds[0]->counts[FUSE_STATS_ERRNOS - 1], 1);
-    for (uint32_t i = 40; i < 64; i++) { /* TMPFILE, STATX and others without a name are one. */
+    /* Unnamed opcodes such as TMPFILE and STATX share a counter. */
+    for (uint32_t i = 40; i < 64; i++) {
         fuse_stats_begin(&t, i, 12, 1000);
         fuse_stats_reply(&t, 12, ENOSYS, 50000);
         fuse_stats_end(&t);
         assert_true(t.kinds[i] == NULL || strcmp(fuse_stats_name(i), "other") != 0);
     }
     fuse_stats_begin(&t, FUSE_LOOKUP, 14, 1000);
-    fuse_stats_reply(&t, 14, 133, 50000); /* The last with a name. */
+    fuse_stats_reply(&t, 14, 133, 50000); /* The last named opcode. */
     fuse_stats_end(&t);
     assert_int_equal(t.kinds[FUSE_LOOKUP]->counts[FUSE_STATS_ERRNOS - 1], 0);
     /* 49 us is between 32 and 64. */
@@ -60,8 +61,8 @@ static void test_answers(void **state)
     fuse_stats_deinit(&t);
 }
 
-/* Many at once, answered in an order of their own, with numbers that collide. */
-static void test_many(void **state)
+/* The requests have colliding ids and complete out of order. */
+static void test_many_pending_requests_are_tracked(void **state)
 {
     struct fuse_stats t = {0};
     static uint64_t open[3000];
@@ -92,7 +93,7 @@ static void test_many(void **state)
     fuse_stats_deinit(&t);
 }
 
-static void test_prometheus(void **state)
+static void test_prometheus_output_format(void **state)
 {
     struct buf out = BUF_INIT;
     (void)state;
@@ -115,8 +116,8 @@ static void test_prometheus(void **state)
     buf_deinit(&out);
 }
 
-/* Each bound belongs to the bucket below it, as `le` says. */
-static void test_buckets(void **state)
+/* A value equal to a bound belongs to the lower bucket, as the `le` label requires. */
+static void test_bucket_upper_bounds_are_inclusive(void **state)
 {
     struct buckets b = {0};
     struct buf out = BUF_INIT;
@@ -148,10 +149,10 @@ static void test_buckets(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_many),
-        cmocka_unit_test(test_prometheus),
-        cmocka_unit_test(test_buckets),
+        cmocka_unit_test(test_replies_are_counted_and_timed),
+        cmocka_unit_test(test_many_pending_requests_are_tracked),
+        cmocka_unit_test(test_prometheus_output_format),
+        cmocka_unit_test(test_bucket_upper_bounds_are_inclusive),
     };
     return cmocka_run_group_tests_name("fs_tally", tests, NULL, NULL);
 }

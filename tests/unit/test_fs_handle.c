@@ -14,9 +14,9 @@
 
 #include <cmocka.h>
 
-/* ---- The rest of the mount ---- */
+/* ---- Stubs for the rest of the mount ---- */
 
-static struct lease lease = {.token = 77}; /* The only one. */
+static struct lease lease = {.token = 77}; /* The only lease. */
 static bool has_lease;
 static int replied;
 
@@ -66,7 +66,7 @@ int fs_reply_err(fuse_req_t req, int error)
 
 void *fuse_req_userdata(fuse_req_t req)
 {
-    return req; /* Whose daemon it is, is all that there is of a request. */
+    return req; /* A fake request is only a pointer to its daemon. */
 }
 
 /* ---- The tests ---- */
@@ -129,7 +129,7 @@ static void open_files_are_found_by_number(void **state)
     h->has_report = true;
     handle_changed(h);
     h = handle_new(fs, 12, i, NULL);
-    handle_closed(h); /* A request refers to it still. */
+    handle_closed(h); /* A request still refers to the inode. */
     inode_unref(&fs->inodes, i);
     saved_write(&fs->saved);
     fs = go_on(fs, false);
@@ -146,7 +146,7 @@ static void open_files_are_found_by_number(void **state)
     end(fs);
 }
 
-static void what_refers_to_nothing_is_stale(void **state)
+static void handle_of_a_missing_object_is_stale(void **state)
 {
     struct fs *fs = make();
     struct inode *i = inode_free_lock(&fs->inodes, "f"),
@@ -164,7 +164,7 @@ static void what_refers_to_nothing_is_stale(void **state)
     end(fs);
 }
 
-static void a_lease_that_is_there_is_not_lost(void **state)
+static void handle_keeps_its_restored_lease(void **state)
 {
     struct fs *fs = make();
     (void)state;
@@ -182,8 +182,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(open_files_are_found_by_number),
-        cmocka_unit_test(what_refers_to_nothing_is_stale),
-        cmocka_unit_test(a_lease_that_is_there_is_not_lost),
+        cmocka_unit_test(handle_of_a_missing_object_is_stale),
+        cmocka_unit_test(handle_keeps_its_restored_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,10 +21,10 @@
 #define TOKEN  7u
 
 static jmp_buf death;
-static bool dies_at_commit; /* Behind the next one. */
+static bool dies_at_commit; /* The daemon dies after the next commit. */
 static unsigned n_undone;
 
-/* ---- What recovery/inflight.c needs of the mount ---- */
+/* ---- Stubs for recovery/inflight.c ---- */
 
 void fs_save(struct fs *fs)
 {
@@ -44,7 +44,7 @@ void request_progress_end(struct fs *fs, uint64_t unique)
 int reply_replay_error(struct fs *fs, const struct reply_grant *gives)
 {
     (void)fs;
-    return gives->lease == TOKEN ? ETIMEDOUT : 0; /* That one is over. */
+    return gives->lease == TOKEN ? ETIMEDOUT : 0; /* That lease has expired. */
 }
 
 void reply_replay_undo(struct fs *fs, const struct reply_grant *gives)
@@ -66,7 +66,7 @@ bool detached_call_needs(const struct fs *fs, uint64_t unique)
 struct rig {
     struct fs fs;
     struct inflight *inflight;
-    int kernel; /* Its end of /dev/fuse; it waits for whatever it is asked about. */
+    int kernel; /* The kernel's end of /dev/fuse.  It treats every request as pending. */
     int fuse;
 };
 
@@ -84,7 +84,7 @@ static void end_daemon(struct rig *r)
     records_close(r->fs.saved.records);
 }
 
-/* It waits for a lock. */
+/* The request waits for a lock. */
 static void begin(struct rig *r)
 {
     int fds[2];
@@ -111,9 +111,8 @@ static void end(struct rig *r)
     (void)close(r->fuse);
 }
 
-/* The daemon dies here and now, and another one is given what the kernel still waits for.
- *
- * Return: the request is at hand; false: it was answered, by EIO. */
+/* Simulate the daemon's death and pass the pending requests to a new daemon.  Return: true if the
+ * request is replayed, false if it failed with EIO. */
 static bool dies(struct rig *r, bool killed)
 {
     struct records *records;
@@ -126,12 +125,13 @@ static bool dies(struct rig *r, bool killed)
     assert_int_equal(inflight_restore(r->inflight, killed), 0);
     bool is_there = inflight_next(r->inflight, false, &message);
     while (read(r->kernel, &answer, sizeof answer) == (ssize_t)sizeof answer)
-        last = answer.unique == UNIQUE ? answer : last; /* Others ask whether it is waited for. */
+        /* The other messages probe whether the request is still pending. */
+        last = answer.unique == UNIQUE ? answer : last;
     assert_int_equal(last.error, is_there ? 0 : -EIO);
     return is_there;
 }
 
-static void who_waits_outlives_many_that_are_killed(void **state)
+static void waiting_request_survives_many_daemon_kills(void **state)
 {
     struct rig r;
     (void)state;
@@ -139,17 +139,17 @@ static void who_waits_outlives_many_that_are_killed(void **state)
     for (unsigned i = 0; i < 5; i++) {
         for (unsigned n = 0; n < INFLIGHT_KILLS_MAX; n++)
             assert_true(dies(&r, true));
-        inflight_done(r.inflight); /* It waits again. */
+        inflight_done(r.inflight); /* The request waits again. */
     }
     end(&r);
 }
 
-static void whoever_causes_faults_fails(void **state)
+static void request_that_crashes_daemons_fails(void **state)
 {
     struct rig r;
     (void)state;
     begin(&r);
-    assert_true(dies(&r, false)); /* It was not at hand. */
+    assert_true(dies(&r, false)); /* The request was not being processed. */
     for (unsigned n = 1; n < INFLIGHT_TRIES_MAX; n++) {
         assert_true(dies(&r, false));
         assert_true(dies(&r, true));
@@ -158,20 +158,20 @@ static void whoever_causes_faults_fails(void **state)
     end(&r);
 }
 
-/* As one does that has no memory left. */
-static void whoever_is_there_each_time_fails(void **state)
+/* An example is a request that makes each daemon run out of memory. */
+static void request_active_at_every_kill_fails(void **state)
 {
     struct rig r;
     (void)state;
     begin(&r);
-    assert_true(dies(&r, true)); /* It was not at hand. */
+    assert_true(dies(&r, true)); /* The request was not being processed. */
     for (unsigned n = 1; n < INFLIGHT_KILLS_MAX; n++)
         assert_true(dies(&r, true));
     assert_false(dies(&r, true));
     end(&r);
 }
 
-/* What the kernel was told of the request; 0: nothing. */
+/* Return the reply that the kernel received for the request, or 0 if there is none. */
 static int told(const struct rig *r)
 {
     struct fuse_out_header answer;
@@ -181,7 +181,7 @@ static int told(const struct rig *r)
     return error;
 }
 
-/* Another one takes its place, from what was committed. */
+/* Start a new daemon from the committed state. */
 static void take_over(struct rig *r)
 {
     struct records *records;
@@ -197,7 +197,7 @@ static void pack_nothing(const struct saved *s, struct buf *out)
     (void)out;
 }
 
-static void a_late_answer_is_undone_before_it_is_refused(void **state)
+static void expired_grant_is_undone_before_the_error_reply(void **state)
 {
     static const struct saved_type type = {.kind = SAVED_LEASE, .pack = pack_nothing};
     static struct saved lease;
@@ -230,10 +230,10 @@ static void a_late_answer_is_undone_before_it_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_waits_outlives_many_that_are_killed),
-        cmocka_unit_test(whoever_causes_faults_fails),
-        cmocka_unit_test(whoever_is_there_each_time_fails),
-        cmocka_unit_test(a_late_answer_is_undone_before_it_is_refused),
+        cmocka_unit_test(waiting_request_survives_many_daemon_kills),
+        cmocka_unit_test(request_that_crashes_daemons_fails),
+        cmocka_unit_test(request_active_at_every_kill_fails),
+        cmocka_unit_test(expired_grant_is_undone_before_the_error_reply),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

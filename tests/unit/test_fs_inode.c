@@ -36,7 +36,7 @@ static struct fs *make(void)
     return begin(r);
 }
 
-/* Another daemon in its place, which was killed behind its last commit. */
+/* Simulate a kill after the last commit, and start a new daemon. */
 static struct fs *go_on(struct fs *fs, int wanted)
 {
     struct records *r;
@@ -48,7 +48,7 @@ static struct fs *go_on(struct fs *fs, int wanted)
     return next;
 }
 
-/* What a LOOKUP does. */
+/* Simulate a LOOKUP request. */
 static struct inode *look_up(struct fs *fs, struct inode *i)
 {
     inode_looked_up(i);
@@ -56,7 +56,7 @@ static struct inode *look_up(struct fs *fs, struct inode *i)
     return i;
 }
 
-static void all_that_the_kernel_knows_is_found(void **state)
+static void inodes_known_to_the_kernel_are_restored(void **state)
 {
     struct fs *fs = make();
     struct inode_table *t = &fs->inodes;
@@ -72,9 +72,9 @@ static void all_that_the_kernel_knows_is_found(void **state)
     inode_moved(t, inode_get(t, moved), "d/free"); /* The path now refers to this inode. */
     inode_get(t, INODE_ROOT)->perm = 01777;
     inode_changed(inode_get(t, INODE_ROOT));
-    inode_forget(t, directory, 1); /* What was found in it keeps it. */
+    inode_forget(t, directory, 1); /* Its children keep the directory alive. */
     saved_write(&fs->saved);
-    inode_forget(t, free_lock, 1); /* Never heard of. */
+    inode_forget(t, free_lock, 1); /* Not saved, so the next daemon does not see it. */
 
     fs = go_on(fs, 0);
     t = &fs->inodes;
@@ -92,18 +92,19 @@ static void all_that_the_kernel_knows_is_found(void **state)
     inode_forget(t, lease->number, 1);
     inode_forget(t, free_lock, 2);
     inode_forget(t, moved, 1);
-    assert_int_equal(HASH_COUNT(t->by_number), 1); /* The directory went with the last of them. */
+    /* The directory was freed with its last child. */
+    assert_int_equal(HASH_COUNT(t->by_number), 1);
     saved_write(&fs->saved);
     fs = go_on(fs, 0);
     assert_int_equal(HASH_COUNT(fs->inodes.by_number), 1);
     end(fs);
 }
 
-static void what_only_the_other_daemon_needed_goes(void **state)
+static void inodes_used_only_by_the_old_daemon_are_dropped(void **state)
 {
     struct fs *fs = make();
     (void)state;
-    (void)inode_free_lock(&fs->inodes, "d/asked"); /* For a request that is under way. */
+    (void)inode_free_lock(&fs->inodes, "d/asked"); /* Referenced by a request in flight. */
     saved_write(&fs->saved);
     fs = go_on(fs, 0);
     assert_non_null(inode_free_lock_at(&fs->inodes, "d/asked"));
@@ -126,7 +127,7 @@ static void put(struct fs *fs, uint64_t number, uint32_t kind, const char *path)
     buf_deinit(&packed);
 }
 
-static void what_can_not_be_is_left_out(void **state)
+static void invalid_records_are_skipped(void **state)
 {
     struct fs *fs = make();
     (void)state;
@@ -172,9 +173,9 @@ static void rename_visits_only_descendants(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_that_the_kernel_knows_is_found),
-        cmocka_unit_test(what_only_the_other_daemon_needed_goes),
-        cmocka_unit_test(what_can_not_be_is_left_out),
+        cmocka_unit_test(inodes_known_to_the_kernel_are_restored),
+        cmocka_unit_test(inodes_used_only_by_the_old_daemon_are_dropped),
+        cmocka_unit_test(invalid_records_are_skipped),
         cmocka_unit_test(rename_visits_only_descendants),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

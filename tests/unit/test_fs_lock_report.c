@@ -39,7 +39,7 @@ static Hf__Hold example_hold(void)
     return h;
 }
 
-static void test_free_lock(void **state)
+static void test_report_of_a_free_lock(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     (void)state;
@@ -54,7 +54,7 @@ static void test_free_lock(void **state)
     "ttl_ms=30000\nwaiters=2\n"
 
 /* The session that made a lease may be gone. */
-static void test_host_of_owner(void **state)
+static void test_host_falls_back_to_the_owner_id(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
@@ -69,7 +69,7 @@ static void test_host_of_owner(void **state)
     assert_report(&node, EXAMPLE "note=4242\n");
 }
 
-static void test_one(void **state)
+static void test_report_of_one_holder(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
@@ -80,12 +80,12 @@ static void test_one(void **state)
     node.n_holds = 1;
     node.waiters_total = 2;
     assert_report(&node, EXAMPLE "note=4242\n");
-    /* One line whatever the note holds. */
+    /* The note stays on one line, whatever it contains. */
     hold.note = pack_binary(bytes_of("a\nb=\x7f\\\0c\xc3\xa4", 10));
     assert_report(&node, EXAMPLE "note=a\\x0ab=\\x7f\\x5c\\x00c\xc3\xa4\n");
 }
 
-/* The same with the lines about several holders. */
+/* Append a holder's block, including the lines that appear only with several holders. */
 static void add_block(struct buf *out, const char *mode, const char *lines)
 {
     buf_printf(out,
@@ -95,7 +95,7 @@ static void add_block(struct buf *out, const char *mode, const char *lines)
                out->size > 0 ? "\n" : "", mode, lines);
 }
 
-static void test_several(void **state)
+static void test_report_of_several_holders(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
@@ -113,7 +113,7 @@ static void test_several(void **state)
     buf_deinit(&expected);
 }
 
-static void test_semaphore(void **state)
+static void test_report_of_a_semaphore(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
@@ -130,7 +130,7 @@ static void test_semaphore(void **state)
     assert_report(&node, (const char *)expected.data);
     expected.size = 0;
     node.n_holds = 2;
-    node.holds_total = 1500; /* More than are listed. */
+    node.holds_total = 1500; /* There are more holders than the response lists. */
     add_block(&expected, "semaphore", "limit=5\nholders=1500\n");
     add_block(&expected, "semaphore", "limit=5\nholders=1500\n");
     buf_add(&expected, "", 1);
@@ -138,7 +138,7 @@ static void test_semaphore(void **state)
     buf_deinit(&expected);
 }
 
-static void test_errno(void **state)
+static void test_errors_map_to_errno(void **state)
 {
     static const struct {
         enum errno_context context;
@@ -177,9 +177,12 @@ static void test_errno(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_free_lock), cmocka_unit_test(test_host_of_owner),
-        cmocka_unit_test(test_one),       cmocka_unit_test(test_several),
-        cmocka_unit_test(test_semaphore), cmocka_unit_test(test_errno),
+        cmocka_unit_test(test_report_of_a_free_lock),
+        cmocka_unit_test(test_host_falls_back_to_the_owner_id),
+        cmocka_unit_test(test_report_of_one_holder),
+        cmocka_unit_test(test_report_of_several_holders),
+        cmocka_unit_test(test_report_of_a_semaphore),
+        cmocka_unit_test(test_errors_map_to_errno),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 #include "fs/config/options.h"
 #include "fs/core/path.h"
 
-/* The words of a command line, separated by blanks.  Return: how many. */
+/* Split a command line at spaces.  Return: the number of arguments. */
 static int split(char *line, char *words[32])
 {
     char *rest = NULL;
@@ -53,7 +53,7 @@ static void test_defaults(void **state)
     options_deinit(&o);
 }
 
-static void test_as_mount_passes_them(void **state)
+static void test_arguments_from_mount_are_parsed(void **state)
 {
     struct options o;
     char *sentence;
@@ -98,8 +98,7 @@ static void test_as_mount_passes_them(void **state)
     options_deinit(&o);
 }
 
-/* What else a command line may say. */
-static void test_forms(void **state)
+static void test_alternative_argument_forms_are_parsed(void **state)
 {
     struct options o;
     char *sentence;
@@ -119,11 +118,11 @@ static void test_forms(void **state)
     free(sentence);
 }
 
-static void test_refused(void **state)
+static void test_invalid_options_are_rejected(void **state)
 {
     static const struct {
         const char *line;
-        const char *names; /* What the sentence must name. */
+        const char *names; /* Keywords expected in the error message. */
     } rows[] = {
         {"", "SOURCE"},
         {"local", "DIR"},
@@ -177,7 +176,7 @@ static void assert_data(char *path, const char *expected)
     free(path);
 }
 
-static void test_data_default(void **state)
+static void test_default_data_directory(void **state)
 {
     (void)state;
     assert_data(options_data_default(true, "/x", "/home/u"), "/var/lib/holdfast/local");
@@ -198,7 +197,7 @@ static void assert_join(const char *parent, const char *name, int result, const 
     free(path);
 }
 
-static void test_paths(void **state)
+static void test_joined_paths_are_validated(void **state)
 {
     const char *deep = "1/1/1/1/1/1/1/1/1/1/1/1/1/1/1"; /* 15 components. */
     char name[257], long_path[1024];
@@ -229,7 +228,7 @@ static void test_paths(void **state)
     assert_join(long_path, "xy", -ENAMETOOLONG, NULL);
 }
 
-static void test_rate(void **state)
+static void test_rate_option_is_parsed(void **state)
 {
     static const char *const bad[] = {"rate=", "rate=0", "rate=x", "rate=5/d", "rate=5:0"};
     struct options o;
@@ -250,11 +249,11 @@ static void test_rate(void **state)
     }
 }
 
-static void test_who_calls(void **state)
+static void test_invocation_by_mount_is_detected(void **state)
 {
     static const struct {
         const char *line;
-        bool loose, strict; /* Taken for a call of mount(8). */
+        bool loose, strict; /* Detected as an invocation by mount(8). */
     } cases[] = {
         {"a:1 /m -o rw", true, true},
         {"a:1 /m -s -f -n -v -o ro,ttl=1s -t fuse.holdfast -N /proc/1/fd/3", true, true},
@@ -273,12 +272,12 @@ static void test_who_calls(void **state)
         int n = split(copy, words);
         assert_int_equal(mount_helper_args_match(n, words, false), cases[i].loose);
         assert_int_equal(mount_helper_args_match(n, words, true), cases[i].strict);
-        assert_false(mount_helper_detect(n, words)); /* It is a test that calls. */
+        assert_false(mount_helper_detect(n, words)); /* The parent process is not mount(8). */
         free(copy);
     }
 }
 
-static void test_what_mount_means(void **state)
+static void test_flags_differ_when_invoked_by_mount(void **state)
 {
     char *words[] = {"mount.holdfast", "a:1", "/m", "-f", "-o", "rw", NULL}, *sentence;
     struct options o;
@@ -305,11 +304,15 @@ static void test_what_mount_means(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who_calls),    cmocka_unit_test(test_what_mount_means),
-        cmocka_unit_test(test_defaults),     cmocka_unit_test(test_as_mount_passes_them),
-        cmocka_unit_test(test_forms),        cmocka_unit_test(test_refused),
-        cmocka_unit_test(test_data_default), cmocka_unit_test(test_paths),
-        cmocka_unit_test(test_rate),
+        cmocka_unit_test(test_invocation_by_mount_is_detected),
+        cmocka_unit_test(test_flags_differ_when_invoked_by_mount),
+        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_arguments_from_mount_are_parsed),
+        cmocka_unit_test(test_alternative_argument_forms_are_parsed),
+        cmocka_unit_test(test_invalid_options_are_rejected),
+        cmocka_unit_test(test_default_data_directory),
+        cmocka_unit_test(test_joined_paths_are_validated),
+        cmocka_unit_test(test_rate_option_is_parsed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,7 @@ static struct process_id self(void)
     return process_of_thread(table, (uint32_t)getpid());
 }
 
-/* A child that waits until its pipe closes; then it ends with this status. */
+/* A child that waits until its pipe closes, then exits with the given status. */
 struct child {
     pid_t pid;
     int fd;
@@ -75,7 +75,7 @@ static void reap(struct child c)
     assert_int_equal(waitpid(c.pid, NULL, 0), c.pid);
 }
 
-static void test_self(void **state)
+static void test_own_process_is_identified(void **state)
 {
     struct lineage l;
     struct process_id me = self();
@@ -86,14 +86,14 @@ static void test_self(void **state)
     assert_true(process_equal(l.ids[0], me));
     assert_true(l.n < 2 || l.ids[1].pid == (uint32_t)getppid());
     assert_int_equal(l.ids[l.n - 1].pid, 1);
-    /* Again, out of the table. */
+    /* The second lookup uses the cache. */
     struct lineage again;
     assert_true(process_lineage(table, me, &again));
     assert_int_equal(l.n, again.n);
     assert_memory_equal(l.ids, again.ids, l.n * sizeof l.ids[0]);
 }
 
-static void test_unknown(void **state)
+static void test_unknown_process_is_not_found(void **state)
 {
     struct lineage l = {.n = 5};
     struct process_id me = self();
@@ -102,7 +102,7 @@ static void test_unknown(void **state)
     assert_int_equal(process_of_thread(table, 0x7ffffff0u).pid, 0);
     assert_false(process_lineage(table, (struct process_id){0, 0}, &l));
     assert_int_equal(l.n, 0);
-    me.start++; /* The pid of another process. */
+    me.start++; /* Simulate pid reuse. */
     assert_false(process_lineage(table, me, &l));
     assert_false(process_alive(table, me));
     struct process_entry *entry;
@@ -115,7 +115,7 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void test_thread(void **state)
+static void test_thread_maps_to_its_process(void **state)
 {
     pthread_t thread;
     struct process_id id = {0, 0};
@@ -125,7 +125,7 @@ static void test_thread(void **state)
     assert_true(process_equal(id, self()));
 }
 
-/* Says its thread id, and waits to be killed. */
+/* Report the thread id and wait to be killed. */
 static void *last_thread(void *arg)
 {
     uint32_t tid = (uint32_t)syscall(SYS_gettid);
@@ -134,9 +134,9 @@ static void *last_thread(void *arg)
     return NULL;
 }
 
-/* /proc calls such a process a zombie, but its other threads go on: as in a Go or Java program whose
- * first thread has nothing left to do. */
-static void test_main_thread_ended(void **state)
+/* /proc shows a zombie when the main thread has exited, although the other threads still run.  Go
+ * and Java programs can be in this state. */
+static void test_process_outlives_its_main_thread(void **state)
 {
     int report[2];
     uint32_t tid = 0;
@@ -146,9 +146,9 @@ static void test_main_thread_ended(void **state)
     pid_t pid = fork();
     if (pid == 0) {
         pthread_t thread;
-        (void)alarm(300); /* Should the test fail. */
+        (void)alarm(300); /* In case the test fails. */
         if (pthread_create(&thread, NULL, last_thread, &report[1]) == 0)
-            (void)syscall(SYS_exit, 0); /* Of this thread alone. */
+            (void)syscall(SYS_exit, 0); /* Exit only this thread. */
         _exit(1);
     }
     assert_int_equal(read(report[0], &tid, sizeof tid), sizeof tid);
@@ -174,7 +174,7 @@ static void test_main_thread_ended(void **state)
     (void)close(report[1]);
 }
 
-static void test_death(void **state)
+static void test_process_exit_is_detected(void **state)
 {
     struct child c = spawn();
     struct process_id id = process_of_thread(table, (uint32_t)c.pid);
@@ -200,7 +200,7 @@ static void test_death(void **state)
     process_entry_unref(entry);
 }
 
-/* middle forks a grandchild, says its pid, and waits to be told to die. */
+/* `middle` forks a grandchild, reports its pid and waits for the order to exit. */
 static pid_t spawn_family(struct child *middle, bool new_session)
 {
     int report[2], fds[2];
@@ -232,9 +232,9 @@ static pid_t spawn_family(struct child *middle, bool new_session)
     return grandchild;
 }
 
-/* We adopt the grandchild when its parent dies; the table must notice, although it had read the
- * parent before. */
-static void test_adoption(void **state)
+/* This process adopts the grandchild when its parent dies.  The table must detect that, although it
+ * has cached the old parent. */
+static void test_reparenting_is_detected(void **state)
 {
     struct child middle;
     struct lineage l;
@@ -247,19 +247,19 @@ static void test_adoption(void **state)
     assert_true(l.n >= 3);
     assert_true(process_equal(l.ids[1], middle_id));
     assert_true(process_equal(l.ids[2], self()));
-    assert_true(l.n_successors >= 3); /* setsid(1) by a child of ours breaks nothing. */
+    assert_true(l.n_successors >= 3); /* A child's setsid(1) keeps the lineage intact. */
     reap(middle);
     assert_true(process_lineage(table, id, &l));
     assert_true(process_equal(l.ids[1], self()));
-    assert_int_equal(l.n_successors, 1); /* Its session's leader is gone: we adopted it. */
+    assert_int_equal(l.n_successors, 1); /* Its session leader has exited, so it was adopted. */
     assert_false(lineage_contains(&l, middle_id));
     assert_int_equal(kill(pid, SIGKILL), 0);
     assert_int_equal(waitpid(pid, NULL, 0), pid);
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 0), 0);
 }
 
-/* Who takes a lease over: the rules of holdfast-files(7). */
-static void test_inherits(void **state)
+/* holdfast-files(7) specifies which process inherits a lease. */
+static void test_lease_inheritance_rules(void **state)
 {
     static const struct {
         struct process_job heir, ended;
@@ -270,13 +270,13 @@ static void test_inherits(void **state)
         {{7, 3}, {7, 3}, PROCESS_ENDED_WELL, true},
         {{7, 3}, {7, 3}, PROCESS_FAILED, true},
         {{7, 3}, {7, 3}, PROCESS_KILLED, false},
-        /* A shell, and what was typed at its prompt. */
+        /* An interactive shell and its command. */
         {{3, 3}, {7, 3}, PROCESS_ENDED_WELL, true},
         {{3, 3}, {7, 3}, PROCESS_FAILED, false},
         {{3, 3}, {7, 3}, PROCESS_KILLED, false},
-        /* What started a daemon, and the daemon. */
+        /* A launcher and its daemon. */
         {{3, 3}, {7, 7}, PROCESS_ENDED_WELL, false},
-        /* Outside of what we see, all groups look alike. */
+        /* Groups outside the pid namespace are indistinguishable. */
         {{0, 0}, {0, 0}, PROCESS_ENDED_WELL, false},
     };
     (void)state;
@@ -285,7 +285,7 @@ static void test_inherits(void **state)
             fail_msg("case %zu", i);
 }
 
-static void test_job(void **state)
+static void test_process_group_and_session_are_read(void **state)
 {
     struct child c = spawn();
     struct process_job mine = process_job_of(self());
@@ -299,15 +299,15 @@ static void test_job(void **state)
     assert_int_equal(its.group + its.session, 0);
 }
 
-/* Before and after it is reaped. */
-static void test_how_ended(void **state)
+/* The result is checked before and after the child is reaped. */
+static void test_exit_is_distinguished_from_kill(void **state)
 {
     static const struct {
         int number, status;
         enum process_end end;
     } cases[] = {
         {0, 0, PROCESS_ENDED_WELL},   {0, 1, PROCESS_FAILED},
-        {0, 137, PROCESS_FAILED}, /* As a shell tells of a command that was killed. */
+        {0, 137, PROCESS_FAILED}, /* A shell's exit status for a killed command. */
         {SIGTERM, 0, PROCESS_KILLED}, {SIGKILL, 0, PROCESS_KILLED},
     };
     (void)state;
@@ -324,7 +324,7 @@ static void test_how_ended(void **state)
         assert_int_equal(process_entry_end(entry), cases[i].end);
         assert_int_equal(waitpid(c.pid, NULL, 0), c.pid);
         enum process_end end = process_entry_end(entry);
-        if (end != cases[i].end) /* Before Linux 6.15 nobody can tell. */
+        if (end != cases[i].end) /* The status is unavailable before Linux 6.15. */
             assert_int_equal(end, PROCESS_ENDED_WELL);
         process_entry_finish(entry);
         assert_true(poll(&p, 1, 0) == 1 && p.revents == POLLNVAL); /* The pidfd is closed. */
@@ -334,8 +334,7 @@ static void test_how_ended(void **state)
     }
 }
 
-/* More processes than the table remembers. */
-static void test_many(void **state)
+static void test_more_processes_than_the_cache_holds(void **state)
 {
     enum { N = 300 };
     struct child children[N];
@@ -419,7 +418,7 @@ static void test_error_is_not_an_exit(void **state)
     process_entry_unref(entry);
 }
 
-static void test_owner(void **state)
+static void test_owner_id_round_trips(void **state)
 {
     struct owner_namer namer, other;
     struct process_id id = {4242, 81733}, parsed = {0, 0};
@@ -438,11 +437,11 @@ static void test_owner(void **state)
     assert_true(owner_parse(&other, bytes_of(text.data, text.size), &parsed));
     memcpy(other.boot, "zzzzzzzz", 8); /* Another boot. */
     assert_false(owner_parse(&other, bytes_of(text.data, text.size), &parsed));
-    for (size_t n = 0; n < text.size; n++) /* Cut anywhere: never read beyond. */
+    for (size_t n = 0; n < text.size; n++) /* No truncation causes a read past the end. */
         (void)owner_parse(&namer, bytes_of(text.data, n), &parsed);
     buf_deinit(&text);
     buf_deinit(&text2);
-    /* The longest there can be fits the bound of an owner. */
+    /* The longest possible id fits the owner size limit. */
     char host[100];
     memset(host, 'h', sizeof host);
     host[99] = '\0';
@@ -452,7 +451,7 @@ static void test_owner(void **state)
     buf_deinit(&text);
 }
 
-static void test_owner_malformed(void **state)
+static void test_malformed_owner_id_is_rejected(void **state)
 {
     static const char *const rest[] = {
         "", "1", "1.", "1.2", ".2/x", "a.2/x", "1.b/x", "0.2/x", "-1.2/x", "99999999999.2/x",
@@ -474,20 +473,20 @@ static void test_owner_malformed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_self, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_unknown, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_thread, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_main_thread_ended, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_death, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_adoption, setup, teardown),
-        cmocka_unit_test(test_inherits),
-        cmocka_unit_test_setup_teardown(test_job, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_how_ended, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_many, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_own_process_is_identified, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_unknown_process_is_not_found, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_thread_maps_to_its_process, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_process_outlives_its_main_thread, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_process_exit_is_detected, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_reparenting_is_detected, setup, teardown),
+        cmocka_unit_test(test_lease_inheritance_rules),
+        cmocka_unit_test_setup_teardown(test_process_group_and_session_are_read, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_exit_is_distinguished_from_kill, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_more_processes_than_the_cache_holds, setup, teardown),
         cmocka_unit_test_setup_teardown(test_no_free_descriptor, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_is_not_an_exit, setup, teardown),
-        cmocka_unit_test(test_owner),
-        cmocka_unit_test(test_owner_malformed),
+        cmocka_unit_test(test_owner_id_round_trips),
+        cmocka_unit_test(test_malformed_owner_id_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -50,7 +50,7 @@ static void end(struct saved_state *all)
 struct found {
     unsigned n;
     uint64_t sum;
-    uint64_t refused; /* With this number. */
+    uint64_t refused; /* The record with this number is rejected. */
 };
 
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
@@ -70,7 +70,7 @@ static struct found look(struct saved_state *all, uint64_t refused)
     return f;
 }
 
-static void another_daemon_finds_what_was_written(void **state)
+static void next_daemon_restores_saved_records(void **state)
 {
     struct saved_state all;
     struct thing a = {.number = 2, .seen = 10, .report = "a"};
@@ -85,16 +85,16 @@ static void another_daemon_finds_what_was_written(void **state)
     a.seen = 20;
     saved_changed(&all, &a.saved);
     saved_end(&all, &b.saved);
-    saved_changed(&all, &b.saved); /* Too late: it does not come back. */
+    saved_changed(&all, &b.saved); /* Marking a removed object does not restore it. */
     saved_write(&all);
     assert_int_equal(look(&all, 0).sum, 40);
     records_put(all.records, &damaged, SAVED_HANDLE, bytes_str("\xff\xff"));
-    assert_int_equal(look(&all, 2).n, 1); /* That is refused, so both go. */
+    assert_int_equal(look(&all, 2).n, 1); /* The rejected and the corrupt record are dropped. */
     assert_int_equal(look(&all, 2).n, 0);
     end(&all);
 }
 
-/* How does saved_write() end that follows this? */
+/* Return how a process terminates that calls saved_write() after `change`. */
 static int end_of_write(void (*change)(struct thing *t))
 {
     pid_t pid = fork();
@@ -129,7 +129,7 @@ static void a_text(struct thing *t)
     t->report = "changed";
 }
 
-static void who_changes_one_without_a_word_is_found(void **state)
+static void unmarked_change_is_detected(void **state)
 {
     (void)state;
     assert_int_equal(end_of_write(nothing), 0);
@@ -140,8 +140,8 @@ static void who_changes_one_without_a_word_is_found(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(another_daemon_finds_what_was_written),
-        cmocka_unit_test(who_changes_one_without_a_word_is_found),
+        cmocka_unit_test(next_daemon_restores_saved_records),
+        cmocka_unit_test(unmarked_change_is_detected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

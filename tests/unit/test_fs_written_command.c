@@ -11,7 +11,7 @@
 #include "fs/ops/write_command.h"
 #include "raftstore/base/duration.h"
 
-static void test_commands(void **state)
+static void test_written_commands_are_parsed(void **state)
 {
     static const struct {
         const char *text;
@@ -75,7 +75,7 @@ static void assert_note(struct bytes text, struct bytes note)
     assert_true(bytes_equal(c.note, note));
 }
 
-static void test_notes(void **state)
+static void test_notes_are_parsed(void **state)
 {
     char long_text[258];
     struct written_command c;
@@ -92,7 +92,7 @@ static void test_notes(void **state)
     assert_note(bytes_of(long_text, 257), bytes_of(long_text, 256));
 }
 
-static void test_duration_bare(void **state)
+static void test_duration_without_a_unit(void **state)
 {
     uint64_t ms = 1;
     (void)state;
@@ -108,9 +108,9 @@ static void test_duration_bare(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commands),
-        cmocka_unit_test(test_notes),
-        cmocka_unit_test(test_duration_bare),
+        cmocka_unit_test(test_written_commands_are_parsed),
+        cmocka_unit_test(test_notes_are_parsed),
+        cmocka_unit_test(test_duration_without_a_unit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

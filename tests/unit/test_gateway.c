@@ -54,14 +54,14 @@ static void test_owner_text(void **state)
     }
 }
 
-/* SHA-256 of so many 'x', by another implementation (python3 hashlib, base64). */
-static void test_owner_digest(void **state)
+/* The expected SHA-256 digests of runs of 'x' come from Python's hashlib and base64. */
+static void test_long_owner_is_shortened_with_a_digest(void **state)
 {
     char id[200];
     struct buf b;
     (void)state;
     memset(id, 'x', sizeof id);
-    b = made(bytes_str("s"), bytes_of(id, 78)); /* The longest that is not cut. */
+    b = made(bytes_str("s"), bytes_of(id, 78)); /* The longest owner that is not truncated. */
     assert_int_equal(b.size, strlen("http/s/") + 78);
     assert_null(memchr(b.data, '~', b.size));
     buf_deinit(&b);
@@ -72,8 +72,8 @@ static void test_owner_digest(void **state)
     buf_deinit(&b);
 }
 
-/* Any two pairs that differ have texts that differ, also where both are cut. */
-static void test_owner_injective(void **state)
+/* This also holds when both texts are truncated. */
+static void test_distinct_owners_have_distinct_texts(void **state)
 {
     struct random r = {.state = 7};
     (void)state;
@@ -85,7 +85,7 @@ static void test_owner_injective(void **state)
             for (size_t j = 0; j < n[k]; j++)
                 parts[k][j] = "ab/~%"[random_below(&r, 5)];
         }
-        if (i % 5 == 0) { /* Only the last byte differs, or nothing. */
+        if (i % 5 == 0) { /* The pairs differ at most in the last byte. */
             memcpy(parts[2], parts[0], n[2] = n[0]);
             memcpy(parts[3], parts[1], n[3] = n[1]);
             if (n[3] > 0)
@@ -102,8 +102,8 @@ static void test_owner_injective(void **state)
     }
 }
 
-/* Owners of others are shown as they are, and are nobody's owner_id. */
-static void test_owner_foreign(void **state)
+/* An owner that the gateway did not create matches no owner_id. */
+static void test_foreign_owner_is_shown_unchanged(void **state)
 {
     static const char *const foreign[] = {"db1/5f0c21aa/4242.81733/1",
                                           "http",
@@ -124,7 +124,7 @@ static void test_owner_foreign(void **state)
     }
 }
 
-static void test_percent(void **state)
+static void test_percent_encoding(void **state)
 {
     static const char *const bad[] = {"%", "%2", "a%", "%g0", "%0g", "%%41", "ab%4"};
     struct buf b = BUF_INIT;
@@ -137,7 +137,7 @@ static void test_percent(void **state)
     buf_deinit(&b);
 }
 
-static void test_lockid(void **state)
+static void test_lock_ids_are_validated(void **state)
 {
     char text[1100];
     (void)state;
@@ -160,8 +160,8 @@ static void test_lockid(void **state)
     assert_non_null(lock_id_validate(bytes_of(text, 1024)));
 }
 
-/* As people type them, and as browsers send them. */
-static void test_origins(void **state)
+/* Origins as users configure them and as browsers send them. */
+static void test_origins_are_matched(void **state)
 {
     static const char *const good[][2] = {
         {"https://app.example", "https://app.example"},
@@ -251,7 +251,7 @@ static void test_metrics(void **state)
     free(m);
 }
 
-static void test_grants(void **state)
+static void test_grant_cache_remembers_tokens(void **state)
 {
     static struct grant_cache g;
     struct bytes path = bytes_str("a/b"), me = bytes_str("http//me");
@@ -265,11 +265,11 @@ static void test_grants(void **state)
     grant_cache_add(&g, path, me, 7);
     grant_cache_add(&g, path, me, 9);
     assert_int_equal(grant_cache_take(&g, path, me), 9);
-    /* The same hold again: it was renewed. */
+    /* A renewal adds the same hold again. */
     grant_cache_add(&g, path, me, 11);
     grant_cache_add(&g, path, me, 11);
     assert_int_equal(grant_cache_take(&g, path, me), 0);
-    /* Many: those that are still known are right. */
+    /* After many insertions, the entries that remain are correct. */
     unsigned known = 0;
     for (uint64_t token = 1; token <= GRANT_CACHE_SLOTS; token++)
         grant_cache_add(&g, bytes_of(&token, sizeof token), me, token);
@@ -284,11 +284,15 @@ static void test_grants(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_owner_text),      cmocka_unit_test(test_owner_digest),
-        cmocka_unit_test(test_owner_injective), cmocka_unit_test(test_owner_foreign),
-        cmocka_unit_test(test_percent),         cmocka_unit_test(test_lockid),
-        cmocka_unit_test(test_metrics),         cmocka_unit_test(test_origins),
-        cmocka_unit_test(test_grants),
+        cmocka_unit_test(test_owner_text),
+        cmocka_unit_test(test_long_owner_is_shortened_with_a_digest),
+        cmocka_unit_test(test_distinct_owners_have_distinct_texts),
+        cmocka_unit_test(test_foreign_owner_is_shown_unchanged),
+        cmocka_unit_test(test_percent_encoding),
+        cmocka_unit_test(test_lock_ids_are_validated),
+        cmocka_unit_test(test_metrics),
+        cmocka_unit_test(test_origins_are_matched),
+        cmocka_unit_test(test_grant_cache_remembers_tokens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,7 +32,7 @@ static struct bytes all(const struct buf *b)
 
 /* ---- FleetLock --------------------------------------------------------------------------- */
 
-static void test_machines(void **state)
+static void test_fleetlock_bodies_are_parsed(void **state)
 {
     static const struct {
         const char *body, *wrong;
@@ -73,7 +73,7 @@ static void test_machines(void **state)
     }
 }
 
-static void test_slots(void **state)
+static void test_fleetlock_slots_are_set_per_group(void **state)
 {
     static const char *const wrong[] = {"",   "0",  "-1",  "x",     "65536",
                                         "a=", "=2", "a=0", "a/b=2", "a=b=2"};
@@ -96,7 +96,7 @@ static void test_slots(void **state)
         (void)snprintf(many[i], sizeof many[i], "g%u=3", i);
         assert_int_equal(fleetlock_slots_add(&slots, many[i]) == NULL, i < FLEETLOCK_GROUPS_MAX);
     }
-    assert_null(fleetlock_slots_add(&slots, "g0=4")); /* It is there already. */
+    assert_null(fleetlock_slots_add(&slots, "g0=4")); /* The group already exists. */
     assert_int_equal(fleetlock_slots_of(&slots, bytes_str("g0")), 4);
 }
 
@@ -120,7 +120,7 @@ static void assert_member(const json_t *root, const char *name, const char *valu
     assert_string_equal(json_string_value(json_object_get(root, name)), value);
 }
 
-static void test_states(void **state)
+static void test_terraform_lock_info_is_parsed(void **state)
 {
     struct buf body =
         text("{\"ID\":\"" ID "\",\"Operation\":\"OperationTypeApply\",\"Info\":\"\",\"Who\":"
@@ -142,7 +142,7 @@ static void test_states(void **state)
     terraform_lock_info_deinit(&info);
     buf_deinit(&note);
     buf_deinit(&body);
-    /* Locks that others took. */
+    /* Locks that Terraform did not acquire. */
     root = told(bytes_str("by hand"));
     assert_member(root, "Info", "by hand");
     json_decref(root);
@@ -150,8 +150,7 @@ static void test_states(void **state)
     json_decref(told(bytes_str("\xFF{")));
 }
 
-/* What does not fit into a note is left out, the more important ones stay. */
-static void test_long_notes(void **state)
+static void test_long_note_keeps_the_important_fields(void **state)
 {
     (void)state;
     for (size_t n = 1; n < 400; n++) {
@@ -172,10 +171,10 @@ static void test_long_notes(void **state)
     }
 }
 
-static void test_ids(void **state)
+static void test_terraform_lock_ids_are_parsed(void **state)
 {
     static const struct {
-        const char *body, *id; /* NULL: it is wrong. */
+        const char *body, *id; /* NULL: the body is invalid. */
     } cases[] = {
         {"", ""},
         {"{}", ""},
@@ -203,8 +202,7 @@ static void test_ids(void **state)
     }
 }
 
-/* Whose hold is it, if no ID says so? */
-static void test_subjects(void **state)
+static void test_owner_matches_only_its_own_subject(void **state)
 {
     static const char *const subjects[] = {"", "ci", "ci-2", "a/b", "auth0|42"};
     (void)state;
@@ -220,8 +218,8 @@ static void test_subjects(void **state)
     assert_false(owner_is_of(bytes_of(NULL, 0), bytes_str("")));
 }
 
-/* Pieces of good bodies in any order: each is read or refused, and what was read keeps its bounds. */
-static void test_noise(void **state)
+/* The input is random fragments of valid bodies.  Parsed values must stay within their limits. */
+static void test_random_bodies_are_parsed_or_rejected(void **state)
 {
     static const char *const pieces[] = {
         "{",
@@ -266,7 +264,7 @@ static void test_noise(void **state)
             terraform_lock_info_note(&info, &note);
             json_decref(told(all(&note)));
         }
-        json_decref(told(all(&body))); /* As the note of somebody else. */
+        json_decref(told(all(&body))); /* Also use the input as another client's note. */
         fleetlock_body_deinit(&b);
         terraform_lock_info_deinit(&info);
         buf_deinit(&note);
@@ -279,10 +277,13 @@ static void test_noise(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_machines),   cmocka_unit_test(test_slots),
-        cmocka_unit_test(test_states),     cmocka_unit_test(test_ids),
-        cmocka_unit_test(test_long_notes), cmocka_unit_test(test_subjects),
-        cmocka_unit_test(test_noise),
+        cmocka_unit_test(test_fleetlock_bodies_are_parsed),
+        cmocka_unit_test(test_fleetlock_slots_are_set_per_group),
+        cmocka_unit_test(test_terraform_lock_info_is_parsed),
+        cmocka_unit_test(test_terraform_lock_ids_are_parsed),
+        cmocka_unit_test(test_long_note_keeps_the_important_fields),
+        cmocka_unit_test(test_owner_matches_only_its_own_subject),
+        cmocka_unit_test(test_random_bodies_are_parsed_or_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

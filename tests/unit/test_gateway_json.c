@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-/* The text is that, and freed. */
+/* Compare the buffer with `wanted`, and free it. */
 static void assert_json(struct buf *b, const char *wanted)
 {
     buf_add(b, "", 1);
@@ -24,7 +24,7 @@ static void assert_json(struct buf *b, const char *wanted)
     buf_deinit(b);
 }
 
-static void test_structure(void **state)
+static void test_objects_and_arrays_are_written(void **state)
 {
     struct buf o = json_begin(), list = BUF_INIT;
     (void)state;
@@ -56,7 +56,7 @@ static void test_structure(void **state)
             "\"last\":\"{\",\"\":\"[\"}");
 }
 
-/* As jansson writes it; what it does not take for a text has its signs as %XX. */
+/* The output must match jansson's.  Input that jansson rejects must be encoded as %XX. */
 static void assert_as_jansson(const void *data, size_t size)
 {
     struct buf ours = BUF_INIT, wanted = BUF_INIT;
@@ -79,9 +79,9 @@ static void assert_as_jansson(const void *data, size_t size)
     buf_deinit(&wanted);
 }
 
-static void test_strings(void **state)
+static void test_strings_match_jansson(void **state)
 {
-    /* First and last characters of each length, and what lies just beyond. */
+    /* The first and last code point of each UTF-8 length, and their invalid neighbors. */
     static const char *const edges[] = {
         "",
         "a\"b\\c/d\x7f",
@@ -109,14 +109,14 @@ static void test_strings(void **state)
     }
     for (unsigned i = 0; i < 100000; i++) {
         size_t size = random_below(&random, sizeof text + 1);
-        for (size_t k = 0; k < size; k++) /* Mostly what may follow each other. */
+        for (size_t k = 0; k < size; k++) /* Mostly continuation bytes. */
             text[k] = (uint8_t)(random_below(&random, 3) > 0 ? 0x80 | random_below(&random, 0x80)
                                                              : random_below(&random, 0x100));
         assert_as_jansson(text, size);
     }
 }
 
-static void test_seconds(void **state)
+static void test_seconds_are_formatted(void **state)
 {
     static const uint64_t cases[] = {0,    1,    10,    100,   999,      1000,    1500,
                                      1050, 1001, 60000, 50100, 86400000, 3599999, 31536000000};
@@ -132,7 +132,7 @@ static void test_seconds(void **state)
     }
 }
 
-static void test_instants(void **state)
+static void test_timestamps_are_formatted(void **state)
 {
     struct random random = {.state = 4};
     (void)state;
@@ -150,7 +150,7 @@ static void test_instants(void **state)
     }
 }
 
-/* What is read as plain is what jansson reads there.  Return: is it plain? */
+/* If the plain parser accepts the text, jansson must agree.  Return: whether it was accepted. */
 static bool check_plain(const char *text, size_t size)
 {
     struct json_member members[4];
@@ -180,7 +180,7 @@ static bool check_plain(const char *text, size_t size)
     return true;
 }
 
-static void test_plain(void **state)
+static void test_plain_parser_matches_jansson(void **state)
 {
     static const char body[] =
         "{\"a\":\"x/ ~\", \"b\" : 0 ,\n\"\":\"\",\"d\":999999999999999999}\t";
@@ -215,7 +215,7 @@ static void test_plain(void **state)
     assert_true(check_plain(body, sizeof body - 1));
     for (size_t i = 0; i < sizeof odd / sizeof odd[0]; i++)
         assert_false(check_plain(odd[i], strlen(odd[i])));
-    for (unsigned i = 0; i < 200000; i++) { /* A sign or two changed, and cut off. */
+    for (unsigned i = 0; i < 200000; i++) { /* Change one or two bytes and truncate the text. */
         char text[sizeof body];
         memcpy(text, body, sizeof body);
         for (unsigned k = 0; k <= i % 3; k++)
@@ -228,9 +228,11 @@ static void test_plain(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_structure), cmocka_unit_test(test_strings),
-        cmocka_unit_test(test_seconds),   cmocka_unit_test(test_instants),
-        cmocka_unit_test(test_plain),
+        cmocka_unit_test(test_objects_and_arrays_are_written),
+        cmocka_unit_test(test_strings_match_jansson),
+        cmocka_unit_test(test_seconds_are_formatted),
+        cmocka_unit_test(test_timestamps_are_formatted),
+        cmocka_unit_test(test_plain_parser_matches_jansson),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

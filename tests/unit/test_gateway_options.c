@@ -16,10 +16,10 @@
 
 #define WORDS_MAX 160
 
-/* Parse options, a space between; what goes to standard error is in `said`. */
+/* Parse space-separated options, and capture standard error in `said`. */
 static int parse(const char *text, struct options *ret, char said[4096])
 {
-    static char line[8192]; /* The options refer to it. */
+    static char line[8192]; /* The parsed options point into this buffer. */
     char *argv[WORDS_MAX] = {(char *)(uintptr_t)"holdfast-gateway"};
     int argc = 1, ends[2];
     (void)snprintf(line, sizeof line, "%s", text);
@@ -30,7 +30,7 @@ static int parse(const char *text, struct options *ret, char said[4096])
     int before = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3);
     (void)dup2(ends[1], STDERR_FILENO);
     (void)close(ends[1]);
-    optind = 0; /* For getopt_long(): from the beginning. */
+    optind = 0; /* Reset getopt_long(). */
     int result = options_parse(argc, argv, ret);
     (void)dup2(before, STDERR_FILENO);
     (void)close(before);
@@ -43,7 +43,7 @@ static int parse(const char *text, struct options *ret, char said[4096])
 #define BASE                                                                                       \
     "--listen 127.0.0.1:1 --cluster 127.0.0.1:2 --jwks /keys --issuer https://a --policy /policy "
 
-static void test_audiences(void **state)
+static void test_audience_option_can_be_repeated(void **state)
 {
     struct options o;
     char said[4096], many[2048] = BASE;
@@ -61,7 +61,7 @@ static void test_audiences(void **state)
     assert_non_null(strstr(said, "--audience"));
 }
 
-static void test_others_given_again(void **state)
+static void test_overridden_option_causes_a_warning(void **state)
 {
     struct options o;
     char said[4096];
@@ -75,11 +75,12 @@ static void test_others_given_again(void **state)
 
 #define PLACE "--listen 127.0.0.1:1 --cluster 127.0.0.1:2 "
 
-/* With passwords there need be no tokens, but a policy; half of what tokens need is a mistake as ever. */
-static void test_passwords(void **state)
+/* Passwords need a policy but no token options.  An incomplete set of token options is still an
+ * error. */
+static void test_passwords_require_a_policy(void **state)
 {
     static const struct {
-        const char *options, *wrong; /* NULL: they are right. */
+        const char *options, *wrong; /* NULL: the options are valid. */
     } cases[] = {
         {PLACE "--passwords /p --policy /policy", NULL},
         {BASE "--audience a --passwords /p", NULL},
@@ -99,7 +100,7 @@ static void test_passwords(void **state)
     }
 }
 
-static void test_leases(void **state)
+static void test_lease_options_are_validated(void **state)
 {
     static const char *const wrong[] = {"--fleetlock-lease 59s", "--fleetlock-lease 31d",
                                         "--terraform-lease soon", "--fleetlock-slots 0",
@@ -130,10 +131,10 @@ static void test_leases(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_audiences),
-        cmocka_unit_test(test_others_given_again),
-        cmocka_unit_test(test_passwords),
-        cmocka_unit_test(test_leases),
+        cmocka_unit_test(test_audience_option_can_be_repeated),
+        cmocka_unit_test(test_overridden_option_causes_a_warning),
+        cmocka_unit_test(test_passwords_require_a_policy),
+        cmocka_unit_test(test_lease_options_are_validated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

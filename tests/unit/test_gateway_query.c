@@ -26,8 +26,9 @@ static void assert_bytes(const struct buf *b, struct bytes wanted, const char *w
                  (int)wanted.size, (const char *)wanted.data);
 }
 
-/* What these programs put behind the '?' for the same prefix; the case http_clients runs them. */
-static void test_as_programs_write_it(void **state)
+/* The query strings that these clients send for one prefix.  The http_clients case runs the real
+ * clients. */
+static void test_encodings_of_common_clients_are_parsed(void **state)
 {
     static const char prefix[] = "my jobs/a+b&c=d%~*'()\xc3\xa9#;";
     static const struct {
@@ -51,7 +52,7 @@ static void test_as_programs_write_it(void **state)
     }
 }
 
-static void test_parameters(void **state)
+static void test_list_parameters_are_parsed(void **state)
 {
     static const struct {
         const char *query, *prefix, *after;
@@ -115,7 +116,7 @@ static struct buf escaped(struct bytes text)
     return out;
 }
 
-/* The name that arrives when a cursor is sent so. */
+/* Check the name that the gateway decodes from this encoding of a cursor. */
 static void check_way(struct bytes cursor, struct bytes path, const char *how)
 {
     struct buf query = BUF_INIT;
@@ -145,7 +146,7 @@ static void check_cursor(struct bytes path)
     buf_deinit(&cursor);
 }
 
-static void test_cursors(void **state)
+static void test_cursors_round_trip(void **state)
 {
     static const char *const names[] = {"a",        "jobs/nightly", "my jobs/x", "a/100% sure",
                                         "a/b&c=d",  "a/c+d",        "a%20b",     "%",
@@ -166,8 +167,8 @@ static void test_cursors(void **state)
     }
 }
 
-/* Version 0.1.0 wrote %XX for all but these signs, and reads cursors back so. */
-static void test_cursors_of_the_released_version(void **state)
+/* Version 0.1.0 percent-encodes all but these characters, and percent-decodes cursors. */
+static void test_cursors_are_compatible_with_the_first_release(void **state)
 {
     static const char *const names[] = {"a",     "jobs/my job", "a/100% sure", "a/b&c=d",
                                         "a/c+d", "~x",          "x~",          "%41",
@@ -180,7 +181,7 @@ static void test_cursors_of_the_released_version(void **state)
         struct buf sent = escaped(content(&old));
         check_way(content(&sent), name, "a cursor of then");
         cursor_write(name, &now);
-        if (now.data[0] != '~') { /* And the other way round. */
+        if (now.data[0] != '~') { /* Version 0.1.0 can also decode a current cursor. */
             assert_int_equal(percent_decode(&read, content(&now)), 0);
             assert_bytes(&read, name, "a cursor of now, read as then");
         }
@@ -211,11 +212,11 @@ static void test_single_parameters(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_as_programs_write_it),
-        cmocka_unit_test(test_parameters),
+        cmocka_unit_test(test_encodings_of_common_clients_are_parsed),
+        cmocka_unit_test(test_list_parameters_are_parsed),
         cmocka_unit_test(test_single_parameters),
-        cmocka_unit_test(test_cursors),
-        cmocka_unit_test(test_cursors_of_the_released_version),
+        cmocka_unit_test(test_cursors_round_trip),
+        cmocka_unit_test(test_cursors_are_compatible_with_the_first_release),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,11 +12,11 @@
 
 #include <cmocka.h>
 
-/* A lock "a" that the first session holds by flock, as "his"; "b" is a lease of it. */
+/* The first session holds "a" with flock and "b" as a lease. */
 struct scene {
     struct listener_test t;
     struct lock_table *table;
-    uint64_t sessions[2]; /* The holder's, and that of who tries. */
+    uint64_t sessions[2]; /* The sessions of the holder and the requester. */
     uint64_t n;
     struct raw holder, other;
 };
@@ -50,7 +50,7 @@ static void hold(struct scene *s, const char *path, const char *owner, enum lock
                                   .kind = LOCK_KIND_FLOCK});
 }
 
-/* Connect, with the level that the program knows. */
+/* Connect as a client that supports the given feature level. */
 static void greet(struct scene *s, struct raw *r, uint32_t level)
 {
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
@@ -116,7 +116,7 @@ static void expect_submitted(struct scene *s, unsigned n)
     assert_int_equal(s->t.n_submitted, n);
 }
 
-/* An answer that this client gets shows that all it said before was read. */
+/* A round trip proves that the node has read all earlier frames of this client. */
 static void expect_read(struct scene *s, struct raw *r)
 {
     lt_send_ping(r, 99);
@@ -154,7 +154,7 @@ static void begin(struct scene *s, uint32_t level)
     lt_begin_with(&s->t, (struct listener_config){.state = state_of});
     greet(s, &s->other, 1);
     greet(s, &s->holder, level);
-    subscribe(s, &s->other, s->sessions[0]); /* It only looks on, and is not asked. */
+    subscribe(s, &s->other, s->sessions[0]); /* A mere subscriber is not probed. */
     subscribe(s, &s->holder, s->sessions[0]);
     say(&s->holder, s->sessions[0], LOCK_OP_SESSION_KEEPALIVE, "", "");
     expect_submitted(s, 1);
@@ -168,14 +168,14 @@ static void end(struct scene *s)
     lock_table_free(s->table);
 }
 
-static void test_in_use(void **state)
+static void test_request_proceeds_when_the_holder_confirms_its_lock(void **state)
 {
     struct scene s;
     (void)state;
     begin(&s, 1);
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
     expect_question(&s, "his");
-    /* Who comes now is not served by the answer to this question. */
+    /* A request that arrives after the probe was sent needs a new probe. */
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine too");
     expect_read(&s, &s.other);
     assert_int_equal(s.t.n_submitted, 1);
@@ -184,16 +184,17 @@ static void test_in_use(void **state)
     const Hf__NodeFrame *f = lt_receive(&s.t, &s.holder);
     assert_int_equal(f->body_case, HF__NODE_FRAME__BODY_RESULT);
     assert_int_equal(f->result->code, LOCK_OK);
-    assert_int_equal(s.t.n_submitted, 2); /* The try, and not the renewal. */
+    assert_int_equal(s.t.n_submitted, 2); /* Only the acquire is submitted. */
     say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
     expect_submitted(&s, 3);
     assert_non_null(lt_receive(&s.t, &s.holder));
-    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his"); /* Nobody has asked: as any other. */
+    /* Without a pending probe, a renewal is submitted normally. */
+    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
     expect_submitted(&s, 4);
     end(&s);
 }
 
-static void test_closed(void **state)
+static void test_release_by_the_holder_precedes_deferred_requests(void **state)
 {
     struct scene s;
     (void)state;
@@ -203,12 +204,12 @@ static void test_closed(void **state)
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine too");
     expect_read(&s, &s.other);
     say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "a", "his");
-    expect_submitted(&s, 4); /* First the release, then both tries. */
+    expect_submitted(&s, 4); /* First the release, then both acquires. */
     end(&s);
 }
 
-/* Each holder may have closed it, and each is asked until one has not. */
-static void test_shared(void **state)
+/* Any holder may have closed its file, so probing continues until one confirms its lock. */
+static void test_shared_holders_are_probed_in_turn(void **state)
 {
     struct scene s;
     (void)state;
@@ -263,8 +264,8 @@ static void test_holder_is_probed_behind_a_hold_of_a_disconnected_session(void *
     end(&s);
 }
 
-/* What is in the way may stand above or below. */
-static void test_trees(void **state)
+/* The conflicting lock can be above or below the requested path. */
+static void test_tree_lock_conflicts_are_probed(void **state)
 {
     struct scene s;
     (void)state;
@@ -293,8 +294,8 @@ static void test_trees(void **state)
     end(&s);
 }
 
-/* Leases, locks of one's own session, and what an old program holds. */
-static void test_not_asked(void **state)
+/* Leases, locks of the requester's session and locks of old clients are not probed. */
+static void test_ineligible_holds_are_not_probed(void **state)
 {
     struct scene s;
     (void)state;
@@ -310,7 +311,7 @@ static void test_not_asked(void **state)
     end(&s);
 }
 
-static void test_no_answer(void **state)
+static void test_unanswered_probe_times_out(void **state)
 {
     struct scene s;
     uint64_t now_ns = clock_mono_ns(clock_system());
@@ -333,7 +334,7 @@ static bool has_one_connection(void *arg)
     return listener_stats(s->t.listener).connections == 1;
 }
 
-static void test_gone(void **state)
+static void test_disconnect_during_a_probe(void **state)
 {
     struct scene s;
     (void)state;
@@ -341,7 +342,7 @@ static void test_gone(void **state)
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
     expect_question(&s, "his");
     raw_close(&s.holder);
-    expect_submitted(&s, 2); /* It is as the table has it. */
+    expect_submitted(&s, 2); /* The lock table decides without the probe. */
     raw_connect(&s.holder, listener_port(s.t.listener));
     end(&s);
     begin(&s, 1);
@@ -351,7 +352,7 @@ static void test_gone(void **state)
     assert_true(net_run(&s.t.net, has_one_connection, &s, 5000));
     say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
     assert_non_null(lt_receive(&s.t, &s.holder));
-    assert_int_equal(s.t.n_submitted, 1); /* Nobody would hear of it. */
+    assert_int_equal(s.t.n_submitted, 1); /* The disconnected client's request is dropped. */
     assert_int_equal(listener_stats(s.t.listener).requests, 1);
     raw_connect(&s.other, listener_port(s.t.listener));
     end(&s);
@@ -360,14 +361,14 @@ static void test_gone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_in_use),
-        cmocka_unit_test(test_closed),
-        cmocka_unit_test(test_shared),
-        cmocka_unit_test(test_not_asked),
+        cmocka_unit_test(test_request_proceeds_when_the_holder_confirms_its_lock),
+        cmocka_unit_test(test_release_by_the_holder_precedes_deferred_requests),
+        cmocka_unit_test(test_shared_holders_are_probed_in_turn),
+        cmocka_unit_test(test_ineligible_holds_are_not_probed),
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_a_disconnected_session),
-        cmocka_unit_test(test_trees),
-        cmocka_unit_test(test_no_answer),
-        cmocka_unit_test(test_gone),
+        cmocka_unit_test(test_tree_lock_conflicts_are_probed),
+        cmocka_unit_test(test_unanswered_probe_times_out),
+        cmocka_unit_test(test_disconnect_during_a_probe),
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_the_callers_session),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -55,9 +55,8 @@ static struct jwks *parse(const char *text)
     return keys;
 }
 
-/* A set of one key, or none.
- *
- * @want_reason: in it is why the key is not used; NULL: it is. */
+/* Parse a set with one key.  @want_reason: part of the reason why it is skipped; NULL: it is
+ * used. */
 static void check_key(const char *text, const char *want_reason)
 {
     struct jwks *keys = parse(text);
@@ -138,11 +137,11 @@ static void test_rfc_examples(void **state)
 
 #define ONE(members) "{\"keys\":[{" members "}]}"
 
-static void test_which_keys(void **state)
+static void test_only_usable_keys_are_accepted(void **state)
 {
     static const struct {
         const char *document;
-        const char *reason; /* NULL: it is used. */
+        const char *reason; /* NULL: the key is used. */
     } cases[] = {
         {ONE(RSA_KEY), NULL},
         {ONE(RSA_KEY ",\"alg\":\"RS256\",\"use\":\"sig\",\"x5t\":\"xx\""), NULL},
@@ -164,13 +163,14 @@ static void test_which_keys(void **state)
         {ONE("\"kty\":\"oct\",\"alg\":\"HS256\",\"k\":\"c2VjcmV0\""), "secret"},
         {ONE("\"kty\":\"AKP\",\"alg\":\"ML-DSA-44\""), "kty"},
         {ONE("\"kid\":\"a\""), "kty"},
-        /* Damaged and weak ones. */
+        /* Corrupt and weak keys. */
         {ONE("\"kty\":\"RSA\",\"n\":\"" N "\",\"e\":\"AQ\""), "RSA"},   /* e = 1 */
         {ONE("\"kty\":\"RSA\",\"n\":\"" N "\",\"e\":\"AQAA\""), "RSA"}, /* Even. */
         {ONE("\"kty\":\"RSA\",\"n\":\"" N "\",\"e\":\"AAAB\""), "RSA"},
         {ONE("\"kty\":\"RSA\",\"n\":\"" N "\""), "exponent"},
         {ONE("\"kty\":\"RSA\",\"n\":\"ofgX\",\"e\":\"AQAB\""), "2048 bits"}, /* 24 bits. */
-        {ONE("\"kty\":\"RSA\",\"n\":\"" N "==\",\"e\":\"AAEAAQ\""), NULL},   /* Padded; 0 first. */
+        /* Padding and a leading zero. */
+        {ONE("\"kty\":\"RSA\",\"n\":\"" N "==\",\"e\":\"AAEAAQ\""), NULL},
         {ONE("\"kty\":\"RSA\",\"n\":\"" N "===\",\"e\":\"AQAB\""), "base64url"},
         {ONE("\"kty\":\"RSA\",\"n\":\"" N "\",\"e\":\"AAAA\""), "exponent"},
         /* Off the curve. */
@@ -186,7 +186,7 @@ static void test_which_keys(void **state)
         check_key(cases[i].document, cases[i].reason);
 }
 
-static void test_skipped_are_named(void **state)
+static void test_skipped_keys_are_reported(void **state)
 {
     struct jwks *keys = parse("{\"other\":1,\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\"},{" RSA_KEY
                               "},{\"kid\":5},{\"kid\":\"\",\"use\":\"enc\"}]}");
@@ -213,7 +213,7 @@ static void check_refused(const char *text, size_t size, const char *want)
         fail_msg("'%s' is not about '%s'", sentence, want);
 }
 
-static void test_refused_sets(void **state)
+static void test_invalid_key_sets_are_rejected(void **state)
 {
     static const char *const wrong[][2] = {
         {"", "JSON"},
@@ -243,7 +243,7 @@ static void test_refused_sets(void **state)
     buf_deinit(&many);
 }
 
-static void test_equal(void **state)
+static void test_key_sets_are_compared(void **state)
 {
     struct jwks *a = parse("{\"keys\":[{" RSA_KEY "},{" EC_KEY ",\"kid\":\"e\"}]}");
     struct jwks *b = parse("{\"keys\":[{" EC_KEY ",\"kid\":\"e\"},{" RSA_KEY "}]}");
@@ -263,9 +263,12 @@ static void test_equal(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_base64url),    cmocka_unit_test(test_rfc_examples),
-        cmocka_unit_test(test_which_keys),   cmocka_unit_test(test_skipped_are_named),
-        cmocka_unit_test(test_refused_sets), cmocka_unit_test(test_equal),
+        cmocka_unit_test(test_base64url),
+        cmocka_unit_test(test_rfc_examples),
+        cmocka_unit_test(test_only_usable_keys_are_accepted),
+        cmocka_unit_test(test_skipped_keys_are_reported),
+        cmocka_unit_test(test_invalid_key_sets_are_rejected),
+        cmocka_unit_test(test_key_sets_are_compared),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

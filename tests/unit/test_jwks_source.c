@@ -31,7 +31,7 @@
 #define UNUSABLE                                                                                   \
     "{\"keys\":[{\"kid\":\"a\",\"kty\":\"oct\"},{\"kty\":\"X\"},{\"kty\":\"X\"},{\"kid\":\"d\"}]}"
 
-static void test_places(void **state)
+static void test_key_set_locations_are_validated(void **state)
 {
     static const struct {
         const char *location;
@@ -69,12 +69,12 @@ static void test_places(void **state)
     }
 }
 
-static void test_configuration(void **state)
+static void test_discovery_document_is_parsed(void **state)
 {
     static const struct {
         const char *document;
         int result;
-        const char *want; /* The URL, or part of the sentence. */
+        const char *want; /* The URL, or part of the error message. */
     } cases[] = {
         {"{\"issuer\":\"https://a/\",\"jwks_uri\":\"https://b/k\",\"x\":1}", 0, "https://b/k"},
         {"{\"issuer\":\"https://a\",\"jwks_uri\":\"https://b/k\"}", -EINVAL, "'https://a'"},
@@ -111,13 +111,13 @@ static void test_configuration(void **state)
     assert_null(openid_configuration_url("accounts.example"));
 }
 
-static void test_retry(void **state)
+static void test_retry_delay_backs_off(void **state)
 {
     static const struct {
         unsigned n_failures;
         bool has_keys;
         uint64_t retry_after_s;
-        uint64_t from_s; /* And up to half of it more, but at most a minute. */
+        uint64_t from_s; /* Jitter adds up to 50%, capped at one minute. */
     } cases[] = {
         {1, true, 0, 10},       {2, true, 0, 20},          {3, true, 0, 40},
         {4, true, 0, 60},       {UINT32_MAX, true, 0, 60}, {1, false, 0, 10},
@@ -142,7 +142,7 @@ static void test_retry(void **state)
     }
 }
 
-/* ---- A source: a file, and a server of this test on the same loop -------------------------- */
+/* ---- Sources: a file, and a test server on the same loop ----------------------------------- */
 
 struct rig {
     uv_loop_t loop;
@@ -157,9 +157,9 @@ struct rig {
     uv_tcp_t listener;
     char url[80];
     int n_requests;
-    char request[4096]; /* The last one. */
-    const char *head;   /* Status line's rest, and more header lines. */
-    const char *body;   /* NULL: nothing is ever answered. */
+    char request[4096]; /* The last request. */
+    const char *head;   /* The rest of the status line, and extra headers. */
+    const char *body;   /* NULL: the server never responds. */
 };
 
 static uint64_t fake_ns;
@@ -227,7 +227,7 @@ static void open_source(struct rig *rig)
         fail_msg("%s", sentence);
 }
 
-/* Ask for a fetch and wait for it.  Return: false: it was not time. */
+/* Request a fetch and wait for it.  Return: false if it is too early for another fetch. */
 static bool refetch(struct rig *rig)
 {
     int n_woken = rig->n_woken;
@@ -238,7 +238,7 @@ static bool refetch(struct rig *rig)
     return true;
 }
 
-/* 0: none that can be used. */
+/* Return the number of usable keys. */
 static size_t n_keys(const struct rig *rig)
 {
     const struct jwks *keys = jwks_source_keys(rig->source);
@@ -254,7 +254,7 @@ static void check_explained(const struct rig *rig, const char *want)
     buf_deinit(&out);
 }
 
-static void test_file(void **state)
+static void test_keys_are_loaded_from_a_file(void **state)
 {
     struct rig rig = {0};
     char *sentence = NULL;
@@ -272,7 +272,7 @@ static void test_file(void **state)
     assert_int_equal(n_keys(&rig), 1);
     uint64_t generation = jwks_source_generation(rig.source);
 
-    /* At once, but not twice within the interval. */
+    /* A fetch starts immediately, but only once per interval. */
     assert_true(refetch(&rig));
     assert_false(refetch(&rig));
     write_file(rig.file, TWO_KEYS);
@@ -284,12 +284,12 @@ static void test_file(void **state)
     assert_int_equal(jwks_source_generation(rig.source), generation + 1);
     assert_false(refetch(&rig));
 
-    /* The same keys are no change. */
+    /* Identical keys do not count as a change. */
     fake_ns += 5000 * NS_PER_MS;
     assert_true(refetch(&rig));
     assert_int_equal(jwks_source_generation(rig.source), generation + 1);
 
-    /* A damaged document changes nothing, until the last good one is too old. */
+    /* A corrupt document is ignored until the last valid one expires. */
     write_file(rig.file, "{\"keys\":[{" OKP_KEY ",\"d\":\"AA\"}]}");
     fake_ns += 60000 * NS_PER_MS;
     assert_true(refetch(&rig));
@@ -299,13 +299,13 @@ static void test_file(void **state)
     assert_false(refetch(&rig));
     check_explained(&rig, "old|private");
 
-    /* A reload asks no interval. */
+    /* A reload ignores the minimum interval. */
     write_file(rig.file, ONE_KEY);
     jwks_source_reload(rig.source);
-    assert_true(refetch(&rig)); /* Waits for the one under way. */
+    assert_true(refetch(&rig)); /* Waits for the fetch in flight. */
     assert_int_equal(n_keys(&rig), 1);
 
-    /* One who stops waiting is not called; one who waits at the end is. */
+    /* A canceled waiter is not called.  Closing the source calls the remaining waiter. */
     fake_ns += 5000 * NS_PER_MS;
     assert_true(jwks_source_refetch(rig.source, &rig.waiter));
     jwks_waiter_cancel(&rig.waiter);
@@ -317,8 +317,8 @@ static void test_file(void **state)
     assert_int_equal(rig.n_woken, n_woken + 1);
 }
 
-/* A set without a key for us lets nobody in, whatever was there before: it may be a revocation. */
-static void test_emptied(void **state)
+/* A set without a usable key replaces the previous set, because it may be a revocation. */
+static void test_empty_key_set_revokes_all_keys(void **state)
 {
     struct rig rig = {0};
     (void)state;
@@ -345,7 +345,7 @@ static void test_emptied(void **state)
     rig_close(&rig);
 }
 
-static void test_refreshes(void **state)
+static void test_keys_are_refreshed(void **state)
 {
     struct rig rig = {0};
     (void)state;
@@ -380,7 +380,7 @@ static void on_written(uv_write_t *write, int status)
     free(write);
 }
 
-/* One answer to whatever is asked. */
+/* Send the same response to every request. */
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
     struct rig *rig = stream->data;
@@ -437,7 +437,7 @@ static void serve(struct rig *rig, const char *user)
     rig->config.timeout_ms = 0;
 }
 
-/* Wait as long as the source wants, and not a moment less; then have it fetch. */
+/* Check that no fetch starts before the retry delay has passed, then fetch. */
 static void next_fetch(struct rig *rig)
 {
     uint64_t wait_s = jwks_source_next_s(rig->source);
@@ -453,7 +453,7 @@ static void fetch_keys(struct rig *rig)
     assert_non_null(jwks_source_keys(rig->source));
 }
 
-static void test_url(void **state)
+static void test_keys_are_fetched_from_a_url(void **state)
 {
     struct rig rig = {.head = "200 OK", .body = ONE_KEY};
     (void)state;
@@ -464,7 +464,7 @@ static void test_url(void **state)
     assert_int_equal(jwks_source_next_s(rig.source), 3600);
     assert_null(strstr(rig.request, "Authorization"));
 
-    /* What is no answer with keys changes nothing. */
+    /* A response without a key set changes nothing. */
     static const char *const bad[] = {"404 No", "204 No Content",
                                       "302 Found\r\nLocation: http://127.0.0.1:1/x"};
     rig.body = NO_KEYS;
@@ -481,13 +481,13 @@ static void test_url(void **state)
     rig.body = "<!doctype html><title>We are back soon</title>";
     next_fetch(&rig);
     assert_int_equal(n_keys(&rig), 1);
-    /* A document without end is given up. */
+    /* An oversized document is rejected. */
     char *huge = xcalloc(1, JWKS_BYTES_MAX + 100);
     memset(huge, ' ', JWKS_BYTES_MAX + 99);
     rig.body = huge;
     next_fetch(&rig);
     assert_int_equal(n_keys(&rig), 1);
-    /* So is a server that never answers; also by the end of the source. */
+    /* A fetch from a silent server is aborted by the timeout, or by closing the source. */
     rig.body = NULL;
     next_fetch(&rig);
     assert_int_equal(n_keys(&rig), 1);
@@ -498,8 +498,8 @@ static void test_url(void **state)
     free(huge);
 }
 
-/* A server that wants to be left alone is, also by tokens with unknown keys. */
-static void test_retry_after(void **state)
+/* Even a token with an unknown key triggers no fetch before Retry-After has passed. */
+static void test_retry_after_is_honored(void **state)
 {
     struct rig rig = {.head = "200 OK", .body = ONE_KEY};
     char date[64], head[128];
@@ -521,7 +521,7 @@ static void test_retry_after(void **state)
     next_fetch(&rig);
     assert_uint_in_range(jwks_source_next_s(rig.source), JWKS_RETRY_AFTER_MAX_S,
                          JWKS_RETRY_AFTER_MAX_S + 60);
-    /* Whoever sends SIGHUP knows better. */
+    /* A reload (SIGHUP) overrides Retry-After. */
     rig.head = "200 OK";
     jwks_source_reload(rig.source);
     assert_true(refetch(&rig));
@@ -530,7 +530,7 @@ static void test_retry_after(void **state)
     rig_close(&rig);
 }
 
-static void test_bearer(void **state)
+static void test_bearer_token_is_sent(void **state)
 {
     struct rig rig = {.head = "200 OK", .body = ONE_KEY};
     (void)state;
@@ -547,7 +547,7 @@ static void test_bearer(void **state)
         check_explained(&rig, none[i][1]);
     }
     assert_int_equal(rig.n_requests, 0);
-    /* It is read each time: others renew it. */
+    /* The token file is read for each fetch, because another program renews it. */
     write_file(rig.token_file, "first.token-1\n");
     fetch_keys(&rig);
     assert_non_null(strstr(rig.request, "\r\nAuthorization: Bearer first.token-1\r\n"));
@@ -560,7 +560,7 @@ static void test_bearer(void **state)
     rig_close(&rig);
 }
 
-static void test_password(void **state)
+static void test_url_credentials_are_sent_as_basic_auth(void **state)
 {
     struct rig rig = {.head = "403 Forbidden", .body = ONE_KEY};
     (void)state;
@@ -584,11 +584,16 @@ static int init(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_places),  cmocka_unit_test(test_configuration),
-        cmocka_unit_test(test_retry),   cmocka_unit_test(test_file),
-        cmocka_unit_test(test_emptied), cmocka_unit_test(test_refreshes),
-        cmocka_unit_test(test_url),     cmocka_unit_test(test_retry_after),
-        cmocka_unit_test(test_bearer),  cmocka_unit_test(test_password),
+        cmocka_unit_test(test_key_set_locations_are_validated),
+        cmocka_unit_test(test_discovery_document_is_parsed),
+        cmocka_unit_test(test_retry_delay_backs_off),
+        cmocka_unit_test(test_keys_are_loaded_from_a_file),
+        cmocka_unit_test(test_empty_key_set_revokes_all_keys),
+        cmocka_unit_test(test_keys_are_refreshed),
+        cmocka_unit_test(test_keys_are_fetched_from_a_url),
+        cmocka_unit_test(test_retry_after_is_honored),
+        cmocka_unit_test(test_bearer_token_is_sent),
+        cmocka_unit_test(test_url_credentials_are_sent_as_basic_auth),
     };
     return cmocka_run_group_tests(tests, init, NULL);
 }

@@ -17,7 +17,7 @@
 
 #define NOW MADE_NOW_S
 
-static struct jwks *keys;    /* All of them. */
+static struct jwks *keys;    /* All keys. */
 static struct jwks *rotated; /* Without r2. */
 
 static const char *const audiences[] = {"elsewhere", "holdfast", NULL};
@@ -57,11 +57,11 @@ static int unmake(void **state)
     return made_tokens_free(state);
 }
 
-/* What the rules above make of each token. */
+/* The expected result for each token under the rules above. */
 static const struct {
     const char *name;
     int result;
-    const char *reason; /* A part of it; NULL: none. */
+    const char *reason; /* Part of the error message; NULL: no error. */
 } cases[] = {
     {"rs256", 0, NULL},
     {"es256", 0, NULL},
@@ -110,7 +110,7 @@ static const struct {
     {"alg_array", JWT_INVALID, "algorithm"},
     {"rs_by_ec", JWT_NO_KEY, "key"},
     {"es_by_rsa", JWT_NO_KEY, "key"},
-    /* Keys brought along have no effect. */
+    /* Keys embedded in the token are ignored. */
     {"thief", JWT_INVALID, "signature"},
     {"jwk", JWT_NO_KEY, "key"},
     {"jwk_kid", 0, NULL},
@@ -129,7 +129,7 @@ static const struct {
     {"kid_unknown", JWT_NO_KEY, "key"},
     {"kid_number", JWT_INVALID, "key id"},
     {"kid_path", JWT_NO_KEY, "key"},
-    {"rotated_out", 0, NULL}, /* Its key is still there: see test_rotated_out(). */
+    {"rotated_out", 0, NULL}, /* Its key is still there: see test_rotated_out_key_is_rejected(). */
     /* Signatures. */
     {"sig_none", JWT_INVALID, "signature"},
     {"sig_short", JWT_INVALID, "signature"},
@@ -166,7 +166,7 @@ static const struct {
     {"large", 0, NULL},
     /* Claims. */
     {"integer", 0, NULL},
-    {"integer_over", JWT_INVALID, "payload"}, /* No double has it. */
+    {"integer_over", JWT_INVALID, "payload"}, /* Not representable as a double. */
     {"exp_none", JWT_INVALID, "expiry"},
     {"exp_text", JWT_INVALID, "expiry"},
     {"exp_true", JWT_INVALID, "expiry"},
@@ -191,7 +191,7 @@ static const struct {
     {"aud_empty", JWT_INVALID, "audience"},
     {"aud_mixed", JWT_INVALID, "audience"},
     {"aud_object", JWT_INVALID, "audience"},
-    {"sub_none", 0, NULL}, /* See test_claims(). */
+    {"sub_none", 0, NULL}, /* See test_claims_are_extracted(). */
     {"sub_nobody", JWT_INVALID, "subject"},
     {"sub_empty", JWT_INVALID, "subject"},
     {"sub_number", JWT_INVALID, "subject"},
@@ -226,7 +226,7 @@ static const struct {
 };
 #define N_CASES (sizeof cases / sizeof cases[0])
 
-/* Of an error_description, within authenticator_refusal.challenge. */
+/* Return whether `reason` is valid as the error_description in authenticator_refusal.challenge. */
 static bool is_for_headers(const char *reason)
 {
     if (strlen(reason) > 180)
@@ -237,7 +237,7 @@ static bool is_for_headers(const char *reason)
     return true;
 }
 
-static void test_cases(void **state)
+static void test_each_sample_token_has_the_expected_result(void **state)
 {
     (void)state;
     assert_int_equal(made_n_tokens(), N_CASES);
@@ -255,7 +255,7 @@ static void test_cases(void **state)
     }
 }
 
-static void test_claims(void **state)
+static void test_claims_are_extracted(void **state)
 {
     struct jwt_claims c = {0};
     const char *reason = NULL;
@@ -273,7 +273,7 @@ static void test_claims(void **state)
     jwt_claims_deinit(&c);
 }
 
-/* "subject: role,role". */
+/* Format the result as "subject: role,role". */
 static void join(char *out, size_t size, const char *subject, char *const *roles, size_t n)
 {
     size_t at = (size_t)snprintf(out, size, "%s:", subject);
@@ -297,7 +297,7 @@ static void check_roles(const char *name, const char *path, const char *want)
     jwt_claims_deinit(&c);
 }
 
-static void test_roles(void **state)
+static void test_roles_are_found_by_claim_path(void **state)
 {
     (void)state;
     check_roles("rs256", "realm_access.roles", "reader,deployer");
@@ -315,8 +315,8 @@ static void test_roles(void **state)
     check_roles("roles_none", "realm_access.roles", "");
 }
 
-/* What the rules that a row wants make of its token, as the row tells it: "subject: role,role", or
- * the reason why not. */
+/* Verify a row's token under the row's rules.  The output is "subject: role,role", or the reason
+ * for the rejection. */
 static void judge(const json_t *row, char *out, size_t size)
 {
     const char *const audience[] = {json_string_value(json_object_get(row, "audience")), NULL};
@@ -338,7 +338,7 @@ static void judge(const json_t *row, char *out, size_t size)
     jwt_claims_deinit(&c);
 }
 
-static void test_providers(void **state)
+static void test_tokens_of_identity_providers(void **state)
 {
     size_t i;
     const json_t *row;
@@ -371,7 +371,7 @@ static int verify(const struct jwks *set, const struct jwt_rules *r, struct byte
     return result;
 }
 
-static void test_rules(void **state)
+static void test_validation_rules_are_configurable(void **state)
 {
     struct jwt_rules r = rules;
     (void)state;
@@ -411,7 +411,7 @@ static void test_key_sets(void **state)
     jwks_free(nameless);
 }
 
-static void test_rotated_out(void **state)
+static void test_rotated_out_key_is_rejected(void **state)
 {
     (void)state;
     assert_int_equal(verify(keys, &rules, made_token("rotated_out")), 0);
@@ -419,8 +419,8 @@ static void test_rotated_out(void **state)
     assert_int_equal(verify(rotated, &rules, made_token("rs256")), 0);
 }
 
-/* No token but the one that was signed: each character changed to another one, and each prefix. */
-static void test_each_character(void **state)
+/* Try a change of each character, and each truncation. */
+static void test_any_modified_token_is_rejected(void **state)
 {
     static const char *const names[] = {"rs256", "es256", "eddsa", "ps256_free"};
     static const char alphabet[] = "AQgwABx_-.";
@@ -460,7 +460,7 @@ static int ask(struct token_cache *cache,
     return result;
 }
 
-static void test_cache(void **state)
+static void test_valid_tokens_are_cached(void **state)
 {
     struct token_cache *cache = token_cache_new(2);
     struct jwt_rules r = rules;
@@ -471,18 +471,18 @@ static void test_cache(void **state)
     assert_int_equal(ask(cache, keys, 1, &r, "rs256"), 0);
     assert_int_equal(ask(cache, keys, 1, &r, "thief"), JWT_INVALID);
     assert_int_equal(ask(cache, keys, 1, &r, "scope_none"), JWT_SCOPE);
-    /* An empty set shows what is known without looking. */
+    /* With an empty key set, only cached tokens are accepted. */
     assert_int_equal(ask(cache, none, 1, &r, "rs256"), 0);
     assert_int_equal(ask(cache, none, 1, &r, "es256"), JWT_NO_KEY);
     assert_int_equal(ask(cache, none, 1, &r, "huge"), JWT_INVALID);
     assert_int_equal(ask(cache, none, 1, &r, "empty"), JWT_INVALID);
-    /* The one used longest ago goes. */
+    /* The least recently used entry is evicted. */
     assert_int_equal(ask(cache, keys, 1, &r, "es256"), 0);
     assert_int_equal(ask(cache, none, 1, &r, "rs256"), 0);
     assert_int_equal(ask(cache, keys, 1, &r, "eddsa"), 0);
     assert_int_equal(ask(cache, none, 1, &r, "rs256"), 0);
     assert_int_equal(ask(cache, none, 1, &r, "es256"), JWT_NO_KEY);
-    /* Many roles need the room of others. */
+    /* A token with many roles evicts other entries. */
     assert_int_equal(ask(cache, keys, 1, &r, "roles_many"), 0);
     assert_int_equal(ask(cache, none, 1, &r, "rs256"), JWT_NO_KEY);
     assert_int_equal(ask(cache, none, 1, &r, "eddsa"), JWT_NO_KEY);
@@ -490,12 +490,12 @@ static void test_cache(void **state)
     assert_int_equal(ask(cache, keys, 1, &r, "rs256"), 0);
     assert_int_equal(ask(cache, none, 1, &r, "roles_many"), JWT_NO_KEY);
     assert_int_equal(ask(cache, keys, 1, &r, "eddsa"), 0);
-    /* Time goes on. */
+    /* Cached tokens still expire. */
     r.now_s = NOW + 300 + 30;
     assert_int_equal(ask(cache, keys, 1, &r, "rs256"), JWT_INVALID);
     r.now_s = NOW;
     assert_int_equal(ask(cache, none, 1, &r, "rs256"), JWT_NO_KEY);
-    /* Keys change. */
+    /* A new key set invalidates the cache. */
     assert_int_equal(ask(cache, none, 1, &r, "eddsa"), 0);
     assert_int_equal(ask(cache, none, 2, &r, "eddsa"), JWT_NO_KEY);
     token_cache_free(cache);
@@ -505,11 +505,15 @@ static void test_cache(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_cases),       cmocka_unit_test(test_claims),
-        cmocka_unit_test(test_roles),       cmocka_unit_test(test_providers),
-        cmocka_unit_test(test_rules),       cmocka_unit_test(test_key_sets),
-        cmocka_unit_test(test_rotated_out), cmocka_unit_test(test_each_character),
-        cmocka_unit_test(test_cache),
+        cmocka_unit_test(test_each_sample_token_has_the_expected_result),
+        cmocka_unit_test(test_claims_are_extracted),
+        cmocka_unit_test(test_roles_are_found_by_claim_path),
+        cmocka_unit_test(test_tokens_of_identity_providers),
+        cmocka_unit_test(test_validation_rules_are_configurable),
+        cmocka_unit_test(test_key_sets),
+        cmocka_unit_test(test_rotated_out_key_is_rejected),
+        cmocka_unit_test(test_any_modified_token_is_rejected),
+        cmocka_unit_test(test_valid_tokens_are_cached),
     };
     return cmocka_run_group_tests(tests, make, unmake);
 }

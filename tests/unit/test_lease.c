@@ -33,7 +33,7 @@ granted_lease(struct harness *h, uint64_t ttl_ms, bool keep, struct follower *f)
                             on_lost, f);
 }
 
-static void it_is_lost_at_its_own_deadline(void **state)
+static void lease_is_lost_at_its_local_deadline(void **state)
 {
     struct harness h;
     struct follower f;
@@ -43,7 +43,7 @@ static void it_is_lost_at_its_own_deadline(void **state)
     RUN_UNTIL(&h, f.n_lost == 1);
     assert_int_equal(f.reason, LOCK_EXPIRED);
     assert_true(f.at_boot_ns >= deadline && f.at_boot_ns - deadline < 100 * NS_PER_MS);
-    client_lease_ended(l, LOCK_BROKEN); /* Too late: told once. */
+    client_lease_ended(l, LOCK_BROKEN); /* The loss is reported only once. */
     client_lease_renewed(l, 0, 1000, deadline + NS_PER_S);
     assert_int_equal(f.n_lost, 1);
     assert_int_equal(client_lease_deadline_boot_ns(l), 0);
@@ -51,7 +51,7 @@ static void it_is_lost_at_its_own_deadline(void **state)
     harness_deinit(&h);
 }
 
-static void kept_it_is_renewed_each_third(void **state)
+static void kept_lease_is_renewed_every_third_of_its_ttl(void **state)
 {
     struct harness h;
     struct follower f;
@@ -59,7 +59,8 @@ static void kept_it_is_renewed_each_third(void **state)
     struct client_lease *l = granted_lease(&h, 900, true, &f);
     uint64_t start = clock_boot_ns(clock_system());
     RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 3) != NULL);
-    assert_true(clock_boot_ns(clock_system()) - start > 1100 * NS_PER_MS); /* Four thirds. */
+    /* Four renewals take 4/3 of the ttl. */
+    assert_true(clock_boot_ns(clock_system()) - start > 1100 * NS_PER_MS);
     assert_int_equal(f.n_lost, 0);
     const struct fake_executed *renewal = fake_find(&h.cluster, LOCK_OP_RENEW, 3);
     assert_int_equal(renewal->token, 1001);
@@ -78,14 +79,14 @@ refuse_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Com
     return true;
 }
 
-static void what_the_cluster_says_comes_first(void **state)
+static void cluster_response_overrides_the_local_deadline(void **state)
 {
     struct harness h;
     struct follower f;
     (void)state;
     struct client_lease *l = granted_lease(&h, 5000, false, &f);
     h.nodes[0].script = refuse_renewals;
-    client_lease_keep(l, true); /* At once. */
+    client_lease_keep(l, true); /* Renews immediately. */
     RUN_UNTIL(&h, f.n_lost == 1);
     assert_int_equal(f.reason, LOCK_NOT_HELD);
     client_lease_free(l);
@@ -98,7 +99,7 @@ static void what_the_cluster_says_comes_first(void **state)
     harness_deinit(&h);
 }
 
-static void freed_while_a_renewal_is_under_way(void **state)
+static void lease_can_be_freed_with_a_renewal_in_flight(void **state)
 {
     struct harness h;
     struct follower f;
@@ -115,8 +116,8 @@ static void freed_while_a_renewal_is_under_way(void **state)
     harness_deinit(&h);
 }
 
-/* Answers to two renewals may come in the wrong order: the shorter one was the later. */
-static void older_news_does_not_lengthen_it(void **state)
+/* The responses to two renewals arrive out of order, and the shorter renewal executed last. */
+static void stale_response_does_not_extend_the_lease(void **state)
 {
     struct harness h;
     struct follower f;
@@ -126,9 +127,11 @@ static void older_news_does_not_lengthen_it(void **state)
     client_lease_renewed(l, 2000, 1000, now + NS_PER_S);
     client_lease_renewed(l, 1000, 90000, now + 90 * NS_PER_S);
     assert_true(client_lease_deadline_boot_ns(l) == now + NS_PER_S);
-    client_lease_renewed(l, 2000, 90000, now + 90 * NS_PER_S); /* Nobody knows which was last. */
+    /* With equal timestamps the order is unknown. */
+    client_lease_renewed(l, 2000, 90000, now + 90 * NS_PER_S);
     assert_true(client_lease_deadline_boot_ns(l) == now + NS_PER_S);
-    client_lease_renewed(l, 2000, 1000, now + NS_PER_S + 5); /* The same, told better. */
+    /* The same renewal with a more precise deadline. */
+    client_lease_renewed(l, 2000, 1000, now + NS_PER_S + 5);
     assert_true(client_lease_deadline_boot_ns(l) == now + NS_PER_S + 5);
     client_lease_renewed(l, 3000, 90000, now + 90 * NS_PER_S);
     assert_true(client_lease_deadline_boot_ns(l) == now + 90 * NS_PER_S);
@@ -154,8 +157,8 @@ static void a_shorter_renewal_counts_from_when_it_is_sent(void **state)
     harness_deinit(&h);
 }
 
-/* Of the answer to another renewal nobody knows whether it was done before or after. */
-static void news_does_not_outweigh_a_shorter_renewal_under_way(void **state)
+/* The client cannot know which of the two renewals executed first. */
+static void response_does_not_override_a_shorter_renewal_in_flight(void **state)
 {
     struct harness h;
     struct follower f;
@@ -171,7 +174,8 @@ static void news_does_not_outweigh_a_shorter_renewal_under_way(void **state)
     client_lease_shorten(l, 3000);
     client_lease_renewed(l, 3000, 3000, now + 3 * NS_PER_S);
     client_lease_shortened(l, CLIENT_LEASE_RENEWED);
-    assert_true(client_lease_deadline_boot_ns(l) < now + 2 * NS_PER_S); /* The other may follow. */
+    /* The shorter renewal may execute later. */
+    assert_true(client_lease_deadline_boot_ns(l) < now + 2 * NS_PER_S);
     client_lease_renewed(l, 2500, 1000, now + NS_PER_S);
     client_lease_shortened(l, CLIENT_LEASE_RENEWED);
     assert_true(client_lease_deadline_boot_ns(l) == now + 3 * NS_PER_S);
@@ -194,8 +198,8 @@ static void unconfirmed_ttl_counts_from_the_latest_renewal(void **state)
     harness_deinit(&h);
 }
 
-/* At one stamp, the shorter one may have been the last. */
-static void a_shorter_renewal_counts_against_another_of_its_instant(void **state)
+/* With equal timestamps, the shorter renewal may have executed last. */
+static void shorter_renewal_wins_at_the_same_timestamp(void **state)
 {
     struct harness h;
     struct follower f;
@@ -211,7 +215,7 @@ static void a_shorter_renewal_counts_against_another_of_its_instant(void **state
     harness_deinit(&h);
 }
 
-static void only_a_later_success_ends_the_doubt(void **state)
+static void only_a_later_renewal_lifts_the_deadline_cap(void **state)
 {
     struct harness h;
     struct follower f;
@@ -221,16 +225,16 @@ static void only_a_later_success_ends_the_doubt(void **state)
     uint64_t capped = now + 2 * NS_PER_S;
     client_lease_shorten(l, 1000);
     client_lease_shortened(l, CLIENT_LEASE_UNKNOWN);
-    client_lease_renewed(l, 2000, 90000, now + 90 * NS_PER_S); /* It may be older. */
+    client_lease_renewed(l, 2000, 90000, now + 90 * NS_PER_S); /* This renewal may be older. */
     assert_true(client_lease_deadline_boot_ns(l) < capped);
     client_lease_shorten(l, 90000);
-    client_lease_shortened(l, CLIENT_LEASE_NOT_RENEWED); /* So all is as it was. */
+    client_lease_shortened(l, CLIENT_LEASE_NOT_RENEWED); /* A failed renewal changes nothing. */
     assert_true(client_lease_deadline_boot_ns(l) < capped);
     client_lease_shorten(l, 90000);
     client_lease_shorten(l, 91000);
     client_lease_renewed(l, 3000, 91000, now + 91 * NS_PER_S);
     client_lease_shortened(l, CLIENT_LEASE_RENEWED);
-    assert_true(client_lease_deadline_boot_ns(l) < capped); /* The other is under way. */
+    assert_true(client_lease_deadline_boot_ns(l) < capped); /* The other renewal is in flight. */
     client_lease_shortened(l, CLIENT_LEASE_NOT_RENEWED);
     client_lease_shorten(l, 92000);
     client_lease_renewed(l, 4000, 92000, now + 92 * NS_PER_S);
@@ -240,7 +244,7 @@ static void only_a_later_success_ends_the_doubt(void **state)
     harness_deinit(&h);
 }
 
-/* Renewals with a ttl of their own are lost on the way. */
+/* The node drops renewals that specify a ttl. */
 static unsigned n_swallowed;
 
 static bool
@@ -254,7 +258,7 @@ swallow_shorter(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Com
     return true;
 }
 
-/* Announce and send one that is not answered in time. */
+/* Announce and send a shorter renewal that times out. */
 static void shorten_in_vain(struct harness *h, struct client_lease *l, uint64_t ttl_ms)
 {
     struct outcome o = {0};
@@ -274,9 +278,9 @@ static void shorten_in_vain(struct harness *h, struct client_lease *l, uint64_t 
     client_lease_shortened(l, CLIENT_LEASE_UNKNOWN);
 }
 
-/* It is repeated until its outcome is known; what was renewed before that may be renewed to less.
- */
-static void a_shorter_renewal_without_an_answer_is_settled(void **state)
+/* The client retries until it knows the outcome, because the renewal may shorten any earlier
+ * one. */
+static void unanswered_shorter_renewal_is_retried(void **state)
 {
     struct harness h;
     struct follower f;
@@ -302,8 +306,8 @@ static void a_shorter_renewal_without_an_answer_is_settled(void **state)
     harness_deinit(&h);
 }
 
-/* Lost meanwhile, the hold is nobody's: it must not live on by that renewal. */
-static void a_lease_that_is_lost_in_doubt_is_given_back(void **state)
+/* The pending renewal must not keep alive a lease that no longer has a user. */
+static void lease_lost_with_an_unconfirmed_renewal_is_released(void **state)
 {
     struct harness h;
     struct follower f;
@@ -333,7 +337,7 @@ hold_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Comma
     return true;
 }
 
-static void a_renewal_that_succeeds_too_late_is_taken_back(void **state)
+static void lease_renewed_too_late_is_released(void **state)
 {
     struct harness h;
     struct follower f;
@@ -342,7 +346,7 @@ static void a_renewal_that_succeeds_too_late_is_taken_back(void **state)
     struct client_lease *l = granted_lease(&h, 300, false, &f);
     h.nodes[0].script = hold_renewals;
     held_id = 0;
-    /* Its own time-out must not come first. */
+    /* The renewal must not time out first. */
     client_lease_renewed(l, 0, 30000, client_lease_deadline_boot_ns(l));
     client_lease_keep(l, true);
     RUN_UNTIL(&h, held_id != 0);
@@ -360,19 +364,19 @@ static void a_renewal_that_succeeds_too_late_is_taken_back(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_is_lost_at_its_own_deadline),
-        cmocka_unit_test(kept_it_is_renewed_each_third),
-        cmocka_unit_test(what_the_cluster_says_comes_first),
-        cmocka_unit_test(freed_while_a_renewal_is_under_way),
-        cmocka_unit_test(older_news_does_not_lengthen_it),
+        cmocka_unit_test(lease_is_lost_at_its_local_deadline),
+        cmocka_unit_test(kept_lease_is_renewed_every_third_of_its_ttl),
+        cmocka_unit_test(cluster_response_overrides_the_local_deadline),
+        cmocka_unit_test(lease_can_be_freed_with_a_renewal_in_flight),
+        cmocka_unit_test(stale_response_does_not_extend_the_lease),
         cmocka_unit_test(a_shorter_renewal_counts_from_when_it_is_sent),
-        cmocka_unit_test(news_does_not_outweigh_a_shorter_renewal_under_way),
-        cmocka_unit_test(a_shorter_renewal_counts_against_another_of_its_instant),
+        cmocka_unit_test(response_does_not_override_a_shorter_renewal_in_flight),
+        cmocka_unit_test(shorter_renewal_wins_at_the_same_timestamp),
         cmocka_unit_test(unconfirmed_ttl_counts_from_the_latest_renewal),
-        cmocka_unit_test(only_a_later_success_ends_the_doubt),
-        cmocka_unit_test(a_shorter_renewal_without_an_answer_is_settled),
-        cmocka_unit_test(a_lease_that_is_lost_in_doubt_is_given_back),
-        cmocka_unit_test(a_renewal_that_succeeds_too_late_is_taken_back),
+        cmocka_unit_test(only_a_later_renewal_lifts_the_deadline_cap),
+        cmocka_unit_test(unanswered_shorter_renewal_is_retried),
+        cmocka_unit_test(lease_lost_with_an_unconfirmed_renewal_is_released),
+        cmocka_unit_test(lease_renewed_too_late_is_released),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

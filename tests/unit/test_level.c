@@ -13,7 +13,7 @@
 
 #include "holdfast.pb-c.h"
 
-/* An op, a kind or a field that was added without a level fails here: name it in level.c. */
+/* If this fails for a new op, kind or field, assign it a feature level in level.c. */
 static void test_everything_has_a_level(void **state)
 {
     const ProtobufCMessageDescriptor *d = &hf__command__descriptor;
@@ -47,7 +47,7 @@ static uint32_t level_of(const Hf__Command *c)
     return level;
 }
 
-static void test_commands(void **state)
+static void test_commands_require_the_expected_level(void **state)
 {
     ProtobufCBinaryData path = {3, (uint8_t *)"a/b"};
     Hf__Command c = HF__COMMAND__INIT;
@@ -99,7 +99,7 @@ static void test_names_need_their_level(void **state)
     assert_int_equal(level_of(&with_program), LOCK_LEVEL_NAMES);
 }
 
-static void test_odd_bytes(void **state)
+static void test_level_of_unusual_encodings(void **state)
 {
     static const uint8_t newer[] = {0x08, LOCK_OP_RENEW, 0xfa, 0x07,
                                     0x02, 'h',           'i'}; /* Field 127. */
@@ -117,10 +117,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_everything_has_a_level),
-        cmocka_unit_test(test_commands),
+        cmocka_unit_test(test_commands_require_the_expected_level),
         cmocka_unit_test(test_identity_needs_its_level),
         cmocka_unit_test(test_names_need_their_level),
-        cmocka_unit_test(test_odd_bytes),
+        cmocka_unit_test(test_level_of_unusual_encodings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,7 +32,7 @@ static void test_hello_and_ping(void **state)
     lt_end(&t);
 }
 
-static void test_version_refused(void **state)
+static void test_unsupported_version_is_rejected(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -46,8 +46,8 @@ static void test_version_refused(void **state)
     lt_end(&t);
 }
 
-/* What no client of ours would say: the connection is closed, and others do not notice. */
-static void test_garbage_closes(void **state)
+/* Other connections are not affected. */
+static void test_malformed_input_closes_the_connection(void **state)
 {
     static const struct {
         const char *data;
@@ -56,7 +56,7 @@ static void test_garbage_closes(void **state)
     } cases[] = {
         {"\xff\xff\xff\xff", 4, false},               /* Length far over the bound. */
         {"\0\0\0\0", 4, false},                       /* Length 0. */
-        {"\x05\0\0\0\xff\xff\xff\xff\xff", 9, false}, /* No message. */
+        {"\x05\0\0\0\xff\xff\xff\xff\xff", 9, false}, /* Not a valid message. */
         {"\x02\0\0\0\x08\x01", 6, false},             /* A request before the hello. */
         {"GET / HTTP/1.1\r\n\r\n", 18, false},        /* Another protocol. */
         {"\x01\0\x01\0", 4, true}, /* 65537: over the bound of a client's frame. */
@@ -87,7 +87,7 @@ static void test_garbage_closes(void **state)
     lt_end(&t);
 }
 
-/* Frames cut anywhere, and many in one segment, are the same frames. */
+/* Frames are decoded correctly however they are split across TCP segments. */
 static void test_split_and_joined_frames(void **state)
 {
     struct listener_test t;
@@ -136,7 +136,7 @@ static void test_hello_timeout(void **state)
     lt_end(&t);
 }
 
-static void test_connections_max(void **state)
+static void test_connection_limit_is_enforced(void **state)
 {
     struct listener_test t;
     struct raw a, b, c;
@@ -156,8 +156,8 @@ static void test_connections_max(void **state)
     lt_end(&t);
 }
 
-/* Those that say nothing are in nobody's way, however many. */
-static void test_silent_ones_make_room(void **state)
+/* Connections that send no hello cannot lock out other clients. */
+static void test_silent_connections_are_evicted(void **state)
 {
     struct listener_test t;
     struct raw a, b, c;
@@ -183,8 +183,8 @@ static void send_pings(struct raw *r, unsigned n)
     assert_int_equal(setsockopt(r->fd, IPPROTO_TCP, TCP_CORK, &(int){0}, sizeof(int)), 0);
 }
 
-/* A client that asks and does not read is disconnected when its answers pile up. */
-static void test_slow_client(void **state)
+/* The client sends requests and never reads the responses. */
+static void test_slow_client_is_disconnected(void **state)
 {
     struct listener_test t;
     struct raw slow, good;
@@ -205,9 +205,9 @@ static void test_slow_client(void **state)
     lt_end(&t);
 }
 
-/* Enough of a client's requests in flight: more are refused, those of another kind are not, and
- * keepalives never. */
-static void test_bounds_by_kind(void **state)
+/* At the limit for one kind of request, other kinds are still accepted.  Keepalives are never
+ * rejected. */
+static void test_in_flight_limits_apply_per_request_kind(void **state)
 {
     static const struct {
         uint32_t op;
@@ -253,8 +253,8 @@ static void test_bounds_by_kind(void **state)
     lt_end(&t);
 }
 
-/* What many send at once is read over several turns, and all of it is answered. */
-static void test_turns_are_bounded(void **state)
+/* A burst from many clients is read over several iterations, and every request is answered. */
+static void test_work_per_loop_iteration_is_bounded(void **state)
 {
     enum { CLIENTS = 12, PINGS = 4000 };
     struct listener_test t;
@@ -278,8 +278,7 @@ static void test_turns_are_bounded(void **state)
     lt_end(&t);
 }
 
-/* All clients' unread output together has a bound as well. */
-static void test_slow_clients_together(void **state)
+static void test_total_unread_output_is_bounded(void **state)
 {
     struct listener_test t;
     struct raw slow, good;
@@ -342,16 +341,16 @@ int main(void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_hello_and_ping),
-        cmocka_unit_test(test_version_refused),
-        cmocka_unit_test(test_garbage_closes),
+        cmocka_unit_test(test_unsupported_version_is_rejected),
+        cmocka_unit_test(test_malformed_input_closes_the_connection),
         cmocka_unit_test(test_split_and_joined_frames),
         cmocka_unit_test(test_hello_timeout),
-        cmocka_unit_test(test_connections_max),
-        cmocka_unit_test(test_silent_ones_make_room),
-        cmocka_unit_test(test_slow_client),
-        cmocka_unit_test(test_bounds_by_kind),
-        cmocka_unit_test(test_turns_are_bounded),
-        cmocka_unit_test(test_slow_clients_together),
+        cmocka_unit_test(test_connection_limit_is_enforced),
+        cmocka_unit_test(test_silent_connections_are_evicted),
+        cmocka_unit_test(test_slow_client_is_disconnected),
+        cmocka_unit_test(test_in_flight_limits_apply_per_request_kind),
+        cmocka_unit_test(test_work_per_loop_iteration_is_bounded),
+        cmocka_unit_test(test_total_unread_output_is_bounded),
         cmocka_unit_test(test_unix_socket),
         cmocka_unit_test(test_plain_tcp_beyond_loopback_is_refused),
     };

@@ -24,7 +24,7 @@ static void done(struct listener_test *t, unsigned i, enum lock_code code)
                           &result, 12);
 }
 
-static void test_command(void **state)
+static void test_command_is_submitted_and_answered(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -34,7 +34,7 @@ static void test_command(void **state)
     lt_send_command(&r, 5, LOCK_OP_ACQUIRE);
     assert_true(net_run(&t.net, one_submitted, &t, 2000));
     done(&t, 0, LOCK_CONFLICT);
-    done(&t, 0, LOCK_OK); /* A number that is over is ignored. */
+    done(&t, 0, LOCK_OK); /* A result for a completed request is ignored. */
     const Hf__NodeFrame *f = lt_receive(&t, &r);
     assert_non_null(f);
     assert_int_equal(f->id, 5);
@@ -47,7 +47,7 @@ static void test_command(void **state)
     lt_end(&t);
 }
 
-static void test_command_refused(void **state)
+static void test_rejected_command_returns_a_failure(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -65,7 +65,7 @@ static void test_command_refused(void **state)
     t.submit_status = REPLICA_BUSY;
     lt_send_command(&r, 2, LOCK_OP_ACQUIRE);
     lt_expect_failure(&t, &r, 2, HF__FAILURE__CODE__BUSY);
-    lt_send_command(&r, 3, LOCK_OP_TICK); /* The nodes' own. */
+    lt_send_command(&r, 3, LOCK_OP_TICK); /* Only nodes may submit this command. */
     lt_expect_failure(&t, &r, 3, HF__FAILURE__CODE__BAD_REQUEST);
     lt_send_command(&r, 4, 12345);
     lt_expect_failure(&t, &r, 4, HF__FAILURE__CODE__BAD_REQUEST);
@@ -86,7 +86,7 @@ static bool none_connected(void *arg)
     return listener_stats(t->listener).connections == 0;
 }
 
-static void test_client_goes_before_the_outcome(void **state)
+static void test_client_disconnects_before_the_result(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -109,7 +109,7 @@ static bool read_asked(void *arg)
     return t->read_id != 0;
 }
 
-static void test_query(void **state)
+static void test_query_is_answered(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -142,7 +142,7 @@ static void test_query(void **state)
     raw_send_message(&r, &frame.base);
     lt_expect_failure(&t, &r, 8, HF__FAILURE__CODE__BAD_REQUEST);
     assert_int_equal(t.read_id, 0);
-    query.what = HF__QUERY__WHAT__STATUS; /* Needs nobody. */
+    query.what = HF__QUERY__WHAT__STATUS; /* Needs no other node. */
     raw_send_message(&r, &frame.base);
     f = lt_receive(&t, &r);
     assert_non_null(f);
@@ -162,8 +162,7 @@ static bool counted(const struct listener_test *t, const char *line)
     return found;
 }
 
-/* Whatever a client calls its request, it is counted as something. */
-static void test_counts(void **state)
+static void test_every_request_is_counted(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -205,8 +204,8 @@ static void test_counts(void **state)
     lt_end(&t);
 }
 
-/* What a read asks for outlives the frame that it came in: others come before it is answered. */
-static void test_query_is_kept(void **state)
+/* Later frames arrive before the query is answered, and must not overwrite its arguments. */
+static void test_query_outlives_its_frame(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -297,7 +296,7 @@ static void test_events_keep_their_order(void **state)
     add_event(&t, 11, 6, "other");
     add_event(&t, 11, 6, "watched/below");
     add_event(&t, 11, 6, "watchedtoo");
-    add_event(&t, 11, 5, "watched"); /* Matches twice, comes once. */
+    add_event(&t, 11, 5, "watched"); /* Matches twice, but is delivered once. */
     done(&t, 0, LOCK_OK);
     add_event(&t, 12, 5, "mine");
     const Hf__NodeFrame *f = lt_receive(&t, &r);
@@ -352,8 +351,8 @@ static void add_file_event(struct listener_test *t, uint64_t index, enum lock_ef
     events_add(t->events, index, index, 5, &effects, 0);
 }
 
-/* Programs of a release that knew no small files are not told of them, now or when they resume. */
-static void test_events_that_a_client_knows(void **state)
+/* This applies to both live and replayed events. */
+static void test_old_clients_receive_no_small_file_events(void **state)
 {
     struct listener_test t;
     struct raw older, newer;
@@ -379,7 +378,8 @@ static void test_events_that_a_client_knows(void **state)
             for (size_t k = 0; k < f->events->n_events; k++) {
                 assert_int_equal(f->events->events[k]->index, told[i][n++]);
                 if (f->events->events[k]->type == LOCK_EFFECT_REMOVED)
-                    assert_int_equal(f->events->events[k]->session_id, 5); /* Whose doing it was. */
+                    /* The session that removed the file. */
+                    assert_int_equal(f->events->events[k]->session_id, 5);
             }
         }
     }
@@ -388,7 +388,7 @@ static void test_events_that_a_client_knows(void **state)
     lt_end(&t);
 }
 
-static void test_admin_refusal_tells_why(void **state)
+static void test_admin_rejection_includes_the_reason(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -412,16 +412,16 @@ static void test_admin_refusal_tells_why(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_command),
-        cmocka_unit_test(test_command_refused),
-        cmocka_unit_test(test_client_goes_before_the_outcome),
-        cmocka_unit_test(test_query),
-        cmocka_unit_test(test_counts),
-        cmocka_unit_test(test_query_is_kept),
+        cmocka_unit_test(test_command_is_submitted_and_answered),
+        cmocka_unit_test(test_rejected_command_returns_a_failure),
+        cmocka_unit_test(test_client_disconnects_before_the_result),
+        cmocka_unit_test(test_query_is_answered),
+        cmocka_unit_test(test_every_request_is_counted),
+        cmocka_unit_test(test_query_outlives_its_frame),
         cmocka_unit_test(test_events_keep_their_order),
         cmocka_unit_test(test_events_resume),
-        cmocka_unit_test(test_events_that_a_client_knows),
-        cmocka_unit_test(test_admin_refusal_tells_why),
+        cmocka_unit_test(test_old_clients_receive_no_small_file_events),
+        cmocka_unit_test(test_admin_rejection_includes_the_reason),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

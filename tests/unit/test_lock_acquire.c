@@ -1,8 +1,7 @@
 /* The lock table, as scripts: holds, expiry, exactly-once results and queues. */
 #include "tests/unit/lock_script.h"
 
-/* An exclusive hold keeps others out; its release lets them in. */
-static void test_acquire(void **state)
+static void test_exclusive_hold_blocks_others_until_released(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"}, {"@0 open ttl=1000", "ok s2 d1000"},
@@ -20,8 +19,8 @@ static void test_acquire(void **state)
            {"@8 s1 acquire a by=o3 X", "ok #4 | granted a o3 X#4"});
 }
 
-/* A lease ends at its deadline, not before, and a renewal at the deadline is too late. */
-static void test_expiry(void **state)
+/* The lease does not expire early, and a renewal exactly at the deadline is too late. */
+static void test_lease_expires_at_its_deadline(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=100000", "ok s1 d100000"},
@@ -36,8 +35,7 @@ static void test_expiry(void **state)
            {"@129 s1 renew a by=o2", "invalid"});
 }
 
-/* A repetition returns the first result and changes nothing. */
-static void test_once(void **state)
+static void test_retry_returns_the_first_result(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"},
@@ -56,8 +54,7 @@ static void test_once(void **state)
            {"@9 s1 acquire a by=o1 X wait=inf seq=20 ack=20", "stale_seq"});
 }
 
-/* The kept result of a queued request follows its outcome. */
-static void test_once_queued(void **state)
+static void test_retry_of_a_queued_request_returns_its_current_outcome(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"},
@@ -78,7 +75,7 @@ static void test_once_queued(void **state)
 }
 
 /* First come first served: later shared requests don't pass an exclusive waiter. */
-static void test_queue(void **state)
+static void test_queue_is_fifo(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -100,8 +97,7 @@ static void test_queue(void **state)
            {"@11 s1 release a by=w2", "ok | ended a w2 X#5 released; granted a r4 S#6 s1/7"});
 }
 
-/* Who gives up lets those behind it through. */
-static void test_queue_gap(void **state)
+static void test_departing_waiter_unblocks_later_waiters(void **state)
 {
     (void)state;
     SCRIPT(
@@ -117,8 +113,7 @@ static void test_queue_gap(void **state)
         {"@14 s1 cancel cancel=5", "ok | refused a w2 X canceled; granted a r4 S#4 s1/6"});
 }
 
-/* Who holds part of a lock need not wait for one that waits for him. */
-static void test_yield(void **state)
+static void test_holder_overtakes_a_waiter_that_it_blocks(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -134,8 +129,7 @@ static void test_yield(void **state)
                                                 "X#3[0-9] released; granted a p2 X#4[0-30] s1/2"});
 }
 
-/* Two requests of one owner that wait are both granted. */
-static void test_same_owner(void **state)
+static void test_two_waiters_of_one_owner_are_both_granted(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -151,10 +145,14 @@ static void test_same_owner(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_acquire), cmocka_unit_test(test_expiry),
-        cmocka_unit_test(test_once),    cmocka_unit_test(test_once_queued),
-        cmocka_unit_test(test_queue),   cmocka_unit_test(test_queue_gap),
-        cmocka_unit_test(test_yield),   cmocka_unit_test(test_same_owner),
+        cmocka_unit_test(test_exclusive_hold_blocks_others_until_released),
+        cmocka_unit_test(test_lease_expires_at_its_deadline),
+        cmocka_unit_test(test_retry_returns_the_first_result),
+        cmocka_unit_test(test_retry_of_a_queued_request_returns_its_current_outcome),
+        cmocka_unit_test(test_queue_is_fifo),
+        cmocka_unit_test(test_departing_waiter_unblocks_later_waiters),
+        cmocka_unit_test(test_holder_overtakes_a_waiter_that_it_blocks),
+        cmocka_unit_test(test_two_waiters_of_one_owner_are_both_granted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

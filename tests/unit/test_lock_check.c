@@ -41,12 +41,13 @@ static int setup(void **state)
         STEP(LOCK_OK, 0, NULL, .op = LOCK_OP_SESSION_OPEN, .ttl_ms = 1000000);
     STEP(LOCK_OK, 0, NULL, .op = LOCK_OP_SESSION_OPEN, .ttl_ms = 100);
     STEP(LOCK_OK, 0, NULL, .op = LOCK_OP_NODE_INFO, .node_id = 1, .host = bytes_str("alpha"));
-    /* A session's hold, and who waits for it: with an agent, and with a limit. */
+    /* A session's hold and its waiters, one with an agent and one with a limit. */
     ACQUIRE(LOCK_OK, 1, "busy", "o1", .mode = LOCK_EXCLUSIVE, .agent = 11);
     ACQUIRE(LOCK_QUEUED, 2, "busy", "o2", .mode = LOCK_EXCLUSIVE, .wait_ms = LOCK_WAIT_FOREVER,
             .agent = 12);
     ACQUIRE(LOCK_QUEUED, 1, "busy", "o3", .mode = LOCK_EXCLUSIVE, .wait_ms = 90000);
-    /* Leases; a directory, one that nobody made, a delay, a semaphore, what lapsed. */
+    /* Leases, an explicit and an implicit directory, a lock-delay, a semaphore and a lapsed
+     * session. */
     ACQUIRE(LOCK_OK, 1, "lease", "o1", .mode = LOCK_EXCLUSIVE, .ttl_ms = 70000);
     ACQUIRE(LOCK_OK, 1, "a/b/c", "o1", .mode = LOCK_EXCLUSIVE, .ttl_ms = 60000,
             .flags = LOCK_F_PARENTS);
@@ -56,7 +57,7 @@ static int setup(void **state)
         ACQUIRE(LOCK_OK, 2, "sem", i == 0 ? "o1" : "o2", .mode = LOCK_EXCLUSIVE, .ttl_ms = 60000,
                 .limit = 3);
     ACQUIRE(LOCK_OK, 3, "lapsed", "o1", .mode = LOCK_EXCLUSIVE);
-    /* Many, so that they are indexed by owner and range. */
+    /* Enough holds to create the owner and range indexes. */
     for (unsigned i = 0; i < 20; i++)
         ACQUIRE(LOCK_OK, 2, "many", i % 2 == 0 ? "o1" : "o2", .mode = LOCK_SHARED,
                 .kind = LOCK_KIND_POSIX, .start = 10 * i, .end = 10 * i + 4);
@@ -72,7 +73,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
-    assert_null(lock_check(t)); /* All was put back. */
+    assert_null(lock_check(t)); /* Every corruption was reverted. */
     lock_table_free(t);
     return 0;
 }
@@ -106,7 +107,7 @@ static void expect(const char *want)
         (bit) = !(bit);                                                                            \
     } while (0)
 
-static void test_holds(void **state)
+static void test_corrupt_holds_are_detected(void **state)
 {
     (void)state;
     struct path_node *busy = at("busy");
@@ -127,7 +128,7 @@ static void test_holds(void **state)
     SPOIL(sem->contention->n_semaphores, 1, "count|semaphore");
 }
 
-static void test_contention(void **state)
+static void test_corrupt_contention_state_is_detected(void **state)
 {
     (void)state;
     struct path_node *busy = at("busy"), *many = at("many");
@@ -157,7 +158,7 @@ static void test_contention(void **state)
     SPOIL(many->contention->index->ranges, side, "range|hold");
 }
 
-static void test_directories(void **state)
+static void test_corrupt_directories_are_detected(void **state)
 {
     (void)state;
     struct path_node *a = at("a"), *root = t->root;
@@ -173,7 +174,7 @@ static void test_directories(void **state)
     SPOIL(deep->parent, a, "parent");
 }
 
-static void test_sessions(void **state)
+static void test_corrupt_sessions_are_detected(void **state)
 {
     (void)state;
     struct session *s = session_find(t, 1), *two = session_find(t, 2), *three = session_find(t, 3);
@@ -187,7 +188,7 @@ static void test_sessions(void **state)
     SPOIL(s->kept[s->kept_begin].code, LOCK_QUEUED, "queued");
 }
 
-static void test_waiters(void **state)
+static void test_corrupt_waiters_are_detected(void **state)
 {
     (void)state;
     struct waiter *w = TAILQ_FIRST(&t->waiters), *v = TAILQ_NEXT(w, all_entry);
@@ -204,8 +205,8 @@ static void test_waiters(void **state)
     SPOIL(a->n_holds, 1, "deadlock|count");
 }
 
-/* All ids are used up, after 2^40 sessions: no further one. */
-static void test_ids_used_up(void **state)
+/* The limit is 2^40 sessions. */
+static void test_open_fails_when_session_ids_are_exhausted(void **state)
 {
     (void)state;
     uint64_t next = t->next_session_id;
@@ -217,7 +218,7 @@ static void test_ids_used_up(void **state)
     t->next_session_id = next;
 }
 
-static void test_totals(void **state)
+static void test_corrupt_totals_are_detected(void **state)
 {
     (void)state;
     SPOIL(*t->infos[0].host, 'b', "checksum");
@@ -243,8 +244,13 @@ int main(void)
 {
 #define CASE(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        CASE(test_holds),   CASE(test_contention), CASE(test_directories), CASE(test_sessions),
-        CASE(test_waiters), CASE(test_totals),     CASE(test_ids_used_up),
+        CASE(test_corrupt_holds_are_detected),
+        CASE(test_corrupt_contention_state_is_detected),
+        CASE(test_corrupt_directories_are_detected),
+        CASE(test_corrupt_sessions_are_detected),
+        CASE(test_corrupt_waiters_are_detected),
+        CASE(test_corrupt_totals_are_detected),
+        CASE(test_open_fails_when_session_ids_are_exhausted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,8 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* It looks like an empty directory, and becomes one as soon as something is made in it. */
-static void test_becomes_directory(void **state)
+static void test_first_entry_turns_a_lease_into_a_directory(void **state)
 {
     (void)state;
     SCRIPT(
@@ -30,8 +29,7 @@ static void test_becomes_directory(void **state)
         {"see l", "lock o2 X#3"});
 }
 
-/* Whatever makes something below does it. */
-static void test_all_ways_in(void **state)
+static void test_any_kind_of_entry_creates_the_directory(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -67,8 +65,7 @@ static void test_all_ways_in(void **state)
            {"ls /", ""});
 }
 
-/* Where it can't be made, nothing is changed. */
-static void test_no_room(void **state)
+static void test_failed_creation_changes_nothing(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -84,8 +81,7 @@ static void test_no_room(void **state)
            {"@0 s1 release l by=o1 leave", "ok | ended l o1 X#1 released"}, {"see l", "nothing"});
 }
 
-/* Below level 2 it is a lock, and nothing else. */
-static void test_level(void **state)
+static void test_mkdir_lease_is_a_plain_lock_below_level_2(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -96,8 +92,8 @@ static void test_level(void **state)
            {"@0 s1 mkdir l/a", "ok | mkdir l; mkdir l/a"});
 }
 
-/* The files in it go with the lease, and the directory with the last thing that others hold. */
-static void test_end(void **state)
+/* The directory itself remains until the last hold of another owner in it is released. */
+static void test_files_are_removed_with_the_lease(void **state)
 {
     (void)state;
     SCRIPT(
@@ -126,8 +122,8 @@ static void test_end(void **state)
         {"see l", "dir"}, {"@100 s1 rmdir l", "ok | rmdir l"});
 }
 
-/* Who waits for the lock gets it, at the same path, with what is left there or without. */
-static void test_waiters(void **state)
+/* The waiter gets the lock at the same path, whether or not entries remain there. */
+static void test_waiter_acquires_the_directory_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -151,8 +147,9 @@ static void test_waiters(void **state)
            {"see l", "dir o2 X#3 waiters=2"});
 }
 
-/* The last thing in an abandoned directory goes while somebody holds its lock: that takes its place. */
-static void test_close(void **state)
+/* The last entry of an abandoned directory is removed while another owner holds the directory's
+ * lock. */
+static void test_emptied_abandoned_directory_reverts_to_a_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -177,8 +174,8 @@ static void test_close(void **state)
            {"@53 s1 release d by=o3", "ok | ended d o3 X#7 released"}, {"see d", "nothing"});
 }
 
-/* Where a lock stands decides which of two lock-delays is over first. */
-static void test_delays(void **state)
+/* Two lock-delays expire at the same time, and the positions of the locks decide their order. */
+static void test_lock_delay_order_depends_on_location(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -191,8 +188,7 @@ static void test_delays(void **state)
            {"see l", "nothing"}, {"@90 tick", "ok | delay-over l; delay-over z"});
 }
 
-/* In what is abandoned there may be a directory that is locked, and nothing else. */
-static void test_locked_inside(void **state)
+static void test_abandoned_directory_with_a_locked_subdirectory(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -207,8 +203,8 @@ static void test_locked_inside(void **state)
            {"@51 s1 release l/d by=o2", "ok | ended l/d o2 X#4 released; rmdir l"});
 }
 
-/* mkdir(2) of another name: a lock until something is in it, and a directory from then on. */
-static void test_kind_directory(void **state)
+/* A lease with kind=directory is a lock while it is empty, and a plain directory afterwards. */
+static void test_directory_kind_lease_ends_at_its_first_entry(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -227,8 +223,7 @@ static void test_kind_directory(void **state)
            {"ls /", " d e"}, {"ls d", " a"}, {"ls e", ""});
 }
 
-/* Released with LEAVE, the directory stays, and what is in it. */
-static void test_leave(void **state)
+static void test_release_with_leave_keeps_the_directory(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -250,8 +245,7 @@ static void test_leave(void **state)
            {"see d", "dir"}, {"@1 s1 write d text=x make", "is_dir"});
 }
 
-/* It moves with all that is in it; who waits for the old name stays there. */
-static void test_rename(void **state)
+static void test_rename_moves_entries_but_not_waiters(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -279,8 +273,7 @@ static void test_rename(void **state)
            {"ls /", " a"});
 }
 
-/* Any directory gets another name, if nobody holds anything in it. */
-static void test_rename_directory(void **state)
+static void test_directory_without_holds_can_be_renamed(void **state)
 {
     (void)state;
     SCRIPT(
@@ -312,8 +305,8 @@ static void test_rename_directory(void **state)
         {"see e", "nothing"}, {"ls g", " x"}, {"see g", "dir"});
 }
 
-/* Leases go along, whoever has them, and what the session has locked by the directory's own name. */
-static void test_rename_leases(void **state)
+/* The leases of all owners move, as does the session's lock on the directory itself. */
+static void test_directory_rename_moves_leases(void **state)
 {
     (void)state;
     SCRIPT(
@@ -340,8 +333,8 @@ static void test_rename_leases(void **state)
         {"see b", "nothing"});
 }
 
-/* The more leases there are, the longer the step is in which all are told. */
-static void test_rename_many(void **state)
+/* Each moved lease adds an event to the step, so their number is bounded. */
+static void test_rename_limits_the_number_of_moved_leases(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -381,14 +374,13 @@ static void test_rename_many(void **state)
     move.seq = 2002;
     lock_step(t, 2002, &move, &e);
     assert_int_equal(e.result.code, LOCK_OK);
-    assert_int_equal(e.n, LOCK_MOVED_MAX + 2); /* And two of the directory. */
+    assert_int_equal(e.n, LOCK_MOVED_MAX + 2); /* Two events are for the directory. */
     assert_null(lock_check(t));
     t = script_reimport(t);
     lock_table_free(t);
 }
 
-/* Whoever gives it a mode means a directory, and no lock. */
-static void test_setattr(void **state)
+static void test_chmod_turns_a_lease_into_a_directory(void **state)
 {
     (void)state;
     SCRIPT(
@@ -409,8 +401,7 @@ static void test_setattr(void **state)
         {"see a", "dir"}, {"see b", "nothing"});
 }
 
-/* Holds of an absent session, which nobody wants, are no obstacle. */
-static void test_rename_lapsed(void **state)
+static void test_lapsed_holds_do_not_block_a_rename(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -433,8 +424,7 @@ static void test_rename_lapsed(void **state)
             "renamed l->m o1 X#4"});
 }
 
-/* Paths have bounds, whichever way they come to be. */
-static void test_deep(void **state)
+static void test_rename_respects_path_limits(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -475,8 +465,7 @@ step(struct lock_table *t, enum lock_op op, uint32_t flags, const char *path, co
     return e.result.code;
 }
 
-/* The longest path there is, of a directory that is locked and waited for. */
-static void test_longest(void **state)
+static void test_locked_directory_with_the_longest_path(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -506,25 +495,25 @@ static void test_longest(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_becomes_directory),
-        cmocka_unit_test(test_all_ways_in),
-        cmocka_unit_test(test_no_room),
-        cmocka_unit_test(test_level),
-        cmocka_unit_test(test_end),
-        cmocka_unit_test(test_waiters),
-        cmocka_unit_test(test_close),
-        cmocka_unit_test(test_kind_directory),
-        cmocka_unit_test(test_delays),
-        cmocka_unit_test(test_locked_inside),
-        cmocka_unit_test(test_leave),
-        cmocka_unit_test(test_rename),
-        cmocka_unit_test(test_rename_directory),
-        cmocka_unit_test(test_rename_leases),
-        cmocka_unit_test(test_rename_many),
-        cmocka_unit_test(test_setattr),
-        cmocka_unit_test(test_rename_lapsed),
-        cmocka_unit_test(test_deep),
-        cmocka_unit_test(test_longest),
+        cmocka_unit_test(test_first_entry_turns_a_lease_into_a_directory),
+        cmocka_unit_test(test_any_kind_of_entry_creates_the_directory),
+        cmocka_unit_test(test_failed_creation_changes_nothing),
+        cmocka_unit_test(test_mkdir_lease_is_a_plain_lock_below_level_2),
+        cmocka_unit_test(test_files_are_removed_with_the_lease),
+        cmocka_unit_test(test_waiter_acquires_the_directory_lock),
+        cmocka_unit_test(test_emptied_abandoned_directory_reverts_to_a_lock),
+        cmocka_unit_test(test_directory_kind_lease_ends_at_its_first_entry),
+        cmocka_unit_test(test_lock_delay_order_depends_on_location),
+        cmocka_unit_test(test_abandoned_directory_with_a_locked_subdirectory),
+        cmocka_unit_test(test_release_with_leave_keeps_the_directory),
+        cmocka_unit_test(test_rename_moves_entries_but_not_waiters),
+        cmocka_unit_test(test_directory_without_holds_can_be_renamed),
+        cmocka_unit_test(test_directory_rename_moves_leases),
+        cmocka_unit_test(test_rename_limits_the_number_of_moved_leases),
+        cmocka_unit_test(test_chmod_turns_a_lease_into_a_directory),
+        cmocka_unit_test(test_lapsed_holds_do_not_block_a_rename),
+        cmocka_unit_test(test_rename_respects_path_limits),
+        cmocka_unit_test(test_locked_directory_with_the_longest_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

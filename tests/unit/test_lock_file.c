@@ -46,8 +46,8 @@ static void assert_file(struct lock_table *t, const char *path, uint64_t file, u
     assert_int_equal(at(t, path).n_links, n_links);
 }
 
-/* Names of one file: they have its number in common, also when others went. */
-static void test_links(void **state)
+/* The number stays the same when other links are removed. */
+static void test_links_share_the_file_number(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -80,8 +80,8 @@ static void test_links(void **state)
     lock_table_free(t);
 }
 
-/* The time that a file shows is that of the last renewal, unless that named one. */
-static void test_mtime(void **state)
+/* A renewal can also set an explicit time. */
+static void test_mtime_follows_the_last_renewal(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -97,7 +97,8 @@ static void test_mtime(void **state)
     assert_int_equal(step(t, LOCK_OP_RENEW, "a", "", 0), LOCK_OK);
     assert_int_equal(at(t, "a").mtime_ns, 0);
     t = script_reimport(t);
-    assert_int_equal(step(t, LOCK_OP_ACQUIRE, "a", "", 5), LOCK_OK); /* Again: a renewal. */
+    /* A repeated acquire is a renewal. */
+    assert_int_equal(step(t, LOCK_OP_ACQUIRE, "a", "", 5), LOCK_OK);
     assert_int_equal(at(t, "a").mtime_ns, 5);
     lock_table_free(t);
 }
@@ -105,7 +106,7 @@ static void test_mtime(void **state)
 /* A copy in which the first name of a file has other values. */
 struct changed {
     struct lock_table *t;
-    uint64_t mtime_ns, file_token, twin; /* 0 = as they are. */
+    uint64_t mtime_ns, file_token, twin; /* 0 = unchanged. */
 };
 
 static int change_row(void *arg, const struct lock_row *row)
@@ -120,9 +121,9 @@ static int change_row(void *arg, const struct lock_row *row)
     return lock_import_row(c->t, &copy);
 }
 
-/* The time, the file and the ring are in the digest: nodes that went apart by nothing else notice,
- * and a damaged image is refused. */
-static void test_digest(void **state)
+/* The digest covers the mtime, the file number and the ring of links, so that diverged nodes and
+ * corrupt snapshots are detected. */
+static void test_digest_covers_file_metadata(void **state)
 {
     static const struct changed changes[] = {
         {.mtime_ns = 77}, {.mtime_ns = 78}, {.file_token = 2}, {.twin = 1}, {.twin = 3}};
@@ -147,9 +148,9 @@ static void test_digest(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_links),
-        cmocka_unit_test(test_mtime),
-        cmocka_unit_test(test_digest),
+        cmocka_unit_test(test_links_share_the_file_number),
+        cmocka_unit_test(test_mtime_follows_the_last_renewal),
+        cmocka_unit_test(test_digest_covers_file_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,8 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Text goes where the writer says; zeros come between. */
-static void test_write(void **state)
+static void test_write_at_an_offset_fills_the_gap_with_zeros(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -32,8 +31,7 @@ static void test_write(void **state)
            {"see a", "lock file#1 1:2 0644 '' times=9,9"});
 }
 
-/* Who changes nothing but attributes leaves the time of the text. */
-static void test_attributes(void **state)
+static void test_attribute_change_keeps_the_mtime(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -52,8 +50,7 @@ static void test_attributes(void **state)
            {"@5 s1 link b,c file make perm=010000 kind=excl by=o1 ttl=50", "invalid"});
 }
 
-/* Which file is meant: whatever stands there, or that with a number, wherever it is. */
-static void test_named(void **state)
+static void test_file_is_addressed_by_path_or_number(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -78,8 +75,8 @@ static void test_named(void **state)
            {"@0 s1 remove d/e/f", "ok | removed d/e/f#3; rmdir d/e; rmdir d"});
 }
 
-/* Of several names that one is meant that the command says; else the same one on all replicas. */
-static void test_names(void **state)
+/* The name in the command is preferred.  Otherwise all replicas choose the same name. */
+static void test_choice_among_hard_links_is_deterministic(void **state)
 {
     (void)state;
     SCRIPT(
@@ -99,8 +96,8 @@ static void test_names(void **state)
         {"@0 s1 remove x token=1 anywhere", "not_found"});
 }
 
-/* A lease's file: its own to write, and it ends with it. */
-static void test_lease(void **state)
+/* The lease holder can write the file, which is removed with the lease. */
+static void test_lease_owns_its_file(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -134,8 +131,7 @@ static void test_lease(void **state)
            {"see s", "lock o1 X#6"});
 }
 
-/* A part of the lease is enough to keep it. */
-static void test_pieces(void **state)
+static void test_partial_lease_keeps_the_file(void **state)
 {
     (void)state;
     SCRIPT(
@@ -161,8 +157,7 @@ static void test_pieces(void **state)
         {"see b", "lock file#3 0:0 0000 't' times=0,0"});
 }
 
-/* Leases that are linked are names of one file, whichever it was written by. */
-static void test_linked_leases(void **state)
+static void test_linked_leases_share_one_file(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -186,8 +181,7 @@ static void test_linked_leases(void **state)
            {"see e", "lock file#4 0:0 0000 '' times=51,51 links=2"});
 }
 
-/* What is released leaves its file behind, with the number that it was shown with. */
-static void test_leave(void **state)
+static void test_release_with_leave_keeps_the_file_and_its_number(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -211,8 +205,7 @@ static void test_leave(void **state)
            {"@3 s1 release e by=o1 leave kind=posix", "ok"}, {"see e", "nothing"});
 }
 
-/* A program locks the file that it made: nobody who waits comes between. */
-static void test_take_over(void **state)
+static void test_creator_locks_its_file_ahead_of_waiters(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -234,8 +227,7 @@ static void test_take_over(void **state)
            {"see c", "lock p1 X#5"});
 }
 
-/* Whoever locks by making something finds it made; other locks don't mind. */
-static void test_exists(void **state)
+static void test_existing_file_fails_only_locks_that_create_it(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -255,8 +247,7 @@ static void test_exists(void **state)
            {"see a", "lock o2 X#4 file#1 0:0 0644 '' times=0,0"});
 }
 
-/* Who waited to make something is told when it is there. */
-static void test_exists_later(void **state)
+static void test_waiting_create_fails_when_the_file_appears(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -269,8 +260,8 @@ static void test_exists_later(void **state)
            {"see a", "lock o3 X#2 file#1 0:0 0000 '' times=0,0"});
 }
 
-/* link(2) of a file: the new name is a lock, and ends as one. */
-static void test_link(void **state)
+/* The new name from link(2) is a lock, and is removed like one. */
+static void test_link_to_a_file_creates_a_lock(void **state)
 {
     (void)state;
     SCRIPT(
@@ -305,8 +296,7 @@ static void test_link(void **state)
                      "removed e#6; ended f o2 X#7 expired; removed f#6"});
 }
 
-/* rename(2) of a file: over another one if it may be. */
-static void test_rename(void **state)
+static void test_rename_replaces_the_target_if_allowed(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -328,9 +318,9 @@ static void test_rename(void **state)
            {"@2 s1 rename q,e file token=3 anywhere", "ok | removed c#3; file e#3"});
 }
 
-/* What the session has locked goes along; others hold by name, and nothing goes away from under them.
- * Who waits gets the name that he waits for. */
-static void test_rename_locked(void **state)
+/* Other sessions hold their locks by name and must not lose them.  A waiter gets the name that it
+ * requested. */
+static void test_rename_moves_only_the_locks_of_its_session(void **state)
 {
     (void)state;
     SCRIPT(
@@ -360,8 +350,7 @@ static void test_rename_locked(void **state)
         {"see e", "nothing"});
 }
 
-/* Two names of one file both stay; but whoever renamed it looks for his lock at the new one. */
-static void test_rename_to_itself(void **state)
+static void test_rename_between_links_keeps_both_and_moves_the_lock(void **state)
 {
     (void)state;
     SCRIPT(
@@ -382,8 +371,7 @@ static void test_rename_to_itself(void **state)
         {"see a", "lock file#1 0:0 0644 '' times=0,0 links=2"});
 }
 
-/* A lock that comes along takes no place of anybody who holds or awaits the new name. */
-static void test_rename_to_locked(void **state)
+static void test_moved_lock_displaces_no_holder_or_waiter(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -404,8 +392,7 @@ static void test_rename_to_locked(void **state)
             "file d#1"});
 }
 
-/* A lease stands for its file, and no file comes in its place. */
-static void test_rename_leased(void **state)
+static void test_rename_does_not_replace_a_leased_file(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -457,7 +444,7 @@ static struct lock_table *table_with_session(void)
     return t;
 }
 
-/* A bound is reached: nothing is changed, not even a directory made. */
+/* Check that the command hits a limit and changes nothing, not even a parent directory. */
 static void assert_limit(struct lock_table *t, const char *path, struct bytes text, uint64_t at)
 {
     struct lock_counts before = lock_counts(t);
@@ -469,8 +456,7 @@ static void assert_limit(struct lock_table *t, const char *path, struct bytes te
                 after.directories == before.directories && after.last_token == before.last_token);
 }
 
-/* A step has its bounds: so many locks go along with a file, and no more. */
-static void test_moved_max(void **state)
+static void test_rename_limits_the_number_of_moved_locks(void **state)
 {
     (void)state;
     struct lock_table *t = table_with_session();
@@ -509,7 +495,7 @@ static void test_moved_max(void **state)
     lock_table_free(t);
 }
 
-static void test_bytes_max(void **state)
+static void test_file_bytes_are_limited(void **state)
 {
     (void)state;
     static const char zeros[LOCK_FILE_BYTES_MAX + 1];
@@ -534,7 +520,7 @@ static void test_bytes_max(void **state)
     lock_table_free(t);
 }
 
-static void test_names_max(void **state)
+static void test_file_names_are_limited(void **state)
 {
     (void)state;
     struct lock_table *t = table_with_session();
@@ -559,7 +545,7 @@ static void test_names_max(void **state)
     c.flags = LOCK_F_LEAVE;
     c.seq++;
     lock_step(t, lock_counts(t).index + 1, &c, &e);
-    assert_int_equal(e.result.code, LOCK_OK); /* Without room no file is left. */
+    assert_int_equal(e.result.code, LOCK_OK); /* At the limit, the release leaves no file. */
     assert_int_equal(lock_lookup(t, bytes_str("l")).type, LOCK_NODE_NONE);
     lock_table_free(t);
 }
@@ -567,26 +553,26 @@ static void test_names_max(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_write),
-        cmocka_unit_test(test_attributes),
-        cmocka_unit_test(test_named),
-        cmocka_unit_test(test_names),
-        cmocka_unit_test(test_lease),
-        cmocka_unit_test(test_pieces),
-        cmocka_unit_test(test_linked_leases),
-        cmocka_unit_test(test_leave),
-        cmocka_unit_test(test_take_over),
-        cmocka_unit_test(test_exists),
-        cmocka_unit_test(test_exists_later),
-        cmocka_unit_test(test_link),
-        cmocka_unit_test(test_rename),
-        cmocka_unit_test(test_rename_locked),
-        cmocka_unit_test(test_rename_to_itself),
-        cmocka_unit_test(test_rename_to_locked),
-        cmocka_unit_test(test_rename_leased),
-        cmocka_unit_test(test_bytes_max),
-        cmocka_unit_test(test_names_max),
-        cmocka_unit_test(test_moved_max),
+        cmocka_unit_test(test_write_at_an_offset_fills_the_gap_with_zeros),
+        cmocka_unit_test(test_attribute_change_keeps_the_mtime),
+        cmocka_unit_test(test_file_is_addressed_by_path_or_number),
+        cmocka_unit_test(test_choice_among_hard_links_is_deterministic),
+        cmocka_unit_test(test_lease_owns_its_file),
+        cmocka_unit_test(test_partial_lease_keeps_the_file),
+        cmocka_unit_test(test_linked_leases_share_one_file),
+        cmocka_unit_test(test_release_with_leave_keeps_the_file_and_its_number),
+        cmocka_unit_test(test_creator_locks_its_file_ahead_of_waiters),
+        cmocka_unit_test(test_existing_file_fails_only_locks_that_create_it),
+        cmocka_unit_test(test_waiting_create_fails_when_the_file_appears),
+        cmocka_unit_test(test_link_to_a_file_creates_a_lock),
+        cmocka_unit_test(test_rename_replaces_the_target_if_allowed),
+        cmocka_unit_test(test_rename_moves_only_the_locks_of_its_session),
+        cmocka_unit_test(test_rename_between_links_keeps_both_and_moves_the_lock),
+        cmocka_unit_test(test_moved_lock_displaces_no_holder_or_waiter),
+        cmocka_unit_test(test_rename_does_not_replace_a_leased_file),
+        cmocka_unit_test(test_file_bytes_are_limited),
+        cmocka_unit_test(test_file_names_are_limited),
+        cmocka_unit_test(test_rename_limits_the_number_of_moved_locks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,7 @@
 /* File identity in the lock table: rename, remove and directories. */
 #include "tests/unit/lock_script.h"
 
-/* Ids are invalid below their level. */
-static void test_needs_level(void **state)
+static void test_ids_are_invalid_below_their_feature_level(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -11,7 +10,7 @@ static void test_needs_level(void **state)
 }
 
 /* The parent id decides which lock is taken, not the path that the mount saw last. */
-static void test_parent_id(void **state)
+static void test_parent_id_overrides_the_path(void **state)
 {
     (void)state;
     SCRIPT(
@@ -107,7 +106,7 @@ static void test_directory_rename(void **state)
 }
 
 /* The lock of a removed file neither blocks nor releases that of its successor. */
-static void test_removed_file(void **state)
+static void test_lock_of_a_removed_file_is_independent(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -127,8 +126,7 @@ static void test_removed_file(void **state)
            {"see a", "lock o4 X#4 file#3 0:0 0644 '' times=0,0"});
 }
 
-/* A holder by name keeps the name when the file is removed. */
-static void test_holder_by_name(void **state)
+static void test_holder_by_name_keeps_a_removed_name(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -140,7 +138,7 @@ static void test_holder_by_name(void **state)
 }
 
 /* The waiters of a holder by name stay at the name, even if that hold ends first. */
-static void test_waiter_by_name(void **state)
+static void test_waiters_stay_at_the_name(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -159,7 +157,7 @@ static void test_waiter_by_name(void **state)
 }
 
 /* The text outlives the lease, and the id of a removed file is not used again. */
-static void test_text_of_api_lease(void **state)
+static void test_contents_outlive_an_api_lease(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -216,8 +214,7 @@ static void test_eviction_removes_file(void **state)
             "/removed/2 o2 X#4"});
 }
 
-/* Only a mount that sends ids knows the code for a file that is too large. */
-static void test_too_big(void **state)
+static void test_too_big_is_reported_only_to_mounts_with_ids(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -229,22 +226,22 @@ static void test_too_big(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_needs_level),
-        cmocka_unit_test(test_parent_id),
+        cmocka_unit_test(test_ids_are_invalid_below_their_feature_level),
+        cmocka_unit_test(test_parent_id_overrides_the_path),
         cmocka_unit_test(test_lease_in_a_renamed_directory_reports_its_path),
         cmocka_unit_test(test_lease_directory_id),
         cmocka_unit_test(test_rename_moves_lock),
         cmocka_unit_test(test_rename_with_older_waiter),
         cmocka_unit_test(test_rename_over_own_lease),
         cmocka_unit_test(test_directory_rename),
-        cmocka_unit_test(test_removed_file),
-        cmocka_unit_test(test_holder_by_name),
-        cmocka_unit_test(test_waiter_by_name),
-        cmocka_unit_test(test_text_of_api_lease),
+        cmocka_unit_test(test_lock_of_a_removed_file_is_independent),
+        cmocka_unit_test(test_holder_by_name_keeps_a_removed_name),
+        cmocka_unit_test(test_waiters_stay_at_the_name),
+        cmocka_unit_test(test_contents_outlive_an_api_lease),
         cmocka_unit_test(test_renamed_api_lease_gets_new_file),
         cmocka_unit_test(test_abandoned_directory),
         cmocka_unit_test(test_eviction_removes_file),
-        cmocka_unit_test(test_too_big),
+        cmocka_unit_test(test_too_big_is_reported_only_to_mounts_with_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,7 @@
 #include "tests/unit/lock_script.h"
 
 /* A link reissues the token, and the lock survives the removal of its first name. */
-static void test_one_lock(void **state)
+static void test_hard_links_share_one_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -17,8 +17,7 @@ static void test_one_lock(void **state)
            {"s1 release a by=o1 in=1 fd=1", "ok | ended b o1 X#2^3 released"});
 }
 
-/* A tree lock above any name covers the file. */
-static void test_tree_lock(void **state)
+static void test_tree_lock_above_any_link_covers_the_file(void **state)
 {
     (void)state;
     SCRIPT(
@@ -33,7 +32,7 @@ static void test_tree_lock(void **state)
 }
 
 /* A holder by name keeps every name, unless its session has lapsed. */
-static void test_holder_by_name(void **state)
+static void test_holder_by_name_keeps_every_link(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -59,7 +58,7 @@ static void test_rename_onto_locked_name(void **state)
 }
 
 /* All linked leases end together, and waiters at different names still exclude each other. */
-static void test_linked_leases(void **state)
+static void test_linked_leases_end_together(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -116,7 +115,7 @@ static void test_link_of_older_mount(void **state)
 }
 
 /* Waiters that queued under different names at an older level exclude each other. */
-static void test_level_rise(void **state)
+static void test_waiters_stay_exclusive_after_a_level_upgrade(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -133,15 +132,15 @@ static void test_level_rise(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_lock),
-        cmocka_unit_test(test_tree_lock),
-        cmocka_unit_test(test_holder_by_name),
+        cmocka_unit_test(test_hard_links_share_one_lock),
+        cmocka_unit_test(test_tree_lock_above_any_link_covers_the_file),
+        cmocka_unit_test(test_holder_by_name_keeps_every_link),
         cmocka_unit_test(test_rename_onto_locked_name),
-        cmocka_unit_test(test_linked_leases),
+        cmocka_unit_test(test_linked_leases_end_together),
         cmocka_unit_test(test_rename_onto_linked_lease),
         cmocka_unit_test(test_linked_directory_lease),
         cmocka_unit_test(test_link_of_older_mount),
-        cmocka_unit_test(test_level_rise),
+        cmocka_unit_test(test_waiters_stay_exclusive_after_a_level_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,7 @@
 /* The lock table, as scripts: ranges, converting, several paths, deadlocks. */
 #include "tests/unit/lock_script.h"
 
-/* Holds of disjoint ranges don't conflict. */
-static void test_ranges(void **state)
+static void test_disjoint_ranges_do_not_conflict(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -20,7 +19,7 @@ static void test_ranges(void **state)
 }
 
 /* A lock of the same owner is replaced in its range; unlocking splits. */
-static void test_posix(void **state)
+static void test_posix_ranges_are_replaced_and_split(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -46,8 +45,8 @@ static void test_posix(void **state)
            {"@0 s1 release c by=p1 kind=posix", "ok"});
 }
 
-/* More is a new grant, less keeps the token; two who raise are a deadlock. */
-static void test_convert(void **state)
+/* An upgrade is a new grant, a downgrade keeps the token, and two concurrent upgrades deadlock. */
+static void test_only_an_upgrade_issues_a_new_token(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -68,8 +67,7 @@ static void test_convert(void **state)
            {"@10 s1 release a by=o1", "ok | ended a o1 S#3 released; refused a o1 X not_held"});
 }
 
-/* Several paths at once, all or none. */
-static void test_multi(void **state)
+static void test_multi_path_acquire_is_all_or_none(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -89,8 +87,7 @@ static void test_multi(void **state)
             "ok #6 d506 | ended a o2 X#2 released; granted a o2 X#6; granted d o2 X#7"});
 }
 
-/* A request that would close a cycle of waits is refused. */
-static void test_deadlock(void **state)
+static void test_wait_cycle_is_rejected(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
@@ -108,9 +105,9 @@ static void test_deadlock(void **state)
             "ok | ended b p2 X#2 released; granted b p1 X#4 s1/3"});
 }
 
-/* Who holds a range is not kept from another one by those who wait for the first, nor by whoever
- * stands behind those: by fcntl(2) that is no deadlock. */
-static void test_circle_in_line(void **state)
+/* The holder of a range can lock another range ahead of the waiters that it blocks directly or
+ * indirectly.  fcntl(2) reports no deadlock in this case. */
+static void test_cycle_through_queue_order_is_not_a_deadlock(void **state)
 {
     (void)state;
     SCRIPT(
@@ -136,8 +133,8 @@ static void test_circle_in_line(void **state)
         {"@8 s1 release a by=o2", "ok | ended a o2 X#5 released; granted a p3 X#6[20-39] s1/4"});
 }
 
-/* Who waits without an agent waits all the same: who stands behind him is part of the circle. */
-static void test_circle_through_flock(void **state)
+/* A waiter without an agent still blocks the requests queued behind it. */
+static void test_cycle_includes_a_waiter_without_an_agent(void **state)
 {
     (void)state;
     SCRIPT(
@@ -151,8 +148,8 @@ static void test_circle_through_flock(void **state)
         {"@3 s1 acquire b by=p1 X kind=posix agent=1 wait=inf", "deadlock"});
 }
 
-/* A grant is undone only if nobody built on it since, be it at the same instant. */
-static void test_conditions(void **state)
+/* A grant is undone only if no later command has used it, even at the same timestamp. */
+static void test_conditional_release_spares_a_reused_grant(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
@@ -185,8 +182,8 @@ static void test_conditions(void **state)
            {"@10 s1 release f token=8 untouched", "ok | ended f o1 X#8 released"});
 }
 
-/* What an owner was promised stays, though a request of before comes late. */
-static void test_no_less(void **state)
+/* A delayed older request must not reduce the mode or deadline that the owner was granted. */
+static void test_no_less_never_weakens_a_hold(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
@@ -200,16 +197,16 @@ static void test_no_less(void **state)
            {"@5 s2 acquire a by=o1 X ttl=95 no_less", "ok #1 d100 | renewed a o1 X#1"},
            {"@6 s2 renew a by=o1 ttl=20", "ok #1 d100 | renewed a o1 X#1"},
            {"@6 s2 release a by=o1", "ok | ended a o1 X#1 released"},
-           /* More than what is held is given, with a deadline that is no earlier. */
+           /* A stronger mode is granted, and the deadline does not move earlier. */
            {"@6 s1 acquire b by=o1 S ttl=90", "ok #2 d96 | granted b o1 S#2"},
            {"@7 s2 acquire b by=o1 X ttl=10 no_less", "ok #3 d96 | converted b o1 X#3"},
-           /* Slots of different semaphores: neither gives all that the other does. */
+           /* Slots with different limits: neither includes the other. */
            {"@8 s1 acquire c by=o1 X ttl=90 limit=2", "ok #4 d98 | granted c o1 K2#4"},
            {"@8 s2 acquire c by=o1 X ttl=10 limit=3 no_less", "ok #4 d98 | renewed c o1 K2#4"},
            {"@8 s2 acquire c by=o1 X ttl=10 limit=1 no_less", "exists"},
            {"@8 s2 acquire c by=o1 X ttl=10 no_less", "exists"},
            {"@8 s2 acquire c by=o1 S ttl=10 no_less", "exists"},
-           /* Of two in the queue, the second is the one of before. */
+           /* The delayed older request is queued behind the newer one. */
            {"@9 s1 acquire d by=o9 X ttl=90", "ok #5 d99 | granted d o9 X#5"},
            {"@9 s1 acquire d by=o1 X ttl=80 wait=inf", "queued | queued d o1 X; wanted d o9 X#5"},
            {"@9 s2 acquire d by=o1 X ttl=10 wait=inf", "queued | queued d o1 X"},
@@ -229,8 +226,7 @@ static void test_no_less(void **state)
            {"@14 s1 renew e by=o1 ttl=10 no_less", "ok #8 d93 | renewed e o1 K2#8"});
 }
 
-/* A piece of a hold that was split is raised, and waits for it: that piece, not its twin. */
-static void test_raise_a_piece(void **state)
+static void test_upgrade_applies_to_the_right_part_of_a_split_hold(void **state)
 {
     (void)state;
     SCRIPT(
@@ -249,11 +245,16 @@ static void test_raise_a_piece(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_less),        cmocka_unit_test(test_ranges),
-        cmocka_unit_test(test_posix),          cmocka_unit_test(test_convert),
-        cmocka_unit_test(test_multi),          cmocka_unit_test(test_deadlock),
-        cmocka_unit_test(test_circle_in_line), cmocka_unit_test(test_circle_through_flock),
-        cmocka_unit_test(test_conditions),     cmocka_unit_test(test_raise_a_piece),
+        cmocka_unit_test(test_no_less_never_weakens_a_hold),
+        cmocka_unit_test(test_disjoint_ranges_do_not_conflict),
+        cmocka_unit_test(test_posix_ranges_are_replaced_and_split),
+        cmocka_unit_test(test_only_an_upgrade_issues_a_new_token),
+        cmocka_unit_test(test_multi_path_acquire_is_all_or_none),
+        cmocka_unit_test(test_wait_cycle_is_rejected),
+        cmocka_unit_test(test_cycle_through_queue_order_is_not_a_deadlock),
+        cmocka_unit_test(test_cycle_includes_a_waiter_without_an_agent),
+        cmocka_unit_test(test_conditional_release_spares_a_reused_grant),
+        cmocka_unit_test(test_upgrade_applies_to_the_right_part_of_a_split_hold),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,7 +18,7 @@
 
 static const struct {
     const char *name;
-    size_t size; /* 0: up to its NUL. */
+    size_t size; /* 0: the name is NUL-terminated. */
     enum lock_name_fault fault;
 } cases[] = {
     {"a", 0, LOCK_NAME_FINE},
@@ -48,7 +48,7 @@ static const struct {
     {"a\0", 2, LOCK_NAME_HAS_NUL},
 };
 
-/* ---- The doors: is the name taken? ------------------------------------------------------- */
+/* ---- Whether each interface accepts a name ----------------------------------------------- */
 
 static struct lock_result step(struct lock_table *t, uint64_t index, struct lock_command c)
 {
@@ -80,7 +80,7 @@ static bool table_takes(struct bytes name, uint32_t level)
     return r.code == LOCK_OK;
 }
 
-/* As the kernel looks it up: component by component. */
+/* Resolve the name one component at a time, as the kernel does. */
 static bool mount_takes(const char *name)
 {
     char *path = xstrdup("");
@@ -118,17 +118,18 @@ static void expect(struct bytes name, enum lock_name_fault fault)
     text[name.size] = '\0';
     if (lock_name_check(name) != fault)
         fail_msg("'%s': fault %d", text, (int)lock_name_check(name));
-    /* The lock of a tree is none for the file system. */
+    /* The name of a tree lock is not an ordinary name in the file system. */
     bool tree = lock_name_is_tree(name);
     if (tree && (fine || lock_name_check(lock_name_tree(name)) > LOCK_NAME_EMPTY))
         fail_msg("'%s': the lock of a tree, and of no directory", text);
     if (table_takes(name, 0) != fine || table_takes(name, LOCK_LEVEL_TREES) != (fine || tree))
         fail_msg("'%s': the lock table", text);
     bool directory =
-        tree && lock_name_tree(name).size > 0; /* Nobody locks everything by mistake. */
+        tree && lock_name_tree(name).size > 0; /* The root must not be locked by accident. */
     if ((lock_id_validate(name) == NULL) != (fine || directory))
         fail_msg("'%s': the gateway", text);
-    if (fault != LOCK_NAME_HAS_NUL && mount_takes(text) != fine) /* There a NUL ends the name. */
+    /* In the mount, a NUL terminates the name. */
+    if (fault != LOCK_NAME_HAS_NUL && mount_takes(text) != fine)
         fail_msg("'%s': the mount", text);
     if (fault != LOCK_NAME_HAS_NUL && cli_takes(text) != (fine || directory))
         fail_msg("'%s': the CLI", text);
@@ -137,7 +138,7 @@ static void expect(struct bytes name, enum lock_name_fault fault)
 
 /* ---- Tests ------------------------------------------------------------------------------- */
 
-static void every_door_takes_the_same_names(void **state)
+static void all_interfaces_accept_the_same_names(void **state)
 {
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -146,7 +147,7 @@ static void every_door_takes_the_same_names(void **state)
     }
 }
 
-static void every_door_has_the_same_bounds(void **state)
+static void all_interfaces_have_the_same_limits(void **state)
 {
     char name[LOCK_PATH_BYTES_MAX + 1];
     (void)state;
@@ -178,8 +179,8 @@ static void two_names_share_directories(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_door_takes_the_same_names),
-        cmocka_unit_test(every_door_has_the_same_bounds),
+        cmocka_unit_test(all_interfaces_accept_the_same_names),
+        cmocka_unit_test(all_interfaces_have_the_same_limits),
         cmocka_unit_test(two_names_share_directories),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

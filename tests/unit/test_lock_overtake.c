@@ -1,8 +1,7 @@
 /* Overtaking in the lock table: a place in a queue never causes a deadlock. */
 #include "tests/unit/lock_script.h"
 
-/* Requests are served in order while the holders make progress. */
-static void test_order(void **state)
+static void test_queue_order_is_kept_while_holders_progress(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -18,7 +17,7 @@ static void test_order(void **state)
 }
 
 /* A waiter yields to queued requests and to later ones until its blocker ends. */
-static void test_nested_shared(void **state)
+static void test_waiter_yields_to_nested_shared_requests(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -87,7 +86,7 @@ static void test_two_tree_waiters(void **state)
 }
 
 /* A waiter for several locks does not keep a free one from the holder of another. */
-static void test_several_paths(void **state)
+static void test_multi_path_waiter_yields_a_free_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -100,7 +99,7 @@ static void test_several_paths(void **state)
 }
 
 /* A waiter with a smaller limit does not keep a free slot from a holder of another. */
-static void test_semaphore(void **state)
+static void test_semaphore_waiter_yields_a_free_slot(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -113,7 +112,7 @@ static void test_semaphore(void **state)
 }
 
 /* The blocker may hold a file of the tree under a name outside it. */
-static void test_hard_link(void **state)
+static void test_blocker_is_found_through_a_hard_link(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -244,14 +243,14 @@ static void test_hold_on_hard_link_causes_one_yield(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_order),
-        cmocka_unit_test(test_nested_shared),
+        cmocka_unit_test(test_queue_order_is_kept_while_holders_progress),
+        cmocka_unit_test(test_waiter_yields_to_nested_shared_requests),
         cmocka_unit_test(test_patience_doubles),
         cmocka_unit_test(test_blocker_shortened),
         cmocka_unit_test(test_two_tree_waiters),
-        cmocka_unit_test(test_several_paths),
-        cmocka_unit_test(test_semaphore),
-        cmocka_unit_test(test_hard_link),
+        cmocka_unit_test(test_multi_path_waiter_yields_a_free_lock),
+        cmocka_unit_test(test_semaphore_waiter_yields_a_free_slot),
+        cmocka_unit_test(test_blocker_is_found_through_a_hard_link),
         cmocka_unit_test(test_no_false_deadlock),
         cmocka_unit_test(test_provisional_directory),
         cmocka_unit_test(test_patience_covers_hold_age),

@@ -1,8 +1,8 @@
 /* The lock table, as scripts: directories, links, renames, breaks. */
 #include "tests/unit/lock_script.h"
 
-/* They are made and removed by name; implicit ones go with their last entry. */
-static void test_directories(void **state)
+/* An implicit directory is removed with its last entry. */
+static void test_directories_are_created_and_removed(void **state)
 {
     (void)state;
     SCRIPT(
@@ -24,8 +24,8 @@ static void test_directories(void **state)
         {"@0 s1 mkdir x/y", "no_parent"}, {"@0 s1 mkdir x/y parents", "ok | mkdir x; mkdir x/y"});
 }
 
-/* The dot-lock idiom, and handing a lock over to another name. */
-static void test_link(void **state)
+/* Covers the dot-lock idiom and moving a lock to another name. */
+static void test_locks_can_be_linked_and_renamed(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -44,8 +44,7 @@ static void test_link(void **state)
            {"@6 s1 rename lock4,lock4 by=o4", "exists"}, {"@50 tick", "ok"});
 }
 
-/* Wherever the hold stands that a token names, if asked so. */
-static void test_anywhere(void **state)
+static void test_anywhere_flag_finds_a_hold_by_token(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -64,8 +63,8 @@ static void test_anywhere(void **state)
            {"@1 s1 release a token=1 anywhere", "not_held"});
 }
 
-/* A conflict names who is in the way where the hold stands, not where it was last seen. */
-static void test_anywhere_conflict(void **state)
+/* The conflicting holder is the one at the hold's current path, not at the path in the command. */
+static void test_conflict_is_reported_at_the_current_path(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -79,8 +78,7 @@ static void test_anywhere_conflict(void **state)
            {"@3 s1 convert a token=1 X anywhere", "conflict holder=o2"});
 }
 
-/* An operator removes exactly the hold he names. */
-static void test_break(void **state)
+static void test_break_removes_only_the_named_hold(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -99,9 +97,11 @@ static void test_break(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_directories), cmocka_unit_test(test_link),
-        cmocka_unit_test(test_anywhere),    cmocka_unit_test(test_anywhere_conflict),
-        cmocka_unit_test(test_break),
+        cmocka_unit_test(test_directories_are_created_and_removed),
+        cmocka_unit_test(test_locks_can_be_linked_and_renamed),
+        cmocka_unit_test(test_anywhere_flag_finds_a_hold_by_token),
+        cmocka_unit_test(test_conflict_is_reported_at_the_current_path),
+        cmocka_unit_test(test_break_removes_only_the_named_hold),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

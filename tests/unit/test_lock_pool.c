@@ -1,8 +1,8 @@
 /* Pools in the lock table, and owner names that two users share. */
 #include "tests/unit/lock_script.h"
 
-/* Locks are tried in order, and an owner that asks again gets the same one. */
-static void test_one_per_owner(void **state)
+/* Locks are tried in order, and a repeated request by an owner gets the same lock. */
+static void test_owner_gets_one_lock_of_a_pool(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -16,7 +16,7 @@ static void test_one_per_owner(void **state)
 }
 
 /* Two waiting requests of one owner get one lock when all become free at once. */
-static void test_waiting_retry(void **state)
+static void test_queued_retry_gets_the_same_lock(void **state)
 {
     (void)state;
     SCRIPT(
@@ -67,7 +67,7 @@ static void test_unusable_paths(void **state)
 }
 
 /* Below level 5 the flag is refused instead of acquiring every lock. */
-static void test_older_level(void **state)
+static void test_pool_is_rejected_below_level_5(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -112,10 +112,10 @@ static void test_owner_with_holds_of_two_users(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_per_owner),
-        cmocka_unit_test(test_waiting_retry),
+        cmocka_unit_test(test_owner_gets_one_lock_of_a_pool),
+        cmocka_unit_test(test_queued_retry_gets_the_same_lock),
         cmocka_unit_test(test_unusable_paths),
-        cmocka_unit_test(test_older_level),
+        cmocka_unit_test(test_pool_is_rejected_below_level_5),
         cmocka_unit_test(test_same_owner_two_users),
         cmocka_unit_test(test_owner_with_holds_of_two_users),
         cmocka_unit_test(test_retry_with_another_path),

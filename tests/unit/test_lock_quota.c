@@ -38,7 +38,7 @@ static struct lock_table *table_with_session(void)
 }
 
 /* One user cannot fill the session of a mount, and waiters count. */
-static void test_session_holds(void **state)
+static void test_session_holds_are_limited_per_user(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
@@ -53,7 +53,7 @@ static void test_session_holds(void **state)
 }
 
 /* Each subject of a gateway has its own quota, which outlives the session. */
-static void test_subjects(void **state)
+static void test_each_subject_has_its_own_quota(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
@@ -68,7 +68,7 @@ static void test_subjects(void **state)
 }
 
 /* A full quota leaves other users alone, and leaves a reserve for held locks. */
-static void test_files(void **state)
+static void test_file_quota_applies_per_user(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5 holds=8 persession=2 waiters=99 sessions=9 dirs=4 files=4 bytes=8",
@@ -89,7 +89,7 @@ static void test_files(void **state)
 }
 
 /* Implicit directories count, and those of a lock may use the reserve. */
-static void test_directories(void **state)
+static void test_directory_quota_counts_implicit_directories(void **state)
 {
     (void)state;
     SCRIPT(
@@ -105,7 +105,7 @@ static void test_directories(void **state)
 }
 
 /* The totals hold against many users, and the largest consumers are reported. */
-static void test_totals(void **state)
+static void test_total_limits_apply_across_users(void **state)
 {
     (void)state;
     struct lock_table *t = table_with_session();
@@ -216,11 +216,11 @@ static void test_breaking_a_session_frees_its_locks_but_not_its_leases(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_session_holds),
-        cmocka_unit_test(test_subjects),
-        cmocka_unit_test(test_files),
-        cmocka_unit_test(test_directories),
-        cmocka_unit_test(test_totals),
+        cmocka_unit_test(test_session_holds_are_limited_per_user),
+        cmocka_unit_test(test_each_subject_has_its_own_quota),
+        cmocka_unit_test(test_file_quota_applies_per_user),
+        cmocka_unit_test(test_directory_quota_counts_implicit_directories),
+        cmocka_unit_test(test_total_limits_apply_across_users),
         cmocka_unit_test(test_expiry_burst),
         cmocka_unit_test(test_only_system_accounts_use_the_reserve_of_sessions),
         cmocka_unit_test(test_expired_session_resumes_only_within_the_quota),

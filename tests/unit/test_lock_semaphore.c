@@ -6,8 +6,8 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
 
-/* K hold it, the next waits, and is granted when a slot is free. */
-static void test_slots(void **state)
+/* With K holders, the next request waits until a slot is free. */
+static void test_waiter_gets_the_next_free_slot(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -30,8 +30,8 @@ static void test_slots(void **state)
            {"@609 s1 release a by=o5", "not_held"});
 }
 
-/* Other holds and a semaphore exclude each other; whoever came first goes first. */
-static void test_others(void **state)
+/* The requests are granted in arrival order. */
+static void test_semaphore_and_other_holds_exclude_each_other(void **state)
 {
     (void)state;
     SCRIPT(
@@ -53,9 +53,9 @@ static void test_others(void **state)
         {"@7 s1 acquire a by=o1 X limit=2", "conflict holder=o5"});
 }
 
-/* Of different limits the smallest counts, whoever named it; and a later one with room for itself
- * does not overtake. */
-static void test_limits(void **state)
+/* It does not matter which holder set the limit.  A later request with a larger limit does not
+ * overtake a waiter. */
+static void test_smallest_limit_applies(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -85,8 +85,8 @@ static void test_limits(void **state)
            {"@6 s1 acquire c by=o7 X limit=2 kind=ofd", "invalid"});
 }
 
-/* The owner acquires again with another number, or none: that replaces what it has, when it can. */
-static void test_replace(void **state)
+/* An acquire with a different limit, or none, replaces the owner's hold when that is possible. */
+static void test_new_acquire_replaces_the_limit(void **state)
 {
     (void)state;
     SCRIPT(
@@ -110,8 +110,8 @@ static void test_replace(void **state)
         {"@9 s1 acquire a by=o1 X limit=3", "ok #8 | ended a o1 S#7 released; granted a o1 K3#8"});
 }
 
-/* Several paths, all or none; whoever waits behind gets the slots that are left. */
-static void test_paths(void **state)
+/* Later waiters get the remaining slots. */
+static void test_multi_path_acquire_is_all_or_none(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -130,8 +130,7 @@ static void test_paths(void **state)
            {"@6 s1 acquire a,b by=o5 X limit=2", "ok #6 | granted a o5 K2#6; granted b o5 K2#7"});
 }
 
-/* A lease with a lock-delay closes the whole path for its time. */
-static void test_delay(void **state)
+static void test_lock_delay_blocks_all_slots(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -144,8 +143,7 @@ static void test_delay(void **state)
            {"@80 tick", "ok | delay-over a; granted a o3 K2#3 s1/3"});
 }
 
-/* A session that ran out keeps its slot until somebody asks for one. */
-static void test_lapsed(void **state)
+static void test_lapsed_session_keeps_its_slot_until_requested(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=100", "ok s2 d100"},
@@ -157,8 +155,8 @@ static void test_lapsed(void **state)
            {"@230 s2 keepalive", "no_session"});
 }
 
-/* Who waits for a slot waits for any of its holders: a deadlock is only when none can go on. */
-static void test_deadlock(void **state)
+/* A waiter needs only one of the holders to release its slot. */
+static void test_deadlock_requires_all_holders_to_be_blocked(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -203,9 +201,9 @@ static enum lock_code ask(struct lock_table *t,
     return e.result.code;
 }
 
-/* A semaphore with slots left keeps nobody from going on, however many hold it: they are not
- * looked through.  (The search gives up behind LOCK_EDGES_MAX.) */
-static void test_deadlock_beside_many(void **state)
+/* A semaphore with free slots blocks no request, so its holders do not count towards the search
+ * limit LOCK_EDGES_MAX. */
+static void test_deadlock_search_skips_a_semaphore_with_free_slots(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -228,8 +226,7 @@ static void test_deadlock_beside_many(void **state)
     lock_table_free(t);
 }
 
-/* Another name for a slot, and a second one. */
-static void test_move(void **state)
+static void test_rename_and_link_of_a_slot(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -273,8 +270,8 @@ static struct lock_digest digest_with(uint32_t held, uint32_t waiting)
     return d;
 }
 
-/* The limits are in the digest: nodes that went apart by nothing else notice. */
-static void test_digest(void **state)
+/* Nodes that differ only in a limit must detect the divergence. */
+static void test_digest_covers_limits(void **state)
 {
     (void)state;
     struct lock_digest a = digest_with(2, 2), b = digest_with(2, 2);
@@ -286,8 +283,8 @@ static void test_digest(void **state)
     assert_true(a.lo != b.lo && a.hi != b.hi);
 }
 
-/* Many slots, many waiters: the index of a crowd knows the smallest limit. */
-static void test_many(void **state)
+/* The index is used when a lock has many holders and waiters. */
+static void test_holder_index_tracks_the_smallest_limit(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -338,7 +335,7 @@ struct twisted {
     int refused;
 };
 
-/* Every hold's row with these in it. */
+/* Overwrite fields in every hold row. */
 static int twist_row(void *arg, const struct lock_row *row)
 {
     struct twisted *w = arg;
@@ -351,13 +348,12 @@ static int twist_row(void *arg, const struct lock_row *row)
     return w->refused;
 }
 
-/* A damaged image never gives more holders than a semaphore allows. */
-static void test_import(void **state)
+static void test_import_rejects_more_holders_than_the_limit(void **state)
 {
     static const struct {
         uint32_t limit;
         enum lock_mode mode;
-        bool rows_fit; /* Then the digest tells. */
+        bool rows_fit; /* Only the digest detects this change. */
     } rows[] = {{3, LOCK_EXCLUSIVE, true},      {4, LOCK_EXCLUSIVE, true},
                 {2, LOCK_EXCLUSIVE, false},     {0, LOCK_EXCLUSIVE, false},
                 {3, LOCK_SHARED, false},        {65536, LOCK_EXCLUSIVE, false},
@@ -402,8 +398,7 @@ static int twist_waiter(void *arg, const struct lock_row *row)
     return w->refused;
 }
 
-/* Nobody waits to convert a slot. */
-static void test_import_waiter(void **state)
+static void test_import_rejects_a_waiter_that_converts_a_slot(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -436,20 +431,20 @@ static void test_import_waiter(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_slots),
-        cmocka_unit_test(test_others),
-        cmocka_unit_test(test_limits),
-        cmocka_unit_test(test_replace),
-        cmocka_unit_test(test_paths),
-        cmocka_unit_test(test_delay),
-        cmocka_unit_test(test_lapsed),
-        cmocka_unit_test(test_deadlock),
-        cmocka_unit_test(test_deadlock_beside_many),
-        cmocka_unit_test(test_import_waiter),
-        cmocka_unit_test(test_move),
-        cmocka_unit_test(test_digest),
-        cmocka_unit_test(test_many),
-        cmocka_unit_test(test_import),
+        cmocka_unit_test(test_waiter_gets_the_next_free_slot),
+        cmocka_unit_test(test_semaphore_and_other_holds_exclude_each_other),
+        cmocka_unit_test(test_smallest_limit_applies),
+        cmocka_unit_test(test_new_acquire_replaces_the_limit),
+        cmocka_unit_test(test_multi_path_acquire_is_all_or_none),
+        cmocka_unit_test(test_lock_delay_blocks_all_slots),
+        cmocka_unit_test(test_lapsed_session_keeps_its_slot_until_requested),
+        cmocka_unit_test(test_deadlock_requires_all_holders_to_be_blocked),
+        cmocka_unit_test(test_deadlock_search_skips_a_semaphore_with_free_slots),
+        cmocka_unit_test(test_import_rejects_a_waiter_that_converts_a_slot),
+        cmocka_unit_test(test_rename_and_link_of_a_slot),
+        cmocka_unit_test(test_digest_covers_limits),
+        cmocka_unit_test(test_holder_index_tracks_the_smallest_limit),
+        cmocka_unit_test(test_import_rejects_more_holders_than_the_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

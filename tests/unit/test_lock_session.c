@@ -4,8 +4,8 @@
 
 #include "tests/unit/lock_script.h"
 
-/* A session that ran out stays while nobody wants what it has, and can be resumed. */
-static void test_lapse(void **state)
+/* A session past its deadline remains until another client requests one of its locks. */
+static void test_uncontended_lapsed_session_can_be_resumed(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100000", "ok s2 d100000"},
@@ -20,8 +20,7 @@ static void test_lapse(void **state)
            {"@206 s2 acquire b by=o2 X", "conflict holder=o1"});
 }
 
-/* It ends at its deadline when somebody waits. */
-static void test_lapse_wanted(void **state)
+static void test_contended_session_expires_at_its_deadline(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100000", "ok s2 d100000"},
@@ -36,8 +35,8 @@ static void test_lapse_wanted(void **state)
                          "a o2 X#4 s2/1; granted c o2 S#5 s2/2"});
 }
 
-/* A lapsed session ends with its last hold; close ends at once; leases stay. */
-static void test_lapse_last(void **state)
+/* A close ends the session immediately.  Leases remain. */
+static void test_lapsed_session_ends_with_its_last_hold(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100000", "ok s2 d100000"},
@@ -51,9 +50,9 @@ static void test_lapse_last(void **state)
            {"@106 s3 acquire b by=o3 X", "conflict holder=o2"});
 }
 
-/* Who asks again what he was granted is told when it has ended since: he may never have heard that
- * he had it, nor that it was taken away, and somebody else may have it now. */
-static void test_repeated_too_late(void **state)
+/* The client may have missed both the grant and its loss, and another client may hold the lock
+ * now. */
+static void test_late_retry_reports_that_the_hold_ended(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
@@ -83,9 +82,8 @@ static void test_retry_does_not_take_a_later_shared_hold_for_its_own(void **stat
            {"@4 s1 acquire a by=o1 X seq=1", "session_ended again@1"});
 }
 
-/* Whoever renews a lease that another session made can't make it end sooner: its holder may be cut
- * off, and counts on what he was told. */
-static void test_renewed_by_another(void **state)
+/* The holder may be partitioned, and relies on the deadline that it received. */
+static void test_other_session_cannot_shorten_a_lease(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"}, {"@0 open ttl=9000", "ok s2 d9000"},
@@ -96,8 +94,7 @@ static void test_renewed_by_another(void **state)
            {"@4 s1 renew a token=1 ttl=50", "ok #1 d54 | renewed a o1 X#1"});
 }
 
-/* A lock is ungrantable for a while after its holder ran out. */
-static void test_delay(void **state)
+static void test_lock_delay_blocks_grants_after_expiry(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -116,8 +113,7 @@ static void test_delay(void **state)
            {"@122 s1 acquire a by=o1 X", "ok #5 | delay-over a; granted a o1 X#5"});
 }
 
-/* Every bound answers limit and changes nothing. */
-static void test_limits(void **state)
+static void test_exceeding_a_limit_changes_nothing(void **state)
 {
     (void)state;
     SCRIPT(
@@ -136,8 +132,7 @@ static void test_limits(void **state)
         {"@102 open ttl=5000", "limit"}, {"@102 open ttl=5", "invalid"});
 }
 
-/* Malformed commands are refused. */
-static void test_invalid(void **state)
+static void test_invalid_commands_are_rejected(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"}, {"@0 s1 acquire a//b by=o1 X", "invalid"},
@@ -150,22 +145,22 @@ static void test_invalid(void **state)
            {"@0 s1 mkdir a perm=010000", "invalid"});
 }
 
-/* Whatever copy of the table a leader begins with, its tokens are above all earlier ones. */
-static void test_token_epoch(void **state)
+/* Tokens exceed all earlier ones, whichever copy of the table the leader starts from. */
+static void test_new_epoch_issues_higher_tokens(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=1000", "ok s1 d1000"},
            {"@0 s1 acquire a by=o1 X", "ok #1 | granted a o1 X#1"}, {"@0 term epoch=70", "ok"},
            {"@0 s1 acquire b by=o1 X", "ok #70 | granted b o1 X#70"}, {"@0 term epoch=71", "ok"},
            {"@0 term epoch=20", "ok"}, {"@0 term", "ok"},
-           {"@0 term epoch=9007199254740993", "ok"}, /* No time that a clock shows. */
+           {"@0 term epoch=9007199254740993", "ok"}, /* Not a plausible clock value. */
            {"@0 s1 acquire c by=o1 X", "ok #71 | granted c o1 X#71"},
            {"@0 term epoch=9007199254740992", "ok"},
            {"@0 s1 acquire d by=o1 X", "ok #9007199254740992 | granted d o1 X#9007199254740992"});
 }
 
-/* Another cluster goes on with the table: of what was there leases stay, each for its whole ttl. */
-static void test_another_cluster(void **state)
+/* Only leases survive, and each restarts with its full ttl. */
+static void test_restore_into_another_cluster_keeps_leases(void **state)
 {
     (void)state;
     SCRIPT(
@@ -182,9 +177,8 @@ static void test_another_cluster(void **state)
         {"@190 s3 acquire b by=o3 X", "ok #4 | ended b o1 X#2 expired; granted b o3 X#4"});
 }
 
-/* Lapsed sessions end in the order of their deadlines, those of one instant by their ids; a bound
- * that was lowered counts at once. */
-static void test_lapsed_order(void **state)
+/* Session ids break ties.  A lowered limit applies immediately. */
+static void test_lapsed_sessions_are_evicted_in_deadline_order(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=100", "ok s1 d100"}, {"@0 open ttl=100", "ok s2 d100"},
@@ -199,7 +193,7 @@ static void test_lapsed_order(void **state)
            {"@102 open ttl=9000", "limit"});
 }
 
-static void test_malformed(void **state)
+static void test_malformed_commands_are_rejected(void **state)
 {
     (void)state;
     char note[300], host[100];
@@ -239,9 +233,9 @@ static void test_malformed(void **state)
     lock_table_free(t);
 }
 
-/* A session that acknowledges nothing gets no more answers kept than there is room for; nodes, of
- * which there may be 64. */
-static void test_unacknowledged(void **state)
+/* The table limits the unacknowledged results of a session.  It also limits the number of nodes to
+ * 64. */
+static void test_unacknowledged_results_are_bounded(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -273,8 +267,8 @@ static void test_unacknowledged(void **state)
     lock_table_free(t);
 }
 
-/* A search for a deadlock that would look at more than 10 000 ends with "no". */
-static void test_long_search(void **state)
+/* A search that would exceed 10,000 edges reports no deadlock. */
+static void test_deadlock_search_is_bounded(void **state)
 {
     (void)state;
     for (unsigned many = 0; many < 2; many++) {
@@ -290,8 +284,8 @@ static void test_long_search(void **state)
                                  .end = LOCK_RANGE_END};
         char owner[16];
         unsigned n = many ? 10010 : 100;
-        /* Somebody holds y and a crowd waits for it, then `last`, then `first`, who holds x; that
-         * `last` waits for x too closes the cycle. */
+        /* The queue of y has many waiters, then `last`, then `first`, which holds x.  The cycle
+         * closes when `last` also waits for x. */
         for (unsigned i = 0; i < n + 5; i++) {
             bool first = i == 1 || i == n + 3, last = i == n + 2 || i == n + 4;
             (void)snprintf(owner, sizeof owner, "o%u", first ? 1 : last ? 2 : i + 3);
@@ -312,21 +306,21 @@ static void test_long_search(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lapse),
-        cmocka_unit_test(test_lapse_wanted),
-        cmocka_unit_test(test_lapse_last),
-        cmocka_unit_test(test_repeated_too_late),
+        cmocka_unit_test(test_uncontended_lapsed_session_can_be_resumed),
+        cmocka_unit_test(test_contended_session_expires_at_its_deadline),
+        cmocka_unit_test(test_lapsed_session_ends_with_its_last_hold),
+        cmocka_unit_test(test_late_retry_reports_that_the_hold_ended),
         cmocka_unit_test(test_retry_does_not_take_a_later_shared_hold_for_its_own),
-        cmocka_unit_test(test_renewed_by_another),
-        cmocka_unit_test(test_delay),
-        cmocka_unit_test(test_limits),
-        cmocka_unit_test(test_invalid),
-        cmocka_unit_test(test_token_epoch),
-        cmocka_unit_test(test_another_cluster),
-        cmocka_unit_test(test_lapsed_order),
-        cmocka_unit_test(test_malformed),
-        cmocka_unit_test(test_unacknowledged),
-        cmocka_unit_test(test_long_search),
+        cmocka_unit_test(test_other_session_cannot_shorten_a_lease),
+        cmocka_unit_test(test_lock_delay_blocks_grants_after_expiry),
+        cmocka_unit_test(test_exceeding_a_limit_changes_nothing),
+        cmocka_unit_test(test_invalid_commands_are_rejected),
+        cmocka_unit_test(test_new_epoch_issues_higher_tokens),
+        cmocka_unit_test(test_restore_into_another_cluster_keeps_leases),
+        cmocka_unit_test(test_lapsed_sessions_are_evicted_in_deadline_order),
+        cmocka_unit_test(test_malformed_commands_are_rejected),
+        cmocka_unit_test(test_unacknowledged_results_are_bounded),
+        cmocka_unit_test(test_deadlock_search_is_bounded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

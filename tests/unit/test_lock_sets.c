@@ -1,7 +1,7 @@
 /* Lease sets: an all-or-none ACQUIRE of several leases with LOCK_F_NO_LESS. */
 #include "tests/unit/lock_script.h"
 
-static void test_keeps_leases(void **state)
+static void test_set_keeps_existing_leases(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=6", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -19,7 +19,7 @@ static void test_keeps_leases(void **state)
            {"s1 release a token=4 untouched", "not_owner"});
 }
 
-static void test_incompatible_holds(void **state)
+static void test_set_fails_on_incompatible_holds(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=6", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -36,7 +36,7 @@ static void test_incompatible_holds(void **state)
 }
 
 /* Without the feature level or the flag, the command replaces the owner's holds. */
-static void test_replaces(void **state)
+static void test_set_replaces_holds_without_no_less(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -51,9 +51,9 @@ static void test_replaces(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keeps_leases),
-        cmocka_unit_test(test_incompatible_holds),
-        cmocka_unit_test(test_replaces),
+        cmocka_unit_test(test_set_keeps_existing_leases),
+        cmocka_unit_test(test_set_fails_on_incompatible_holds),
+        cmocka_unit_test(test_set_replaces_holds_without_no_less),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,14 +14,14 @@
 #include "raftstore/lock/lock.h"
 
 #define THREADS 8u
-#define OWNERS  2u /* Of several threads. */
+#define OWNERS  2u /* Shared by several threads. */
 #define BYTES   10u
 
 struct thread {
-    struct lock_command lock; /* The latest one. */
+    struct lock_command lock; /* The latest lock command. */
     char owner[2];
     char path[1];
-    bool shares; /* Its owner. */
+    bool shares; /* The thread shares its owner. */
     bool holds, waits;
 };
 
@@ -70,7 +70,7 @@ static void lock(struct run *r, unsigned number)
         .kind = LOCK_KIND_POSIX,
         .wait_ms = LOCK_WAIT_FOREVER,
         .agent = r->by_owner && t->shares ? 100u + (unsigned char)t->owner[1] : 1 + number,
-        .start = number * BYTES, /* Beside the next one's: these join if they have one owner. */
+        .start = number * BYTES, /* Adjacent ranges merge if they have the same owner. */
         .end = number * BYTES + BYTES - 1,
     };
     if (!t->shares) {
@@ -113,7 +113,7 @@ static unsigned run(uint64_t seed, bool by_owner)
     return r.n_deadlocks;
 }
 
-static void test_one_range_each(void **state)
+static void test_threads_with_one_range_each_never_deadlock(void **state)
 {
     unsigned n_by_owner = 0;
     (void)state;
@@ -121,11 +121,12 @@ static void test_one_range_each(void **state)
         assert_int_equal(run(seed, false), 0);
         n_by_owner += run(seed, true);
     }
-    assert_true(n_by_owner > 0); /* Else these threads don't get into each other's way. */
+    assert_true(n_by_owner > 0); /* Proves that the threads do contend. */
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one_range_each)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_threads_with_one_range_each_never_deadlock)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

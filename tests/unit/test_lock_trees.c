@@ -1,8 +1,8 @@
 /* The lock table, as scripts: tree locks, which lock all that is below a directory. */
 #include "tests/unit/lock_script.h"
 
-/* Who holds a tree keeps others out of it, and the reverse; at any depth, and nowhere else. */
-static void test_excludes(void **state)
+/* The conflict applies in both directions and at any depth, but not outside the tree. */
+static void test_tree_lock_conflicts_with_locks_below_it(void **state)
 {
     (void)state;
     SCRIPT(
@@ -21,8 +21,7 @@ static void test_excludes(void **state)
         {"s1 acquire d/b by=o2 X", "ok #5 | granted d/b o2 X#5"}, {"see d/.holdfast", "nothing"});
 }
 
-/* Shared trees go with shared locks. */
-static void test_shared(void **state)
+static void test_shared_tree_lock_allows_shared_locks(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -38,8 +37,7 @@ static void test_shared(void **state)
            {"s1 convert d/.holdfast by=o2 X", "ok #4 | converted d/.holdfast o2 X#4"});
 }
 
-/* First come, first served, between those who wait for a tree and those who wait in it. */
-static void test_line(void **state)
+static void test_tree_waiters_and_path_waiters_share_one_order(void **state)
 {
     (void)state;
     SCRIPT(
@@ -56,9 +54,8 @@ static void test_line(void **state)
                                          "X#4 s1/5; granted d/c o5 X#5 s1/6"});
 }
 
-/* Who holds a lock in a tree that somebody waits for gets another one in it: else both would wait for
- * ever.  Others do not. */
-static void test_inside(void **state)
+/* Otherwise the holder and the tree waiter would deadlock.  Other owners do not overtake. */
+static void test_holder_inside_a_tree_overtakes_the_tree_waiter(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -72,8 +69,9 @@ static void test_inside(void **state)
             "ok | ended d/b o4 X#2 released; granted d/.holdfast o2 X#3 s1/2"});
 }
 
-/* A script's second lock is asked for by another process, perhaps in another session: it names the first. */
-static void test_beside(void **state)
+/* A script requests its second lock from another process, possibly in another session, so the
+ * request names the first lock. */
+static void test_nested_request_names_its_outer_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -86,7 +84,7 @@ static void test_beside(void **state)
            {"s2 acquire d/b by=o3 X token=1 wait=inf", "ok #3 | granted d/b o3 X#3"});
 }
 
-static void test_deadlock(void **state)
+static void test_deadlock_with_tree_locks_is_detected(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -98,8 +96,7 @@ static void test_deadlock(void **state)
            {"s1 acquire d/.holdfast by=o1 X agent=1 wait=inf", "deadlock"});
 }
 
-/* A lock-delay is for all who could get at what the lock stands for. */
-static void test_delay(void **state)
+static void test_lock_delay_applies_to_overlapping_locks(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -116,8 +113,7 @@ static void test_delay(void **state)
            {"@61 s1 acquire d/a by=o3 X", "no_parent"});
 }
 
-/* What an absent session holds is free for who wants the tree that it is in, and the reverse. */
-static void test_absent(void **state)
+static void test_lapsed_holds_yield_to_overlapping_requests(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=3", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -134,8 +130,7 @@ static void test_absent(void **state)
             "s-ended s3; rmdir e; mkdir e; granted e/a o3 X#4"});
 }
 
-/* No lock comes into a tree by another name; within it they move. */
-static void test_moves(void **state)
+static void test_locks_move_within_but_not_into_a_locked_tree(void **state)
 {
     (void)state;
     SCRIPT(
@@ -155,7 +150,7 @@ static void test_moves(void **state)
         {"s1 acquire d/.holdfast by=o1 X", "ok #4 | granted d/.holdfast o1 X#4"});
 }
 
-static void test_invalid(void **state)
+static void test_invalid_tree_requests_are_rejected(void **state)
 {
     (void)state;
     SCRIPT(
@@ -179,11 +174,16 @@ static void test_invalid(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_excludes), cmocka_unit_test(test_shared),
-        cmocka_unit_test(test_line),     cmocka_unit_test(test_inside),
-        cmocka_unit_test(test_beside),   cmocka_unit_test(test_deadlock),
-        cmocka_unit_test(test_delay),    cmocka_unit_test(test_absent),
-        cmocka_unit_test(test_moves),    cmocka_unit_test(test_invalid),
+        cmocka_unit_test(test_tree_lock_conflicts_with_locks_below_it),
+        cmocka_unit_test(test_shared_tree_lock_allows_shared_locks),
+        cmocka_unit_test(test_tree_waiters_and_path_waiters_share_one_order),
+        cmocka_unit_test(test_holder_inside_a_tree_overtakes_the_tree_waiter),
+        cmocka_unit_test(test_nested_request_names_its_outer_lock),
+        cmocka_unit_test(test_deadlock_with_tree_locks_is_detected),
+        cmocka_unit_test(test_lock_delay_applies_to_overlapping_locks),
+        cmocka_unit_test(test_lapsed_holds_yield_to_overlapping_requests),
+        cmocka_unit_test(test_locks_move_within_but_not_into_a_locked_tree),
+        cmocka_unit_test(test_invalid_tree_requests_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,7 +8,7 @@
 #include "raftstore/lock/view.h"
 #include "tests/unit/lock_script.h"
 
-static void test_paths(void **state)
+static void test_paths_are_validated(void **state)
 {
     (void)state;
     static const struct {
@@ -120,7 +120,7 @@ static void expect_list(struct fixture *f, const char *path, const char *after, 
     buf_deinit(&l.text);
 }
 
-static void test_lists(void **state)
+static void test_entries_are_listed(void **state)
 {
     (void)state;
     struct fixture f;
@@ -171,7 +171,7 @@ static bool count_hold(void *arg, const struct lock_hold_view *h)
     return true;
 }
 
-static void test_views(void **state)
+static void test_views_show_holds_and_waiters(void **state)
 {
     (void)state;
     struct fixture f;
@@ -194,7 +194,7 @@ static void test_views(void **state)
     unsigned n_waiters = 0, n_holds = 0;
     lock_node_waiters(f.t, &n, count_waiter, &n_waiters);
     lock_node_holds(f.t, &n, count_hold, &n_holds);
-    assert_int_equal(n_waiters, 2); /* It was told to stop. */
+    assert_int_equal(n_waiters, 2); /* The visitor stopped the iteration. */
     assert_int_equal(n_holds, 2);
     struct bytes path;
     assert_true(lock_find_token(f.t, 2, &h, &path));
@@ -216,7 +216,7 @@ static void test_views(void **state)
     lock_table_free(f.t);
 }
 
-/* Many holds: the index of tokens grows, a crowd's owners are indexed, all survive a snapshot. */
+/* Many holds grow the token index and create an owner index.  All of them survive a snapshot. */
 static bool stop_hold(void *arg, const struct lock_hold_view *h)
 {
     (void)h;
@@ -242,8 +242,8 @@ static bool stop_path(void *arg, struct bytes path, const struct lock_hold_view 
     return ++*(unsigned *)arg < 2;
 }
 
-/* A visitor that has enough is not called again; what is not there has nothing to show. */
-static void test_stops(void **state)
+/* A visitor that stops is not called again, and a missing entry has nothing to visit. */
+static void test_visitor_can_stop_the_iteration(void **state)
 {
     (void)state;
     struct fixture f;
@@ -287,7 +287,7 @@ static void test_stops(void **state)
     lock_table_free(f.t);
 }
 
-static void test_many(void **state)
+static void test_many_holds_survive_a_snapshot(void **state)
 {
     (void)state;
     struct fixture f;
@@ -320,10 +320,10 @@ static void test_many(void **state)
     lock_table_free(f.t);
 }
 
-/* A damaged image: one number of one row is changed, or the row left out. */
+/* A snapshot corruption: one number of one row is changed, or the row is omitted. */
 struct damage {
     struct lock_table *to;
-    unsigned at; /* Row. */
+    unsigned at; /* The row to corrupt. */
     unsigned how;
     unsigned row;
     enum lock_row_type type;
@@ -365,7 +365,7 @@ static int count_row(void *arg, const struct lock_row *row)
     return 0;
 }
 
-static void test_damaged(void **state)
+static void test_corrupt_snapshot_is_rejected(void **state)
 {
     (void)state;
     struct fixture f;
@@ -384,7 +384,7 @@ static void test_damaged(void **state)
     acquire(&f, "d/b", "o1", LOCK_EXCLUSIVE);
     acquire(&f, "d/a", "o2", LOCK_EXCLUSIVE);
     unsigned seen = 0, n_rows = 0;
-    (void)lock_export(f.t, count_row, &n_rows); /* The visitor never stops it. */
+    (void)lock_export(f.t, count_row, &n_rows); /* The visitor never stops the export. */
     for (unsigned at = 0; at < n_rows; at++) {
         for (unsigned how = 0; how < 5; how++) {
             struct damage d = {.to = lock_table_new(), .at = at, .how = how};
@@ -397,15 +397,19 @@ static void test_damaged(void **state)
             lock_table_free(d.to);
         }
     }
-    assert_int_equal(seen, 0x1fe); /* Every type of row was there. */
+    assert_int_equal(seen, 0x1fe); /* Every row type was covered. */
     lock_table_free(f.t);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_paths), cmocka_unit_test(test_lists),   cmocka_unit_test(test_views),
-        cmocka_unit_test(test_many),  cmocka_unit_test(test_damaged), cmocka_unit_test(test_stops),
+        cmocka_unit_test(test_paths_are_validated),
+        cmocka_unit_test(test_entries_are_listed),
+        cmocka_unit_test(test_views_show_holds_and_waiters),
+        cmocka_unit_test(test_many_holds_survive_a_snapshot),
+        cmocka_unit_test(test_corrupt_snapshot_is_rejected),
+        cmocka_unit_test(test_visitor_can_stop_the_iteration),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,11 +18,11 @@
 #include "tests/unit/support.h"
 
 struct reader {
-    int fd;     /* Where the log can be read. */
-    int before; /* What standard error was. */
+    int fd;     /* The read end of the log. */
+    int before; /* The original standard error. */
 };
 
-/* Let standard error be `fd`.  Nothing may be asserted until end(). */
+/* Redirect standard error to `fd`.  Do not assert until end() has restored it. */
 static struct reader begin(int fd, int reader)
 {
     struct reader r = {reader, fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3)};
@@ -39,7 +39,7 @@ static void end(const struct reader *r)
     (void)close(r->fd);
 }
 
-/* All that is there; ends with a NUL. */
+/* Return all available output as a NUL-terminated string. */
 static char *read_log(const struct reader *r)
 {
     struct buf text = BUF_INIT;
@@ -81,7 +81,7 @@ static void unread(int fd, int reader)
     free(second);
 }
 
-static void a_pipe_that_is_not_read(void **state)
+static void full_pipe_does_not_block_logging(void **state)
 {
     int fds[2];
     (void)state;
@@ -89,7 +89,7 @@ static void a_pipe_that_is_not_read(void **state)
     unread(fds[1], fds[0]);
 }
 
-static void a_socket_that_is_not_read(void **state)
+static void full_socket_does_not_block_logging(void **state)
 {
     int fds[2];
     (void)state;
@@ -97,7 +97,7 @@ static void a_socket_that_is_not_read(void **state)
     unread(fds[1], fds[0]);
 }
 
-static void a_terminal_that_is_not_read(void **state)
+static void full_terminal_does_not_block_logging(void **state)
 {
     (void)state;
     int reader = posix_openpt(O_RDWR | O_NOCTTY);
@@ -108,7 +108,7 @@ static void a_terminal_that_is_not_read(void **state)
     unread(fd, reader);
 }
 
-static void others_find_the_pipe_as_it_was(void **state)
+static void pipe_flags_are_unchanged_for_other_writers(void **state)
 {
     int fds[2];
     (void)state;
@@ -124,7 +124,7 @@ static void others_find_the_pipe_as_it_was(void **state)
 
 static void *log_long_lines(void *arg)
 {
-    char *word = xmalloc(6000); /* Above PIPE_BUF: the kernel may take a part of it. */
+    char *word = xmalloc(6000); /* Above PIPE_BUF, so a write can be partial. */
     memset(word, *(const char *)arg, 5999);
     word[5999] = '\0';
     for (unsigned i = 0; i < 50; i++)
@@ -133,7 +133,7 @@ static void *log_long_lines(void *arg)
     return NULL;
 }
 
-/* Lines that were cut off end all the same; no other line begins within one. */
+/* A truncated line still ends with a newline, and no line starts inside another. */
 static void long_lines_of_threads_do_not_mix(void **state)
 {
     int fds[2];
@@ -164,7 +164,7 @@ static void long_lines_of_threads_do_not_mix(void **state)
     free(second);
 }
 
-static void what_strangers_cause_is_limited(void **state)
+static void messages_caused_by_unauthenticated_clients_are_limited(void **state)
 {
     int fds[2];
     (void)state;
@@ -178,13 +178,13 @@ static void what_strangers_cause_is_limited(void **state)
     log_line_limited(&limit, LOG_LEVEL_WARN, "stranger", "%s", "");
     char *text = read_log(&r), expected[40];
     end(&r);
-    assert_uint_in_range(left_out, 90, 99); /* On a machine that stops for a second: fewer. */
+    assert_uint_in_range(left_out, 90, 99); /* Fewer than 99 if the machine stalls for a second. */
     (void)snprintf(expected, sizeof expected, " left_out=%u\n", (unsigned)left_out);
     assert_non_null(strstr(text, expected));
     free(text);
 }
 
-static void quoted_values_are_whole_or_marked(void **state)
+static void truncated_values_are_marked(void **state)
 {
     char text[1026], want[1032];
     (void)state;
@@ -199,7 +199,8 @@ static void quoted_values_are_whole_or_marked(void **state)
     assert_string_equal(got + strlen(got) - 8, "\\x0a...\"");
     assert_string_equal(log_quote(bytes_str("a\"b\\")), "\"a\\x22b\\x5c\"");
     assert_string_equal(log_quote(bytes_str("sch\xc3\xb6n \xff")), "\"sch\xc3\xb6n \\xff\"");
-    /* A terminal would obey the first, CSI as one character, and be misled by the second. */
+    /* A terminal would interpret the first value (a one-character CSI) and display the second
+     * misleadingly. */
     assert_string_equal(log_quote(bytes_str("\xc2\x9b")), "\"\\xc2\\x9b\"");
     assert_string_equal(log_quote(bytes_str("\xe2\x80\xae")), "\"\\xe2\\x80\\xae\"");
 }
@@ -207,13 +208,13 @@ static void quoted_values_are_whole_or_marked(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(quoted_values_are_whole_or_marked),
-        cmocka_unit_test(a_pipe_that_is_not_read),
-        cmocka_unit_test(a_socket_that_is_not_read),
-        cmocka_unit_test(a_terminal_that_is_not_read),
-        cmocka_unit_test(others_find_the_pipe_as_it_was),
+        cmocka_unit_test(truncated_values_are_marked),
+        cmocka_unit_test(full_pipe_does_not_block_logging),
+        cmocka_unit_test(full_socket_does_not_block_logging),
+        cmocka_unit_test(full_terminal_does_not_block_logging),
+        cmocka_unit_test(pipe_flags_are_unchanged_for_other_writers),
         cmocka_unit_test(long_lines_of_threads_do_not_mix),
-        cmocka_unit_test(what_strangers_cause_is_limited),
+        cmocka_unit_test(messages_caused_by_unauthenticated_clients_are_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
