@@ -588,7 +588,8 @@ static void test_basic_authentication(void **state)
         authenticator_caller_unref(caller);
         assert_int_equal(
             authenticator_authenticate(rig.guard, NULL, bytes_str("a"), NULL, &caller, &r), 1);
-        assert_string_equal(r.challenge, "Bearer realm=\"holdfast\""); /* Never Basic. */
+        /* The challenge never offers Basic. */
+        assert_string_equal(r.challenge, "Bearer realm=\"holdfast\"");
         /* A throttled address cannot confirm a guessed password, but its earlier logins still
          * work. */
         for (int i = 0; i < 8; i++) {

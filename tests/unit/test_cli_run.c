@@ -165,7 +165,7 @@ static void rig_init(struct rig *rig)
     assert_int_equal(uv_loop_init(&rig->loop), 0);
     assert_int_equal(sigaction(SIGPIPE, NULL, &old), 0);
     assert_int_equal(child_init(&rig->child, &rig->loop, &callbacks, &old), 0);
-    uv_ref((uv_handle_t *)&rig->child.poll); /* There is no client here. */
+    uv_ref((uv_handle_t *)&rig->child.poll); /* No client keeps the loop alive in this test. */
 }
 
 /* Return: exit code. */

@@ -110,7 +110,7 @@ static void leader_that_joined_later_is_discovered(void **state)
     harness_acquire(&h, 0, 0, 5000, &o);
     RUN_UNTIL(&h, o.n == 1);
     assert_int_equal(o.status, 0);
-    assert_true(h.nodes[0].n_connections <= 3); /* Only one more request was needed. */
+    assert_true(h.nodes[0].n_connections <= 3); /* The client does not keep reconnecting. */
     harness_deinit(&h);
 }
 

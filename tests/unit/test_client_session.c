@@ -532,7 +532,7 @@ static void wait_survives_reelection_of_the_same_leader(void **state)
     h.nodes[0].script = tell_first;
     h.nodes[0].leader_id = id;
     RUN_UNTIL(&h, h.nodes[0].n_subscribes == 2);
-    assert_int_equal(h.nodes[0].n_connections, 1); /* The same one. */
+    assert_int_equal(h.nodes[0].n_connections, 1); /* The connection is reused. */
     assert_int_equal(h.nodes[0].subscribed_from, 7);
     waiting.seq = seq;            /* The other acquire was retried. */
     grant_by_event(&h, 20, 4711); /* Older than the event that was delivered first. */

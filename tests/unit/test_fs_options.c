@@ -79,7 +79,8 @@ static void test_arguments_from_mount_are_parsed(void **state)
     assert_string_equal(o.data, "/d");
     assert_string_equal(o.log, "/l");
     options_deinit(&o);
-    assert_int_equal(parse("a:1 /m -o ttl=5s,host=h1\r", true, &o, &sentence), 0); /* Of Windows. */
+    /* A Windows line ending is ignored. */
+    assert_int_equal(parse("a:1 /m -o ttl=5s,host=h1\r", true, &o, &sentence), 0);
     assert_string_equal(o.host, "h1");
     options_deinit(&o);
     assert_int_equal(parse("local /m -s -o unheard_of,other=1", true, &o, &sentence), 0);

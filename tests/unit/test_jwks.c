@@ -223,7 +223,7 @@ static void test_invalid_key_sets_are_rejected(void **state)
         {"{}", "keys"},
         {"{\"keys\":{}}", "keys"},
         {"{\"keys\":[5]}", "object"},
-        {ONE(RSA_KEY ",\"n\":\"AQAB\""), "JSON"}, /* Twice. */
+        {ONE(RSA_KEY ",\"n\":\"AQAB\""), "JSON"}, /* Duplicate member. */
         {ONE(RSA_KEY ",\"d\":\"Eq5x\""), "private"},
         {ONE(EC_KEY ",\"d\":\"jpsQ\""), "private"},
         {"{\"keys\":[{" OKP_KEY "},{\"kty\":\"RSA\",\"qi\":\"AA\"}]}", "private"},

@@ -267,7 +267,8 @@ static void test_keys_are_loaded_from_a_file(void **state)
     assert_int_equal(jwks_source_open(&rig.loop, &rig.config, &rig.source, &sentence), -EINVAL);
     assert_non_null(strstr(sentence, "JSON"));
     free(sentence);
-    write_file(rig.file, "\xef\xbb\xbf" ONE_KEY "\r\n"); /* As some editors save it. */
+    /* Some editors add a byte order mark and CRLF. */
+    write_file(rig.file, "\xef\xbb\xbf" ONE_KEY "\r\n");
     open_source(&rig);
     assert_int_equal(n_keys(&rig), 1);
     uint64_t generation = jwks_source_generation(rig.source);

@@ -138,7 +138,8 @@ static void test_query_is_answered(void **state)
     lt_expect_failure(&t, &r, 8, HF__FAILURE__CODE__NO_QUORUM);
     t.read_id = 0;
     static uint8_t longest[LOCK_PATH_BYTES_MAX + 1];
-    query.path = pack_binary(bytes_of(longest, sizeof longest)); /* Would be kept for seconds. */
+    /* An oversized path is rejected before the node stores the query. */
+    query.path = pack_binary(bytes_of(longest, sizeof longest));
     raw_send_message(&r, &frame.base);
     lt_expect_failure(&t, &r, 8, HF__FAILURE__CODE__BAD_REQUEST);
     assert_int_equal(t.read_id, 0);

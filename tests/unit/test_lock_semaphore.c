@@ -177,7 +177,7 @@ static void test_deadlock_requires_all_holders_to_be_blocked(void **state)
 
 static enum lock_code ask(struct lock_table *t,
                           const char *owner,
-                          const char *paths, /* One letter each. */
+                          const char *paths, /* One letter per path. */
                           uint32_t limit,
                           uint64_t agent,
                           bool wait)
