@@ -18,7 +18,7 @@
 
 #define SAVED(text) {text, sizeof(text) - 1}
 
-/* Each line as "NUMBER name[=value]" or "NUMBER ! what is wrong". */
+/* Print each line as "NUMBER name[=value]" or "NUMBER ! error". */
 static void print_lines(const struct config_file *file, struct buf *out)
 {
     for (unsigned i = 0; i < file->n_lines; i++) {
@@ -33,11 +33,11 @@ static void print_lines(const struct config_file *file, struct buf *out)
     buf_add(out, "", 1);
 }
 
-static void test_lines(void **state)
+static void test_lines_are_parsed(void **state)
 {
     static const struct {
         struct bytes saved;
-        const char *lines; /* Or what is wrong with all of it. */
+        const char *lines; /* The parsed lines, or the error for the whole file. */
     } cases[] = {
         {SAVED(""), ""},
         {SAVED("\n \t\n# id 2\n   # id 3\n"), ""},
@@ -132,30 +132,30 @@ static char *read_all(int argc, char **argv, int *ret_code)
     return (char *)out.data;
 }
 
-static void test_together(void **state)
+static void test_file_and_command_line_are_merged(void **state)
 {
     static const struct {
         const char *file;
-        const char *words; /* Behind --config FILE; with a space between. */
+        const char *words; /* Space-separated arguments after --config FILE. */
         int code;
-        const char *parts[3]; /* What is read, then what is said. */
+        const char *parts[3]; /* The parsed options, then the messages. */
     } cases[] = {
         {"id 1\njoin\nmember 1=a,b\nmember 2=c,d\n",
          "",
          -1,
          {"id=1 join member=1=a,b member=2=c,d "}},
         {"", "--id 3 --join", -1, {"id=3 join "}},
-        /* The command line wins, and says so where that changes something. */
+        /* The command line takes precedence, and a changed value is reported. */
         {"id 1\nlog-level warn\n", "--id 3", -1, {"log-level=warn id=3 ", "option=--id", "line=1"}},
         {"id 1\nmember 1=a,b\nmember 2=c,d\n",
          "--member 3=e,f --member 4=g,h",
          -1,
          {"id=1 member=3=e,f member=4=g,h ", "option=--member", "line=3"}},
         {"join\nid 4\n", "--join --id 4", -1, {"join id=4 "}},
-        /* What the file says of an option that does not count is not judged. */
+        /* An overridden value in the file is not validated. */
         {"id\njoin yes\n", "--join --id 4", -1, {"join id=4 "}},
         {"id 1\n", "--id 4 --id 5", -1, {"id=4 id=5 ", "option=--id"}},
-        /* Wrong. */
+        /* Invalid files. */
         {"id 1\n\nmembr 1=a,b\n", "", 2, {":3: |'membr'|'member'"}},
         {"--id 1\n", "", 2, {":1: |'--id'|'id'"}},
         {"id 1\nid 2\n", "", 2, {":2: |'id'| 1"}},
@@ -187,8 +187,8 @@ static void test_together(void **state)
     }
 }
 
-/* A key, given as a configuration by mistake, is not told to whoever reads the log. */
-static void test_secrets(void **state)
+/* A key file that is passed as the configuration by mistake must not leak into the log. */
+static void test_errors_do_not_reveal_secrets(void **state)
 {
     static const char *const files[] = {
         "-----BEGIN PRIVATE KEY-----\nc2VjcmV0c2VjcmV0\n",
@@ -211,7 +211,7 @@ static void test_secrets(void **state)
     }
 }
 
-static void test_missing(void **state)
+static void test_missing_file_is_an_error_unless_optional(void **state)
 {
     char *argv[] = {"test", "--config", "/nonexistent/x", "--id", "1", NULL};
     int code;
@@ -243,10 +243,10 @@ static int remove_file(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lines),
-        cmocka_unit_test(test_together),
-        cmocka_unit_test(test_secrets),
-        cmocka_unit_test(test_missing),
+        cmocka_unit_test(test_lines_are_parsed),
+        cmocka_unit_test(test_file_and_command_line_are_merged),
+        cmocka_unit_test(test_errors_do_not_reveal_secrets),
+        cmocka_unit_test(test_missing_file_is_an_error_unless_optional),
     };
     return cmocka_run_group_tests(tests, make_file, remove_file);
 }
