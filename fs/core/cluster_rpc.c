@@ -3,6 +3,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/fuse_request.h"
+#include "fs/core/pending_commands.h"
 #include "fs/core/quota_log.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/log.h"
@@ -33,6 +34,27 @@ struct cluster_command {
     void *arg;
 };
 
+int cluster_send(struct fs *fs,
+                 const Hf__Command *command,
+                 struct send_options options,
+                 client_result_cb cb,
+                 void *arg,
+                 uint64_t *ret_handle)
+{
+    if (options.is_lock && (fs->failed || fs->closed))
+        return -EIO;
+    struct pending_command *old = options.is_lock ? pending_commands_find_lock(fs, command) : NULL;
+    if (old != NULL && pending_commands_claim(fs, old, options.timeout_ms, cb, arg) == 0) {
+        if (ret_handle != NULL)
+            *ret_handle = old->handle;
+        return 0;
+    }
+    if (options.is_upkeep)
+        return client_upkeep(fs->client, command, options.timeout_ms, cb, arg, ret_handle);
+    return client_command_for_call(fs->client, options.call_id, command, options.timeout_ms, cb,
+                                   arg, ret_handle);
+}
+
 static void on_result(void *arg, const struct client_result *r);
 
 static uint64_t remaining_ms(const struct cluster_command *c)
@@ -55,9 +77,9 @@ static int send_command(struct cluster_command *c, const Hf__Command *command)
     if (is_change(c->op) && c->request != NULL && fuse_request_saw_loss(c->request))
         return c->request->unique <= c->fs->replayed_unique ? -ETIMEDOUT : -EAGAIN;
     c->n_tries++;
-    uint64_t call_id = c->request != NULL ? c->request->unique : 0;
-    return client_command_for_call(c->fs->client, call_id, command, remaining_ms(c), on_result, c,
-                                   &c->handle);
+    struct send_options options = {.timeout_ms = remaining_ms(c),
+                                   .call_id = c->request != NULL ? c->request->unique : 0};
+    return cluster_send(c->fs, command, options, on_result, c, &c->handle);
 }
 
 static void ignore_result(void *arg, const struct client_result *r)

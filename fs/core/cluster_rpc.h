@@ -12,6 +12,26 @@
 struct cluster_command;
 struct fuse_request;
 
+struct send_options {
+    uint64_t timeout_ms; /* Or CLIENT_NO_TIMEOUT. */
+    uint64_t call_id;    /* ID of the FUSE request, by which a replay finds the command; or 0. */
+    bool is_upkeep;      /* The command is never rejected because of overload. */
+    /* The command belongs to a flock or fcntl owner.  If the previous daemon left the same command in
+     * flight, the caller receives that command's result. */
+    bool is_lock;
+};
+
+/* Send a command once, in the current session.  All of the mount's own commands pass through here.
+ *
+ * @ret_handle: receives the handle for client_cancel(); may be NULL.
+ * Return: 0 if `cb` will be called; otherwise a negative status, as client_command(). */
+int cluster_send(struct fs *fs,
+                 const Hf__Command *command,
+                 struct send_options options,
+                 client_result_cb cb,
+                 void *arg,
+                 uint64_t *ret_handle);
+
 /* Send the command of a FUSE request, which from then on waits for the result or its timeout.  A
  * signal only cancels a command that has certainly not run, with LOCK_CANCELED.  `cb` is called
  * exactly once, and `request` must stay valid until then.

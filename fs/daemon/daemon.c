@@ -598,7 +598,8 @@ static void start_node(struct daemon *d)
     struct node_member *self = &config.members[0];
     char *message = NULL;
     self->id = 1;
-    self->raft.is_unix = true; /* No path is needed, because there are no other nodes. */
+    /* The Raft address is a Unix socket with an empty path, because no other node connects to it. */
+    self->raft.is_unix = true;
     if (address_parse(d->cluster, &self->client) < 0 || strchr(d->cluster, ',') != NULL) {
         fail(d,
              "the data directory's path is too long for a socket or contains a comma: %s; choose "

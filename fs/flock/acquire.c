@@ -25,6 +25,29 @@ static void on_response(void *arg, const struct client_result *result);
 
 /* ---- Commands ---- */
 
+void lock_command_fill(Hf__Command *command,
+                       ProtobufCBinaryData *path,
+                       const struct lock_owner *l,
+                       uint32_t op,
+                       uint64_t start,
+                       uint64_t end)
+{
+    hf__command__init(command);
+    const struct fs *fs = l->file->fs;
+    struct target target = lock_owner_target(l);
+    target_command(fs, &target, command, path);
+    command->op = op;
+    /* Choose what to lock if the open file has been removed. A lock on the name falls back to the
+     * name. The removed file itself can be locked only with `-o files`, because other programs rely
+     * on the lock's name. */
+    if (command->file_id != 0)
+        command->flags = !l->is_of_file ? LOCK_F_OR_NAME : fs->options->files ? LOCK_F_REMOVED : 0;
+    command->owner = pack_binary(bytes_str(l->text));
+    command->kind = l->kind == LOCK_OWNER_FLOCK ? LOCK_KIND_FLOCK : LOCK_KIND_POSIX;
+    command->start = start;
+    command->end_inverted = UINT64_MAX - end;
+}
+
 /* If the caller created the file with O_EXCL, make the command replace that lease with the
  * requested lock. The file remains, the program does not conflict with its own lease, and the lock
  * lasts until it is unlocked. */
@@ -118,10 +141,11 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
     if (r->orphan || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
         lock_owner_changed(r->lock_owner);
     r->step = step;
-    int error = lock_command_send(lock_request_fs(r), command, on_response, r, &r->command);
-    if (error != 0) {
+    struct send_options options = {.timeout_ms = CLIENT_NO_TIMEOUT, .is_lock = true};
+    int status = cluster_send(lock_request_fs(r), command, options, on_response, r, &r->command);
+    if (status != 0) {
         settle_lease(r, false, false);
-        lock_request_finish(r, error);
+        lock_request_finish(r, errno_of_status(status));
         return false;
     }
     r->sent = true;

@@ -2,6 +2,7 @@
  * (raftstore/listener/holder_probe.h). */
 #include "fs/flock/request_internal.h"
 
+#include "fs/core/cluster_rpc.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
@@ -16,6 +17,7 @@ static void on_response(void *arg, const struct client_result *result)
 
 void holder_probe_respond(struct fs *fs, const Hf__Event *event)
 {
+    struct send_options options = {.timeout_ms = RESPONSE_TIMEOUT_MS, .is_upkeep = true};
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = event->path;
     if (fs->closed || fs->take_requests == NULL)
@@ -31,5 +33,5 @@ void holder_probe_respond(struct fs *fs, const Hf__Event *event)
     command.owner = event->owner;
     command.kind = event->kind;
     /* Best effort: the leader proceeds even without a response. */
-    (void)client_upkeep(fs->client, &command, RESPONSE_TIMEOUT_MS, on_response, NULL, NULL);
+    (void)cluster_send(fs, &command, options, on_response, NULL, NULL);
 }

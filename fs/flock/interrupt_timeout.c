@@ -1,4 +1,4 @@
-/* Completion, timeouts and interrupts of flock and fcntl requests.
+/* Timeouts and interrupts of flock and fcntl requests.
  *
  * After a timeout or interrupt the kernel has its reply while the cluster's response is still
  * pending. request.c has the table of events. */
@@ -8,90 +8,8 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
 
 #define TREE_CHECK_MS 1000u /* Delay before the first deadlock check; doubles after each. */
-
-/* ---- Completion ---- */
-
-static void on_timer_closed(uv_handle_t *timer)
-{
-    free(timer->data);
-}
-
-static void request_free(struct lock_request *r)
-{
-    struct lock_owner *l = r->lock_owner;
-    struct fs *fs = lock_request_fs(r);
-    if (lock_request_outlives(r))
-        lock_owner_changed(l);
-    TAILQ_REMOVE(&l->requests, r, link);
-    LIST_REMOVE(r, in_fs);
-    if (r->step == STEP_RETRY)
-        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
-    handle_unref(fs, r->handle);
-    lock_owner_unref(l);
-    if (r->has_timer)
-        uv_close((uv_handle_t *)&r->timer, on_timer_closed);
-    else
-        free(r);
-}
-
-bool flock_has_sent_command(const struct lock_owner *l)
-{
-    const struct lock_request *r;
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
-        if (r->step != STEP_WAIT_FOR_CANCEL)
-            return true;
-    }
-    return false;
-}
-
-bool flock_may_begin(const struct lock_owner *l)
-{
-    return l->n_orphans == 0 && !l->file->is_moving;
-}
-
-void flock_run_queue(struct lock_owner *l)
-{
-    struct lock_request *r, *next;
-    if (l->visited)
-        return;
-    lock_owner_ref(l);
-    l->visited = true;
-    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
-    {
-        if (!flock_may_begin(l))
-            break;
-        if (r->step == STEP_WAIT_FOR_CANCEL)
-            lock_request_begin(r);
-    }
-    l->visited = false;
-    lock_owner_unref(l);
-}
-
-void lock_request_finish(struct lock_request *r, int error)
-{
-    struct lock_owner *l = r->lock_owner;
-    bool was_orphan = r->orphan;
-    bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
-    if (grants || error != 0)
-        handle_end_conversion(r->handle, !grants);
-    fuse_request_reply_errno(&r->request, error);
-    if (grants)
-        fuse_request_set_grant(&r->request, (struct reply_grant){.lock_owner = l->number});
-    lock_owner_ref(l);
-    request_free(r);
-    assert(!was_orphan || l->n_orphans > 0);
-    if (was_orphan)
-        l->n_orphans--;
-    if (was_orphan && l->n_orphans == 0)
-        flock_run_queue(l);
-    lock_owner_unref(l);
-}
-
-/* ---- Timeouts and interrupts ---- */
 
 static void on_timer(uv_timer_t *timer);
 

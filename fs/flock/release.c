@@ -1,8 +1,8 @@
 /* Releases flock and fcntl locks asynchronously, in particular when a file is closed. */
 #include "fs/flock/request_internal.h"
 
+#include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
-#include "fs/core/pending_commands.h"
 #include "fs/core/target.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
@@ -36,55 +36,14 @@ static void on_released(void *arg, const struct client_result *result)
     lock_file_unref(f);
 }
 
-void lock_command_fill(Hf__Command *command,
-                       ProtobufCBinaryData *path,
-                       const struct lock_owner *l,
-                       uint32_t op,
-                       uint64_t start,
-                       uint64_t end)
-{
-    hf__command__init(command);
-    const struct fs *fs = l->file->fs;
-    struct target target = lock_owner_target(l);
-    target_command(fs, &target, command, path);
-    command->op = op;
-    /* Choose what to lock if the open file has been removed. A lock on the name falls back to the
-     * name. The removed file itself can be locked only with `-o files`, because other programs rely
-     * on the lock's name. */
-    if (command->file_id != 0)
-        command->flags = !l->is_of_file ? LOCK_F_OR_NAME : fs->options->files ? LOCK_F_REMOVED : 0;
-    command->owner = pack_binary(bytes_str(l->text));
-    command->kind = l->kind == LOCK_OWNER_FLOCK ? LOCK_KIND_FLOCK : LOCK_KIND_POSIX;
-    command->start = start;
-    command->end_inverted = UINT64_MAX - end;
-}
-
-int lock_command_send(
-    struct fs *fs, const Hf__Command *command, client_result_cb cb, void *arg, uint64_t *ret_handle)
-{
-    if (fs->failed || fs->closed)
-        return EIO;
-    struct pending_command *old = pending_commands_find_lock(fs, command);
-    if (old != NULL && pending_commands_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0) {
-        *ret_handle = old->handle;
-        return 0;
-    }
-    int r = client_command(fs->client, command, CLIENT_NO_TIMEOUT, cb, arg, ret_handle);
-    return r < 0 ? errno_of_status(r) : 0;
-}
-
 int lock_command_send_release(struct fs *fs,
                               const Hf__Command *command,
                               client_result_cb cb,
                               void *arg)
 {
-    if (fs->failed || fs->closed)
-        return EIO;
-    struct pending_command *old = pending_commands_find_lock(fs, command);
-    if (old != NULL && pending_commands_claim(fs, old, CLIENT_NO_TIMEOUT, cb, arg) == 0)
-        return 0;
-    int r = client_upkeep(fs->client, command, CLIENT_NO_TIMEOUT, cb, arg, NULL);
-    return r < 0 ? errno_of_status(r) : 0;
+    struct send_options options = {
+        .timeout_ms = CLIENT_NO_TIMEOUT, .is_upkeep = true, .is_lock = true};
+    return errno_of_status(cluster_send(fs, command, options, cb, arg, NULL));
 }
 
 static void release_add(struct lock_release *release, struct lock_file *f)

@@ -1,5 +1,5 @@
-/* Starts flock and fcntl requests, and handles session changes and shutdown. The states are
- * described in request.h. An orphan is a request that has had its FUSE reply but is still in
+/* Starts and completes flock and fcntl requests, and handles session changes and shutdown. The states
+ * are described in request.h. An orphan is a request that has had its FUSE reply but is still in
  * progress in the cluster.
  *
  * | event                | no command in flight   | command in flight                            |
@@ -25,6 +25,7 @@
 #include "fs/core/reply.h"
 #include "raftstore/wire/pack.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -188,6 +189,85 @@ bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const H
             oldest = l;
     }
     return oldest != NULL && !is_shown(oldest, node);
+}
+
+/* ---- Completion ---- */
+
+static void on_timer_closed(uv_handle_t *timer)
+{
+    free(timer->data);
+}
+
+static void request_free(struct lock_request *r)
+{
+    struct lock_owner *l = r->lock_owner;
+    struct fs *fs = lock_request_fs(r);
+    if (lock_request_outlives(r))
+        lock_owner_changed(l);
+    TAILQ_REMOVE(&l->requests, r, link);
+    LIST_REMOVE(r, in_fs);
+    if (r->step == STEP_RETRY)
+        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
+    handle_unref(fs, r->handle);
+    lock_owner_unref(l);
+    if (r->has_timer)
+        uv_close((uv_handle_t *)&r->timer, on_timer_closed);
+    else
+        free(r);
+}
+
+bool flock_has_sent_command(const struct lock_owner *l)
+{
+    const struct lock_request *r;
+    TAILQ_FOREACH(r, &l->requests, link)
+    {
+        if (r->step != STEP_WAIT_FOR_CANCEL)
+            return true;
+    }
+    return false;
+}
+
+bool flock_may_begin(const struct lock_owner *l)
+{
+    return l->n_orphans == 0 && !l->file->is_moving;
+}
+
+void flock_run_queue(struct lock_owner *l)
+{
+    struct lock_request *r, *next;
+    if (l->visited)
+        return;
+    lock_owner_ref(l);
+    l->visited = true;
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
+    {
+        if (!flock_may_begin(l))
+            break;
+        if (r->step == STEP_WAIT_FOR_CANCEL)
+            lock_request_begin(r);
+    }
+    l->visited = false;
+    lock_owner_unref(l);
+}
+
+void lock_request_finish(struct lock_request *r, int error)
+{
+    struct lock_owner *l = r->lock_owner;
+    bool was_orphan = r->orphan;
+    bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
+    if (grants || error != 0)
+        handle_end_conversion(r->handle, !grants);
+    fuse_request_reply_errno(&r->request, error);
+    if (grants)
+        fuse_request_set_grant(&r->request, (struct reply_grant){.lock_owner = l->number});
+    lock_owner_ref(l);
+    request_free(r);
+    assert(!was_orphan || l->n_orphans > 0);
+    if (was_orphan)
+        l->n_orphans--;
+    if (was_orphan && l->n_orphans == 0)
+        flock_run_queue(l);
+    lock_owner_unref(l);
 }
 
 /* ---- Session changes and shutdown ---- */

@@ -1,9 +1,9 @@
 /* Declarations shared by the files that implement flock and fcntl requests.
  *
- *     request.c            start, session changes, and the table of events
+ *     request.c            start, completion, session changes, and the table of events
  *     acquire.c            the state machine
  *     grant_check.c        verifying that a grant is the lock that the caller asked for
- *     interrupt_timeout.c  completion, timeouts, interrupts and orphans
+ *     interrupt_timeout.c  timeouts, interrupts and orphans
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
  *     holder_probe.c       responses to the leader's holder probes
@@ -85,7 +85,29 @@ struct fs *lock_request_fs(const struct lock_request *r);
  * owner. */
 void lock_request_restart(struct lock_request *r);
 
+/* Reply with a positive errno or 0, and free the request. A request that was already interrupted or
+ * has timed out gets no second reply. */
+void lock_request_finish(struct lock_request *r, int error);
+
+/* Return true if the lock owner may start a request. It must wait while the cluster has not
+ * responded to one of its interrupted or timed-out requests. It must also wait while its file is
+ * being renamed, because the name to use is unknown. */
+bool flock_may_begin(const struct lock_owner *l);
+
+/* Start the owner's queued requests, as far as flock_may_begin() allows. */
+void flock_run_queue(struct lock_owner *l);
+
 /* ---- acquire.c ---- */
+
+/* Initialize a command for the bytes start..end of a lock owner's target.
+ *
+ * @path: storage that the command points to. */
+void lock_command_fill(Hf__Command *command,
+                       ProtobufCBinaryData *path,
+                       const struct lock_owner *l,
+                       uint32_t op,
+                       uint64_t start,
+                       uint64_t end);
 
 /* Allocate a zeroed request and add it to the mount's list. lock_request_finish() frees it. */
 struct lock_request *lock_request_new(struct fs *fs);
@@ -124,18 +146,6 @@ void lock_request_fail(struct lock_request *r, int error);
 
 /* ---- interrupt_timeout.c ---- */
 
-/* Reply with a positive errno or 0, and free the request. A request that was already interrupted or
- * has timed out gets no second reply. */
-void lock_request_finish(struct lock_request *r, int error);
-
-/* Return true if the lock owner may start a request. It must wait while the cluster has not
- * responded to one of its interrupted or timed-out requests. It must also wait while its file is
- * being renamed, because the name to use is unknown. */
-bool flock_may_begin(const struct lock_owner *l);
-
-/* Start the owner's queued requests, as far as flock_may_begin() allows. */
-void flock_run_queue(struct lock_owner *l);
-
 /* Start the request's timer. It serves as the timeout, as the time of the next deadlock check, or
  * as the limit on how long an interrupted wait keeps its queue position. */
 void lock_request_set_timer(struct lock_request *r, uint64_t ms);
@@ -166,23 +176,6 @@ lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want
 void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *h);
 
 /* ---- release.c ---- */
-
-/* Initialize a command for the bytes start..end of a lock owner's target.
- *
- * @path: storage that the command points to. */
-void lock_command_fill(Hf__Command *command,
-                       ProtobufCBinaryData *path,
-                       const struct lock_owner *l,
-                       uint32_t op,
-                       uint64_t start,
-                       uint64_t end);
-
-/* Send a lock command without a timeout. Return: 0 if `cb` will be called; a positive errno. */
-int lock_command_send(struct fs *fs,
-                      const Hf__Command *command,
-                      client_result_cb cb,
-                      void *arg,
-                      uint64_t *ret_handle);
 
 /* Send a release or downgrade without a timeout. It is never rejected because of overload.
  * Return: 0 if `cb` will be called; otherwise a positive errno. */

@@ -1,5 +1,6 @@
 #include "fs/flock/stale_hold.h"
 
+#include "fs/core/cluster_rpc.h"
 #include "fs/core/target.h"
 #include "fs/flock/lock_owner.h"
 #include "raftstore/base/log.h"
@@ -16,6 +17,7 @@ static void on_released(void *arg, const struct client_result *result)
 
 static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
 {
+    struct send_options options = {.timeout_ms = CLIENT_NO_TIMEOUT, .is_upkeep = true};
     Hf__Command command = HF__COMMAND__INIT;
     ProtobufCBinaryData path = node->path;
     LOG_INFO("releasing a stale lock that no process holds", "path=%s token=%" PRIu64,
@@ -24,9 +26,9 @@ static void release(struct fs *fs, const Hf__Node *node, const Hf__Hold *h)
     command.paths = &path;
     command.n_paths = 1;
     command.token = h->token;
-    /* Match the hold under any name, because a rename may be in progress. */
+    /* Find the hold by its token, because its file may have been renamed since the query. */
     command.flags = LOCK_F_ANYWHERE;
-    (void)client_upkeep(fs->client, &command, CLIENT_NO_TIMEOUT, on_released, NULL, NULL);
+    (void)cluster_send(fs, &command, options, on_released, NULL, NULL);
 }
 
 void stale_holds_release(struct fs *fs, const Hf__QueryReply *reply)

@@ -1,6 +1,7 @@
 #include "fs/loss/revalidate.h"
 
 #include "fs/compat/core/features.h"
+#include "fs/core/cluster_rpc.h"
 #include "fs/core/target.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
@@ -178,7 +179,8 @@ static void adopt(struct fs *fs, const struct lease *h, const Hf__Hold *shown)
     struct revalidation *d = xcalloc(1, sizeof *d);
     d->fs = fs;
     d->token = h->token;
-    if (client_command(fs->client, &command, CLIENT_NO_TIMEOUT, on_adopted, d, NULL) < 0)
+    struct send_options options = {.timeout_ms = CLIENT_NO_TIMEOUT};
+    if (cluster_send(fs, &command, options, on_adopted, d, NULL) < 0)
         revalidation_free(d);
 }
 
