@@ -136,10 +136,69 @@ void inode_set_ownership(struct inode *i, struct ownership o)
     if (differs && i->n_lookups > 0 && (i->file_id == 0 || i->has_name_ownership))
         i->had_other_ownership = true;
     i->is_api_lock = i->has_name_ownership = false;
+    inode_store_ownership(i, o);
+}
+
+void inode_store_ownership(struct inode *i, struct ownership o)
+{
     i->uid = o.uid;
     i->gid = o.gid;
     i->perm = o.perm;
     inode_changed(i);
+}
+
+void inode_touch(struct inode *i, uint64_t mtime_ns)
+{
+    uint64_t now = clock_wall_ns(clock_system());
+    inode_set_times(i, mtime_ns != 0 ? mtime_ns : now, now);
+}
+
+void inode_set_times(struct inode *i, uint64_t mtime_ns, uint64_t ctime_ns)
+{
+    i->time_ns = mtime_ns;
+    i->changed_ns = ctime_ns;
+    inode_changed(i);
+}
+
+void inode_set_type(struct inode *i, mode_t type)
+{
+    i->type = type;
+    inode_changed(i);
+}
+
+void inode_set_size(struct inode *i, off_t size)
+{
+    i->size = size;
+    inode_changed(i);
+}
+
+void inode_set_links(struct inode *i, nlink_t n_links)
+{
+    i->n_links = n_links;
+    inode_changed(i);
+}
+
+void inode_set_leased(struct inode *i, bool is_leased)
+{
+    i->is_leased = is_leased;
+    inode_changed(i);
+}
+
+void inode_set_api_lock(struct inode *i, bool is_api_lock)
+{
+    i->is_api_lock = is_api_lock;
+    inode_changed(i);
+}
+
+void inode_link(struct inode *i, struct inode *from)
+{
+    inode_set_links(from, from->n_links + 1);
+    i->n_links = from->n_links;
+    i->type = from->type;
+    i->size = from->size;
+    i->file = from->file;
+    inode_store_ownership(i, inode_ownership(from));
+    inode_touch(i, 0);
 }
 
 gid_t inode_group_for(const struct inode *directory, gid_t gid)
@@ -205,6 +264,7 @@ void inode_show_file(struct inode *i, uint64_t file_id)
     bool was_free = i->kind == INODE_FREE && i->file == i->number;
     if (!was_free || i->n_open == 0 || i->n_links > 1)
         i->file = inode_hold_number(file_id);
+    inode_changed(i);
 }
 
 static void inode_delete(struct inode_table *t, struct inode *i)
@@ -501,10 +561,8 @@ void inode_entries_changed(struct inode_table *t, uint64_t number)
 {
     struct inode *i = inode_get(t, number);
     uint64_t now = clock_wall_ns(clock_system());
-    if (i == NULL || i->time_ns >= now)
-        return;
-    i->time_ns = i->changed_ns = now;
-    inode_changed(i);
+    if (i != NULL && i->time_ns < now)
+        inode_set_times(i, now, now);
 }
 
 void inode_forget(struct inode_table *t, uint64_t number, uint64_t n_lookups)

@@ -12,7 +12,8 @@
  * the inode by `file_id`, or by `parent` and the last component.
  *
  * An inode exists while the kernel or the daemon references it.  Inodes are saved
- * (fs/state/record.h), so call inode_changed() after every change. */
+ * (fs/state/record.h), so call inode_changed() after every change.  The attributes that stat(2) shows
+ * change only through the functions here, which do that themselves. */
 #ifndef HOLDFAST_FS_CORE_INODE_H
 #define HOLDFAST_FS_CORE_INODE_H
 
@@ -161,8 +162,26 @@ static inline struct ownership inode_ownership(const struct inode *i)
     return (struct ownership){i->uid, i->gid, i->perm};
 }
 
-/* Set the owner and mode of a file, a lock or a name. */
+/* Set the owner and mode of a file, a lock or a name, and record whether the kernel has known the
+ * inode with others (`had_other_ownership`). */
 void inode_set_ownership(struct inode *i, struct ownership o);
+
+/* Set only the owner and mode: for a directory, a new inode, or a local chown(2) or chmod(2). */
+void inode_store_ownership(struct inode *i, struct ownership o);
+
+/* Set the ctime to the current time, as an estimate until the next query.
+ * @mtime_ns: the new mtime; 0 for the current time. */
+void inode_touch(struct inode *i, uint64_t mtime_ns);
+
+void inode_set_times(struct inode *i, uint64_t mtime_ns, uint64_t ctime_ns);
+void inode_set_type(struct inode *i, mode_t type);
+void inode_set_size(struct inode *i, off_t size);
+void inode_set_links(struct inode *i, nlink_t n_links);
+void inode_set_leased(struct inode *i, bool is_leased);
+void inode_set_api_lock(struct inode *i, bool is_api_lock);
+
+/* Give the inode of a new hard link the attributes of `from`, and count the link in both. */
+void inode_link(struct inode *i, struct inode *from);
 
 /* Return the group of an entry that a caller with group `gid` creates in a directory. */
 gid_t inode_group_for(const struct inode *directory, gid_t gid);

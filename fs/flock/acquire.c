@@ -103,8 +103,7 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         fs_notify_attr_changed(lock_request_fs(r), i->number);
     } else if (granted && i != NULL) {
         bind_inode_to_file(lock_request_fs(r), i, lease->file_id);
-        i->is_leased = false;
-        inode_changed(i);
+        inode_set_leased(i, false);
     }
     lease_unref(lease);
 }
@@ -437,10 +436,8 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     bind_inode_to_file(fs, inode, result->file_id);
     if (inode->vacant_index < result->index)
         inode->vacant_index = result->index;
-    if (inode->is_leased) {
-        inode->is_leased = false;
-        inode_changed(inode);
-    }
+    if (inode->is_leased)
+        inode_set_leased(inode, false);
     l->token = result->token;
     lock_owner_changed(l);
     invalidate_attributes(r);

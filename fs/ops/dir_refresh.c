@@ -108,10 +108,8 @@ static void update_inode(const struct tracked_dir *d, struct inode *inode, const
         return;
     attr_update_directory(inode, node, d->asked_mono_ns);
     /* The response may predate an entry that this mount has created or removed since. */
-    if (changed_ns != d->changed_ns && changed_ns > inode->changed_ns) {
-        inode->time_ns = time_ns;
-        inode->changed_ns = changed_ns;
-    }
+    if (changed_ns != d->changed_ns && changed_ns > inode->changed_ns)
+        inode_set_times(inode, time_ns, changed_ns);
 }
 
 static void on_response(void *arg, const struct client_reply *reply)

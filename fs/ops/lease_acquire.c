@@ -84,18 +84,15 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     struct inode *inode = inode_hold(&fs->inodes, token, a->path);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
     bind_inode_to_file(fs, inode, r->result->file_id);
-    inode->is_leased = inode->is_local = true;
-    inode->type = attr_type_of_kind(a->kind);
-    inode->n_links = inode->type == S_IFDIR ? 2 : 1;
+    inode->is_local = true;
+    inode_set_leased(inode, true);
+    inode_set_type(inode, attr_type_of_kind(a->kind));
+    inode_set_links(inode, inode->type == S_IFDIR ? 2 : 1);
     if (l->is_provisional_dir)
         inode_set_provisional_dir(&fs->inodes, inode);
-    inode->uid = a->request.caller.uid;
-    inode->gid = a->gid;
-    inode->perm = a->perm;
-    inode->changed_ns = clock_wall_ns(clock_system());
-    inode->time_ns = a->mtime_ns != 0 ? a->mtime_ns : inode->changed_ns;
-    inode->size = a->kind == LOCK_KIND_SYMLINK ? (off_t)a->note.size : 0;
-    inode_changed(inode);
+    inode_store_ownership(inode, (struct ownership){a->request.caller.uid, a->gid, a->perm});
+    inode_touch(inode, a->mtime_ns);
+    inode_set_size(inode, a->kind == LOCK_KIND_SYMLINK ? (off_t)a->note.size : 0);
     LOG_DEBUG("acquired", "path=%s kind=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
               lock_kind_name(a->kind), token);
     inode_entries_changed(&fs->inodes, a->parent);

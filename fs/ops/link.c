@@ -62,21 +62,11 @@ static void linked(struct lease_change *a)
                                  result->ttl_ms, a->result->deadline_boot_ns);
     l->grace_ms = a->lease != NULL ? a->lease->grace_ms : 0;
     leases_end_earlier(l);
-    inode->uid = from->uid;
-    inode->gid = from->gid;
-    inode->perm = from->perm;
-    inode->type = from->type;
-    inode->size = from->size;
-    inode->file = from->file;
-    inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
+    inode_link(inode, from);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);
     bind_inode_to_file(fs, inode, from->file_id);
-    inode->is_leased = true;
+    inode_set_leased(inode, true);
     l->file_id = a->lease != NULL ? a->lease->file_id : a->token;
-    from->n_links++;
-    inode->n_links = from->n_links;
-    inode_changed(from);
-    inode_changed(inode);
     /* Invalidate the source's cached link count before replying. */
     fs_notify_attr_changed(fs, from->number);
     LOG_DEBUG("linked", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
@@ -120,7 +110,7 @@ static void on_file_linked(struct file_change *c, int error)
         return;
     if (!inode_outdates(c->inode, c->index)) {
         bind_inode_to_file(fs, c->inode, c->file_id);
-        c->inode->n_links++;
+        inode_set_links(c->inode, c->inode->n_links + 1);
     }
     inode_entries_changed(&fs->inodes, c->context);
     fuse_req_t request = fuse_request_take(&c->request);

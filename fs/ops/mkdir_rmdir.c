@@ -67,13 +67,12 @@ static void dir_reply(struct dir_op *d, const struct fuse_entry_param *entry, st
 static void dir_reply_as_sent(struct dir_op *d, struct inode *inode)
 {
     struct fuse_entry_param entry = {.ino = inode->number};
-    inode->uid = d->uid != UINT32_MAX ? d->uid : inode->uid;
-    inode->gid = d->gid != UINT32_MAX ? d->gid : inode->gid;
-    inode->perm = d->perm != UINT32_MAX ? d->perm : inode->perm;
-    inode->changed_ns = clock_wall_ns(clock_system());
-    inode->time_ns = d->mtime_ns != 0 ? d->mtime_ns : inode->changed_ns;
+    struct ownership o = {.uid = d->uid != UINT32_MAX ? d->uid : inode->uid,
+                          .gid = d->gid != UINT32_MAX ? d->gid : inode->gid,
+                          .perm = d->perm != UINT32_MAX ? d->perm : inode->perm};
+    inode_store_ownership(inode, o);
+    inode_touch(inode, d->mtime_ns);
     inode->asked_mono_ns = 0;
-    inode_changed(inode);
     attr_inode(inode, &entry.attr);
     dir_reply(d, &entry, inode);
     dir_done(d, 0);

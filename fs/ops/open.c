@@ -64,7 +64,7 @@ static void create_free(struct lease_acquire *a)
     struct fs *fs = a->request.fs;
     struct inode *inode = inode_name(&fs->inodes, inode_get(&fs->inodes, a->parent), a->path);
     if (inode->n_lookups == 0)
-        inode->time_ns = inode->changed_ns = clock_wall_ns(clock_system());
+        inode_touch(inode, 0);
     inode_set_ownership(inode, (struct ownership){a->request.caller.uid, a->gid, a->perm});
     (void)reply_create(a, inode, NULL); /* A failure leaves nothing to undo. */
     inode_unref(&fs->inodes, inode);

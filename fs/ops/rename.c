@@ -96,7 +96,7 @@ static void follow_rename(struct file_change *c)
     if (c->inode->type != S_IFDIR) {
         bind_inode_to_file(fs, c->inode,
                            c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
-        c->inode->is_leased = false;
+        inode_set_leased(c->inode, false);
     }
     /* The file's creator may have the original lease's inode open, which differs from the inode
      * that later lookups found. Update both. */

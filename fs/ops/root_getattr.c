@@ -90,8 +90,7 @@ static void send_query(struct root_getattr *g)
 void root_assume(struct fs *fs)
 {
     struct inode *root = inode_get(&fs->inodes, INODE_ROOT);
-    root->perm = 01777;
-    inode_changed(root);
+    inode_store_ownership(root, (struct ownership){root->uid, root->gid, 01777});
     fs->root_stale = true;
 }
 

@@ -39,9 +39,7 @@ static void on_touched(struct lease_change *a, int error)
         (void)fs_reply_err(request, ESTALE);
         return;
     }
-    inode->changed_ns = clock_wall_ns(clock_system()); /* An estimate until the next query. */
-    inode->time_ns = a->command.mtime_ns != 0 ? a->command.mtime_ns : inode->changed_ns;
-    inode_changed(inode);
+    inode_touch(inode, a->command.mtime_ns);
     if (has_own_mtime(fs, inode) && !a->command.touches_file)
         lease_touch_file(request, inode);
     else

@@ -174,7 +174,7 @@ void file_change_take_id(struct file_change *c)
         return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
     if (!inode_outdates(i, c->index))
         bind_inode_to_file(c->request.fs, i, c->file_id);
-    i->is_leased = is_lease;
+    inode_set_leased(i, is_lease);
 }
 
 void file_change_check_overwrite(struct inode *inode)

@@ -89,8 +89,7 @@ static void on_truncated(void *arg, const struct client_result *r)
     int error =
         r->status != 0 ? errno_of_status(r->status) : errno_of_code(ERRNO_FILE, r->result->code);
     if (error == 0) {
-        inode->size = 0;
-        inode_changed(inode);
+        inode_set_size(inode, 0);
         reply(c, inode);
     }
     finish(c, error);
@@ -161,12 +160,11 @@ static void created(struct creation *c, const Hf__Result *result)
     struct fs *fs = c->request.fs;
     struct inode *inode =
         attr_file_inode(fs, c->directory, c->name.path, result->token, result->index, NULL);
-    inode->type = c->link_text != NULL ? S_IFLNK : S_IFREG;
-    inode->size = c->link_text != NULL ? (off_t)strlen(c->link_text) : 0;
-    inode->n_links = 1;
+    inode_set_type(inode, c->link_text != NULL ? S_IFLNK : S_IFREG);
+    inode_set_size(inode, c->link_text != NULL ? (off_t)strlen(c->link_text) : 0);
+    inode_set_links(inode, 1);
     inode_set_ownership(inode, (struct ownership){c->request.caller.uid, c->gid, c->perm});
-    inode->time_ns = inode->changed_ns = c->mtime_ns;
-    inode_changed(inode);
+    inode_set_times(inode, c->mtime_ns, c->mtime_ns);
     inode_entries_changed(&fs->inodes, c->directory->number);
     reply(c, inode);
     inode_unref(&fs->inodes, inode);

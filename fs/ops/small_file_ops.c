@@ -35,7 +35,7 @@ static void on_written(struct file_change *c, int error)
         file_change_take_id(c);
         if (c->inode->file_id == c->file_id)
             name_access_granted(c->handle, NEEDS_WRITE);
-        c->inode->time_ns = c->inode->changed_ns = clock_wall_ns(clock_system());
+        inode_touch(c->inode, 0);
         fuse_req_t request = fuse_request_take(&c->request);
         if (request != NULL)
             (void)fs_reply_write(request, c->context);
@@ -118,7 +118,7 @@ static void on_emptied(struct file_change *c, int error)
     fuse_req_t request = fuse_request_take(&c->request);
     /* If the file was removed since the lookup, the open counts as preceding the removal. */
     if (error == 0 || c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD) {
-        c->inode->size = 0;
+        inode_set_size(c->inode, 0);
         if (fs_reply_open(request, &c->fi) == 0)
             return;
     } else {
@@ -160,17 +160,17 @@ static void reply_attr(struct file_change *c)
 static void apply_attributes(const struct file_change *c)
 {
     struct inode *i = c->inode;
+    struct ownership o = inode_ownership(i);
     if ((c->to_set & FUSE_SET_ATTR_MODE) != 0)
-        i->perm = c->attr.st_mode & 0777u;
+        o.perm = c->attr.st_mode & 0777u;
     if ((c->to_set & FUSE_SET_ATTR_UID) != 0)
-        i->uid = c->attr.st_uid;
+        o.uid = c->attr.st_uid;
     if ((c->to_set & FUSE_SET_ATTR_GID) != 0)
-        i->gid = c->attr.st_gid;
+        o.gid = c->attr.st_gid;
+    inode_store_ownership(i, o);
     if ((c->to_set & FUSE_SET_ATTR_SIZE) != 0)
-        i->size = c->attr.st_size;
-    if (c->mtime_ns != 0)
-        i->time_ns = c->mtime_ns;
-    i->changed_ns = clock_wall_ns(clock_system());
+        inode_set_size(i, c->attr.st_size);
+    inode_set_times(i, c->mtime_ns != 0 ? c->mtime_ns : i->time_ns, clock_wall_ns(clock_system()));
 }
 
 void small_file_ops_setattr_done(struct file_change *c, int error)
@@ -192,7 +192,7 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     if (was_lease) {
         leases_ended(left);
         bind_inode_to_file(c->request.fs, c->inode, c->file_id);
-        c->inode->is_leased = false;
+        inode_set_leased(c->inode, false);
     }
     file_change_take_id(c);
     reply_attr(c);

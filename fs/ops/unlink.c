@@ -64,9 +64,9 @@ static void on_removed(struct file_change *c, int error)
         return;
     inode_entries_changed(&c->request.fs->inodes, c->context);
     if (i != NULL && i->file_id != 0 && i->n_links > 1)
-        i->n_links--; /* The next GETATTR finds the file's remaining name. */
+        inode_set_links(i, i->n_links - 1); /* The next GETATTR finds the file's remaining name. */
     else if (i != NULL)
-        i->n_links = 0;
+        inode_set_links(i, 0);
 }
 
 /* Remove the file `file_id` from its name.  On a default mount, the caller must hold the file, or

@@ -39,9 +39,14 @@ mode_t attr_type_of_kind(uint32_t kind)
                                                                   : S_IFREG;
 }
 
+static uint64_t file_id_of(const Hf__Hold *hold)
+{
+    return hold->file_token != 0 ? hold->file_token : hold->token;
+}
+
 uint64_t attr_file_number(const Hf__Hold *hold)
 {
-    return inode_hold_number(hold->file_token != 0 ? hold->file_token : hold->token);
+    return inode_hold_number(file_id_of(hold));
 }
 
 void attr_update_hold(struct fs *fs,
@@ -56,17 +61,16 @@ void attr_update_hold(struct fs *fs,
         /* Only a directory can be setuid, setgid or sticky. */
         uint32_t perm = hold->perm & (is_directory ? 07777u : 0777u);
         inode_set_ownership(inode, (struct ownership){hold->uid, hold->gid, perm});
-        inode->is_api_lock = hold->kind == LOCK_KIND_API && !cluster_lacks_preconditions(fs);
+        inode_set_api_lock(inode, hold->kind == LOCK_KIND_API && !cluster_lacks_preconditions(fs));
     }
-    inode->changed_ns = hold->renewed_wall_ms * NS_PER_MS;
-    inode->time_ns = hold->mtime_ns != 0 ? hold->mtime_ns : inode->changed_ns;
-    inode_changed(inode);
+    uint64_t ctime_ns = hold->renewed_wall_ms * NS_PER_MS;
+    inode_set_times(inode, hold->mtime_ns != 0 ? hold->mtime_ns : ctime_ns, ctime_ns);
     if (inode->kind != INODE_HOLD)
         return;
-    inode->type = attr_type_of_kind(hold->kind);
-    inode->file = attr_file_number(hold);
-    inode->n_links = inode->type == S_IFDIR ? 2 : hold->n_links > 1 ? hold->n_links : 1;
-    inode->size = inode->type == S_IFLNK ? (off_t)hold->note.len : 0;
+    inode_set_type(inode, attr_type_of_kind(hold->kind));
+    inode_show_file(inode, file_id_of(hold));
+    inode_set_links(inode, inode->type == S_IFDIR ? 2 : hold->n_links > 1 ? hold->n_links : 1);
+    inode_set_size(inode, inode->type == S_IFLNK ? (off_t)hold->note.len : 0);
 }
 
 /* Return true if the node has a hold with this token. */
@@ -89,18 +93,16 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
      * bound to that file. */
     if (!is_leased || fs->options->files || f->hold_token == 0)
         bind_inode_to_file(fs, inode, f->id);
-    inode->is_leased = is_leased;
-    inode_changed(inode);
+    inode_set_leased(inode, is_leased);
     if (inode->kind == INODE_FREE)
-        inode->type = f->symlink ? S_IFLNK : S_IFREG;
-    inode->n_links = f->n_links;
+        inode_set_type(inode, f->symlink ? S_IFLNK : S_IFREG);
+    inode_set_links(inode, f->n_links);
     inode_show_file(inode, f->id);
     inode_set_ownership(inode, (struct ownership){f->uid, f->gid, f->perm & 0777u});
-    inode->time_ns = f->mtime_ns;
-    inode->changed_ns = f->changed_wall_ms * NS_PER_MS + f->changed_ns;
+    inode_set_times(inode, f->mtime_ns, f->changed_wall_ms * NS_PER_MS + f->changed_ns);
     /* Without `-o files`, reading a held lock returns a status report instead of the file's
      * contents. The report's size is not known yet, so show 0. */
-    inode->size = fs->options->files || node->n_holds == 0 ? (off_t)f->size : 0;
+    inode_set_size(inode, fs->options->files || node->n_holds == 0 ? (off_t)f->size : 0);
 }
 
 void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t asked_mono_ns)
@@ -108,12 +110,9 @@ void attr_update_directory(struct inode *inode, const Hf__Node *node, uint64_t a
     if (asked_mono_ns < inode->asked_mono_ns)
         return;
     inode->asked_mono_ns = asked_mono_ns;
-    inode->uid = node->uid;
-    inode->gid = node->gid;
-    inode->perm = node->perm & 07777u;
-    inode->changed_ns = node->changed_wall_ms * NS_PER_MS + node->changed_ns;
-    inode->time_ns = node->mtime_ns != 0 ? node->mtime_ns : inode->changed_ns;
-    inode_changed(inode);
+    inode_store_ownership(inode, (struct ownership){node->uid, node->gid, node->perm & 07777u});
+    uint64_t ctime_ns = node->changed_wall_ms * NS_PER_MS + node->changed_ns;
+    inode_set_times(inode, node->mtime_ns != 0 ? node->mtime_ns : ctime_ns, ctime_ns);
 }
 
 void attr_inode(const struct inode *inode, struct stat *ret_stat)

@@ -43,11 +43,10 @@ static struct inode *subject(struct fs *fs, const struct notice *n)
     else
         i = inode_free_lock(&fs->inodes, n->path);
     if (i->n_lookups == 0) { /* Placeholder attributes until the first real lookup. */
-        i->type = n->mode;
-        i->uid = n->uid;
-        i->perm = n->mode == S_IFLNK ? 0777 : 0600;
-        i->time_ns = i->changed_ns = clock_wall_ns(clock_system());
-        inode_changed(i);
+        inode_set_type(i, n->mode);
+        uint32_t perm = n->mode == S_IFLNK ? 0777 : 0600;
+        inode_store_ownership(i, (struct ownership){n->uid, i->gid, perm});
+        inode_touch(i, 0);
     }
     return i;
 }
