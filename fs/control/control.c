@@ -289,10 +289,8 @@ on_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct fuse_p
     }
     if (file_of(ino) != CONTROL_EVENTS)
         (void)fs_reply_poll(req, POLLIN | POLLRDNORM);
-    else if ((h = handle_from(req, fi)) != NULL) {
-        control_events_poll(req, h, poll);
-        return;
-    }
+    else if ((h = handle_from(req, fi)) != NULL)
+        control_events_poll(req, h, poll != NULL);
     if (poll != NULL)
         fuse_pollhandle_destroy(poll);
 }

@@ -77,8 +77,8 @@ struct control_handle {
      * clears it. Not saved across a daemon restart. */
     int open_error;
     struct event_reader reader; /* Read position in `.holdfast/events`. */
-    /* For `.holdfast/events`: wakes a caller blocked in poll(2), or NULL. Owned. */
-    struct fuse_pollhandle *poll;
+    /* For `.holdfast/events`: a caller may be blocked in poll(2). */
+    bool wants_wakeup;
     uint64_t poll_number; /* The kernel's handle of the most recent poller. */
     UT_hash_handle hh;    /* In control.handles. */
 };
@@ -202,6 +202,6 @@ void control_events_opened(struct control *c);
 void control_events_begin(struct control *c);
 void control_events_closed(struct control *c, struct control_handle *h);
 void control_events_read(fuse_req_t req, struct control_handle *h, size_t size, off_t off);
-void control_events_poll(fuse_req_t req, struct control_handle *h, struct fuse_pollhandle *poll);
+void control_events_poll(fuse_req_t req, struct control_handle *h, bool wants_wakeup);
 
 #endif

@@ -5,7 +5,7 @@
  */
 #include "fs/control/control_internal.h"
 
-#include "fs/watch/poller.h"
+#include "fs/core/reply.h"
 #include "raftstore/wire/pack.h"
 
 #include "saved.pb-c.h"
@@ -160,5 +160,5 @@ void control_restored(struct fs *fs)
 {
     const struct control_handle *h;
     for (h = fs->control->handles; h != NULL; h = h->hh.next)
-        poll_wake_number(fs, h->poll_number);
+        fs_notify_poll(fs, h->poll_number);
 }

@@ -26,11 +26,9 @@ static struct control *of_follower(struct subscriber *f)
 
 static void wake(struct control_handle *h)
 {
-    if (h->poll == NULL)
-        return;
-    fs_notify_poll(h->control->fs, h->poll);
-    fuse_pollhandle_destroy(h->poll);
-    h->poll = NULL; /* The kernel polls again with a new handle. */
+    if (h->wants_wakeup)
+        fs_notify_poll(h->control->fs, h->poll_number);
+    h->wants_wakeup = false; /* The kernel polls again before the caller blocks again. */
 }
 
 static void add_line(struct control *c, const struct buf *line)
@@ -182,8 +180,6 @@ void control_events_opened(struct control *c)
 void control_events_closed(struct control *c, struct control_handle *h)
 {
     struct control_events *e = &c->events;
-    if (h->poll != NULL)
-        fuse_pollhandle_destroy(h->poll);
     event_reader_deinit(&h->reader);
     if (--e->n_open == 0 && !c->closed)
         (void)uv_timer_start(&e->linger, on_linger, LINGER_MS, 0); /* Never fails. */
@@ -205,13 +201,11 @@ void control_events_read(fuse_req_t req, struct control_handle *h, size_t size, 
     buf_deinit(&out);
 }
 
-void control_events_poll(fuse_req_t req, struct control_handle *h, struct fuse_pollhandle *poll)
+void control_events_poll(fuse_req_t req, struct control_handle *h, bool wants_wakeup)
 {
     bool more = event_log_has_more(&h->control->events.log, &h->reader);
-    if (poll != NULL && h->poll != NULL)
-        fuse_pollhandle_destroy(h->poll);
-    if (poll != NULL) {
-        h->poll = poll;
+    if (wants_wakeup) {
+        h->wants_wakeup = true;
         h->poll_number = h->control->fs->current.poll_number;
         control_handle_changed(h);
     }

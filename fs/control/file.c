@@ -3,6 +3,7 @@
 
 #include "fs/core/fuse_request.h"
 #include "fs/core/reply.h"
+#include "fs/core/request_id.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -56,6 +57,7 @@ void control_open_done(fuse_req_t req, struct control_handle *h, const struct bu
         return;
     }
     h->open_request = req;
+    (void)request_id_keep(req);
     h->open_error = error; /* Programs expect a failed query to fail read(2), not open(2). */
     if (error == 0) {
         report_snapshot_attach(snapshot, &h->snapshot, bytes_of(text->data, text->size));

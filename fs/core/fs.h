@@ -65,7 +65,7 @@ struct reply_grant {
 struct current_request {
     uint64_t unique;      /* The kernel's request ID. */
     uint64_t poll_number; /* For POLL: the kernel's number for the polled file. */
-    bool is_deferred;     /* A handler will reply later (fuse_request_init()). */
+    uint64_t unclaimed;   /* The ID until a handler claims it (request_id.h); otherwise 0. */
     /* What the request `unique` keeps when another operation continues it
      * (fuse_request_hand_over()). */
     struct {
@@ -114,15 +114,11 @@ struct fs {
     struct fuse_channel *channel; /* The event loop's connection to /dev/fuse, while mounted. */
     uint64_t init_unique; /* ID of the FUSE_INIT request until it has a reply; otherwise 0. */
     int fuse_fd;          /* /dev/fuse while mounted; -1 after unmount. */
-    int reply_fd;         /* Read end of the pipe to which libfuse writes (fs/core/reply.h). */
-    /* Send a reply or notification that libfuse has encoded.  Return: as writev(2). */
+    /* Send an encoded reply or notification.  Return: as writev(2). */
     ssize_t (*send_message)(const struct fs *fs, struct iovec *parts, int n);
     struct current_request current;
-    struct {
-        fuse_req_t req; /* NULL: none. */
-        uint64_t unique;
-    } prepared;                /* See fs_reply_prepare(). */
-    struct inflight *inflight; /* Requests and replies in flight (fs/recovery/inflight.h). */
+    struct request_id *request_ids; /* uthash: the requests that get their reply later. */
+    struct inflight *inflight;      /* Requests and replies in flight (fs/recovery/inflight.h). */
     /* Records which lock a queued reply grants; see fuse_request_set_grant(). */
     void (*set_reply_grant)(struct inflight *in, uint64_t unique, struct reply_grant grant);
     /* A session was opened, so the cluster's feature level (which features it supports) is known.

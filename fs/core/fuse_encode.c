@@ -49,3 +49,25 @@ struct fuse_open_out fuse_encode_open(const struct fuse_file_info *fi)
                                   .open_flags = (fi->direct_io ? FOPEN_DIRECT_IO : 0u) |
                                                 (fi->keep_cache ? FOPEN_KEEP_CACHE : 0u)};
 }
+
+struct fuse_statfs_out fuse_encode_statfs(const struct statvfs *stats)
+{
+    return (struct fuse_statfs_out){.st = {.blocks = stats->f_blocks,
+                                           .bfree = stats->f_bfree,
+                                           .bavail = stats->f_bavail,
+                                           .files = stats->f_files,
+                                           .ffree = stats->f_ffree,
+                                           .bsize = (uint32_t)stats->f_bsize,
+                                           .namelen = (uint32_t)stats->f_namemax,
+                                           .frsize = (uint32_t)stats->f_frsize}};
+}
+
+struct fuse_lk_out fuse_encode_lock(const struct flock *lock)
+{
+    struct fuse_file_lock out = {.type = (uint32_t)lock->l_type, .pid = (uint32_t)lock->l_pid};
+    if (lock->l_type != F_UNLCK) {
+        out.start = (uint64_t)lock->l_start;
+        out.end = lock->l_len == 0 ? INT64_MAX : out.start + (uint64_t)lock->l_len - 1;
+    }
+    return (struct fuse_lk_out){.lk = out};
+}

@@ -1,6 +1,7 @@
 #include "fs/core/fuse_request.h"
 
 #include "fs/core/reply.h"
+#include "fs/core/request_id.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>
@@ -59,8 +60,7 @@ void fuse_request_init(struct fuse_request *r,
 {
     r->fs = fuse_request_fs(request);
     r->req = request;
-    r->unique = r->fs->prepared.req == request ? r->fs->prepared.unique : r->fs->current.unique;
-    r->fs->current.is_deferred = true;
+    r->unique = request_id_keep(request);
     r->caller = *fuse_req_ctx(request);
     r->on_interrupt = on_interrupt;
     r->until_mono_ns = clock_mono_ns(clock_system()) + r->fs->options->timeout_ms * NS_PER_MS;
@@ -104,10 +104,8 @@ fuse_req_t fuse_request_take(struct fuse_request *r)
     fuse_req_t request = r->req;
     stop_grace(r);
     r->req = NULL;
-    if (request != NULL) {
+    if (request != NULL)
         fuse_req_interrupt_func(request, NULL, NULL);
-        fs_reply_prepare(r->fs, request, r->unique);
-    }
     return request;
 }
 

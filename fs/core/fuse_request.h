@@ -56,7 +56,7 @@ bool fuse_request_waiting(const struct fuse_request *r);
 fuse_req_t fuse_request_take(struct fuse_request *r);
 
 /* Like fuse_request_take(), for a caller that continues the request with another operation.  The
- * request becomes the current one, so that fuse_request_init() records its ID again. */
+ * request becomes the current one, so that fuse_request_init() keeps its deadline. */
 fuse_req_t fuse_request_hand_over(struct fuse_request *r);
 
 /* Reply with an errno, or 0 for success, if the kernel is still waiting. */

@@ -1,7 +1,6 @@
 #include "fs/daemon/fuse_session.h"
 
 #include "fs/control/control.h"
-#include "fs/core/reply.h"
 #include "fs/daemon/heartbeat.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/rate_limit.h"
@@ -15,8 +14,10 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/fuse.h>
 #include <poll.h>
 #include <stddef.h>
@@ -93,19 +94,40 @@ static ssize_t send_message(const struct fs *fs, struct iovec *parts, int n)
     return inflight_reply(c->inflight, parts, n);
 }
 
+/* Forward the replies that libfuse has written to its pipe.  One request causes at most two. */
+static void forward_libfuse_replies(const struct fuse_channel *c)
+{
+    uint64_t buffer[PIPE_BUF / sizeof(uint64_t)]; /* FUSE messages are aligned to 8 bytes. */
+    ssize_t n = read(c->reply_fd, buffer, sizeof buffer);
+    if (n < 0)
+        return; /* The pipe is empty. */
+    for (uint8_t *at = (uint8_t *)buffer, *end = at + n; at < end;) {
+        const struct fuse_out_header *head = (const struct fuse_out_header *)at;
+        assert(head->len >= sizeof *head && head->len <= (size_t)(end - at));
+        (void)send_message(c->fs, &(struct iovec){at, head->len}, 1);
+        at += head->len;
+    }
+}
+
 static void dispatch(struct fuse_channel *c, struct bytes message)
 {
     struct fuse_buf buf = {.mem = (void *)(uintptr_t)message.data, .size = message.size};
     const struct fuse_in_header *head = message.data;
     c->fs->current.unique = head->unique;
-    c->fs->current.is_deferred = false;
+    c->fs->current.unclaimed = head->unique;
     if (head->opcode == FUSE_POLL)
         c->fs->current.poll_number = ((const struct fuse_poll_in *)(head + 1))->kh;
     fuse_session_process_buf(c->session, &buf);
-    /* If no handler has replied or taken the request, libfuse may have replied itself. */
-    if (c->greeting || head->opcode == FUSE_INTERRUPT ||
-        (inflight_waits(c->inflight) && !c->fs->current.is_deferred))
-        fs_reply_collect(c->fs);
+    /* libfuse itself replies to FUSE_INIT, to operations without a handler, and to interrupts. */
+    bool is_unhandled =
+        c->fs->current.unclaimed != 0 && (c->greeting || inflight_waits(c->inflight));
+    c->fs->current.unclaimed = 0;
+    if (head->opcode == FUSE_INTERRUPT)
+        c->n_interrupts++;
+    if (is_unhandled || c->n_interrupts > 0)
+        forward_libfuse_replies(c);
+    if (head->opcode != FUSE_INTERRUPT && c->n_interrupts > 0)
+        c->n_interrupts--;
 }
 
 static void process(struct fuse_channel *c, struct bytes message)
@@ -300,7 +322,7 @@ int fuse_channel_check(const struct options *options, char **ret_message)
     return 0;
 }
 
-/* Create the session that decodes requests and encodes replies.  Return: 0, or a negative errno. */
+/* Create the session that decodes requests.  Return: 0, or a negative errno. */
 static int
 open_session(struct fuse_channel *c, struct fs *fs, void (*on_gone)(void *arg), void *arg)
 {
@@ -314,8 +336,8 @@ open_session(struct fuse_channel *c, struct fs *fs, void (*on_gone)(void *arg), 
     fs->channel = c;
     fs->send_message = send_message;
     fs->fuse_fd = -1;
-    fs->reply_fd = c->session != NULL ? connect_pipe(c->session) : -EINVAL;
-    return fs->reply_fd < 0 ? fs->reply_fd : 0;
+    c->reply_fd = c->session != NULL ? connect_pipe(c->session) : -EINVAL;
+    return c->reply_fd < 0 ? c->reply_fd : 0;
 }
 
 static int begin(struct fuse_channel *c, int fd)
@@ -464,8 +486,8 @@ void fuse_channel_deinit(struct fuse_channel *c)
 {
     if (c->session != NULL)
         fuse_session_destroy(c->session);
-    if (c->session != NULL && c->fs->reply_fd >= 0)
-        (void)close(c->fs->reply_fd);
+    if (c->session != NULL && c->reply_fd >= 0)
+        (void)close(c->reply_fd);
     if (c->mounter != NULL)
         fuse_session_destroy(c->mounter);
     inflight_free(c->inflight);

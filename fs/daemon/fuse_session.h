@@ -14,7 +14,11 @@ struct fuse_channel {
     struct heartbeat *heartbeat;
     struct fs *fs;
     uv_loop_t *loop;
-    struct fuse_session *session; /* Decodes requests and encodes replies (fs/core/reply.h). */
+    struct fuse_session *session; /* Decodes requests and calls their handlers. */
+    int reply_fd; /* Read end of the pipe to which `session` writes libfuse's own replies. */
+    /* Upper bound of the interrupts that libfuse has queued.  Before each later request, it replies
+     * EAGAIN to one of them. */
+    unsigned n_interrupts;
     /* The session that mounted and owns `fd`; NULL unless this daemon mounted through libfuse. */
     struct fuse_session *mounter;
     struct inflight *inflight; /* Owned; NULL before mounting. */

@@ -5,6 +5,7 @@
 #include "fs/control/control.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/pending_commands.h"
+#include "fs/core/request_id.h"
 #include "fs/core/request_progress.h"
 #include "fs/file/dir_handle.h"
 #include "fs/file/handle.h"
@@ -112,6 +113,7 @@ static void handle_free_all(struct fs *fs)
 void fs_deinit(struct fs *fs)
 {
     detached_calls_free(fs);
+    request_ids_free(fs);
     handle_free_all(fs);
     user_rate_free(fs->rate);
     freeze_clear(fs);

@@ -159,7 +159,6 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fs *fs = fuse_request_fs(req);
     struct inode *inode = inode_get(&fs->inodes, ino);
-    fs_reply_prepare_current(req);
     if (inotify_is_replay_request(req)) {
         inotify_reply_getattr(req, ino);
         return;

@@ -132,7 +132,6 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fs *fs = fuse_request_fs(req);
     char *path = NULL;
     struct inode *directory;
-    fs_reply_prepare_current(req);
     if (inotify_is_replay_request(req)) {
         inotify_reply_lookup(req, parent, name);
         return;

@@ -131,7 +131,6 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
  * in use: see holder_probe_respond(). */
 void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-    fs_reply_prepare_current(req);
     struct handle *h = handle_of(req, fi);
     (void)ino;
     if (h == NULL)
@@ -148,7 +147,6 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
  * O_EXCL. */
 void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-    fs_reply_prepare_current(req);
     struct handle *h = handle_of(req, fi);
     (void)ino;
     if (h == NULL)

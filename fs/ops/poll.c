@@ -14,7 +14,7 @@ void ops_poll(fuse_req_t req,
     struct handle *h = handle_of(req, fi);
     (void)ino;
     if (h != NULL)
-        (void)fs_reply_poll(req, poll_events(h, wake_by)); /* Fails only after unmount. */
-    else if (wake_by != NULL)
+        (void)fs_reply_poll(req, poll_events(h, wake_by != NULL)); /* Fails only after unmount. */
+    if (wake_by != NULL)
         fuse_pollhandle_destroy(wake_by);
 }

@@ -1,6 +1,7 @@
 #include "fs/ops/rate_limit.h"
 
 #include "fs/core/reply.h"
+#include "fs/core/request_id.h"
 #include "fs/core/request_progress.h"
 #include "fs/ops/flock_fcntl.h"
 #include "raftstore/base/buf.h"
@@ -274,7 +275,7 @@ static void limit_call(struct lock_call *c)
     struct user_rate *rate = user_rate_of(c->req);
     struct fs *fs = rate->fs;
     const struct fuse_ctx *caller = fuse_req_ctx(c->req);
-    c->unique = fs->current.unique;
+    c->unique = request_id_keep(c->req);
     c->thread = caller->pid;
     bool was_delayed = request_progress(fs) != 0;
     if (!was_delayed && (is_replay(fs) || is_exempt(fs, c) || user_rate_allows(rate, caller->uid)))

@@ -53,7 +53,7 @@ void inflight_done(struct inflight *in);
 /* Return whether the last request read still needs a reply. */
 bool inflight_waits(const struct inflight *in);
 
-/* Queue a reply from libfuse for inflight_settle().  Return: as writev(2). */
+/* Queue an encoded reply for inflight_settle().  Return: as writev(2). */
 ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n);
 
 /* Commit the changed state, then write the queued replies.  Cheap if there is nothing to do. */

@@ -10,10 +10,8 @@
 #include "raftstore/wire/pack.h"
 
 #include <fcntl.h>
-#include <linux/fuse.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <sys/uio.h>
 
 #define JEOPARDY_CHECK_MS 20u
 
@@ -21,12 +19,12 @@ struct poller {
     struct handle *handle;
     LIST_ENTRY(poller) link; /* In fs.pollers. */
     struct subscriber subscriber;
-    struct fuse_pollhandle *wake; /* NULL until a caller blocks in poll. */
-    uv_timer_t *timer;            /* Detects an overdue lease renewal; NULL without a lease. */
-    bool in_jeopardy;             /* The lease's renewal was overdue at the last check. */
-    bool in_flight;               /* A query of the lock is in flight. */
-    bool query_again;             /* Query the lock again when the query in flight completes. */
-    uint64_t query_index;         /* handle.seen_index when the query was sent. */
+    bool wants_wakeup;    /* A caller has blocked in poll. */
+    uv_timer_t *timer;    /* Detects an overdue lease renewal; NULL without a lease. */
+    bool in_jeopardy;     /* The lease's renewal was overdue at the last check. */
+    bool in_flight;       /* A query of the lock is in flight. */
+    bool query_again;     /* Query the lock again when the query in flight completes. */
+    uint64_t query_index; /* handle.seen_index when the query was sent. */
 };
 
 /* ---- Event mask ---- */
@@ -83,8 +81,8 @@ static unsigned events_of(const struct poller *p)
 
 static void wake(struct poller *p)
 {
-    if (p->wake != NULL && !p->handle->fs->closed)
-        fs_notify_poll(p->handle->fs, p->wake);
+    if (p->wants_wakeup && !p->handle->fs->closed)
+        fs_notify_poll(p->handle->fs, p->handle->poll_number);
 }
 
 /* ---- Querying the lock ---- */
@@ -274,19 +272,6 @@ void poll_wake_session(struct fs *fs)
     }
 }
 
-/* Write the FUSE poll wakeup directly to /dev/fuse, because libfuse cannot notify a poll handle
- * that the previous daemon received. */
-void poll_wake_number(const struct fs *fs, uint64_t number)
-{
-    struct fuse_notify_poll_wakeup_out body = {.kh = number};
-    struct fuse_out_header head = {.len = sizeof head + sizeof body, .error = FUSE_NOTIFY_POLL};
-    struct iovec parts[] = {{&head, sizeof head}, {&body, sizeof body}};
-    if (number == 0)
-        return;
-    ssize_t n = writev(fs->fuse_fd, parts, 2);
-    (void)n; /* Fails only after unmount. */
-}
-
 /* ---- Poll requests ---- */
 
 static void on_timer_closed(uv_handle_t *timer)
@@ -307,8 +292,6 @@ static void poll_free(struct handle *h)
     h->poller = NULL;
     LIST_REMOVE(p, link);
     subscriptions_stop(&h->fs->subscriptions, &p->subscriber);
-    if (p->wake != NULL)
-        fuse_pollhandle_destroy(p->wake);
     stop_timer(p);
     free(p);
 }
@@ -356,21 +339,19 @@ void poll_restored(struct fs *fs)
         if (h->poll_number == 0)
             continue;
         (void)begin(h); /* Subscribe before the first event arrives. */
-        poll_wake_number(fs, h->poll_number);
+        fs_notify_poll(fs, h->poll_number);
     }
 }
 
-unsigned poll_events(struct handle *h, struct fuse_pollhandle *wake_by)
+unsigned poll_events(struct handle *h, bool wants_wakeup)
 {
     struct poller *p = begin(h);
     if (h->reading == POLL_READING_OPENED) {
         h->reading = POLL_READING_POLLED;
         handle_changed(h);
     }
-    if (wake_by != NULL) {
-        if (p->wake != NULL)
-            fuse_pollhandle_destroy(p->wake);
-        p->wake = wake_by;
+    if (wants_wakeup) {
+        p->wants_wakeup = true;
         h->poll_number = h->fs->current.poll_number;
         handle_changed(h);
     }

@@ -23,9 +23,8 @@
 
 /* Return the poll(2) event mask of a descriptor.
  *
- * @wake_by: the handle for waking a blocked caller, or NULL. The most recent handle is reused until
- * the file is closed. */
-unsigned poll_events(struct handle *h, struct fuse_pollhandle *wake_by);
+ * @wants_wakeup: the caller may block, so notify the kernel of changes until the file is closed. */
+unsigned poll_events(struct handle *h, bool wants_wakeup);
 
 /* Record the lock state that a read returned, and its log index. */
 void poll_on_read(struct handle *h, const Hf__Node *node, uint64_t index);
@@ -50,9 +49,6 @@ void poll_wake_session(struct fs *fs);
 /* After a daemon restart, wake all blocked pollers so that they poll again. The mount must be
  * serving. */
 void poll_restored(struct fs *fs);
-
-/* Wake a poller by the kernel's poll handle. Does nothing if `number` is 0. */
-void poll_wake_number(const struct fs *fs, uint64_t number);
 
 /* Stop all poll timers at unmount, including those of files that are still open. */
 void poll_close(struct fs *fs);

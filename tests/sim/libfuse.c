@@ -3,6 +3,7 @@
 
 #include "fs/core/cached_size.h"
 #include "fs/core/reply.h"
+#include "fs/core/request_id.h"
 #include "fs/recovery/inflight.h"
 #include "raftstore/base/buf.h"
 
@@ -52,17 +53,12 @@ void libfuse_process(struct kernel *k, const struct message *m)
     r->unique = m->head.unique;
     r->ctx = (struct fuse_ctx){.pid = (pid_t)m->head.pid};
     LIST_INSERT_HEAD(&k->requests, r, link);
-    k->fs->current.unique = r->unique;
+    k->fs->current.unique = k->fs->current.unclaimed = r->unique;
     message_process(r, &copy);
 }
 
 static void request_free(fuse_req_t r)
 {
-    struct fs *fs = r->kernel->fs;
-    if (fs != NULL && fs->prepared.req == r) {
-        assert(fs->prepared.unique == r->unique); /* A wrong ID would answer another request. */
-        fs->prepared.req = NULL;
-    }
     LIST_REMOVE(r, link);
     free(r);
 }
@@ -77,7 +73,9 @@ void libfuse_free(struct kernel *k)
 
 static int answer(fuse_req_t r, int error, const struct answer *a)
 {
-    struct fuse_out_header head = {.len = sizeof head, .error = -error, .unique = r->unique};
+    uint64_t unique = request_id_take(r);
+    assert(unique == r->unique); /* A wrong ID would complete another request. */
+    struct fuse_out_header head = {.len = sizeof head, .error = -error, .unique = unique};
     struct answer flat = *a;
     struct iovec parts[3] = {{&head, sizeof head}, {&flat, sizeof flat}, {a->data, a->size}};
     int n_parts = error != 0 ? 1 : a->data == NULL ? 2 : 3;
@@ -201,11 +199,11 @@ size_t fuse_add_direntry(
     abort();
 }
 
-void fs_notify_poll(const struct fs *fs, struct fuse_pollhandle *h)
+void fs_notify_poll(const struct fs *fs, uint64_t poll_number)
 {
     (void)fs;
-    (void)h;
-    abort();
+    if (poll_number != 0)
+        abort();
 }
 
 void fuse_pollhandle_destroy(struct fuse_pollhandle *h)
