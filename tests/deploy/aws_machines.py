@@ -90,7 +90,7 @@ class Machine(Booted):
         return files["tls.crt"]
 
     def says(self, words, unit="holdfast-machine"):
-        wait_for(f"{self.name} to say '{words}'", LIMIT_S, lambda: words in self.journal(unit), pause=1)
+        wait_for(f"{self.name} to log '{words}'", LIMIT_S, lambda: words in self.journal(unit), pause=1)
 
     def is_well(self):
         return self.run("bash -lc 'holdfast status --check'", status=None).returncode == 0

@@ -60,7 +60,7 @@ def main(t):
             m.run(f"systemctl restart {UNIT}")
             equal(restarts(m), i, "restarts")
             before = sum(numbers(m, "count"))
-            wait_for("the lockers to go on", 90, lambda b=before: sum(numbers(m, "count")) > b + N)
+            wait_for("the lockers to resume", 90, lambda b=before: sum(numbers(m, "count")) > b + N)
         m.run("touch /run/enough")
         wait_for("their end", 60, lambda: m.show("lockers", "SubState") in ("dead", "failed"))
         done = numbers(m, "done")

@@ -56,7 +56,7 @@ def main(t):
     with Booted(t, before="mkdir /locks; echo 'local /locks holdfast defaults 0 0' >>/etc/fstab") as m:
         check_lock_survives(m)  # This mount was started at boot.
         stopped = m.run(f"systemctl stop {UNIT}", status=None)
-        equal(stopped.returncode, 0, f"systemctl stop, of which the journal says:\n{m.journal(UNIT)}")
+        equal(stopped.returncode, 0, f"exit status of systemctl stop; journal:\n{m.journal(UNIT)}")
         is_over(m)
         m.run("mount /locks")
         check_lock_survives(m)

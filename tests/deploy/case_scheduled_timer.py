@@ -27,7 +27,7 @@ def main(t):
         for block in files:
             m.write(block.file, block.text)
         m.write("/usr/local/bin/report", REPORT, 0o755)
-        equal(m.run("systemd-analyze verify report.timer report.service 2>&1").stdout, "", "what systemd says of them")
+        equal(m.run("systemd-analyze verify report.timer report.service 2>&1").stdout, "", "warnings about the units")
         m.run("systemctl enable --now report.timer")
         check("report.timer" in m.run("systemctl list-timers").stdout, "the timer waits")
         m.run("systemctl start report")
@@ -37,7 +37,7 @@ def main(t):
         equal(m.read("/root/ran"), "ran\n", "runs")
         # In a service without writable paths, the error names the missing setting.
         line = "systemd-run --wait --pipe -q -p DynamicUser=yes %s holdfast run /locks/dynamic -- echo ran"
-        check("ReadWritePaths=/locks" in m.run(line % "", status=77).stderr, "what run said on a read-only mount")
+        check("ReadWritePaths=/locks" in m.run(line % "", status=77).stderr, "no remedy for a read-only mount")
         equal(m.run(line % "-p ReadWritePaths=/locks").stdout, "ran\n", "with what it needs")
         # A daemon, with the settings from the man page.
         with open(MAN_PAGE) as f:
@@ -55,7 +55,7 @@ def main(t):
         m.run("systemctl start --no-block report")
         wait_for("the job", 90, lambda: "begins" in m.read("/root/ran"))
         m.run("systemctl stop report")
-        equal(m.read("/root/ran"), "ran\nbegins\ntold\n", "what the job was told")
+        equal(m.read("/root/ran"), "ran\nbegins\ntold\n", "the job's log")
 
 
 if __name__ == "__main__":

@@ -215,13 +215,13 @@ def lockers_stop_before_the_mount(m):
     m.run("systemctl restart locker-like-cron")  # It lost its lock when the mount was killed.
     wait_for_lockers(m)
     m.run("systemctl --no-block start poweroff.target", status=None)
-    equal(m.unshare.wait(60), -signal.SIGINT, "its first process, as the kernel tells of a machine that is off")
+    equal(m.unshare.wait(60), -signal.SIGINT, "exit status of init after poweroff")
     for name in LOCKERS:
         with open(f"{m.root}/var/log/{name}") as f:
             text = f.read()
         check("mode=exclusive" in text, f"{name}: {text}\n{m.last_words()}")
     with open(m.root + "/var/log/holdfast-mount.log") as f:
-        check(f.read().startswith("ts="), "a mount goes on behind the end of its log, which was cut")
+        check(f.read().startswith("ts="), "the mount's truncated log does not start with a record")
     check("ordering cycle" not in m.last_words(), m.last_words())
 
 

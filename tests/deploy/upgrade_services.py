@@ -35,7 +35,7 @@ def main(t):
         m.run(f"{APT} install /home/new/holdfast/new/*.deb", seconds=300)
         equal(states(m), ["active"] * 3, "after the upgrade")
         same = [m.show(unit, "MainPID") == pid for unit, pid in zip(SERVICES, pids)]
-        equal(same, [False, False, True], "who runs on")
+        equal(same, [False, False, True], "services that kept their PID")
         wait_for("the node", 30, lambda: m.run("holdfast ls", status=None).returncode == 0, pause=0.2)
         m.run("set -C; echo me >/locks/job", status=1)
         check("token=" in m.read("/locks/job"), "the lock is gone")

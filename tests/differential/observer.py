@@ -41,7 +41,7 @@ def list_directory(root: int, path: str) -> list[str]:
 
 
 class Observer:
-    """It runs in the test's own process, because closing a file in a worker would release the worker's locks."""
+    """Runs in the test's own process, because closing a file in a worker would release the worker's locks."""
 
     def __init__(self, state: State, directories: list[str], roots: list[int], seen: Counter[Difference],
                  n_ctimes: Counter[bool]) -> None:
@@ -51,8 +51,8 @@ class Observer:
         self.seen = seen
         self.n_ctimes = n_ctimes
         self.ctimes: dict[File, tuple[int, int]] = {}  # On the mounts and on the reference, when last compared.
-        self.inodes: dict[tuple[int, File], int] = {}  # By mount and file.
-        self.files: dict[tuple[int, int], File] = {}  # By mount and inode number.
+        self.inodes: dict[tuple[int, File], int] = {}  # Keyed by mount and file.
+        self.files: dict[tuple[int, int], File] = {}  # Keyed by mount and inode number.
 
     def compare_attributes(self, mount: int, file: File, got: Attributes, what: str) -> None:
         wanted = file.attributes

@@ -46,7 +46,7 @@ class File:
     lease: Lease | None = None
     locks: set[Lock] = field(default_factory=set)
     waiters: list[Lock] = field(default_factory=list)
-    combined: Description | None = None  # It got both kinds of locks and still holds one.
+    combined: Description | None = None  # The open file that got both kinds of locks and still holds one.
     was_locked: bool = False
     has_new_owner: bool = False
     moved_by: set[int] = field(default_factory=set)  # The mounts that have renamed it.

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""The process of a client is killed at random moments, and the next one goes on with its session: no lock has two
-holders, none is lost or left behind, and who waits keeps his place in the queue."""
+"""A client process is killed at random moments, and its successor resumes the session.  No lock has two holders,
+no lock is lost or leaked, and waiters keep their queue positions."""
 # seconds: 12
 import os
 import signal
@@ -38,7 +38,7 @@ def check_chaos(t, c):
     line = p.stdout.readline()
     check(line.startswith("quiet"), "clients that are killed have what is theirs")
     print(line.strip())
-    equal([lock["path"] for lock in c.cli_json("ls")["locks"]], [], "what nobody has given back")
+    equal([lock["path"] for lock in c.cli_json("ls")["locks"]], [], "leaked locks")
     finish(p, "the clients")
 
 
@@ -61,10 +61,10 @@ def check_places(t, c):
         before = children(first)
         first.send_signal(signal.SIGUSR1)
         wait_for("the next process of the first waiter", PATIENCE_S, lambda old=before: children(first) - old)
-        equal(len(waiters()), 2, "those who wait")
+        equal(len(waiters()), 2, "number of waiters")
     finish(holder, "the first holder")
-    equal(first.stdout.readline(), "locked\n", "the one who was first in the queue")
-    equal(len(waiters()), 1, "those who wait behind him")
+    equal(first.stdout.readline(), "locked\n", "output of the first waiter")
+    equal(len(waiters()), 1, "remaining waiters")
     finish(first, "the second holder")
     equal(second.stdout.readline(), "locked\n", "the last one")
     finish(second, "the last holder")

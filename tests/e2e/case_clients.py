@@ -172,7 +172,7 @@ def lost_responses(t):
     equal({body.get("token") for name, body in proxy.requests if name != "acquire"}, {holder.token}, "the tokens")
 
 
-def abandoned_grant(t):
+def aborted_acquire_releases_its_grant(t):
     """A client that gives up after lost responses releases what it may have been granted."""
     proxy = FaultyProxy(t.gateway, lambda operation, n, forward: forward() and None)
     driver = t.start(proxy.url)
@@ -284,7 +284,8 @@ def main(t):
     if "python" in commands:
         check_python_fork(t, service)
     # A client spends only a second on this release, so the scenario does not compete with the others for the CPU.
-    failures += [run_scenario(service, argv, language, abandoned_grant) for language, argv in commands.items()]
+    failures += [run_scenario(service, argv, language, aborted_acquire_releases_its_grant)
+                 for language, argv in commands.items()]
     check(not any(failures), "\n".join(filter(None, failures)))
 
 

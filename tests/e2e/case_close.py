@@ -115,7 +115,7 @@ def last_shared_holder_frees_the_lock(a, b, other, name, lock):
         for fd in files:
             lock(fd, SH)
         for fd in files:
-            check(not other.gets_it(), f"{name}: somebody else has it, too")
+            check(not other.gets_it(), f"{name}: two holders")
             os.close(fd)
         check(other.gets_it(), f"{name}: refused after all have closed it")
 

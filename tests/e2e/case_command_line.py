@@ -69,7 +69,7 @@ def commands_need_no_certificate(sh, m):
         check(re.search(r"\b0\b.*--at-least.*\btrue$", kept["note"]), f"status, option and command in {kept}")
         sh(uid, "release", "slot", "--token", kept["token"])
         status = json.loads(sh(uid, "status", "--json").stdout)
-        equal([n["answers"] for n in status["nodes"]], [True] * 3, "status asks every node")
+        equal([n["answers"] for n in status["nodes"]], [True] * 3, "nodes that respond")
 
 
 def file_permissions_apply(sh, m):
@@ -122,7 +122,7 @@ def run_names_the_holder(sh, m):
         line = terminal.readline()
     check(all(part in line for part in (m.path("wanted"), "root", "a long job")), f"path, holder and note in {line!r}")
     sh(0, "release", "wanted", "--token", token)
-    equal((p.communicate(timeout=SECONDS)[0], p.returncode), ("ran\n", 0), "the one who waited")
+    equal((p.communicate(timeout=SECONDS)[0], p.returncode), ("ran\n", 0), "result of the waiter")
     os.close(master)
 
 
@@ -147,7 +147,7 @@ def invalid_request_closes_its_connection(sh, m):
                     answer += part
             except ConnectionError:
                 pass
-            equal(is_denial(answer), data == hello, f"the answer to {data[:20]}: {answer}")
+            equal(is_denial(answer), data == hello, f"the response to {data[:20]}: {answer}")
     sh(USER, "show", "nothing", code=66)
 
 
@@ -198,7 +198,7 @@ def socket_rejects_other_requests(sh, m):
         check(refused(p.command, "break", [b"protocol"], f8=1), "break")
         check(refused(p.write_file, b"file", b"text"), "write")
         check(refused(p.admin, 4), "an operator's request")
-        check(refused(p.query, 3), "all locks at once")
+        check(refused(p.query, 3), "a query for all locks was allowed")
         # A client that sends many requests and reads no responses uses little memory and blocks no other client.
         before = resident_bytes(m)
         slow.socket.settimeout(1)
@@ -280,7 +280,7 @@ def mount_fails_over_to_discovered_nodes(c, sh, m):
     c.nodes[1].kill()
     wait_leader_known(c)
     status = json.loads(sh(USER, "status", "--json").stdout)
-    equal(sorted(n["answers"] for n in status["nodes"]), [False, True, True], "who answers")
+    equal(sorted(n["answers"] for n in status["nodes"]), [False, True, True], "nodes that respond")
     sh(USER, "run", m.path("job"), "--", "true")
     c.nodes[1].start()
     c.nodes[1].wait_ready()

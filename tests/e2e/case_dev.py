@@ -191,7 +191,7 @@ def unusable_tmpdir_is_tolerated(t):
         check(not os.path.exists(output.partition("/locks/")[0]), f"the directory of {output} is left")
 
 
-def service_container(t):
+def unauthenticated_listener_serves_any_host_name(t):
     """--listen-unauthenticated, in a network namespace that has only a documentation address."""
     ip = shutil.which("ip", path=PATH + ":/usr/sbin:/sbin")
     setup = f'{ip} link set lo up && {ip} address add 192.0.2.1/32 dev lo && exec "$@"'
@@ -236,7 +236,7 @@ def main(t):
     dead_component_fails_the_run(t)
     works_for_a_restricted_user(t)
     unusable_tmpdir_is_tolerated(t)
-    service_container(t)
+    unauthenticated_listener_serves_any_host_name(t)
 
 
 run_case(main)

@@ -102,7 +102,7 @@ def certificate_problems_are_reported(host, c, options):
           host.doctor("--timeout", "3s", *with_tls(other + "/node-1"))["certificate-ends"],
           "3 days")
     shutil.copy(c.certificates + "/ca.crt", other + "/node-1/ca.crt")
-    check("trusted" in host.doctor(*with_tls(other + "/node-1"))["certificate-refused"], "another authority's")
+    check("trusted" in host.doctor(*with_tls(other + "/node-1"))["certificate-refused"], "diagnosis of another CA")
 
 
 def mount_problems_are_reported(host, c):

@@ -102,7 +102,7 @@ def slow_reader_is_notified_of_a_gap(t, c):
         for i in range(80):  # Each round prints 16 lines of over 1 KB, because escaping quadruples these names.
             names = [b"slow/%d-%d-" % (i, k) + b"\x01" * 200 for k in range(16)]
             equal(client.command("acquire", names, f2=1, f7=b"\x01" * 100, f9=2, f13=600000)["code"], "ok", "acquire")
-    wait_for("it to hear of them all", SECONDS, lambda: e.bytes_read() - before >= 80 * 16 * 300)
+    wait_for("the subscriber to read all events", SECONDS, lambda: e.bytes_read() - before >= 80 * 16 * 300)
     e.until("event=gap bytes=")
     cycle(c, "behind")
     e.until("released path=behind")
@@ -162,7 +162,7 @@ def compacted_events_are_reported_as_a_gap(c):
     c.nodes[NODE].kill()
     c.nodes[NODE].start()
     e.until("event=missed")
-    wait_for("a sentence", SECONDS, lambda: "holdfast ls" in e.told())
+    wait_for("a message that suggests holdfast ls", SECONDS, lambda: "holdfast ls" in e.told())
     cycle(c, "again")
     e.until("released path=again")
     equal(e.end(), 130, "after a gap in the log")
@@ -183,7 +183,7 @@ def events_require_permission(t):
     web = Events(t, "--cluster", c.addresses(), "--tls", c.tls("client/web"))
     denied = subprocess.run([t.program("holdfast"), "events", "--cluster", c.addresses(), "--tls",
                              c.tls("client/none")], capture_output=True, text=True, timeout=SECONDS, check=False)
-    equal((denied.returncode, denied.stdout), (77, ""), f"who may see nothing: {denied.stderr}")
+    equal((denied.returncode, denied.stdout), (77, ""), f"a client without read permission: {denied.stderr}")
     m = c.mount("a", options="allow_other,ttl=10m,timeout=60s")
     shutil.copy(t.program("holdfast"), t.directory)
     above = t.directory

@@ -74,14 +74,14 @@ def slots_limit_concurrent_reboots(c, fleet):
     first = fleet.before("web-1")
     equal(first.status, 200, f"the first machine: {first}")
     check(85000000 < first.json["expires_in_ms"] <= 86400000, f"for a day: {first}")
-    check("web-1" in refused(fleet.before("b"), 409, "held", "the second"), "who has the slot")
+    check("web-1" in refused(fleet.before("b"), 409, "held", "the second"), "the error does not name the holder")
     again = fleet.before("web-1")
-    equal((again.status, again.json["token"]), (200, first.json["token"]), "it asks again")
+    equal((again.status, again.json["token"]), (200, first.json["token"]), "status and token of a retry")
     equal(fleet.steady("b"), False, "another one that has no slot")
     refused(fleet.before("b"), 409, "held", "that gave nothing back")
     shown = c.cli_json("show", "fleetlock/default")["holds"][0]
     check("web-1" in shown["owner"] and shown["note"] == "reboots", f"as operators see it: {shown}")
-    equal((fleet.steady("web-1"), fleet.steady("web-1")), (True, False), "it is back, and says so twice")
+    equal((fleet.steady("web-1"), fleet.steady("web-1")), (True, False), "results of a release and its retry")
     token = fleet.before("b").json["token"]
     c.cli("break", "fleetlock/default", "--token", token)
     equal(fleet.before("c").status, 200, "the second never came back: an operator ends that")
@@ -109,14 +109,14 @@ def lower_limit_keeps_held_slots(c, fleet, options, nodes):
     there = Fleet(fewer, basic("fleet"))
     token = fleet.before("a", "web").json["token"]
     again = there.before("a", "web")
-    equal((again.status, again.json.get("token")), (200, token), f"asks again there: {again}")
+    equal((again.status, again.json.get("token")), (200, token), f"retry with a lower limit: {again}")
     for name in ("a", "b"):
         equal(there.steady(name, "web"), True, name)
     equal(there.before("d", "web").status, 200, "the second of two")
     refused(there.before("e", "web"), 409, "held", "the third of two")
     for name in ("c", "d"):
         equal(there.steady(name, "web"), True, name)
-    equal(fewer.process.end(), 0, "a clean end")
+    equal(fewer.process.end(), 0, "exit status")
 
 
 def slot_survives_a_lost_response(bench, fleet, options):
@@ -132,16 +132,16 @@ def slot_survives_a_lost_response(bench, fleet, options):
     body = json.dumps(machine("a")).encode()
     head = "".join(f"{k}: {v}\r\n" for k, v in {**PROTOCOL, **basic("fleet"), "Host": "x"}.items())
     s.sendall(f"POST /fleetlock/v1/pre-reboot HTTP/1.1\r\n{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
-    wait_for("the cluster's answer", 60, lambda: bench.relay.held)
+    wait_for("the cluster's response", 60, lambda: bench.relay.held)
     behind.process.kill()
     bench.relay.let_go()
-    equal(read_answer(s), None, "no answer")
+    equal(read_answer(s), None, "response to the interrupted request")
     s.close()
     refused(fleet.before("b"), 409, "held", "the slot is given")
     # A reboot takes longer than any session lasts.
     wait_for("the end of the gateway's session", 60, lambda: live() < sessions, 0.5)
     refused(fleet.before("b"), 409, "held", "the slot outlives the session")
-    equal(fleet.before("a").status, 200, "the machine asks again, elsewhere")
+    equal(fleet.before("a").status, 200, "status of a retry at another gateway")
     equal(fleet.steady("a"), True, "it is back")
     equal(fleet.before("b").status, 200, "the next one")
     equal(fleet.steady("b"), True, "is back, too")
@@ -200,7 +200,7 @@ def main(t):
     slot_survives_a_lost_response(bench, fleet, options)
     counted = 'holdfast_gateway_requests_total{call="pre_reboot",status="409"}'
     check(counted in g.get("/metrics").body.decode(), "its calls are counted")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

@@ -108,7 +108,7 @@ def mount_holders_are_named(t, c, m):
             s.size(80, 24)
             s.type("h")
             s.wait("the help", lambda s: not s.shrinking and "quit" in s.text() and "any key" in s.line(-1))
-            check("…" not in "".join(s.text().splitlines()[3:]), f"the help is cut off: {s.text()}")
+            check("…" not in "".join(s.text().splitlines()[3:]), f"the help is truncated: {s.text()}")
         check("backup.py" not in c.cli("top").stdout + c.cli("ls").stdout, "output to a pipe has changed")
     with running(*as_user(UNLISTED_UID), "flock", m.path("unlisted"), "cat"):
         equal(names(listed(c, "unlisted")), (str(UNLISTED_UID), "flock"), "a user without a name")

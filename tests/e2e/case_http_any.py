@@ -56,7 +56,7 @@ def first_free_lock_is_granted(g, h):
     check(refused.json["expires_at"] < g.get("/locks/a/1").json["expires_at"], f"the soonest: {refused}")
     refused = take(g, names, "late", wait=0.2)
     equal((refused.status, refused.json["lock_id"]), (409, "a/2"), "after a wait")
-    equal(n_queued(g, "a/0"), 0, "who waits yet")
+    equal(n_queued(g, "a/0"), 0, "remaining waiters")
     equal(take(g, ["a/0", "a/1"], "shares", mode="shared").status, 409, "a shared one of exclusive ones")
     for i, name in enumerate(names):
         equal(g.release(name, f"worker-{i}").status, 200, "release")
@@ -87,7 +87,7 @@ def retry_shares_the_waiting_request(g, h):
     wait_queued(g, names, 2)
     equal(g.release("w/1", "other").status, 200, "release")
     answers = [read_answer(s) for s in (first, second)]
-    equal({(a.status, a.json["lock_id"]) for a in answers}, {(200, "w/1")}, "both answers")
+    equal({(a.status, a.json["lock_id"]) for a in answers}, {(200, "w/1")}, "both responses")
     equal(len({a.json["token"] for a in answers}), 1, "tokens")
     wait_queued(g, names, 0)
     first.close()
@@ -214,7 +214,7 @@ def each_name_counts_against_the_rate(c):
     refused = g.get("/locks/r/0")
     problem(refused, 429, "rate", "the next one")
     check(180 < int(refused.headers["retry-after"]) <= 240, f"it waits for what is owed: {refused.headers}")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 def pool_of_64_works(g):
@@ -255,7 +255,7 @@ def main(t):
     route_works_below_level_5(t)
     check(b'requests_total{call="acquire_any",status="200"}' in g.get("/metrics").body, "metrics")
     for x in (g, h):
-        equal(x.process.end(), 0, "a clean end")
+        equal(x.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

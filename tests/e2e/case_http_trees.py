@@ -65,7 +65,7 @@ def lock_inside_blocks_the_tree_lock(g):
 def tree_lock_rejects_a_limit(g):
     for what, body in (("acquire", {"lock_id": TREE}), ("acquire-any", {"lock_ids": ["x", TREE]})):
         answer = problem(g.post(what, {**body, "owner_id": "ops", "ttl": 30, "limit": 2}), 400, "bad-request", what)
-        check("limit" in answer["detail"], f"{what} says why: {answer}")
+        check("limit" in answer["detail"], f"{what}: the error does not mention the limit: {answer}")
 
 
 def tree_lock_blocks_fleetlock_and_terraform(g):
@@ -107,8 +107,8 @@ def second_upgrade_is_refused(g, h):
         answer = problem(h.post(what, {**locks, **body}), 409, "deadlock", what)
         equal((answer["lock_acquired"], answer["owner_id"]), (False, None), what)
         equal(answer.get("lock_id"), "pair" if "lock_ids" in locks else None, what)
-    equal(g.get("/locks/pair").json["n_holds"], 2, "both share it yet")
-    equal(h.get("/locks/other").status, 404, "who has one of several gets no other one")
+    equal(g.get("/locks/pair").json["n_holds"], 2, "shared holds after the refused upgrades")
+    equal(h.get("/locks/other").status, 404, "status of the pool's other lock")
     equal(h.release("pair", "two").status, 200, "the second gives up")
     equal(read_answer(first).status, 200, "the first has it alone")
     first.close()
@@ -125,7 +125,7 @@ def upgrade_stays_queued_after_expiry(g, h):
         s.sendall(request("POST", "/locks/" + what, {**locks, "owner_id": "one", "ttl": 30, "wait": 30}))
         wait_for("the wait", 60, lambda: h.get("/locks/pair").json["waiters"] == 1)
         wait_for("the end of its lease", 60, lambda: h.get("/locks/pair").json["n_holds"] == 1)
-        wait_for("it to wait anew", 60, lambda: h.get("/locks/pair").json["waiters"] == 1)
+        wait_for("the request to be queued again", 60, lambda: h.get("/locks/pair").json["waiters"] == 1)
         equal(h.release("pair", "two").status, 200, "release")
         answer = read_answer(s)
         equal(answer.status, 200, f"{what}: {answer}")
@@ -148,7 +148,7 @@ def main(t):
     wait_for("the level of tree locks", 60, lambda: c.cli_json("status")["level"] >= 3, 0.1)
     all_of_it(g, h)
     for x in (g, h):
-        equal(x.process.end(), 0, "a clean end")
+        equal(x.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 from two_hosts import mount_pair, run_checks, start_cluster, try_lock  # noqa: E402
 
 
-def hard_link_stays(a, b):
+def hard_link_outlives_the_original_name(a, b):
     a.write("old", b"precious")
     a.run("os.link('old', 'new'); os.unlink('old')")
     check("token" not in b.report("new"), "the new name is a lease")
@@ -50,7 +50,7 @@ def successor_of_open_file_is_writable(a, b):
     equal(b.read("pid"), b"second", "the successor")
 
 
-def replaced_while_read(a, b):
+def replaced_file_stays_readable(a, b):
     a.write("leader", b"db1\n")
     fd = b.open("leader", os.O_RDONLY)
     start = os.read(fd, 2)
@@ -59,14 +59,14 @@ def replaced_while_read(a, b):
     equal(start + os.read(fd, 4096), b"db1\n", "the contents of the replaced file")
 
 
-def removed_before_read(a, b):
+def removed_file_stays_readable(a, b):
     a.write("claim", b"host-a 4711\n")
     fd = b.open("claim", os.O_RDONLY)
     a.unlink("claim")
     equal(os.read(fd, 4096), b"host-a 4711\n", "the contents of the removed file")
 
 
-def append_beyond_limit(a, _):
+def append_beyond_limit_fails_with_efbig(a, _):
     a.write("full", b"x" * 16384)
     fd = a.open("full", os.O_WRONLY | os.O_APPEND)
     expect_errno(errno.EFBIG, lambda: os.write(fd, b"y"), "append beyond 16 KiB")
@@ -92,7 +92,7 @@ def inode_numbers_fit_a_double(a, b):
     check(max(numbers) < 2**53, f"inode number {max(numbers)} is not below 2^53")
 
 
-def created_file_exists_at_once(a, b):
+def new_file_exists_immediately(a, b):
     fd = a.open("running", os.O_CREAT | os.O_WRONLY)
     equal(os.stat(b.path("running")).st_ino, os.fstat(fd).st_ino, "the inode on the other host")
 
@@ -129,10 +129,11 @@ def expiry(report):
 
 def main(t):
     c = start_cluster(t)
-    both = [hard_link_stays, old_descriptor_cannot_write_successor, removed_name_stays_removed,
-            successor_of_open_file_is_writable, replaced_while_read, removed_before_read, append_beyond_limit,
+    both = [hard_link_outlives_the_original_name, old_descriptor_cannot_write_successor, removed_name_stays_removed,
+            successor_of_open_file_is_writable, replaced_file_stays_readable, removed_file_stays_readable,
+            append_beyond_limit_fails_with_efbig,
             locking_keeps_mtime, inode_numbers_fit_a_double]
-    files = [created_file_exists_at_once, text_outlives_api_lease, holder_writes_after_api_lease]
+    files = [new_file_exists_immediately, text_outlives_api_lease, holder_writes_after_api_lease]
     renewing = c.mount("renewing", options="files,ttl=9s,timeout=60s")
     run_checks((mount_pair(c), both), (mount_pair(c, "files"), both + files), ([renewing] * 2, [renewal_keeps_mtime]))
 

@@ -52,7 +52,7 @@ def old_tokens_stay_valid(a, b):
     b.create("job")
 
 
-def token_by_descriptor(a, b):
+def descriptor_reports_the_new_token(a, b):
     a.create("job")
     first = a.token("job")
     fd = b.open("job", os.O_CREAT | os.O_RDWR)
@@ -117,7 +117,7 @@ def refused_chmod_keeps_the_lock(a, b):
 
 def main(t):
     c = start_cluster(t)
-    both = [token_rises_with_directory_rename, token_rises_with_link, token_by_descriptor]
+    both = [token_rises_with_directory_rename, token_rises_with_link, descriptor_reports_the_new_token]
     run_checks((mount_pair(c), [*both, token_rises_with_rename, old_tokens_stay_valid]),
                (mount_pair(c, "files"), [*both, renamed_lock_ends_with_killed_holder, renamed_lock_stays_after_exit,
                                          plain_rename_publishes_a_file, holder_replaces_its_lock_file,

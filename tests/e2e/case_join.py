@@ -41,7 +41,7 @@ def joined_hosts_share_locks(typist):
     for host in ("a", "b", "c", "web1"):
         typist.type(host, f"set -C; echo mine >/locks/{host} && echo renew 10m >>/locks/{host}")
         typist.refused("web1", f"set -C; echo mine >/locks/{host}", 1, "cannot overwrite")
-    check(typist.type("c", "holdfast status --check") == "", "all is well")
+    check(typist.type("c", "holdfast status --check") == "", "status --check reports a problem")
     said = typist.type("a", "runuser -u nobody -- holdfast doctor || true")
     check("need root" in said and "chown" not in said, f"doctor without root: {said}")
 
@@ -107,7 +107,7 @@ def invalid_joins_are_refused(typist, for_nodes, for_mounts):
     typist.refused("d", for_mounts.replace("a:7101", "nobody:7101"), 69, "/etc/hosts")
     typist.refused("d", "runuser -u nobody -- " + for_mounts, 77, "root")
     check(not os.path.exists(typist.machines["d"].root + "/etc/holdfast/node.conf"), "d has got a node")
-    # As after `apt purge`.
+    # Recreate the state that `apt purge` leaves.
     typist.type("d", "rm -r /etc/holdfast; mkdir -p /etc/holdfast/ca/node-1; touch /etc/holdfast/ca/node-1/tls.crt")
     typist.refused("d", "holdfast cluster create", 1, "/etc/holdfast/ca")
     typist.type("d", "rm -r /etc/holdfast/ca")

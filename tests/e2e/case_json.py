@@ -50,7 +50,7 @@ def judge(value, kind, where):
             return
         kind = kind[:-len(" or null")]
     if kind.startswith("array of "):
-        check(isinstance(value, list), f"{where}: {value!r} is no array")
+        check(isinstance(value, list), f"{where}: {value!r} is not an array")
         for i, item in enumerate(value):
             judge(item, kind[len("array of "):], f"{where}[{i}]")
     elif kind.startswith("object of "):
@@ -59,13 +59,13 @@ def judge(value, kind, where):
     elif kind in PLAIN:
         check(type(value) is PLAIN[kind], f"{where}: {value!r} is no {kind}")
         if kind == "time":
-            check(re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|-", value), f"{where}: {value!r} is no time")
+            check(re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|-", value), f"{where}: {value!r} is not a timestamp")
     else:
         judge_object(value, kind, where)
 
 
 def judge_object(value, shape, where):
-    check(isinstance(value, dict), f"{where}: {value!r} is no object")
+    check(isinstance(value, dict), f"{where}: {value!r} is not an object")
     for name, kind in SHAPES[shape].items():
         if name in value:
             judge(value[name], kind.removeprefix("optional "), f"{where}.{name}")
@@ -121,7 +121,7 @@ def main(t):
     ask("ls", "ls")
     ask("renew", "renew", "jobs/a", "--owner", taken["owner"])
     ask("release", "release", "jobs/a", "--token", taken["token"])
-    equal(waiting.wait(60), 0, "the one who waited")
+    equal(waiting.wait(60), 0, "exit status of the waiter")
     held = ask("lock", "show", "jobs/a")["holds"][0]
     equal(held["session_id"], str(held["session"]), "a session's number")
     ask("break", "break", "jobs/a", "--token", held["token"])

@@ -52,7 +52,7 @@ class Keys:
         """Trigger a key reload as an operator would, and wait for the result."""
         n = len(self.server.requests)
         self.g.process.signal(signal.SIGHUP)
-        wait_for("the keys to be asked for", 60, lambda: len(self.server.requests) > n)
+        wait_for("a request for the keys", 60, lambda: len(self.server.requests) > n)
 
     def unready(self, *words):
         """Wait until /readyz has a reason with these words."""
@@ -111,7 +111,7 @@ def failed_fetch_keeps_the_keys(k, key, other):
         n = len(k.failures())
         k.server.answer(body, status, Location="/elsewhere")
         k.fetch()
-        wait_for("the failure to be told", 60, lambda: len(k.failures()) > n)
+        wait_for("the failure to be logged", 60, lambda: len(k.failures()) > n)
         n = len(k.server.requests)
         problem(k.get(key), 404, "free", f"the last keys, after {status}")
         refused_without_keys(k, other, f"an unknown key, after {status}")
@@ -121,7 +121,7 @@ def failed_fetch_keeps_the_keys(k, key, other):
     n = len(k.records("from", level="info"))
     k.server.answer(gzip.compress(key_set(key).encode()), Content_Encoding="gzip")
     k.fetch()
-    wait_for("the end of the failures to be told", 60, lambda: len(k.records("from", level="info")) > n)
+    wait_for("the recovery to be logged", 60, lambda: len(k.records("from", level="info")) > n)
     # A set that was emptied may be a revocation.
     k.server.answer(key_set())
     k.fetch()
@@ -195,7 +195,7 @@ def keys_are_discovered_from_the_issuer(t, c, key):
     k.g.wait_ready()
     problem(k.g.get("/locks/a", headers=key.bearer(issuer=issuer)), 404, "free", "a good token")
     equal([(path, headers["Authorization"]) for path, headers in server.requests[-2:]],
-          [(configuration, "Bearer first"), ("/certs", None)], "who got the credential")
+          [(configuration, "Bearer first"), ("/certs", None)], "paths and credentials of the requests")
 
 
 def only_remote_servers_use_the_proxy(c):
@@ -216,10 +216,10 @@ def only_remote_servers_use_the_proxy(c):
             thread.start()
             g = Gateway(c, "-" + name, ["--jwks", url, "--issuer", ISSUER, "--audience", "holdfast", "--policy",
                                         os.path.join(c.test.directory, "policy.json")], env=env)
-            wait_for("the failure to be told", 60, lambda: logged(g.process.text(), "next_try_s"))
+            wait_for("the failure to be logged", 60, lambda: logged(g.process.text(), "next_try_s"))
             thread.join(60)
             check(SECRET not in g.process.text(), "the log has the proxy's password")
-            equal(g.process.end(), 0, "a clean end")
+            equal(g.process.end(), 0, "exit status")
         equal(seen[0], ("proxy", b"CONNECT keys.example:443"), "what the proxy saw")
         equal((seen[1][0], seen[1][1][:1]), ("near", b"\x16"), "TLS with the near server")
 
@@ -234,7 +234,7 @@ def main(t):
     gateway_is_not_ready_without_keys(k, key)
     failed_fetch_keeps_the_keys(k, key, other)
     slow_download_delays_only_new_keys(k, key, other)
-    check(SECRET not in k.log() and SECRET not in str(k.g.get("/metrics").body), "the URL's secrets are told")
+    check(SECRET not in k.log() and SECRET not in str(k.g.get("/metrics").body), "the URL's secrets leaked")
     key_server_token_is_sent_and_reloaded(t, c, key)
     keys_are_discovered_from_the_issuer(t, c, key)
     only_remote_servers_use_the_proxy(c)

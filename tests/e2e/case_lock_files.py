@@ -67,7 +67,7 @@ def created_file_stays_locked_by_flock(here, there):
     os.close(os.open(here.path("again"), os.O_CREAT | os.O_EXCL))
     with open(here.path("again"), "rb") as f:  # Java: createNewFile(), then tryLock() of another descriptor.
         fcntl.flock(f, EX | NB)
-        check(is_locked(there, "again"), "a lock of who made the file")
+        check(is_locked(there, "again"), "the creator's lock is not held")
     for name in ("made", "again"):
         os.unlink(here.path(name))
 
@@ -77,7 +77,7 @@ def installed_file_keeps_its_mode(here, there):
     subprocess.run(["install", "-m", "666", "/dev/null", here.path("prepared")], check=True)
     yield "a prepared file is gone", lambda: os.path.exists(there.path("prepared"))
     equal(os.stat(there.path("prepared")).st_mode & 0o777, 0o666, "mode")
-    check(not is_locked(there, "prepared"), "a file that nobody has locked is locked")
+    check(not is_locked(there, "prepared"), "the file is locked before any lock call")
     os.unlink(here.path("prepared"))
 
 
@@ -100,7 +100,7 @@ def next_holder_reads_the_stamp(here, there):
     with open(here.path("stamp"), "ab") as f:
         fcntl.flock(f, EX)
         f.write(b"today\n")
-    check(not is_locked(there, "stamp"), "a lock that was given back")
+    check(not is_locked(there, "stamp"), "the file is locked after the release")
     with open(there.path("stamp"), "rb") as f:
         equal(f.read(), b"today\n", "the stamp")
     os.unlink(here.path("stamp"))
@@ -141,7 +141,7 @@ def existing_lock_file_opens_without_o_creat(here, there):
     with open(here.path("exists"), "a", encoding="utf-8") as f:
         fcntl.flock(f, EX)
         check(os.path.exists(there.path("exists")), "a lock that is held")
-    check(not is_locked(there, "exists"), "a lock that was given back")
+    check(not is_locked(there, "exists"), "the file is locked after the release")
     os.unlink(there.path("exists"))
 
 

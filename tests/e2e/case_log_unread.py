@@ -53,7 +53,7 @@ def probe(node):
     """Imitate a load balancer's health check on the wrong port."""
     with socket.create_connection((node.host, node.client_port), timeout=60) as s:
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
-        equal(s.recv(100), b"", "the answer to what is no frame")
+        equal(s.recv(100), b"", "the response to an invalid frame")
 
 
 def main(t):

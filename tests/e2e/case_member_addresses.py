@@ -24,7 +24,7 @@ def move(c, node):
 
 
 def reason(node, *words):
-    return wait_for(f"node {node.id} to say {words}", 60, lambda: all(
+    return wait_for(f"node {node.id} to report {words}", 60, lambda: all(
         word in (node.status() or {"reason": ""})["reason"] for word in words))
 
 

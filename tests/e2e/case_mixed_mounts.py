@@ -89,7 +89,7 @@ def tree_locks_exclude_the_other_mount(holder, other):
     os.unlink(other.path("tree/job"))
 
 
-def writes_under_flock(holder, other):
+def next_flock_holder_sees_changes(holder, other):
     """The holder of a flock can change its file, and the next holder sees the result."""
     with open(holder.path("counter"), "wb") as f:
         f.write(b"initial content")
@@ -177,7 +177,7 @@ def main(t):
     if has_files_and_trees:
         checks += [small_files_are_shared, tree_locks_exclude_the_other_mount]
     if released.is_at_least(commit, "0.3.0"):
-        checks += [writes_under_flock, renames_under_flock]
+        checks += [next_flock_holder_sees_changes, renames_under_flock]
     c = t.cluster(1)
     versions = {"old": released.with_programs(c, released.programs(commit)), "new": c}
     for nodes in versions.values():

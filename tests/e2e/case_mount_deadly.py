@@ -81,7 +81,7 @@ def main(t):
     for i in innocents:
         i.enough = True
         i.join()
-        check(i.error is None, f"somebody else: {i.error}")
+        check(i.error is None, f"an unrelated caller failed: {i.error}")
     equal(a.try_acquire("held"), None, "what is held")
     os.write(held, b"release")
     os.close(held)

@@ -150,7 +150,7 @@ def is_admitted_without_key(cli, m, uid):
                           capture_output=True, check=False, timeout=60).returncode == 0
 
 
-def upgrade_under_jobs(t, old, version):
+def running_jobs_survive_an_upgrade(t, old, version):
     c = t.cluster(3, tls=True, options=STABLE_LEADER).start()
     m, program = mount_release(t, c, old, f"tls-{version}", c.addresses(), f"{OPTIONS},tls={c.tls('mount/a')}")
     new_cli = public_copy(t, t.program("holdfast"), "holdfast")
@@ -225,7 +225,7 @@ def main(t):
         equal(node.process.end(), 0, "exit status of the node")
         shutil.rmtree(node.data)
         upgrade(t, c, old, f"local-{version}", "local", f"{OPTIONS},data={t.directory}/local-{version}")
-        upgrade_under_jobs(t, old, version)
+        running_jobs_survive_an_upgrade(t, old, version)
     upgrade_under_detached_calls(t, released.programs(released.RELEASES["0.3.0"]))
 
 

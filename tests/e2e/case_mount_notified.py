@@ -90,7 +90,7 @@ def main(t):
         blocked += sits_in_mount(pid)
         c.nodes[1].process.cont()
         before = [maker.n for maker in makers]
-        wait_for("everybody to go on", PATIENCE_S, lambda n=before: all(
+        wait_for("all callers to resume", PATIENCE_S, lambda n=before: all(
             maker.n > old or maker.error for maker, old in zip(makers, n)))
     for maker in makers:
         maker.enough = True

@@ -39,7 +39,7 @@ def main(t):
         time.sleep(0.3)
         return node.wait_ready()["reads"] == before
 
-    wait_for("the mount to ask no more", 60, is_quiet)
+    wait_for("the mount to stop sending requests", 60, is_quiet)
     equal(len(os.listdir(m.dir)), LOCKS, "locks")
     for fd in fds:
         os.close(fd)

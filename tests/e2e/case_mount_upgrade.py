@@ -67,7 +67,7 @@ def upgrade_keeps_locks_and_waiters(program, directory, read_log):
         equal(len(rejected), 2, "log entries about a rejected program")
         os.write(lease, b"release")
         os.close(lease)
-        equal(subprocess.run(["flock", "-n", path, "true"], check=False).returncode, 1, "somebody else's try")
+        equal(subprocess.run(["flock", "-n", path, "true"], check=False).returncode, 1, "a competing flock")
         fcntl.flock(held, fcntl.LOCK_UN)
         equal(waiter.stdout.readline(), "locked\n", "the waiter")
         equal(waiter.wait(60), 0, "its exit status")
@@ -88,7 +88,7 @@ def mount_on_the_working_directory_upgrades(program, source):
     install(program)
     os.kill(pid, signal.SIGUSR2)
     restarts(directory, 1)
-    check(is_new(pid), "the old program goes on with a mount that was made from within")
+    check(is_new(pid), "a mount started inside its mount point was not upgraded")
     unmount(directory)
 
 
@@ -111,13 +111,13 @@ def upgrade_signal_during_startup_is_safe(program, c):
             with open(f"/proc/{keeper.pid}/status", encoding="utf-8") as f:
                 blocked = dict(line.split(":", 1) for line in f)["SigBlk"]
             return int(blocked, 16) & 1 << signal.SIGUSR2 - 1
-        wait_for("it to know the signal", 60, knows)
+        wait_for("the supervisor to block SIGUSR2", 60, knows)
         install(program)
         keeper.send_signal(signal.SIGUSR2)
         c.nodes[1].process.cont()
         wait_for("the mount", 60, lambda: is_mounted(os.path.abspath("early")))
         restarts("early", 1)
-        check(is_new(keeper.pid), "the old program goes on where it was told early")
+        check(is_new(keeper.pid), "SIGUSR2 during startup did not upgrade the mount")
 
 
 def hung_upgrade_check_loses_no_lock(program, source):

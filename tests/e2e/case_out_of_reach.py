@@ -18,7 +18,7 @@ def outages(gateway, address):
 
 def check_logged_once(gateway, address, keyword):
     """Check that the gateway logs the outage once, with this keyword."""
-    reasons = wait_for(f"{gateway.name} to say why", 60, lambda: outages(gateway, address))
+    reasons = wait_for(f"{gateway.name} to log the outage", 60, lambda: outages(gateway, address))
     equal(len(reasons), 1, "lines of one reason")
     check(keyword in reasons[0], f"{gateway.name}: '{keyword}' in {reasons[0]}")
 
@@ -54,7 +54,7 @@ def main(t):
         check_not_ready(gateway, address, keyword)
     c.nodes[2].start()
     c.nodes[3].start()
-    wait_for("the end to be told", 60, lambda: logged(gateways[-1].process.text(), "after_s", level="warn"))
+    wait_for("the recovery to be logged", 60, lambda: logged(gateways[-1].process.text(), "after_s", level="warn"))
     gateways[-1].wait_ready()
 
 

@@ -67,7 +67,7 @@ def nested(b, name, outer, waited_for, inner):
     finish(waiter, f"the waiter of {name}")
 
 
-def passed_once(b, name, reader, writer, waited_for):
+def overtaking_backs_off(b, name, reader, writer, waited_for):
     """After one reader has passed the writer, no other does for twice the length of the first job."""
     job_seconds = 4
     first = b.shell(f"{reader} sh -c 'echo; read line'", b.a, name)
@@ -107,13 +107,13 @@ def empty_directory_does_not_block_a_tree_lock(b):
            "a tree with an empty directory")
 
 
-def inside_own_tree(b, name, script, message):
+def lock_in_own_tree_fails(b, name, script, message):
     process = b.shell(script, b.a, name)
     _, err = process.communicate("", SECONDS)
     check(process.returncode != 0 and message in err, f"{name}: status {process.returncode}, {err}")
 
 
-def own_process(b, kind):
+def fcntl_in_own_tree_fails_with_edeadlk(b, kind):
     os.mkdir(b.b.path(kind))
     done = subprocess.run([sys.executable, "-c", INSIDE_OWN_TREE, b.a.path(kind), kind], timeout=SECONDS, check=False)
     equal(done.returncode, 0, f"fcntl inside the process's own tree {kind}")
@@ -124,7 +124,8 @@ def other_child_waits(b):
     script = "exec 9>.holdfast; flock 9; flock job echo granted 9>&- & read line; flock -u 9; wait $!"
     process = b.shell(script, b.a, "child")
     b.wait_queued("child/job")
-    inside_own_tree(b, "clock", "flock .holdfast flock job true", "Resource deadlock avoided")  # Its check is later.
+    # This request's deadlock check runs after the child's, so the child has been checked when it fails.
+    lock_in_own_tree_fails(b, "clock", "flock .holdfast flock job true", "Resource deadlock avoided")
     finish(process, "a child without the descriptor")
 
 
@@ -138,15 +139,15 @@ def main(t):
         (nested, "fcntl", "flock -s f", "f", f'{sys.executable} -c "{LOCKF_SHARED}" f'),
         (nested, "flock-in-run", f"{b.run} outer --", ".holdfast", "flock inner true"),
         (nested, "run-in-flock", "flock outer", ".holdfast", f"{b.run} inner -- true"),
-        (passed_once, "once-shared", f"{b.run} --shared f --", "flock f", "f"),
-        (passed_once, "once-tree", f"{b.run} job$$ --", "flock .holdfast", ".holdfast"),
-        (passed_once, "once-pool", f"{b.run} --any p q --", f"{b.run} p q --", "p"),
+        (overtaking_backs_off, "once-shared", f"{b.run} --shared f --", "flock f", "f"),
+        (overtaking_backs_off, "once-tree", f"{b.run} job$$ --", "flock .holdfast", ".holdfast"),
+        (overtaking_backs_off, "once-pool", f"{b.run} --any p q --", f"{b.run} p q --", "p"),
         (two_tree_waiters_cause_no_deadlock,),
         (empty_directory_does_not_block_a_tree_lock,),
-        (inside_own_tree, "under-run", f"{b.run} --tree . -- flock job true", "Resource deadlock avoided"),
-        (inside_own_tree, "run-under", f"flock .holdfast {b.run} job -- true", "would wait for itself"),
-        (own_process, "flock"),
-        (own_process, "lease"),
+        (lock_in_own_tree_fails, "under-run", f"{b.run} --tree . -- flock job true", "Resource deadlock avoided"),
+        (lock_in_own_tree_fails, "run-under", f"flock .holdfast {b.run} job -- true", "would wait for itself"),
+        (fcntl_in_own_tree_fails_with_edeadlk, "flock"),
+        (fcntl_in_own_tree_fails_with_edeadlk, "lease"),
         (other_child_waits,),
     ]
     with concurrent.futures.ThreadPoolExecutor(len(cases)) as pool:

@@ -266,7 +266,7 @@ def implicit_directory_stays_after_chmod_or_chown(a, b):
           "their attributes")
 
 
-def naming_changes_ctime_but_not_mtime(a, b):
+def link_rename_and_unlink_change_ctime_but_not_mtime(a, b):
     a.write("file", b"text")
     a.mkdir("directory")
     a.write("directory/entry", b"text")
@@ -293,7 +293,7 @@ def main(t):
     c.gateway = Gateway(c, options=("--no-auth", "--tls", c.tls("client/gateway"))).wait_ready()
     common = [cli_needs_the_permission_of_flock, new_entries_inherit_the_group, user_waits_for_http_holder,
               user_waits_for_run, directory_owner_waits_for_http_holder, implicit_directory_stays_after_chmod_or_chown,
-              naming_changes_ctime_but_not_mtime, former_owner_cannot_change_the_mode]
+              link_rename_and_unlink_change_ctime_but_not_mtime, former_owner_cannot_change_the_mode]
     names = [name_descriptor_cannot_reach_private_file, name_descriptor_cannot_reach_private_lease,
              name_descriptor_gets_the_access_of_its_opener, file_belongs_to_its_writer,
              shared_holder_cannot_release_run]

@@ -11,7 +11,7 @@ from cluster import check, run_case, wait_for  # noqa: E402
 from proxy import Relay  # noqa: E402
 from wire import Failure  # noqa: E402
 
-# Node 1 does not step down while it is cut off.  It is also slow to vote, so node 2 does not wait for it.
+# Node 1 does not step down while it is partitioned.  It is also slow to vote, so node 2 does not wait for it.
 OPTIONS = {1: ("--election-timeout-ms", "60000"), 2: ("--bootstrap",), 3: ()}
 
 

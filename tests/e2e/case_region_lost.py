@@ -53,7 +53,7 @@ def main(t):
             regions.type("w1", "touch /tmp/resume")
             equal(begun.wait(60), 1, "exit status")
             output.seek(0)
-            check("w2:7100" in output.read(), "it does not say why")
+            check("w2:7100" in output.read(), "the output does not name w2:7100")
         regions.type("w2", "systemctl start holdfastd")
         regions.type("w1", f"holdfast cluster take-over --yes --wait 10m & "
                            f"until [ -e {DATA}/new-cluster/meta.db ]; do sleep 0.1; done; kill -9 $!")
@@ -64,7 +64,7 @@ def main(t):
         said = regions.type("w1", AT_EACH_STEP % (deadly, TAKE_OVER, DATA))
         equal(regions.type("w2", "cat ended"), "79\n", "exit status of 'holdfast run', whose lock is free now")
         regions.type("w1", "set -C; echo mine >/locks/held")
-        equal(regions.token("w1", "long"), long, "token of a lease that goes on")
+        equal(regions.token("w1", "long"), long, "token of a surviving lease")
         check(regions.token("w1", "held") > int(regions.type("w2", "cat token")), "the token of a lock went down")
 
         regions.type("w2", commands(said)[0])

@@ -49,7 +49,7 @@ class QuietBench(Bench):
         return after["applied_index"] - before["applied_index"] if before["term"] == after["term"] else None
 
 
-def two_entries(bench):
+def uncontended_run_costs_two_log_entries(bench):
     """Each form of an uncontended run costs two log entries."""
     path = bench.mount.path
     for words, user in (((path("a"),), {}), ((path("a"),), NOBODY), ((path("a"), path("b")), NOBODY),
@@ -60,7 +60,7 @@ def two_entries(bench):
         equal(bench.counts()[:2], (0, 0), "holds and waiters after the run")
 
 
-def reported_as_release(bench):
+def finished_run_emits_a_release_event(bench):
     """Subscribers see a release."""
     events = Process(bench.t, "events", [bench.program, "events", *bench.by_name])
 
@@ -102,7 +102,8 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = QuietBench(t)
-    for part in (two_entries, reported_as_release, retry_finds_the_first_session):
+    for part in (uncontended_run_costs_two_log_entries, finished_run_emits_a_release_event,
+                 retry_finds_the_first_session):
         part(bench)
 
 

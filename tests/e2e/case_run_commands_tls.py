@@ -7,7 +7,8 @@ import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from case_run_commands import NOBODY, QuietBench, reported_as_release, two_entries  # noqa: E402
+from case_run_commands import (NOBODY, QuietBench, finished_run_emits_a_release_event,  # noqa: E402
+                               uncontended_run_costs_two_log_entries)
 from cluster import equal, run_case  # noqa: E402
 from wire import Client, decode, field, one  # noqa: E402
 
@@ -58,7 +59,8 @@ def main(t):
     t.need_root()
     t.need_fuse()
     bench = QuietBench(t, tls=True)
-    for part in (two_entries, reported_as_release, acquire_checks_directory_permissions,
+    for part in (uncontended_run_costs_two_log_entries, finished_run_emits_a_release_event,
+                 acquire_checks_directory_permissions,
                  retried_open_gets_the_first_session):
         part(bench)
 

@@ -116,22 +116,22 @@ def descendants_keep_the_lock(bench):
                     for name, script in scripts.items()}.items():
         pid = int(p.stdout.readline())
         said = p.stderr.readline()  # Arrives after more than one TTL.
-        check(all(mentions(said, word) for word in (pid, "sleep", "sh")), f"what run said: {said}")
+        check(all(mentions(said, word) for word in (pid, "sleep", "sh")), f"stderr of run: {said}")
         check(not bench.is_free(name) and p.poll() is None, "the lock of a command that left something")
         p.send_signal(signal.SIGUSR1)  # Forwarded only to the command.
         os.kill(pid, signal.SIGKILL)
         equal(p.wait(SECONDS), 3 if name == "left-child" else 130, "exit code")
         check(bench.is_free(name), "the lock when all have ended")
-        equal(p.stderr.read(), "", "what else run said")
+        equal(p.stderr.read(), "", "remaining stderr of run")
 
     def end_ms():
         return boot_ns() / 1e6 + int(bench.b.read("unread")["remaining_ms"])
 
     # run also has a message to print, but cannot write it.
     before = end_ms()
-    wait_for("it to be kept for longer", SECONDS, lambda: end_ms() > before + 4000, 0.2)
+    wait_for("the lease to be extended", SECONDS, lambda: end_ms() > before + 4000, 0.2)
     os.kill(int(unread.stdout.readline()), signal.SIGKILL)
-    equal(unread.wait(SECONDS), 0, "exit code of one whose words nobody reads")
+    equal(unread.wait(SECONDS), 0, "exit code of a run whose messages are not read")
     for end in pipe:
         os.close(end)
 
@@ -164,7 +164,7 @@ def terminating_signals_reach_all_descendants(bench):
     wait_for("the command's end", SECONDS, lambda: state(pids["command"]) == "gone")
     check(not bench.is_free("told"), "the lock when the command has ended")
     p.send_signal(signal.SIGHUP)  # Signal the remaining processes.
-    wait_for("them to hear that", SECONDS,
+    wait_for("the descendants to receive the second SIGHUP", SECONDS,
              lambda: all(log.lines().count(f"{who} SIGHUP") == 2 for who in ("child", "daemon")))
     for who in ("child", "daemon"):
         os.kill(pids[who], signal.SIGKILL)
@@ -193,10 +193,10 @@ def nested_command_is_signaled_once(bench):
     for name in ("SIGHUP", "SIGTERM"):
         p.send_signal(getattr(signal, name))
         log.wait(f"command {name}")
-    check(not bench.is_free("outer") and not bench.is_free("inner"), "locks of a command that goes on")
+    check(not bench.is_free("outer") and not bench.is_free("inner"), "a running command lost a lock")
     os.kill(pid, signal.SIGKILL)
     equal(p.wait(SECONDS), 129, "exit code of the shell between them")
-    equal(log.lines(), [f"command {pid}", "command SIGHUP", "command SIGTERM"], "what the command heard")
+    equal(log.lines(), [f"command {pid}", "command SIGHUP", "command SIGTERM"], "the command's signal log")
 
 
 def inherited_children_are_ignored(bench):
@@ -212,7 +212,7 @@ def inherited_children_are_ignored(bench):
     p.terminate()
     equal(p.wait(SECONDS), 143, "exit code")
     wait_for("the unrelated process to sleep", SECONDS, lambda: state(stranger) not in ("R", "D"))
-    equal((state(stranger), state(own)), ("S", "gone"), "a stranger and a child")
+    equal((state(stranger), state(own)), ("S", "gone"), "states of an unrelated process and a child")
     os.kill(stranger, signal.SIGKILL)
 
 
@@ -233,7 +233,7 @@ def loss_signals_all_descendants(bench):
     for p, left in ((frozen, pid), (deaf, 2)):
         equal(p.wait(SECONDS), 79, "exit code")
         loss, rest = p.stderr.readline(), p.stderr.readline()  # Other processes keep the pipe open.
-        check("operator" in loss and mentions(rest, left), f"what run said: {loss}{rest}")
+        check("operator" in loss and mentions(rest, left), f"stderr of run: {loss}{rest}")
     wait_for("the kernel to kill what was frozen", SECONDS, lambda: os.waitpid(pid, os.WNOHANG)[0] == pid)
     for who in ("child", "daemon"):
         os.kill(pids[who], signal.SIGKILL)
@@ -253,7 +253,7 @@ def command_only_ignores_descendants(bench):
     log.wait(*(f"{who} SIGTERM" for who in pids))
     os.kill(pids["command"], signal.SIGKILL)
     equal(p.wait(SECONDS), 79, "exit code")
-    equal([line for line in log.lines() if "SIGHUP" in line], ["command SIGHUP"], "who heard SIGHUP")
+    equal([line for line in log.lines() if "SIGHUP" in line], ["command SIGHUP"], "recipients of SIGHUP")
     for who in ("child", "daemon"):
         os.kill(pids[who], signal.SIGKILL)
 
@@ -274,14 +274,14 @@ def ctrl_c_is_delivered_once(bench):
         log.wait("child SIGINT", "command SIGINT")
         if name == "ends":
             log.wait("daemon SIGINT")
-            check(not bench.is_free(name), "the lock of those who go on after Ctrl-C")
+            check(not bench.is_free(name), "the lock is free although processes survived Ctrl-C")
         for one in pids.values():
             os.kill(one, signal.SIGKILL)
         equal(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), 130 if name == "ends" else 137, "exit code")
         os.close(fd)
         heard = ["child", "command"] + (["daemon"] if name == "ends" else [])
         equal(sorted(line for line in log.lines() if "SIG" in line), [f"{who} SIGINT" for who in heard],
-              f"who heard Ctrl-C that the command {name}")
+              f"recipients of a Ctrl-C that the command {name}")
 
 
 def main(t):

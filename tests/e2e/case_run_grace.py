@@ -44,7 +44,7 @@ def check_order(what, holder, alive_path, other):
     check(alive < granted, f"{what}: granted while the old holder was running")
 
 
-def killed_before_grant(bench):
+def descendants_are_killed_before_the_next_grant(bench):
     """Every form of run kills a descendant that ignores SIGTERM, even after the command has exited."""
     forms = {"plain": [], "at-least": ["--at-least", "1s"], "shared": ["--shared"], "semaphore": ["-n", "2"],
              "any": ["--any"], "command-only": ["--command-only"], "full-stderr": []}
@@ -129,7 +129,8 @@ def grace_starts_at_the_deadline(bench):
 
 
 def main(t):
-    try_all(t, killed_before_grant, reconnect_holds_until_the_command_exits, grace_does_not_delay_a_release,
+    try_all(t, descendants_are_killed_before_the_next_grant, reconnect_holds_until_the_command_exits,
+            grace_does_not_delay_a_release,
             session_ttl_includes_the_default_grace, break_kills_the_command, grace_starts_at_the_deadline)
 
 

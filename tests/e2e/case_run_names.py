@@ -157,7 +157,7 @@ def path_on_a_missing_mount_is_refused(bench):
         bench.refused(78, "pass --cluster", name)
         bench.code(0, "--cluster", bench.cluster.addresses(), name, "--", "true")
     bench.variables.pop()
-    # Ordinary files do not get in the way: a lock is often named after the script that it protects.
+    # Ordinary files do not conflict with lock names: a lock is often named after the script that it protects.
     os.symlink(bench.program, os.path.join(bench.home, "deploy"))
     bench.code(0, "deploy", "mnt/job", "--", "true")
 

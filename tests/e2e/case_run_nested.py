@@ -24,7 +24,7 @@ def refused(bench, code, outer, inner, *words, more=()):
     done = run_in(bench, code, outer, inner, *more)
     equal(done.stdout, "", f"what {inner} in {outer} ran")
     for word in (ITSELF, *words):
-        check(mentions(done.stderr, word), f"{inner} in {outer} does not say '{word}': {done.stderr}")
+        check(mentions(done.stderr, word), f"{inner} in {outer} does not mention '{word}': {done.stderr}")
 
 
 def granted(bench, outer, inner, *more):
@@ -41,7 +41,7 @@ def same_lock_is_refused(bench):
     # With an explicit wait limit, the result is the same as when that limit expires.
     for wait in ("0", "1h"):
         refused(bench, 75, [job], ["--wait", wait, job])
-    equal(run_in(bench, 9, [job], ["--wait", "1h", "--quiet", "-E", "9", job]).stderr, "", "what --quiet says")
+    equal(run_in(bench, 9, [job], ["--wait", "1h", "--quiet", "-E", "9", job]).stderr, "", "stderr with --quiet")
     refused(bench, 2, ["--at-least", "1s", job], [job])
 
 

@@ -99,7 +99,7 @@ def gateway_denies_both_forms(t, c, policy):
     for name in (COMPOSED, APART):
         problem(g.acquire(name, "me", headers=headers), 403, "forbidden", f"gateway: {name!a}")
     equal(g.acquire("jobs/caf", "me", headers=headers).status, 200, "gateway: jobs/caf")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
     for name, encoding, text, why in (("2", "utf-16", keys, "UTF-16"),
                                       ("3", "utf-8", keys.replace("]", ",]"), "comma")):

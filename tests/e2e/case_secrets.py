@@ -181,9 +181,9 @@ def main(t):
     keys.answer("no", status=500)
     for g in gateways:
         g.process.signal(1)  # SIGHUP reloads the keys.
-    wait_for("a key server that fails to be told of", 60, lambda: all(
+    wait_for("the key server's failure to be logged", 60, lambda: all(
         logged(g.process.text(), "why", "next_try_s") for g in gateways))
-    wait_for("a collector that refuses to be told of", 60,
+    wait_for("the collector's refusal to be logged", 60,
              lambda: logged(gateways[1].process.text(), "url", "why", level="warn"))
     wait_for("spans of all", 60, lambda: {s.service for s in taker.spans} >= {
         "holdfastd", "holdfast-gateway", "mount.holdfast"})

@@ -40,7 +40,7 @@ def methods_follow_the_protocol(g):
     for body in (None, info("id-1")):  # terraform force-unlock, by an operator.
         equal(ask("LOCK", info("id-1")).status, 200, "LOCK")
         forced = ask("UNLOCK", body, basic("operator"))
-        equal((forced.status, forced.json.get("n_broken")), (200, 1), f"UNLOCK by one who may break it: {forced}")
+        equal((forced.status, forced.json.get("n_broken")), (200, 1), f"UNLOCK with break permission: {forced}")
     equal(ask("LOCK", info("id-1")).status, 200, "it was free")
     equal(ask("UNLOCK", info("id-2"), basic("operator")).status, 409, "an operator's error")
     equal(ask("UNLOCK", info("id-1")).json, {"released": True}, "UNLOCK")
@@ -48,7 +48,7 @@ def methods_follow_the_protocol(g):
     for body in (None, {}, info("")):
         equal(ask("POST", info("id-3")).status, 200, "POST")
         equal(ask("DELETE", body).json, {"released": True}, f"DELETE without an ID: {body}")
-    equal(ask("DELETE", None).json, {"released": False}, "DELETE of what nobody holds")
+    equal(ask("DELETE", None).json, {"released": False}, "DELETE of a free lock")
 
     token = g.acquire("terraform/eu/prod", "by-hand", headers=ann, note="no JSON").json["token"]
     other = ask("LOCK", info("id-4"))
@@ -76,7 +76,7 @@ def main(t):
     options = (*let_in(t, names, operators=["operator"]), *LONG_TIMEOUT)
     g = Gateway(t.cluster(1).start(), options=options).wait_ready()
     methods_follow_the_protocol(g)
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

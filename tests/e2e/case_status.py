@@ -41,7 +41,7 @@ def member_list_comes_from_the_leader(c):
     c.wait_digests_equal()
     for node in c.followers() * 15:
         members = c.cli_json("member", "list", cluster=node.client_address)["members"]
-        check(all(m["match_index"] > 0 for m in members), f"asked node {node.id}: {members}")
+        check(all(m["match_index"] > 0 for m in members), f"members according to node {node.id}: {members}")
     c.cli("member", "add", f"9=127.0.0.1:{c.test.free_port('127.0.0.1')},127.0.0.1:{c.test.free_port('127.0.0.1')}")
     row = c.cli("member", "list").stdout.splitlines()[-1].split()
     check(row[0] == "9" and "unknown" in row, f"a member that never responded: {row}")

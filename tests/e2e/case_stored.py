@@ -36,7 +36,7 @@ class Contents:
     lease: str  # The path of one exclusive lease.
     semaphore: str | None  # The path of a semaphore with a limit of 3 and two holders, if there is one.
     local_token: int  # The local store's lock number N has this token plus N.
-    local_notes: list[str]  # Of the locks 1, 2 and so on.
+    local_notes: list[str]  # The notes of the local store's locks, starting at lock 1.
     local_files: dict[str, bytes] = field(default_factory=dict)
     local_directories: list[str] = field(default_factory=list)
     local_prefix: str = "l"  # The name of a local lock is this prefix and its number.

@@ -53,7 +53,7 @@ def o_excl_acquires_the_tree(a, b):
     itself = watch.watch(b.path(TREE), inotify.DELETE_SELF)
     os.write(fd, b"version 7")
     equal(shown(a), shown(b), "what the two hosts show")
-    equal((b.read(TREE)["host"], b.read(TREE)["note"]), ("one", "version 7"), "who has it")
+    equal((b.read(TREE)["host"], b.read(TREE)["note"]), ("one", "version 7"), "the holder's host and note")
     for name in TREE, "deploy/web/job", "deploy/web/.holdfast", "deploy/web/job.lock":
         check(b.try_acquire(name) is None, f"{name} in the tree")
     expect_errno(errno.EEXIST, lambda: os.mkdir(b.path("deploy/web/job.lock")), "mkdir in the tree")

@@ -38,7 +38,7 @@ class Bench:
         return self.mount.path(name)
 
     def run(self, *words, terminal=subprocess.PIPE):
-        """Hold locks until the process's input ends."""
+        """Start a process that holds locks until it reads a line or EOF from stdin."""
         argv = [self.holdfast, "run", *PATIENT, *words, "--", "sh", "-c", "echo locked; read line"]
         return subprocess.Popen(argv, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=terminal)
 
@@ -75,12 +75,12 @@ def tree_lock_blocks_locks_inside(b):
     check(code == 75 and mentions(why, "deploy"), f"another run: {code}, {why}")
     shown = subprocess.run([b.holdfast, "show", b.path("deploy/web/new")], capture_output=True, text=True, check=False)
     equal(shown.returncode, 66, "show of a free lock in there")
-    check(mentions(shown.stderr, "deploy"), f"what it says: {shown.stderr}")
+    check(mentions(shown.stderr, "deploy"), f"the message does not name the tree: {shown.stderr}")
     with open(b.path("elsewhere"), "w", encoding="utf-8") as f:
         f.write("a file\n")
     code, why = b.try_run("--tree", b.path("deploy/web"))
     equal(code, 75, "a tree in it")
-    equal(b.try_run(b.path("elsewhere"))[0], 0, "a lock beside it")
+    equal(b.try_run(b.path("elsewhere"))[0], 0, "a lock outside the tree")
     equal(b.try_run("--tree", b.mount.dir)[0], 2, "the whole mount")
     link = os.path.join(b.mount.cluster.test.directory, ".holdfast")
     os.symlink(b.path("another"), link)
@@ -92,7 +92,7 @@ def tree_lock_blocks_locks_inside(b):
         code, why = b.try_run("--tree", *map(b.path, words))
         check(code == wanted[0] and wanted[1] in why, f"--tree {words}: {code}, {why}")
     equal(sorted(os.listdir(b.path("deploy"))), [".holdfast", "web"], "the directory")
-    equal(b.mount.read(".holdfast/locks/deploy/.holdfast")["note"], "sh", "who has it")
+    equal(b.mount.read(".holdfast/locks/deploy/.holdfast")["note"], "sh", "the holder's note")
     end(holder)
     fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     os.close(fd)
@@ -116,7 +116,7 @@ def tree_lock_waits_in_order(b):
         equal([process.stdout.read() for process in (tree, later)], ["locked\n"] * 2, "both requests")
         return
     equal(tree.stdout.readline(), "locked\n", "the tree")
-    equal(b.cluster.cli_json("status")["waiters"], 1, "who waits behind it")
+    equal(b.cluster.cli_json("status")["waiters"], 1, "number of waiters")
     end(tree)
     equal(later.stdout.readline(), "locked\n", "the later one")
     end(later)
@@ -158,10 +158,10 @@ def run_names_the_holder(b):
             line = terminal.readline()
             check(all(mentions(line, word) for word in (*named, "sh")), f"{named} and the holder's command: {line}")
             end(holder)
-            equal(waiter.stdout.readline(), "locked\n", "the one who waited")
+            equal(waiter.stdout.readline(), "locked\n", "output of the waiter")
             end(waiter)
             try:
-                equal(terminal.readline(), "", "what else it says")
+                equal(terminal.readline(), "", "remaining terminal output")
             except OSError:  # The terminal was closed.
                 pass
 
@@ -174,9 +174,9 @@ def shared_directory_cannot_be_locked(b):
     os.chmod(b.path("open"), 0o777)
     equal(b.try_run("--tree", b.path("public"))[0], 0, "its owner")
     code, why = b.try_run("--tree", b.path("public"), user=65534)
-    check(code == 77, f"somebody else: {code}, {why}")
+    check(code == 77, f"another user in a sticky directory: {code}, {why}")
     code, why = b.try_run("--tree", b.path("open"), user=65534)
-    check(code == 0, f"where everybody may do all: {code}, {why}")
+    check(code == 0, f"another user in a world-writable directory: {code}, {why}")
 
 
 def main(t):

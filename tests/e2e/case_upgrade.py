@@ -154,7 +154,7 @@ class Kept:
                   "exit of a third acquire of a semaphore of two")
             equal(c.cli_json("status", ok=False)["digests_differ"], False, f"digests_differ, by the {word} status")
         for name, fd in self.files.items():
-            check(not told(fd), f"the holder of {name} was told that it is lost")
+            check(not told(fd), f"the holder of {name} was notified of a lost lock")
 
 
 class Steps:

@@ -327,7 +327,7 @@ struct keeper {
     int records[HOSTS];
     pid_t hosts[HOSTS];
     unsigned n_hosts;
-    unsigned n_users; /* Of each. */
+    unsigned n_users; /* Users per host. */
     unsigned n_killed;
 };
 

@@ -66,7 +66,7 @@ struct worker {
 
 static struct worker workers[WORKERS];
 static const char *directory;
-static uint64_t number; /* Of the sequence. */
+static uint64_t number; /* The number of the current sequence. */
 static uint64_t random_state;
 
 static void die(const char *what)
@@ -242,7 +242,7 @@ static void start_worker(int i)
     adopt_worker(i, pid);
 }
 
-/* Return: false when it hangs. */
+/* Run a step in worker `i`.  Return: false if the worker hangs. */
 static int ask(int i, const struct step *t, struct result *r)
 {
     struct pollfd p = {.fd = workers[i].results[0], .events = POLLIN};

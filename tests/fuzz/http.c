@@ -25,7 +25,7 @@
 
 /* A request that awaits its response. */
 struct pending {
-    uint32_t op; /* Of a command. */
+    uint32_t op; /* The operation, if the request is a command. */
     client_result_cb on_result;
     client_reply_cb on_reply;
     void *arg;

@@ -271,7 +271,7 @@ static void lie_image(struct liar *l)
     buf_deinit(&conf);
 }
 
-/* Send entries or a snapshot as a false leader. LIARS_OUTSIDE never does. */
+/* Send entries or a snapshot as a false leader.  Does nothing in LIARS_OUTSIDE mode. */
 static void lie_as_leader(struct liar *l, bool image)
 {
     if (l->w->liars == LIARS_OUTSIDE)

@@ -62,7 +62,7 @@ def events_are_not_buffered(front, name):
     stream.close()
 
 
-def waits(front, direct, name):
+def waiter_is_granted_through_the_proxy(front, direct, name):
     lock = f"{name}/w"
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         direct.acquire(lock, "holder", ttl=600)
@@ -86,14 +86,14 @@ def head_and_get_share_connections(front):
 
     with concurrent.futures.ThreadPoolExecutor(6) as pool:
         found = sum(pool.map(ask, range(6)), Counter())
-    equal(dict(found), {("HEAD", 200): 40, ("GET", 200): 80}, "answers on shared connections")
+    equal(dict(found), {("HEAD", 200): 40, ("GET", 200): 80}, "responses on shared connections")
 
 
 def proxy_timeout_leaks_no_lock(hasty, direct, name):
     """When the proxy times out a wait, the request leaves the queue and no orphaned lock remains."""
     lock = f"{name}/t"
     direct.acquire(lock, "holder", ttl=600)
-    equal(hasty.acquire(lock, "waiter", wait=600).status, 504, "the proxy's answer")
+    equal(hasty.acquire(lock, "waiter", wait=600).status, 504, "the proxy's status")
     wait_for("the place in the queue to be given up", 60, lambda: direct.get("/locks/" + lock).json["waiters"] == 0)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         def again():
@@ -103,7 +103,7 @@ def proxy_timeout_leaks_no_lock(hasty, direct, name):
         repeating = pool.submit(again)
         direct.release(lock, "holder")
         token = repeating.result().json["token"]
-    equal(direct.get("/locks/" + lock).json["version"], token, "who repeats gets the lock")
+    equal(direct.get("/locks/" + lock).json["version"], token, "the lock's token after the retry")
     equal(direct.release(lock, "waiter").status, 200, "release")
 
 
@@ -185,7 +185,7 @@ def packaged_configurations_work(signer, fronts, tls, direct):
         def all_wait():
             return all(direct.get("/locks/" + lock).json["waiters"] == 1 for lock in locks)
         wait_for("the waiters", 60, all_wait)
-        equal(tls.process.end(), 0, "a clean end")
+        equal(tls.process.end(), 0, "exit status")
         try:
             wait_for("the waiters at the other gateway", 60, all_wait)
         finally:
@@ -193,12 +193,12 @@ def packaged_configurations_work(signer, fronts, tls, direct):
             equal(ended, [], "waits that ended with their gateway")
         for lock in locks:
             direct.release(lock, "holder")
-        equal([w.result().status for w in waiters], [200] * len(locks), "waits that went on at the other gateway")
+        equal([w.result().status for w in waiters], [200] * len(locks), "waits resumed at the other gateway")
 
 
 def graceful_stop_fails_no_request(g, fronts, direct):
     """A graceful gateway stop is invisible to clients.  A killed gateway may fail requests."""
-    ways = {"stopped": lambda: equal(g.process.end(), 0, "a clean end"), "killed": lambda: g.process.kill()}
+    ways = {"stopped": lambda: equal(g.process.end(), 0, "exit status"), "killed": lambda: g.process.kill()}
     for what, end in ways.items():
         storm = Storm(what, fronts, direct)
         try:
@@ -267,7 +267,7 @@ def main(t):
             return
         routes(front, name)
         events_are_not_buffered(front, name)
-        waits(front, direct, name)
+        waiter_is_granted_through_the_proxy(front, direct, name)
         head_and_get_share_connections(front)
 
     with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:

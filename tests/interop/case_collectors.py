@@ -38,11 +38,11 @@ def environment_configures_the_collector(c):
     for gateway in (g, off, bad):
         gateway.wait_ready()
         equal(gateway.get("/locks/a").status, 404, "a read")
-    span = wait_for("spans that nobody asked for by an option", 60, lambda: [s for s in hosted.spans if s.kind == 2])[0]
+    span = wait_for("spans without the --otlp option", 60, lambda: [s for s in hosted.spans if s.kind == 2])[0]
     equal({path for path, _ in hosted.requests}, {"/otlp/v1/traces"}, "a base URL")
     equal({(h["Authorization"], h["Content-Encoding"]) for _, h in hosted.requests}, {(key, "gzip")}, "headers")
     equal([span.resource.get(k) for k in ("service.name", "deployment.environment.name", "service.namespace")],
-          ["locks", "prod", "shop,1"], "who it is")
+          ["locks", "prod", "shop,1"], "resource attributes")
     equal(off.metric("holdfast_gateway_spans_total"), 0, "spans of a gateway whose environment wants none")
     check(re.search(r"level=warn.*OTEL_EXPORTER_OTLP_ENDPOINT", bad.process.text()), "no warning about a variable")
     hosted.close()
@@ -61,7 +61,7 @@ def options_configure_the_collector(t, c):
         header, name = trace(n)
         equal(gateway.get("/locks/a", headers=header).status, 404, "a read")
         collector.wait(name, 2)
-    equal([path for path, _ in hosted.requests][:2], ["/otlp", "/otlp/v1/traces"], "as it stands, then as a base")
+    equal([path for path, _ in hosted.requests][:2], ["/otlp", "/otlp/v1/traces"], "paths tried, in order")
     equal({path for path, _ in custom.requests}, {"/custom"}, "a path that takes spans is left alone")
     wait_for("the collector's remark", 60, lambda: 'why="the quota is used up" rejected=1' in g.process.text())
     with open(file + ".new", "w") as f:

@@ -210,20 +210,20 @@ def cors_admits_only_allowed_origins(t, c):
     asked = {"Origin": app, "Access-Control-Request-Method": "POST", "Access-Control-Request-Headers": "authorization"}
     preflight(g, asked)
     problem(g.call("OPTIONS", "/locks/acquire", headers={**asked, "Origin": other}), 403, "forbidden", "another's")
-    problem(g.call("OPTIONS", "/locks/acquire"), 405, "method", "OPTIONS that is no preflight")
+    problem(g.call("OPTIONS", "/locks/acquire"), 405, "method", "OPTIONS without preflight headers")
     equal(g.get("/locks/jobs/x", headers=bearer).headers["vary"], "Origin", "for caches")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
     g = Gateway(c, "any", (*tokens, "--allow-origin", "*"), env=other_debian.environment(t)).wait_ready()
     preflight(g, asked)
     seen = page(t, g, other, token)
     equal({what for what, x in seen.items() if "error" in x}, {"health", "metrics"}, "closed to '*'")
     equal(seen["events"], ["state", "granted", "ended"], "events")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
     g = Gateway(c, "none", tokens).wait_ready()
     problem(g.call("OPTIONS", "/locks/acquire", headers=asked), 405, "method", "a preflight without the option")
     headers = g.get("/locks/jobs/x", headers={**bearer, "Origin": app}).headers
     equal([x for x in headers if x == "vary" or x.startswith("access-control")], [], "without the option")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
     for options, keyword in ((("--no-auth", "--allow-origin", app), "--no-auth"),
                              ((*tokens, "--allow-origin", "null"), "null"),
                              ((*tokens, "--allow-origin", app + "/login"), app + "/login")):
@@ -262,7 +262,7 @@ def main(t):
     all_query_encodings_match(t, g, url)
     cursors_survive_escaping(g, url)
     numbers_stay_exact(c, g)
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
     cors_admits_only_allowed_origins(t, c)
 
 

@@ -83,7 +83,7 @@ def table(g):
             if not lasts:
                 c.close()
                 c = None
-    check(shared > n / 2, f"only {shared} of {n} answers left their connection to the next request")
+    check(shared > n / 2, f"only {shared} of {n} responses kept their connection open")
     return n
 
 
@@ -123,7 +123,7 @@ def framing(g):
             s.sendall(head + b"\r\n0\r\n\r\n" + body + behind)
             a = read_answer(s)
             if new and what in REFUSED_BY_LIBRARY:
-                equal(a.status, REFUSED_BY_LIBRARY[what], f"{what}: libmicrohttpd's answer: {a}")
+                equal(a.status, REFUSED_BY_LIBRARY[what], f"{what}: libmicrohttpd's response: {a}")
             else:
                 problem(a, 400, "bad-request", what)
             if new and what in JOINED_BY_LIBRARY:
@@ -132,7 +132,7 @@ def framing(g):
             else:
                 equal(a.headers.get("connection"), "close", what)
             try:
-                equal(s.recv(65536), b"", f"{what}: what comes behind the answer")
+                equal(s.recv(65536), b"", f"{what}: data after the response")
             except ConnectionError:
                 pass
     equal(g.get("/locks/t/x").status, 404, "none of them took the lock")
@@ -176,7 +176,7 @@ def pipelined_requests_get_their_responses(g):
 
     def answered(n, what):
         for i in range(n):
-            equal(c.reply("GET").status, 200, f"{what}: answer {i + 1}")
+            equal(c.reply("GET").status, 200, f"{what}: response {i + 1}")
 
     for what, first, *pieces in (("together", 50 * (held + NEXT)), ("cut", held + NEXT[:20], NEXT[20:]),
                                  ("cut, to wait", NEXT + held[:20], held[20:]),
@@ -224,8 +224,8 @@ def idle_timeout_loses_no_response(c):
     for i in range(100):
         equal(observer.get(f"/locks/idle/{i}").status, 200 if answered[i] else 404,
               f"request {i}, answered: {answered[i]}")
-    equal(observer.process.end(), 0, "a clean end")
-    equal(g.process.end(), 0, "a clean end")
+    equal(observer.process.end(), 0, "exit status")
+    equal(g.process.end(), 0, "exit status")
 
 
 def on(c, name, env):
@@ -238,7 +238,7 @@ def on(c, name, env):
     header_limit_is_enforced(g)
     n = table(g)
     version = ".".join(map(str, g.library_version()))
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
     return f"{n} requests on {version}"
 
 

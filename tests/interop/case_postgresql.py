@@ -69,7 +69,7 @@ def writers_need_no_new_privileges(server):
     refused(server.try_psql("SELECT holdfast.set_token('job', 30)", PGUSER="writer").stderr, "42501")
     server.psql("GRANT USAGE ON SCHEMA holdfast TO writer")
     script = ["SELECT holdfast.set_token('job', 30)", "SELECT holdfast.enter('job')", write("30")]
-    equal(server.psql(*script, PGUSER="writer"), "\n30", "token of a program that tells it by itself")
+    equal(server.psql(*script, PGUSER="writer"), "\n30", "token that the program sets explicitly")
     refused(server.try_psql("SELECT holdfast.enter('job')", **token(29)).stderr, OLDER)
     refused(server.try_psql("SELECT holdfast.enter('job')").stderr, NO_TOKEN)
     refused(server.try_psql("SELECT holdfast.fence('report', 'other')", PGUSER="writer").stderr, "42501")
@@ -248,7 +248,7 @@ def dump_preserves_tokens(server):
         else:
             equal((done.returncode, done.stderr), (0, ""), pipe)
     equal(server.psql("SELECT count(*) FROM report", PGDATABASE="copy"), "2", "rows of the copy")
-    # By a role that may only read.
+    # A read-only role can also dump the database.
     server.psql("CREATE ROLE reader LOGIN", PGUSER="postgres")
     server.psql("GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader", "GRANT USAGE ON SCHEMA holdfast TO reader",
                 "GRANT SELECT ON ALL SEQUENCES IN SCHEMA public TO reader")

@@ -119,7 +119,7 @@ class Terraform:
         return " ".join(out.split())  # Terraform wraps lines unpredictably.
 
 
-def locks_at_gateway(t, g):
+def gateway_lock_excludes_other_runs(t, g):
     """With a server that ignores the ID: two concurrent runs, and a run that is killed."""
     states = States(checks_id=False)
     one, two = (Terraform(t, name, states.configuration(g)) for name in ("one", "two"))
@@ -129,9 +129,9 @@ def locks_at_gateway(t, g):
         return answer.json if answer.status == 200 else None
 
     apply = one.start("apply", "-auto-approve")
-    wait_for("the apply to be under way", 60, lambda: one.has("running"))
+    wait_for("the apply to start", 60, lambda: one.has("running"))
     held = holder()
-    equal(json.loads(held["note"])["Operation"], "OperationTypeApply", f"who holds it: {held}")
+    equal(json.loads(held["note"])["Operation"], "OperationTypeApply", f"the holder's operation in {held}")
     out = two.run(1, "apply", "-auto-approve")
     check("already locked: ID=" + held["owner_id"] in out, f"another apply: {out}")
     one.let_finish()
@@ -141,7 +141,7 @@ def locks_at_gateway(t, g):
     check(b"terraform_data" in states.kept["/prod"], "the state is where it belongs")
     equal(states.lock_ids, {held["owner_id"]}, "the lock IDs that the state server received")
     check("No changes" in two.run(0, "plan"), "the other one sees it")
-    equal(holder(), None, "a plan is over")
+    equal(holder(), None, "the holder after a plan")
 
     # A killed run leaves its lock held.
     os.remove(os.path.join(one.directory, "go"))
@@ -170,7 +170,7 @@ def state_is_rejected(t, g):
     states.shutdown()
 
 
-def under_holdfast_run(t, g, mount):
+def holdfast_run_protects_the_state(t, g, mount):
     """The guide's command saves the state on a server that checks the ID, and excludes runs that use the gateway."""
     with open(os.path.join(E2E, "..", "..", GUIDE)) as f:
         example = pages.blocks(GUIDE, f.read())[0].text
@@ -198,10 +198,10 @@ def main(t):
     t.need_fuse()
     c = t.cluster(1).start()
     g = Gateway(c, options=let_in(t, {"ann": "/terraform"})).wait_ready()
-    locks_at_gateway(t, g)
+    gateway_lock_excludes_other_runs(t, g)
     state_is_rejected(t, g)
-    under_holdfast_run(t, g, c.mount("a"))
-    equal(g.process.end(), 0, "a clean end")
+    holdfast_run_protects_the_state(t, g, c.mount("a"))
+    equal(g.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

@@ -158,7 +158,7 @@ def hostile_text_is_escaped(g, b):
     b.wait("the names", "return " + NAMES[7:] + ".length === 4")
     b.wait("the note", "return document.querySelector('#scroller').innerText.includes(arguments[0])", markup)
     b.wait_text("#scroller", "\u65e5\u672c\u8a9e")
-    check("U+200D" not in b.text("#scroller"), "a joiner that makes one picture of two is no trick")
+    check("U+200D" not in b.text("#scroller"), "a zero-width joiner inside an emoji was escaped")
     names = b.run(NAMES)
     check("pay/U+202Egnp.exeU+202CU+200B" in names, f"what turns the order round is shown by its number: {names}")
     equal(b.run("return document.querySelectorAll('#scroller :is(img, script, b)').length"), 0, "markup")
@@ -283,7 +283,7 @@ def long_entries_are_shown_in_full(c, g, b):
             b.wait_text(selector, text)
             b.run("document.querySelector(arguments[0]).scrollIntoView({block: 'nearest'})", selector)
             b.picture(f"{view}-{width}")
-            equal(b.run(CUT_OFF), [], f"texts that are cut off in the {view} at {width} px")
+            equal(b.run(CUT_OFF), [], f"truncated text in the {view} at {width} px")
             equal(b.run(OVERLAPPING), [], f"texts that overlap in the {view} at {width} px")
     b.resize(1360, 860)
     for w in waiters:
@@ -345,7 +345,7 @@ def main(t):
     long_entries_are_shown_in_full(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

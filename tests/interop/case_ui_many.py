@@ -50,7 +50,7 @@ def only_visible_rows_are_rendered(c, g, b):
     check(b.run("return document.activeElement.matches('.row a')"), "the keyboard is on a row")
     b.picture("many")
     n_asked = requests(g, "show") - before[1]
-    check(n_asked <= n_rows, f"{n_asked} locks were asked for by themselves")  # Late events may cause some.
+    check(n_asked <= n_rows, f"{n_asked} locks were requested individually")  # Late events may cause some.
 
 
 def truncated_queue_shows_the_remainder(c, g, b):
@@ -98,7 +98,7 @@ def main(t):
     truncated_queue_shows_the_remainder(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

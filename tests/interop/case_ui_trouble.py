@@ -97,7 +97,7 @@ def is_of_the_past(b):
     b.wait("since when", f"return {CLOCK_TIME}.test({COUNT})")
     equal(b.numbers("#count")[0], 1, "the number of locks")
     check(b.run(shows("jobs/held")), "the lock")
-    equal(b.text("#nothing"), "", "nobody is told that a lock is free")
+    equal(b.text("#nothing"), "", "the empty-list message while data is stale")
 
 
 def token_is_kept_only_in_memory(c, b):
@@ -119,7 +119,7 @@ def token_is_kept_only_in_memory(c, b):
     b.wait("the lock", shows("secret/lock"))
     b.click(".row a")
     b.wait_text("#lock", "reader: worker")
-    equal(b.run("return document.querySelectorAll('.danger').length"), 1, "who lacks the verb is not offered to break")
+    equal(b.run("return document.querySelectorAll('.danger').length"), 1, "danger buttons for a read-only user")
     kept = b.run("return [location.href, document.cookie, JSON.stringify(localStorage), JSON.stringify(sessionStorage),"
                  "document.documentElement.outerHTML, document.getElementById('token').value].join()")
     check(token not in kept, "the token is in memory alone")
@@ -137,7 +137,7 @@ def token_is_kept_only_in_memory(c, b):
     b.wait_text("#health-advice", "policy")
     headers = {"Authorization": f"Bearer {signer.token('reader')}"}
     equal(g.release("secret/lock", "worker", headers=headers).status, 200, "release")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
     check(token.encode() not in open(g.process.log, "rb").read(), "the log has no token")
 
 
@@ -154,7 +154,7 @@ def password_login_works(c, b):
     b.press("Enter")
     b.wait("the lock", shows("secret/lock"))
     equal(g.release("secret/lock", "worker", headers=basic("ann")).status, 200, "release")
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 def certificate_expiry_is_shown(b):
@@ -182,7 +182,7 @@ def main(t):
     outages_are_shown_with_a_remedy(c, g, b)
     equal(b.complaints(), [], "the browser's console")
     b.close()
-    equal(g.process.end(), 0, "a clean end")
+    equal(g.process.end(), 0, "exit status")
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ FAIL = {
                "sqlite3 /locks/wal.db 'PRAGMA journal_mode=WAL; CREATE TABLE t(x)'": SQLITE_ERRORS},
     "git": {"git init -q /locks/git && cd /locks/git && seq 20000 | git hash-object -w --stdin": ["File too large"]},
 }
-# Scripts that run `work` on both hosts at once.
+# Scripts that run `work` on both hosts concurrently.
 TWICE = {
     "Proc::PID::File": [f"perl -e '{PID_FILE}'",
                         "start-stop-daemon --start --make-pidfile --pidfile /locks/pid --startas /usr/local/bin/work"],

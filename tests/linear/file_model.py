@@ -142,9 +142,9 @@ class Model:
         return "ok", state.with_name(call.name, None)
 
     def step(self, state, call, found):
-        """Let the call take its next step.  `found` is the file that its lookup has found, or None.
+        """Execute the next step of a call.  `found` is the file that the call's lookup found, or None.
 
-        Return: the next state, and the file found if the call has another step; None if the result does not fit."""
+        Return: (next state, file for the call's next step or None), or None if the recorded result is impossible."""
         if call.kind in RESOLVES_NAME and found is None:
             found = state.at(call.name)
             return (state, found) if found is not None or call.result == "ENOENT" else None

@@ -92,7 +92,7 @@ static struct bytes row_path(struct model *m, struct bytes path, bool *ret_same)
 struct tally {
     struct model *m;
     unsigned n_directories, n_sessions, n_results, n_holds, n_waiters, n_delays, n_infos, n_names;
-    uint64_t file; /* Of the last row. */
+    uint64_t file; /* The file ID of the previous row. */
     bool same;
 };
 

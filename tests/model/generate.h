@@ -25,7 +25,7 @@ struct generator {
     bool with_trees;  /* Raise it to that of tree locks. */
     bool from_start;  /* Raise it at the start instead of later. */
     const char *const *pool;
-    unsigned n_paths; /* Of the pool. */
+    unsigned n_paths; /* The number of paths in `pool`. */
     unsigned n_owners;
     uint64_t stamp;
     char *seen[G_SEEN_MAX]; /* Owned: sent commands point to them. */

@@ -359,7 +359,7 @@ static void settle_touched(struct model *m)
             struct m_waiter *w;
             if (x->start > x->end)
                 continue;
-            while ((w = first_grantable(m, x)) != NULL) /* That may widen the range. */
+            while ((w = first_grantable(m, x)) != NULL) /* A grant may widen the range. */
                 take_turn(m, w);
             x->start = 1;
             x->end = 0;

@@ -26,8 +26,8 @@ struct hold {
     enum lock_mode mode;
     uint32_t limit;
     struct client_lease *lease; /* NULL for a hold that is bound to the session. */
-    uint64_t handle;            /* Of the acquire. */
-    uint64_t owner;             /* Of the last acquire; see acquire(). */
+    uint64_t handle;            /* The handle of the acquire request. */
+    uint64_t owner;             /* The owner in the last acquire; see acquire(). */
     bool ran_out;               /* The last acquire timed out. */
     bool for_session;           /* The last acquire requested a session hold. */
     uint64_t n_renewals;        /* Sent. */

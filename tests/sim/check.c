@@ -142,7 +142,7 @@ void check_read(struct node *n, uint64_t acked_index)
 
 /* ---- Mutual exclusion -------------------------------------------------------------------- */
 
-/* What a client relies on now; token 0: nothing. */
+/* Return the lock that a client believes it holds.  The token is 0 if it holds none. */
 static struct app_belief belief_now(const struct world *w, const struct client *c, unsigned path)
 {
     if (c->mount != NULL && path != TREE)

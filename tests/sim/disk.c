@@ -130,7 +130,7 @@ static void disk_write(struct node *n, const struct disk_op *op)
     }
     for (unsigned i = 0; i < w->n_entries; i++)
         disk_append(n, &op->entries[i]);
-    if (w->drop_to != 0 && world_chance(n->world, 700)) { /* It may be done lazily. */
+    if (w->drop_to != 0 && world_chance(n->world, 700)) { /* Compaction may be deferred. */
         size_t drop = 0;
         while (drop < d->n && d->entries[drop].index <= w->drop_to)
             drop++;

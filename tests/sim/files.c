@@ -15,7 +15,7 @@ struct version {
     uint64_t id;   /* File ID; 0 = no file. */
     uint64_t sum;  /* Checksum of the contents. */
     size_t size;   /* Size of the contents. */
-    bool is_bound; /* It ends with a lease. */
+    bool is_bound; /* The file is removed with its lease. */
 };
 
 struct place {
@@ -26,7 +26,7 @@ struct place {
 };
 
 struct text {
-    uint64_t id; /* Of the file. */
+    uint64_t id; /* The file ID. */
     struct buf bytes;
 };
 

@@ -67,7 +67,7 @@ struct ledger {
     struct session_record *sessions; /* By their count. */
     size_t n_sessions;
     const struct lock_effect *ended;       /* The last hold that the current command ended. */
-    const struct lock_effect *effects_end; /* Of the current command. */
+    const struct lock_effect *effects_end; /* The end of the current command's effects. */
     struct buf robbed; /* Owners whose holds other clients ended, one per line. */
 };
 
@@ -393,7 +393,7 @@ static void result_check(struct world *w, const struct lock_command *c, const st
 struct line {
     struct world *world;
     const struct lock_effect *granted;
-    uint64_t place; /* Of the request that was granted. */
+    uint64_t place; /* The queue position of the granted request. */
     bool known;     /* The owner already held this lock, so it may overtake to avoid a deadlock. */
     const struct lock_table *table;
     uint64_t path_sum; /* check_hash() of the path whose waiters are visited. */

@@ -9,7 +9,7 @@
 
 #define HEARD_NS                                                                                   \
     (1000 * NS_PER_MS)       /* How long a mount that reaches the cluster may miss a break. */
-#define ANY_TOKEN UINT64_MAX /* A process does not read its token. */
+#define ANY_TOKEN UINT64_MAX /* A placeholder: simulated processes never read their tokens. */
 
 uint64_t part_start(unsigned part)
 {
@@ -42,7 +42,7 @@ static struct app_belief locks_belief(const struct process *p)
     return b;
 }
 
-/* The holder of a broken lock cannot know of the break at once: see must_have_heard(). */
+/* A holder learns of a broken lock only after a delay: see must_have_heard(). */
 struct app_belief mount_believes(const struct mount *m, unsigned process, unsigned path)
 {
     const struct process *p = &m->processes[process];
@@ -113,7 +113,7 @@ static void take_fsync_result(struct process *p, struct file *f, int error)
     f->is_stale = !process_is_in_call(p);
 }
 
-/* Call fsync(2) in another thread.  Return: true if it succeeds at once. */
+/* Call fsync(2) in another thread.  Return: true if it succeeds immediately. */
 static bool probe(struct process *p, struct file *f)
 {
     struct kernel_call *c = kernel_call(&p->mount->kernel, p->pid | THREAD_BIT, NULL, NULL);
@@ -293,7 +293,7 @@ void process_check_holds(struct process *p)
     if (!is_backed(p, &s) && process_confirms(p))
         process_fail(p, "fsync confirms a lock that the cluster does not have on file %llu",
                      (unsigned long long)s.file_id);
-    /* A reported loss is final, so most processes do not ask, and let the session resume. */
+    /* A reported loss is final, so most processes skip the check and let the session resume. */
     else if (s.is_lapsed && process_chance(p, 100) && process_confirms(p))
         process_fail(p, "fsync confirms a lock of an expired session");
 }

@@ -54,7 +54,7 @@ static void identify(struct process *p, const struct answer *a)
         if (f->fi.fh != 0 && f->ino == a->entry.ino && p->looked_at == p->path)
             note_name(p, f);
     }
-    /* The inode of a lease may still stand for the name. */
+    /* The name may still resolve to the inode of a lease. */
     if (id == 0 || (a->entry.ino & LEASE_INODE) != 0 || process_may_be_moved(p, p->looked_at))
         return;
     if (*known != 0 && *known != id)

@@ -195,7 +195,7 @@ static void on_effects(void *arg,
 {
     struct node *n = arg;
     check_effects(n, index, command, effects);
-    if (n->serve != NULL) /* Not while it starts. */
+    if (n->serve != NULL) /* NULL while the node starts. */
         serve_effects(n->serve, index, command->stamp_ns, effects);
     if (n->serve != NULL && command->op == LOCK_OP_LEVEL)
         serve_tell_level(n->serve);

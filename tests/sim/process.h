@@ -57,15 +57,15 @@ struct want {
     struct file *file;
 };
 
-/* What has happened to a mount so far.  A later copy shows what happened in between. */
+/* Counters of a mount's incidents.  Comparing two copies shows what happened between them. */
 struct incidents {
     uint64_t n_session_losses; /* As `.holdfast/events` reports them. */
-    uint64_t n_lock_losses;    /* Of flock and fcntl locks, likewise. */
-    uint64_t n_deaths;         /* Of daemons. */
+    uint64_t n_lock_losses;    /* Lost flock and fcntl locks, from the same file. */
+    uint64_t n_deaths;         /* Daemon deaths. */
     uint64_t n_breaks;         /* Holds that other clients ended, and changes refused for that. */
     uint64_t n_busy;           /* "Busy" responses from nodes. */
     uint64_t n_renames;
-    uint64_t n_unknown_renames; /* Those that failed with ETIMEDOUT. */
+    uint64_t n_unknown_renames; /* Renames that failed with ETIMEDOUT. */
 };
 
 /* The circumstances of a call, which decide the errors that it may have. */
@@ -137,7 +137,7 @@ struct process {
     uint64_t asked_ttl_ms;
     uint64_t lease_until_ns; /* The mount's clock; until then, the lease is certainly valid. */
 
-    /* LOCKS: what successful calls have granted.  A call that asks for less lowers it at once. */
+    /* LOCKS: the modes granted so far.  A downgrade or unlock counts from the start of its call. */
     enum mode flocked;
     enum mode parts[APP_PARTS];
     enum mode before[APP_PARTS]; /* `parts` before the current call. */
@@ -168,7 +168,7 @@ struct process {
     struct call_record call;
     uint64_t n_call; /* Its number among the calls of the mount. */
     process_step then;
-    struct change *change;  /* What it changes; NULL if nothing. */
+    struct change *change;  /* The change that the call makes, or NULL. */
     bool may_lose_response; /* The manual allows the change that has returned to time out early. */
     unsigned looked_at;     /* The path that it looks up. */
     process_step after_lookup;
@@ -197,7 +197,7 @@ struct mount {
     uint64_t served_ns; /* World time at which the latest call began that the cluster served. */
     struct incidents incidents;
     struct buf lost_leases;     /* The tokens of leases that the mount has left to expire. */
-    struct change_list changes; /* Those that may still take effect, or have not returned. */
+    struct change_list changes; /* Changes that may still take effect or have not returned. */
     uint64_t n_files, n_texts;
     uint32_t last_pid;
     struct process processes[MOUNT_PROCESSES];

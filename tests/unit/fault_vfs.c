@@ -210,7 +210,7 @@ void fault_vfs_install(void)
     real_vfs = sqlite3_vfs_find(NULL);
     if (real_vfs == NULL)
         abort();
-    vfs = *real_vfs; /* What does not concern files goes straight to the real one. */
+    vfs = *real_vfs; /* Methods that do not access files are those of the real VFS. */
     vfs.zName = "fault";
     vfs.szOsFile = (int)sizeof(struct fault_file) + real_vfs->szOsFile;
     vfs.xOpen = fault_open;

@@ -8,7 +8,7 @@
 
 #define MADE_NOW_S INT64_C(1800000000) /* The tokens' timestamps are relative to this time. */
 
-/* As setup and teardown of a group.  Runs the script that $MAKE_TOKENS names. */
+/* Setup and teardown for a cmocka group.  The setup runs the script that $MAKE_TOKENS names. */
 int made_tokens_load(void **state);
 int made_tokens_free(void **state);
 

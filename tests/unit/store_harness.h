@@ -46,7 +46,7 @@ struct op {
     uint64_t truncate_from;
     unsigned n_entries; /* Appended with `term`. */
     size_t entry_bytes;
-    uint64_t snapshot_index; /* Not 0: commit a snapshot at this index instead of all above. */
+    uint64_t snapshot_index; /* If nonzero, commit a snapshot here and ignore the fields above. */
     bool install;            /* With drop_log. */
     uint64_t drop_to;
 };

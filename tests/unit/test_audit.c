@@ -183,7 +183,7 @@ static void test_last_position_is_recovered_on_open(void **state)
     audit_close(a);
 }
 
-static void test_log_rotation(void **state)
+static void test_reopen_after_rotation_writes_to_a_new_file(void **state)
 {
     (void)state;
     char old[140];
@@ -274,7 +274,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_untrusted_text_is_quoted, setup, teardown),
         cmocka_unit_test_setup_teardown(test_last_position_is_recovered_on_open, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_log_rotation, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_reopen_after_rotation_writes_to_a_new_file, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_blocked_reader_causes_reported_drops, setup, teardown),
         cmocka_unit_test(test_full_disk_causes_reported_drops),
     };

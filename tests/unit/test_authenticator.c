@@ -559,7 +559,7 @@ static void reload_all(struct rig *rig)
 #define PASSWORD "3b0a8f52c1d94e6f8b7a"
 
 /* Clients without bearer token support send a password, or a token as the password. */
-static void test_basic_authentication(void **state)
+static void test_basic_authentication_accepts_passwords_and_tokens(void **state)
 {
     struct rig rig = {0};
     struct authenticator_caller *caller = NULL;
@@ -693,7 +693,7 @@ static void open_with_hashes(struct rig *rig, char path[80])
     rig_open(rig);
 }
 
-static void test_hashed_logins(void **state)
+static void test_hashed_logins_are_cached_and_failures_throttled(void **state)
 {
     struct rig rig = {0};
     struct login a, b;
@@ -801,8 +801,8 @@ int main(void)
         cmocka_unit_test(test_subjects_and_owners_are_rate_limited),
         cmocka_unit_test(test_callers_are_anonymous_without_a_key_set),
         cmocka_unit_test(test_invalid_configuration_fails_at_startup),
-        cmocka_unit_test(test_basic_authentication),
-        cmocka_unit_test(test_hashed_logins),
+        cmocka_unit_test(test_basic_authentication_accepts_passwords_and_tokens),
+        cmocka_unit_test(test_hashed_logins_are_cached_and_failures_throttled),
         cmocka_unit_test(test_failed_logins_starve_no_other_client),
     };
     return cmocka_run_group_tests(tests, load, made_tokens_free);

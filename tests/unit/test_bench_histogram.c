@@ -18,7 +18,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void test_empty_histogram(void **state)
+static void test_quantile_of_an_empty_histogram_is_zero(void **state)
 {
     struct histogram *h = calloc(1, sizeof *h);
 
@@ -81,7 +81,7 @@ static void test_histograms_merge(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_empty_histogram),
+        cmocka_unit_test(test_quantile_of_an_empty_histogram_is_zero),
         cmocka_unit_test(test_quantile_error_is_bounded),
         cmocka_unit_test(test_histograms_merge),
     };

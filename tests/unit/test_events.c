@@ -129,7 +129,7 @@ static void test_new_subscription_replaces_the_old_one(void **state)
     events_free(e);
 }
 
-static void test_many_sessions(void **state)
+static void test_each_of_many_sessions_receives_only_its_event(void **state)
 {
     struct events *e = events_new();
     struct sink *sinks = calloc(3000, sizeof *sinks);
@@ -209,7 +209,7 @@ static void test_ring_frees_the_memory_of_old_events(void **state)
     events_free(e);
 }
 
-static void test_too_many_prefixes(void **state)
+static void test_too_many_prefixes_are_rejected(void **state)
 {
     struct events *e = events_new();
     struct sink s = {0};
@@ -248,10 +248,10 @@ int main(void)
         cmocka_unit_test(test_replay_finds_every_session),
         cmocka_unit_test(test_rename_matches_both_names),
         cmocka_unit_test(test_new_subscription_replaces_the_old_one),
-        cmocka_unit_test(test_many_sessions),
+        cmocka_unit_test(test_each_of_many_sessions_receives_only_its_event),
         cmocka_unit_test(test_full_ring_drops_the_oldest_events),
         cmocka_unit_test(test_ring_frees_the_memory_of_old_events),
-        cmocka_unit_test(test_too_many_prefixes),
+        cmocka_unit_test(test_too_many_prefixes_are_rejected),
         cmocka_unit_test(test_histogram_reports_recent_quantiles),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -82,7 +82,7 @@ static void test_random_operations_match_a_byte_array(void **state)
     }
 }
 
-static void test_range_at_the_maximum_offset(void **state)
+static void test_range_can_end_at_the_maximum_offset(void **state)
 {
     struct byte_ranges h = {0};
     uint64_t end;
@@ -109,7 +109,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_operations_match_a_byte_array),
-        cmocka_unit_test(test_range_at_the_maximum_offset),
+        cmocka_unit_test(test_range_can_end_at_the_maximum_offset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

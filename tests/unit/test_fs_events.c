@@ -142,7 +142,7 @@ static void test_events_are_formatted_as_lines(void **state)
 
 #define GAP "time=1970-01-01T00:00:00.007Z event=gap bytes="
 
-/* Line `i`: 100 bytes, so that 655 fit into a chunk. */
+/* Append line `i`.  Each line has 100 bytes, so 655 lines fit into a chunk. */
 static void add(struct event_log *l, unsigned i)
 {
     char line[101];
@@ -164,7 +164,7 @@ static struct buf take(const struct event_log *l, struct event_reader *r, uint64
     return out;
 }
 
-/* Read on to the end, `size` bytes at a time. */
+/* Read the rest of the log, `size` bytes at a time. */
 static struct buf take_all(const struct event_log *l, struct event_reader *r, size_t size)
 {
     struct buf all = BUF_INIT;
@@ -232,7 +232,7 @@ static void test_slow_reader_receives_a_gap_notice(void **state)
         struct event_reader r = {0};
         event_log_init(&l);
         fill(&l, 0, 10);
-        struct buf first = take(&l, &r, 0, 250); /* In the middle of a line. */
+        struct buf first = take(&l, &r, 0, 250); /* Stops in the middle of a line. */
         assert_int_equal(first.size, 250);
         fill(&l, 10, 15000);
         assert_true(l.begin > 250);
@@ -285,7 +285,7 @@ static void test_log_can_be_read_backwards(void **state)
 }
 
 /* The reader falls behind again while it reads the gap notice. */
-static void test_gap_after_gap(void **state)
+static void test_consecutive_gaps_are_both_reported(void **state)
 {
     struct event_log l;
     struct event_reader r = {0};
@@ -320,7 +320,7 @@ static void test_log_survives_a_daemon_restart(void **state)
     event_log_init(&l);
     event_log_last(&old, 1000, &last);
     assert_int_equal(last.size, 0);
-    fill(&old, 0, 700); /* More than a chunk has room for. */
+    fill(&old, 0, 700); /* More lines than fit into one chunk. */
     text = take(&old, &near, 69000, 150);
     buf_deinit(&text);
     event_log_last(&old, 1050, &last);
@@ -353,7 +353,7 @@ int main(void)
         cmocka_unit_test(test_log_grows),
         cmocka_unit_test(test_slow_reader_receives_a_gap_notice),
         cmocka_unit_test(test_log_can_be_read_backwards),
-        cmocka_unit_test(test_gap_after_gap),
+        cmocka_unit_test(test_consecutive_gaps_are_both_reported),
         cmocka_unit_test(test_log_survives_a_daemon_restart),
     };
     return cmocka_run_group_tests_name("fs_events", tests, NULL, NULL);

@@ -39,7 +39,7 @@ static Hf__Hold example_hold(void)
     return h;
 }
 
-static void test_report_of_a_free_lock(void **state)
+static void test_report_of_a_free_lock_is_empty(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     (void)state;
@@ -69,7 +69,7 @@ static void test_host_falls_back_to_the_owner_id(void **state)
     assert_report(&node, EXAMPLE "note=4242\n");
 }
 
-static void test_report_of_one_holder(void **state)
+static void test_report_describes_the_holder_and_escapes_its_note(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
@@ -113,7 +113,7 @@ static void test_report_of_several_holders(void **state)
     buf_deinit(&expected);
 }
 
-static void test_report_of_a_semaphore(void **state)
+static void test_semaphore_report_shows_limit_and_holder_count(void **state)
 {
     Hf__Node node = HF__NODE__INIT;
     Hf__Hold hold = example_hold();
@@ -177,11 +177,11 @@ static void test_errors_map_to_errno(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_report_of_a_free_lock),
+        cmocka_unit_test(test_report_of_a_free_lock_is_empty),
         cmocka_unit_test(test_host_falls_back_to_the_owner_id),
-        cmocka_unit_test(test_report_of_one_holder),
+        cmocka_unit_test(test_report_describes_the_holder_and_escapes_its_note),
         cmocka_unit_test(test_report_of_several_holders),
-        cmocka_unit_test(test_report_of_a_semaphore),
+        cmocka_unit_test(test_semaphore_report_shows_limit_and_holder_count),
         cmocka_unit_test(test_errors_map_to_errno),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

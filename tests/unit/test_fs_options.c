@@ -37,7 +37,7 @@ static int parse(const char *line, bool is_root, struct options *o, char **sente
     return r;
 }
 
-static void test_defaults(void **state)
+static void test_omitted_options_get_their_defaults(void **state)
 {
     struct options o;
     char *sentence;
@@ -177,7 +177,7 @@ static void assert_data(char *path, const char *expected)
     free(path);
 }
 
-static void test_default_data_directory(void **state)
+static void test_default_data_directory_depends_on_user_and_environment(void **state)
 {
     (void)state;
     assert_data(options_data_default(true, "/x", "/home/u"), "/var/lib/holdfast/local");
@@ -307,11 +307,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_invocation_by_mount_is_detected),
         cmocka_unit_test(test_flags_differ_when_invoked_by_mount),
-        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_omitted_options_get_their_defaults),
         cmocka_unit_test(test_arguments_from_mount_are_parsed),
         cmocka_unit_test(test_alternative_argument_forms_are_parsed),
         cmocka_unit_test(test_invalid_options_are_rejected),
-        cmocka_unit_test(test_default_data_directory),
+        cmocka_unit_test(test_default_data_directory_depends_on_user_and_environment),
         cmocka_unit_test(test_joined_paths_are_validated),
         cmocka_unit_test(test_rate_option_is_parsed),
     };

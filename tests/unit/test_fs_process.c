@@ -372,7 +372,7 @@ static struct process_id uncached_id(struct child c)
     return id;
 }
 
-static void test_no_free_descriptor(void **state)
+static void test_processes_are_identified_and_signaled_without_free_descriptors(void **state)
 {
     struct lineage l;
     struct process_entry *entry;
@@ -483,7 +483,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_process_group_and_session_are_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_exit_is_distinguished_from_kill, setup, teardown),
         cmocka_unit_test_setup_teardown(test_more_processes_than_the_cache_holds, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_no_free_descriptor, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_processes_are_identified_and_signaled_without_free_descriptors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_is_not_an_exit, setup, teardown),
         cmocka_unit_test(test_owner_id_round_trips),
         cmocka_unit_test(test_malformed_owner_id_is_rejected),

@@ -92,7 +92,7 @@ static void test_notes_are_parsed(void **state)
     assert_note(bytes_of(long_text, 257), bytes_of(long_text, 256));
 }
 
-static void test_duration_without_a_unit(void **state)
+static void test_duration_without_a_unit_means_seconds_if_allowed(void **state)
 {
     uint64_t ms = 1;
     (void)state;
@@ -110,7 +110,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_written_commands_are_parsed),
         cmocka_unit_test(test_notes_are_parsed),
-        cmocka_unit_test(test_duration_without_a_unit),
+        cmocka_unit_test(test_duration_without_a_unit_means_seconds_if_allowed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

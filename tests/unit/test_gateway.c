@@ -31,7 +31,7 @@ static struct buf made(struct bytes subject, struct bytes id)
     return b;
 }
 
-static void test_owner_text(void **state)
+static void test_owner_text_escapes_subject_and_id(void **state)
 {
     static const struct {
         const char *subject, *id, *text;
@@ -124,7 +124,7 @@ static void test_foreign_owner_is_shown_unchanged(void **state)
     }
 }
 
-static void test_percent_encoding(void **state)
+static void test_percent_escapes_are_decoded_and_validated(void **state)
 {
     static const char *const bad[] = {"%", "%2", "a%", "%g0", "%0g", "%%41", "ab%4"};
     struct buf b = BUF_INIT;
@@ -222,7 +222,7 @@ static bool has(const struct buf *b, const char *line)
     return memmem(b->data, b->size, line, strlen(line)) != NULL;
 }
 
-static void test_metrics(void **state)
+static void test_metrics_count_responses_and_their_durations(void **state)
 {
     struct metrics *m = calloc(1, sizeof *m);
     struct buf out = BUF_INIT;
@@ -284,13 +284,13 @@ static void test_grant_cache_remembers_tokens(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_owner_text),
+        cmocka_unit_test(test_owner_text_escapes_subject_and_id),
         cmocka_unit_test(test_long_owner_is_shortened_with_a_digest),
         cmocka_unit_test(test_distinct_owners_have_distinct_texts),
         cmocka_unit_test(test_foreign_owner_is_shown_unchanged),
-        cmocka_unit_test(test_percent_encoding),
+        cmocka_unit_test(test_percent_escapes_are_decoded_and_validated),
         cmocka_unit_test(test_lock_ids_are_validated),
-        cmocka_unit_test(test_metrics),
+        cmocka_unit_test(test_metrics_count_responses_and_their_durations),
         cmocka_unit_test(test_origins_are_matched),
         cmocka_unit_test(test_grant_cache_remembers_tokens),
     };

@@ -192,7 +192,7 @@ static void test_cursors_are_compatible_with_the_first_release(void **state)
     }
 }
 
-static void test_single_parameters(void **state)
+static void test_boolean_parameters_are_parsed(void **state)
 {
     static const struct {
         const char *query;
@@ -214,7 +214,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_encodings_of_common_clients_are_parsed),
         cmocka_unit_test(test_list_parameters_are_parsed),
-        cmocka_unit_test(test_single_parameters),
+        cmocka_unit_test(test_boolean_parameters_are_parsed),
         cmocka_unit_test(test_cursors_round_trip),
         cmocka_unit_test(test_cursors_are_compatible_with_the_first_release),
     };

@@ -334,7 +334,7 @@ static bool has_one_connection(void *arg)
     return listener_stats(s->t.listener).connections == 1;
 }
 
-static void test_disconnect_during_a_probe(void **state)
+static void test_either_client_may_disconnect_during_a_probe(void **state)
 {
     struct scene s;
     (void)state;
@@ -368,7 +368,7 @@ int main(void)
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_a_disconnected_session),
         cmocka_unit_test(test_tree_lock_conflicts_are_probed),
         cmocka_unit_test(test_unanswered_probe_times_out),
-        cmocka_unit_test(test_disconnect_during_a_probe),
+        cmocka_unit_test(test_either_client_may_disconnect_during_a_probe),
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_the_callers_session),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

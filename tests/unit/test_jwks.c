@@ -68,7 +68,7 @@ static void check_key(const char *text, const char *want_reason)
     jwks_free(keys);
 }
 
-static void test_base64url(void **state)
+static void test_base64url_round_trips_and_rejects_invalid_input(void **state)
 {
     /* RFC 4648, section 10, without padding; RFC 7515, appendix C. */
     static const char *const pairs[][2] = {
@@ -118,7 +118,7 @@ static int verify(const struct jwks *keys, const char *text, const char *want_pa
     return result;
 }
 
-static void test_rfc_examples(void **state)
+static void test_only_rfc_examples_with_public_key_signatures_verify(void **state)
 {
     static const char joe[] =
         "{\"iss\":\"joe\",\r\n \"exp\":1300819380,\r\n \"http://example.com/is_root\":true}";
@@ -263,8 +263,8 @@ static void test_key_sets_are_compared(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_base64url),
-        cmocka_unit_test(test_rfc_examples),
+        cmocka_unit_test(test_base64url_round_trips_and_rejects_invalid_input),
+        cmocka_unit_test(test_only_rfc_examples_with_public_key_signatures_verify),
         cmocka_unit_test(test_only_usable_keys_are_accepted),
         cmocka_unit_test(test_skipped_keys_are_reported),
         cmocka_unit_test(test_invalid_key_sets_are_rejected),

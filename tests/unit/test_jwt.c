@@ -68,7 +68,7 @@ static const struct {
     {"eddsa", 0, NULL},
     {"no_kid", 0, NULL},
     {"no_kid_unknown", JWT_NO_KEY, "key"},
-    {"crowd", JWT_NO_KEY, "key"}, /* See test_key_sets(). */
+    {"crowd", JWT_NO_KEY, "key"}, /* See test_key_is_found_when_token_or_key_has_no_id(). */
     {"aud_array", 0, NULL},
     {"typ_jwt", 0, NULL},
     {"typ_none", 0, NULL},
@@ -398,7 +398,7 @@ static void test_validation_rules_are_configurable(void **state)
     assert_int_equal(verify(keys, &r, made_token("rs256")), JWT_INVALID);
 }
 
-static void test_key_sets(void **state)
+static void test_key_is_found_when_token_or_key_has_no_id(void **state)
 {
     struct jwks *crowd = parse_keys("crowd");
     struct jwks *nameless = parse_keys("nameless");
@@ -510,7 +510,7 @@ int main(void)
         cmocka_unit_test(test_roles_are_found_by_claim_path),
         cmocka_unit_test(test_tokens_of_identity_providers),
         cmocka_unit_test(test_validation_rules_are_configurable),
-        cmocka_unit_test(test_key_sets),
+        cmocka_unit_test(test_key_is_found_when_token_or_key_has_no_id),
         cmocka_unit_test(test_rotated_out_key_is_rejected),
         cmocka_unit_test(test_any_modified_token_is_rejected),
         cmocka_unit_test(test_valid_tokens_are_cached),

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-static void test_hello_and_ping(void **state)
+static void test_pong_names_the_leader(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -119,7 +119,7 @@ static void test_split_and_joined_frames(void **state)
     lt_end(&t);
 }
 
-static void test_hello_timeout(void **state)
+static void test_connection_without_hello_times_out(void **state)
 {
     struct listener_test t;
     struct raw r, good;
@@ -299,7 +299,7 @@ static void test_total_unread_output_is_bounded(void **state)
     lt_end(&t);
 }
 
-static void test_unix_socket(void **state)
+static void test_unix_socket_is_served_and_removed_on_close(void **state)
 {
     struct listener_test t;
     struct raw r;
@@ -340,18 +340,18 @@ static void test_plain_tcp_beyond_loopback_is_refused(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hello_and_ping),
+        cmocka_unit_test(test_pong_names_the_leader),
         cmocka_unit_test(test_unsupported_version_is_rejected),
         cmocka_unit_test(test_malformed_input_closes_the_connection),
         cmocka_unit_test(test_split_and_joined_frames),
-        cmocka_unit_test(test_hello_timeout),
+        cmocka_unit_test(test_connection_without_hello_times_out),
         cmocka_unit_test(test_connection_limit_is_enforced),
         cmocka_unit_test(test_silent_connections_are_evicted),
         cmocka_unit_test(test_slow_client_is_disconnected),
         cmocka_unit_test(test_in_flight_limits_apply_per_request_kind),
         cmocka_unit_test(test_work_per_loop_iteration_is_bounded),
         cmocka_unit_test(test_total_unread_output_is_bounded),
-        cmocka_unit_test(test_unix_socket),
+        cmocka_unit_test(test_unix_socket_is_served_and_removed_on_close),
         cmocka_unit_test(test_plain_tcp_beyond_loopback_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -188,7 +188,7 @@ static void test_lock_delay_order_depends_on_location(void **state)
            {"see l", "nothing"}, {"@90 tick", "ok | delay-over l; delay-over z"});
 }
 
-static void test_abandoned_directory_with_a_locked_subdirectory(void **state)
+static void test_expired_directory_remains_until_its_subdirectory_is_unlocked(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=2", "ok"}, {"@0 open ttl=9000", "ok s1 d9000"},
@@ -465,7 +465,7 @@ step(struct lock_table *t, enum lock_op op, uint32_t flags, const char *path, co
     return e.result.code;
 }
 
-static void test_locked_directory_with_the_longest_path(void **state)
+static void test_only_an_empty_locked_directory_can_move_to_the_longest_path(void **state)
 {
     (void)state;
     struct lock_table *t = lock_table_new();
@@ -504,7 +504,7 @@ int main(void)
         cmocka_unit_test(test_emptied_abandoned_directory_reverts_to_a_lock),
         cmocka_unit_test(test_directory_kind_lease_ends_at_its_first_entry),
         cmocka_unit_test(test_lock_delay_order_depends_on_location),
-        cmocka_unit_test(test_abandoned_directory_with_a_locked_subdirectory),
+        cmocka_unit_test(test_expired_directory_remains_until_its_subdirectory_is_unlocked),
         cmocka_unit_test(test_release_with_leave_keeps_the_directory),
         cmocka_unit_test(test_rename_moves_entries_but_not_waiters),
         cmocka_unit_test(test_directory_without_holds_can_be_renamed),
@@ -513,7 +513,7 @@ int main(void)
         cmocka_unit_test(test_chmod_turns_a_lease_into_a_directory),
         cmocka_unit_test(test_lapsed_holds_do_not_block_a_rename),
         cmocka_unit_test(test_rename_respects_path_limits),
-        cmocka_unit_test(test_locked_directory_with_the_longest_path),
+        cmocka_unit_test(test_only_an_empty_locked_directory_can_move_to_the_longest_path),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

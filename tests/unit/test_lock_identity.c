@@ -35,7 +35,7 @@ static void test_lease_in_a_renamed_directory_reports_its_path(void **state)
 }
 
 /* A mkdir lease and the directory that it becomes have one id. */
-static void test_lease_directory_id(void **state)
+static void test_mkdir_lease_keeps_its_id_as_a_directory(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -63,7 +63,7 @@ static void test_rename_moves_lock(void **state)
 }
 
 /* An older mount cannot follow the file, neither to wait nor to write. */
-static void test_rename_with_older_waiter(void **state)
+static void test_waiter_of_an_older_mount_blocks_rename(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -77,8 +77,8 @@ static void test_rename_with_older_waiter(void **state)
            {"s2 write a in=1 fd=1 text=x", "ok #1 | file b#1"});
 }
 
-/* The lease keeps its token and now ends the file that replaced its own. */
-static void test_rename_over_own_lease(void **state)
+/* The lease keeps its token, and releasing it removes the replacement file. */
+static void test_rename_over_own_lease_keeps_the_lease(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -92,7 +92,7 @@ static void test_rename_over_own_lease(void **state)
 }
 
 /* A directory cannot be renamed while a holder by name has a lock below it. */
-static void test_directory_rename(void **state)
+static void test_lock_held_by_name_blocks_directory_rename(void **state)
 {
     (void)state;
     SCRIPT(
@@ -182,7 +182,7 @@ static void test_renamed_api_lease_gets_new_file(void **state)
 }
 
 /* A locked file outlives the lease of its directory, which takes no new files. */
-static void test_abandoned_directory(void **state)
+static void test_expired_directory_remains_until_its_file_is_unlocked(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -229,17 +229,17 @@ int main(void)
         cmocka_unit_test(test_ids_are_invalid_below_their_feature_level),
         cmocka_unit_test(test_parent_id_overrides_the_path),
         cmocka_unit_test(test_lease_in_a_renamed_directory_reports_its_path),
-        cmocka_unit_test(test_lease_directory_id),
+        cmocka_unit_test(test_mkdir_lease_keeps_its_id_as_a_directory),
         cmocka_unit_test(test_rename_moves_lock),
-        cmocka_unit_test(test_rename_with_older_waiter),
-        cmocka_unit_test(test_rename_over_own_lease),
-        cmocka_unit_test(test_directory_rename),
+        cmocka_unit_test(test_waiter_of_an_older_mount_blocks_rename),
+        cmocka_unit_test(test_rename_over_own_lease_keeps_the_lease),
+        cmocka_unit_test(test_lock_held_by_name_blocks_directory_rename),
         cmocka_unit_test(test_lock_of_a_removed_file_is_independent),
         cmocka_unit_test(test_holder_by_name_keeps_a_removed_name),
         cmocka_unit_test(test_waiters_stay_at_the_name),
         cmocka_unit_test(test_contents_outlive_an_api_lease),
         cmocka_unit_test(test_renamed_api_lease_gets_new_file),
-        cmocka_unit_test(test_abandoned_directory),
+        cmocka_unit_test(test_expired_directory_remains_until_its_file_is_unlocked),
         cmocka_unit_test(test_eviction_removes_file),
         cmocka_unit_test(test_too_big_is_reported_only_to_mounts_with_ids),
     };

@@ -45,7 +45,7 @@ static void test_holder_by_name_keeps_every_link(void **state)
 }
 
 /* The holder of the target name must not come to hold the other names too. */
-static void test_rename_onto_locked_name(void **state)
+static void test_linked_file_cannot_be_renamed_onto_a_locked_name(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -73,7 +73,7 @@ static void test_linked_leases_end_together(void **state)
 }
 
 /* Two linked leases are one file even if it has no contents. */
-static void test_rename_onto_linked_lease(void **state)
+static void test_rename_between_linked_leases_keeps_both_names(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -85,8 +85,7 @@ static void test_rename_onto_linked_lease(void **state)
            {"ls /", " a b"});
 }
 
-/* A linked lease of the directory kind stays as a directory. */
-static void test_linked_directory_lease(void **state)
+static void test_linked_directory_lease_becomes_a_directory(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -99,7 +98,7 @@ static void test_linked_directory_lease(void **state)
 }
 
 /* The link is a lease on the file, but its name stays when the lease expires. */
-static void test_link_of_older_mount(void **state)
+static void test_link_by_an_older_mount_locks_the_file(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=9000", "ok s1 d9000"},
@@ -135,11 +134,11 @@ int main(void)
         cmocka_unit_test(test_hard_links_share_one_lock),
         cmocka_unit_test(test_tree_lock_above_any_link_covers_the_file),
         cmocka_unit_test(test_holder_by_name_keeps_every_link),
-        cmocka_unit_test(test_rename_onto_locked_name),
+        cmocka_unit_test(test_linked_file_cannot_be_renamed_onto_a_locked_name),
         cmocka_unit_test(test_linked_leases_end_together),
-        cmocka_unit_test(test_rename_onto_linked_lease),
-        cmocka_unit_test(test_linked_directory_lease),
-        cmocka_unit_test(test_link_of_older_mount),
+        cmocka_unit_test(test_rename_between_linked_leases_keeps_both_names),
+        cmocka_unit_test(test_linked_directory_lease_becomes_a_directory),
+        cmocka_unit_test(test_link_by_an_older_mount_locks_the_file),
         cmocka_unit_test(test_waiters_stay_exclusive_after_a_level_upgrade),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

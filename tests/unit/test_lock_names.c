@@ -101,7 +101,7 @@ static void test_names_survive_changes(void **state)
     lock_table_free(t);
 }
 
-static void test_bounds_and_level(void **state)
+static void test_names_need_their_feature_level_and_a_valid_length(void **state)
 {
     static const char longest[] = "0123456789abcdef0123456789abcdef";
     static const char too_long[] = "0123456789abcdef0123456789abcdef0";
@@ -140,7 +140,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_waiter_passes_names_to_its_hold),
         cmocka_unit_test(test_names_survive_changes),
-        cmocka_unit_test(test_bounds_and_level),
+        cmocka_unit_test(test_names_need_their_feature_level_and_a_valid_length),
         cmocka_unit_test(test_digest_covers_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

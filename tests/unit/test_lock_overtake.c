@@ -57,7 +57,7 @@ static void test_patience_doubles(void **state)
 }
 
 /* A waiter regains its place as soon as its blocker stops conflicting with it. */
-static void test_blocker_shortened(void **state)
+static void test_waiter_stops_yielding_when_its_blocker_shrinks(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -70,8 +70,8 @@ static void test_blocker_shortened(void **state)
            {"s1 acquire f by=late S kind=posix range=5-9", "conflict"});
 }
 
-/* Two jobs that lock in a sound order complete although both trees are awaited. */
-static void test_two_tree_waiters(void **state)
+/* Two jobs with a deadlock-free lock order complete although each tree has a waiter. */
+static void test_two_tree_waiters_cause_no_deadlock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -85,7 +85,7 @@ static void test_two_tree_waiters(void **state)
            {"@2000 tick", "ok | granted web/1 a2 X#3 s1/3; granted db/2 b2 X#4 s2/3"});
 }
 
-/* A waiter for several locks does not keep a free one from the holder of another. */
+/* A request that waits for several locks yields a free one to the job that blocks it. */
 static void test_multi_path_waiter_yields_a_free_lock(void **state)
 {
     (void)state;
@@ -98,7 +98,7 @@ static void test_multi_path_waiter_yields_a_free_lock(void **state)
            {"@2000 tick", "ok | granted b inner X#2 s1/2; wanted b inner X#2"});
 }
 
-/* A waiter with a smaller limit does not keep a free slot from a holder of another. */
+/* A waiter with a smaller limit yields a free slot to a job that already holds a slot. */
 static void test_semaphore_waiter_yields_a_free_slot(void **state)
 {
     (void)state;
@@ -127,7 +127,7 @@ static void test_blocker_is_found_through_a_hard_link(void **state)
 }
 
 /* Only holds close a cycle: a queue position never causes EDEADLK. */
-static void test_no_false_deadlock(void **state)
+static void test_queue_position_is_not_reported_as_deadlock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -144,7 +144,7 @@ static void test_no_false_deadlock(void **state)
 }
 
 /* An empty directory blocks no tree lock, but a lock directory does. */
-static void test_provisional_directory(void **state)
+static void test_provisional_directory_does_not_block_a_tree_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=4", "ok"}, {"open ttl=900000", "ok s1 d900000"},
@@ -246,13 +246,13 @@ int main(void)
         cmocka_unit_test(test_queue_order_is_kept_while_holders_progress),
         cmocka_unit_test(test_waiter_yields_to_nested_shared_requests),
         cmocka_unit_test(test_patience_doubles),
-        cmocka_unit_test(test_blocker_shortened),
-        cmocka_unit_test(test_two_tree_waiters),
+        cmocka_unit_test(test_waiter_stops_yielding_when_its_blocker_shrinks),
+        cmocka_unit_test(test_two_tree_waiters_cause_no_deadlock),
         cmocka_unit_test(test_multi_path_waiter_yields_a_free_lock),
         cmocka_unit_test(test_semaphore_waiter_yields_a_free_slot),
         cmocka_unit_test(test_blocker_is_found_through_a_hard_link),
-        cmocka_unit_test(test_no_false_deadlock),
-        cmocka_unit_test(test_provisional_directory),
+        cmocka_unit_test(test_queue_position_is_not_reported_as_deadlock),
+        cmocka_unit_test(test_provisional_directory_does_not_block_a_tree_lock),
         cmocka_unit_test(test_patience_covers_hold_age),
         cmocka_unit_test(test_hold_age_is_ignored_at_level_6),
         cmocka_unit_test(test_patience_from_age_is_limited),

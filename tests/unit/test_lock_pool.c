@@ -38,7 +38,7 @@ static void test_queued_retry_gets_the_same_lock(void **state)
 }
 
 /* A retry must not take a lock that the waiting first attempt is not queued on. */
-static void test_retry_with_another_path(void **state)
+static void test_retry_with_an_extra_path_waits_for_the_same_lock(void **state)
 {
     (void)state;
     SCRIPT({"@0 level level=5", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
@@ -50,7 +50,7 @@ static void test_retry_with_another_path(void **state)
 }
 
 /* A directory fails the request unless a free lock precedes it.  A repeated name is harmless. */
-static void test_unusable_paths(void **state)
+static void test_pool_fails_on_a_directory_or_invalid_path(void **state)
 {
     (void)state;
     SCRIPT(
@@ -114,11 +114,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_owner_gets_one_lock_of_a_pool),
         cmocka_unit_test(test_queued_retry_gets_the_same_lock),
-        cmocka_unit_test(test_unusable_paths),
+        cmocka_unit_test(test_pool_fails_on_a_directory_or_invalid_path),
         cmocka_unit_test(test_pool_is_rejected_below_level_5),
         cmocka_unit_test(test_same_owner_two_users),
         cmocka_unit_test(test_owner_with_holds_of_two_users),
-        cmocka_unit_test(test_retry_with_another_path),
+        cmocka_unit_test(test_retry_with_an_extra_path_waits_for_the_same_lock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

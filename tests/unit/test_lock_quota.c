@@ -136,7 +136,7 @@ static void test_total_limits_apply_across_users(void **state)
 }
 
 /* A burst expires over several entries, but a command never meets an overdue lease. */
-static void test_expiry_burst(void **state)
+static void test_expiry_burst_is_spread_over_several_entries(void **state)
 {
     (void)state;
     struct lock_table *t = table_with_session();
@@ -221,7 +221,7 @@ int main(void)
         cmocka_unit_test(test_file_quota_applies_per_user),
         cmocka_unit_test(test_directory_quota_counts_implicit_directories),
         cmocka_unit_test(test_total_limits_apply_across_users),
-        cmocka_unit_test(test_expiry_burst),
+        cmocka_unit_test(test_expiry_burst_is_spread_over_several_entries),
         cmocka_unit_test(test_only_system_accounts_use_the_reserve_of_sessions),
         cmocka_unit_test(test_expired_session_resumes_only_within_the_quota),
         cmocka_unit_test(test_sessions_have_no_quota_below_level_7),

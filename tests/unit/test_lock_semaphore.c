@@ -226,7 +226,7 @@ static void test_deadlock_search_skips_a_semaphore_with_free_slots(void **state)
     lock_table_free(t);
 }
 
-static void test_rename_and_link_of_a_slot(void **state)
+static void test_renamed_or_linked_slot_keeps_its_limit(void **state)
 {
     (void)state;
     SCRIPT({"@0 open ttl=9000", "ok s1 d9000"},
@@ -441,7 +441,7 @@ int main(void)
         cmocka_unit_test(test_deadlock_requires_all_holders_to_be_blocked),
         cmocka_unit_test(test_deadlock_search_skips_a_semaphore_with_free_slots),
         cmocka_unit_test(test_import_rejects_a_waiter_that_converts_a_slot),
-        cmocka_unit_test(test_rename_and_link_of_a_slot),
+        cmocka_unit_test(test_renamed_or_linked_slot_keeps_its_limit),
         cmocka_unit_test(test_digest_covers_limits),
         cmocka_unit_test(test_holder_index_tracks_the_smallest_limit),
         cmocka_unit_test(test_import_rejects_more_holders_than_the_limit),

@@ -18,7 +18,7 @@ import sys
 
 from cross_build import runnable
 
-WIDTH = 80  # Of a terminal, for --help.
+WIDTH = 80  # The terminal width that --help must fit.
 
 
 def read_help(text):

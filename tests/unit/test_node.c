@@ -515,7 +515,7 @@ static void expect_refusal(struct cluster *c, unsigned i, int rv, const char *wo
         fail_msg("\"%s\" is not in \"%s\"", words, sentence);
     free(sentence);
     c->members[i].node = NULL;
-    net_run_for(&c->net, 50); /* What was opened is closed by the loop. */
+    net_run_for(&c->net, 50); /* Let the loop close the node's handles. */
 }
 
 static void test_invalid_configuration_prevents_startup(void **state)

@@ -306,7 +306,7 @@ static void test_header_file_is_parsed_and_validated(void **state)
     (void)state;
     static const struct {
         const char *text;
-        const char *value; /* Of "Authorization"; NULL: refused. */
+        const char *value; /* The Authorization header, or NULL if `text` is invalid. */
     } table[] = {
         {"Authorization: Basic abc\n", "Basic abc"},
         {"\xef\xbb\xbf# of the collector\r\n\r\nAuthorization:Basic abc  \r\nx: y", "Basic abc"},

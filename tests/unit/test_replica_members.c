@@ -121,7 +121,7 @@ static void test_feature_level_rises_when_all_members_support_it(void **state)
     pass_and_ack(100);
     tell_level(2, true, 1, false);
     tell_level(3, true, 1, false);
-    tell_level(4, true, 0, false); /* The standby. */
+    tell_level(4, true, 0, false); /* Node 4 is the standby. */
     pass_and_ack(100);
     assert_int_equal(level(), 0);
     tell_level(4, true, 1, false);

@@ -37,7 +37,7 @@ static struct model candidate;
 /* Prevents a power cut while the child acknowledges a batch. */
 static pthread_mutex_t acknowledge = PTHREAD_MUTEX_INITIALIZER;
 
-/* The child: never returns. Exit codes say what went wrong. */
+/* Run the child process.  Never returns; the exit code identifies a failure. */
 static void child(uint64_t seed)
 {
     struct random rng = {seed};

@@ -23,7 +23,7 @@
 static struct rig rig;
 static struct model model;
 static struct op ops[OPS_MAX];
-static uint64_t tickets[OPS_MAX]; /* Of each op; 0 = a snapshot. */
+static uint64_t tickets[OPS_MAX]; /* The ticket of each operation; 0 for a snapshot. */
 
 static int setup(void **state)
 {

@@ -506,7 +506,7 @@ static void test_revoked_certificate_is_rejected(void **state)
     put_crl("judge", &stolen);
     refused("stolen", "judge", "revoked", "revoked");
     welcome("good", "judge");
-    c = must_load("judge"); /* As at SIGHUP. */
+    c = must_load("judge"); /* Reload, as SIGHUP does. */
     assert_int_equal(tls_session_recheck(m.side[1], c, &sentence), -EACCES);
     assert_non_null(strstr(sentence, "revoked"));
     free(sentence);

@@ -40,7 +40,7 @@ static void secrets_of_a_url_are_not_shown(void **state)
         {"https://keys.example:443?contact=me@b.example", "https://keys.example:443?***"},
         {"http://[::1]:80/?contact=me@b.example", "http://[::1]:80/?***"},
         {"http://[::1?contact=me@b.example", "http://***"},
-        /* Not quite URLs. */
+        /* Malformed URLs. */
         {"me:s3cret@keys.example/jwks", "***@keys.example/jwks"},
         {"https:/me:s3cret@keys.example/jwks", "***@keys.example/jwks"},
         {"me:s3://cret@keys.example/jwks", "***@keys.example/jwks"},

@@ -106,7 +106,7 @@ def apart(function):
 def test_unprivileged_mount_survives_a_crash():
     with fuse_for_all(), UsersMount() as m:
         check_locks_survive(m, m.daemon.pid, NOBODY)
-        with fails("EACCES"):  # As before.
+        with fails("EACCES"):  # Other users still have no access.
             os.listdir(m.dir)
         m.daemon.stop()  # The unmount works although a previous daemon made the mount.
         assert not is_mounted(m.dir)

@@ -59,7 +59,7 @@ def environment(test):
     pattern = os.path.join(directory, "root/usr/lib/*/libmicrohttpd.so.12")
     os.makedirs(directory, exist_ok=True)
     with open(os.path.join(directory, "lock"), "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # Cases run side by side.
+        fcntl.flock(lock, fcntl.LOCK_EX)  # Concurrent tests share the download.
         if not glob.glob(pattern):
             download(directory, suite, mirror(here))
     return {"LD_LIBRARY_PATH": os.path.dirname(glob.glob(pattern)[0])}

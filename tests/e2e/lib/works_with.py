@@ -135,7 +135,7 @@ class Host:
         """Let `work` finish, so that the program exits normally."""
         with open(self.path("enough"), "w"):
             pass
-        equal(self.wait_ended(what), 0, f"{what}: exit status; it said:\n{self.said()}")
+        equal(self.wait_ended(what), 0, f"{what}: exit status; output:\n{self.said()}")
 
     def kill(self):
         """Send SIGKILL to every process that the program started."""
@@ -154,8 +154,8 @@ def keep_out(program, what, holder, other, script):
             check(other.command.wait(0.02) is None, f"{what}: the second one does not wait:\n{other.said()}")
     else:
         status = other.wait_ended(f"{what}: the second one")
-        equal((status, other.works()), (program.refused, None), f"{what}: the second one, which said:\n{other.said()}")
-        check(program.says.replace("HOST", holder.name) in other.said(), f"{what}: it says only:\n{other.said()}")
+        equal((status, other.works()), (program.refused, None), f"{what}: the second instance; output:\n{other.said()}")
+        check(program.says.replace("HOST", holder.name) in other.said(), f"{what}: wrong output:\n{other.said()}")
     check(holder.works(), f"{what}: the first one has it no more:\n{holder.said()}")
 
 
@@ -176,7 +176,7 @@ def wait_next(program, what, other, script):
 def check_pid(program, what, holder, other, mount):
     if program.pid_file:
         pid = other.run(f"cat {mount}/{program.pid_file}").strip()
-        check(pid in holder.works(), f"{what}: the pid file says {pid!r}; it is one of {holder.works()}")
+        check(pid in holder.works(), f"{what}: the PID file contains {pid!r}, not one of {holder.works()}")
 
 
 def try_program(program, hosts, line, mount):

@@ -2,7 +2,7 @@
 
 #define LOCKS          6u
 #define LOCKS_PER_TREE 3u
-#define BYTES          4u /* Of each lock.  A position is `lock * BYTES + byte`. */
+#define BYTES          4u /* Bytes per lock.  A position is `lock * BYTES + byte`. */
 
 static const char *const locks[LOCKS] = {"a/0", "a/1", "a/2", "b/3", "b/4", "b/5"};
 static const char *const trees[] = {"a/.holdfast", "b/.holdfast"};

@@ -28,7 +28,7 @@ struct clients {
     struct client all[CLIENTS];
     uint64_t stamp_ns, n_commands, n_owners;
     uint64_t rise_at; /* The command that raises the level to LOCK_LEVEL_IDENTITY. */
-    uint64_t fair_at; /* Likewise to LOCK_LEVEL_FAIRNESS; 0: none does. */
+    uint64_t fair_at; /* The command that raises it to LOCK_LEVEL_FAIRNESS, or 0. */
     uint64_t unit_ms; /* Scales all durations.  Waiters yield only in slow runs. */
     bool has_low_quotas;
     unsigned n_names, tree_percent;
