@@ -5,6 +5,7 @@ import gc
 import inspect
 import os
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -33,6 +34,15 @@ def exit_cancels_waiting_daemon_thread():
 def exit_releases_lock_of_closed_loop():
     with contextlib.closing(asyncio.new_event_loop()) as loop:
         loop.run_until_complete(aclient.lock(NAME, ttl=LONG))
+
+
+def earlier_exit_handler_still_holds_lock():
+    subprocess.run([sys.executable, "-c", f"""if True:
+        import atexit
+        atexit.register(lambda: lock.set_note("still held"))
+        import holdfast
+        lock = holdfast.Client(timeout=60).lock({NAME!r}, ttl={LONG})
+    """], check=True)
 
 
 def client_works_after_main_thread_returns():

@@ -4,6 +4,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import os
+import sys
 from collections.abc import AsyncGenerator, Iterable
 from typing import TYPE_CHECKING
 
@@ -67,7 +68,6 @@ async def abandon(leases: Iterable[Lease]) -> None:
     await asyncio.gather(*(lease.abandon() for lease in list(leases)))
 
 
-@atexit.register
 def _release_at_exit() -> None:
     leases = [lease for (pid, _), registry in list(_registries.items()) if pid == os.getpid()
               for lease in list(registry.leases)]
@@ -75,3 +75,22 @@ def _release_at_exit() -> None:
         _scheduler.run(abandon(leases))
     elif leases:
         asyncio.run(abandon(leases))
+
+
+class _LastExitHandler:
+    """Release the locks after all other exit handlers, which may still work under a lock or wait for child processes.
+
+    Handlers that were registered before this module's run after it, but atexit frees them only when all have run.
+    """
+
+    _exiting = False
+
+    def __call__(self) -> None:
+        self._exiting = True
+
+    def __del__(self) -> None:
+        if self._exiting and not sys.is_finalizing():  # During finalization, the scheduler thread cannot run.
+            _release_at_exit()
+
+
+atexit.register(_LastExitHandler())
