@@ -37,6 +37,7 @@ class AsyncClient:
         """Acquire a lock like Client.lock().  Use the result with `async with`, or await it and call release().
 
         A task that is cancelled during the acquisition, the block or the release does not leave the lock held.
+        Without `async with`, call release() in a `finally` clause, because the lock can outlive its task.
         """
         return _Acquisition(AsyncLock, Lease(self._gateways, one_name(name), ttl, wait, shared, limit, note))
 
