@@ -13,7 +13,7 @@ from . import _scheduler
 from ._gateways import Gateways
 from ._lease import Lease, leaving_block, name_list, one_name
 from ._misuse import async_error, reject_async_caller
-from ._tasks import TICK, now
+from ._tasks import TICK, loop_hidden, now
 from ._types import Error, LockInfo, State
 from ._watch import Watcher, read
 
@@ -81,7 +81,7 @@ class _Lost(threading.Event):
     def __init__(self, lease: Lease) -> None:
         super().__init__()
         self._lease = lease
-        lease.on_loss = self.set
+        lease.on_loss = loop_hidden()(self.set)
 
     def is_set(self) -> bool:
         return self._lease.is_lost() or super().is_set()

@@ -7,10 +7,11 @@ import os
 import queue
 import selectors
 import threading
+import time
 from collections.abc import Coroutine
 from typing import Any
 
-from ._tasks import T, spawn
+from ._tasks import T, loop_hidden, spawn
 
 # Both are keyed by process ID, because a forked child inherits the loop but not its thread.
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
@@ -29,21 +30,36 @@ def is_current() -> bool:
     return isinstance(threading.current_thread(), _Thread)
 
 
+def _new_loop(pid: int) -> asyncio.AbstractEventLoop:
+    if not hasattr(selectors, "PollSelector"):
+        return asyncio.new_event_loop()
+
+    # A forked child would share an epoll instance, and could unregister its parent's sockets.
+    class Selector(selectors.PollSelector):
+        def select(self, timeout: float | None = None) -> Any:
+            with loop_hidden():
+                events = super().select(timeout)
+                while os.getpid() != pid:  # A greenlet survives a fork, and must not read its parent's sockets.
+                    time.sleep(3600)
+                return events
+
+    return asyncio.SelectorEventLoop(Selector())
+
+
 def submit(work: Coroutine[Any, Any, T]) -> queue.SimpleQueue[asyncio.Task[T]]:
     """Start `work` on the scheduler thread, in the order of submission.  The queue receives the finished task."""
     pid = os.getpid()
     with _mutexes.setdefault(pid, threading.RLock()):
         if pid not in _loops:
-            # A forked child would share an epoll instance, and could unregister its parent's sockets.
-            loop = (asyncio.SelectorEventLoop(selectors.PollSelector()) if hasattr(selectors, "PollSelector")
-                    else asyncio.new_event_loop())
+            loop = _new_loop(pid)
             loop.set_exception_handler(
                 lambda loop, context: loop.default_exception_handler(context) if os.getpid() == pid else None)
-            _Thread(target=loop.run_forever, name="holdfast-scheduler", daemon=True).start()
+            with loop_hidden():
+                _Thread(target=loop.run_forever, name="holdfast-scheduler", daemon=True).start()
             _loops[pid] = loop
     # A future has a mutex, which could block the scheduler while a signal handler waits for a release.
     finished: queue.SimpleQueue[asyncio.Task[T]] = queue.SimpleQueue()
-    _loops[pid].call_soon_threadsafe(lambda: spawn(work).add_done_callback(finished.put))
+    _loops[pid].call_soon_threadsafe(lambda: spawn(work).add_done_callback(loop_hidden()(finished.put)))
     return finished
 
 

@@ -2,11 +2,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Coroutine, Hashable
+from collections.abc import Callable, Coroutine, Hashable, Iterator
 from concurrent import futures
 from typing import Any, TypeVar
 
@@ -17,6 +18,7 @@ _STALLED = 2.0  # Age at which a blocking call is no longer shared with new call
 
 _tasks: set[asyncio.Task[Any]] = set()  # An event loop keeps only weak references to its tasks.
 _calls: dict[Hashable, tuple[float, futures.Future[Any]]] = {}
+_displaced = threading.local()  # `state` is what loop_hidden() restores for the other greenlets.
 
 
 def now() -> float:
@@ -69,6 +71,26 @@ async def uninterrupted(start: Callable[[], Coroutine[Any, Any, None]]) -> None:
     task.result()
 
 
+@contextlib.contextmanager
+def loop_hidden() -> Iterator[None]:
+    """Hide the running loop during a call that blocks or wakes a thread.  Also usable as a decorator.
+
+    With gevent, all threads are greenlets that share asyncio's state.  If the application's greenlets see the
+    scheduler's loop, asyncio.run() and Django's database calls fail.
+    """
+    def swap(loop: asyncio.AbstractEventLoop | None, hooks: Any) -> Any:
+        previous = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
+        asyncio._set_running_loop(loop)
+        sys.set_asyncgen_hooks(*hooks)
+        return previous
+
+    own = swap(*getattr(_displaced, "state", (None, (None, None))))
+    try:
+        yield
+    finally:
+        _displaced.state = swap(*own)
+
+
 async def in_thread(key: Hashable, function: Callable[[], T]) -> T:
     """Call a blocking function in a temporary thread.  Concurrent callers with the same key share one call.
 
@@ -94,7 +116,8 @@ async def in_thread(key: Hashable, function: Callable[[], T]) -> T:
         result.set_running_or_notify_cancel()  # One caller's cancellation must not affect the others.
         _calls[key] = now(), result
         try:
-            threading.Thread(target=call, name="holdfast-call", daemon=True).start()
+            with loop_hidden():
+                threading.Thread(target=call, name="holdfast-call", daemon=True).start()
         except RuntimeError:  # Python 3.12 starts no threads during exit.
             call()
     return await asyncio.wrap_future(result)
