@@ -7,7 +7,6 @@
 
 #include "raftstore/lock/registry.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -157,17 +156,19 @@ static void change_start(struct replica *r, const struct raft_configuration *c)
  * in the log, so no failure can commit a removal that leaves the node its rights. */
 static bool register_member(struct replica *r, uint64_t id, bool remove)
 {
-    char name[32];
+    struct buf name = BUF_INIT;
     Hf__Command command = HF__COMMAND__INIT;
     if (!r->config.registers_members || lock_level(r->table) < LOCK_LEVEL_REGISTRY ||
         (!remove && replica_member(r, id) != NULL))
         return true;
-    (void)snprintf(name, sizeof name, "node/%llu", (unsigned long long)id);
+    buf_printf(&name, "node/%llu", (unsigned long long)id);
     command.op = LOCK_OP_REGISTER;
     command.limit = remove ? REGISTRY_REMOVE_NODE : REGISTRY_ADD_NODE;
-    command.owner = pack_binary(bytes_str(name));
+    command.owner = pack_binary(bytes_of(name.data, name.size));
     command.node_id = id;
-    return propose_own_now(r, &command);
+    bool is_proposed = propose_own_now(r, &command);
+    buf_deinit(&name);
+    return is_proposed;
 }
 
 static enum replica_status change_begin(
