@@ -89,7 +89,7 @@ bool node_certificates_issued(const struct node *n, const char *pem)
 static const char *check_recorded(const struct certificate_call *c)
 {
     struct replica_view v = replica_view(c->node->replica);
-    if (v.leader_id == 0 || v.applied_index < c->node->stored_index ||
+    if (v.leader_id == 0 || !c->node->trust.is_loaded ||
         (v.state == RAFT_LEADER ? !v.ready
                                 : v.applied_index + LAG_ENTRIES_MAX < v.leader_commit_index))
         return "the node is not up to date with a leader: retry when the cluster has a quorum";

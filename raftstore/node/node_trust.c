@@ -28,6 +28,21 @@ bool node_is_member(const struct node *n, uint64_t id)
     return false;
 }
 
+/* Return true if `name` has a recorded key from the cluster's CA.  A manual replacement of the CA
+ * also replaces the keys, so a record from an earlier CA binds nothing. */
+static bool is_bound(const struct node *n, struct bytes name)
+{
+    const struct lock_table *t = replica_table(n->replica);
+    bool found = false;
+    for (const struct registry_record *r = registry_next(t, name, bytes_str(""));
+         r != NULL && bytes_equal(r->name, name) && !found; r = registry_next(t, name, r->key)) {
+        char *pem = xasprintf("%.*s", (int)r->certificate.size, (const char *)r->certificate.data);
+        found = r->state == REGISTRY_RECORDED && node_certificates_issued(n, pem);
+        free(pem);
+    }
+    return found;
+}
+
 /* Only keys from the cluster's own CA are bound, because an external CA changes them at renewal. */
 static bool has_wrong_key(const struct node *n, const struct stream *s)
 {
@@ -35,7 +50,7 @@ static bool has_wrong_key(const struct node *n, const struct stream *s)
     const struct lock_table *t = replica_table(n->replica);
     struct bytes name = bytes_str(identity_name(stream_identity(s), uri));
     const struct registry_record *r = registry_find(t, name, bytes_str(stream_key(s)));
-    if ((r != NULL && r->state < REGISTRY_REMOVED) || !registry_has_key(t, name, REGISTRY_RECORDED))
+    if ((r != NULL && r->state < REGISTRY_REMOVED) || !is_bound(n, name))
         return false;
     char *pem = stream_certificate(s);
     bool is_wrong = node_certificates_issued(n, pem);
@@ -111,7 +126,11 @@ const char *node_trust_admit_client(void *arg, const struct stream *s)
 
 enum peers_standing node_trust_peer_standing(void *arg, const struct stream *s)
 {
-    enum trust_verdict verdict = verdict_of(arg, s);
+    const struct node *n = arg;
+    enum trust_verdict verdict = verdict_of(n, s);
+    /* The stored log may record a newer key, and the node needs its peers to apply that log. */
+    if (verdict == TRUST_WRONG_KEY && !n->trust.is_loaded)
+        return PEERS_TRUSTED;
     return verdict == TRUST_ACCEPTED  ? PEERS_TRUSTED
            : verdict == TRUST_REMOVED ? PEERS_REMOVED
                                       : PEERS_UNTRUSTED;
@@ -133,11 +152,8 @@ const char *node_trust_check_new_member(const struct node *n, uint64_t id)
 
 bool node_trust_is_stale(struct node *n)
 {
-    if (n->hub.tls == NULL || n->trust.is_loaded)
-        return false;
-    struct replica_view v = replica_view(n->replica);
-    n->trust.is_loaded = (v.ready || v.applied_index >= n->stored_index) && !n->trust.is_urgent;
-    return !n->trust.is_loaded && v.state == RAFT_LEADER;
+    return n->hub.tls != NULL && !n->trust.is_loaded &&
+           replica_view(n->replica).state == RAFT_LEADER;
 }
 
 void node_trust_changed(struct node *n, bool is_urgent)
@@ -156,8 +172,17 @@ static const char *refusal_of_open_stream(void *arg, const struct stream *s)
     return node_trust_refusal(arg, s);
 }
 
+/* A leader can truncate the stored log, and an idle cluster may never reach its old length. */
+static bool has_applied_stored_log(const struct node *n)
+{
+    struct replica_view v = replica_view(n->replica);
+    return v.ready || v.applied_index >= n->stored_index || v.applied_index >= v.last_index;
+}
+
 void node_trust_enforce(struct node *n)
 {
+    if (!n->trust.is_loaded && node_is_alive(n) && has_applied_stored_log(n))
+        n->trust.is_loaded = n->trust.is_urgent = true;
     bool is_due = n->trust.recheck_ms != 0 && uv_now(n->config.loop) >= n->trust.recheck_ms;
     /* A node that requests its own removal gets the response before it is disconnected. */
     if (!n->trust.is_urgent &&
