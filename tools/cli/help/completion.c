@@ -88,16 +88,12 @@ static void print_options_with(bool directory, const char *between)
         print_rows_with(row->options, directory, between, &seen);
 }
 
-/* Print the commands that have verbs. */
-static void print_names_with_verbs(const char *between)
+/* Print each command that has a verb, such as 'member add', after `separator`. */
+static void print_names_with_verbs(const char *separator)
 {
-    const char *before = "";
-    for (const struct command_row *row = commands; row->name != NULL; row++) {
-        if (row->verb == NULL || (!begins_name(row) && row[-1].verb != NULL))
-            continue;
-        (void)printf("%s%s", before, row->name);
-        before = between;
-    }
+    for (const struct command_row *row = commands; row->name != NULL; row++)
+        if (row->verb != NULL)
+            (void)printf("%s'%s %s'", separator, row->name, row->verb);
 }
 
 /* Print `text` in single quotes, replacing each embedded quote with `quote`. */
@@ -175,8 +171,8 @@ static void print_bash(void)
                 "        [:=]*) i=$((i + 1)) ;; # Bash cuts a:7100 into three.\n"
                 "        -*) ;;\n"
                 "        *)\n"
-                "            case $key in\n"
-                "            '' | ",
+                "            case \"$key ${COMP_WORDS[i]}\" in\n"
+                "            ' '*",
                 stdout);
     print_names_with_verbs(" | ");
     (void)fputs(") key=\"${key:+$key }${COMP_WORDS[i]}\" ;;\n"
@@ -209,7 +205,7 @@ static void print_bash(void)
                 "        mapfile -t COMPREPLY < <(compgen -W \"$options\" -- \"$current\")\n"
                 "    elif [[ -n $files ]]; then\n"
                 "        compopt -o filenames 2>/dev/null\n"
-                "        mapfile -t COMPREPLY < <(compgen $files -- \"$current\")\n"
+                "        mapfile -t COMPREPLY < <(compgen $files -W \"$words\" -- \"$current\")\n"
                 "    else\n"
                 "        mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$current\")\n"
                 "    fi\n"
@@ -281,8 +277,8 @@ static void print_zsh(void)
     (void)fputs(") ((i++)) ;;\n"
                 "        -*) ;;\n"
                 "        *)\n"
-                "            case $key in\n"
-                "            '' | ",
+                "            case \"$key ${words[i]}\" in\n"
+                "            ' '*",
                 stdout);
     print_names_with_verbs(" | ");
     (void)fputs(") key=\"${key:+$key }${words[i]}\" ;;\n"
@@ -312,6 +308,7 @@ static void print_zsh(void)
                 "    if [[ ${words[CURRENT]} == -* ]]; then\n"
                 "        _describe -o option options\n"
                 "    elif ((${#files})); then\n"
+                "        ((${#list} == 0)) || _describe command list\n"
                 "        \"${files[@]}\"\n"
                 "    else\n"
                 "        _describe command list\n"
@@ -407,7 +404,7 @@ static void print_fish(void)
                 "            case '*'\n"
                 "                if test -z \"$key\"\n"
                 "                    set key $word\n"
-                "                else if contains -- \"$key\" ",
+                "                else if contains -- \"$key $word\"",
                 stdout);
     print_names_with_verbs(" ");
     (void)fputs("\n"
