@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A join token with names sets up a gateway with HTTPS and passwords, and one command adds a user."""
-# seconds: 25
+# seconds: 45
 # sanitized: no
 import os
 import re
@@ -11,6 +11,7 @@ from advice import Operator, scripts  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 from gateway_join import join_gateway  # noqa: E402
 from machines import Machines  # noqa: E402
+from typist import commands  # noqa: E402
 
 CONF = "/etc/holdfast/gateway.conf"
 PASSWORDS = "/etc/holdfast/passwords"
@@ -89,6 +90,22 @@ def new_names_keep_the_configuration(op):
     equal(op.type("gw", state), before, "files")
 
 
+def revoked_gateway_returns_with_its_names(op):
+    op.type("a", "holdfast cert revoke gateway/gw")
+    leave, invite = scripts(op.expect("gw", "revoked")["revoked"])
+    op.paste("gw", leave)
+    run_printed_curl(op, "gw", op.type("gw", commands(op.paste("a", invite))[0]))
+    equal(certificate_names(op, "gw"), ["gw", "three.example"], "names")
+
+
+def rotation_keeps_the_names(op):
+    for _ in range(3):
+        check("gateway/gw" in op.type("a", "holdfast cert rotate"), "the step does not name the gateway")
+        op.type("gw", "holdfast cert renew")
+    equal(certificate_names(op, "gw"), ["gw", "three.example"], "names")
+    equal(acquire(op, op.type("gw", "holdfast gateway add-user late").strip(), "late"), 200, "status")
+
+
 def loopback_gateway_on_a_node_is_converted(op):
     op.type("a", op.invite("gateway"))
     op.refused("a", "holdfast gateway add-user ann", 1, "invite gateway --name")
@@ -119,6 +136,8 @@ def main(t):
         new_gateway_has_only_the_invited_names(op)
         added_users_can_log_in(op)
         new_names_keep_the_configuration(op)
+        revoked_gateway_returns_with_its_names(op)
+        rotation_keeps_the_names(op)
         loopback_gateway_on_a_node_is_converted(op)
         printed_commands_work_without_systemd(op)
 

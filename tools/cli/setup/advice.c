@@ -1,4 +1,6 @@
 #include "tools/cli/setup/advice.h"
+#include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/gateway.h"
 
 #include "raftstore/base/text_file.h"
 
@@ -331,5 +333,14 @@ char *advice_new_key(enum identity_kind kind)
                "and the command that it prints here:" ADVICE_RUN "holdfast cluster invite %s",
                is_mount ? HOST_MOUNT_TLS : HOST_GATEWAY_TLS, exists(conf) ? conf : "",
                identity_kind_name(kind));
+    /* Without its names, an HTTPS gateway would return on loopback and without authentication. */
+    json_t *state = is_mount ? NULL : cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);
+    if (cert_string(state, "names")[0] != '\0') {
+        buf_printf(&out, " --name ");
+        add_quoted(&out, cert_string(state, "names"));
+        buf_printf(&out, ADVICE_TEXT
+                   "then copy your own options, such as the port, from the old gateway.conf");
+    }
+    json_decref(state);
     return finish(&out);
 }

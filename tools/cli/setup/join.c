@@ -27,7 +27,6 @@
 #define RESPONSE_MS          40000
 #define KEY_BYTES_MAX        65536
 #define TOKEN_FILE_BYTES_MAX 65536
-#define JOIN_STATE_FILE      "join.json" /* The invitation and the names of a completed HTTPS setup. */
 #define BEHIND               "try again"
 
 struct join {
