@@ -171,7 +171,9 @@ static char *replacement(const char *dir, enum tls_part part, bool expired)
                          "hosts that have one." ADVICE_TEXT
                          "Revocations with 'holdfast cert revoke' need no CRL and never expire",
                          dir);
-    if (is_renewed_automatically(dir) && !expired) /* A rotation needs working connections. */
+    if (is_renewed_automatically(dir) && expired) /* A rotation needs working connections. */
+        return xstrdup("follow 'Recovering from an expired CA' in holdfast-policy(5)");
+    if (is_renewed_automatically(dir))
         return xstrdup("rotate the CA: run this on a node, and follow its instructions:" ADVICE_RUN
                        "holdfast cert rotate" ADVICE_TEXT
                        "see docs/operations/security.md#rotate-the-ca");
