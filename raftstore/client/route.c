@@ -38,6 +38,7 @@
 #define BEST_TRY_MS   100
 #define HANDSHAKE_MS  5000 /* How long a node waits for a client's hello. */
 #define PREFETCH_MS   60000
+#define TUNNEL_MS     2000 /* Maximum pause of a proxy client's leader search while a tunnel opens. */
 #define RELAY_WAIT_MS 10000u /* Minimum time to wait for a mount's proxy socket to reappear. */
 
 static const struct breaker_rule rule = {
@@ -424,8 +425,8 @@ static bool is_relay(const struct client_peer *p)
     return relay != NULL && p->address.is_unix && strcmp(p->address.host, relay) == 0;
 }
 
-/* Close the connections to followers.  Called when the proxy's connection quota is exhausted,
- * because they could otherwise keep this client from ever reaching the leader. */
+/* Close the connections to followers.  They count against the proxy's connection quota,
+ * and could otherwise keep this client from ever reaching the leader. */
 static void drop_followers(struct client *c)
 {
     for (unsigned i = 0; i < c->route.n_peers; i++) {
@@ -533,6 +534,8 @@ void route_connect(struct client_peer *p)
         config.address = &c->relay;
         config.member = is_relay(p) ? "" : p->text;
         config.relay_key = c->config.relay_key;
+        if (p == &c->route.forwarded)
+            drop_followers(c);
     }
     c->n_refs++;
     p->claims_leader = p->greeted = p->was_primary = false;
@@ -625,6 +628,11 @@ static void seek_leader(struct client *c)
 {
     struct route *r = &c->route;
     uint64_t now = now_mono(c);
+    const struct client_peer *tunnel = &r->forwarded;
+    /* Leave the proxy's quota and CPU to the tunnels, which all of its clients open concurrently. */
+    if (c->has_relay && tunnel->conn != NULL && !tunnel->greeted &&
+        now - tunnel->tried_mono_ns < TUNNEL_MS * NS_PER_MS)
+        return;
     /* Start with the first configured address only, and try all addresses from the next tick on. */
     unsigned n = r->n_connections == 0 ? 1 : r->n_peers;
     for (unsigned i = 0; i < n && i < r->n_peers; i++)
