@@ -233,7 +233,9 @@ static void query_forwarded(struct cli *cli, struct nodes_report *s)
     if (leader == NULL || leader->status != NULL)
         return;
     query.what = HF__QUERY__WHAT__STATUS;
-    memcpy(leader->forwarded_by, info.address, sizeof info.address);
+    /* A client of a mount's socket does not know which node the mount has chosen. */
+    (void)snprintf(leader->forwarded_by, sizeof leader->forwarded_by, "%s",
+                   strncmp(info.address, "unix:", 5) == 0 ? "another node" : info.address);
     cli->end_mono_ns = clock_mono_ns(clock_system()) + NODE_TIMEOUT_MS * NS_PER_MS;
     (void)cli_query(cli, &query, on_forwarded_status, leader);
 }
