@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The commands that doctor and the setup recommend repair the fault, with and without systemd."""
-# seconds: 100
+# seconds: 120
 # sanitized: no
 import json
 import os
@@ -39,8 +39,12 @@ def join_after_mistaken_create(op):
     equal(error.count("another cluster"), 1, f"repetitions in {error}")
     op.paste("b", scripts(error)[0])
     op.type("b", "! pidof holdfast holdfastd")
-    for host in "bc":
-        op.set_up(host, join)
+    op.set_up("b", join)
+    op.paste("c", scripts(op.refused("c", join, 1, "Start the node"))[0])
+    op.wait_for_port("c", 7100)
+    op.paste("c", scripts(op.expect("c", "no-member")["no-member"])[0])
+    op.expect("c")
+    op.type("c", join)
     equal(roles(op, "a"), {1: "voter", 2: "voter", 3: "voter"}, "members")
     op.expect("c")
 
@@ -77,6 +81,27 @@ def files_are_repaired(op):
     op.paste("b", scripts(remedy)[0])
     op.expect("b")
     op.type("b", "grep -q log-level /proc/$(pidof holdfastd)/cmdline")
+
+
+def missing_user_is_created(op):
+    kill(op, "b", "holdfastd")
+    op.type("b", "userdel holdfastd; chown -R root /etc/holdfast/tls/ /var/lib/holdfast/node")
+    op.paste("b", scripts(op.expect("b", "user", "away")["user"])[0])
+    op.repair("b", "certificate-closed", "data-owner", "away")
+
+
+def fstab_mount_is_repaired(op):
+    op.type("b", "echo a:7100 /more holdfast tls=/etc/holdfast/tls-mount 0 0 >/etc/fstab")
+    op.repair("b", "mount-nodes", "not-mounted")
+    op.type("b", "kill -9 $(pgrep -f '^[^ ]*mount.holdfast .* /more')")
+    op.repair("b", "mount-dead")
+    op.type("b", "test -e /more/.holdfast/status && umount /more && rm /etc/fstab")
+
+
+def changed_address_is_recorded(op):
+    op.type("c", "sed -i s/:7000/:7002/ /etc/holdfast/node.conf")
+    kill(op, "c", "holdfastd")
+    op.repair("c", "away", "member-address")
 
 
 def two_voters_are_a_warning(op):
@@ -162,7 +187,8 @@ def main(t):
         op = Operator(t, machines)
         for host, programs in MISSING.items():
             op.type(host, f"rmdir /run/systemd/system; rm -f $(type -aP systemctl journalctl {programs})")
-        for step in (join_after_mistaken_create, stopped_daemons_start, files_are_repaired, two_voters_are_a_warning,
+        for step in (join_after_mistaken_create, stopped_daemons_start, files_are_repaired, missing_user_is_created,
+                     fstab_mount_is_repaired, changed_address_is_recorded, two_voters_are_a_warning,
                      removed_node_gets_a_new_id, closed_port_and_missing_binding_are_named, survivor_takes_over):
             print(step.__name__, flush=True)
             step(op)

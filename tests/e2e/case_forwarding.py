@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """While a firewall closes the leader's client port, other nodes forward its clients, which keep their own rights."""
-# seconds: 30
+# seconds: 40
 import contextlib
 import errno
 import fcntl
@@ -14,6 +14,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
+from gateway import PATIENT, Events, Gateway  # noqa: E402
 from leader import STABLE_LEADER  # noqa: E402
 
 USER = 60001
@@ -23,7 +24,7 @@ POLICY = {"version": 1,
                              "deny": [{"verbs": ["acquire"], "paths": ["/denied"]}]},
                     "admin": {"allow": [{"verbs": ["read", "acquire", "break", "admin"], "paths": ["/"]}]}},
           "bindings": [{"certificate": "client/*", "roles": ["admin"]}, {"certificate": "node/*", "roles": ["admin"]},
-                       {"certificate": "mount/*", "roles": ["user"]}]}
+                       {"certificate": "mount/*", "roles": ["user"]}, {"certificate": "gateway/*", "roles": ["user"]}]}
 
 
 @contextlib.contextmanager
@@ -83,6 +84,40 @@ def locks_and_queue_positions_survive(c, a, b):
     equal(status(a)["session"], session, "the session")
 
 
+def lock_and_waiter_survive_node_changes(c, a, b, leader):
+    fd = os.open(a.path("kept"), os.O_CREAT | os.O_RDWR)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    waiter = subprocess.Popen(["flock", b.path("kept"), "true"])
+    wait_for("the waiter", 60, lambda: c.cli_json("show", "kept")["n_waiters"] == 1)
+    address = wait_for("the status", 60, lambda: "forwarded_to" in (s := status(a)) and s["address"])
+    via = next(node for node in c.nodes.values() if node.client_address == address)
+    via.kill()
+    a.acquire("after-the-kill")
+    via.start()
+    via.wait_ready()
+    for node in via, leader:
+        wait_for("the transfer", 60, lambda: c.cli("leader", "transfer", str(node.id), ok=False).returncode == 0)
+        a.acquire(f"under-leader-{node.id}")
+        wait_for_path(a, leader, node is leader)
+    os.fsync(fd)
+    equal(waiter.poll(), None, "the waiter's exit status while the lock is held")
+    os.close(fd)
+    equal(waiter.wait(120), 0, "the waiter's exit status")
+
+
+def gateway_is_ready_and_delivers_events(c, a, leader):
+    g = Gateway(c, options=("--tls", c.tls("gateway/web"), *PATIENT)).wait_ready()
+    events = Events(g, "/events")
+    events.until("state")
+    a.acquire("watched")
+    equal(events.until("granted")["lock_id"], "watched", "the granted lock")
+    events.close()
+    events = Events(g, "/events")  # Its cluster event may precede its state.
+    wait_for("the leader in a cluster event", 60, lambda: events.until("cluster")["leader"] == leader.id)
+    events.close()
+    equal(g.process.end(), 0, "the gateway's exit status")
+
+
 def leader_authorizes_the_client(c, a, leader):
     expect_errno(errno.EACCES, lambda: a.acquire("denied"), "a path that only the forwarding node may lock")
     wait_for("the denial in the log", 60, lambda: "certificate=mount/host-a" in leader.process.text())
@@ -90,12 +125,15 @@ def leader_authorizes_the_client(c, a, leader):
     equal(done.returncode, 0, f"a command that starts while the port is closed: {done.stderr}")
 
 
-def reports_name_the_port(c, leader):
+def reports_name_the_port(c, a, leader):
     def names_port(done):
         return any("forwarded" in line and leader.client_address in line for line in done.stdout.splitlines())
 
     for command in "status", "doctor":
         wait_for(f"{command} to name the port", 60, lambda: names_port(c.cli(command, ok=False)))
+    done = wait_for("status to name the port through the mount", 60,
+                    lambda: names_port(d := as_user(c, "--mount", a.path(""), "status")) and d)
+    check("by unix:" not in done.stdout, f"status names the mount's socket as the forwarding node: {done.stdout}")
     tls = shutil.copytree(c.tls("client/test"), os.path.join(c.test.directory, "user-tls"))
     subprocess.run(["chown", "-R", str(USER), tls], check=True)
     wait_for("status to name a port that is open for the caller", 60,
@@ -138,7 +176,9 @@ def main(t):
     leader = c.wait_leader()
     with closed(leader, "reject with tcp reset"):
         leader_authorizes_the_client(c, a, leader)
-        reports_name_the_port(c, leader)
+        lock_and_waiter_survive_node_changes(c, a, b, leader)
+        gateway_is_ready_and_delivers_events(c, a, leader)
+        reports_name_the_port(c, a, leader)
         large_response_arrives_whole(c, a)
         leader_applies_its_own_crl(c, b, leader)
     b.kill()
