@@ -191,7 +191,10 @@ static void demote(struct client *c, struct client_peer *p)
  * should be accepted. */
 static bool suspect(const struct client *c, const struct client_peer *p, uint64_t now)
 {
-    if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > SUSPECT_MS * NS_PER_MS)
+    /* All clients of a host are forwarded together.  Their handshakes delay each other's responses,
+     * and a new search would add more handshakes. */
+    uint64_t limit_ns = (p == &c->route.forwarded ? SILENT_MS : SUSPECT_MS) * NS_PER_MS;
+    if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > limit_ns)
         return true;
     uint64_t boot = clock_boot_ns(c->config.clock);
     const struct command *k = TAILQ_FIRST(&c->commands.assigned);
@@ -199,7 +202,7 @@ static bool suspect(const struct client *c, const struct client_peer *p, uint64_
      * that wait for locks accumulate at the front of the list. */
     for (unsigned i = 0; k != NULL && i < 64; i++, k = TAILQ_NEXT(k, link))
         if (k->state == COMMAND_SENT && k->serial == p->serial &&
-            boot - k->last_boot_ns > 3 * SUSPECT_MS * NS_PER_MS)
+            boot - k->last_boot_ns > 3 * limit_ns)
             return true;
     return false;
 }
@@ -527,8 +530,10 @@ void route_connect(struct client_peer *p)
         .arg = p,
         .freed_arg = c,
     };
-    /* A node queues TLS handshakes under load. Starting over would lose the place in that queue. */
-    if (c->config.tls != NULL && c->session.ttl_ms != 0 && (c->session.id != 0 || p->timed_out))
+    /* A node queues TLS handshakes under load. Starting over would lose the place in that queue.
+     * A mount's proxy makes the handshakes of its clients. */
+    if ((c->config.tls != NULL || c->has_relay) && c->session.ttl_ms != 0 &&
+        (c->session.id != 0 || p->timed_out))
         config.hello_timeout_ms = HANDSHAKE_MS;
     if (c->has_relay && !p->direct) {
         config.address = &c->relay;

@@ -49,7 +49,9 @@ bool warm_is_silent(const struct client_peer *p, uint64_t now)
     enum client_conn_delivery delivery = client_conn_delivery(p->conn);
     if (delivery == CLIENT_CONN_UNACKED || delivery == CLIENT_CONN_READABLE)
         return delivery == CLIENT_CONN_UNACKED;
-    bool is_busy_tls = delivery == CLIENT_CONN_ACKED && p->client->config.tls != NULL;
+    /* A mount's proxy may be busy with the handshakes of its other clients. */
+    bool is_busy_tls = (delivery == CLIENT_CONN_ACKED && p->client->config.tls != NULL) ||
+                       (p->client->has_relay && !p->direct);
     return now - p->pinged_mono_ns > (is_busy_tls ? SILENT_TLS_MS : SILENT_MS) * NS_PER_MS;
 }
 
