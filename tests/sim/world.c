@@ -362,12 +362,26 @@ static void world_dispatch(struct world *w, struct event *e)
     event_done(w, e);
 }
 
-bool world_run(struct world *w, const struct options *o)
+static int read_review_delay(void *arg, const struct lock_row *row)
 {
-    uint64_t heal_ns, end_ns;
-    world_init(w, o);
-    heal_ns = w->now_ns + w->stretch * o->seconds * 1000 * MS;
-    end_ns = heal_ns + w->stretch * 12500 * MS;
+    if (row->meta.review_ns > row->meta.stamp_ns)
+        *(uint64_t *)arg = row->meta.review_ns - row->meta.stamp_ns;
+    return 1; /* The first row has the table's times. */
+}
+
+/* Return the time until a waiter whose patience has grown begins to yield, or 0 if there is none. */
+static uint64_t long_patience_left_ns(const struct world *w)
+{
+    uint64_t left_ns = 0;
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        if (w->nodes[i].up && replica_view(w->nodes[i].replica).ready)
+            (void)lock_export(replica_table(w->nodes[i].replica), read_review_delay, &left_ns);
+    }
+    return left_ns > 1500 * MS ? left_ns : 0;
+}
+
+static void run_until(struct world *w, uint64_t heal_ns, uint64_t end_ns)
+{
     while (!w->failed && w->n_heap > 0 && w->heap[0].at_ns < end_ns) {
         struct event *e = heap_pop(w);
         if (!w->healed && e->at_ns >= heal_ns) {
@@ -377,6 +391,19 @@ bool world_run(struct world *w, const struct options *o)
         w->now_ns = e->at_ns;
         world_dispatch(w, e);
     }
+}
+
+bool world_run(struct world *w, const struct options *o)
+{
+    uint64_t heal_ns, end_ns;
+    world_init(w, o);
+    heal_ns = w->now_ns + w->stretch * o->seconds * 1000 * MS;
+    end_ns = heal_ns + w->stretch * 12500 * MS;
+    run_until(w, heal_ns, end_ns);
+    /* A nested request can wait for four times the length of an earlier hold (holdfast-files(7)). */
+    uint64_t left_ns = w->failed ? 0 : long_patience_left_ns(w);
+    if (left_ns > 0 && left_ns <= 4 * end_ns)
+        run_until(w, heal_ns, end_ns + left_ns + w->stretch * (12500 * MS - QUIET_NS));
     if (!w->failed)
         check_end(w);
     if (w->failed)
