@@ -32,7 +32,15 @@ if nghttp2_dep.found()
   load_deps += [nghttp2_dep, protobuf_c_dep, declare_dependency(link_with: etcd_pb_lib)]
 endif
 
-zookeeper_dep = cc.find_library('zookeeper_st', has_headers: 'zookeeper/zookeeper.h', required: false)
+# Meson caches a failed has_header() across reconfigurations, so it would miss a library that is installed later.
+zookeeper_header = run_command(
+  cc.cmd_array(), get_option('c_args'), '-fsyntax-only', '-include', 'zookeeper/zookeeper.h', '-xc', '/dev/null',
+  check: false,
+)
+zookeeper_dep = dependency('', required: false)
+if zookeeper_header.returncode() == 0
+  zookeeper_dep = cc.find_library('zookeeper_st', required: false)
+endif
 if zookeeper_dep.found()
   load_files += files('zookeeper.c')
   load_args += '-DLOAD_ZOOKEEPER'
