@@ -2,13 +2,18 @@
 """peers-load, the load generator of tools/bench/peers, works with every Holdfast interface and with a plain disk."""
 # seconds: 52
 # sanitized: no
+import fcntl
 import json
 import os
+import select
+import socket
 import subprocess
 import sys
+import termios
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
-sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "..", "..", "tools", "bench")]
+import silent_failure  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 
@@ -35,19 +40,45 @@ def verify(t, figure, service, mode, targets, clients=4):
     return found
 
 
-def leader_kill_is_measured(t, c, nodes):
-    """The measured outage starts with the kill and ends without intervention."""
-    argv = [t.program("peers-load"), "--clients", "3", "--seconds", "10", "native", "gap", *nodes]
+def start_gap(t, seconds, *arguments):
+    p = subprocess.Popen([t.program("peers-load"), "--seconds", str(seconds), *arguments], stdin=subprocess.PIPE,
+                         stdout=subprocess.PIPE, text=True)
+    equal(json.loads(p.stdout.readline()), {"begun": True}, "the first line of output")
+    return p
+
+
+def silent_failure_is_measured(t, c, nodes, silence):
+    """A silenced leader sends no packet, even when it exits, and the measurement ends when grants resume."""
     leader = c.wait_leader()
-    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as p:
-        check(json.loads(p.stdout.readline()) == {"begun": True}, "no word that the window is open")
+    address = (leader.host, leader.client_port)
+    with start_gap(t, 60, "--clients", "3", "native", "gap", *nodes) as p, \
+            socket.create_connection(address) as established, socket.socket() as connecting:
+        silence(leader.process.pid)
+        established.send(b"x")
+        connecting.setblocking(False)
+        connecting.connect_ex(address)
         leader.kill()
-        found = json.loads(p.stdout.read())
-    leader.start()
+        found = json.loads(p.communicate(timeout=55)[0])
+        equal(select.select([established], [connecting], [], 0), ([], [], []), "sockets that received a packet")
+        equal(int.from_bytes(fcntl.ioctl(established, termios.TIOCOUTQ, bytes(4)), sys.byteorder), 1,
+              "unacknowledged bytes")
     check(found["gap_over"] and found["gap_ms"] > 0 and found["cycles_per_s"] > 0, found)
 
 
-def main(t):
+def grant_in_flight_does_not_end_the_gap(t):
+    """A mock gateway grants an acquire that it received before the failure, and then stops responding."""
+    with socket.create_server(("127.0.0.1", 0)) as listener, \
+            start_gap(t, 2, "http", "gap", f"127.0.0.1:{listener.getsockname()[1]}") as p, \
+            listener.accept()[0] as connection:
+        check(b"/locks/acquire" in connection.recv(4096), "the first request is not an acquire")
+        p.stdin.close()
+        select.select([p.stdout], [], [], 1)
+        connection.send(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+        found = json.loads(p.stdout.read())
+    check(not found["gap_over"] and found["gap_ms"] >= 2000, found)
+
+
+def every_interface_is_measured(t, silence):
     c = t.cluster(3).start()
     nodes = [n.client_address for n in c.nodes.values()]
     g = Gateway(c).wait_ready()
@@ -67,8 +98,14 @@ def main(t):
     load(t, "entry_p50_us", "disk", "sync", t.directory)
     # The benchmark releases its locks.
     wait_for("the locks to be released", 60, lambda: c.wait_leader().status()["locks"] == 0)
-    leader_kill_is_measured(t, c, nodes)
+    silent_failure_is_measured(t, c, nodes, silence)
 
+
+def main(t):
+    t.need_root()
+    with silent_failure.private_network() as silence:
+        every_interface_is_measured(t, silence)
+    grant_in_flight_does_not_end_the_gap(t)
     for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
                   ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"]):
         equal(run(t, *wrong).returncode, 2, f"exit status of {wrong}")

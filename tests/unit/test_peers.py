@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Test the table and the chart that tools/bench/peers generates from fixed results."""
 import copy
+import json
 import os
+import subprocess
 import sys
 import unittest
 import xml.etree.ElementTree as ElementTree
@@ -12,7 +14,7 @@ import peers_picture  # noqa: E402
 import peers_table  # noqa: E402
 
 FIGURES = {"memory_mib": 46.4, "acquire_ms": 0.456, "cycles_1": 951.0, "cycles_64": 11945.0, "cpu_us": 63.2,
-           "handovers": 1502.0, "reads_64": 13318.0, "gap_ms": 45.0, "others_percent": 2.0}
+           "handovers": 1502.0, "reads_64": 13318.0, "gap_ms": 45.0, "silent_gap_ms": 620.0, "others_percent": 2.0}
 SVG = "{http://www.w3.org/2000/svg}"
 
 
@@ -40,9 +42,9 @@ def cells(table, begin):
 
 class Table(unittest.TestCase):
     def test_a_row_shows_every_measurement_with_its_unit(self):
-        table = peers_table.table(results(holdfast_flock={}))
-        self.assertEqual(cells(table, "Holdfast, mount, `flock` on a file kept open")[1:],
-                         ["0.46 ms", "951 / 11 900", "1 500", "13 300", "63 us", "46 MiB", "45 ms"])
+        table = peers_table.table(results(holdfast_reopen={}))
+        self.assertEqual(cells(table, "Holdfast, mount, open, `flock`, close")[1:],
+                         ["0.46 ms", "951 / 11 900", "1 500", "13 300", "63 us", "46 MiB", "45 ms / 620 ms"])
 
     def test_all_rows_have_as_many_cells_as_the_header(self):
         table = peers_table.table(results(holdfast_excl={}, etcd={}, redlock={"gap_ms": None}))
@@ -55,12 +57,12 @@ class Table(unittest.TestCase):
         r["rows"]["etcd"] = [{}]
         table = peers_table.table(r)
         self.assertEqual(cells(table, "Redlock, Redis 1.2.3")[-1], "no leader")
-        self.assertEqual(cells(table, "etcd 1.2.3")[1:], ["–", "– / –", "–", "–", "–", "–", "–"])
+        self.assertEqual(cells(table, "etcd 1.2.3")[1:], ["–", "– / –", "–", "–", "–", "–", "– / –"])
 
     def test_a_cell_shows_the_median_of_all_rounds(self):
         r = results(etcd={"gap_ms": 100.0})
         r["rows"]["etcd"] += [{**FIGURES, "gap_ms": 900.0}, {**FIGURES, "gap_ms": 200.0}]
-        self.assertEqual(cells(peers_table.table(r), "etcd")[-1], "200 ms")
+        self.assertEqual(cells(peers_table.table(r), "etcd")[-1], "200 ms / 620 ms")
 
     def test_polling_is_marked_and_the_faster_method_counts(self):
         table = peers_table.table(results(etcd={"handovers": 160.0, "handovers_polled": 223.0}, holdfast_excl={}))
@@ -78,23 +80,27 @@ class Table(unittest.TestCase):
         self.assertIn("Background load used 50 %", table)
 
     def test_services_with_missing_measurements_are_listed(self):
-        r = on_both_networks(results(**{side.replace("-", "_"): {} for side in peers_table.LABELS}))
+        r = on_both_networks(results(**{side: {} for side in [*peers_table.LABELS, *peers_table.SLOW_LABELS]}))
+        r["slow_rows"]["holdfast-fleet-excl"] = [{"cycles_64": 800.0, "cpu_us": 500.0}]
+        del r["rows"]["holdfast-fleet-excl"]  # It runs only on the 1 ms network.
         r["rows"]["zookeeper"][0]["cycles_1"] = None  # A failed measurement does not prevent writing.
         del r["rows"]["redlock"][0]["gap_ms"]  # It has no leader.
         self.assertEqual(peers_table.missing(r), [])
-        del r["rows"]["etcd"][0]["gap_ms"]
+        del r["rows"]["etcd"][0]["silent_gap_ms"]
+        del r["slow_rows"]["holdfast-fleet-excl"]
         r["rows"]["glusterfs"] = [{}, {}]
         r["rows"]["zookeeper"] = [{}, FIGURES]
         del r["rows"]["holdfast-http"]
         del r["slow_rows"]["redlock"]
-        self.assertEqual(peers_table.missing(r), ["holdfast-http", "etcd", "redlock", "glusterfs"])
+        self.assertEqual(peers_table.missing(r),
+                         ["holdfast-http", "etcd", "redlock", "glusterfs", "holdfast-fleet-excl"])
 
     def test_a_failed_measurement_affects_only_its_own_cell(self):
         r = results(zookeeper={})
         r["rows"]["zookeeper"] = [{**FIGURES, "cycles_1": None}, {**FIGURES, "cycles_1": None, "reads_64": None}]
         table = peers_table.table(r)
         self.assertEqual(cells(table, "ZooKeeper")[1:],
-                         ["0.46 ms", "failed / 11 900", "1 500", "13 300†", "63 us", "46 MiB", "45 ms"])
+                         ["0.46 ms", "failed / 11 900", "1 500", "13 300†", "63 us", "46 MiB", "45 ms / 620 ms"])
         self.assertIn("† The measurement failed in some rounds.", table)
 
     def test_the_second_table_shows_the_slow_network_results(self):
@@ -102,8 +108,20 @@ class Table(unittest.TestCase):
         r["slow_rows"]["holdfast-reopen"][0]["cycles_64"] = 290.0
         table = peers_table.table(r)
         self.assertEqual(cells(table, "Holdfast, open, `flock`, close")[1:],
-                         ["0.46 ms", "951 / 290", "1 500", "13 300"])
+                         ["0.46 ms", "951 / 290", "1 500", "13 300", "63 us"])
         self.assertIn("1.07 ms per round trip, 1.03 ms per sync", table)
+
+    def test_a_fleet_row_shows_only_cycles_and_cpu(self):
+        r = results(etcd={})
+        r["slow_rows"]["holdfast-fleet-excl"] = [{"cycles_64": 800.0, "cpu_us": 500.0}]
+        self.assertEqual(cells(peers_table.table(r), "Holdfast, 8 mounts")[1:], ["–", "– / 800", "–", "–", "500 us"])
+
+    def test_write_refuses_fewer_than_three_rounds(self):
+        for arguments in (["--rounds", "2"], ["--results", "/dev/stdin"]):
+            done = subprocess.run([os.path.join(ROOT, "tools", "bench", "peers"), os.devnull, "--write", *arguments],
+                                  input=json.dumps(results(etcd={})), capture_output=True, text=True, check=False)
+            self.assertEqual(done.returncode, 2)
+            self.assertIn("at least 3 rounds", done.stderr)
 
     def test_only_the_text_between_the_markers_is_replaced(self):
         page = f"before\n{peers_table.BEGIN}\nold\n{peers_table.END}\nafter\n"
@@ -137,7 +155,7 @@ class Picture(unittest.TestCase):
     def test_the_chart_has_a_text_description(self):
         self.assertEqual(self.svg.get("role"), "img")
         words = self.svg.find(f"{SVG}desc").text
-        for part in ("etcd 1 280 ms", "Redlock has no leader", "Holdfast, flock 0.46 ms"):
+        for part in ("etcd 1 280 ms", "silent host failure: Holdfast, flock 620 ms", "Holdfast, flock 0.46 ms"):
             self.assertIn(part, words)
         self.assertEqual(self.svg.get("aria-labelledby").split(),
                          [self.svg.find(f"{SVG}{name}").get("id") for name in ("title", "desc")])
@@ -146,7 +164,7 @@ class Picture(unittest.TestCase):
         others = copy.deepcopy(self.results)
         others["slow_rows"]["etcd"][0]["cycles_64"] /= 2
         bars = self.bars(ElementTree.fromstring(peers_picture.picture(others)))
-        self.assertEqual(len(bars), 7 + 7 + 7 + 5)
+        self.assertEqual(len(bars), 7 + 7 + 7 + 4 + 4)
         widths = [float(b.get("width")) for b in bars]
         self.assertAlmostEqual(widths[3], widths[0] / 2, delta=0.1)
         for b in bars:
@@ -157,7 +175,7 @@ class Picture(unittest.TestCase):
         del self.results["rows"]["zookeeper"]
         del self.results["rows"]["etcd"][0]["gap_ms"]
         words = ElementTree.fromstring(peers_picture.picture(self.results)).find(f"{SVG}desc").text
-        self.assertEqual((words.count("ZooKeeper not measured"), words.count("etcd not measured")), (2, 1))
+        self.assertEqual((words.count("ZooKeeper not measured"), words.count("etcd not measured")), (3, 1))
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 from typing import NamedTuple, Optional
 from xml.sax.saxutils import escape
 
-from peers_table import LEADERLESS, Results, median, number
+from peers_table import FAILOVER, Results, median, number
 
 WIDTH, MARGIN = 420, 14
 NAME_WIDTH, VALUE_WIDTH = 122, 74
@@ -21,6 +21,7 @@ class Panel(NamedTuple):
     better: str
     figure: str
     unit: str
+    bars: list[Bar]
     slow: bool = False  # On the 1 ms network.
 
 
@@ -33,12 +34,15 @@ BARS = [
     Bar("redlock", "Redlock", "weaker"),
     Bar("glusterfs", "GlusterFS", "weaker"),
 ]
+FAILOVER_BARS = [b for b in BARS if b.side in FAILOVER]
 PANELS = [
-    Panel("Cycles/s, 64 clients, 1 ms network", "higher", "cycles_64", "", slow=True),
-    Panel("Acquire latency, 1 ms network", "lower", "acquire_ms", "ms", slow=True),
-    Panel("Cycles/s, 64 clients, loopback", "higher", "cycles_64", ""),
-    Panel("Failover time after a leader crash", "lower", "gap_ms", "ms"),
+    Panel("Cycles/s, 64 clients, 1 ms network", "higher", "cycles_64", "", BARS, slow=True),
+    Panel("Acquire latency, 1 ms network", "lower", "acquire_ms", "ms", BARS, slow=True),
+    Panel("Cycles/s, 64 clients, loopback", "higher", "cycles_64", "", BARS),
+    Panel("Failover after kill -9 of the leader", "lower", "gap_ms", "ms", FAILOVER_BARS),
+    Panel("Failover after a silent host failure", "lower", "silent_gap_ms", "ms", FAILOVER_BARS),
 ]
+ABSENT = "not measured"
 
 # The chart has its own background: the page around it may be light while the reader's system is dark.
 STYLE = """
@@ -61,11 +65,6 @@ text { fill: #f0f6fc }
 """
 
 
-def absent(side: str, panel: Panel) -> str:
-    """Return the label shown in place of a missing measurement."""
-    return "has no leader" if panel.figure == "gap_ms" and side in LEADERLESS else "not measured"
-
-
 def text(x: float, y: float, content: str, kind: str = "", hint: str = "") -> str:
     kind = f' class="{kind}"' if kind else ""
     hint = f' <tspan class="hint">{escape(hint)}</tspan>' if hint else ""
@@ -81,20 +80,20 @@ def bar(y: float, b: Bar, panel: Panel, value: Optional[float], largest: float) 
     baseline = y + BAR_HEIGHT - 2
     name = text(MARGIN, baseline, b.name)
     if value is None:
-        return name + text(left, baseline, absent(b.side, panel), "quiet")
+        return name + text(left, baseline, ABSENT, "quiet")
     width = max(2.0, value / largest * (WIDTH - MARGIN - left - VALUE_WIDTH))
     return name + box(left, y, width, b.kind) + text(left + width + 6, baseline, number(value, panel.unit))
 
 
 def values(r: Results, panel: Panel) -> list[Optional[float]]:
     rows = r["slow_rows"] if panel.slow else r["rows"]
-    return [median(rows.get(b.side, []), panel.figure) for b in BARS]
+    return [median(rows.get(b.side, []), panel.figure) for b in panel.bars]
 
 
 def sentence(r: Results, panel: Panel) -> str:
     """Return a text description of the panel."""
-    parts = [f"{b.name} {absent(b.side, panel) if value is None else number(value, panel.unit)}"
-             for b, value in zip(BARS, values(r, panel))]
+    parts = [f"{b.name} {ABSENT if value is None else number(value, panel.unit)}"
+             for b, value in zip(panel.bars, values(r, panel))]
     return f"{panel.title}: {'; '.join(parts)}."
 
 
@@ -106,7 +105,7 @@ def picture(r: Results) -> str:
         y += TITLE_HEIGHT
         found = values(r, panel)
         largest = max((value for value in found if value is not None), default=1.0)
-        for b, value in zip(BARS, found):
+        for b, value in zip(panel.bars, found):
             body += bar(y, b, panel, value, largest)
             y += BAR_STEP
         y += PANEL_GAP

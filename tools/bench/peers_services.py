@@ -36,10 +36,10 @@ class Running:
     """A running service.  `targets` are the arguments for peers-load, with the leader first."""
 
     def __init__(self, targets: list[str], pids: Callable[[], list[int]],
-                 kill_leader: Optional[Callable[[], Any]] = None, enter: Optional[list[str]] = None) -> None:
+                 leader: Optional[Callable[[], Any]] = None, enter: Optional[list[str]] = None) -> None:
         self.targets = targets
         self.pids = pids  # Lists all processes: nodes, mounts and gateways.
-        self.kill_leader = kill_leader  # None for a leaderless service.
+        self.leader = leader  # Returns the leader's lib.Process.  None for a leaderless service.
         self.enter = enter or []  # Command prefix to enter the service's namespaces.
 
 
@@ -52,18 +52,25 @@ def ports(t: Any, n: int) -> list[int]:
     return [t.free_port(HOST) for _ in range(n)]
 
 
-def with_leader(processes: list[Any], addresses: list[str], leads: Callable[[str], bool]) -> Running:
+def with_leader(processes: list[Any], addresses: list[str], leads: Callable[[str], bool], at_end: Endings) -> Running:
     """Return a Running for a service whose nodes report whether they are the leader."""
     def leader() -> str:
         found: str = lib.wait_for("a leader", 60, lambda: next((a for a in addresses if leads(a)), None), 0.1)
         return found
 
+    def kill_all() -> None:
+        for process in processes:
+            if process.alive():
+                process.kill()
+
+    at_end.append(kill_all)  # A clean shutdown can wait for seconds to transfer the leadership.
     first = leader()
     return Running([first, *(a for a in addresses if a != first)], lambda: family(processes),
-                   lambda: processes[addresses.index(leader())].kill())
+                   lambda: processes[addresses.index(leader())])
 
 
-def holdfast(t: Any, way: str, _at_end: Endings) -> Running:
+def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = NODES, directories: int = 0) -> Running:
+    """With `directories`, the targets are that many directories, spread over the mounts."""
     c = t.cluster(NODES).start()
     if way == "native":
         targets = [n.client_address for n in c.nodes.values()]
@@ -71,8 +78,12 @@ def holdfast(t: Any, way: str, _at_end: Endings) -> Running:
         gateways = [Gateway(c, str(i)).wait_ready() for i in range(NODES)]
         targets = [f"{g.host}:{g.port}" for g in gateways]
     else:
-        targets = [c.mount(f"m{i}", options="ttl=60s,timeout=20s").dir for i in range(NODES)]
-    return Running(targets, lambda: family(t.processes), lambda: c.wait_leader().kill())
+        targets = [c.mount(f"m{i}", options="").dir for i in range(mounts)]
+    if directories:
+        targets = [os.path.join(targets[i % mounts], f"d{i}") for i in range(directories)]
+        for target in targets:
+            os.mkdir(target)
+    return Running(targets, lambda: family(t.processes), lambda: c.wait_leader().process)
 
 
 def etcd_program() -> Optional[str]:
@@ -90,7 +101,7 @@ def etcd_leads(address: str) -> bool:
         c.close()
 
 
-def etcd(t: Any, _way: str, _at_end: Endings) -> Running:
+def etcd(t: Any, _way: str, at_end: Endings) -> Running:
     clients, peers = ports(t, NODES), ports(t, NODES)
     members = ",".join(f"n{i}=http://{HOST}:{port}" for i, port in enumerate(peers))
     processes = []
@@ -100,7 +111,7 @@ def etcd(t: Any, _way: str, _at_end: Endings) -> Running:
             etcd_program(), "--name", f"n{i}", "--data-dir", os.path.join(t.directory, f"etcd{i}"),
             "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
             "--initial-advertise-peer-urls", peer, "--initial-cluster", members, "--log-level", "error"]))
-    return with_leader(processes, [f"{HOST}:{port}" for port in clients], etcd_leads)
+    return with_leader(processes, [f"{HOST}:{port}" for port in clients], etcd_leads, at_end)
 
 
 def zookeeper_leads(address: str) -> bool:
@@ -128,7 +139,7 @@ admin.enableServer=false
 """
 
 
-def zookeeper(t: Any, _way: str, _at_end: Endings) -> Running:
+def zookeeper(t: Any, _way: str, at_end: Endings) -> Running:
     clients, peers, votes = ports(t, NODES), ports(t, NODES), ports(t, NODES)
     members = "".join(f"server.{i + 1}={HOST}:{peers[i]}:{votes[i]}\n" for i in range(NODES))
     processes = []
@@ -143,7 +154,7 @@ def zookeeper(t: Any, _way: str, _at_end: Endings) -> Running:
         processes.append(lib.Process(t, f"zookeeper{i}", [
             "java", "-Xmx1000m", "-cp", ZOOKEEPER_JAR, "-Dzookeeper.4lw.commands.whitelist=srvr",
             "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]))
-    return with_leader(processes, [f"{HOST}:{port}" for port in clients], zookeeper_leads)
+    return with_leader(processes, [f"{HOST}:{port}" for port in clients], zookeeper_leads, at_end)
 
 
 def redis_answers(address: str) -> bool:

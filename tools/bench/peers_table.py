@@ -14,7 +14,7 @@ class Results(TypedDict):
     date: str
     machine: str
     rounds: int
-    seconds: int  # Duration of each measurement.
+    seconds: int  # Duration of the measurement of cycles with 64 clients.
     entry_ms: list[float]  # Time to sync an entry to two of three logs.
     versions: dict[str, str]  # By side; "" for Holdfast.
     rows: Rows  # On loopback.
@@ -31,6 +31,7 @@ class Label(NamedTuple):
 LABELS = {
     "holdfast-reopen": Label("Holdfast, mount, open, `flock`, close", False),
     "holdfast-excl": Label("Holdfast, mount, `O_EXCL` in one directory", True),
+    "holdfast-excl-dirs": Label("Holdfast, mount, `O_EXCL`, one directory per client", True),
     "holdfast-flock": Label("Holdfast, mount, `flock` on a file kept open", False),
     "holdfast-http": Label("Holdfast, HTTP", False),
     "holdfast-native": Label("Holdfast, native protocol", False),
@@ -42,7 +43,10 @@ LABELS = {
 }
 SLOW_LABELS = {
     "holdfast-reopen": "Holdfast, open, `flock`, close",
-    "holdfast-excl": "Holdfast, `O_EXCL`",
+    "holdfast-excl": "Holdfast, `O_EXCL` in one directory",
+    "holdfast-fleet-reopen": "Holdfast, 8 mounts, open, `flock`, close",
+    "holdfast-fleet-excl": "Holdfast, 8 mounts, `O_EXCL` in one directory",
+    "holdfast-fleet-excl-dirs": "Holdfast, 8 mounts, `O_EXCL`, one directory per client",
     "holdfast-flock": "Holdfast, file kept open",
     "holdfast-http": "Holdfast, HTTP",
     "holdfast-native": "Holdfast, native",
@@ -52,19 +56,21 @@ SLOW_LABELS = {
     "glusterfs": "GlusterFS",
 }
 
-SLOW_FIGURES = {"acquire_ms", "cycles_1", "cycles_64", "handovers", "reads_64"}
-FIGURES = SLOW_FIGURES | {"memory_mib", "cpu_us", "gap_ms"}
+CYCLES_ONLY = {"holdfast-excl-dirs", "holdfast-fleet-reopen", "holdfast-fleet-excl", "holdfast-fleet-excl-dirs"}
+# A mount fails over in the same way for every kind of lock, so one of its rows is enough.
+FAILOVER = {"holdfast-reopen", "holdfast-http", "holdfast-native", "etcd", "zookeeper"}
+FAILOVER_FIGURES = ("gap_ms", "silent_gap_ms")
 PARTIAL = "†"  # Marks a figure whose measurement failed in some rounds.
 LEADERLESS = {"redlock", "glusterfs"}
 
 HEAD = """\
 | service | median acquire latency, 1 client | cycles/s, 1 / 64 clients | handoffs/s, 16 clients \
-| linearizable reads/s, 64 clients | server CPU per cycle | idle memory | failover time |
+| linearizable reads/s, 64 clients | server CPU per cycle | idle memory | failover, `kill -9` / silent host failure |
 |---|--:|--:|--:|--:|--:|--:|--:|
 """
 SLOW_HEAD = """\
-| service | acquire | cycles/s | handoffs/s | reads/s |
-|---|--:|--:|--:|--:|
+| service | acquire | cycles/s | handoffs/s | reads/s | CPU per cycle |
+|---|--:|--:|--:|--:|--:|
 """
 
 
@@ -74,14 +80,28 @@ def median(rounds: list[Figures], figure: str) -> Optional[float]:
     return statistics.median(values) if values else None
 
 
+def short_seconds(seconds: int) -> int:
+    """Return the duration of all rate measurements other than cycles with 64 clients."""
+    return max(1, seconds // 2)
+
+
+def expected_figures(side: str, on_loopback: bool) -> set[str]:
+    figures = {"cycles_64", "cpu_us"}
+    if side not in CYCLES_ONLY:
+        figures |= {"acquire_ms", "cycles_1", "handovers", "reads_64"}
+        if on_loopback:
+            figures |= {"memory_mib", *(FAILOVER_FIGURES if side in FAILOVER else ())}
+    return figures
+
+
 def missing(r: Results) -> list[str]:
     """Return the services for which no round attempted every measurement."""
-    def absent(rows: Rows, side: str, wanted: set[str]) -> bool:
-        return not any(wanted <= set(figures) for figures in rows.get(side, []))
+    def absent(rows: Rows, side: str, on_loopback: bool) -> bool:
+        return not any(expected_figures(side, on_loopback) <= set(figures) for figures in rows.get(side, []))
 
-    return [side for side in LABELS
-            if absent(r["rows"], side, FIGURES - ({"gap_ms"} if side in LEADERLESS else set()))
-            or (side in SLOW_LABELS and absent(r["slow_rows"], side, SLOW_FIGURES))]
+    return [side for side in dict.fromkeys([*LABELS, *SLOW_LABELS])
+            if (side in LABELS and absent(r["rows"], side, True))
+            or (side in SLOW_LABELS and absent(r["slow_rows"], side, False))]
 
 
 def number(value: Optional[float], unit: str = "") -> str:
@@ -105,7 +125,7 @@ def handed_on(rounds: list[Figures], side: str) -> str:
     waiting, polled = median(rounds, "handovers"), median(rounds, "handovers_polled")
     if waiting is not None and (polled or 0) > waiting:
         return cell(rounds, "handovers_polled", "polling")
-    text = cell(rounds, "handovers", "polling" if LABELS[side].polls else "")
+    text = cell(rounds, "handovers", "polling" if side in LABELS and LABELS[side].polls else "")
     if waiting is not None and cell(rounds, "handovers_polled") == "failed":
         return f"{text} (polling failed)"
     return text
@@ -114,7 +134,13 @@ def handed_on(rounds: list[Figures], side: str) -> str:
 def common_cells(rounds: list[Figures], side: str) -> list[str]:
     """Return the cells that both tables have."""
     return [cell(rounds, "acquire_ms", "ms"), f"{cell(rounds, 'cycles_1')} / {cell(rounds, 'cycles_64')}",
-            handed_on(rounds, side), cell(rounds, "reads_64")]
+            handed_on(rounds, side), cell(rounds, "reads_64"), cell(rounds, "cpu_us", "us")]
+
+
+def failover_cell(rounds: list[Figures], side: str) -> str:
+    if side in FAILOVER:
+        return " / ".join(cell(rounds, figure, "ms") for figure in FAILOVER_FIGURES)
+    return "no leader" if side in LEADERLESS else number(None)
 
 
 def line(*cells: str) -> str:
@@ -126,8 +152,7 @@ def loopback_table(r: Results) -> str:
     for side, label in LABELS.items():
         if rounds := r["rows"].get(side):
             text += line(label.table.format(r["versions"][side]), *common_cells(rounds, side),
-                         cell(rounds, "cpu_us", "us"), cell(rounds, "memory_mib", "MiB"),
-                         "no leader" if side in LEADERLESS else cell(rounds, "gap_ms", "ms"))
+                         cell(rounds, "memory_mib", "MiB"), failover_cell(rounds, side))
     entry_ms = statistics.median(r["entry_ms"])
     return text + line("disk baseline", number(entry_ms, "ms"), f"{number(500 / entry_ms)} / –", *["–"] * 5)
 
@@ -148,7 +173,8 @@ def other_work(r: Results) -> str:
 def table(r: Results) -> str:
     """Return the table of each network that was measured."""
     rounds = "one round" if r["rounds"] == 1 else f"medians of {r['rounds']} rounds"
-    parts = [f"{r['date']}, {r['machine']}; {rounds}, {r['seconds']} s per measurement.{other_work(r)}\n"]
+    parts = [f"{r['date']}, {r['machine']}; {rounds}, {r['seconds']} s for cycles with 64 clients, "
+             f"{short_seconds(r['seconds'])} s for other rates.{other_work(r)}\n"]
     if r["rows"]:
         parts.append(loopback_table(r))
     if r["slow_rows"]:

@@ -30,8 +30,9 @@ int load_connect(const char *address, unsigned timeout_ms)
         return -errno;
     if (setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) != 0 ||
+        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0 ||
         connect(fd, (struct sockaddr *)&to, sizeof to) != 0) {
-        int r = -errno;
+        int r = errno == EINPROGRESS ? -ETIMEDOUT : -errno;
         (void)close(fd);
         return r;
     }

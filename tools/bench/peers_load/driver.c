@@ -3,7 +3,7 @@
  *   acquire   time from the request to the grant
  *   cycle     one acquire and one release
  *   handover  a grant to a different client than the previous holder
- *   gap       time between two grants to any clients
+ *   gap       time between two grants to any clients, ignoring acquires in flight at the failure
  *
  * Operations count if they finish within the measurement window; latencies only if they also start
  * in it. The window opens once all clients have a session and have run for WARMUP_MS. */
@@ -22,11 +22,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define WARMUP_MS   250u
-#define SET_UP_MS   20000u /* Timeout for opening all sessions. */
-#define DRAIN_MS    15000u /* Timeout for the last requests. */
-#define POLL_US     1000u
-#define MESSAGE_MAX 128u
+#define WARMUP_MS    250u
+#define SET_UP_MS    20000u /* Timeout for opening all sessions. */
+#define DRAIN_MS     15000u /* Timeout for the last requests. */
+#define GAP_DRAIN_MS 300u   /* Shorter, because clients may still wait for the failed server. */
+#define POLL_US      1000u
+#define MESSAGE_MAX  128u
 
 /* Results of one client, written only by that client. */
 struct client_results {
@@ -49,6 +50,8 @@ struct load_shared {
     _Atomic uint64_t n_overlaps;  /* HANDOFF: two holders at once. */
     _Atomic uint64_t granted_ns;  /* GAP: time of the last grant to any client. */
     _Atomic uint64_t gap_ns;      /* GAP: longest time between grants. */
+    _Atomic uint64_t failure_ns;  /* GAP: when the failure was reported; UINT64_MAX until then. */
+    _Atomic bool resumed; /* GAP: an acquire that was sent after the failure has been granted. */
     struct client_results clients[];
 };
 
@@ -114,20 +117,29 @@ static void end_session(struct load_client *c)
     c->session = NULL;
 }
 
-static void raise_to(_Atomic uint64_t *value, uint64_t at_least)
+/* Return: the previous value. */
+static uint64_t raise_to(_Atomic uint64_t *value, uint64_t at_least)
 {
     uint64_t old = atomic_load(value);
 
     while (old < at_least && !atomic_compare_exchange_weak(value, &old, at_least))
         ;
+    return old;
 }
 
-static void note_grant(struct load_client *c, uint64_t now)
+static void note_grant(struct load_client *c, uint64_t sent_ns, uint64_t held_ns)
 {
-    uint64_t before = atomic_exchange(&c->shared->granted_ns, now);
+    struct load_shared *sh = c->shared;
+    uint64_t failure_ns = atomic_load(&sh->failure_ns);
 
-    if (before >= atomic_load(&c->shared->begin_ns) && now > before)
-        raise_to(&c->shared->gap_ns, now - before);
+    /* The old leader may have committed an acquire that was in flight, so its grant does not show that the service is available. */
+    if (sent_ns < failure_ns && held_ns >= failure_ns)
+        return;
+    uint64_t before = raise_to(&sh->granted_ns, held_ns);
+    if (before >= atomic_load(&sh->begin_ns) && held_ns > before)
+        raise_to(&sh->gap_ns, held_ns - before);
+    if (sent_ns >= failure_ns)
+        atomic_store(&sh->resumed, true);
 }
 
 static int cycle(struct load_client *c)
@@ -142,7 +154,7 @@ static int cycle(struct load_client *c)
     uint64_t held_ns = now_ns();
     c->results->n_half_cycles += in_window(c, held_ns);
     if (c->options->mode == LOAD_GAP)
-        note_grant(c, held_ns);
+        note_grant(c, sent_ns, held_ns);
     r = c->service->release(c->session, c->lock);
     if (r != 0) {
         failed(c, "release", r);
@@ -212,7 +224,7 @@ static bool work(struct load_client *c)
 {
     while (now_ns() < atomic_load(&c->shared->end_ns)) {
         if (c->session == NULL && begin_session(c) != 0) {
-            (void)usleep(POLL_US); /* The server may be the one that was killed. */
+            (void)usleep(POLL_US); /* The server may be the one that failed. */
             continue;
         }
         int r = one(c);
@@ -232,6 +244,11 @@ static _Noreturn void client_main(struct load_client *c)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     int r = begin_session(c);
+    /* A server that has just started can exceed the short timeout of gap mode. */
+    while (r != 0 && c->options->mode == LOAD_GAP && now_ns() < atomic_load(&c->shared->end_ns)) {
+        (void)usleep(POLL_US);
+        r = begin_session(c);
+    }
     if (r != 0)
         failed(c, "open", r);
     if (r == 0 && c->options->mode == LOAD_READ) {
@@ -252,6 +269,20 @@ static _Noreturn void client_main(struct load_client *c)
     _exit(ok ? 0 : 1);
 }
 
+/* Let the calling script make a server fail, and end the window shortly after grants resume. */
+static void wait_for_failover(const struct load_options *o, struct load_shared *sh)
+{
+    (void)puts("{\"begun\":true}");
+    (void)fflush(stdout);
+    while (getchar() != EOF)
+        ;
+    uint64_t failure_ns = now_ns();
+    atomic_store(&sh->failure_ns, failure_ns);
+    while (!atomic_load(&sh->resumed) && now_ns() < failure_ns + o->seconds * NS_PER_S)
+        (void)usleep(10 * POLL_US);
+    atomic_store(&sh->end_ns, now_ns());
+}
+
 /* Start the measurement window once all clients are ready, and sleep until it ends.
  * Return: the servers' CPU time during the window, or UINT64_MAX if client setup failed. */
 static uint64_t run_window(const struct load_options *o, struct load_shared *sh)
@@ -269,20 +300,20 @@ static uint64_t run_window(const struct load_options *o, struct load_shared *sh)
     uint64_t cpu_ns = bench_cpu_ns(o->pids, o->n_pids);
     uint64_t begin_ns = now_ns();
     atomic_store(&sh->granted_ns, begin_ns);
-    atomic_store(&sh->end_ns, begin_ns + o->seconds * NS_PER_S);
     atomic_store(&sh->begin_ns, begin_ns);
-    if (o->mode == LOAD_GAP) { /* Tells the calling script to kill a server now. */
-        (void)puts("{\"begun\":true}");
-        (void)fflush(stdout);
+    if (o->mode == LOAD_GAP) {
+        wait_for_failover(o, sh);
+    } else {
+        atomic_store(&sh->end_ns, begin_ns + o->seconds * NS_PER_S);
+        (void)sleep(o->seconds);
     }
-    (void)sleep(o->seconds);
     return bench_cpu_ns(o->pids, o->n_pids) - cpu_ns;
 }
 
 /* Reap the clients, killing any that hang. */
-static void reap(const pid_t *pids, unsigned n)
+static void reap(const pid_t *pids, unsigned n, unsigned timeout_ms)
 {
-    uint64_t until = now_ns() + DRAIN_MS * NS_PER_MS;
+    uint64_t until = now_ns() + timeout_ms * NS_PER_MS;
 
     for (unsigned i = 0; i < n; i++) {
         while (waitpid(pids[i], NULL, WNOHANG) == 0) {
@@ -296,7 +327,7 @@ static void reap(const pid_t *pids, unsigned n)
 static void report(const struct load_options *o, struct load_shared *sh, uint64_t cpu_ns)
 {
     struct client_results *sum = calloc(1, sizeof *sum);
-    double seconds = o->seconds;
+    double seconds = (double)(atomic_load(&sh->end_ns) - atomic_load(&sh->begin_ns)) / 1e9;
 
     if (sum == NULL)
         abort();
@@ -313,7 +344,7 @@ static void report(const struct load_options *o, struct load_shared *sh, uint64_
     /* If no grant arrived before the window ended, the time since the last grant is only a lower
      * bound on that gap. */
     uint64_t open_ns = atomic_load(&sh->end_ns) - atomic_load(&sh->granted_ns);
-    bool over = open_ns > INT64_MAX || open_ns < atomic_load(&sh->gap_ns);
+    bool over = atomic_load(&sh->resumed);
     double cycles = (double)sum->n_half_cycles / 2;
     printf("{\"cycles_per_s\":%.1f,\"reads_per_s\":%.1f,\"handovers_per_s\":%.1f,"
            "\"acquire_p50_us\":%.1f,\"acquire_p99_us\":%.1f,\"cpu_us_per_cycle\":%.2f,"
@@ -348,6 +379,7 @@ int load_run(const struct load_options *o)
         return -ENOMEM;
     atomic_store(&sh->begin_ns, UINT64_MAX);
     atomic_store(&sh->end_ns, UINT64_MAX);
+    atomic_store(&sh->failure_ns, UINT64_MAX);
     for (; n_started < o->clients; n_started++) {
         pids[n_started] = fork();
         if (pids[n_started] < 0) {
@@ -366,7 +398,7 @@ int load_run(const struct load_options *o)
         }
     }
     uint64_t cpu_ns = run_window(o, sh);
-    reap(pids, n_started);
+    reap(pids, n_started, o->mode == LOAD_GAP ? GAP_DRAIN_MS : DRAIN_MS);
     free(pids);
     if (cpu_ns == UINT64_MAX) {
         (void)fprintf(stderr, "peers-load: the clients could not be set up: %s\n",

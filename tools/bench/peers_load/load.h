@@ -20,7 +20,7 @@ enum load_mode {
     LOAD_CYCLE,   /* Each client takes and releases a lock of its own. */
     LOAD_HANDOFF, /* All clients compete for one lock and release it immediately. */
     LOAD_READ,    /* Each client queries a lock that it holds. */
-    /* Each client acquires and releases its own lock while a server is killed; measures the longest
+    /* Each client acquires and releases its own lock while a server fails; measures the longest
      * time without a grant. */
     LOAD_GAP,
     LOAD_DISK, /* No service; measures syncing two of three logs on one disk. */
@@ -73,7 +73,7 @@ int load_disk_run(const struct load_options *o);
 
 /* Connect to "HOST:PORT", where HOST is an IPv4 address, with TCP_NODELAY.
  *
- * @timeout_ms: receive timeout, after which recv() fails with EAGAIN.
+ * @timeout_ms: timeout for connecting, and for send() and recv(), which then fail with EAGAIN.
  * Return: a blocking socket or a negative errno. */
 int load_connect(const char *address, unsigned timeout_ms);
 

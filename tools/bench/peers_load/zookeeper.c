@@ -1,6 +1,7 @@
 /* Benchmark client for ZooKeeper, using its single-threaded library. A lock is an ephemeral znode.
  * Blocking acquires use the standard recipe: sequential znodes, each client watching its
  * predecessor. */
+#include "raftstore/base/clock.h"
 #include "tools/bench/peers_load/load.h"
 
 #include <errno.h>
@@ -12,11 +13,13 @@
 
 #define SESSION_TTL_MS 10000
 #define NUDGE_MS       200
+#define CONNECTING_MS  20 /* Interval for checking the timeout of a connection attempt. */
 #define PATH_BYTES     128u
 
 struct zookeeper_session {
     zhandle_t *handle;
     char addresses[512];
+    bool opening; /* The session is not established yet. */
     bool responded;
     int status;              /* ZooKeeper result code of the last request. */
     bool gone;               /* The watch on the predecessor has fired. */
@@ -48,6 +51,8 @@ static void zookeeper_turn(struct zookeeper_session *s)
     p.events = (short)((interest & ZOOKEEPER_READ ? POLLIN : 0) |
                        (interest & ZOOKEEPER_WRITE ? POLLOUT : 0));
     int timeout_ms = (int)(timeout.tv_sec * 1000 + timeout.tv_usec / 1000);
+    if (s->opening && timeout_ms > CONNECTING_MS)
+        timeout_ms = CONNECTING_MS;
     bool may_nudge = timeout_ms > NUDGE_MS && zoo_state(s->handle) == ZOO_CONNECTED_STATE;
     if (poll(&p, p.fd >= 0, may_nudge ? NUDGE_MS : timeout_ms) == 0 && may_nudge)
         (void)zoo_aexists(s->handle, "/", 0, on_nudged, NULL);
@@ -191,13 +196,19 @@ zookeeper_begin(const struct load_options *o, unsigned client, unsigned attempt,
         free(s);
         return -ECONNREFUSED;
     }
+    /* The library waits for seconds on a silent server, which would add to the failover time. */
+    uint64_t deadline_ns = o->mode == LOAD_GAP
+                               ? clock_mono_ns(clock_system()) + o->timeout_ms * NS_PER_MS
+                               : UINT64_MAX;
+    s->opening = true;
     while (zoo_state(s->handle) != ZOO_CONNECTED_STATE) {
-        zookeeper_turn(s);
-        if (is_unrecoverable(s->handle) != ZOK) {
+        if (is_unrecoverable(s->handle) != ZOK || clock_mono_ns(clock_system()) > deadline_ns) {
             zookeeper_end(s);
             return -ECONNREFUSED;
         }
+        zookeeper_turn(s);
     }
+    s->opening = false;
     *ret_session = s;
     return 0;
 }
