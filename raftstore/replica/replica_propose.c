@@ -410,6 +410,15 @@ static bool may_defer(const struct replica *r)
            r->lead.last_stamp_ns < lock_next_deadline_ns(r->table);
 }
 
+/* Return true if another entry may be in flight.  Each entry costs every node a sync, so it waits
+ * until it has as many commands as its predecessor, or until that one is committed.  Otherwise the
+ * first command after a large entry would occupy the pipeline alone. */
+static bool pipeline_has_room(const struct replica *r)
+{
+    return r->inflight.n == 0 || (r->inflight.n < r->config.entries_inflight_max &&
+                                  r->queue.n >= inflight_at(r, r->inflight.n - 1)->n);
+}
+
 void propose_flush(struct replica *r)
 {
     if (r->state != RAFT_LEADER)
@@ -418,8 +427,7 @@ void propose_flush(struct replica *r)
     if (r->lead.term_start_wanted && propose_possible(r) &&
         !(propose_term_start(r) && propose_first_level(r)))
         return;
-    while (r->queue.n > 0 && r->inflight.n < r->config.entries_inflight_max &&
-           propose_possible(r) && !may_defer(r)) {
+    while (r->queue.n > 0 && pipeline_has_room(r) && propose_possible(r) && !may_defer(r)) {
         if (!propose_queued(r))
             return;
     }

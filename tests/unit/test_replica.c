@@ -147,6 +147,33 @@ static void test_pending_commands_fail_when_leadership_is_lost(void **state)
     rig_close(&rig);
 }
 
+/* Submit `n` commands in one loop iteration.  Return: the number of entries in flight. */
+static size_t submit_commands(unsigned n)
+{
+    for (unsigned i = 1; i <= n; i++)
+        assert_int_equal(rig_submit(&rig, i), REPLICA_OK);
+    (void)rig_flush(&rig);
+    return rig.r->inflight.n;
+}
+
+static void test_small_entry_waits_for_a_larger_predecessor(void **state)
+{
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig.r->config.entries_inflight_max = 2;
+    assert_int_equal(submit_commands(3), 1);
+    assert_int_equal(submit_commands(2), 1);
+    rig_ack_all(&rig, 2);
+    assert_int_equal(submit_commands(0), 1);
+    assert_int_equal(rig.n_commands, 3);
+    assert_int_equal(rig.r->queue.n, 0);
+    assert_int_equal(submit_commands(1), 1);
+    assert_int_equal(submit_commands(1), 2);
+    assert_int_equal(submit_commands(4), 2);
+    rig_close(&rig);
+}
+
 /* Cluster time pauses without a leader and resumes from the newest timestamp in the log. */
 static void test_cluster_time_pauses_without_a_leader(void **state)
 {
@@ -830,6 +857,7 @@ int main(void)
         cmocka_unit_test(test_inconsistent_stored_state_is_rejected),
         cmocka_unit_test(test_log_older_than_the_snapshot_is_dropped),
         cmocka_unit_test(test_pending_commands_fail_when_leadership_is_lost),
+        cmocka_unit_test(test_small_entry_waits_for_a_larger_predecessor),
         cmocka_unit_test(test_cluster_time_pauses_without_a_leader),
         cmocka_unit_test(test_due_deadline_causes_exactly_one_tick),
         cmocka_unit_test(test_follower_applies_entries_in_batches),
