@@ -39,7 +39,8 @@
 struct node_stall {
     uint64_t poll_from_ns; /* When the last poll began. */
     uint64_t turn_from_ns; /* When the last poll returned. */
-    uint64_t cpu_ns;       /* CPU time of this thread when the last poll began. */
+    uint64_t cpu_ns;       /* CPU time of this thread at `cpu_read_ns`. */
+    uint64_t cpu_read_ns;  /* At most 1 ms before the last poll began. */
     struct buckets turns;  /* Durations of all loop iterations. */
     uint64_t max_ns;
     uint64_t cpu_max_ns; /* Most CPU time in one iteration, as opposed to time spent waiting. */

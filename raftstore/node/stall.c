@@ -37,7 +37,12 @@ static void note(struct node *n, uint64_t now_ns, uint64_t busy_ns, uint64_t cpu
 void stall_poll_begins(struct node *n, uint64_t now_ns)
 {
     struct node_stall *s = &n->stall;
-    uint64_t cpu_ns = thread_cpu_ns();
+    uint64_t cpu_ns = s->cpu_ns;
+    /* Reading the CPU time is a system call, so short iterations are charged to a later one. */
+    if (now_ns - s->cpu_read_ns >= NS_PER_MS) {
+        cpu_ns = thread_cpu_ns();
+        s->cpu_read_ns = now_ns;
+    }
     if (s->turn_from_ns != 0 && now_ns > s->turn_from_ns)
         note(n, now_ns, now_ns - s->turn_from_ns, cpu_ns - s->cpu_ns);
     s->poll_from_ns = now_ns;
