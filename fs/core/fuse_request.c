@@ -143,6 +143,5 @@ struct process_id fuse_request_process(const struct fuse_request *r)
 
 void fuse_request_lineage(const struct fuse_request *r, struct lineage *ret_lineage)
 {
-    (void)process_lineage(r->fs->processes, fuse_request_process(r),
-                          ret_lineage); /* n = 0 on failure. */
+    (void)process_identify(r->fs->processes, (uint32_t)r->caller.pid, ret_lineage);
 }

@@ -37,8 +37,7 @@ bool permission_for_lease(fuse_req_t req, const struct lease *lease)
 {
     struct fs *fs = fuse_request_fs(req);
     struct lineage caller;
-    struct process_id process = process_of_thread(fs->processes, (uint32_t)fuse_req_ctx(req)->pid);
-    (void)process_lineage(fs->processes, process, &caller); /* On failure, caller.n is 0. */
+    (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
     return leases_authorised(&fs->leases, lease, fuse_req_ctx(req)->uid, &caller);
 }
 

@@ -60,8 +60,7 @@ static int truncate_error(fuse_req_t req, const struct inode *inode, const struc
     if (inode->kind == INODE_FREE || (handle != NULL && lock_owner_of_handle(handle) != NULL))
         return 0;
     const struct lease *h = leases_find(&fs->leases, inode->id);
-    struct process_id process = process_of_thread(fs->processes, (uint32_t)caller->pid);
-    (void)process_lineage(fs->processes, process, &lineage); /* On failure, lineage.n is 0. */
+    (void)process_identify(fs->processes, (uint32_t)caller->pid, &lineage);
     bool allowed = h != NULL && leases_authorised(&fs->leases, h, caller->uid, &lineage);
     return !allowed ? EPERM : h->state == LEASE_ENDED ? ESTALE : 0;
 }

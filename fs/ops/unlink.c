@@ -32,8 +32,7 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name,
     struct lineage caller;
     if (fs->lock_files == NULL)
         return NULL;
-    struct process_id process = process_of_thread(fs->processes, (uint32_t)ctx->pid);
-    (void)process_lineage(fs->processes, process, &caller); /* On failure, caller.n is 0. */
+    (void)process_identify(fs->processes, (uint32_t)ctx->pid, &caller);
     struct lock_owner *l = lock_owner_find_authorized(fs, &file, ctx->uid, &caller);
     if (l == NULL)
         l = lock_owner_find_authorized(fs, name, ctx->uid, &caller);

@@ -579,6 +579,9 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
 int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage)
 {
     struct process_entry *p;
+    HASH_FIND(hh, t->by_pid, &tid, sizeof tid, p);
+    if (p != NULL && t->proc_is_ours && cached_lineage(t, p->id, ret_lineage))
+        return 0;
     ret_lineage->n = ret_lineage->n_successors = 0;
     int r = find_thread(t, tid, &p);
     if (r == 0)

@@ -83,7 +83,7 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
 
 /* Read the process that thread `tid` belongs to, and its ancestors.
  * Return: 0, with n = 0 if the thread has exited or is outside the daemon's PID namespace; -EACCES
- * if /proc hides the thread; another negative errno if /proc cannot be read. */
+ * if /proc hides the thread; another negative errno if /proc cannot be read.  Errors also set n = 0. */
 int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage);
 
 /* Return false only if the process is known to have exited.  A zombie counts as exited. */

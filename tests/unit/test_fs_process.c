@@ -258,6 +258,27 @@ static void test_reparenting_is_detected(void **state)
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 0), 0);
 }
 
+static void test_cached_caller_is_not_identified_after_its_exit(void **state)
+{
+    struct child middle;
+    struct lineage l;
+    (void)state;
+    assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
+    pid_t pid = spawn_family(&middle, true);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(process_identify(table, (uint32_t)pid, &l), 0);
+        assert_int_equal(l.ids[1].pid, middle.pid);
+    }
+    reap(middle);
+    assert_int_equal(process_identify(table, (uint32_t)pid, &l), 0);
+    assert_true(process_equal(l.ids[1], self()));
+    assert_int_equal(kill(pid, SIGKILL), 0);
+    assert_int_equal(waitpid(pid, NULL, 0), pid);
+    assert_int_equal(process_identify(table, (uint32_t)pid, &l), 0);
+    assert_int_equal(l.n, 0);
+    assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 0), 0);
+}
+
 /* holdfast-files(7) specifies which process inherits a lease. */
 static void test_lease_inheritance_rules(void **state)
 {
@@ -479,6 +500,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_process_outlives_its_main_thread, setup, teardown),
         cmocka_unit_test_setup_teardown(test_process_exit_is_detected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reparenting_is_detected, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_cached_caller_is_not_identified_after_its_exit, setup,
+                                        teardown),
         cmocka_unit_test(test_lease_inheritance_rules),
         cmocka_unit_test_setup_teardown(test_process_group_and_session_are_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_exit_is_distinguished_from_kill, setup, teardown),
