@@ -203,6 +203,7 @@ static void before_wait(uv_prepare_t *handle)
 {
     struct fuse_channel *c = handle->data;
     c->n_turns++;
+    cached_size_flush(&c->fs->sizes);
     fuse_channel_settle(c);
 }
 
@@ -346,7 +347,7 @@ static int begin(struct fuse_channel *c, int fd)
     c->inflight = inflight_new(c->fs, fd);
     int r = watch_device(c);
     c->mounted = r == 0;
-    return r;
+    return r < 0 ? r : cached_size_open(&c->fs->sizes, c->loop, fd);
 }
 
 /* Root mounts directly, because libfuse would run /bin/mount and /bin/umount, which some systems
@@ -473,6 +474,7 @@ void fuse_channel_close(struct fuse_channel *c)
         return;
     c->mounted = false;
     c->fs->take_requests = NULL;
+    cached_size_close(&c->fs->sizes);
     inflight_close(c->inflight);
     c->fs->fuse_fd = -1;
     fuse_session_exit(c->session); /* Stops the loops that read requests. */

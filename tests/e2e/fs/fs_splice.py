@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import glob
 import os
 import re
 import subprocess
@@ -9,7 +10,7 @@ import tempfile
 
 from fs_control import control
 from fs_survives import kill, mounted
-from mountlib import NOBODY, Mount, acquire, at_once, fails, in_child, need, say, take
+from mountlib import NOBODY, Mount, acquire, at_once, daemon_pid, fails, in_child, need, say, take
 
 # seconds: 5
 OPTIONS = ""
@@ -165,6 +166,23 @@ def test_readers_of_different_locks_get_their_own_reports(m):
         assert report == expected[path], (path, report)
 
     at_once(check, list(expected) * 20)
+
+
+def test_one_thread_with_two_descriptors_sends_all_sizes(m):
+    """The thread can outlive a crashed daemon, so it must not keep the daemon's other descriptors open."""
+    def size_threads():
+        found = []
+        for table in glob.glob(f"/proc/{daemon_pid(m)}/task/*/fd"):
+            with contextlib.suppress(OSError):  # Other threads and their descriptors come and go.
+                if sorted(map(os.readlink, glob.glob(f"{table}/*"))) == ["/dev/fuse", "anon_inode:[eventfd]"]:
+                    found.append(table)
+        return found
+
+    take(m.path("threads"))
+    check_report(m.path("threads"))
+    threads = size_threads()
+    check_report(m.path("threads"))
+    assert len(threads) == 1 and size_threads() == threads, threads
 
 
 def test_control_files_can_be_spliced(m):
