@@ -13,7 +13,4 @@
  * "holders=" is the number of holders, and "limit=" is a semaphore's capacity. */
 void lock_report_add(const Hf__Node *node, struct buf *out);
 
-/* Append a wall-clock time in the format "2026-11-24T06:20:01.123Z". */
-void lock_report_time(uint64_t wall_ms, struct buf *out);
-
 #endif

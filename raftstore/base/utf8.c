@@ -65,6 +65,11 @@ size_t utf8_add(struct buf *out, const uint8_t *p, size_t left)
 void utf8_escape(struct buf *out, struct bytes value)
 {
     char text[UTF8_ESCAPED_BYTES_MAX];
-    for (size_t at = 0; at < value.size;)
+    const uint8_t *p = value.data;
+    size_t at = 0;
+    while (at < value.size && p[at] >= ' ' && p[at] <= '~' && p[at] != '\\')
+        at++; /* Most values are plain ASCII, which is copied in one piece. */
+    buf_add(out, p, at);
+    while (at < value.size)
         buf_add(out, text, utf8_escape_next(value, &at, "\\", text));
 }

@@ -53,6 +53,23 @@ static void test_report_of_a_free_lock_is_empty(void **state)
     "since=2026-10-26T08:00:00.120Z\nexpires=2026-10-26T08:00:30.005Z\nremaining_ms=29411\n"       \
     "ttl_ms=30000\nwaiters=2\n"
 
+static void test_report_shows_the_smallest_and_largest_numbers(void **state)
+{
+    Hf__Node node = HF__NODE__INIT;
+    Hf__Hold hold = example_hold();
+    (void)state;
+    node.holds = (Hf__Hold *[]){&hold};
+    node.n_holds = 1;
+    hold.pid = 0;
+    hold.token = UINT64_MAX;
+    hold.since_wall_ms = 0;
+    hold.expires_wall_ms = UINT64_C(253402300799999);
+    assert_report(&node, "owner=db1/5f0c21aa/4242.81733/1\npid=0\nhost=db1\nmode=exclusive\n"
+                         "token=18446744073709551615\nsince=1970-01-01T00:00:00.000Z\n"
+                         "expires=9999-12-31T23:59:59.999Z\nremaining_ms=29411\nttl_ms=30000\n"
+                         "waiters=0\nnote=4242\n");
+}
+
 /* The session that made a lease may be gone. */
 static void test_host_falls_back_to_the_owner_id(void **state)
 {
@@ -178,6 +195,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_report_of_a_free_lock_is_empty),
+        cmocka_unit_test(test_report_shows_the_smallest_and_largest_numbers),
         cmocka_unit_test(test_host_falls_back_to_the_owner_id),
         cmocka_unit_test(test_report_describes_the_holder_and_escapes_its_note),
         cmocka_unit_test(test_report_of_several_holders),
