@@ -51,8 +51,9 @@ static bool is_idle(const struct tracked_dir *d, uint64_t now)
     return d->number == 0 || now - d->last_use_mono_ns > DIR_REFRESH_IDLE_PERIODS * period_ns(d);
 }
 
-/* Return the time of a directory's next refresh, or UINT64_MAX if none is planned. */
-static uint64_t due_mono_ns(const struct tracked_dir *d, uint64_t now)
+/* Return the time of a directory's next refresh, or UINT64_MAX if none is planned.
+ * @is_shared: the query would share its packets with another one, so half the interval suffices. */
+static uint64_t due_mono_ns(const struct tracked_dir *d, uint64_t now, bool is_shared)
 {
     const struct dir_refresh *r = d->refresh;
     if (d->is_in_flight || is_idle(d, now))
@@ -67,10 +68,15 @@ static uint64_t due_mono_ns(const struct tracked_dir *d, uint64_t now)
         return UINT64_MAX;
     /* A quarter of the period absorbs a delay that the average does not predict. */
     uint64_t interval = max_of(period - max_of(lead, period / 4), period / 4);
-    uint64_t due = max_of(d->asked_mono_ns + interval, now);
+    uint64_t due = max_of(d->asked_mono_ns + (is_shared ? interval / 2 : interval), now);
     if (r->paid_mono_ns > due + DIR_REFRESH_MAX * READ_COST_NS)
         due = r->paid_mono_ns - DIR_REFRESH_MAX * READ_COST_NS;
     return due <= d->last_use_mono_ns + 2 * span ? due : UINT64_MAX;
+}
+
+static bool may_refresh(const struct fs *fs)
+{
+    return !fs->closed && !fs->failed && !fs->root_stale && client_in_touch(fs->client);
 }
 
 /* Return the directory with the earliest refresh, or NULL.  Among overdue directories, that is the
@@ -79,10 +85,10 @@ static struct tracked_dir *find_next(struct dir_refresh *r, uint64_t now, uint64
 {
     struct tracked_dir *next = NULL;
     *ret_due = UINT64_MAX;
-    if (r->fs->closed || r->fs->failed || r->fs->root_stale || !client_in_touch(r->fs->client))
+    if (!may_refresh(r->fs))
         return NULL;
     for (struct tracked_dir *d = r->dirs; d < r->dirs + DIR_REFRESH_MAX; d++) {
-        uint64_t due = due_mono_ns(d, now);
+        uint64_t due = due_mono_ns(d, now, false);
         if (due < *ret_due ||
             (due == *ret_due && next != NULL && d->asked_mono_ns < next->asked_mono_ns)) {
             next = d;
@@ -128,7 +134,7 @@ static void on_response(void *arg, const struct client_reply *reply)
         d->number = 0;
     }
     uint64_t now = clock_mono_ns(clock_system());
-    wake_by(r, due_mono_ns(d, now), now);
+    wake_by(r, due_mono_ns(d, now, false), now);
 }
 
 static void send_refresh(struct tracked_dir *d, uint64_t now)
@@ -174,7 +180,7 @@ static struct tracked_dir *find_slot(struct dir_refresh *r, uint64_t number, uin
     return spare;
 }
 
-void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory)
+void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory, bool sends_query)
 {
     if (directory->kind != INODE_DIRECTORY || r->fs->options->dircache_ms == 0)
         return;
@@ -186,8 +192,16 @@ void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory)
         *d = (struct tracked_dir){.refresh = r, .number = directory->number};
     if (d->last_use_mono_ns == 0 || is_idle(d, now))
         d->first_use_mono_ns = now;
+    /* After a pause, the directory may not be used again, and an early refresh would be wasted. */
+    bool may_share = sends_query && now - d->last_use_mono_ns < period_ns(d);
     d->last_use_mono_ns = now;
-    wake_by(r, due_mono_ns(d, now), now);
+    if (may_share && may_refresh(r->fs) && due_mono_ns(d, now, true) <= now) {
+        send_refresh(d, now);
+        (void)uv_timer_stop(&r->timer);
+        on_timer(&r->timer);
+    } else {
+        wake_by(r, due_mono_ns(d, now, false), now);
+    }
 }
 
 void dir_refresh_on_read(struct dir_refresh *r, uint64_t asked_mono_ns)

@@ -20,8 +20,9 @@
 struct dir_refresh *dir_refresh_new(struct fs *fs);
 void dir_refresh_close(struct dir_refresh *r);
 
-/* Count a LOOKUP in `directory` as a use. */
-void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory);
+/* Count a LOOKUP in `directory` as a use.
+ * @sends_query: the LOOKUP queries the cluster, so a refresh now needs no extra system call. */
+void dir_refresh_on_use(struct dir_refresh *r, const struct inode *directory, bool sends_query);
 
 /* Update the latency estimate after the response to a read that was sent at `asked_mono_ns`. */
 void dir_refresh_on_read(struct dir_refresh *r, uint64_t asked_mono_ns);

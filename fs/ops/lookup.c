@@ -143,8 +143,9 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         (void)fs_reply_err(req, r == -EPERM ? ENOENT : -r);
         return;
     }
-    dir_refresh_on_use(fs->dir_refresh, directory);
-    if (reply_cached(req, directory, path)) {
+    bool is_cached = reply_cached(req, directory, path);
+    dir_refresh_on_use(fs->dir_refresh, directory, !is_cached);
+    if (is_cached) {
         free(path);
         return;
     }
