@@ -66,6 +66,13 @@ nothing_left() { # PATTERN: what may be gone of that list
 
 # --- Outside.
 
+# Print the directory in which an earlier build left the packages of this commit.  Fails if there is none.
+built_packages() { # SUITE
+    local commit directory=$rootfs_cache/$1.builder/build
+    commit=$(git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null) && [[ $commit != *-dirty ]] &&
+        ls "$directory"/holdfastd_*".g$commit~"*.deb >/dev/null 2>&1 && echo "$directory"
+}
+
 # A minimal Debian with a new user, at $root.
 fresh_system() { # URI
     [ "$suite" != busybox ] || { busybox_system; return; } # The calling script defines it.
