@@ -193,7 +193,8 @@ static void unconfirmed_ttl_counts_from_the_latest_renewal(void **state)
     client_lease_shorten(l, 30000);
     client_lease_shortened(l, CLIENT_LEASE_UNKNOWN);
     client_lease_renewed(l, 2000, 60000, now + 80 * NS_PER_S); /* It executed 20 s later. */
-    assert_in_range(client_lease_deadline_boot_ns(l), now + 50 * NS_PER_S, now + 51 * NS_PER_S);
+    assert_uint_in_range(client_lease_deadline_boot_ns(l), now + 50 * NS_PER_S,
+                         now + 51 * NS_PER_S);
     client_lease_free(l);
     harness_deinit(&h);
 }
@@ -295,8 +296,8 @@ static void unanswered_shorter_renewal_is_retried(void **state)
     client_lease_keep(l, true);
     RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 0) != NULL);
     harness_run_ms(&h, 50);
-    assert_in_range(client_lease_deadline_boot_ns(l), capped,
-                    clock_boot_ns(clock_system()) + 8 * NS_PER_S);
+    assert_uint_in_range(client_lease_deadline_boot_ns(l), capped,
+                         clock_boot_ns(clock_system()) + 8 * NS_PER_S);
     h.nodes[0].script = NULL;
     fake_node_reset(&h.nodes[0]);
     RUN_UNTIL(&h, client_lease_state(l).cap_boot_ns == 0);

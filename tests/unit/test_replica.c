@@ -335,7 +335,7 @@ static void test_follower_responds_while_its_disk_stalls(void **state)
         rig_pass(&rig, 5);
         rig_append(&rig, 2, 2, last, 2, 2, &entry, 1);
     }
-    assert_in_range(rig_count(&rig, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT), 2, 50);
+    assert_uint_in_range(rig_count(&rig, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT), 2, 50);
     const Hf__PeerFrame *response = rig_last(&rig, 2, HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT);
     assert_int_equal(response->append_entries_result->rejected, 0);
     assert_int_equal(response->append_entries_result->last_log_index,
