@@ -150,7 +150,7 @@ def postgresql_execute(server):
 
 
 def readers_ignore_a_former_holders_file(page, shell):
-    write, read = page.blocks("Files", "sh")
+    write, read = page.blocks("Files elsewhere", "sh")
     put(os.path.join(shell.directory, "work"), "#!/bin/sh\necho $HOLDFAST_TOKEN\n")
     for token, newest in ((TOKEN, TOKEN), (OLDER, TOKEN), (NEWER, NEWER)):
         shell(write, HOLDFAST_TOKEN=token)
