@@ -68,7 +68,7 @@ now=$(date +%s); while [ "$(date +%s)" = "$now" ]; do sleep 0.05; done # An arch
 LINE
 """
 BORG_INIT = """
-mkdir -p /srv
+mkdir -p /srv && mount -t tmpfs tmpfs /srv # Borg would otherwise back up the real host's files.
 ln -sfn /run/machines/backup /backup
 [ -e /backup ] || BORG_PASSPHRASE=secret borg init -e repokey /run/machines/backup >/dev/null 2>&1
 """
