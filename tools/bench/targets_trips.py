@@ -15,7 +15,7 @@ import slow_network
 
 DELAY_MS = 30
 NETWORKS = [slow_network.Delays(0, 0), slow_network.Delays(DELAY_MS, 0), slow_network.Delays(0, DELAY_MS)]
-SAMPLES = 2
+SAMPLES = 3
 
 # The election timeout and dircache= grow with the delay.  A long session TTL keeps keepalives out of the samples.
 NODE_OPTIONS = ["--election-timeout-ms", "1500"]
