@@ -315,15 +315,21 @@ void leases_observed(
 {
     const struct client *client = h->table->client;
     uint64_t estimate_ns = client_deadline_boot_ns(client, deadline_ns);
-    if (h->state == LEASE_LIVE && session_id == client_info(client).session_id) {
+    if (h->state == LEASE_LIVE) {
         /* Cluster time converts to an early deadline after an outage.  Only a new TTL can shorten a
-         * lease, and the cap already accounts for one that this mount has requested. */
+         * lease, and the cap already accounts for one that this mount has requested.  A new session,
+         * however, may be on a cluster that has taken over without the latest renewal. */
         struct client_lease_state known = client_lease_state(h->deadline);
-        bool is_capped =
-            known.cap_boot_ns != 0 && known.cap_ttl_ms != 0 && known.cap_ttl_ms <= ttl_ms;
-        if ((is_capped || known.ttl_ms + h->grace_ms == ttl_ms) &&
-            estimate_ns < known.until_boot_ns)
+        uint64_t start_ns = client_lease_start_ns(deadline_ns, ttl_ms);
+        bool is_same_session = session_id == client_info(client).session_id;
+        bool is_capped = is_same_session && known.cap_boot_ns != 0 && known.cap_ttl_ms != 0 &&
+                         known.cap_ttl_ms <= ttl_ms;
+        bool is_unchanged =
+            known.ttl_ms + h->grace_ms == ttl_ms && (is_same_session || start_ns >= known.stamp_ns);
+        if ((is_capped || is_unchanged) && estimate_ns < known.until_boot_ns)
             return;
+        if (start_ns > known.stamp_ns)
+            stamp_ns = start_ns; /* A query has shown a renewal that the mount had missed. */
     }
     leases_renewed(h, stamp_ns, ttl_ms, estimate_ns);
 }

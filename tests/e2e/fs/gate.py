@@ -23,7 +23,9 @@ class Gate(Relay):
         self.command_ids = set()
         self.queried = []  # The path of each query.
         self.paused_path = None
-        self.paused = []  # (socket, frame) of the queries for `paused_path`.
+        self.paused_ops = set()
+        self.seen_ops = set()  # The operations of the commands since pause_commands().
+        self.paused = []  # (socket, frame) of the queries for `paused_path` and the commands in `paused_ops`.
         self.paused_events = None  # (socket, frame) while events are paused.
         self.paused_replies = None  # The same for the responses to queries.
 
@@ -60,7 +62,12 @@ class Gate(Relay):
                     self.paused_replies.append((target, frame))
                     continue
                 elif source is link.client and COMMAND in message:
-                    if one(decode(one(message, COMMAND)), 1) not in SESSION_OPS:
+                    op = one(decode(one(message, COMMAND)), 1)
+                    self.seen_ops.add(op)
+                    if op in self.paused_ops:
+                        self.paused.append((target, frame))
+                        continue
+                    if op not in SESSION_OPS:
                         self.command_ids.add(key)
                 elif RESULT in message and self.is_closed and key in self.command_ids:
                     self.withheld.append((target, frame))
@@ -79,6 +86,12 @@ class Gate(Relay):
     def pause_queries(self, path):
         self.paused_path = path
 
+    def pause_commands(self, ops):
+        """Forward the paused requests, and from now on pause the commands with these operations."""
+        with self.mutex:
+            send_all(self.paused)
+            self.paused_ops, self.seen_ops = ops, set()
+
     def pause_events(self):
         self.paused_events = []
 
@@ -90,6 +103,7 @@ class Gate(Relay):
             send_all(self.paused)
             send_all(self.paused_events or [])
             send_all(self.paused_replies or [])
+            self.paused_ops = set()
             self.paused_path = self.paused_events = self.paused_replies = None
 
 
