@@ -295,7 +295,7 @@ def main():
     parser.add_argument("rows", nargs="*", metavar="ROW")
     parser.add_argument("--rounds", type=int, default=200)
     parser.add_argument("--dir", default=".")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     for name in options.rows:
         if name not in ROWS:
             parser.error(f"no row '{name}' ({', '.join(ROWS)})")
