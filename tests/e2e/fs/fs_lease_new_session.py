@@ -1,8 +1,7 @@
 """A lease keeps its deadline when the mount replaces an expired session."""
-import errno
-import os
 import time
 
+from fs_timeouts import is_lost
 from gate import SESSION_OPS, gated
 from mountlib import wait_until
 from wire import OP
@@ -11,15 +10,6 @@ from wire import OP
 OPTIONS = None
 TTL_S = 6
 MARGIN_S = TTL_S / 128 + 0.006  # The mount's allowance for clock drift.
-
-
-def is_lost(fd):
-    try:
-        os.fsync(fd)
-    except OSError as e:
-        assert e.errno == errno.ESTALE, e
-        return True
-    return False
 
 
 def test_slow_opening_of_a_session_does_not_shorten_a_lease():
