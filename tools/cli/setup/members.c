@@ -345,11 +345,31 @@ static int print_members(struct cli *cli)
     return EXIT_DONE;
 }
 
+/* Ask the leader to remove a node that the member list lacks, so that the attempt is audited.  After
+ * a lost response, change() would mistake the node's absence for success. */
+static int remove_unknown_node(struct cli *cli, uint64_t id)
+{
+    char text[300] = "";
+    Hf__Admin admin = HF__ADMIN__INIT;
+    admin.what = HF__ADMIN__WHAT__MEMBER_REMOVE;
+    admin.node_id = id;
+    int status = cli_admin(cli, &admin, NULL, NULL, text, sizeof text);
+    if (status == -ECONNRESET)
+        return cli_fail(EXIT_REFUSED,
+                        "member remove: node %" PRIu64
+                        " is not a member of the cluster: see 'holdfast status' for the member ids",
+                        id);
+    return status == 0 ? EXIT_DONE : cli_fail_status(cli, status, "member remove", text);
+}
+
 /* Remove a node.  If it is the leader, transfer leadership first. */
 static int remove_node(struct cli *cli, uint64_t id)
 {
     struct members all;
-    if (members_get(cli, &all) == 0 && all.leader_id == id && all.n > 1) {
+    bool has_list = members_get(cli, &all) == 0;
+    if (has_list && find(&all, id).role == -1)
+        return remove_unknown_node(cli, id);
+    if (has_list && all.leader_id == id && all.n > 1) {
         int code = members_transfer_leader(cli, 0);
         if (code != EXIT_DONE)
             return code;
