@@ -234,9 +234,12 @@ struct retry {
 static bool is_unrelated(void *arg, struct hold *h)
 {
     const struct retry *r = arg;
-    /* A flock hold never merges.  An upgrade replaces its token, but keeps `renewed_ns`. */
-    if (r->command->kind == LOCK_KIND_FLOCK && h->ttl_ms == 0 &&
-        (h->renewed_ns > r->result->stamp_ns || h->renewed_ns == h->since_ns))
+    /* Only POSIX locks merge.  Any other hold gets a new token by an upgrade, which keeps
+     * `renewed_ns`.  After a renewal, an upgraded lease looks like a new one, so the retry fails. */
+    bool is_upgraded = h->renewed_ns <= r->result->stamp_ns && h->renewed_ns != h->since_ns;
+    if (!kind_is_posix(r->command->kind) && !is_upgraded)
+        return true;
+    if (hold_deadline(h) < r->result->deadline_ns)
         return true;
     return !h->exclusive && r->command->mode == LOCK_EXCLUSIVE;
 }

@@ -712,7 +712,8 @@ owner_is_there(struct model *m, const struct lock_command *c, const struct m_kep
     unsigned n = m_owned(m, &at, &owner, own);
     for (unsigned i = 0; i < n; i++) {
         bool is_upgraded = own[i]->renewed <= k->r.stamp_ns && own[i]->renewed != own[i]->since;
-        if (c->kind == LOCK_KIND_FLOCK && own[i]->ttl == 0 && !is_upgraded)
+        bool merges = c->kind == LOCK_KIND_POSIX || c->kind == LOCK_KIND_OFD;
+        if ((!merges && !is_upgraded) || m_deadline(own[i]) < k->r.deadline_ns)
             continue;
         if (m_overlap(&own[i]->c, &claim) && (own[i]->c.exclusive || c->mode == LOCK_SHARED))
             return true;

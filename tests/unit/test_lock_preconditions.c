@@ -165,6 +165,36 @@ static void test_retried_flock_survives_an_upgrade_but_not_a_release(void **stat
            {"s2 acquire a by=o2 S kind=flock seq=1", "session_ended again@0"});
 }
 
+static void test_retried_acquire_does_not_report_a_later_session_hold(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 acquire l by=o2 X seq=1", "ok #2 | granted l o2 X#2"},
+           {"s2 release l by=o2 seq=2", "ok | ended l o2 X#2 released"},
+           {"s2 acquire l by=o2 X seq=3", "ok #3 | granted l o2 X#3"},
+           {"s2 acquire l by=o2 X seq=1", "session_ended again@0"});
+}
+
+static void test_retried_lease_survives_an_upgrade_but_not_a_release(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 acquire l by=o2 S ttl=900 seq=1", "ok #2 d900 | granted l o2 S#2"},
+           {"s2 acquire l by=o2 X ttl=900 seq=2", "ok #3 d900 | converted l o2 X#3"},
+           {"s2 acquire l by=o2 S ttl=900 seq=1", "ok #2 d900 again@0"},
+           {"s2 release l by=o2 seq=3", "ok | ended l o2 X#3 released"},
+           {"s2 acquire l by=o2 X ttl=900 seq=4", "ok #4 d900 | granted l o2 X#4"},
+           {"s2 acquire l by=o2 S ttl=900 seq=1", "session_ended again@0"});
+}
+
+static void test_retry_does_not_report_a_deadline_beyond_the_later_lease(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 acquire l by=o2 S ttl=900 seq=1", "ok #2 d900 | granted l o2 S#2"},
+           {"s2 release l by=o2 seq=2", "ok | ended l o2 S#2 released"},
+           {"s2 acquire l by=o2 S ttl=100 seq=3", "ok #3 d100 | granted l o2 S#3"},
+           {"s2 acquire l by=o2 X ttl=100 seq=4", "ok #4 d100 | converted l o2 X#4"},
+           {"s2 acquire l by=o2 S ttl=900 seq=1", "session_ended again@0"});
+}
+
 static void test_write_to_a_renamed_lease_spares_the_file_that_it_left(void **state)
 {
     (void)state;
@@ -217,6 +247,9 @@ int main(void)
         cmocka_unit_test(test_write_to_a_renamed_lease_spares_the_file_that_it_left),
         cmocka_unit_test(test_retried_flock_survives_an_upgrade_but_not_a_release),
         cmocka_unit_test(test_retried_create_does_not_report_a_later_lease),
+        cmocka_unit_test(test_retried_acquire_does_not_report_a_later_session_hold),
+        cmocka_unit_test(test_retried_lease_survives_an_upgrade_but_not_a_release),
+        cmocka_unit_test(test_retry_does_not_report_a_deadline_beyond_the_later_lease),
         cmocka_unit_test(test_delayed_request_does_not_draw_its_owner_to_a_vacated_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
