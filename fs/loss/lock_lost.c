@@ -189,16 +189,21 @@ void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
     const struct options *o = fs->options;
     struct process_id process = process_of(l);
     uid_t uid = l->uid;
-    loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
+    /* The session may have timed out before the cluster shows that the lock is gone.  A holder that
+     * knows of that loss no longer relies on the lock, except during its grace period. */
+    bool was_lost = l->lost;
+    if (!was_lost || !l->loss_reported || grace_session_pending(fs)) {
+        loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
+        fs->loss.on_lock_lost(fs, l);
+        mount_record_note_loss(fs);
+    }
     process = signal_target(fs, process, uid);
-    fs->loss.on_lock_lost(fs, l);
-    mount_record_note_loss(fs);
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
     if (o->lost_freeze)
         /* The lock cannot become valid again, so kill the process instead of freezing it. */
         signal_queue_send(&fs->signals, process, uid, SIGKILL);
-    else if (o->lost_signal != 0)
+    else if (o->lost_signal != 0 && !was_lost)
         signal_queue_send(&fs->signals, process, uid, o->lost_signal);
     grace_begin(fs, process, uid, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }

@@ -25,7 +25,7 @@ void lock_lost_restored(struct fs *fs);
  * locks that were kept while their processes were stopping. */
 void lock_lost_grace_ended(struct fs *fs);
 
-/* Handle the loss of one lock while the session is still alive. May free `l`. */
+/* Handle the loss of one lock, as opposed to the whole session. May free `l`. */
 void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause);
 
 /* Give up the locks on a name at which no file is stored, because its rename has an unknown outcome.

@@ -4,10 +4,11 @@ import itertools
 import os
 import signal
 import struct
+from pathlib import Path
 
 from fs_survives import kill
 from fs_survives_locks import Call
-from gate import COMMAND, QUERY
+from gate import COMMAND, QUERY, SESSION_OPS
 from mountlib import wait_until
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
                    outcome, populate, racing, snapshot, syscall)
@@ -279,6 +280,41 @@ def test_truncate_fails_if_a_lock_is_broken_during_its_path_walk():
             race.gate.release()
             assert outcome(truncate) != "ok", f"truncated after {n_delivered} requests"
             assert os.path.getsize(b.path("state")) == 4
+
+
+def break_after_session_timeout(options):
+    """Let the session of a holder time out, and then break its lock during a stat().
+
+    Return the result of the call and the number of SIGURG signals."""
+    signals = []
+    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
+    try:
+        with racing(f"{options},session_ttl={SHORT_TTL_MS}ms,timeout=60s", "") as race:
+            a, b = race.hosts()
+            b.write("state", b"text")
+            a.flock("job")
+            race.gate.pause_commands(SESSION_OPS)
+            wait_until(lambda: "lock lost" in Path(race.mounts[0].daemon.log).read_text(encoding="utf-8"))
+            race.gate.pause_queries(a.lock_name("state"))
+            call = Call(os.stat, a.path("state"))
+            wait_until(lambda: a.lock_name("state") in race.gate.queried)
+            race.gate.pause_events()
+            race.break_lock(a, "job")
+            wait_until(lambda: race.gate.paused_events)
+            race.gate.resume()
+            return outcome(call), len(signals)
+    finally:
+        signal.signal(signal.SIGURG, before)
+
+
+def test_loss_is_not_reported_again_to_a_holder_that_knows_of_it():
+    result = break_after_session_timeout("lost=URG")
+    assert result == ("ok", 1), result
+
+
+def test_break_after_a_session_timeout_fails_the_call_of_an_unaware_holder():
+    result = break_after_session_timeout("ttl=10m")
+    assert result == ("ETIMEDOUT", 0), result
 
 
 def test_close_does_not_overtake_a_change():
