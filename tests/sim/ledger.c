@@ -153,6 +153,9 @@ static void token_moved(struct world *w, const struct lock_effect *e)
         l->tokens[i].moved_ns = l->last_stamp_ns;
         l->tokens[i].path_sum = check_hash(e->path2);
         l->tokens[i].was_renamed = true;
+        /* The earlier release was partial, so the rest of the hold has blocked waiters until now. */
+        if (l->tokens[i].token == e->token && l->tokens[i].has_parts && l->tokens[i].ended_ns != 0)
+            l->tokens[i].ended_ns = l->last_stamp_ns;
     }
 }
 
