@@ -259,6 +259,17 @@ static bool tries_upgrade(const struct lock_request *r, enum range_mode mode)
     return mode == RANGE_SHARED;
 }
 
+/* Record the thread for which a rollback downgrades the owner's holds.  If several threads use the
+ * owner, record none, because naming the wrong one could cause a false EDEADLK. */
+static void record_agent(const struct lock_request *r, bool alone)
+{
+    struct lock_owner *l = r->lock_owner;
+    if (r->want.mode == RANGE_NONE || l->agent == lock_request_agent(r))
+        return;
+    l->agent = alone && l->ranges.n == 0 ? lock_request_agent(r) : 0;
+    lock_owner_changed(l);
+}
+
 void lock_request_begin(struct lock_request *r)
 {
     struct lock_owner *l = r->lock_owner;
@@ -268,6 +279,7 @@ void lock_request_begin(struct lock_request *r)
     bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
     if (is_idle(l) && !lock_request_was_begun(r))
         retarget(l, r->handle);
+    record_agent(r, alone);
     /* An unlock that was interrupted or timed out while queued counts as done for the program. It
      * must therefore be sent even if the mount's session may have expired, because the session may
      * resume. */

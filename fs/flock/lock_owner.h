@@ -94,6 +94,8 @@ struct lock_owner {
     bool lost; /* The owner's locks are lost: the session expired, or an operator broke the lock. */
     /* The program was notified that its locks are lost, or will be killed, so the loss is final. */
     bool loss_reported;
+    /* lock_request_agent() of the thread that requested all current locks; 0 if several did. */
+    uint64_t agent;
     uid_t uid;                 /* User of the latest lock request. */
     struct process_id process; /* Process of the latest lock request; {0, 0} if unknown. */
     unsigned n_successors;     /* Length of `successors`. */

@@ -34,6 +34,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.by_name = l->by_name;
     m.lost = l->lost;
     m.told = l->loss_reported;
+    m.agent = l->agent;
     m.uid = l->uid;
     m.process = &process;
     saved_successors_fill(&successors, l->successors, l->n_successors);

@@ -48,6 +48,7 @@ static enum range_mode mode_to_keep(const struct lock_request *r, uint64_t at, u
 static void describe_holder(const struct lock_request *r, Hf__Command *command)
 {
     const struct lock_owner *l = r->lock_owner;
+    command->agent = l->agent;
     command->pid = l->process.pid;
     command->uid = l->uid;
     command->gid = r->handle->ownership.gid;

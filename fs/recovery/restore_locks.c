@@ -86,6 +86,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->by_name = m->by_name;
     l->lost = m->lost;
     l->loss_reported = m->told;
+    l->agent = m->agent;
     l->uid = m->uid;
     l->process = saved_process_id(m->process);
     l->successors =
