@@ -46,6 +46,9 @@
 #define LOCK_LEVEL_SESSION_QUOTA 7u
 /* Cluster feature level that adds the registry of identities. */
 #define LOCK_LEVEL_REGISTRY 7u
+/* Cluster feature level at which a dead client blocks no other: it adds wait leases and
+ * LOCK_F_CONFIRM, and the holds of a lapsed session look released. */
+#define LOCK_LEVEL_LIVENESS 8u
 /* The only feature level at which a leader of version 0.3.0 may have issued name grants. */
 #define LOCK_LEVEL_NAME_GRANTS 6u
 /* A node that supports this feature level accepts forwarded clients, at any level of the cluster. */
@@ -53,6 +56,7 @@
 
 #define LOCK_MEMBERS_MAX    32u        /* Most nodes: voters, standbys and spares together. */
 #define LOCK_LIST_MAX       1024u      /* Most entries in each list of a query's response. */
+#define LOCK_TICKETS_MAX    256u       /* Most tickets in the result of LOCK_OP_WAIT. */
 #define LOCK_NO_ENTRY       UINT64_MAX /* Value of entry2_id: the rename may replace nothing. */
 #define LOCK_NAME_BYTES_MAX 32u        /* Maximum length of each member of struct lock_names. */
 #define LOCK_FILE_LINKS_MAX 256u       /* Most hard links that one small file can have. */
@@ -111,6 +115,7 @@ enum lock_op {
     LOCK_OP_WRITE = 21,    /* Create or modify the small file at a path. */
     LOCK_OP_REMOVE = 22,   /* Unlink a small file. */
     LOCK_OP_REGISTER = 23, /* Change the registry of identities (registry.h). */
+    LOCK_OP_WAIT = 24,     /* Renew a wait lease, and list its finished waiters. */
 };
 
 enum lock_mode { LOCK_SHARED = 1, LOCK_EXCLUSIVE = 2 };
@@ -168,6 +173,8 @@ enum lock_code {
     LOCK_TOO_BIG = 23,  /* Write: the file would be too large.  Rename: a path would be. */
     /* The command `after_seq` has not run yet.  This result is not cached, so a retry can succeed. */
     LOCK_EARLY = 24,
+    /* ACQUIRE: the request waits in a wait lease.  Unlike LOCK_QUEUED, this result is final. */
+    LOCK_WAITING = 25,
 };
 
 /* lock_command.flags */
@@ -226,6 +233,9 @@ enum lock_code {
 #define LOCK_F_UNLOCK UINT32_C(262144)
 /* RENEW: also store `mtime_ns` in the lease's file, if it has one. */
 #define LOCK_F_TOUCH UINT32_C(524288)
+/* ACQUIRE of a lease: a grant from the queue lasts only until the deadline of the waiter's session.
+ * The client confirms the grant by renewing it. */
+#define LOCK_F_CONFIRM UINT32_C(1048576)
 
 /* Resources with a per-user quota.  The numbers are part of the wire protocol and never change. */
 enum lock_resource {
@@ -265,6 +275,10 @@ enum lock_effect_type {
     LOCK_EFFECT_DELAY_OVER = 16,
     LOCK_EFFECT_FILE = 17,    /* A small file was created or changed; token is its id. */
     LOCK_EFFECT_REMOVED = 18, /* A small file was unlinked. */
+    /* The wait lease `owner`, with the session id `file_id`, has news for LOCK_OP_WAIT: the waiter
+     * with the ticket `token` has finished, and `start` is the cursor that acknowledges this.  All
+     * three numbers are 0 if the wait lease has ended. */
+    LOCK_EFFECT_WAIT_READY = 19,
 };
 
 /* What exists at a path. */

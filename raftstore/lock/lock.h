@@ -186,6 +186,20 @@ struct lock_command {
     /* BREAK: instead of one hold, break all session holds of this session, and end it. */
     uint64_t target_session;
 
+    /* ACQUIRE of API leases, RELEASE, WAIT: the name of a wait lease (wait_lease.c), or empty.
+     *
+     * An ACQUIRE with `wait_ttl_ms` that must wait does so as the waiter `ticket` of this wait
+     * lease, which it opens or renews.  It returns LOCK_WAITING with the wait lease's session id in
+     * `token`, and so does a repetition while the waiter is queued.  A RELEASE, or an ACQUIRE
+     * without `wait_ttl_ms`, first removes the waiter.
+     *
+     * WAIT renews the wait lease, or fails with LOCK_NOT_FOUND.  Its result has the session id, the
+     * TTL, and in `tokens` the tickets of the waiters that have been granted or refused.  The
+     * result's `token` is a cursor: as the `token` of a later WAIT, it acknowledges these tickets. */
+    struct bytes wait_id;
+    uint64_t ticket; /* Above 0, and chosen by the client. */
+    uint64_t wait_ttl_ms;
+
     /* Preconditions, from LOCK_LEVEL_PRECONDITIONS on.  Each applies unless it is 0 or empty, and
      * a command that violates one has no effect. */
     /* The session's command with this seq has run or is acknowledged; else LOCK_EARLY. */

@@ -88,6 +88,9 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .entry2_id = command->entry2_id,
         .credentials = pack_bytes(command->credentials),
         .needs = command->needs,
+        .wait_id = pack_bytes(command->wait_id),
+        .ticket = command->ticket,
+        .wait_ttl_ms = command->wait_ttl_ms,
     };
     for (size_t i = 0; i < command->n_paths; i++)
         ret->paths[i] = pack_bytes(command->paths[i]);

@@ -31,6 +31,7 @@ static const uint8_t flag_levels[] = {
     SINCE(7), /* LOCK_F_UNLOCKED: remove a file only if it has no holder. */
     SINCE(7), /* LOCK_F_UNLOCK: remove a file and release the caller's lock on its name. */
     SINCE(7), /* LOCK_F_TOUCH: renew a lease and set the modification time of its file. */
+    SINCE(8), /* LOCK_F_CONFIRM: keep a grant from the queue short until it is renewed. */
 };
 
 static const uint8_t kind_levels[] = {
@@ -58,6 +59,7 @@ static const uint8_t effect_levels[] = {
     [LOCK_EFFECT_DELAY_OVER] = SINCE(0),
     [LOCK_EFFECT_FILE] = SINCE(2),
     [LOCK_EFFECT_REMOVED] = SINCE(2),
+    [LOCK_EFFECT_WAIT_READY] = SINCE(8),
 };
 
 /* Feature level of each Command field, indexed by its number in holdfast.proto. */
@@ -99,6 +101,9 @@ static const uint8_t field_levels[] = {
     [35] = SINCE(5), /* Command.subject: the HTTP gateway user whose quotas apply. */
     [36] = SINCE(6), /* Command.user: name of the requesting user. */
     [37] = SINCE(6), /* Command.program: name of the requesting program. */
+    [38] = SINCE(8), /* Command.wait_id: name of a wait lease. */
+    [39] = SINCE(8), /* Command.ticket: a waiter of that wait lease. */
+    [40] = SINCE(8), /* Command.wait_ttl_ms: lifetime of that wait lease. */
     [49] = SINCE(7), /* Command.target_session: the session that a break ends. */
     [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
     [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
@@ -225,8 +230,8 @@ static const struct {
     const char *version;  /* First release that supports the level. */
     uint32_t clients_min; /* Minimum feature level of clients. */
 } levels[LEVEL_NEWEST + 1] = {
-    {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0},
-    {"0.3.0", 0}, {"0.3.0", 0}, {"0.3.0", 0}, {"0.4.0", 0},
+    {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.3.0", 0},
+    {"0.3.0", 0}, {"0.3.0", 0}, {"0.4.0", 0}, {"0.5.0", 0},
 };
 
 const char *level_version(uint32_t level)
