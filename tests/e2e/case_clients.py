@@ -4,7 +4,7 @@
 A driver (tests/e2e/clients) takes a JSON job as its argument and the gateways from HOLDFAST_URL.  It prints
 "held TOKEN OWNER", and "lost" if the client reports a loss.  At the end of its input it releases the lock and prints
 "released".  Any failure is "error KIND MESSAGE".  SIGINT cancels an acquisition.
-case_client_calls.py describes the other jobs.
+case_client_calls.py and case_client_waits.py describe the other jobs.
 
 The scenarios mostly wait for renewals, so they all run concurrently."""
 # seconds: 40
@@ -62,12 +62,12 @@ def contention(t):
     check(first.owner in t.start().expect("error busy"), "the error does not name the holder")
     t.start(wait=0.3).expect("error busy")
     cancelled = t.start(url_of(gateway), wait=600)
-    wait_waiters(gateway, 1)
+    wait_waiters(gateway, t.name, 1)
     second = t.start(url_of(gateway), wait=600)
-    wait_waiters(gateway, 2)
+    wait_waiters(gateway, t.name, 2)
     cancelled.process.send_signal(signal.SIGINT)
     cancelled.expect("error aborted")
-    wait_waiters(gateway, 1)
+    wait_waiters(gateway, t.name, 1)
     check(second.lines.empty(), "two clients hold the lock")
     first.release()
     check(second.held().token > first.token and second.owner != first.owner, "the token or the owner was reused")
@@ -82,15 +82,6 @@ def shared_and_limit(t):
         t.start(**refused).expect("error busy")
         for holder in holders:
             holder.release()
-
-
-def wait_above_gateway_limit(t):
-    proxy = FaultyProxy(t.own_gateway("--wait-max", "1s"))
-    t.gateway.acquire(t.name, "rival")
-    waiter = t.start(proxy.url, wait=7200)
-    wait_for("a wait to time out", LIMIT_S, lambda: proxy.statuses.count(("acquire", 409)) >= 2)
-    t.gateway.release(t.name, "rival")
-    waiter.held().release()
 
 
 def broken_lock(t):
@@ -122,13 +113,13 @@ def frozen_gateway_while_waiting(t):
     frozen, spare = t.own_gateway(), FaultyProxy(t.gateway)
     t.gateway.acquire(t.name, "rival")
     waiter = t.start(f"{url_of(frozen)},{spare.url}", wait=600)
-    wait_waiters(frozen, 1)
+    wait_waiters(frozen, t.name, 1)
     frozen.process.stop()
-    wait_for("the waiter to fail over", LIMIT_S, lambda: spare.bodies("acquire"))
+    wait_for("the waiter to fail over", LIMIT_S, lambda: spare.requests)
     t.gateway.release(t.name, "rival")
     waiter.held()
     frozen.process.cont()
-    wait_waiters(frozen, 0)
+    wait_for("the first request to finish", LIMIT_S, lambda: frozen.metric("holdfast_gateway_waiting") == 0)
     equal(t.show().json["version"], waiter.token, "the token after the gateway abandoned the first request")
     waiter.release()
 
@@ -149,7 +140,7 @@ def killed_leader(t):
     proxy = FaultyProxy(t.gateway)
     holder = t.start(proxy.url).held()
     waiter = t.start(wait=600)
-    wait_waiters(t.gateway, len(LANGUAGES))
+    wait_waiters(t.gateway, t.name, 1)
     t.service.leader_death.wait()
     wait_renewal(proxy)
     check(waiter.lines.empty(), "the waiter returned while the lock was held")
@@ -259,7 +250,7 @@ def errors(t):
     equal(proxy.requests, [], "requests through the environment's proxy")
 
 
-SCENARIOS = (contention, shared_and_limit, wait_above_gateway_limit, broken_lock, broken_before_release,
+SCENARIOS = (contention, shared_and_limit, broken_lock, broken_before_release,
              frozen_gateway_while_holding, frozen_gateway_while_waiting, loss_precedes_next_grant, killed_leader,
              lost_responses, used_up_lease, long_lease, expiring_token, tls_and_credentials, rotated_ca_is_reloaded,
              errors)

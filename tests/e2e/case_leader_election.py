@@ -40,7 +40,7 @@ def run_election(t, number, commands):
             gateway = network.start_gateway(f"{number}-{language}")
             candidate = stack.enter_context(Candidate(argv, url_of(gateway), f"{language}:{number}"))
             if gateways:
-                wait_waiters(gateway, 1)
+                wait_waiters(gateway, "service/leader", len(gateways))
             gateways[candidate] = gateway
             first, token = wait_elected(gateways, 0)
 

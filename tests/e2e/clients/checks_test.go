@@ -4,6 +4,9 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -42,6 +45,39 @@ func TestContextKeepsValuesButNotCancellation(t *testing.T) {
 		if err := lock.SetNote(context.Background(), "late"); !errors.Is(err, holdfast.ErrReleased) {
 			t.Errorf("SetNote after Release returned %v", err)
 		}
+	}
+}
+
+// SetNote renews the lock, so it must not retry after a release, even one that failed.
+func TestFailedReleaseStopsSetNote(t *testing.T) {
+	renewing := make(chan struct{}, 1)
+	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/locks/acquire":
+			_, _ = io.WriteString(w, `{"lock_acquired": true, "token": 1, "expires_from_request_ms": 600000}`)
+		case "/locks/renew":
+			select {
+			case renewing <- struct{}{}:
+			default:
+			}
+			w.WriteHeader(http.StatusServiceUnavailable)
+		default:
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	defer gateway.Close()
+	client := must(holdfast.New(holdfast.Config{URL: gateway.URL, Timeout: time.Hour}))
+	lock, result := must(client.Lock(context.Background(), "job", long)), make(chan error, 1)
+	go func() { result <- lock.SetNote(context.Background(), "text") }()
+	<-renewing
+	_ = lock.Release()
+	select {
+	case err := <-result:
+		if !errors.Is(err, holdfast.ErrReleased) {
+			t.Errorf("SetNote returned %v", err)
+		}
+	case <-time.After(time.Minute):
+		t.Error("SetNote still retries")
 	}
 }
 

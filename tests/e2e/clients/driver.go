@@ -23,6 +23,7 @@ func run() error {
 		Names                                                        []string
 		Op, Name, Note, Token, TokenFile, Username, Password, CAFile string
 		TTL, Wait, Timeout                                           float64
+		Waits                                                        []float64
 		Shared, Prefix                                               bool
 		Limit                                                        int
 	}
@@ -58,6 +59,23 @@ func run() error {
 		return printJSON("info", object{"name": info.Name, "holders": holders(info)})
 	case "watch":
 		return follow(client.Watch(ctx, job.Name, holdfast.WatchOptions{Prefix: job.Prefix}))
+	case "contend":
+		results := make(chan error)
+		for _, wait := range job.Waits {
+			options.Wait = seconds(wait)
+			go func(options holdfast.Options) {
+				lock, err := client.Lock(ctx, job.Name, options)
+				if err == nil {
+					err = lock.Release()
+				}
+				results <- err
+			}(options)
+		}
+		for range job.Waits {
+			report(<-results, "released")
+		}
+		_, err := io.ReadAll(os.Stdin)
+		return err
 	case "lock_all":
 		set, err := client.LockAll(ctx, job.Names, options)
 		if err != nil {

@@ -1,6 +1,7 @@
 // Drives the Node.js client for case_clients.py, which describes the protocol.
 "use strict";
 
+const { once, setMaxListeners } = require("node:events");
 const { readFileSync } = require("node:fs");
 const { createInterface } = require("node:readline");
 const holdfast = require("holdfast");
@@ -23,7 +24,7 @@ async function hold(lock, tokens) {
 }
 
 async function main() {
-  const { op, name, names, prefix, tokenFile, token, username, password, caFile, timeout, ...options } =
+  const { op, name, names, waits, prefix, tokenFile, token, username, password, caFile, timeout, ...options } =
     JSON.parse(process.argv[2]);
   const client = new holdfast.Client(undefined, {
     token: tokenFile ? async () => readFileSync(tokenFile, "utf8") : token,
@@ -48,6 +49,13 @@ async function main() {
       process.stdin.destroy();
       if (error !== signal.reason) throw error;
     }
+    return "closed";
+  }
+  if (op === "contend") {
+    setMaxListeners(0, signal);
+    await Promise.all([...waits].map((wait) => client.lock(name, { ...options, wait, signal })
+      .then((lock) => lock.release()).then(() => console.log("released"), report)));
+    await once(process.stdin.resume(), "end");
     return "closed";
   }
   if (op === "lock_all") {

@@ -64,6 +64,14 @@ def hold(lock: holdfast.Lock | holdfast.LockSet) -> None:
     report("released")
 
 
+def contend(client: holdfast.Client, wait: float) -> None:
+    try:
+        client.lock(JOB["name"], **{**OPTIONS, "wait": wait}).release()
+        report("released")
+    except holdfast.Error as error:
+        report_error(error)
+
+
 def main() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
     client, operation = holdfast.Client(**CONFIG), JOB.get("op")
@@ -75,6 +83,10 @@ def main() -> None:
             for state in watch:
                 report_state(state)
         report("closed")
+    elif operation == "contend":
+        for wait in JOB["waits"]:
+            threading.Thread(target=contend, args=(client, wait), daemon=True).start()
+        sys.stdin.read()
     elif operation == "lock_all":
         hold(client.lock_all(JOB["names"], **OPTIONS))
     else:

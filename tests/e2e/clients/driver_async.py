@@ -37,6 +37,14 @@ async def hold(lock: holdfast.AsyncLock | holdfast.AsyncLockSet, *tokens: int) -
     reporter.cancel()
 
 
+async def contend(client: holdfast.AsyncClient, wait: float) -> None:
+    try:
+        await (await client.lock(JOB["name"], **{**OPTIONS, "wait": wait})).release()
+        report("released")
+    except holdfast.Error as error:
+        report_error(error)
+
+
 async def run_job() -> None:
     client, operation = holdfast.AsyncClient(**CONFIG), JOB.get("op")
     if operation == "get":
@@ -48,6 +56,9 @@ async def run_job() -> None:
                 report_state(state)
             await closer
         report("closed")
+    elif operation == "contend":
+        await asyncio.gather(*(contend(client, wait) for wait in JOB["waits"]))
+        await (await open_stdin()).read()
     elif operation == "lock_all":
         async with client.lock_all(JOB["names"], **OPTIONS) as locks:
             await hold(locks, *locks.tokens.values())

@@ -2,7 +2,9 @@
 import asyncio
 import contextlib
 import gc
+import http.server
 import inspect
+import json
 import os
 import signal
 import subprocess
@@ -10,6 +12,7 @@ import sys
 import threading
 import time
 import unittest
+import urllib.request
 
 import holdfast
 
@@ -73,6 +76,46 @@ def forked_child_loses_inherited_lock():
         assert os.wait()[1] == 0
         lock.set_note("parent")
         assert next(state for state in watch if state.current and state.locks[NAME].note).locks[NAME].note == "parent"
+
+
+def forked_child_waits_independently():
+    def wait():
+        client.lock(NAME, ttl=LONG, wait=LONG).release()
+
+    def await_waiters(count):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        while json.load(opener.open(f"{os.environ['HOLDFAST_URL']}/locks/{NAME}"))["waiters"] != count:
+            time.sleep(0.05)
+
+    with client.lock(NAME, ttl=LONG):
+        threading.Thread(target=wait).start()
+        await_waiters(1)
+        if os.fork() == 0:
+            wait()
+            sys.exit()
+        await_waiters(2)
+    assert os.wait()[1] == 0
+
+
+async def failed_release_stops_set_note():
+    class Gateway(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            paths.append(self.path)
+            self.send_response_only({"/locks/acquire": 200, "/locks/renew": 503}.get(self.path, 403))
+            self.end_headers()
+            self.wfile.write(b'{"lock_acquired": true, "token": 1, "expires_from_request_ms": 600000}')
+
+    paths, server = [], http.server.HTTPServer(("127.0.0.1", 0), Gateway)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    lock = await holdfast.AsyncClient(f"http://127.0.0.1:{server.server_port}", timeout=LONG).lock(NAME, ttl=LONG)
+    note = asyncio.create_task(lock.set_note("text"))
+    while "/locks/renew" not in paths:
+        await asyncio.sleep(0.05)
+    with raises(holdfast.Error):
+        await lock.release()
+    with raises(holdfast.Error):
+        await asyncio.wait_for(note, 60)  # Each retry would renew the lock.
 
 
 def loss_is_reported_without_scheduler():

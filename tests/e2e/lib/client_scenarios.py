@@ -48,8 +48,8 @@ class Trial:
         equal(self.gateway.post("break", {"lock_id": self.name}).status, 200, "status of the break")
 
 
-def wait_waiters(gateway, n):
-    wait_for(f"{n} waiters", LIMIT_S, lambda: gateway.metric("holdfast_gateway_waiting") == n)
+def wait_waiters(gateway, name, n):
+    wait_for(f"{n} waiters", LIMIT_S, lambda: gateway.get(f"/locks/{name}").json.get("waiters") == n)
 
 
 def wait_renewal(proxy):

@@ -56,6 +56,12 @@ func (detached) Deadline() (time.Time, bool) { return time.Time{}, false }
 func (detached) Done() <-chan struct{}       { return nil }
 func (detached) Err() error                  { return nil }
 
+func randomID() (string, error) {
+	var id [16]byte
+	_, err := rand.Read(id[:])
+	return fmt.Sprintf("%x", id), err
+}
+
 func (c *Client) acquire(
 	ctx context.Context, path string, body request, names []string, options Options,
 ) (*lease, error) {
@@ -69,22 +75,18 @@ func (c *Client) acquire(
 		return nil, errors.New("the name must be valid UTF-8")
 	}
 	// The owner is never reused, so a delayed request cannot affect a later lock.
-	var id [16]byte
-	if _, err := rand.Read(id[:]); err != nil {
+	id, err := randomID()
+	if err != nil {
 		return nil, err
 	}
 	host, _ := os.Hostname()
-	body.OwnerID = fmt.Sprintf("%.24s-%d-%x", host, os.Getpid(), id)
+	body.OwnerID = fmt.Sprintf("%.24s-%d-%s", host, os.Getpid(), id)
 	l := &lease{client: c, ttl: options.TTL, turn: make(chan struct{}, 1)}
 	for _, name := range names {
 		l.members = append(l.members, &member{hold: request{LockID: name, OwnerID: body.OwnerID}})
 	}
-	grant, err := c.awaitGrant(ctx, path, body, options)
+	grant, err := l.awaitGrant(ctx, path, body, options)
 	if err != nil {
-		if !errors.Is(err, ErrBusy) && !errors.As(err, new(*StatusError)) {
-			// A request without a response may have been granted.
-			_ = l.releaseMembers(detached{ctx}, now()+cleanupTime)
-		}
 		return nil, err
 	}
 	if grant.Locks == nil {
@@ -102,15 +104,54 @@ func (c *Client) acquire(
 	return l, nil
 }
 
-func (c *Client) awaitGrant(ctx context.Context, path string, body request, options Options) (*response, error) {
+// abandon removes the waiter w, if any, from the queue, and releases what a failed acquisition may
+// have been granted. It ignores failures.
+func (l *lease) abandon(ctx context.Context, w *waiter) {
+	end := now() + cleanupTime
+	send := func(body request) (*response, error) {
+		return l.client.call(detached{ctx}, "/locks/release", &body, end, callOptions{kind: kindAbandon})
+	}
+	_ = l.each(func(m *member) error {
+		body := m.hold
+		if w != nil {
+			body.WaitID, body.Ticket = w.lease.id, w.ticket
+		}
+		r, err := send(body)
+		if err == nil && r.lacksWaitLeases() {
+			_, err = send(m.hold)
+		}
+		return err
+	})
+}
+
+func (l *lease) awaitGrant(ctx context.Context, path string, body request, options Options) (r *response, err error) {
+	c := l.client
+	var w *waiter
+	defer func() {
+		switch {
+		case err == nil:
+		case w != nil && w.uncertain:
+			w.abandon(func() { l.abandon(ctx, w) })
+			l.abandon(ctx, w)
+		case !errors.Is(err, ErrBusy) && !errors.As(err, new(*StatusError)):
+			l.abandon(ctx, nil) // A request without a response may have been granted.
+		}
+	}()
 	body.TTL, body.Limit, body.Note = options.TTL.Seconds(), options.Limit, &options.Note
 	if options.Shared {
 		body.Mode = "shared"
 	}
 	waitEnd := now() + clamp(options.Wait, 0, forever)
-	var queueEnd time.Duration // The first request does not wait, so a lost response is noticed quickly.
+	queue := false // The first request does not wait, because a free lock needs no wait lease.
 	for end := waitEnd + c.timeout; now() < end; {
-		r, err := c.call(ctx, path, &body, end, queueEnd)
+		if !queue {
+			r, err = c.call(ctx, path, &body, end, callOptions{kind: kindAcquire})
+		} else if w, err = c.newWaiter(ctx, options.TTL); err == nil {
+			if r, err = w.wait(ctx, path, body, waitEnd, end); err == nil && r.lacksWaitLeases() {
+				plain := body // call sets the field Wait.
+				r, err = c.call(ctx, path, &plain, end, callOptions{waitEnd: waitEnd})
+			}
+		}
 		switch {
 		case err != nil:
 			return nil, err
@@ -118,14 +159,14 @@ func (c *Client) awaitGrant(ctx context.Context, path string, body request, opti
 			if r.expiry()-now() >= options.TTL/2 {
 				return r, nil
 			}
-			queueEnd = 0 // A long wait or a slow response used up the lease. Acquiring again renews it.
+			queue = false // A long wait or a slow response used up the lease. Acquiring again renews it.
 		case r.status != http.StatusConflict:
 			return nil, r.err()
 		case now() < waitEnd:
-			if queueEnd != 0 { // Some conflicts, such as a directory of that name, are reported without waiting.
+			if queue { // Some conflicts, such as a directory of that name, are reported without waiting.
 				sleep(ctx, clamp(waitEnd-now(), 0, time.Second/2))
 			}
-			queueEnd = waitEnd
+			queue = true
 		case r.Detail != "":
 			return nil, fmt.Errorf("%w: %s", ErrBusy, r.Detail)
 		case r.OwnerID != "" && r.LockID != "":

@@ -21,13 +21,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
 	attemptMax    = 5 * time.Second        // Longest time for one gateway to respond, in addition to a wait.
-	probeInterval = 2 * time.Second        // Interval and timeout of the readiness probes during a wait.
+	probeInterval = 2 * time.Second        // Interval and timeout of the readiness probes; see Client.probe.
 	cleanupTime   = time.Second            // Time allowed for releasing a lock that is probably not held.
 	renewalMax    = 10 * time.Second       // Longest interval between renewals; bounds the time to notice a break.
 	tick          = 250 * time.Millisecond // Timers stop during suspend, so the deadline is checked this often.
@@ -87,11 +88,20 @@ type Client struct {
 	authorization atomic.Value // The header as a string; empty if tokenFunc must be called.
 	first         atomic.Int64 // Index of the gateway to try first.
 	waitMax       atomic.Int64 // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
+	responded     atomic.Int64 // The time of the latest final response.
+	latency       atomic.Int64 // The duration of the latest successful attempt, without its wait.
+
+	limits     [kindCount]chan struct{} // A semaphore for each kind of call.
+	waitMu     sync.Mutex
+	waitLeases map[time.Duration]*waitLease // The wait leases that have waiters, by TTL.
 }
 
 // New validates config and returns a Client. It makes no connection.
 func New(config Config) (*Client, error) {
-	c := &Client{timeout: config.Timeout, tokenFunc: config.TokenFunc}
+	c := &Client{timeout: config.Timeout, tokenFunc: config.TokenFunc, waitLeases: map[time.Duration]*waitLease{}}
+	for kind := kindAcquire; kind < kindCount; kind++ {
+		c.limits[kind] = make(chan struct{}, callsMax)
+	}
 	c.transport.Store(&http.Transport{DisableKeepAlives: true})
 	c.waitMax.Store(int64(time.Hour))
 	c.authorization.Store("")

@@ -88,7 +88,7 @@ func (l *lease) Release() error {
 func (l *lease) releaseMembers(ctx context.Context, end time.Duration) error {
 	return l.each(func(m *member) error {
 		body := m.hold
-		r, err := l.client.call(ctx, "/locks/release", &body, end, 0)
+		r, err := l.client.call(ctx, "/locks/release", &body, end, callOptions{kind: kindRelease})
 		switch {
 		case err != nil:
 		case r.Released, r.Type == notHeld && r.retried:
@@ -115,6 +115,16 @@ func (l *lease) SetNote(ctx context.Context, note string) error {
 	if err != nil {
 		return err
 	}
+	// The request renews the lock, so its retries must stop when the lock is released or lost.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-l.ctx.Done():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	end := now() + clamp(left/2, 0, l.client.timeout) // A failing request must leave time for an automatic renewal.
 	err = l.each(func(m *member) error {
 		r, err := l.renew(ctx, m, &note, end)
@@ -186,7 +196,7 @@ func (l *lease) watchDeadline() {
 func (l *lease) renew(ctx context.Context, m *member, note *string, end time.Duration) (*response, error) {
 	body := m.hold
 	body.TTL, body.Note = l.ttl.Seconds(), note
-	r, err := l.client.call(ctx, "/locks/renew", &body, end, 0)
+	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{})
 	switch {
 	case err != nil:
 	case r.Renewed && r.hasLease() && r.Token == body.Token:

@@ -10,18 +10,26 @@ import (
 const (
 	notHeld = "urn:holdfast:problem:not-held"
 	free    = "urn:holdfast:problem:free"
+
+	pollPath = "/locks/wait"
 )
 
 type request struct {
 	LockID  string   `json:"lock_id,omitempty"`
 	LockIDs []string `json:"lock_ids,omitempty"`
-	OwnerID string   `json:"owner_id"`
+	OwnerID string   `json:"owner_id,omitempty"`
 	Token   int64    `json:"token,omitempty"`
 	TTL     float64  `json:"ttl,omitempty"`
 	Wait    float64  `json:"wait,omitempty"`
 	Mode    string   `json:"mode,omitempty"`
 	Limit   int      `json:"limit,omitempty"`
 	Note    *string  `json:"note,omitempty"`
+
+	// An older gateway names the first unknown field, so WaitID comes first.
+	WaitID  string  `json:"wait_id,omitempty"`
+	Ticket  int64   `json:"ticket,omitempty"`
+	WaitTTL float64 `json:"wait_ttl,omitempty"`
+	Cursor  uint64  `json:"cursor,omitempty"`
 }
 
 // lockFields describes a lock or one of its holds in a response.
@@ -35,6 +43,12 @@ type lockFields struct {
 	Holds          []lockFields
 }
 
+// pollFields is decoded separately, because the cursor of a listing is a string.
+type pollFields struct {
+	Ready  []int64
+	Cursor uint64
+}
+
 type response struct {
 	lockFields
 	Acquired            bool  `json:"lock_acquired"`
@@ -43,7 +57,10 @@ type response struct {
 	Locks               []lockFields
 	Cursor              string
 	Type, Detail, Field string
+	Queued              bool
+	Generation          string
 
+	poll             pollFields
 	status           int
 	events           io.ReadCloser // The body, if it is an event stream.
 	sent, retryAfter time.Duration
@@ -52,6 +69,11 @@ type response struct {
 
 func (r *response) hasLease() bool {
 	return r.status == http.StatusOK && r.ExpiresMs > 0
+}
+
+// lacksWaitLeases reports whether the gateway or the cluster is too old for a request with a WaitID.
+func (r *response) lacksWaitLeases() bool {
+	return r.status == http.StatusBadRequest && r.Field == "wait_id"
 }
 
 func (r *response) expiry() time.Duration {

@@ -27,7 +27,8 @@ type LockInfo struct {
 
 // Get reads the holders of the lock name. It returns nil if the lock is free.
 func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
-	info, err := readLock(func(path string) (*response, error) { return c.call(ctx, path, nil, now()+c.timeout, 0) }, name)
+	get := func(path string) (*response, error) { return c.call(ctx, path, nil, now()+c.timeout, callOptions{}) }
+	info, err := readLock(get, name)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %q: %w", name, err)
 	}

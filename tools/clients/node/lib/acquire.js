@@ -5,8 +5,25 @@ const { randomUUID } = require("node:crypto");
 const os = require("node:os");
 const { now, sleep } = require("./clock");
 const { HoldfastError, LockBusyError, UnavailableError, checkOptions } = require("./errors");
-const { detailOf } = require("./gateways");
-const { CLEANUP, expiryOf, quote } = require("./lease");
+const { CLEANUP, detailOf, lacksWaitLeases } = require("./gateways");
+const { expiryOf, quote } = require("./lease");
+const { Waiter } = require("./wait");
+
+/**
+ * Removes a failed acquisition from the queue, and releases what it may have been granted.  Ignores failures.
+ * @param {import("./gateways").Gateways} gateways @param {string[]} names @param {string} owner_id
+ * @param {Waiter} [waiter]
+ */
+function abandon(gateways, names, owner_id, waiter) {
+  const end = now() + CLEANUP;
+  /** @param {import("./gateways").Fields} body */
+  const send = (body) =>
+    gateways.request("cannot release", "/locks/release", body, end, undefined, { kind: "abandon" });
+  return Promise.allSettled(names.map(async (lock_id) => {
+    const hold = { lock_id, owner_id };
+    if (!waiter || lacksWaitLeases(await send({ ...hold, ...waiter.fields }))) await send(hold);
+  }));
+}
 
 /**
  * @param {import("./gateways").Gateways} gateways @param {{lock_id: string} | {lock_ids: string[]}} target
@@ -26,10 +43,19 @@ async function acquire(gateways, target, options) {
   const owner_id = `${os.hostname().slice(0, 24)}-${process.pid}-${randomUUID()}`;
   const request = { ...target, owner_id, ttl, mode: shared ? "shared" : "exclusive", limit, note };
   const waitEnd = now() + wait, end = waitEnd + gateways.timeout;
+  /** @type {Waiter | undefined} */
+  let waiter;
   try {
-    // The first request does not wait, so a lost response is noticed quickly.
+    // The first request does not wait, because a free lock needs no wait lease.
     for (let queue = false; now() < end; ) {
-      const reply = await gateways.request(failed, path, request, end, signal, queue ? waitEnd : -Infinity);
+      let reply;
+      if (queue) {
+        waiter = new Waiter(gateways, ttl);
+        reply = await waiter.wait(failed, path, request, waitEnd, end, signal);
+        if (lacksWaitLeases(reply)) reply = await gateways.request(failed, path, request, end, signal, { waitEnd });
+      } else {
+        reply = await gateways.request(failed, path, request, end, signal, { kind: "acquire" });
+      }
       const expiry = expiryOf(reply, "lock_acquired");
       const granted = Array.isArray(reply.body.locks) ? reply.body.locks : [reply.body];
       const holds = names.map((lock_id, index) => ({ lock_id, owner_id, token: Object(granted[index]).token }));
@@ -50,11 +76,12 @@ async function acquire(gateways, target, options) {
     }
     throw new UnavailableError(`${failed}: each grant arrived with under half of its lease left: use a longer ttl`);
   } catch (error) {
-    if (!(error instanceof HoldfastError && error.status)) {
-      // A request without a response may have been granted.
-      await Promise.allSettled(
-        names.map((lock_id) => gateways.request(failed, "/locks/release", { lock_id, owner_id }, now() + CLEANUP))
-      );
+    if (waiter && waiter.uncertain) {
+      const release = () => abandon(gateways, names, owner_id, waiter);
+      waiter.abandon(release);
+      await release();
+    } else if (!(error instanceof HoldfastError && error.status)) {
+      await abandon(gateways, names, owner_id); // A request without a response may have been granted.
     }
     throw error;
   }

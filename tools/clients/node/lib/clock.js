@@ -31,4 +31,34 @@ function sleep(seconds, signal) {
   });
 }
 
-module.exports = { TICK, now, sleep };
+/** A one-time event for one waiting caller. */
+class Wakeup {
+  constructor() {
+    this.isSet = false;
+    this.notify = () => {};
+  }
+
+  set() {
+    this.isSet = true;
+    this.notify();
+  }
+
+  /**
+   * Resolves when the event is set, the deadline passes or `signal` is aborted.  The deadline can move later.
+   * @param {() => number} deadline @param {AbortSignal} [signal]
+   */
+  async wait(deadline, signal) {
+    for (let left = 0; !this.isSet && !(signal && signal.aborted) && (left = deadline() - now()) > 0; ) {
+      let timer;
+      await new Promise((resolve) => {
+        this.notify = () => resolve(undefined);
+        timer = setTimeout(this.notify, Math.min(left, 3600) * 1000); // A very long timer would fire immediately.
+        if (signal) signal.addEventListener("abort", this.notify);
+      });
+      clearTimeout(timer);
+      if (signal) signal.removeEventListener("abort", this.notify);
+    }
+  }
+}
+
+module.exports = { TICK, Wakeup, now, sleep };

@@ -7,19 +7,35 @@ const https = require("node:https");
 const { resolve: resolvePath } = require("node:path");
 const { now, sleep } = require("./clock");
 const { HoldfastError, UnavailableError, checkOptions, messageOf } = require("./errors");
+const { Semaphore } = require("./semaphore");
 
 /** @typedef {Record<string, unknown>} Fields */
 /**
  * @typedef {{status: number, body: Fields, retryAfter: number, sent: number, events?: AsyncIterable<string>}} Reply
  */
+/**
+ * @typedef {object} RequestOptions
+ * @property {number} [waitEnd] The time until which the gateway may hold an acquire or a poll.
+ * @property {"acquire" | "confirm" | "release" | "abandon"} [kind] Each kind has its own concurrency limit, so a burst
+ *   delays no other kind.
+ * @property {number} [attempt] A short initial timeout for each attempt, if a wait lease depends on the request.
+ */
 
 const FREE = "urn:holdfast:problem:free";
 const ATTEMPT = 5; // Longest time that one gateway may take to respond, in addition to a wait.
-const PROBE = 2; // Interval and timeout of the readiness probes during a wait.
+const PROBE = 2; // Interval and timeout of the readiness probes during a wait without a wait lease.
+const CLEANUP = 1; // Time allowed for releasing a lock that is probably not held.
+const CALLS = 32; // Most concurrent requests of one kind.
 
 /** @param {Reply} reply */
 const detailOf = ({ body, status }) =>
   String(body.detail || `unexpected response (HTTP ${status}): check the gateway URL`);
+
+/**
+ * Returns whether the gateway or the cluster is too old for a request with a wait_id.
+ * @param {Reply} reply
+ */
+const lacksWaitLeases = ({ body, status }) => status === 400 && body.field === "wait_id";
 
 /** @param {unknown} error */
 const isUntrusted = (error) => /CERT|UNABLE_TO_VERIFY/.test(Object(error).code);
@@ -56,6 +72,12 @@ class Gateways {
     }
     this.first = 0; // Index of the gateway to try first.
     this.waitMax = 3600; // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
+    this.responded = -Infinity; // The time of the latest final response.
+    this.latency = 0; // The duration of the latest successful attempt, without its wait.
+    /** @type {Map<string, Semaphore>} By kind of request. */
+    this.limits = new Map();
+    /** @type {Map<number, import("./wait").WaitLease>} The wait leases that have waiters, by TTL. */
+    this.waitLeases = new Map();
   }
 
   /**
@@ -63,8 +85,30 @@ class Gateways {
    * `retried` in the result means that an earlier attempt may have taken effect.
    * @param {string} failed The start of an error message.
    * @param {string} path @param {Fields | null} body @param {number} end @param {AbortSignal} [signal]
+   * @param {RequestOptions} options
    */
-  async request(failed, path, body, end, signal, waitEnd = -Infinity) {
+  async request(failed, path, body, end, signal, options = {}) {
+    const { kind } = options;
+    if (!kind) return this.retry(failed, path, body, end, signal, options);
+    // Many waiters can be cancelled together.  All leave their queues, unless the gateways stop responding.
+    const deadline = () => (kind === "abandon" ? Math.max(end, this.responded + CLEANUP) : end);
+    const limit = this.limits.get(kind) || new Semaphore(CALLS);
+    this.limits.set(kind, limit);
+    const admitted = await limit.acquire(deadline, signal);
+    try {
+      return await this.retry(failed, path, body, admitted ? deadline() : -Infinity, signal, options);
+    } finally {
+      if (admitted) limit.release();
+    }
+  }
+
+  /**
+   * @param {string} failed @param {string} path @param {Fields | null} body @param {number} end
+   * @param {AbortSignal | undefined} signal @param {RequestOptions} options
+   */
+  async retry(failed, path, body, end, signal, options) {
+    const { waitEnd = -Infinity } = options;
+    let attempt = options.attempt ? Math.max(options.attempt, 2 * this.latency) : ATTEMPT;
     const first = this.first, count = this.urls.length;
     let cause = "timed out", failures = 0, untrusted = 0, refreshed = false;
     for (;;) {
@@ -76,8 +120,8 @@ class Gateways {
       const index = (first + failures) % count, url = this.urls[index];
       const wait = Math.max(0, Math.min(waitEnd - now(), this.waitMax));
       // One unresponsive gateway must leave time for the others.
-      const timeout = wait + Math.min(ATTEMPT, Math.max(0.05, (left - wait) / Math.max(2, count)));
-      const ca = this.ca;
+      const timeout = wait + Math.min(ATTEMPT, attempt, Math.max(0.05, (left - wait) / Math.max(2, count)));
+      const ca = this.ca, began = now();
       let pause = 0.05 + Math.random() * 0.2;
       try {
         const reply = await this.send(url, path, wait ? { ...body, wait } : body, timeout, signal);
@@ -90,7 +134,10 @@ class Gateways {
           continue;
         }
         if (reply.status !== 429 && reply.status < 500) {
-          this.first = reply.status === 200 || reply.status === 409 || reply.body.type === FREE ? index : index + 1;
+          const usable = reply.status === 200 || reply.status === 409 || reply.body.type === FREE;
+          this.first = usable || lacksWaitLeases(reply) ? index : index + 1;
+          this.responded = now();
+          if (this.responded >= began + wait) this.latency = this.responded - began - wait;
           return { ...reply, retried: failures > 0 };
         }
         cause = `${url}: ${detailOf(reply)}`;
@@ -104,7 +151,12 @@ class Gateways {
         if (untrusted === count) throw new HoldfastError(`${failed}: ${cause}: check the URL and caFile`);
       }
       refreshed = false;
-      if (++failures % count === 0) await sleep(Math.min(pause, Math.max(0.05, (end - now()) / 2)), signal);
+      failures++;
+      if (options.attempt && now() - began >= timeout * 0.9) {
+        attempt *= 1.5; // The gateway may be slow rather than frozen.
+      } else if (failures % count === 0) {
+        await sleep(Math.min(pause, options.attempt || pause, Math.max(0.05, (end - now()) / 2)), signal);
+      }
     }
   }
 
@@ -157,20 +209,20 @@ class Gateways {
     const abort = () => attempt.abort();
     if (signal) signal.addEventListener("abort", abort);
     const limits = [sleep(timeout, attempt.signal)];
-    if (body && body.wait) limits.push(this.probe(url, attempt.signal));
+    if (body && body.wait && !body.wait_id) limits.push(this.probe(url, attempt.signal));
     try {
       const reply = await Promise.race([this.exchange(url, path, body, attempt.signal), ...limits]);
       if (!reply) throw new Error("timed out");
       return reply;
     } finally {
-      abort(); // Disconnecting leaves the queue.
+      abort(); // Disconnecting cancels a wait that has no wait lease.
       if (signal) signal.removeEventListener("abort", abort);
     }
   }
 
   /**
-   * Resolves when the gateway has failed two readiness probes in a row.  A waiting request is silent, and probing
-   * detects a frozen gateway without leaving the queue.
+   * Resolves when the gateway has failed two readiness probes in a row.  An acquire that waits without a wait lease is
+   * silent, so probes detect a frozen gateway.
    * @param {string} url @param {AbortSignal} signal
    */
   async probe(url, signal) {
@@ -218,4 +270,4 @@ class Gateways {
   }
 }
 
-module.exports = { FREE, Gateways, detailOf, isUntrusted };
+module.exports = { CLEANUP, FREE, Gateways, detailOf, isUntrusted, lacksWaitLeases };

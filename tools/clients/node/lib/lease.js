@@ -4,13 +4,12 @@
 const { setMaxListeners } = require("node:events");
 const { TICK, now, sleep } = require("./clock");
 const { HoldfastError, LockLostError, messageOf } = require("./errors");
-const { detailOf } = require("./gateways");
+const { CLEANUP, detailOf } = require("./gateways");
 
 /** @typedef {import("./gateways").Gateways} Gateways */
 /** @typedef {{lock_id: string, owner_id: string, token: number}} Hold */
 /** @typedef {{holds: Hold[], ttl: number, expiry: number}} Grant */
 
-const CLEANUP = 1; // Time allowed for releasing a lock that is probably not held.
 const RENEWAL = 10; // Longest interval between renewals, which bounds the time to notice a break.
 
 /** @param {readonly string[]} names */
@@ -102,7 +101,7 @@ class Lease {
     this._done.abort(new HoldfastError(`lock ${this._label} has been released`));
     await finishAll(this._holds.map(async (hold) => {
       const failed = `cannot release "${hold.lock_id}"`;
-      const reply = await this._gateways.request(failed, "/locks/release", hold, end);
+      const reply = await this._gateways.request(failed, "/locks/release", hold, end, undefined, { kind: "release" });
       if (reply.body.released === true) return;
       if (reply.body.type !== "urn:holdfast:problem:not-held") {
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
@@ -195,4 +194,4 @@ class LockSet extends Lease {
   }
 }
 
-module.exports = { CLEANUP, Lock, LockSet, dispose, expiryOf, quote };
+module.exports = { Lock, LockSet, dispose, expiryOf, quote };

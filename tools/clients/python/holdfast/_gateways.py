@@ -22,8 +22,9 @@ from ._types import Error, Unavailable
 
 ATTEMPT = 5.0  # Longest time that one gateway may take to respond, in addition to a wait.
 CLEANUP = 1.0  # Longest time that a caller waits for the release of a lock that is probably not held.
-_PROBE = 2.0  # Interval and timeout of the readiness probes during a wait.
-_CONNECTIONS = 64  # Most concurrent renewals at one gateway, and most other requests that do not wait.
+_PROBE = 2.0  # Interval and timeout of the readiness probes during a wait without a wait lease.
+_CONNECTIONS = 64  # Most concurrent renewals at one gateway, and most other requests of one kind.
+_CALLS = 32  # Most concurrent calls of one kind by one client.
 
 _slots: weakref.WeakValueDictionary[Hashable, asyncio.Semaphore] = weakref.WeakValueDictionary()
 
@@ -33,9 +34,13 @@ Pool = dict[Hashable, list[Connection]]  # Idle connections of one event loop, b
 class Request(NamedTuple):
     path: str
     body: dict[str, Any] | None = None
-    wait_end: float = 0  # The time until which an acquire waits in the queue.
+    wait_end: float = 0  # The time until which the gateway may hold an acquire or a poll.
     pool: Pool | None = None
     stream: bool = False  # If the status is 200, the caller reads and closes the connection.
+    # "acquire", "confirm", "release" or "abandon".  Each kind has its own limit, so a burst delays no other kind.
+    kind: str = ""
+    attempt: float = 0  # A short initial timeout for each attempt, if a wait lease depends on the request.
+    check: Callable[[], None] | None = None  # Raises Error if the request must no longer be sent.
 
 
 class Response(NamedTuple):
@@ -52,11 +57,15 @@ class Response(NamedTuple):
     def error(self, failed: str) -> Error:
         return Error(f"{failed}: {self.detail()}", self.status)
 
+    def lacks_wait_leases(self) -> bool:
+        """Return whether the gateway or the cluster is too old for a request with a wait_id."""
+        return self.status == 400 and self.body.get("field") == "wait_id"
 
-def slots(*key: Hashable) -> asyncio.Semaphore:
+
+def slots(*key: Hashable, count: int = _CONNECTIONS) -> asyncio.Semaphore:
     """Return the semaphore that limits the running loop's concurrent requests with this key."""
     key = id(asyncio.get_running_loop()), key
-    return _slots.get(key) or _slots.setdefault(key, asyncio.Semaphore(_CONNECTIONS))
+    return _slots.get(key) or _slots.setdefault(key, asyncio.Semaphore(count))
 
 
 def parse_object(data: bytes) -> dict[str, Any]:
@@ -101,6 +110,8 @@ class Gateways:
         self.timeout = timeout
         self.preferred = 0  # Index of the gateway to try first.
         self._wait_max = 3600.0  # Longest wait of one request; lowered if a gateway's --wait-max is smaller.
+        self._responded = 0.0  # The time of the latest final response.
+        self._latency = 0.0  # The duration of the latest successful attempt, without its wait.
 
     def order(self) -> list[int]:
         """Return the indexes of all gateways, starting with the preferred one."""
@@ -113,7 +124,28 @@ class Gateways:
         failed: The start of an error message.
         once:   Try only these gateways, and each only once.
         """
+        def deadline() -> float:
+            # Many waiters can be cancelled together.  All leave their queues, unless the gateways stop responding.
+            return max(end, self._responded + CLEANUP) if request.kind == "abandon" else end
+
+        if not request.kind:
+            return await self._retry(failed, request, end, once)
+        limit = slots(self, request.kind, count=_CALLS)
+        if not limit.locked():
+            async with limit:
+                return await self._retry(failed, request, deadline(), once)
+        turn = spawn(limit.acquire())
+        try:
+            while not turn.done() and (left := deadline() - now()) > 0:
+                await asyncio.wait([turn], timeout=min(left, 3600))
+            return await self._retry(failed, request, deadline() if turn.done() else 0, once)
+        finally:
+            if not turn.cancel() and not turn.cancelled():
+                limit.release()
+
+    async def _retry(self, failed: str, request: Request, end: float, once: Sequence[int]) -> Response:
         order, cause = once or self.order(), "timed out"
+        attempt = max(request.attempt, 2 * self._latency) if request.attempt else ATTEMPT
         failures = untrusted = 0
         refreshed = reloaded = False
         while (left := end - now()) > 0:
@@ -121,10 +153,11 @@ class Gateways:
             url, pause = self._urls[index].geturl(), random.uniform(0.05, 0.25)
             wait = max(0, min(request.wait_end - now(), self._wait_max))
             # One unresponsive gateway must leave time for the others.
-            timeout = wait + min(ATTEMPT, max(0.05, (left - wait) / max(1 if once else 2, len(order))))
+            timeout = wait + min(ATTEMPT, attempt, max(0.05, (left - wait) / max(1 if once else 2, len(order))))
+            current = request._replace(body={**(request.body or {}), "wait": wait}) if wait else request
+            send, began = self._send_probed if wait and not request.attempt else self._send, now()
             try:
-                response = await (self._wait(index, request, wait, timeout) if wait
-                                  else self._send(index, request, timeout))
+                response = await send(index, current, timeout)
             except Error as error:
                 raise Error(f"{failed}: {error}") from error.__cause__
             except OSError as error:
@@ -147,15 +180,20 @@ class Gateways:
                     continue
                 if response.status != 429 and response.status < 500:
                     usable = response.status in (200, 409) or response.body.get("type") == "urn:holdfast:problem:free"
-                    self.preferred = index if usable else index + 1
+                    self.preferred = index if usable or response.lacks_wait_leases() else index + 1
+                    self._responded = now()
+                    if self._responded >= began + wait:
+                        self._latency = self._responded - began - wait
                     return response._replace(retried=failures > 0)
                 delay = response.connection.headers.get("retry-after", "")
                 cause, pause = f"{url}: {response.detail()}", pause + (float(delay) if delay.isdecimal() else 0)
             failures, refreshed, reloaded = failures + 1, False, False
             if failures == len(once):
                 break
-            if failures % len(order) == 0:
-                await asyncio.sleep(min(pause, max(0.05, (end - now()) / 2)))
+            if request.attempt and now() - began >= timeout * 0.9:
+                attempt *= 1.5  # The gateway may be slow rather than frozen.
+            elif failures % len(order) == 0:
+                await asyncio.sleep(min(pause, request.attempt or pause, max(0.05, (end - now()) / 2)))
         raise Unavailable(f"{failed}: no gateway completed the request in time (last error: {cause})")
 
     async def _credentials(self) -> dict[str, str]:
@@ -174,9 +212,9 @@ class Gateways:
             authorization = self._authorization = "Bearer " + token
         return {"Authorization": authorization} if authorization else {}
 
-    async def _wait(self, index: int, request: Request, wait: float, timeout: float) -> Response:
-        """Send an acquire that waits.  Probes detect a frozen gateway without leaving the queue."""
-        task = spawn(self._send(index, request._replace(body={**(request.body or {}), "wait": wait}), timeout))
+    async def _send_probed(self, index: int, request: Request, timeout: float) -> Response:
+        """Send an acquire that waits without a wait lease.  It is silent, so probes detect a frozen gateway."""
+        task = spawn(self._send(index, request, timeout))
         probes = spawn(self._probe(index))
         try:
             await asyncio.wait([task, probes], return_when=asyncio.FIRST_COMPLETED)
@@ -198,7 +236,7 @@ class Gateways:
                     missed = 0
 
     async def _send(self, index: int, request: Request, timeout: float) -> Response:
-        """Make one attempt.  Closing the connection removes a waiter from the queue."""
+        """Make one attempt.  Closing the connection cancels a wait that has no wait lease."""
         url, tls, pool = self._urls[index], self._tls, request.pool
         connection, keep = Connection(url, tls), False
         waits = "wait" in (request.body or {})
@@ -208,7 +246,10 @@ class Gateways:
             headers = {} if request.path == "/readyz" else await self._credentials()
             if pool is None:
                 headers["Connection"] = "close"
-            async with asyncio.Semaphore() if waits else slots(url, pool is None):  # Waiters have no shared limit.
+            unlimited = waits or request.path == "/locks/wait"
+            async with asyncio.Semaphore() if unlimited else slots(url, pool is None, request.kind):
+                if request.check:
+                    request.check()
                 if pool and pool.get((url, tls)) and pool[url, tls][-1].is_reusable():
                     connection = pool[url, tls].pop()
                 data = json.dumps(request.body).encode() if request.body else b""

@@ -16,6 +16,7 @@ from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response, slots
 from ._registry import Registry
 from ._tasks import now, spawn, uninterrupted
 from ._types import Error, LockBusy, LockLost, Unavailable
+from ._wait import Waiter
 
 _RENEWAL = 10.0  # Longest interval between renewals, which bounds the time to notice a break.
 _NO_NOTES = "the gateway cannot change notes: upgrade the gateway"
@@ -81,6 +82,7 @@ class Lease:
         self._renewal_error = "no response"
         self._task: asyncio.Task[None] | None = None  # The latest acquisition or renewal.
         self._timer: asyncio.TimerHandle | None = None
+        self._waiter: Waiter | None = None
         self._registry: Registry
 
     def is_inherited(self) -> bool:
@@ -136,6 +138,9 @@ class Lease:
                 raise asyncio.CancelledError
             self._task.result()
         except (Exception, asyncio.CancelledError):
+            if self._waiter and self._waiter.uncertain:
+                self._uncertain = True
+                self._waiter.abandon(lambda: self._send_releases(now() + CLEANUP, True))
             if self._uncertain:
                 await self.abandon()
             self._released = True
@@ -147,17 +152,20 @@ class Lease:
         failed, several = f"cannot acquire {self._target!r}", isinstance(self._target, list)
         path = "/locks/acquire-all" if several else "/locks/acquire"
         body: dict[str, Any] = {"lock_ids" if several else "lock_id": self._target, **self._options}
+        request = Request(path, body, kind="acquire", check=self.check)
         wait_end = now() + self._wait
         end = wait_end + self.gateways.timeout
-        queue = False  # The first request does not wait, so a lost response is noticed quickly.
+        queue = False  # The first request does not wait, because a free lock needs no wait lease.
         maybe_granted = False
         while now() < end:
-            response = await self.gateways.call(failed, Request(path, body, wait_end if queue else 0), end)
+            response = await (self._queue(failed, request, wait_end, end) if queue
+                              else self.gateways.call(failed, request, end))
             expiry, tokens = _expiry(response, "lock_acquired"), self._parse_tokens(response)
             maybe_granted = maybe_granted or response.retried or expiry is not None
             if expiry is not None and tokens:
                 if expiry - now() >= self._ttl / 2:
                     self.tokens, self._deadlines = tokens, dict.fromkeys(tokens, expiry - self._ttl / 10)
+                    self._waiter = None
                     return
                 queue = False  # A long wait or a slow response used up the lease.  Acquiring again renews it.
             elif response.status != 409 or now() >= wait_end:
@@ -171,6 +179,13 @@ class Lease:
                     await asyncio.sleep(min(0.5, wait_end - now()))
                 queue = True
         raise Unavailable(f"{failed}: each grant arrived with less than half of its lease left: use a longer ttl")
+
+    async def _queue(self, failed: str, request: Request, wait_end: float, end: float) -> Response:
+        self._waiter = Waiter(self._registry.wait_leases, self.gateways, self._ttl)
+        response = await self._waiter.wait(failed, request, wait_end, end)
+        if response.lacks_wait_leases():
+            return await self.gateways.call(failed, request._replace(wait_end=wait_end, kind=""), end)
+        return response
 
     def _parse_tokens(self, response: Response) -> dict[str, int]:
         """Return the token of every name, or nothing if the response is not a complete grant."""
@@ -212,7 +227,7 @@ class Lease:
 
     async def _renew(self, failed: str, name: str, note: str | None, timeout: float) -> Response:
         body: dict[str, Any] = {**self._hold(name), "ttl": self._ttl, **({} if note is None else {"note": note})}
-        request = Request("/locks/renew", body, pool=self._registry.pool)
+        request = Request("/locks/renew", body, pool=self._registry.pool, check=self.check)
         # A backlog of renewals queues here, where it causes no timeouts and retries that would add to the load.
         async with slots(self.gateways, self._ttl, timeout):
             response = await self.gateways.call(failed, request, now() + min(timeout, self.remaining()))
@@ -299,11 +314,16 @@ class Lease:
     async def _send_releases(self, end: float, retried: bool) -> None:
         async def send(name: str) -> None:
             failed = f"cannot release {name!r}"
-            response = await self.gateways.call(failed, Request("/locks/release", self._hold(name)), end)
+            request = Request("/locks/release", {**self._hold(name), **waiter},
+                              kind="release" if self.tokens else "abandon")
+            response = await self.gateways.call(failed, request, end)
+            if response.lacks_wait_leases():
+                response = await self.gateways.call(failed, request._replace(body=self._hold(name)), end)
             if response.body.get("released") is not True:
                 if response.body.get("type") != "urn:holdfast:problem:not-held":
                     raise response.error(failed)
                 if not (retried or response.retried):
                     self._lose(response.detail())
 
+        waiter = self._waiter.fields if self._waiter and self._waiter.uncertain else {}
         await self._each(send)

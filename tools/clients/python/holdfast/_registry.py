@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from . import _scheduler
 from ._gateways import Pool
+from ._wait import WaitLeases
 
 if TYPE_CHECKING:
     from ._lease import Lease
@@ -20,11 +21,12 @@ _registries: dict[tuple[int, asyncio.AbstractEventLoop], Registry] = {}  # By pr
 
 
 class Registry:
-    """One loop's leases, and the connections that their renewals reuse."""
+    """One loop's leases and wait leases, and the connections that renewals reuse."""
 
     def __init__(self) -> None:
         self.loop = asyncio.get_running_loop()
         self.leases: set[Lease] = set()
+        self.wait_leases: WaitLeases = {}
         self.pool: Pool = {}
         self._shutdown = self._until_shutdown()
         self._sweep()

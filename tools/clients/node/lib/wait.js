@@ -1,0 +1,168 @@
+// Waiting in a lock's queue without holding a connection.
+//
+// The cluster keeps a waiter's place for as long as its wait lease is renewed.  The waiters of a client share one wait
+// lease per TTL.  One poll loop renews it at any gateway and receives the tickets of the waiters that have left the
+// queue.  Such a waiter repeats its acquire, which confirms the grant.
+"use strict";
+
+const { randomUUID } = require("node:crypto");
+const { Wakeup, now, sleep } = require("./clock");
+const { HoldfastError, messageOf } = require("./errors");
+const { detailOf } = require("./gateways");
+
+/** @typedef {import("./gateways").Gateways} Gateways */
+
+const TTL_MAX = 30;
+const ABANDONED_MAX = 4096;
+
+/** A wait lease and its poll loop. */
+class WaitLease {
+  /** @param {Gateways} gateways @param {number} ttl */
+  constructor(gateways, ttl) {
+    this.gateways = gateways;
+    this.id = randomUUID();
+    this.ttl = ttl;
+    this.interval = Math.min(ttl / 5, 2);
+    this.attempt = Math.max(0.25, this.interval / 2); // Leaves time for several attempts before the lease expires.
+    this.lastTicket = 0;
+    /** @type {Map<number, Waiter>} */
+    this.waiters = new Map();
+    /** @type {Map<unknown, Set<Waiter>>} By the generation of the wait lease in which the waiters are queued. */
+    this.sleeping = new Map();
+    /** @type {Map<number, {ticket: number, release: () => unknown}>} By ticket modulo ABANDONED_MAX. */
+    this.abandoned = new Map();
+    this.polling = false;
+    this.stop = new AbortController();
+  }
+
+  /**
+   * Resolves when a queued waiter must repeat its acquire, at the time `end`, or when `signal` is aborted.
+   * @param {Waiter} waiter @param {unknown} generation @param {number} end @param {AbortSignal} [signal]
+   */
+  async sleep(waiter, generation, end, signal) {
+    const group = this.sleeping.get(generation) || new Set();
+    this.sleeping.set(generation, group.add(waiter));
+    if (!this.polling) this.poll();
+    await waiter.woken.wait(() => end, signal);
+    group.delete(waiter);
+  }
+
+  /** Polls until the wait lease no longer exists or cannot be renewed, and then wakes all waiters. */
+  async poll() {
+    const failed = "cannot renew the wait", { gateways, attempt } = this, { signal } = this.stop;
+    const missesMax = 3 * gateways.urls.length; // One URL can be a load balancer.
+    const body = { wait_id: this.id, cursor: 0 };
+    let failure;
+    this.polling = true;
+    try {
+      for (let misses = 0; misses < missesMax; ) {
+        const waitEnd = misses ? -Infinity : now() + this.interval;
+        const reply = await gateways.request(failed, "/locks/wait", body, Infinity, signal, { waitEnd, attempt });
+        const { generation, ready, cursor } = reply.body;
+        if (reply.status === 401 || reply.status === 403) {
+          throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+        }
+        if (reply.status !== 200 || !Array.isArray(ready)) { // An older gateway.
+          misses++;
+          await sleep(this.interval / missesMax, signal);
+          continue;
+        }
+        body.cursor = Number(cursor);
+        misses = 0;
+        for (const ticket of ready) this.deliver(ticket);
+        if (!generation) break;
+        this.wakeExcept(generation);
+      }
+    } catch (error) {
+      failure = error;
+    }
+    this.polling = false;
+    this.wakeExcept(null, failure);
+  }
+
+  /** @param {number} ticket */
+  deliver(ticket) {
+    const waiter = this.waiters.get(ticket), entry = this.abandoned.get(ticket % ABANDONED_MAX);
+    if (waiter) {
+      waiter.ready = true;
+      waiter.woken.set();
+    } else if (entry && entry.ticket === ticket) {
+      this.abandoned.delete(ticket % ABANDONED_MAX);
+      entry.release();
+    }
+  }
+
+  /** @param {unknown} generation @param {unknown} [error] */
+  wakeExcept(generation, error) {
+    for (const [other, group] of this.sleeping) {
+      if (other === generation) continue;
+      this.sleeping.delete(other);
+      for (const waiter of group) {
+        waiter.error = error;
+        waiter.woken.set();
+      }
+    }
+  }
+}
+
+/** One place in a queue.  The creator must call wait() immediately, and only once. */
+class Waiter {
+  /** @param {Gateways} gateways @param {number} lockTtl */
+  constructor(gateways, lockTtl) {
+    const ttl = Math.max(1, Math.min(Math.floor(lockTtl), TTL_MAX));
+    this.lease = gateways.waitLeases.get(ttl) || new WaitLease(gateways, ttl);
+    gateways.waitLeases.set(ttl, this.lease);
+    this.fields = { wait_id: this.lease.id, ticket: ++this.lease.lastTicket };
+    this.ready = false; // A poll has reported the ticket since the latest acquire started.
+    this.uncertain = true; // The cluster may still have this waiter, or a grant for it.
+    this.woken = new Wakeup();
+    /** @type {unknown} */
+    this.error = undefined;
+  }
+
+  /**
+   * Queues an acquire until `waitEnd`, and returns its final response.
+   * @param {string} failed @param {string} path @param {import("./gateways").Fields} request
+   * @param {number} waitEnd @param {number} end @param {AbortSignal} [signal]
+   */
+  async wait(failed, path, request, waitEnd, end, signal) {
+    const { lease, fields } = this, { gateways, attempt } = lease;
+    lease.waiters.set(fields.ticket, this);
+    try {
+      for (let queued = false, retried = false; ; queued = true) {
+        // Without wait_ttl, the request leaves the queue.
+        const body = { ...request, ...fields, wait_ttl: now() < waitEnd ? lease.ttl : undefined };
+        const kind = this.ready ? "confirm" : "acquire";
+        this.ready = false;
+        this.woken = new Wakeup();
+        const reply = await gateways.request(failed, path, body, end, signal, { kind, attempt });
+        retried = retried || reply.retried;
+        if (reply.status !== 409 || reply.body.queued !== true) {
+          this.uncertain = retried || (queued && reply.status !== 200 && reply.status !== 409);
+          return reply;
+        }
+        await lease.sleep(this, String(reply.body.generation), waitEnd, signal);
+        const cause = this.error;
+        if (cause) throw new HoldfastError(`${failed}: ${messageOf(cause)}`, Object(cause).status, { cause });
+      }
+    } finally {
+      lease.waiters.delete(fields.ticket);
+      if (!lease.waiters.size) {
+        gateways.waitLeases.delete(lease.ttl);
+        lease.stop.abort();
+      }
+    }
+  }
+
+  /**
+   * Calls `release` if a poll still reports this waiter.  If the request to leave the queue fails or is overtaken, the
+   * other waiters keep this one's place alive.
+   * @param {() => unknown} release
+   */
+  abandon(release) {
+    const { ticket } = this.fields;
+    this.lease.abandoned.set(ticket % ABANDONED_MAX, { ticket, release });
+  }
+}
+
+module.exports = { WaitLease, Waiter };
