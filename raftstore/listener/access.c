@@ -204,7 +204,7 @@ static bool names_own_hold(struct access *a,
     if (c->token != 0)
         return hold != NULL && access_owns_session(a, state->table, hold->session_id);
     struct own_search s = {.a = a, .table = state->table, .owner = c->owner};
-    struct lock_node_view node = lock_lookup(state->table, c->paths[0]);
+    struct lock_node_view node = lock_lookup_own(state->table, c->paths[0], c->owner);
     if (node.type == LOCK_NODE_LOCK)
         lock_node_holds(state->table, &node, own_visit, &s);
     return s.any && !s.foreign;

@@ -287,6 +287,8 @@ static void deliver_to(struct events *e,
     struct lock_effect room;
     if (sub->last_serial == e->serial || index <= sub->after_index)
         return;
+    if (f->audience == (sub->session_id == f->session_id ? LOCK_FOR_OTHERS : LOCK_FOR_HOLDER))
+        return;
     sub->last_serial = e->serial;
     const struct lock_effect *filtered = sub->filter == NULL ? f : sub->filter(sub->arg, f, &room);
     if (filtered == NULL)
@@ -365,7 +367,8 @@ void events_add(struct events *e,
         if (is_of_file(&f))
             f.session_id = session_id;
         ring_add(e, index, stamp_ns, &f);
-        count(&e->counts, &f);
+        if (f.audience != LOCK_FOR_HOLDER)
+            count(&e->counts, &f);
         if (e->n_subs > 0)
             publish(e, index, stamp_ns, &f, wall_offset_ns);
     }

@@ -378,6 +378,8 @@ static enum lock_code acquire(struct op *o)
     struct path_node *nodes[LOCK_PATHS_MAX];
     if (!acquire_valid(o->t, o->c))
         return LOCK_INVALID;
+    if (lapsed_evict(o->t, o->c))
+        return resolve_and_acquire(o);
     struct acquisition r = request_of(o);
     enum lock_code code = find_places(o, places, nodes);
     if (code == LOCK_OK && target_exists(&r, nodes))

@@ -23,6 +23,7 @@ static void take_attributes(struct op *o, struct path_node *n)
     n->directory->implicit = false;
     n->directory->abandoned = false;
     digest_directory(t, n, true);
+    entry_tree_update(n);
     directory_changed(t, n);
     emit_effect(o, LOCK_EFFECT_MKDIR, n);
 }
@@ -153,6 +154,7 @@ enum lock_code op_setattr(struct op *o)
         !d->abandoned)
         d->implicit = false;
     digest_directory(t, n, true);
+    entry_tree_update(n);
     directory_changed(t, n);
     if (command_has_identity(c)) {
         digest_changed(t, n, false);

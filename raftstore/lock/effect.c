@@ -89,6 +89,7 @@ effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold 
     struct lock_effect *e = effect_add(t, type);
     if (t->mute)
         return e;
+    e->audience = hold_is_hidden(t, h) ? LOCK_FOR_HOLDER : LOCK_FOR_ALL;
     e->mode = h->exclusive ? LOCK_EXCLUSIVE : LOCK_SHARED;
     e->limit = hold_limit(h);
     e->kind = (enum lock_kind)h->kind;

@@ -18,7 +18,7 @@ static int height(const struct path_node *n)
 
 static struct entry_summary summarize(const struct path_node *n)
 {
-    unsigned marks = n->marks, bytes = 1u + n->name_size, depth = 1;
+    unsigned marks = n->marks | (n->is_ghost ? 0 : MARK_LIVE), bytes = 1u + n->name_size, depth = 1;
     if (n->is_directory && n->entries != NULL) {
         marks |= n->entries->summary.marks;
         bytes += n->entries->summary.bytes;
@@ -46,7 +46,7 @@ static bool refresh(struct path_node *n)
 {
     int a = height(n->child[0]), b = height(n->child[1]), old_height = n->height;
     struct entry_summary old_summary = n->summary;
-    n->height = (uint8_t)((a > b ? a : b) + 1);
+    n->height = (unsigned)((a > b ? a : b) + 1) & 0x3fu;
     n->summary = summarize(n);
     return n->height != old_height || !summaries_equal(n->summary, old_summary);
 }
@@ -108,6 +108,46 @@ struct path_node *entry_tree_from(const struct path_node *directory, struct byte
     return best;
 }
 
+static struct path_node *first_live(struct path_node *n, struct bytes name, bool after)
+{
+    for (; n != NULL && (n->summary.marks & MARK_LIVE) != 0; n = n->child[1]) {
+        int order = bytes_compare(name, node_name(n));
+        if (order > 0 || (order == 0 && after))
+            continue;
+        struct path_node *earlier = first_live(n->child[0], name, after);
+        if (earlier != NULL)
+            return earlier;
+        if (!n->is_ghost)
+            return n;
+    }
+    return NULL;
+}
+
+struct path_node *
+entry_tree_live_from(const struct path_node *directory, struct bytes name, bool after)
+{
+    return first_live(directory->entries, name, after);
+}
+
+/* Would the node be removed if all lapsed sessions ended? */
+static bool is_ghost(const struct path_node *n)
+{
+    if (n->is_directory)
+        return n->directory->implicit && n->entries != NULL && !marks_below(n, MARK_LIVE);
+    const struct contention *c = n->contention;
+    return n->is_lapsed && (c == NULL || (c->name == NULL && c->delay_until_ns == 0));
+}
+
+static void update_ghost(struct path_node *n)
+{
+    if (n->is_ghost == is_ghost(n))
+        return;
+    n->is_ghost = !n->is_ghost;
+    n->parent->directory->n_ghosts += n->is_ghost ? 1 : SIZE_MAX;
+    if (n->is_directory)
+        node_table(n)->n_ghost_directories += n->is_ghost ? 1 : UINT64_MAX;
+}
+
 /* Refresh the AVL ancestors of `node` up to `top`.  Return: true if `top` has changed. */
 static bool refresh_ancestors(struct path_node *top, const struct path_node *node)
 {
@@ -120,8 +160,11 @@ static bool refresh_ancestors(struct path_node *top, const struct path_node *nod
 
 void entry_tree_update(struct path_node *node)
 {
-    while (node->parent != NULL && refresh(node) && refresh_ancestors(node->parent->entries, node))
-        node = node->parent;
+    for (; node->parent != NULL; node = node->parent) {
+        update_ghost(node);
+        if (!refresh(node) || !refresh_ancestors(node->parent->entries, node))
+            return;
+    }
 }
 
 void entry_tree_insert(struct path_node *directory, struct path_node *node)
@@ -139,6 +182,7 @@ void entry_tree_insert(struct path_node *directory, struct path_node *node)
     node->child[0] = node->child[1] = NULL;
     (void)refresh(node);
     *at = node;
+    directory->directory->n_ghosts += node->is_ghost;
     while (depth > 0 && !rebalance(way[--depth]))
         ;
     entry_tree_update(directory);
@@ -155,6 +199,7 @@ void entry_tree_remove(struct path_node *directory, struct path_node *node)
         way[depth++] = at;
         at = &(*at)->child[bytes_compare(name, node_name(*at)) > 0];
     }
+    directory->directory->n_ghosts -= node->is_ghost;
     int top = depth;
     if (node->child[0] == NULL || node->child[1] == NULL) {
         *at = node->child[0] != NULL ? node->child[0] : node->child[1];
@@ -183,12 +228,15 @@ void entry_tree_remove(struct path_node *directory, struct path_node *node)
     entry_tree_update(directory);
 }
 
-static const char *
-subtree_check(const struct path_node *n, const struct path_node *directory, size_t *count)
+static const char *subtree_check(const struct path_node *n,
+                                 const struct path_node *directory,
+                                 size_t *count,
+                                 size_t *n_ghosts)
 {
     if (n == NULL)
         return NULL;
     ++*count;
+    *n_ghosts += n->is_ghost;
     if (n->parent != directory)
         return "corrupt lock table: a directory entry has the wrong parent pointer";
     int a = height(n->child[0]), b = height(n->child[1]);
@@ -201,20 +249,21 @@ subtree_check(const struct path_node *n, const struct path_node *directory, size
         int order = bytes_compare(node_name(c), node_name(n));
         if (side == 0 ? order >= 0 : order <= 0)
             return "corrupt lock table: a directory's entries are not sorted by name";
-        const char *why = subtree_check(c, directory, count);
+        const char *why = subtree_check(c, directory, count, n_ghosts);
         if (why != NULL)
             return why;
     }
-    if (!summaries_equal(n->summary, summarize(n)))
+    if (!summaries_equal(n->summary, summarize(n)) || n->is_ghost != is_ghost(n))
         return "corrupt lock table: a directory's summary does not match its entries";
     return NULL;
 }
 
 const char *entry_tree_check(const struct path_node *directory)
 {
-    size_t count = 0;
-    const char *why = subtree_check(directory->entries, directory, &count);
-    if (why == NULL && count != directory->directory->n_entries)
+    const struct directory *d = directory->directory;
+    size_t count = 0, n_ghosts = 0;
+    const char *why = subtree_check(directory->entries, directory, &count, &n_ghosts);
+    if (why == NULL && (count != d->n_entries || n_ghosts != d->n_ghosts))
         why = "corrupt lock table: a directory's entry counter does not match its entries";
     return why;
 }

@@ -76,6 +76,16 @@ bool around_evict(struct lock_table *t, const struct around *x, const struct cla
     return lapsed_holders_end(t, &holders) || any;
 }
 
+bool evict_below(struct lock_table *t, const struct path_node *directory)
+{
+    struct lapsed_holders holders = {0};
+    if (directory->directory->tree_lock != NULL)
+        (void)lapsed_holders_add(&holders, directory->directory->tree_lock);
+    (void)marks_visit(directory, MARK_LAPSED, lapsed_holders_add, &holders);
+    linked_visit_below(t, directory, MARK_LAPSED, lapsed_holders_add, &holders);
+    return lapsed_holders_end(t, &holders);
+}
+
 bool file_evict_lapsed(struct lock_table *t, const struct path_node *n)
 {
     struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};

@@ -47,6 +47,8 @@ void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
     free(h);
     if (node_name_of_file(n) != NULL)
         file_hold_ended(t, n, token);
+    if (was_mkdir_lease && table_hides_lapsed(t) && !lock_has_mkdir_lease(n))
+        (void)evict_below(t, n->parent); /* A lapsed hold must not keep the directory. */
     if (was_mkdir_lease)
         lock_directory_ended(t, n);
     token_forget(t, token);

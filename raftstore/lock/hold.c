@@ -158,6 +158,7 @@ link_near(struct lock_table *t, struct hold *h, struct hold *on_node, struct hol
     assert((hold_session(h) == NULL) == (h->ttl_ms != 0)); /* Either a lease or a session hold. */
     t->n_locks += !lock_is_used(n);
     t->n_holds++;
+    t->n_lapsed_holds += hold_is_lapsed(h);
     charge(t, h, true);
     contention_add_hold(n, h);
     node_list_insert(n, h, on_node);
@@ -201,6 +202,7 @@ void hold_unlink(struct lock_table *t, struct hold *h)
     node_list_remove(n, h);
     contention_remove_hold(n, h);
     t->n_holds--;
+    t->n_lapsed_holds -= hold_is_lapsed(h);
     charge(t, h, false);
     t->n_locks -= !lock_is_used(n);
     struct agent *a = hold_agent(h);

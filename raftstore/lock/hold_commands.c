@@ -31,7 +31,8 @@ find_lock(const struct op *o, struct path_node **ret_node, struct hold **ret_nam
         h = NULL;
         n = node_lock(node_at(o->t, c->paths[0]));
     }
-    if (n == NULL || n->holds == NULL)
+    if (n == NULL || n->holds == NULL ||
+        (table_hides_lapsed(o->t) && node_count_live_holds(n) == 0))
         return LOCK_NOT_HELD;
     *ret_node = n;
     *ret_named = h;
@@ -151,7 +152,7 @@ static bool removes_full_directory(const struct op *o)
 {
     const struct lock_table *t = o->t;
     if ((o->c->flags & (LOCK_F_ANYWHERE | LOCK_F_LEAVE)) != 0 ||
-        lock_directory_is_empty(t->own[0]->node->parent))
+        directory_count_visible(t->own[0]->node->parent) == 0)
         return false;
     size_t i = 0;
     while (i < t->n_own && (t->own[i]->ttl_ms == 0 || t->own[i]->kind != LOCK_KIND_MKDIR))

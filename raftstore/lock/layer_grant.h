@@ -89,7 +89,21 @@ enum lock_code op_session_keepalive(struct op *o);
 enum lock_code op_session_close(struct op *o);
 enum lock_code op_session_break(struct op *o);
 
+/* lapsed.c.  Below LOCK_LEVEL_LIVENESS these functions do nothing. */
+
+/* Report the holds of a lapsed session as ended.  This may end the session. */
+void lapsed_hide(struct lock_table *t, struct session *s);
+/* Report the holds of a lapsed session as granted, before the session resumes. */
+void lapsed_reveal(struct lock_table *t, const struct session *s);
+/* End the lapsed sessions whose holds the command would change, or whose ghosts are in its way.
+ * Return: true if there were any.  settle() has then run, and the command must be resolved again. */
+bool lapsed_evict(struct lock_table *t, const struct lock_command *c);
+
 /* evict.c */
+
+/* End the lapsed sessions that hold the directory's tree lock, or a lock or file below it.
+ * Return: true if there were any. */
+bool evict_below(struct lock_table *t, const struct path_node *directory);
 
 /* End the lapsed (expired but resumable) sessions that hold the file at `n`.
  * Return: true if there were any. settle() has then run and may have freed nodes, so the caller

@@ -69,6 +69,10 @@ static inline bool hold_is_lapsed(const struct hold *h)
 {
     return hold_session(h) != NULL && hold_session(h)->lapsed;
 }
+static inline bool hold_is_hidden(const struct lock_table *t, const struct hold *h)
+{
+    return table_hides_lapsed(t) && hold_is_lapsed(h);
+}
 static inline struct agent *hold_agent(const struct hold *h)
 {
     return h->has_extra ? hold_extra(h)->agent : NULL;
@@ -123,7 +127,7 @@ uint64_t waiter_need(const struct waiter *w);
 /* node_query.c */
 
 bool node_has_path(const struct path_node *n, struct bytes path);
-const struct lock_table *node_table(const struct path_node *n);
+struct lock_table *node_table(const struct path_node *n);
 size_t node_path_size(const struct path_node *n);
 void node_path_write(const struct path_node *n, char *to);
 static inline struct bytes node_name(const struct path_node *n)
@@ -151,6 +155,20 @@ static inline bool node_is_in_use(const struct path_node *n)
     return n->holds != NULL || (n->contention != NULL &&
                                 (n->contention->n_links > 0 || n->contention->delay_until_ns != 0));
 }
+
+static inline bool node_is_hidden(const struct lock_table *t, const struct path_node *n)
+{
+    return table_hides_lapsed(t) && n->is_ghost;
+}
+
+/* Count the holds of a lock, except those of lapsed sessions. */
+size_t node_count_live_holds(const struct path_node *lock);
+/* Return the first hold that is not hidden, starting at `h`, or NULL. */
+const struct hold *hold_skip_hidden(const struct lock_table *t, const struct hold *h);
+/* Return one of the owner's holds on the lock whose session has lapsed, or NULL. */
+struct hold *node_lapsed_hold(const struct path_node *lock, struct bytes owner);
+/* Count the entries of a directory, except the hidden ones and the lock on its own path. */
+size_t directory_count_visible(const struct path_node *directory);
 
 /* Is the lock held by a lease that created its name (O_EXCL, mkdir, symlink, link)? */
 static inline bool node_is_created_lease(const struct path_node *n)
@@ -196,9 +214,12 @@ bool ttl_valid(uint64_t ttl_ms);
 
 struct path_node *entry_tree_find(const struct path_node *directory, struct bytes name);
 struct path_node *entry_tree_from(const struct path_node *directory, struct bytes name, bool after);
+/* Like entry_tree_from(), but skip ghosts, in O(log n). */
+struct path_node *
+entry_tree_live_from(const struct path_node *directory, struct bytes name, bool after);
 void entry_tree_insert(struct path_node *directory, struct path_node *node);
 void entry_tree_remove(struct path_node *directory, struct path_node *node);
-/* Update the summaries up to the root after the marks or the entries of `node` have changed. */
+/* Update the summaries and ghosts up to the root after the state of `node` has changed. */
 void entry_tree_update(struct path_node *node);
 const char *entry_tree_check(const struct path_node *directory);
 

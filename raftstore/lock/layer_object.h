@@ -19,7 +19,7 @@ void contention_remove_link(struct path_node *n, struct link *l);
 /* path_node.c: locks and directories. */
 
 struct path_node *node_alloc(struct bytes name);
-struct path_node *node_root_new(const struct lock_table *t);
+struct path_node *node_root_new(struct lock_table *t);
 struct path_node *
 node_new(struct lock_table *t, struct path_node *parent, struct bytes name, bool directory);
 void node_free(struct path_node *n);

@@ -22,9 +22,16 @@ static bool visit_entry(struct walk *w, const struct path_node *n, size_t size)
     return v.type == LOCK_NODE_NONE || w->visit(w->arg, &v);
 }
 
+static const struct path_node *
+visible_from(const struct path_node *d, struct bytes name, bool after)
+{
+    bool skips = d->directory->n_ghosts > 0 && table_hides_lapsed(node_table(d));
+    return skips ? entry_tree_live_from(d, name, after) : entry_tree_from(d, name, after);
+}
+
 static const struct path_node *next_entry(const struct path_node *n)
 {
-    return entry_tree_from(n->parent, node_name(n), true);
+    return visible_from(n->parent, node_name(n), true);
 }
 
 static size_t path_begin(struct walk *w, const struct path_node *directory)
@@ -43,13 +50,13 @@ enum lock_code lock_list(const struct lock_table *t,
                          void *arg)
 {
     const struct path_node *d = node_find(t, directory);
-    if (d == NULL)
+    if (d == NULL || node_is_hidden(t, d))
         return LOCK_NOT_FOUND;
     if (!d->is_directory)
         return LOCK_NOT_DIR;
     struct walk w = {.visit = visit, .arg = arg};
     size_t size = path_begin(&w, d);
-    for (const struct path_node *n = entry_tree_from(d, after, after.size > 0); n != NULL;
+    for (const struct path_node *n = visible_from(d, after, after.size > 0); n != NULL;
          n = next_entry(n)) {
         if (!visit_entry(&w, n, size))
             break;
@@ -72,7 +79,7 @@ static bool walk_below(
     struct bytes name = none;
     bool resume = path_next(&after, &name);
     const struct path_node *n =
-        entry_tree_from(d, bytes_compare(prefix, name) > 0 ? prefix : name, false);
+        visible_from(d, bytes_compare(prefix, name) > 0 ? prefix : name, false);
     for (; n != NULL && begins_with(node_name(n), prefix); n = next_entry(n)) {
         bool at = resume && bytes_equal(node_name(n), name);
         bool shown = !n->is_directory || !n->directory->implicit || directory_lock(n) != NULL;

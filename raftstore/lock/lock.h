@@ -276,6 +276,10 @@ struct lock_result {
     struct lock_exceeded exceeded;
 };
 
+/* The subscribers that receive an effect.  For the holder, a hold lasts until its lapsed session
+ * ends.  For all others, it ends when the session lapses, and returns if the session resumes. */
+enum lock_audience { LOCK_FOR_ALL = 0, LOCK_FOR_HOLDER, LOCK_FOR_OTHERS };
+
 /* An event that a step produced.  Byte strings are valid until the next lock_step() on the table.
  */
 struct lock_effect {
@@ -301,6 +305,7 @@ struct lock_effect {
     /* ENDED: the lease was released because a lease on another hard link of its file was released
      * with LOCK_F_LEAVE. The file remains as an ordinary, unlocked file. */
     bool left;
+    enum lock_audience audience;
     struct bytes owner;
     /* ENDED with LOCK_BROKEN: the requester, for the holder's log.  "USER on HOST", "OWNER via
      * HOST" for an HTTP client, or only the host.

@@ -183,6 +183,7 @@ static void abandon(struct lock_table *t, struct path_node *directory)
     directory->directory->implicit = true;
     directory->directory->abandoned = table_has_identity(t);
     digest_directory(t, directory, true);
+    entry_tree_update(directory);
 }
 
 void lock_directory_ended(struct lock_table *t, const struct path_node *lock)

@@ -33,10 +33,21 @@ static unsigned link_marks(struct small_file *f)
     return MARK_LINKED | MARK_ON_LINK(marks);
 }
 
+static bool has_only_lapsed_holds(const struct path_node *lock, unsigned marks)
+{
+    return (marks & (MARK_LAPSED | MARK_AWAITED)) == MARK_LAPSED &&
+           node_count_live_holds(lock) == 0;
+}
+
 static void set_marks(struct path_node *lock, unsigned marks)
 {
-    if (lock->marks == marks)
+    /* A lock with lapsed holds can become a ghost, or stop being one, and keep its marks. */
+    if (lock->marks == marks && (marks & MARK_LAPSED) == 0)
         return;
+    if (lock->is_lapsed != has_only_lapsed_holds(lock, marks)) {
+        lock->is_lapsed = !lock->is_lapsed;
+        node_table(lock)->n_lapsed_locks += lock->is_lapsed ? 1 : UINT64_MAX;
+    }
     lock->marks = marks & 0xfffu;
     entry_tree_update(lock);
 }
@@ -59,6 +70,8 @@ void marks_update(struct path_node *lock)
         set_marks(lock, marks);
     else if (marks != (lock->marks & MARKS_OF_LOCK))
         marks_update_file(name->file);
+    else
+        set_marks(lock, lock->marks);
 }
 
 bool marks_valid(const struct path_node *lock)
@@ -68,6 +81,8 @@ bool marks_valid(const struct path_node *lock)
     for (const struct hold *h = lock->holds; h != NULL; h = h->next)
         n_lapsed += hold_is_lapsed(h);
     if (lock->contention != NULL && lock->contention->n_lapsed != n_lapsed)
+        return false;
+    if (lock->is_lapsed != has_only_lapsed_holds(lock, lock->marks))
         return false;
     if (name == NULL)
         return lock->marks == lock_marks(lock);

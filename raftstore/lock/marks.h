@@ -21,6 +21,8 @@
 #define MARK_LINKED 0x20u
 /* Like MARK_LINKED, and any name of that file has one of the given MARKS_OF_LOCK. */
 #define MARK_ON_LINK(marks) ((marks) << 6)
+/* Only in summaries: an entry is not a ghost. */
+#define MARK_LIVE 0x800u
 
 /* Return the mark of the locks that can block the claim on a tree lock above them. */
 static inline unsigned mark_blocking(const struct claim *c)

@@ -30,6 +30,7 @@ lock_lib = static_library(
     'hold_index.c',
     'holder.c',
     'import.c',
+    'lapsed.c',
     'layout.c',
     'lease_file.c',
     'lease_links.c',

@@ -86,13 +86,18 @@ enum lock_code op_epoch(struct op *o)
 
 enum lock_code op_level(struct op *o)
 {
-    bool was_fair = table_is_fair(o->t);
+    bool was_fair = table_is_fair(o->t), was_hiding = table_hides_lapsed(o->t);
     if (o->c->level > o->t->level)
         o->t->level = o->c->level;
     if (table_is_fair(o->t))
         set_limits(o->t, o->c->limits);
     if (table_is_fair(o->t) && !was_fair)
         waiters_adopt_overtaking(o->t);
+    if (!was_hiding) {
+        struct session *s, *next;
+        RB_FOREACH_SAFE(s, lapsed_tree, &o->t->lapsed, next)
+        lapsed_hide(o->t, s);
+    }
     return LOCK_OK;
 }
 

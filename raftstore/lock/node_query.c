@@ -8,7 +8,7 @@ static const struct path_node *named_node(const struct path_node *n)
     return n->name_size == 0 && n->parent != NULL ? n->parent : n;
 }
 
-const struct lock_table *node_table(const struct path_node *n)
+struct lock_table *node_table(const struct path_node *n)
 {
     while (n->parent != NULL)
         n = n->parent;
@@ -72,4 +72,41 @@ struct hold *node_only_lease(const struct path_node *lock)
     bool is_only = h != NULL && h->next == NULL && h->ttl_ms != 0 && h->exclusive &&
                    hold_limit(h) == 0 && hold_is_whole(h);
     return is_only ? h : NULL;
+}
+
+size_t node_count_live_holds(const struct path_node *lock)
+{
+    const struct contention *c = lock->contention;
+    if (c != NULL)
+        return c->n_holds - c->n_lapsed;
+    return lock->holds != NULL && !hold_is_lapsed(lock->holds);
+}
+
+const struct hold *hold_skip_hidden(const struct lock_table *t, const struct hold *h)
+{
+    if (h != NULL && table_hides_lapsed(t) && node_count_live_holds(h->node) == 0)
+        return NULL;
+    while (h != NULL && hold_is_hidden(t, h))
+        h = h->next;
+    return h;
+}
+
+struct hold *node_lapsed_hold(const struct path_node *lock, struct bytes owner)
+{
+    if (lock == NULL || (lock->marks & MARK_LAPSED) == 0 || !owner_valid(owner))
+        return NULL;
+    struct owner_cursor own = owner_holds(lock, owner);
+    struct hold *h = owner_next(&own);
+    while (h != NULL && !hold_is_lapsed(h))
+        h = owner_next(&own);
+    return h;
+}
+
+size_t directory_count_visible(const struct path_node *directory)
+{
+    const struct directory *d = directory->directory;
+    const struct path_node *lock = directory_lock(directory);
+    if (d->n_ghosts == 0 || !table_hides_lapsed(node_table(directory)))
+        return d->n_entries - (lock != NULL);
+    return d->n_entries - d->n_ghosts - (lock != NULL && !lock->is_ghost);
 }

@@ -19,7 +19,7 @@ struct path_node *node_alloc(struct bytes name)
     return alloc_with_capacity(name, name.size);
 }
 
-struct path_node *node_root_new(const struct lock_table *t)
+struct path_node *node_root_new(struct lock_table *t)
 {
     struct path_node *n = node_alloc(bytes_of(NULL, 0));
     n->is_directory = 1;

@@ -8,7 +8,10 @@
 static bool holds_node(const struct path_node *n, struct bytes owner)
 {
     struct owner_cursor own = owner_holds(n, owner);
-    return owner_next(&own) != NULL;
+    const struct hold *h = owner_next(&own);
+    while (h != NULL && hold_is_hidden(node_table(n), h))
+        h = owner_next(&own);
+    return h != NULL;
 }
 
 /* Return true if the owner holds the name `n`, or its file under another name. */
@@ -25,10 +28,17 @@ static bool holds_target(const struct lock_table *t, const struct path_node *n, 
     return name != NULL;
 }
 
+static bool token_is_held(const struct lock_table *t, uint64_t token)
+{
+    const struct hold *h = tokens_find(&t->tokens, token_canonical(t, token));
+    return h != NULL && !hold_is_hidden(t, h);
+}
+
 static struct path_node *node_of_path(const struct op *o, unsigned i)
 {
     bool is_valid = i < o->c->n_paths && lock_path_valid(o->c->paths[i]);
-    return is_valid ? node_find(o->t, o->c->paths[i]) : NULL;
+    struct path_node *n = is_valid ? node_find(o->t, o->c->paths[i]) : NULL;
+    return n != NULL && node_is_hidden(o->t, n) ? NULL : n;
 }
 
 /* Return the id of the file or directory at one of the command's paths, or 0 if there is none. */
@@ -59,7 +69,7 @@ static bool may_access(const struct op *o, const struct path_node *n)
                credentials_allow(c->credentials, f->uid, f->gid, f->perm, c->needs);
     }
     /* A hold that has not created its name restricts neither waiters nor other holders. */
-    const struct hold *h = n->holds;
+    const struct hold *h = hold_skip_hidden(o->t, n->holds);
     return h == NULL || (locks && !kind_makes((enum lock_kind)h->kind)) ||
            holds_target(o->t, n, c->held_by) ||
            credentials_allow(c->credentials, h->uid, h->gid, h->perm, c->needs);
@@ -83,7 +93,7 @@ enum lock_code preconditions_check(const struct op *o)
         return LOCK_NOT_FOUND;
     if (c->held_by.size > 0 && !holds_target(t, node_of_path(o, 0), c->held_by))
         return LOCK_NOT_HELD;
-    if (c->held_token != 0 && tokens_find(&t->tokens, token_canonical(t, c->held_token)) == NULL)
+    if (c->held_token != 0 && !token_is_held(t, c->held_token))
         return LOCK_NOT_HELD;
     if (c->known_index != 0 && c->known_index < o->s->broken_index)
         return LOCK_BROKEN;

@@ -235,6 +235,9 @@ static enum lock_code resolve_link(struct resolver *r, unsigned i)
     const struct path_node *home = lock_of_link(r, n);
     if (home == n)
         return LOCK_OK;
+    if (c->op == LOCK_OP_ACQUIRE && !command_has_identity(c) && home->is_lapsed &&
+        table_hides_lapsed(r->t))
+        return LOCK_OK; /* lapsed_evict() frees the other name. */
     /* Refuse to redirect a path-only ACQUIRE to another hard link in two cases. An older mount
      * recognizes its flock and fcntl locks by path. A lease that created its name unlinks it when
      * it ends, which would strand a waiter that knows only another name. */

@@ -3,8 +3,8 @@
  *     alive  -> lapsed  the deadline passes, and the session has holds that no waiter needs
  *     alive  -> ended   CLOSE, BREAK, or the deadline passes with no holds or with a needed hold
  *     lapsed -> alive   KEEPALIVE, if the quota allows it
- *     lapsed -> ended   CLOSE, BREAK, a request needs a hold, the last hold ends, or a limit on
- *                       sessions forces an eviction */
+ *     lapsed -> ended   CLOSE, BREAK, a request needs a hold or changes what it locks (lapsed.c),
+ *                       the last hold ends, or a limit on sessions forces an eviction */
 #include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
@@ -146,6 +146,7 @@ static void set_lapsed(struct lock_table *t, struct session *s, bool lapsed)
 {
     account_charge_session(t, s, false);
     s->lapsed = lapsed;
+    t->n_lapsed_holds += lapsed ? s->n_holds : -(uint64_t)s->n_holds;
     account_charge_session(t, s, true);
 }
 
@@ -170,6 +171,7 @@ void session_expire(struct lock_table *t, struct session *s)
     t->n_lapsed++;
     digest_session(t, s, true);
     effect_add(t, LOCK_EFFECT_SESSION_LAPSED)->session_id = s->id;
+    lapsed_hide(t, s);
 }
 
 /* End the expired sessions whose holds on this lock block the claim.
@@ -177,7 +179,7 @@ void session_expire(struct lock_table *t, struct session *s)
 bool evict_lapsed(struct lock_table *t, struct path_node *n, const struct claim *c)
 {
     bool any = false;
-    for (struct hold *h = t->n_lapsed > 0 ? n->holds : NULL; h != NULL;) {
+    for (struct hold *h = (n->marks & MARK_LAPSED) != 0 ? n->holds : NULL; h != NULL;) {
         struct session *s = hold_session(h);
         if (s == NULL || !s->lapsed || !claim_wants(c, h)) {
             h = h->next;
@@ -276,6 +278,7 @@ enum lock_code op_session_keepalive(struct op *o)
     digest_session(t, s, false);
     bool resumed = s->lapsed;
     if (resumed) {
+        lapsed_reveal(t, s);
         /* Remove the session before its deadline changes, because the deadline is the tree's
          * key. */
         RB_REMOVE(lapsed_tree, &t->lapsed, s);

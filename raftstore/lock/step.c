@@ -182,6 +182,14 @@ static enum lock_code run_break(struct op *o)
     return code;
 }
 
+static enum lock_code resolve_and_run(const struct op *o)
+{
+    struct lock_resolved storage;
+    struct op again = *o;
+    enum lock_code code = lock_resolve(o->t, o->unresolved, &storage, &again.c);
+    return code == LOCK_OK ? run(&again) : code;
+}
+
 static enum lock_code run(struct op *o)
 {
     struct lock_holder sender = holder_of_command(o->c);
@@ -190,6 +198,9 @@ static enum lock_code run(struct op *o)
     enum lock_code code = preconditions_check(o);
     if (code != LOCK_OK)
         return code;
+    /* An ACQUIRE evicts later, because it may need only one lock of a pool. */
+    if (o->c->op != LOCK_OP_ACQUIRE && lapsed_evict(o->t, o->c))
+        return resolve_and_run(o);
     o->t->payer = account_of_command(o);
     switch (o->c->op) {
     case LOCK_OP_ACQUIRE:

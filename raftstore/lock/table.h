@@ -176,7 +176,9 @@ struct path_node {
     uint16_t touched : 1;
     uint16_t recheck : 1;       /* settle() must recheck this lock's waiters. */
     uint16_t recheck_below : 1; /* Tree lock: settle() must recheck all waiters below. */
-    uint8_t height;             /* Height in the AVL tree. */
+    uint8_t height : 6;         /* Height in the AVL tree. */
+    uint8_t is_lapsed : 1;      /* The lock has holds of lapsed sessions, and no other users. */
+    uint8_t is_ghost : 1;       /* The node exists only for holds of lapsed sessions (lapsed.c). */
     uint8_t name_size;
     /* A directory has room for the longest name, so that a rename need not reallocate the node to
      * which all its entries point. */
@@ -210,12 +212,13 @@ struct directory {
     uint64_t id;
     uint64_t changed_ns;
     size_t n_entries;
+    size_t n_ghosts;             /* Entries that have is_ghost set. */
     struct path_node *tree_lock; /* The entry that is this directory's tree lock, or NULL. */
     struct covered covered;
     struct awaited awaited;
     struct awaited_list awaited_in;
     /* The table that owns the tree; set only in a root directory. */
-    const struct lock_table *table;
+    struct lock_table *table;
     struct account *account; /* Quota account, or NULL. */
     uint32_t uid;
     uint32_t gid;
@@ -515,6 +518,9 @@ struct lock_table {
     uint64_t n_reserved; /* Hold quota that is reserved so that waiters can be granted. */
     uint64_t n_sessions;
     uint64_t n_lapsed;
+    uint64_t n_lapsed_holds;
+    uint64_t n_lapsed_locks; /* Nodes that have is_lapsed set. */
+    uint64_t n_ghost_directories;
     uint64_t n_directories; /* Number of directories, not counting the root. */
     uint64_t n_delays;
     uint64_t n_file_names;
@@ -615,6 +621,12 @@ struct op {
 static inline bool table_is_fair(const struct lock_table *t)
 {
     return t->level >= LOCK_LEVEL_FAIRNESS;
+}
+
+/* Do the holds of lapsed sessions look released (lapsed.c)? */
+static inline bool table_hides_lapsed(const struct lock_table *t)
+{
+    return t->level >= LOCK_LEVEL_LIVENESS;
 }
 
 static inline bool command_is_pool(const struct lock_command *c)

@@ -51,9 +51,13 @@ static const struct path_node *shown_lock(const struct path_node *n)
     return node_is_created_lease(home) ? n : home;
 }
 
-struct lock_node_view view_node(const struct path_node *n, struct bytes path)
+static struct lock_node_view
+describe_node(const struct path_node *n, struct bytes path, bool hides_lapsed)
 {
-    struct lock_node_view v = {.path = path, .name = node_name(n), .opaque = n};
+    if (hides_lapsed && n->is_ghost)
+        return (struct lock_node_view){.path = path};
+    struct lock_node_view v = {
+        .path = path, .name = node_name(n), .hides_lapsed = hides_lapsed, .opaque = n};
     if (n->is_directory) {
         const struct directory *d = n->directory;
         v.type = LOCK_NODE_DIRECTORY;
@@ -65,9 +69,9 @@ struct lock_node_view view_node(const struct path_node *n, struct bytes path)
         v.changed_ns = d->changed_ns;
         v.mtime_ns = d->mtime_ns;
         const struct path_node *lock = directory_lock(n);
-        v.n_children = d->n_entries - (lock != NULL);
+        v.n_children = directory_count_visible(n);
         if (lock != NULL) {
-            struct lock_node_view held = view_node(lock, path);
+            struct lock_node_view held = describe_node(lock, path, hides_lapsed);
             v.n_holds = held.n_holds;
             v.n_waiters = held.n_waiters;
         }
@@ -77,7 +81,7 @@ struct lock_node_view view_node(const struct path_node *n, struct bytes path)
         v.n_holds = n->holds != NULL;
     } else {
         const struct contention *lock = shown_lock(n)->contention;
-        v.n_holds = lock->n_holds;
+        v.n_holds = lock->n_holds - (hides_lapsed ? lock->n_lapsed : 0);
         v.n_waiters = lock->n_links;
         v.delay_until_ns = lock->delay_until_ns;
         if (n->contention->name != NULL)
@@ -85,6 +89,20 @@ struct lock_node_view view_node(const struct path_node *n, struct bytes path)
     }
     v.type = v.n_holds + v.n_waiters > 0 || v.file.id != 0 ? LOCK_NODE_LOCK : LOCK_NODE_NONE;
     return v;
+}
+
+struct lock_node_view view_node(const struct path_node *n, struct bytes path)
+{
+    return describe_node(n, path, table_hides_lapsed(node_table(n)));
+}
+
+struct lock_node_view
+lock_lookup_own(const struct lock_table *t, struct bytes path, struct bytes owner)
+{
+    struct path_node *n = node_find(t, path);
+    if (n != NULL && node_lapsed_hold(shown_lock(node_lock(n)), owner) != NULL)
+        return describe_node(n, path, /* hides_lapsed= */ false);
+    return lock_lookup(t, path);
 }
 
 struct lock_node_view lock_lookup(const struct lock_table *t, struct bytes path)
@@ -99,6 +117,11 @@ static const struct path_node *lock_of(const struct lock_node_view *node)
     return shown_lock(node_lock((struct path_node *)(uintptr_t)node->opaque));
 }
 
+static bool shows_hold(const struct lock_node_view *node, const struct hold *h)
+{
+    return !node->hides_lapsed || !hold_is_lapsed(h);
+}
+
 bool lock_node_hold(const struct lock_node_view *node,
                     size_t index,
                     struct lock_hold_view *ret_hold)
@@ -107,7 +130,7 @@ bool lock_node_hold(const struct lock_node_view *node,
     if (n == NULL)
         return false;
     const struct hold *h = n->holds;
-    while (h != NULL && index-- > 0)
+    while (h != NULL && (!shows_hold(node, h) || index-- > 0))
         h = h->next;
     if (h == NULL)
         return false;
@@ -124,6 +147,8 @@ void lock_node_holds(const struct lock_table *t,
     if (n == NULL)
         return;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
+        if (!shows_hold(node, h))
+            continue;
         struct lock_hold_view v = view_hold(t, h);
         if (!visit(arg, &v))
             return;
@@ -139,6 +164,8 @@ struct conflict_visit {
 static bool visit_conflict(void *arg, struct hold *h)
 {
     const struct conflict_visit *c = arg;
+    if (hold_is_hidden(c->t, h))
+        return true;
     struct lock_hold_view v = view_hold(c->t, h);
     return c->visit(c->arg, &v);
 }
@@ -171,6 +198,8 @@ static bool visit_holds_at(void *arg, const struct path_node *n)
     if (++o->n_seen > LOCK_EDGES_MAX)
         return false;
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
+        if (hold_is_hidden(o->t, h))
+            continue;
         struct lock_hold_view v = view_hold(o->t, h);
         node_path_write(n, path);
         if (!o->visit(o->arg, bytes_of(path, node_path_size(n)), &v))
@@ -334,13 +363,14 @@ struct lock_counts lock_counts(const struct lock_table *t)
     totals.files_max = quota_total(t, LOCK_RESOURCE_FILES);
     totals.file_bytes_max = quota_total(t, LOCK_RESOURCE_FILE_BYTES);
     totals.directories_max = quota_total(t, LOCK_RESOURCE_DIRECTORIES);
+    bool hides = table_hides_lapsed(t);
     return (struct lock_counts){
-        .locks = t->n_locks,
-        .holds = t->n_holds,
+        .locks = t->n_locks - (hides ? t->n_lapsed_locks : 0),
+        .holds = t->n_holds - (hides ? t->n_lapsed_holds : 0),
         .waiters = t->n_waiters,
         .sessions = t->n_sessions,
         .lapsed = t->n_lapsed,
-        .directories = t->n_directories,
+        .directories = t->n_directories - (hides ? t->n_ghost_directories : 0),
         .delays = t->n_delays,
         .files = t->n_file_names,
         .file_bytes = t->n_file_bytes,

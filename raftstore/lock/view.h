@@ -1,7 +1,11 @@
 /* Read-only queries of the lock table, for status queries, `ls`, `stat` and notifications.
  *
  * A view borrows from the table and is valid until the next step.  A path passed to a visitor is
- * valid only during the call, and the path from lock_find_token() only until its next call. */
+ * valid only during the call, and the path from lock_find_token() only until its next call.
+ *
+ * From LOCK_LEVEL_LIVENESS on, lookups, listings and counts omit the holds of lapsed sessions, and
+ * the entries that exist only for them.  A query by token, session or owner still finds such a
+ * hold, because its client must not forget a hold that can return. */
 #ifndef HOLDFAST_LOCK_VIEW_H
 #define HOLDFAST_LOCK_VIEW_H
 
@@ -92,12 +96,17 @@ struct lock_node_view {
     /* End of the lock-delay, during which the lock is not granted after a lease expired; 0 =
      * none. */
     uint64_t delay_until_ns;
+    bool hides_lapsed; /* The view omits the holds of lapsed sessions. */
     /* Internal node pointer, used by lock_node_hold() and lock_node_waiters(). */
     const void *opaque;
 };
 
 /* Look up a path; the empty path is the root directory. An invalid path gives LOCK_NODE_NONE. */
 struct lock_node_view lock_lookup(const struct lock_table *t, struct bytes path);
+
+/* Like lock_lookup(), but include the holds of lapsed sessions if `owner` has one of them. */
+struct lock_node_view
+lock_lookup_own(const struct lock_table *t, struct bytes path, struct bytes owner);
 
 /* Get a lock's hold by index, in grant order.  This takes O(index); use lock_node_holds() to
  * iterate.

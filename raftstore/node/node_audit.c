@@ -204,6 +204,8 @@ static void
 on_effect(struct node_audit *na, const struct lock_command *command, const struct lock_effect *f)
 {
     struct node_waiting *w;
+    if (f->audience == LOCK_FOR_OTHERS)
+        return; /* A resumed session acquires nothing. */
     switch (f->type) {
     case LOCK_EFFECT_GRANTED:
     case LOCK_EFFECT_CONVERTED:

@@ -367,11 +367,17 @@ static enum lock_code locate(struct gather *g, const Hf__Query *q, struct bytes 
     return code;
 }
 
+static struct lock_node_view look_up(const struct gather *g, struct bytes path)
+{
+    return g->own != NULL ? lock_lookup_own(g->table, path, pack_bytes(g->own->owner))
+                          : lock_lookup(g->table, path);
+}
+
 /* Build the response entry for a file that was removed. The file has no path, so the access policy
  * is checked against its last path. */
 static Hf__Node *removed_node_make(struct gather *g, const Hf__Query *q, struct bytes lock_path)
 {
-    struct lock_node_view view = lock_lookup(g->table, lock_path);
+    struct lock_node_view view = look_up(g, lock_path);
     struct bytes last_path = pack_bytes(q->path);
     if (lock_find_removed(g->table, q->file_id, &view.file, &last_path))
         view.type = LOCK_NODE_LOCK;
@@ -392,7 +398,7 @@ static void respond_show(struct gather *g, const Hf__Query *q, Hf__QueryReply *r
         g->nodes[g->n_nodes++] = removed_node_make(g, q, path);
         return;
     }
-    struct lock_node_view view = lock_lookup(g->table, path);
+    struct lock_node_view view = look_up(g, path);
     if (!found || !access_sees(g->access, access_rule_path(g->table, path, path),
                                view.type == LOCK_NODE_DIRECTORY)) {
         path = pack_bytes(q->path);

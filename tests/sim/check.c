@@ -79,8 +79,17 @@ void check_effects(struct node *n,
     struct world *w = n->world;
     if (history_at(w, index)->set)
         return;
-    ledger_add(w, replica_table(n->replica), index, command, effects);
-    const char *why = w->fairness != NULL ? fairness_check(w->fairness, command, effects) : NULL;
+    /* The checks follow a hold as its holder does: it lasts until its lapsed session ends. */
+    struct lock_effect *list = xcalloc(effects->n + 1, sizeof *list);
+    struct lock_effects seen = {.result = effects->result};
+    for (size_t i = 0; i < effects->n; i++) {
+        if (effects->list[i].audience != LOCK_FOR_OTHERS)
+            list[seen.n++] = effects->list[i];
+    }
+    seen.list = list;
+    ledger_add(w, replica_table(n->replica), index, command, &seen);
+    const char *why = w->fairness != NULL ? fairness_check(w->fairness, command, &seen) : NULL;
+    free(list);
     if (why != NULL)
         world_fail(w, "%s", why);
 }

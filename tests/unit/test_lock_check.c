@@ -167,7 +167,9 @@ static void test_corrupt_directories_are_detected(void **state)
     SPOIL(a->directory->n_entries, 2, "count|entries");
     SPOIL(a->directory->id, t->next_directory_id, "directory|id");
     SPOIL(a->entries->parent, root, "parent");
-    SPOIL(root->entries->height, 1, "balance");
+    struct path_node flat = *root->entries;
+    flat.height = 1;
+    SPOIL(*root->entries, flat, "balance");
     SPOIL(root->entries->name[0], '~', "directory|sorted");
     struct path_node *deep = root->entries->child[0];
     deep = deep->child[0] != NULL ? deep->child[0] : deep->child[1];

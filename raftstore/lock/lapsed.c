@@ -1,0 +1,182 @@
+/* From LOCK_LEVEL_LIVENESS on, the holds of a lapsed session look released.
+ *
+ * The holds stay in the table, so that the session can resume.  A ghost is a node that exists only
+ * for them: a lock without a file, or an implicit directory that contains only ghosts.  Views skip
+ * the holds and the ghosts.  A command that would meet either ends their sessions first, and so has
+ * the same result as after a release. */
+#include "raftstore/lock/layer_grant.h"
+
+static const struct claim any_hold = {.end = LOCK_RANGE_END, .exclusive = true};
+
+static void report_holds(struct lock_table *t,
+                         const struct session *s,
+                         enum lock_effect_type type,
+                         enum lock_code code)
+{
+    for (const struct hold *h = s->holds; h != NULL; h = hold_extra(h)->session_next) {
+        struct lock_effect *e = effect_hold(t, type, h);
+        e->code = code;
+        e->audience = LOCK_FOR_OTHERS;
+        for (const struct path_node *n = h->node; n->is_ghost && n->name_size > 0; n = n->parent)
+            directory_changed(t, n->parent);
+    }
+}
+
+/* Does the lock keep the directory of an ended mkdir lease from being removed? */
+static bool keeps_abandoned_directory(const struct lock_table *t, const struct path_node *lock)
+{
+    struct small_file *f = node_linked_file(t, lock);
+    struct file_name *name = f != NULL ? RB_MIN(file_name_tree, &f->names) : NULL;
+    while (name != NULL && !name->node->parent->directory->abandoned)
+        name = RB_NEXT(file_name_tree, &f->names, name);
+    return name != NULL || lock->parent->directory->abandoned;
+}
+
+void lapsed_hide(struct lock_table *t, struct session *s)
+{
+    if (!table_hides_lapsed(t))
+        return;
+    report_holds(t, s, LOCK_EFFECT_ENDED, LOCK_SESSION_ENDED);
+    const struct hold *h = s->holds;
+    while (h != NULL && !keeps_abandoned_directory(t, h->node))
+        h = hold_extra(h)->session_next;
+    if (h != NULL)
+        session_end(t, s); /* The release removes files, which a resume could not restore. */
+}
+
+void lapsed_reveal(struct lock_table *t, const struct session *s)
+{
+    if (table_hides_lapsed(t))
+        report_holds(t, s, LOCK_EFFECT_GRANTED, LOCK_OK);
+}
+
+/* End the lapsed sessions that hold the entry, its file under any name, or a tree lock above. */
+static bool evict_entry(struct lock_table *t, struct path_node *n)
+{
+    struct path_node *lock = node_lock(n);
+    struct around x = n->is_directory ? (struct around){.above = n} : node_around(n);
+    bool any = lock != NULL && evict_lapsed(t, lock, &any_hold);
+    return around_evict(t, &x, &any_hold) || any;
+}
+
+/* Return the node at a path or, if there is none, the deepest node on the way to it. */
+static struct path_node *
+find_nearest(const struct lock_table *t, struct bytes path, bool *ret_found)
+{
+    struct path_node *n = t->root;
+    struct bytes name;
+    *ret_found = false;
+    while (path_next(&path, &name)) {
+        struct path_node *entry = n->is_directory ? entry_tree_find(n, name) : NULL;
+        if (entry == NULL)
+            return n;
+        n = entry;
+    }
+    *ret_found = true;
+    return n;
+}
+
+/* acquire() itself ends the sessions whose holds conflict with the request. */
+static bool evict_for_acquire(struct lock_table *t, const struct lock_command *c, unsigned i)
+{
+    bool found;
+    struct path_node *n = find_nearest(t, c->paths[i], &found);
+    if (!found)
+        return !n->is_directory && n->is_ghost && evict_lapsed(t, n, &any_hold);
+    if (n->is_directory) {
+        struct path_node *lock = directory_lock(n);
+        return (n->is_ghost && evict_below(t, n)) ||
+               (lock != NULL && lock->is_ghost && evict_lapsed(t, lock, &any_hold));
+    }
+    /* A request without ids stays at its name, and all names of a file must share one lock. */
+    struct path_node *home = node_home(t, n);
+    return home != n && home->is_lapsed && !kind_makes(c->kind) && evict_lapsed(t, home, &any_hold);
+}
+
+/* Does the command fail if its path `i` exists? */
+static bool needs_free_name(const struct lock_command *c, unsigned i)
+{
+    if (i == 1)
+        return c->op == LOCK_OP_LINK || (c->flags & LOCK_F_REPLACE) == 0;
+    return c->op == LOCK_OP_MKDIR || (c->op == LOCK_OP_WRITE && (c->flags & LOCK_F_CREATE) != 0);
+}
+
+static bool evict_for_change(struct lock_table *t, const struct lock_command *c, unsigned i)
+{
+    bool found;
+    if (i >= c->n_paths || !lock_path_valid(c->paths[i]))
+        return false;
+    struct path_node *n = find_nearest(t, c->paths[i], &found);
+    if (!found && (n->is_directory || !n->is_ghost))
+        return around_evict(t, &(struct around){.above = n->is_directory ? n : n->parent},
+                            &any_hold);
+    if (needs_free_name(c, i) && (n->is_directory ? !n->is_ghost : node_name_of_file(n) != NULL))
+        return false;
+    if (n->is_directory && (n->is_ghost || c->op == LOCK_OP_RMDIR || i == 1))
+        return directory_count_visible(n) == 0 && (evict_below(t, n) || evict_entry(t, n));
+    return evict_entry(t, n);
+}
+
+/* A token selects a hold or a file, which need not be at the command's path. */
+static bool evict_for_token(struct lock_table *t, const struct lock_command *c)
+{
+    const struct hold *h = c->token != 0 ? tokens_find(&t->tokens, c->token) : NULL;
+    if (h != NULL)
+        return evict_entry(t, h->node);
+    struct small_file *f = small_file_find(t, c->token);
+    return f != NULL && evict_entry(t, RB_MIN(file_name_tree, &f->names)->node);
+}
+
+/* A hold that another client has tried to release or break must not return. */
+static bool evict_named_hold(struct lock_table *t, const struct lock_command *c)
+{
+    if (c->token != 0) {
+        const struct hold *h = tokens_find(&t->tokens, c->token);
+        if (h == NULL || !hold_is_lapsed(h) ||
+            ((c->flags & LOCK_F_ANYWHERE) == 0 && !node_has_path(h->node, c->paths[0])))
+            return false;
+        session_end(t, hold_session(h));
+        return true;
+    }
+    struct path_node *lock = node_lock(node_find(t, c->paths[0]));
+    return node_lapsed_hold(lock, c->owner) != NULL && evict_lapsed(t, lock, &any_hold);
+}
+
+static bool evict_some(struct lock_table *t, const struct lock_command *c)
+{
+    bool any = false;
+    switch (c->op) {
+    case LOCK_OP_ACQUIRE:
+        for (unsigned i = 0; i < c->n_paths; i++)
+            any |= removed_path_id(c->paths[i]) == 0 && evict_for_acquire(t, c, i);
+        return any;
+    case LOCK_OP_RENEW:
+    case LOCK_OP_RELEASE:
+    case LOCK_OP_CONVERT:
+    case LOCK_OP_NOTE:
+    case LOCK_OP_BREAK:
+        return evict_named_hold(t, c);
+    case LOCK_OP_MKDIR:
+    case LOCK_OP_RMDIR:
+    case LOCK_OP_SETATTR:
+        return evict_for_change(t, c, 0);
+    case LOCK_OP_WRITE:
+    case LOCK_OP_REMOVE:
+        return evict_for_change(t, c, 0) || evict_for_token(t, c);
+    case LOCK_OP_LINK:
+    case LOCK_OP_RENAME:
+        return evict_for_change(t, c, 0) || evict_for_change(t, c, 1) || evict_for_token(t, c);
+    default:
+        return false;
+    }
+}
+
+bool lapsed_evict(struct lock_table *t, const struct lock_command *c)
+{
+    bool any = false;
+    while (table_hides_lapsed(t) && t->n_lapsed > 0 && c->n_paths > 0 && evict_some(t, c)) {
+        settle(t);
+        any = true;
+    }
+    return any;
+}
