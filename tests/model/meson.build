@@ -30,7 +30,14 @@ test(
   'model_identity',
   executable(
     'model_identity',
-    files('identity/clients.c', 'identity/main.c', 'identity/oracle.c', 'identity/state.c', 'replicas.c'),
+    files(
+      'identity/clients.c',
+      'identity/lapsed.c',
+      'identity/main.c',
+      'identity/oracle.c',
+      'identity/state.c',
+      'replicas.c',
+    ),
     include_directories: root_inc,
     dependencies: [base_dep, lock_dep],
   ),

@@ -394,7 +394,8 @@ static void raise_to_fairness(struct clients *g)
     g->command.op = LOCK_OP_LEVEL;
     g->command.level = g->state->level < LOCK_LEVEL_FAIRNESS ? LOCK_LEVEL_FAIRNESS
                        : g->state->level < LOCK_LEVEL_NAMES  ? LOCK_LEVEL_NAMES
-                                                             : LOCK_LEVEL_PRECONDITIONS;
+                       : chance(g, 40)                       ? LOCK_LEVEL_PRECONDITIONS
+                                                             : LOCK_LEVEL_LIVENESS;
     if (!g->has_low_quotas)
         return;
     *l = lock_limits_default();

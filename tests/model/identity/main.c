@@ -11,6 +11,7 @@
 
 #include "raftstore/base/buf.h"
 #include "tests/model/identity/clients.h"
+#include "tests/model/identity/lapsed.h"
 #include "tests/model/identity/oracle.h"
 #include "tests/model/replicas.h"
 
@@ -41,7 +42,10 @@ static const char *run_command(struct run *r, uint64_t index)
     struct step step = {before, after, clients_next(&r->clients, before), &effects};
     if (r->trace)
         print_command(index, step.command);
-    const char *why = replicas_step(&r->replicas, index, step.command, &effects);
+    const char *why = lapsed_check(r->replicas.plain, index, step.command);
+    if (why != NULL)
+        return why;
+    why = replicas_step(&r->replicas, index, step.command, &effects);
     state_read(after, r->replicas.plain);
     if (r->trace) {
         printf("  result: %s\n", lock_code_name(effects.result.code));
