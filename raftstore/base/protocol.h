@@ -275,9 +275,9 @@ enum lock_effect_type {
     LOCK_EFFECT_DELAY_OVER = 16,
     LOCK_EFFECT_FILE = 17,    /* A small file was created or changed; token is its id. */
     LOCK_EFFECT_REMOVED = 18, /* A small file was unlinked. */
-    /* The wait lease `owner`, with the session id `file_id`, has news for LOCK_OP_WAIT: the waiter
-     * with the ticket `token` has finished, and `start` is the cursor that acknowledges this.  All
-     * three numbers are 0 if the wait lease has ended. */
+    /* The wait lease `owner` has news for the session that polled it last: the waiter with the
+     * ticket `token` has finished, and `seq` is the cursor that acknowledges this.  Both are 0 if
+     * the wait lease has ended. */
     LOCK_EFFECT_WAIT_READY = 19,
 };
 

@@ -53,7 +53,7 @@
  *
  * A client with the acquire right on a path may also renew and release other clients' holds there
  * if it names their owner or token. The lock table accepts these as proof of ownership, with or
- * without a policy. */
+ * without a policy. The name of a wait lease is such a proof too, and no query reveals it. */
 #ifndef HOLDFAST_LISTENER_ACCESS_H
 #define HOLDFAST_LISTENER_ACCESS_H
 

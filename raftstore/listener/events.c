@@ -232,6 +232,8 @@ static bool path_below(struct bytes path, struct bytes prefix)
 
 static bool sub_wants_path(const struct events_sub *sub, const struct lock_effect *f)
 {
+    if (f->type == LOCK_EFFECT_WAIT_READY)
+        return false; /* The name of a wait lease is private. */
     for (unsigned i = 0; i < sub->n_prefixes; i++)
         if (path_below(f->path, sub->prefixes[i]) ||
             (f->path2.size > 0 && path_below(f->path2, sub->prefixes[i])))

@@ -197,8 +197,8 @@ bool holder_probe_defer(struct listener *l,
                         struct bytes packed)
 {
     /* Acquires of several paths are not probed. */
-    if (command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 || command->n_paths != 1 ||
-        l->n_tries >= TRIES_MAX)
+    if (command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 || command->wait_ttl_ms != 0 ||
+        command->n_paths != 1 || l->n_tries >= TRIES_MAX)
         return false;
     struct holder_probe *q = find_probe(l, command, 0);
     if (q == NULL)

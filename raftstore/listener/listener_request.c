@@ -226,6 +226,7 @@ static enum replica_urgency urgency_of(unsigned op)
     case LOCK_OP_RENEW:
     case LOCK_OP_RELEASE:
     case LOCK_OP_CANCEL:
+    case LOCK_OP_WAIT:
         return REPLICA_UPKEEP;
     default:
         return REPLICA_ORDINARY;

@@ -213,8 +213,15 @@ enum lock_code
 queue_up(struct op *o, struct acquisition *r, uint64_t convert_token, const struct place *places)
 {
     struct lock_table *t = o->t;
-    if (t->n_waiters >= t->limits.waiters_max ||
-        !room_for_holds(t, r->account, o->s, request_need(r->kind, r->n_paths)) ||
+    if (o->c->wait_id.size > 0) {
+        r->session = wait_lease_for_waiter(o);
+        r->seq = o->c->ticket;
+    }
+    if (t->level >= LOCK_LEVEL_LIVENESS &&
+        (r->session != o->s || (o->c->flags & LOCK_F_CONFIRM) != 0))
+        r->flags |= WAITER_F_CONFIRM;
+    if (r->session == NULL || t->n_waiters >= t->limits.waiters_max ||
+        !room_for_holds(t, r->account, r->session, request_need(r->kind, r->n_paths)) ||
         !room_for_all_parents(t, places, r->n_paths))
         return LOCK_LIMIT;
     uint64_t deadline_ns = o->c->wait_ms == LOCK_WAIT_FOREVER

@@ -159,6 +159,10 @@ void digest_session(struct lock_table *t, const struct session *s, bool add)
     mix_pair(&m, s->id, s->deadline_ns);
     mix_pair(&m, s->ttl_ms, s->opened_ns);
     mix_pair(&m, s->lapsed, s->broken_index);
+    if (session_is_wait_lease(s)) {
+        mix_pair(&m, s->poller_id, 0);
+        mix_bytes(&m, s->wait_id);
+    }
     mix_bytes(&m, bytes_of(s->host, s->host_size));
     mix_account(&m, s->account);
     mix_add(t, &m, add);

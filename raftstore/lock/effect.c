@@ -110,6 +110,20 @@ effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold 
     return e;
 }
 
+void effect_wait_ready(struct lock_table *t,
+                       const struct session *s,
+                       uint64_t ticket,
+                       uint64_t cursor)
+{
+    if (s->poller_id == 0)
+        return;
+    struct lock_effect *e = effect_add(t, LOCK_EFFECT_WAIT_READY);
+    e->session_id = s->poller_id;
+    e->owner = effects_keep(t, s->wait_id);
+    e->token = ticket;
+    e->seq = cursor;
+}
+
 struct lock_effect *effect_waiter(struct lock_table *t,
                                   enum lock_effect_type type,
                                   const struct waiter *w,

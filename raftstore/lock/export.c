@@ -59,6 +59,8 @@ static int out_session(struct out *o, const struct session *s)
     row.session.opened_ns = s->opened_ns;
     row.session.ack_seq = s->ack_seq;
     row.session.broken_index = s->broken_index;
+    row.session.wait_id = s->wait_id;
+    row.session.poller_id = s->poller_id;
     row.session.lapsed = s->lapsed;
     row.session.host = bytes_of(s->host, s->host_size);
     row.session.user = account_name(s->account);

@@ -167,9 +167,9 @@ void hold_cut(struct lock_table *t, struct hold *h, uint64_t start, uint64_t end
     waiters_refuse_converts(t, n, token, h_start);
 }
 
-/* Renew a lease.  Its events go to the acquiring session or, once that has ended, to the renewing
- * one.  renewed_ns always increases, even for equal timestamps, and never equals since_ns again;
- * LOCK_F_UNTOUCHED depends on this.
+/* Renew a lease.  Its events go to the acquiring session or, if that has ended or is a wait lease, to
+ * the renewing one.  renewed_ns always increases, even for equal timestamps, and never equals
+ * since_ns again; LOCK_F_UNTOUCHED depends on this.
  * @no_less: never move the deadline earlier.  Implied if another session acquired the lease,
  * because that holder may be partitioned and still rely on the old deadline.
  * Return: the hold, which may have been reallocated. */
@@ -190,8 +190,9 @@ struct hold *hold_renew(struct lock_table *t,
     assert(h->ttl_ms != 0 && ttl_valid(ttl_ms));
     no_less = no_less || h->session_id != session_id;
     digest_hold(t, h, false);
+    const struct session *acquirer = session_find(t, h->session_id);
     /* A hold tied to a client thread must keep that thread's session. */
-    if ((x == NULL || x->agent == NULL) && session_find(t, h->session_id) == NULL)
+    if ((x == NULL || x->agent == NULL) && (acquirer == NULL || session_is_wait_lease(acquirer)))
         h->session_id = session_id;
     if (no_less && time_after_ms(t->stamp_ns, ttl_ms) < hold_deadline(h)) {
         h->renewed_ns++;

@@ -87,6 +87,17 @@ static void leave_other_queues(struct lock_table *t, const struct waiter *w, uns
     waiter_touch(t, w);
 }
 
+/* Return the TTL of the lease that a waiter gets.  Dead waiters that must confirm their grants
+ * cannot add up their TTLs, because each grant ends with its waiter's session. */
+static uint32_t granted_ttl_ms(const struct lock_table *t, const struct waiter *w)
+{
+    uint64_t deadline_ns = w->session->deadline_ns;
+    uint64_t left_ms = deadline_ns > t->stamp_ns ? (deadline_ns - t->stamp_ns) / LOCK_NS_PER_MS : 0;
+    if ((w->flags & WAITER_F_CONFIRM) == 0 || w->ttl_ms <= left_ms)
+        return w->ttl_ms;
+    return (uint32_t)(left_ms > LOCK_TTL_MS_MIN ? left_ms : LOCK_TTL_MS_MIN);
+}
+
 /* Grant `n` of the waiter's paths, beginning with `first`. */
 static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first, unsigned n)
 {
@@ -98,6 +109,7 @@ static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first,
         leave_other_queues(t, w, first);
     digest_waiter(t, w, false);
     struct acquisition r = waiter_request(w);
+    r.ttl_ms = granted_ttl_ms(t, w);
     r.n_paths = n;
     if (w->agent != NULL)
         /* Keep the client thread's record allocated until it has the hold. */

@@ -108,6 +108,8 @@ static int in_session(struct lock_table *t, const struct lock_row *row)
         .ack_seq = row->session.ack_seq,
         .broken_index = row->session.broken_index,
         .lapsed = row->session.lapsed,
+        .wait_id = row->session.wait_id,
+        .poller_id = row->session.poller_id,
     };
     if (like.id == 0 || session_count(like.id) >= t->next_session_id ||
         session_find(t, like.id) != NULL || !ttl_valid(like.ttl_ms) ||
@@ -117,6 +119,10 @@ static int in_session(struct lock_table *t, const struct lock_row *row)
     if (!set_payer(t, row->session.user) ||
         (t->payer != NULL && t->level < LOCK_LEVEL_SESSION_QUOTA))
         return -EINVAL;
+    if (session_is_wait_lease(&like) &&
+        (t->level < LOCK_LEVEL_LIVENESS || like.lapsed || !owner_valid(like.wait_id) ||
+         like.ack_seq >= t->next_queue_number || wait_lease_find(t, like.wait_id) != NULL))
+        return -EINVAL;
     like.account = t->payer;
     session_add(t, &like, row->session.host);
     return 0;
@@ -125,8 +131,12 @@ static int in_session(struct lock_table *t, const struct lock_row *row)
 static int in_result(struct lock_table *t, const struct lock_row *row)
 {
     struct session *s = session_find(t, row->result.session_id);
-    if (s == NULL || row->result.seq <= s->ack_seq || s->n_kept >= LOCK_RESULTS_MAX ||
-        (unsigned)row->result.result.code > LOCK_TOO_BIG || result_find(s, row->result.seq) != NULL)
+    unsigned code = row->result.result.code;
+    if (s == NULL || row->result.seq <= s->ack_seq ||
+        (code > LOCK_TOO_BIG && code != LOCK_WAITING) || result_find(s, row->result.seq) != NULL)
+        return -EINVAL;
+    if (session_is_wait_lease(s) ? row->result.seq >= t->next_queue_number
+                                 : s->n_kept >= LOCK_RESULTS_MAX)
         return -EINVAL;
     result_keep(t, s, row->result.seq, &row->result.result);
     return 0;
@@ -155,7 +165,8 @@ static bool hold_row_valid(const struct lock_table *t, const struct lock_row *ro
     const struct session *s = session_find(t, row->hold.session_id);
     uint64_t deadline_ns =
         row->hold.ttl_ms == 0 ? 0 : time_after_ms(row->hold.renewed_ns, row->hold.ttl_ms);
-    if (row->hold.session_bound ? s == NULL || row->hold.ttl_ms != 0 || row->hold.lock_delay_ms != 0
+    if (row->hold.session_bound ? s == NULL || session_is_wait_lease(s) || row->hold.ttl_ms != 0 ||
+                                      row->hold.lock_delay_ms != 0
                                 : !ttl_valid(row->hold.ttl_ms))
         return false;
     return owner_valid(row->hold.owner) && row->hold.note.size <= LOCK_NOTE_BYTES_MAX &&
@@ -224,11 +235,15 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
     flags |= t->level >= LOCK_LEVEL_TREES ? WAITER_F_INSIDE : 0;
     flags |= table_has_identity(t) && row->waiter.n_paths == 1 ? WAITER_F_OF_FILE : 0;
     flags |= table_is_fair(t) ? WAITER_F_ANY | WAITER_F_YIELDS : 0;
+    flags |= t->level >= LOCK_LEVEL_LIVENESS ? WAITER_F_CONFIRM : 0;
     bool is_pool = (row->waiter.flags & WAITER_F_ANY) != 0;
     if (t->level >= LOCK_LEVEL_LEASE_SETS && !is_pool && row->waiter.n_paths > 1 &&
         row->waiter.ttl_ms != 0 && !kind_is_posix(row->waiter.kind))
         flags |= WAITER_F_LEASE_SET;
     if (is_pool && (row->waiter.kind != LOCK_KIND_API || row->waiter.convert_token != 0))
+        return false;
+    if (s != NULL && session_is_wait_lease(s) && row->waiter.ttl_ms == 0 &&
+        row->waiter.convert_token == 0)
         return false;
     return s != NULL && !s->lapsed && row->waiter.seq != 0 &&
            waiter_find(s, row->waiter.seq) == NULL &&

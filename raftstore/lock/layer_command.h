@@ -38,6 +38,16 @@ void pool_show_conflict(struct op *o);
  * Return: false if that hold is on none of the paths. */
 bool pool_find_grant(const struct op *o, uint64_t token, uint32_t *ret_index);
 
+/* wait_lease.c */
+
+/* Run an ACQUIRE or CANCEL that has a wait_id. */
+enum lock_code op_with_ticket(struct op *o);
+enum lock_code op_wait(struct op *o);
+/* Find or open the command's wait lease.  Return: NULL if a limit forbids another waiter. */
+struct session *wait_lease_for_waiter(const struct op *o);
+/* Return the id of the wait lease in which the command's ticket is queued, or 0. */
+uint64_t wait_lease_of_ticket(const struct op *o);
+
 /* hold_commands.c */
 
 enum lock_code op_renew(struct op *o);

@@ -77,6 +77,7 @@ unsigned pool_find_owned(struct path_node *const *locks, unsigned n, struct byte
 /* session.c */
 
 struct session *session_find(const struct lock_table *t, uint64_t id);
+struct session *wait_lease_find(struct lock_table *t, struct bytes wait_id);
 struct session *session_after(const struct lock_table *t, uint64_t id);
 struct session *session_add(struct lock_table *t, const struct session *like, struct bytes host);
 void session_end(struct lock_table *t, struct session *s);

@@ -32,6 +32,10 @@ struct bytes effects_path(struct lock_table *t, const struct path_node *n);
 struct lock_effect *effect_add(struct lock_table *t, enum lock_effect_type type);
 struct lock_effect *
 effect_hold(struct lock_table *t, enum lock_effect_type type, const struct hold *h);
+void effect_wait_ready(struct lock_table *t,
+                       const struct session *s,
+                       uint64_t ticket,
+                       uint64_t cursor);
 struct lock_effect *effect_waiter(struct lock_table *t,
                                   enum lock_effect_type type,
                                   const struct waiter *w,

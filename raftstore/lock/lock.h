@@ -186,19 +186,19 @@ struct lock_command {
     /* BREAK: instead of one hold, break all session holds of this session, and end it. */
     uint64_t target_session;
 
-    /* ACQUIRE of API leases, RELEASE, WAIT: the name of a wait lease (wait_lease.c), or empty.
+    /* ACQUIRE of API leases, CANCEL, WAIT: the name of a wait lease (wait_lease.c), or empty.
      *
      * An ACQUIRE with `wait_ttl_ms` that must wait does so as the waiter `ticket` of this wait
-     * lease, which it opens or renews.  It returns LOCK_WAITING with the wait lease's session id in
-     * `token`, and so does a repetition while the waiter is queued.  A RELEASE, or an ACQUIRE
-     * without `wait_ttl_ms`, first removes the waiter.
+     * lease, which it opens or renews.  It returns LOCK_WAITING, and so does a repetition while the
+     * waiter is queued.  LOCK_F_CONFIRM is implied.  A CANCEL, or an ACQUIRE without `wait_ttl_ms`,
+     * first removes the waiter.  Each must have the waiter's `owner`.
      *
-     * WAIT renews the wait lease, or fails with LOCK_NOT_FOUND.  Its result has the session id, the
-     * TTL, and in `tokens` the tickets of the waiters that have been granted or refused.  The
-     * result's `token` is a cursor: as the `token` of a later WAIT, it acknowledges these tickets. */
+     * WAIT renews the wait lease, or fails with LOCK_NOT_FOUND.  Its result is not cached, and has
+     * in `tokens` the tickets of the waiters that have been granted or refused. */
     struct bytes wait_id;
-    uint64_t ticket; /* Above 0, and chosen by the client. */
-    uint64_t wait_ttl_ms;
+    uint64_t ticket;      /* Above 0, and chosen by the client. */
+    uint64_t wait_ttl_ms; /* The TTL of the wait lease, if the command opens it. */
+    uint64_t cursor;      /* WAIT: that of an earlier result, whose tickets it acknowledges. */
 
     /* Preconditions, from LOCK_LEVEL_PRECONDITIONS on.  Each applies unless it is 0 or empty, and
      * a command that violates one has no effect. */
@@ -243,7 +243,7 @@ enum lock_grant {
 struct lock_result {
     enum lock_code code;
     uint64_t stamp_ns;   /* Cluster time at which the command took effect first. */
-    uint64_t session_id; /* SESSION_OPEN: the new session. */
+    uint64_t session_id; /* SESSION_OPEN: the new session.  WAIT, LOCK_WAITING: the wait lease. */
     /* The hold's fencing token after a grant, RENEW or NOTE. The holds of an ACQUIRE of n paths
      * have token .. token + n - 1, in the order of the paths, except in a lease set, where this is
      * the highest of `tokens`. WRITE: the file's id. */
@@ -252,6 +252,7 @@ struct lock_result {
      * ttl_ms describe the lease that expires first. */
     const uint64_t *tokens;
     unsigned n_tokens;
+    uint64_t cursor; /* WAIT: see lock_command.cursor. */
     uint64_t
         deadline_ns; /* Cluster time at which the lease or session expires; 0 for a session hold. */
     uint64_t ttl_ms; /* TTL of the lease or session. */

@@ -64,7 +64,8 @@ lock_lib = static_library(
     'tree_lock_wait.c',
     'validate.c',
     'view.c',
-    'waiter.c',
+    'wait_lease.c',
+  'waiter.c',
   ),
   include_directories: root_inc,
 )

@@ -49,6 +49,8 @@ struct lock_row {
             uint64_t session_id, deadline_ns, ttl_ms, opened_ns, ack_seq, broken_index;
             bool lapsed;
             struct bytes host, user;
+            struct bytes wait_id; /* Empty unless the session is a wait lease. */
+            uint64_t poller_id;
         } session;
         struct {
             uint64_t session_id, seq;

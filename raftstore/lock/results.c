@@ -57,6 +57,17 @@ void result_keep(struct lock_table *t, struct session *s, uint64_t seq, const st
     digest_kept(t, s, k, true);
 }
 
+/* List a finished waiter of a wait lease.  The entry's sequence number is its cursor, which is unique
+ * in the table, so a cursor from an earlier wait lease of the same name acknowledges nothing. */
+static void keep_ticket(struct lock_table *t, struct session *s, uint64_t ticket)
+{
+    uint64_t cursor = t->next_queue_number++;
+    result_keep(t, s, cursor, &(struct lock_result){.token = ticket});
+    /* The event of a later entry would let the client acknowledge tickets that it has not seen. */
+    if (s->n_kept == 1)
+        effect_wait_ready(t, s, ticket, cursor);
+}
+
 /* Replace a queued request's cached result with its outcome, so that a retry returns the outcome.
  */
 void result_update(struct lock_table *t,
@@ -64,6 +75,11 @@ void result_update(struct lock_table *t,
                    uint64_t seq,
                    const struct lock_result *r)
 {
+    if (session_is_wait_lease(s)) {
+        if (r->code != LOCK_CANCELED && r->code != LOCK_SESSION_ENDED)
+            keep_ticket(t, s, seq);
+        return;
+    }
     struct kept *k = result_find(s, seq);
     if (k == NULL)
         return; /* The client acknowledged the request while it was queued. */

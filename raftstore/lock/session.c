@@ -22,6 +22,12 @@ static int lapsed_order(const struct session *a, const struct session *b)
     return id_order(a, b);
 }
 
+static int wait_id_order(const struct session *a, const struct session *b)
+{
+    return bytes_compare(a->wait_id, b->wait_id);
+}
+
+RB_GENERATE(wait_lease_tree, session, wait_entry, wait_id_order)
 RB_GENERATE(session_tree, session, id_entry, id_order)
 RB_GENERATE(lapsed_tree, session, lapsed_entry, lapsed_order)
 
@@ -32,6 +38,12 @@ struct session *session_find(const struct lock_table *t, uint64_t id)
     while (s != NULL && s->id != id)
         s = id < s->id ? RB_LEFT(s, id_entry) : RB_RIGHT(s, id_entry);
     return s;
+}
+
+struct session *wait_lease_find(struct lock_table *t, struct bytes wait_id)
+{
+    struct session key = {.wait_id = wait_id};
+    return RB_FIND(wait_lease_tree, &t->wait_leases, &key);
 }
 
 struct session *session_after(const struct lock_table *t, uint64_t id)
@@ -45,7 +57,7 @@ struct session *session_after(const struct lock_table *t, uint64_t id)
 /* Add a session to the table. Its id, times, ack_seq and expiry state are copied from `like`. */
 struct session *session_add(struct lock_table *t, const struct session *like, struct bytes host)
 {
-    struct session *s = xcalloc(1, sizeof *s + host.size);
+    struct session *s = xcalloc(1, sizeof *s + host.size + like->wait_id.size);
     s->id = like->id;
     s->deadline_ns = like->deadline_ns;
     s->ttl_ms = like->ttl_ms;
@@ -57,6 +69,12 @@ struct session *session_add(struct lock_table *t, const struct session *like, st
     s->host_size = (uint8_t)host.size;
     if (host.size > 0)
         memcpy(s->host, host.data, host.size);
+    if (session_is_wait_lease(like)) {
+        memcpy(s->host + host.size, like->wait_id.data, like->wait_id.size);
+        s->wait_id = bytes_of(s->host + host.size, like->wait_id.size);
+        s->poller_id = like->poller_id;
+        RB_INSERT(wait_lease_tree, &t->wait_leases, s);
+    }
     TAILQ_INIT(&s->waiters);
     RB_INIT(&s->waiters_by_seq);
     const struct session *twin = RB_INSERT(session_tree, &t->sessions, s);
@@ -87,6 +105,10 @@ static void session_remove(struct lock_table *t, struct session *s)
         t->n_lapsed--;
     } else {
         heap_remove(t, HEAP_SESSION, s);
+    }
+    if (session_is_wait_lease(s)) {
+        effect_wait_ready(t, s, 0, 0);
+        RB_REMOVE(wait_lease_tree, &t->wait_leases, s);
     }
     RB_REMOVE(session_tree, &t->sessions, s);
     t->n_sessions--;

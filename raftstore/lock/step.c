@@ -202,6 +202,8 @@ static enum lock_code run(struct op *o)
     if (o->c->op != LOCK_OP_ACQUIRE && lapsed_evict(o->t, o->c))
         return resolve_and_run(o);
     o->t->payer = account_of_command(o);
+    if (o->c->wait_id.size > 0)
+        return op_with_ticket(o);
     switch (o->c->op) {
     case LOCK_OP_ACQUIRE:
         return command_is_pool(o->c) ? op_acquire_any(o) : op_acquire(o);
@@ -320,6 +322,7 @@ static void repeat(struct op *o, const struct kept *k)
     *o->r = (struct lock_result){
         .code = k->code,
         .stamp_ns = k->stamp_ns,
+        .session_id = k->code == LOCK_WAITING ? wait_lease_of_ticket(o) : 0,
         .token = k->token,
         .tokens = is_set_grant ? o->t->set_tokens : NULL,
         .n_tokens = is_set_grant ? o->c->n_paths : 0,
@@ -399,8 +402,10 @@ static void dispatch(struct op *o, enum lock_code resolved)
         return;
     }
     o->s = session_find(o->t, c->session_id);
-    if (o->s == NULL)
+    if (o->s == NULL || session_is_wait_lease(o->s))
         o->r->code = LOCK_NO_SESSION;
+    else if (c->op == LOCK_OP_WAIT && o->t->level >= LOCK_LEVEL_LIVENESS)
+        o->r->code = op_wait(o);
     else if (c->op == LOCK_OP_SESSION_KEEPALIVE)
         o->r->code = op_session_keepalive(o);
     else if (c->op == LOCK_OP_SESSION_CLOSE)

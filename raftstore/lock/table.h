@@ -83,6 +83,8 @@ static inline uint64_t session_count(uint64_t session_id)
 #define WAITER_F_YIELDS UINT32_C(0x01000000)
 /* The request is a lease set (lease_set.c). */
 #define WAITER_F_LEASE_SET UINT32_C(0x00800000)
+/* A grant lasts only until the deadline of the waiter's session (LOCK_F_CONFIRM). */
+#define WAITER_F_CONFIRM UINT32_C(0x00400000)
 
 /* Path and id of the hidden directory that stores the locks of unlinked files. */
 #define LOCK_REMOVED_PATH         "/removed"
@@ -384,6 +386,9 @@ struct session {
     RB_ENTRY(session) id_entry;
     /* Link in the tree of expired but resumable sessions, ordered by (deadline, id). */
     RB_ENTRY(session) lapsed_entry;
+    RB_ENTRY(session) wait_entry; /* Link in the tree of wait leases. */
+    struct bytes wait_id;         /* Name of a wait lease, stored after `host`; otherwise empty. */
+    uint64_t poller_id;           /* The session that receives a wait lease's events, or 0. */
     uint64_t id;
     uint64_t deadline_ns;
     uint64_t ttl_ms;
@@ -414,6 +419,7 @@ struct session {
 
 RB_HEAD(session_tree, session);
 RB_HEAD(lapsed_tree, session);
+RB_HEAD(wait_lease_tree, session);
 
 /* A thread of a client, as a vertex of the wait-for graph.  It exists while it holds or waits. */
 struct agent {
@@ -438,6 +444,7 @@ RB_PROTOTYPE(account_tree, account, entry, account_order)
 RB_PROTOTYPE(directory_tree, directory, entry, directories_order)
 RB_PROTOTYPE(session_tree, session, id_entry, id_order)
 RB_PROTOTYPE(lapsed_tree, session, lapsed_entry, lapsed_order)
+RB_PROTOTYPE(wait_lease_tree, session, wait_entry, wait_id_order)
 RB_PROTOTYPE(waiter_tree, waiter, seq_entry, seq_order)
 RB_PROTOTYPE(agent_tree, agent, entry, agents_order)
 
@@ -473,6 +480,7 @@ struct lock_table {
     struct path_node *root;
     struct session_tree sessions;
     struct lapsed_tree lapsed;
+    struct wait_lease_tree wait_leases;
     struct waiter_list waiters;
     struct agent_tree agents;
     struct account_tree accounts;
@@ -541,7 +549,7 @@ struct lock_table {
     struct account *payer;
     SLIST_HEAD(, account) idle_accounts;
     struct lock_exceeded exceeded;
-    uint64_t set_tokens[LOCK_PATHS_MAX]; /* Storage for lock_result.tokens. */
+    uint64_t set_tokens[LOCK_TICKETS_MAX]; /* Storage for lock_result.tokens. */
     /* Storage for lock_effect.text of a break. */
     char broken_by[LOCK_OWNER_BYTES_MAX + sizeof " via " + LOCK_HOST_BYTES_MAX];
     struct lock_effect *effects;
@@ -627,6 +635,11 @@ static inline bool table_is_fair(const struct lock_table *t)
 static inline bool table_hides_lapsed(const struct lock_table *t)
 {
     return t->level >= LOCK_LEVEL_LIVENESS;
+}
+
+static inline bool session_is_wait_lease(const struct session *s)
+{
+    return s->wait_id.size > 0;
 }
 
 static inline bool command_is_pool(const struct lock_command *c)

@@ -91,6 +91,7 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .wait_id = pack_bytes(command->wait_id),
         .ticket = command->ticket,
         .wait_ttl_ms = command->wait_ttl_ms,
+        .cursor = command->cursor,
     };
     for (size_t i = 0; i < command->n_paths; i++)
         ret->paths[i] = pack_bytes(command->paths[i]);

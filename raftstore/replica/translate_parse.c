@@ -15,10 +15,7 @@ enum { WIRE_VARINT = 0, WIRE_BYTES = 2 };
 /* Type of the struct lock_command member that a protobuf field maps to. */
 enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PATH };
 
-#define MEMBER(type, member)                                                                       \
-    {                                                                                              \
-        MEMBER_##type, offsetof(struct lock_command, member)                                       \
-    }
+#define MEMBER(type, member) {MEMBER_##type, offsetof(struct lock_command, member)}
 
 static const struct command_member {
     uint8_t type;
@@ -63,6 +60,7 @@ static const struct command_member {
     [38] = MEMBER(BYTES, wait_id),
     [39] = MEMBER(U64, ticket),
     [40] = MEMBER(U64, wait_ttl_ms),
+    [41] = MEMBER(U64, cursor),
     [49] = MEMBER(U64, target_session),
     [50] = MEMBER(U64, session_number),
     [51] = MEMBER(U64, after_seq),

@@ -10,8 +10,8 @@
 /* Maximum encoded size of a protobuf varint field, including its tag. */
 #define NUMBER_BYTES_MAX 11u
 #define HEAD_BYTES_MAX   (2u * NUMBER_BYTES_MAX) /* Frame id, plus tag and length of the Result. */
-/* Maximum encoded size of a Result, excluding the contents of its byte fields. */
-#define RESULT_BYTES_MAX ((18u + LOCK_PATHS_MAX) * NUMBER_BYTES_MAX)
+/* Maximum encoded size of a Result, excluding the contents of its byte fields and its tokens. */
+#define RESULT_BYTES_MAX (20u * NUMBER_BYTES_MAX)
 
 static uint8_t *put_number(uint8_t *p, unsigned field, uint64_t value)
 {
@@ -38,7 +38,7 @@ static uint8_t *put_bytes(uint8_t *p, unsigned field, struct bytes b)
 /* Write lock_result.tokens as a packed repeated field. */
 static uint8_t *put_tokens(uint8_t *p, unsigned field, const struct lock_result *r)
 {
-    uint8_t packed[LOCK_PATHS_MAX * NUMBER_BYTES_MAX], *end = packed;
+    uint8_t packed[LOCK_TICKETS_MAX * NUMBER_BYTES_MAX], *end = packed;
     if (r->n_tokens == 0)
         return p;
     for (unsigned i = 0; i < r->n_tokens; i++)
@@ -65,7 +65,8 @@ static uint8_t *put_result(uint8_t *p, const struct lock_result *r, uint64_t ind
     p = put_number(p, 15, r->exceeded.limit);
     p = put_bytes(p, 16, r->exceeded.user);
     p = put_number(p, 17, r->grant);
-    return put_tokens(p, 18, r);
+    p = put_tokens(p, 18, r);
+    return put_number(p, 19, r->cursor);
 }
 
 void translate_result(const struct lock_result *result,
@@ -75,7 +76,8 @@ void translate_result(const struct lock_result *result,
 {
     size_t mark = frame_begin(out);
     uint8_t *p = buf_reserve(out, HEAD_BYTES_MAX + RESULT_BYTES_MAX + result->holder.size +
-                                      result->holder_path.size + result->exceeded.user.size);
+                                      result->holder_path.size + result->exceeded.user.size +
+                                      (size_t)result->n_tokens * NUMBER_BYTES_MAX);
     /* The Result is encoded here and moved next to the header once its size is known. */
     uint8_t *body = p + HEAD_BYTES_MAX;
     size_t size = (size_t)(put_result(body, result, index) - body);

@@ -175,6 +175,7 @@ int snapshot_version(uint32_t level)
            : level < LOCK_LEVEL_FAIRNESS      ? 6
            : level < LOCK_LEVEL_NAMES         ? 7
            : level < LOCK_LEVEL_PRECONDITIONS ? 8
+           : level < LOCK_LEVEL_LIVENESS      ? 9
                                               : SNAPSHOT_FORMAT_VERSION;
 }
 
@@ -233,6 +234,10 @@ static void row_session(struct snapshot_cursor *c, struct lock_row *r)
     if (c->version >= 9) {
         u64(c, "broken_index", &r->session.broken_index);
         bytes(c, "user", &r->session.user);
+    }
+    if (c->version >= 10) {
+        bytes(c, "wait_id", &r->session.wait_id);
+        u64(c, "poller_id", &r->session.poller_id);
     }
 }
 

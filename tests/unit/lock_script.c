@@ -35,6 +35,7 @@ static const struct {
     {"term", LOCK_OP_TERM_START},     {"node", LOCK_OP_NODE_INFO},
     {"epoch", LOCK_OP_EPOCH},         {"level", LOCK_OP_LEVEL},
     {"write", LOCK_OP_WRITE},         {"remove", LOCK_OP_REMOVE},
+    {"wait", LOCK_OP_WAIT},
 };
 
 static const struct {
@@ -50,7 +51,7 @@ static const struct {
     {"removed", LOCK_F_REMOVED},     {"create", LOCK_F_CREATE},
     {"same_time", LOCK_F_SAME_TIME}, {"any", LOCK_F_ANY},
     {"unlocked", LOCK_F_UNLOCKED},   {"unlock", LOCK_F_UNLOCK},
-    {"touch", LOCK_F_TOUCH},
+    {"touch", LOCK_F_TOUCH},         {"confirm", LOCK_F_CONFIRM},
 };
 
 static const char *const kinds[] = {"api",   "excl",  "mkdir", "symlink",
@@ -62,7 +63,7 @@ static const char *const resources[] = {"holds", "persession", "files",
 static const char *const effects[] = {"?",         "granted",    "queued",  "refused", "renewed",
                                       "converted", "ended",      "noted",   "renamed", "wanted",
                                       "mkdir",     "rmdir",      "setattr", "lapsed",  "s-ended",
-                                      "resumed",   "delay-over", "file",    "removed"};
+                                      "resumed",   "delay-over", "file",    "removed", "ready"};
 
 static uint64_t number(const char *s)
 {
@@ -113,6 +114,9 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
     } numbers[] = {
         {"ttl", &c->ttl_ms},
         {"wait", &c->wait_ms},
+        {"wait_ttl", &c->wait_ttl_ms},
+        {"ticket", &c->ticket},
+        {"cursor", &c->cursor},
         {"token", &c->token},
         {"delay", &c->lock_delay_ms},
         {"agent", &c->agent},
@@ -154,6 +158,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         c->note = bytes_str(value);
     else if (strcmp(name, "held_by") == 0)
         c->held_by = bytes_str(value);
+    else if (strcmp(name, "wait_id") == 0)
+        c->wait_id = bytes_str(value);
     else if (strcmp(name, "as") == 0)
         set_credentials(c, (uint8_t)number(value));
     else if (strcmp(name, "needs") == 0)
@@ -268,6 +274,11 @@ static void put_result(struct buf *b, const struct lock_result *r)
         buf_printf(b, " %s=%" PRIu64, resources[r->exceeded.resource], r->exceeded.limit);
         put_bytes(b, " user=", r->exceeded.user);
     }
+    if (r->cursor != 0) {
+        for (unsigned i = 0; i < r->n_tokens; i++)
+            buf_printf(b, " ticket=%" PRIu64, r->tokens[i]);
+        buf_printf(b, " cursor=%" PRIu64, r->cursor);
+    }
     if (r->repeated)
         buf_printf(b, " again@%" PRIu64, r->stamp_ns / MS);
 }
@@ -275,6 +286,11 @@ static void put_result(struct buf *b, const struct lock_result *r)
 static void put_effect(struct buf *b, const struct lock_effect *e)
 {
     buf_printf(b, "%s", effects[e->type]);
+    if (e->type == LOCK_EFFECT_WAIT_READY) {
+        buf_printf(b, " s%" PRIu64 " ticket=%" PRIu64 " cursor=%" PRIu64, e->session_id, e->token,
+                   e->seq);
+        return;
+    }
     if (e->path.size == 0 && e->owner.size == 0 && e->session_id != 0 &&
         e->type != LOCK_EFFECT_SETATTR) {
         buf_printf(b, " s%" PRIu64, e->session_id);

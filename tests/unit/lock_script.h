@@ -15,6 +15,8 @@
  *
  * Pools and quotas: any | subject= | files= bytes= (limits).
  *
+ * Wait leases: wait_id= | ticket= | wait_ttl= | cursor= | confirm.
+ *
  * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |
  * entry2= | unlocked | unlock | touch | as= (credentials with this uid and gid) | needs=.
  * The nth command of a script has log index n.

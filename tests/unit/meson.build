@@ -269,7 +269,7 @@ foreach name : [
   'registry',
   'semaphore',
   'session',
-  'sets',
+  'sets', 'wait_lease',
   'threads',
   'trees',
   'views',

@@ -32,7 +32,7 @@ static void test_everything_has_a_level(void **state)
                               LOCK_F_REMOVED, LOCK_F_CREATE,   LOCK_F_SAME_TIME};
     for (unsigned i = 0; i < sizeof flags / sizeof flags[0]; i++)
         assert_int_not_equal(level_of_flag((unsigned)__builtin_ctz(flags[i])), LEVEL_UNKNOWN);
-    for (uint32_t effect = LOCK_EFFECT_GRANTED; effect <= LOCK_EFFECT_REMOVED; effect++)
+    for (uint32_t effect = LOCK_EFFECT_GRANTED; effect <= LOCK_EFFECT_WAIT_READY; effect++)
         assert_int_not_equal(level_of_effect(effect), LEVEL_UNKNOWN);
     for (uint32_t level = 0; level <= LEVEL_NEWEST; level++)
         assert_true(level_clients_min(level) <= level);
