@@ -105,7 +105,7 @@ void change_revoke(struct client *c, struct command *k, int status)
     k->op = LOCK_OP_CANCEL;
     k->level = 0;
     k->known_index = 0;
-    k->names_bytes = 0;
+    k->names_bytes = k->confirm_bytes = 0;
     k->body_bytes = sizeof no_op;
     memcpy(k->body, no_op, sizeof no_op);
     client_record_command(c, k);

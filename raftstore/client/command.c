@@ -89,7 +89,7 @@ bool command_makes_hold(const struct command *k)
 static enum client_class class_of(const Hf__Command *command, bool waits)
 {
     if (command->op == LOCK_OP_RELEASE || command->op == LOCK_OP_RENEW ||
-        command->op == LOCK_OP_CANCEL)
+        command->op == LOCK_OP_CANCEL || command->op == LOCK_OP_WAIT)
         return CLIENT_UPKEEP;
     return waits ? CLIENT_WAIT : CLIENT_WRITE;
 }
@@ -100,6 +100,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
     Hf__Command bare = *command, names = HF__COMMAND__INIT;
     bare.session_id = bare.seq = bare.ack_seq = 0;
     bare.user.len = bare.program.len = 0;
+    bare.flags &= ~LOCK_F_CONFIRM;
     names.user = command->user;
     names.program = command->program;
     c->packed.size = 0;
@@ -107,6 +108,12 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
     size_t bare_size = c->packed.size;
     if (names.user.len + names.program.len > 0)
         pack_add(&c->packed, &names.base);
+    size_t named_size = c->packed.size;
+    if (command->flags != bare.flags) { /* The last occurrence of a field counts. */
+        Hf__Command confirm = HF__COMMAND__INIT;
+        confirm.flags = command->flags;
+        pack_add(&c->packed, &confirm.base);
+    }
     size_t size = c->packed.size;
     if (size + client_trace_packed(trace).size + FRAME_EXTRA_BYTES > FRAME_CLIENT_BYTES_MAX)
         return NULL;
@@ -132,6 +139,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         .client = c,
         .body_bytes = size,
         .names_bytes = size - bare_size,
+        .confirm_bytes = size - named_size,
     };
     memcpy(k->body, c->packed.data, size);
     change_init(c, k, command);

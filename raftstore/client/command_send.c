@@ -29,13 +29,16 @@ uint64_t commands_ack_seq(const struct client *c)
     return (first != NULL ? first->seq : c->session.seq_next) - 1;
 }
 
-/* Return the packed command to send to a node.  The user and program names are left out if the
- * cluster or the mount's proxy would reject them as unknown fields. */
+/* Return the packed command to send to a node.  The user and program names and LOCK_F_CONFIRM are
+ * left out if the cluster or the mount's proxy would reject them as unknown. */
 static struct bytes body_for(const struct client_peer *p, const struct command *k)
 {
     bool proxied = p->client->has_relay && !p->direct;
-    bool named = p->level >= LOCK_LEVEL_NAMES && (!proxied || p->proxy_level >= LOCK_LEVEL_NAMES);
-    return bytes_of(k->body, k->body_bytes - (named ? 0 : k->names_bytes));
+    uint32_t level = proxied && p->proxy_level < p->level ? p->proxy_level : p->level;
+    size_t omitted = level < LOCK_LEVEL_NAMES      ? k->names_bytes
+                     : level < LOCK_LEVEL_LIVENESS ? k->confirm_bytes
+                                                   : 0;
+    return bytes_of(k->body, k->body_bytes - omitted);
 }
 
 void command_send(struct client *c, struct command *k, uint64_t now)
@@ -78,7 +81,7 @@ void commands_start(struct client *c, struct command *k, uint64_t now)
     k->seq = session_take_seq(c);
     command_assign(c, k);
     commands_park_old(c);
-    if (k->waits)
+    if (k->waits || k->op == LOCK_OP_WAIT)
         watch_want_session(c);
     command_send(c, k, now);
     client_record_command(c, k);

@@ -321,10 +321,11 @@ struct command {
     /* Not sent, because the cluster's feature level (wire/level.h) is too low for this command. */
     bool too_new;
     uint32_t level; /* Feature level that the cluster needs for this command. */
-    /* Size of the user and program names at the end of `body`. They are optional, so they do not
-     * count toward `level`. */
+    /* Size of the user and program names and LOCK_F_CONFIRM at the end of `body`. They are
+     * optional, so they do not count toward `level`. */
     size_t names_bytes;
-    bool is_change; /* The command is kept in order and can be revoked (change.c). */
+    size_t confirm_bytes; /* The last of those bytes, which add LOCK_F_CONFIRM. */
+    bool is_change;       /* The command is kept in order and can be revoked (change.c). */
     bool
         is_early; /* The cluster rejected the last attempt, because an earlier change is missing. */
     /* The change was revoked, and its caller gets this negative errno whatever the response. */

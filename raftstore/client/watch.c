@@ -337,7 +337,8 @@ void watch_on_events(struct client *c, const Hf__Events *events)
         if (ours)
             commands_on_event(c, e);
         if (c->config.on_event != NULL &&
-            ((w->events_wanted && ours) || set_covers(w->wanted, pack_bytes(e->path)) ||
+            (((w->events_wanted || e->type == LOCK_EFFECT_WAIT_READY) && ours) ||
+             set_covers(w->wanted, pack_bytes(e->path)) ||
              set_covers(w->wanted, pack_bytes(e->path2))))
             c->config.on_event(c->config.arg, e);
         if (ours && e->type == LOCK_EFFECT_SESSION_ENDED)

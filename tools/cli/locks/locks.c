@@ -9,8 +9,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#define TTL_MS_DEFAULT 30000
-#define PAGE           1000
+#define TTL_MS_DEFAULT      30000
+#define WAIT_SESSION_MS_MIN 2000
+#define PAGE                1000
 
 /* ---- acquire, renew, release, break ---------------------------------------------------------- */
 
@@ -19,6 +20,13 @@
 static bool too_late(const struct cli_result *r)
 {
     return r->status == 0 && r->code == LOCK_OK && r->remaining_ms == 0;
+}
+
+/* Return true if a grant from the queue is shorter than requested.  Acquiring again confirms it. */
+static bool needs_confirmation(const Hf__Command *command, const struct cli_result *r)
+{
+    return (command->flags & LOCK_F_CONFIRM) != 0 && r->status == 0 && r->code == LOCK_OK &&
+           r->ttl_ms != 0 && r->ttl_ms < command->ttl_ms;
 }
 
 static bool should_retry(const struct cli_result *r, unsigned n_attempts)
@@ -39,10 +47,12 @@ static void send_with_retry(struct cli *cli, Hf__Command *command, struct cli_re
         command->wait_ms = cli_wait_request_ms();
         cli_command(cli, command, ret_result);
         ret_result->in_doubt = may_have_run && ret_result->status != 0;
-        if (!may_retry || !should_retry(ret_result, n))
+        bool confirms = needs_confirmation(command, ret_result);
+        if (!confirms && (!may_retry || !should_retry(ret_result, n)))
             return;
         may_have_run |= ret_result->status == 0;
-        cli_sleep(cli, CLI_RETRY_MS);
+        if (!confirms)
+            cli_sleep(cli, CLI_RETRY_MS);
         cli_restart_timeout(cli);
     }
 }
@@ -152,6 +162,11 @@ int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char 
     cli_set_names(&command, cli_calling_program(program));
     if (opt->note != NULL)
         command.note = pack_binary(bytes_str(opt->note));
+    if (opt->wait_ms != 0) {
+        command.flags |= LOCK_F_CONFIRM;
+        /* The session bounds how long this process can delay others if it dies while it waits. */
+        cli->session_ttl_ms = MIN(MAX(command.ttl_ms, WAIT_SESSION_MS_MIN), CLI_SESSION_TTL_MS);
+    }
     cli_wait_begin(opt->wait_ms);
     int code = run_command(cli, "acquire", words[0], &command, &r, &path);
     if (code == EXIT_DONE && !too_late(&r)) {

@@ -5,8 +5,8 @@
  *                  tried in turn and then awaited with one request each; extra grants are released.
  *
  * A queued request and a session-bound hold disappear with the session, but a lease does not.  A
- * lease therefore starts with the session's TTL regardless of --at-least, so that a killed waiter
- * cannot block the lock for longer than that. */
+ * lease therefore starts with the session's TTL regardless of --at-least, or after a wait with the
+ * rest of it.  run_hold_begin() confirms the grant by renewing it. */
 #include "raftstore/client/session_retry.h"
 #include "tools/cli/run/run.h"
 
@@ -92,6 +92,7 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     command.op = LOCK_OP_ACQUIRE;
     /* Without a mount the caller cannot create directories, so the cluster creates them. */
     command.flags = (is_pool ? LOCK_F_ANY : 0) | (r->by_name ? LOCK_F_PARENTS : 0);
+    command.flags |= run_uses_leases(r) && wait_ms != 0 ? LOCK_F_CONFIRM : 0;
     command.token = r->related_token;
     command.paths = paths;
     command.n_paths = n;
