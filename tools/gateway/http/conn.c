@@ -30,17 +30,26 @@ void conns_init(
         TAILQ_INIT(&cs->by_phase[i]);
 }
 
-/* Enable TCP timeouts that detect a dead peer, or one that stops reading, within a minute. */
-static void set_keepalive(int fd)
+#define SILENCE_S        60
+#define WAITER_SILENCE_S 10
+
+/* Enable TCP timeouts that detect a dead peer, or one that stops reading, within `timeout_s`. */
+static void set_keepalive(int fd, int timeout_s)
 {
-    int on = 1, idle_s = 30, interval_s = 10, count = 3;
-    unsigned user_ms = 60000;
+    int on = 1, idle_s = timeout_s / 2, interval_s = timeout_s / 10, count = 5;
+    unsigned user_ms = (unsigned)timeout_s * 1000;
     if (setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) < 0)
         return; /* Not a TCP socket. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof count);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &user_ms, sizeof user_ms);
+}
+
+void conn_set_waiting(struct conn *c)
+{
+    c->is_waiter = true;
+    set_keepalive(c->fd, WAITER_SILENCE_S);
 }
 
 /* Return true if the socket has unread data. */
@@ -105,7 +114,7 @@ struct conn *conn_open(struct conns *cs, struct MHD_Connection *mhd)
     TAILQ_INSERT_TAIL(&cs->by_phase[PHASE_FRESH], c, link);
     cs->n++;
     cs->metrics->connections = cs->n;
-    set_keepalive(c->fd);
+    set_keepalive(c->fd, SILENCE_S);
     record_peer(c);
     return c;
 }
@@ -302,6 +311,9 @@ static void clear_park_pending(struct conn *c)
 
 void conn_resume(struct conn *c)
 {
+    if (c->is_waiter)
+        set_keepalive(c->fd, SILENCE_S);
+    c->is_waiter = false;
     assert(c->suspended);
     c->suspended = false;
     c->conns->n_busy += is_busy(c);

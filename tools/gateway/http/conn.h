@@ -11,6 +11,10 @@ struct conn;
 void conn_suspend(struct conn *c);
 void conn_resume(struct conn *c);
 
+/* Until conn_resume(), drop the connection if the client's host is silent for ten seconds, because
+ * a dead waiter would be granted a whole lease. */
+void conn_set_waiting(struct conn *c);
+
 /* Return the peer address used for rate limiting.  Valid while the connection is open. */
 struct bytes conn_peer(const struct conn *c);
 

@@ -34,6 +34,7 @@ struct conn {
     bool idle_parked; /* Suspended in libmicrohttpd between requests; see conns_ran(). */
     bool answered;    /* Has just sent a response and can be suspended until its next request. */
     bool shut;
+    bool is_waiter; /* See conn_set_waiting(). */
     /* The connection's timeout was already skipped once, because its socket had unread data. */
     bool spared;
 };
