@@ -80,6 +80,7 @@ holdfast_gateway = executable(
     'api/health.c',
     'api/event_stream.c',
     'api/ui_handler.c',
+  'api/wait.c',
   ),
   gateway_call_files,
   gateway_core_files,

@@ -4,6 +4,7 @@
  *
  *     SENT --granted--> 200; if the lease may already have expired: undo, 503
  *       |  --conflict--> 409 (conflict.c)
+ *       |  --queued in a wait lease--> 409 (wait.c)
  *       |  --wait timed out--> QUERYING the holder --> 409
  *       |  --session lost--> SENT again with the remaining wait
  *       |  --already held with another limit--> SENT as a renewal (acquire_begin() only)
@@ -34,6 +35,7 @@
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/http/auth.h"
+#include "tools/gateway/http/conn.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -51,9 +53,8 @@ struct acquire {
     uint64_t handle;           /* Identifies the command for client_cancel(). */
     /* CLOCK_BOOTTIME time at which waiting for the lock ends; 0 if the request does not wait. */
     uint64_t wait_end_ns;
-    struct buf owner, note;
-    /* Parameters of the requested hold.  params.note points into the `note` buffer of this
-     * struct. */
+    struct buf owner, note, wait_id;
+    /* Parameters of the requested hold.  Its strings point into the buffers above. */
     struct acquire_params params;
     /* Sends the Terraform or FleetLock error response; NULL for the standard API response. */
     acquire_error_cb refuse;
@@ -88,6 +89,7 @@ static void acquire_free(struct acquire *a)
         buf_deinit(&a->paths[i]);
     buf_deinit(&a->owner);
     buf_deinit(&a->note);
+    buf_deinit(&a->wait_id);
     free(a);
 }
 
@@ -214,6 +216,9 @@ int acquire_send(const struct http_request *request,
     c.kind = LOCK_KIND_API;
     c.ttl_ms = params->ttl_ms;
     c.wait_ms = wait_ms;
+    c.wait_id = pack_binary(params->wait_id);
+    c.ticket = params->ticket;
+    c.wait_ttl_ms = params->wait_ttl_ms;
     c.lock_delay_ms = params->lock_delay_ms;
     c.uid = gw->uid;
     c.gid = gw->gid;
@@ -259,7 +264,8 @@ static int send_command(struct acquire *a)
 
 struct acquire_params acquire_params_of(const struct request_body *f, struct bytes note)
 {
-    return (struct acquire_params){f->ttl_ms, f->lock_delay_ms, f->mode, f->limit, note};
+    return (struct acquire_params){f->ttl_ms, f->lock_delay_ms, f->mode,   f->limit,
+                                   note,      f->wait_id,       f->ticket, f->wait_ttl_ms};
 }
 
 static bool names_tree(const struct request_body *f)
@@ -282,7 +288,7 @@ bool acquire_check(struct http_request *request, const struct request_body *f)
             request, &PROBLEM_STOPPING,
             "cannot wait because the gateway is shutting down: retry on another gateway");
     else
-        return true;
+        return wait_check(request, f);
     return false;
 }
 
@@ -303,7 +309,10 @@ bool acquire_authorize_list(struct http_request *request, const struct request_b
 static void fail(struct acquire *a, int status)
 {
     struct http_request *request = detach_request(a);
-    if (a->is_pool && a->n_paths > 1 && (status == -EOPNOTSUPP || status == -EMSGSIZE))
+    if (a->wait_id.size > 0 && status == -EOPNOTSUPP)
+        wait_respond_unsupported(request);
+    else if (a->is_pool && a->n_paths > 1 && a->wait_id.size == 0 &&
+             (status == -EOPNOTSUPP || status == -EMSGSIZE))
         acquire_any_fallback(request, a->paths, a->n_paths, buf_bytes(&a->owner), &a->params,
                              a->wait_end_ns);
     else
@@ -332,6 +341,9 @@ static struct acquire *acquire_new(struct http_request *request,
     buf_set(&a->note, params->note);
     a->params = *params;
     a->params.note = buf_bytes(&a->note);
+    if (params->wait_id.size > 0)
+        owner_make(request_subject(request), params->wait_id, &a->wait_id);
+    a->params.wait_id = buf_bytes(&a->wait_id);
     owner_make(request_subject(request), owner_id, &a->owner);
     TAILQ_INSERT_TAIL(&gw->acquires, a, link);
     gw->metrics->waiting += a->wait_end_ns != 0;
@@ -348,6 +360,8 @@ static void start(struct acquire *a)
     }
     a->request->op = a;
     a->request->on_gone = on_gone;
+    if (a->wait_end_ns != 0)
+        conn_set_waiting(a->request->conn);
 }
 
 void acquire_begin(struct http_request *request,
@@ -641,6 +655,10 @@ static void on_result(void *arg, const struct client_result *r)
         fail(a, r->status);
     } else if (r->result->code == LOCK_OK) {
         respond_granted(a, r);
+    } else if (r->result->code == LOCK_WAITING) {
+        wait_respond_queued(detach_request(a), r->result->session_id);
+    } else if (r->result->code == LOCK_INVALID && a->wait_id.size > 0) {
+        wait_respond_invalid(detach_request(a));
     } else if (r->result->code == LOCK_CONFLICT && r->result->holder.len > 0 && a->refuse == NULL &&
                !a->is_set) {
         const struct conflict conflict = {

@@ -4,12 +4,14 @@
 #define HOLDFAST_TOOLS_GATEWAY_API_ACQUIRE_H
 
 #include "tools/gateway/api/request_body.h"
+#include "tools/gateway/api/wait.h"
 #include "tools/gateway/core/gateway.h"
 
 /* Mask of the optional JSON body members of POST /locks/acquire, acquire-any and acquire-all. */
 #define ACQUIRE_FIELDS                                                                             \
     (FIELD_BIT(FIELD_MODE) | FIELD_BIT(FIELD_WAIT) | FIELD_BIT(FIELD_LIMIT) |                      \
-     FIELD_BIT(FIELD_LOCK_DELAY) | FIELD_BIT(FIELD_NOTE))
+     FIELD_BIT(FIELD_LOCK_DELAY) | FIELD_BIT(FIELD_NOTE) | WAIT_TICKET_FIELDS |                    \
+     FIELD_BIT(FIELD_WAIT_TTL))
 
 /* Mask of the required members of acquire-any and acquire-all. */
 #define ACQUIRE_LIST_FIELDS                                                                        \
@@ -21,6 +23,9 @@ struct acquire_params {
     uint32_t mode, limit;
     /* Free text to store with the hold.  Not copied: its buffer must outlive this struct. */
     struct bytes note;
+    /* The wait lease in which to wait, or empty.  Not copied either. */
+    struct bytes wait_id;
+    uint64_t ticket, wait_ttl_ms;
 };
 
 /* Build the hold parameters from a request body.  `note` is the body's note or a copy of it. */

@@ -9,6 +9,7 @@ void handle_acquire_any(struct http_request *request);
 void handle_acquire_all(struct http_request *request);
 void handle_release(struct http_request *request);
 void handle_renew(struct http_request *request);
+void handle_wait(struct http_request *request);
 void handle_break(struct http_request *request);
 void handle_pre_reboot(struct http_request *request);
 void handle_steady_state(struct http_request *request);

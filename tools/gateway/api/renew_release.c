@@ -4,6 +4,7 @@
  *     release without a token:      find the token in the grant cache or by querying the
  *                                   owner's holds, then RELEASE
  *     release with a token:         RELEASE, if the token is this owner's
+ *     release with a ticket:        CANCEL the waiter, then one of the above
  *     renew:                        RENEW the owner's hold, or the token if it is this owner's
  *     renew with a note:            the same, after a NOTE if the RENEW cannot carry it
  *     no such hold:                 query all holds to choose 404 or 409, or 403 if another
@@ -20,6 +21,7 @@
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/api/request_body.h"
+#include "tools/gateway/api/wait.h"
 #include "tools/gateway/codec/json_write.h"
 #include "tools/gateway/codec/owner_id.h"
 #include "tools/gateway/http/auth.h"
@@ -290,24 +292,60 @@ static void on_result(void *arg, const struct client_result *r)
     hold_op_free(x);
 }
 
+/* Attach `x` to its request, or fail the request and free `x` if sending failed with `rv`. */
+static void await_result(struct hold_op *x, int rv)
+{
+    if (rv < 0) {
+        problem_respond_errno(x->request, rv);
+        hold_op_free(x);
+        return;
+    }
+    x->request->op = x;
+    x->request->on_gone = on_gone;
+}
+
 /* Send the release or renew command.  For a release without a fencing token, look up the token
  * first.  Takes ownership of `x`. */
 static void begin(struct hold_op *x)
 {
-    struct http_request *request = x->request;
     uint64_t granted = grant_cache_take(&x->gw->grants, buf_bytes(&x->path), buf_bytes(&x->owner));
     if (!x->renew && x->token == 0) {
         x->token = granted;
         x->token_cached = granted != 0;
     }
-    int rv = x->renew || x->token != 0 ? send_command(x) : find_token(x);
-    if (rv < 0) {
-        problem_respond_errno(request, rv);
-        hold_op_free(x);
+    await_result(x, x->renew || x->token != 0 ? send_command(x) : find_token(x));
+}
+
+static void on_left_queue(void *arg, const struct client_result *r)
+{
+    struct hold_op *x = arg;
+    if (is_gone(x))
+        return;
+    /* A cluster without wait leases has no such waiter. */
+    if (r->status == -EOPNOTSUPP || (r->status == 0 && r->result->code == LOCK_OK)) {
+        begin(x);
         return;
     }
-    request->op = x;
-    request->on_gone = on_gone;
+    if (r->status == 0 && r->result->code == LOCK_INVALID)
+        wait_respond_invalid(x->request);
+    else
+        problem_respond_errno(x->request, r->status < 0 ? r->status : -ETIMEDOUT);
+    hold_op_free(x);
+}
+
+/* Remove the request's waiter, and then release what it was granted.  Takes ownership of `x`. */
+static void leave_queue(struct hold_op *x, const struct request_body *f)
+{
+    struct buf wait_id = BUF_INIT;
+    owner_make(request_subject(x->request), f->wait_id, &wait_id);
+    Hf__Command c = HF__COMMAND__INIT;
+    c.op = LOCK_OP_CANCEL;
+    c.owner = pack_binary(buf_bytes(&x->owner));
+    c.wait_id = pack_binary(buf_bytes(&wait_id));
+    c.ticket = f->ticket;
+    await_result(x, client_command_traced(x->gw->client, &c, &x->request->trace,
+                                          x->gw->options->timeout_ms, on_left_queue, x, NULL));
+    buf_deinit(&wait_id);
 }
 
 static struct hold_op *
@@ -338,10 +376,11 @@ static void handle_hold_op(struct http_request *request, bool renew)
     unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
     if (renew)
         required |= FIELD_BIT(FIELD_TTL);
-    unsigned optional = FIELD_BIT(FIELD_TOKEN) | (renew ? FIELD_BIT(FIELD_NOTE) : 0);
+    unsigned optional =
+        FIELD_BIT(FIELD_TOKEN) | (renew ? FIELD_BIT(FIELD_NOTE) : WAIT_TICKET_FIELDS);
     if (!request_body_parse(request, required, optional, &f))
         return;
-    if (auth_require_change(request, f.lock_id, f.owner_id)) {
+    if (wait_check(request, &f) && auth_require_change(request, f.lock_id, f.owner_id)) {
         struct hold_op *x = hold_op_new(request, f.lock_id, f.owner_id);
         x->renew = renew;
         x->token = f.token;
@@ -350,7 +389,10 @@ static void handle_hold_op(struct http_request *request, bool renew)
         x->has_note = (f.present & FIELD_BIT(FIELD_NOTE)) != 0;
         x->sends_note = x->has_note && (f.note.size == 0 ||
                                         client_level(x->gw->client) < LOCK_LEVEL_PRECONDITIONS);
-        begin(x);
+        if (f.ticket != 0)
+            leave_queue(x, &f);
+        else
+            begin(x);
     }
     request_body_deinit(&f);
 }

@@ -17,7 +17,9 @@ static const char *const names[FIELDS] = {
     [FIELD_WAIT] = "wait",         [FIELD_LIMIT] = "limit",
     [FIELD_NOTE] = "note",         [FIELD_LOCK_DELAY] = "lock_delay",
     [FIELD_TOKEN] = "token",       [FIELD_REASON] = "reason",
-    [FIELD_LOCK_IDS] = "lock_ids",
+    [FIELD_LOCK_IDS] = "lock_ids", [FIELD_WAIT_ID] = "wait_id",
+    [FIELD_TICKET] = "ticket",     [FIELD_WAIT_TTL] = "wait_ttl",
+    [FIELD_CURSOR] = "cursor",
 };
 
 /* Parse a string of `size_min` to `size_max` bytes.  Returns NULL or an error message. */
@@ -72,14 +74,14 @@ static bool is_whole(const struct json_member *v, int64_t *ret)
     return true;
 }
 
-static const char *
-parse_count(const struct json_member *v, uint64_t max, uint64_t *ret, char *error_buf, size_t n)
+static const char *parse_count(
+    const struct json_member *v, int min, uint64_t max, uint64_t *ret, char *error_buf, size_t n)
 {
     int64_t value;
     if (!is_whole(v, &value))
         return "must be a whole number";
-    if (value < 1 || (uint64_t)value > max) {
-        (void)snprintf(error_buf, n, "must be from 1 to %llu", (unsigned long long)max);
+    if (value < min || (uint64_t)value > max) {
+        (void)snprintf(error_buf, n, "must be from %d to %llu", min, (unsigned long long)max);
         return error_buf;
     }
     *ret = (uint64_t)value;
@@ -159,13 +161,24 @@ static const char *parse_value(struct request_body *f,
     case FIELD_TTL:
         return parse_seconds(v, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &f->ttl_ms, error_buf, n);
     case FIELD_WAIT:
-        return parse_seconds(v, 0, request->gw->options->wait_max_ms, &f->wait_ms, error_buf, n);
+        return parse_seconds(v, 0,
+                             request->kind == ENDPOINT_WAIT ? LOCK_TTL_MS_MAX
+                                                            : request->gw->options->wait_max_ms,
+                             &f->wait_ms, error_buf, n);
+    case FIELD_WAIT_ID:
+        return parse_string(v, 1, REQUEST_OWNER_BYTES_MAX, &f->wait_id, error_buf, n);
+    case FIELD_WAIT_TTL:
+        return parse_seconds(v, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &f->wait_ttl_ms, error_buf, n);
+    case FIELD_TICKET:
+        return parse_count(v, 1, INT64_MAX, &f->ticket, error_buf, n);
+    case FIELD_CURSOR:
+        return parse_count(v, 0, INT64_MAX, &f->cursor, error_buf, n);
     case FIELD_LOCK_DELAY:
         return parse_seconds(v, 0, LOCK_TTL_MS_MAX, &f->lock_delay_ms, error_buf, n);
     case FIELD_TOKEN:
-        return parse_count(v, INT64_MAX, &f->token, error_buf, n);
+        return parse_count(v, 1, INT64_MAX, &f->token, error_buf, n);
     case FIELD_LIMIT:
-        error = parse_count(v, LOCK_SEMAPHORE_MAX, &count, error_buf, n);
+        error = parse_count(v, 1, LOCK_SEMAPHORE_MAX, &count, error_buf, n);
         f->limit = (uint32_t)count;
         return error;
     default:

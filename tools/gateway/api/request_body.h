@@ -17,6 +17,10 @@ enum field {
     FIELD_TOKEN,
     FIELD_REASON,
     FIELD_LOCK_IDS,
+    FIELD_WAIT_ID,
+    FIELD_TICKET,
+    FIELD_WAIT_TTL,
+    FIELD_CURSOR,
     FIELDS,
 };
 #define FIELD_BIT(field)   (1u << (field))
@@ -37,6 +41,8 @@ struct request_body {
     struct bytes reason;
     uint64_t ttl_ms;
     uint64_t wait_ms;
+    struct bytes wait_id; /* The client's name for its wait lease; empty if absent. */
+    uint64_t ticket, wait_ttl_ms, cursor;
     uint64_t lock_delay_ms;
     uint64_t token; /* Fencing token; 0 if absent. */
     uint32_t limit; /* Semaphore limit; 0 if absent. */

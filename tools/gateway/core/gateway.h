@@ -42,6 +42,7 @@ struct server;
 struct subject_quota;
 struct show;
 struct streams;
+struct wait_poll;
 TAILQ_HEAD(acquire_list, acquire);
 TAILQ_HEAD(acquire_any_list, acquire_any);
 
@@ -78,7 +79,8 @@ struct gateway {
     struct acquire_list acquires; /* Acquire operations in flight. */
     /* Acquire-any operations in flight that send one command per lock, for older clusters. */
     struct acquire_any_list any_acquires;
-    uint64_t n_runs; /* Number of completed MHD_run() calls. */
+    struct wait_poll *polls; /* Long polls of wait leases, by name (api/wait.c). */
+    uint64_t n_runs;         /* Number of completed MHD_run() calls. */
     /* Lock queries in flight, indexed by a hash of the lock's path, so that concurrent GET requests
      * for one lock can share a query (api/show.c). */
     struct show *shows[GATEWAY_SHOWS];

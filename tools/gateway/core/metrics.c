@@ -17,6 +17,7 @@ const char *endpoint_name(enum endpoint_kind kind)
         [ENDPOINT_ACQUIRE_ALL] = "acquire_all",
         [ENDPOINT_RELEASE] = "release",
         [ENDPOINT_RENEW] = "renew",
+        [ENDPOINT_WAIT] = "wait",
         [ENDPOINT_BREAK] = "break",
         [ENDPOINT_PRE_REBOOT] = "pre_reboot",
         [ENDPOINT_STEADY_STATE] = "steady_state",

@@ -16,6 +16,7 @@ static const char *const routes[N_ENDPOINTS] = {
     [ENDPOINT_ACQUIRE_ALL] = "/locks/acquire-all",
     [ENDPOINT_RELEASE] = "/locks/release",
     [ENDPOINT_RENEW] = "/locks/renew",
+    [ENDPOINT_WAIT] = "/locks/wait",
     [ENDPOINT_BREAK] = "/locks/break",
     [ENDPOINT_PRE_REBOOT] = "/fleetlock/v1/pre-reboot",
     [ENDPOINT_STEADY_STATE] = "/fleetlock/v1/steady-state",

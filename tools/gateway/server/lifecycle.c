@@ -237,6 +237,7 @@ int gateway_start(struct gateway *gw, char **ret_message)
         .addresses = gw->options->cluster,
         .agent = version_agent("holdfast-gateway", agent),
         .session_ttl_ms = SESSION_TTL_MS,
+        .on_event = wait_on_event,
         .arg = gw,
     };
     gw->uid = getuid();
@@ -364,6 +365,7 @@ void gateway_stop(struct gateway *gw)
     }
     server_drain(gw->server);
     acquire_stop_all(gw);
+    wait_stop_all(gw);
     acquire_any_stop_all(gw);
     event_streams_stop_all(gw->streams);
     (void)uv_timer_init(gw->loop, &gw->drain); /* Cannot fail. */

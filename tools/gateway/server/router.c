@@ -27,6 +27,7 @@ static const struct kind kinds[N_ENDPOINTS] = {
     [ENDPOINT_ACQUIRE_ALL] = {"POST", handle_acquire_all},
     [ENDPOINT_RELEASE] = {"POST", handle_release},
     [ENDPOINT_RENEW] = {"POST", handle_renew},
+    [ENDPOINT_WAIT] = {"POST", handle_wait},
     [ENDPOINT_BREAK] = {"POST", handle_break},
     [ENDPOINT_PRE_REBOOT] = {"POST", handle_pre_reboot},
     [ENDPOINT_STEADY_STATE] = {"POST", handle_steady_state},
@@ -77,6 +78,7 @@ static const struct {
     {"/locks/acquire", ENDPOINT_ACQUIRE}, {"/locks/acquire-any", ENDPOINT_ACQUIRE_ANY},
     {"/locks/release", ENDPOINT_RELEASE}, {"/locks/renew", ENDPOINT_RENEW},
     {"/locks/break", ENDPOINT_BREAK},     {"/locks/acquire-all", ENDPOINT_ACQUIRE_ALL},
+    {"/locks/wait", ENDPOINT_WAIT},
 };
 
 /* Set request->query and return the path of the request target, without the scheme and authority of
