@@ -317,6 +317,8 @@ static void put_effect(struct buf *b, const struct lock_effect *e)
         buf_printf(b, " %s", lock_code_name(e->code));
     if (e->waited && e->code == LOCK_OK)
         buf_printf(b, " s%" PRIu64 "/%" PRIu64, e->session_id, e->seq);
+    if (e->audience != LOCK_FOR_ALL)
+        buf_printf(b, " (%s)", e->audience == LOCK_FOR_HOLDER ? "holder" : "others");
 }
 
 static char *answer(const struct lock_effects *e)

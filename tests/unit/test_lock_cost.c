@@ -96,6 +96,11 @@ static void add_directory(struct fixture *f, const char *path)
     (void)submit(f, command(LOCK_OP_MKDIR, path, 0), LOCK_OK);
 }
 
+static void add_hold(struct fixture *f, const char *path)
+{
+    acquire(f, path, LOCK_EXCLUSIVE, LOCK_OK);
+}
+
 static void add_links(struct fixture *f, const char *path)
 {
     char second[64];
@@ -138,6 +143,19 @@ static void evict_from_tree(struct fixture *f)
     lock_tree(f);
 }
 
+static bool reject_entry(void *arg, const struct lock_node_view *node)
+{
+    (void)arg;
+    fail_msg("%.*s is listed", (int)node->path.size, (const char *)node->path.data);
+    return false;
+}
+
+static void list_empty_directory(struct fixture *f)
+{
+    assert_int_equal(lock_list(f->table, bytes_str("d"), bytes_str(""), reject_entry, NULL),
+                     LOCK_OK);
+}
+
 static void rename_twice(struct fixture *f)
 {
     rename_entry(f, "d", "other/a-much-longer-name");
@@ -156,7 +174,7 @@ static uint64_t cpu_ns(void)
 static struct fixture fill(const struct scenario *s, unsigned n)
 {
     struct fixture f = {.table = lock_table_new()};
-    struct lock_command level = {.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_PRECONDITIONS};
+    struct lock_command level = {.op = LOCK_OP_LEVEL, .level = LOCK_LEVEL_LIVENESS};
     level.limits = lock_limits_default();
     level.limits.files_max = level.limits.directories_max = LOCK_QUOTA_MAX;
     (void)submit(&f, level, LOCK_OK);
@@ -209,6 +227,7 @@ int main(int argc, char **argv)
          evict_from_tree},
         {"a conflict report skips idle files", "d", add_file, false, try_busy_tree},
         {"a conflict report skips compatible holds", "d", add_held_links, false, try_busy_tree},
+        {"a listing skips lapsed holds", "d", add_hold, true, list_empty_directory},
         {"a rename skips files", "d", add_file, false, rename_twice},
         {"a rename skips links", "d", add_links, false, rename_twice},
         {"a rename skips subdirectories", "d", add_directory, false, rename_twice},
