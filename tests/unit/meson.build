@@ -258,6 +258,7 @@ foreach name : [
   'file',
   'files',
   'identity',
+  'lapsed',
   'links',
   'preconditions',
   'modes',
