@@ -1,7 +1,7 @@
 // Drives the Node.js client for case_clients.py, which describes the protocol.
 "use strict";
 
-const { once, setMaxListeners } = require("node:events");
+const { setMaxListeners } = require("node:events");
 const { readFileSync } = require("node:fs");
 const { createInterface } = require("node:readline");
 const holdfast = require("holdfast");
@@ -55,7 +55,7 @@ async function main() {
     setMaxListeners(0, signal);
     await Promise.all([...waits].map((wait) => client.lock(name, { ...options, wait, signal })
       .then((lock) => lock.release()).then(() => console.log("released"), report)));
-    await once(process.stdin.resume(), "end");
+    await new Promise((resolve) => process.stdin.on("end", resolve).resume());
     return "closed";
   }
   if (op === "lock_all") {

@@ -66,7 +66,7 @@ def hold(lock: holdfast.Lock | holdfast.LockSet) -> None:
 
 def contend(client: holdfast.Client, wait: float) -> None:
     try:
-        client.lock(JOB["name"], **{**OPTIONS, "wait": wait}).release()
+        client.lock(JOB["name"], wait=wait, **OPTIONS).release()
         report("released")
     except holdfast.Error as error:
         report_error(error)

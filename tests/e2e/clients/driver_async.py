@@ -39,7 +39,7 @@ async def hold(lock: holdfast.AsyncLock | holdfast.AsyncLockSet, *tokens: int) -
 
 async def contend(client: holdfast.AsyncClient, wait: float) -> None:
     try:
-        await (await client.lock(JOB["name"], **{**OPTIONS, "wait": wait})).release()
+        await (await client.lock(JOB["name"], wait=wait, **OPTIONS)).release()
         report("released")
     except holdfast.Error as error:
         report_error(error)
