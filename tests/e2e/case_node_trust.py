@@ -18,7 +18,7 @@ from wire import field, one  # noqa: E402
 
 IDENTITIES = 11  # Admin.What
 FUTURE_TERM = 1000
-LEVEL = 7
+FUTURE_LEVEL = 100  # A node refuses a peer that does not support the cluster's feature level.
 
 
 def client(node, tls):
@@ -63,7 +63,7 @@ class Peer(wire.Client):
         self.buffer, self.id, self.extra = b"", 0, b""
         incarnation = bytes([6 << 3 | 1]) + own.to_bytes(8, "little")
         self.send(field(1, field(1, 1) + field(2, 1) + field(4, own) + field(5, node.id) + incarnation +
-                        field(7, int(is_tunnel)) + field(13, LEVEL)))
+                        field(7, int(is_tunnel)) + field(13, FUTURE_LEVEL)))
         self.refused = one(wire.decode(one(self.receive(), 1)), 10, b"").decode()
 
     def claim_leadership(self):
