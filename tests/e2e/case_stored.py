@@ -47,6 +47,8 @@ ARCHIVES = {
     "b36d88d": Contents("jobs/j1", "sem", 1798223918769607, [f"n{i}" for i in range(1, 5)], {"file": b"text\n"}),
     "18e359e8": Contents("jobs/renamed/job1", None, 1798302312657249, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
+    "49b1d49b": Contents("jobs/renamed/job1", "api/semaphore", 1798512991052988, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
 }
 
 

@@ -24,6 +24,12 @@ SHORT = {
         "nodes": "grant_visibility identity_contents identity_directories identity_leases identity_locks",
         "clients": "grant_visibility identity_contents identity_directories identity_leases identity_locks",
     },
+    "0.4.0": {
+        None: "fs_atomic_calls fs_deadlock fs_waiter_identity deny_above holder_hosts http_notes http_private "
+              "long_queue permissions",
+        "nodes": "holder_hosts http_notes",
+        "clients": "holder_hosts http_notes",
+    },
 }
 
 # Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.
@@ -39,11 +45,12 @@ MIXED = "flock run"
 # Tests that run only when they are named.  The current version of each runs in its own tier.
 EXCLUDED = {
     "they test the manual or the SQL files of the release's checkout":
-        "balancers fencing manual_cluster pages postgresql restore_lost_hosts s3 scheduled_cron snippets "
-        "works_with_jobs works_with_libraries works_with_limits works_with_services",
+        "balancers compromised_node fencing manual_cluster pages postgresql restore_lost_hosts s3 scheduled_cron "
+        "snippets works_with_jobs works_with_libraries works_with_limits works_with_services",
     "they install the release's own build with meson":
-        "cert_renewal create join mount_restart mount_unit power_cut region region_back region_lost scheduled_timer "
-        "services setup",
+        "advice ca_expired cert_origin cert_recovery cert_renewal cert_revoke cert_serials client_packages create "
+        "gateway_join join join_identities mount_restart mount_unit power_cut region region_back region_lost "
+        "scheduled_timer services setup",
     "they test the dependency installer of the release's checkout":
         "deps",
     "they are the release's own compatibility tests":
