@@ -41,12 +41,11 @@ struct client_conn {
     struct buf in;           /* Received data that is not yet a complete frame. */
     struct buf out;          /* Output that has not been written yet. */
     struct buf writing;      /* Owned by the uv_write() in flight. */
-    uint64_t heard_mono_ns;
+    uint64_t received_bytes;
     int error;        /* Immediate error of a Unix socket, or why the last address failed. */
     unsigned n_busy;  /* Handles and requests that refer to this connection. */
     bool stream_open; /* `u` is initialized and not closing. */
     bool write_busy;
-    bool heard; /* Data was received from the current address. */
     bool ready;
     bool closed; /* client_conn_close() or on_lost was called. */
 };
@@ -140,7 +139,8 @@ static void on_stream_closed(uv_handle_t *handle)
  * accepts the connection but sends nothing may not be the node. */
 static bool may_leave_address(const struct client_conn *k)
 {
-    return k->stream_open && !k->heard && k->reach != NULL && connector_has_next(k->reach);
+    return k->stream_open && k->received_bytes == 0 && k->reach != NULL &&
+           connector_has_next(k->reach);
 }
 
 static void lose(struct client_conn *k, int error, const char *text)
@@ -365,8 +365,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
                          : NULL);
         return;
     }
-    k->heard = true;
-    k->heard_mono_ns = clock_mono_ns(k->config.clock);
+    k->received_bytes += (size_t)n;
     if (k->tls != NULL) {
         tls_read(k, (size_t)n);
         return;
@@ -485,7 +484,6 @@ struct client_conn *client_conn_new(const struct client_conn_config *config)
     k->address = *config->address;
     k->connect.data = k;
     k->n_busy = 2;
-    k->heard_mono_ns = clock_mono_ns(config->clock);
     (void)uv_timer_init(config->loop, &k->timer); /* These two calls cannot fail. */
     (void)uv_prepare_init(config->loop, &k->prepare);
     k->timer.data = k;
@@ -541,7 +539,7 @@ enum client_conn_delivery client_conn_delivery(const struct client_conn *k)
                          : CLIENT_CONN_ACKED;
 }
 
-uint64_t client_conn_heard_mono_ns(const struct client_conn *k)
+uint64_t client_conn_received_bytes(const struct client_conn *k)
 {
-    return k->heard_mono_ns;
+    return k->received_bytes;
 }

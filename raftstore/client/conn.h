@@ -8,7 +8,6 @@
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/base/clock.h"
 #include "raftstore/tls/tls.h"
 #include "raftstore/wire/pack.h"
 
@@ -36,7 +35,6 @@ struct client_conn_handler {
 
 struct client_conn_config {
     uv_loop_t *loop;
-    const struct clock *clock;
     const struct address *address; /* Copied. */
     const char *agent;             /* Must outlive the connection. */
     const char *host;              /* Must outlive the connection. */
@@ -86,7 +84,7 @@ enum client_conn_delivery {
 };
 enum client_conn_delivery client_conn_delivery(const struct client_conn *k);
 
-/* Return the monotonic time of the last received data, initially the time of creation. */
-uint64_t client_conn_heard_mono_ns(const struct client_conn *k);
+/* Return the number of bytes received so far, including those of an incomplete frame. */
+uint64_t client_conn_received_bytes(const struct client_conn *k);
 
 #endif

@@ -13,9 +13,9 @@ static uint64_t silent_ms(const struct client_peer *via, uint64_t now)
 {
     const struct route *r = &via->client->route;
     uint64_t since = r->primary != NULL ? r->primary->pinged_mono_ns : r->seek_mono_ns;
+    /* Unread input may contain the response. */
     if (since == 0 ||
-        (r->primary != NULL && (client_conn_heard_mono_ns(r->primary->conn) > since ||
-                                client_conn_delivery(r->primary->conn) == CLIENT_CONN_READABLE)))
+        (r->primary != NULL && client_conn_delivery(r->primary->conn) == CLIENT_CONN_READABLE))
         return 0;
     return (now - (since > via->leader_mono_ns ? since : via->leader_mono_ns)) / NS_PER_MS;
 }

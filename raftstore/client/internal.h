@@ -69,10 +69,15 @@ struct client_peer {
     uint32_t proxy_level;     /* NodeHello.proxy_level of the current connection. */
     char why[180];            /* Last connection error; cleared when a connection succeeds. */
     uint64_t tried_mono_ns;   /* Time of the last connection attempt. */
-    uint64_t pinged_mono_ns;  /* Send time of the outstanding ping; 0 = none. */
     uint64_t warm_mono_ns;    /* Earliest time to open a warm connection. */
     uint64_t leader_mono_ns;  /* When the node first reported `leader_id`. */
     uint64_t forward_mono_ns; /* Earliest time to ask this node to forward the client. */
+    /* Send time of the outstanding ping, plus an allowance for input ahead of the pong; 0 = none.
+     * Any response clears it. */
+    uint64_t pinged_mono_ns;
+    uint64_t responded_mono_ns; /* Time of the node's last response. */
+    uint64_t backlog_mono_ns; /* Until when unsolicited frames may delay the pong; 0 = no longer. */
+    uint64_t counted_bytes;   /* The input for which time has been allowed. */
     /* NodeHello.next_session_number of the current connection. */
     uint64_t next_session_number;
 };

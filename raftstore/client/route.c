@@ -6,6 +6,9 @@
  * steps down or stops responding. A wrong choice costs only time, because retries are deduplicated
  * by (session, seq). forward.c handles a leader that only the other nodes can reach.
  *
+ * Only a response proves that a connection works. Events, holder probes and leader notices also
+ * arrive while the direction towards the node is stalled.
+ *
  * Each node has a circuit breaker (breaker.h). Failed connects, broken connections and ping
  * timeouts open it; any response closes it, even "not leader" or "busy". Queries avoid a node with
  * an open breaker, and while there is a leader that node is probed once per backoff. Breakers never
@@ -23,7 +26,7 @@
 #define SEEK_FAST_MS      5000
 #define BUSY_TICK_MS      50   /* Timer interval while a response is expected. */
 #define IDLE_TICK_MS      1000 /* Timer interval while no response is expected. */
-/* Ping the leader after this long without data, if a response is expected. */
+/* Ping the leader after this long without a response, if one is expected. */
 #define SILENT_PING_MS 200
 #define SUSPECT_MS     200 /* Ping timeout after which the client looks for another leader. */
 #define IDLE_PING_MS   1000
@@ -40,6 +43,10 @@
 #define PREFETCH_MS   60000
 #define TUNNEL_MS     2000 /* Maximum pause of a proxy client's leader search while a tunnel opens. */
 #define RELAY_WAIT_MS 10000u /* Minimum time to wait for a mount's proxy socket to reappear. */
+
+/* Input at this rate or above may be a backlog ahead of the pong, and pauses the ping timeouts. */
+#define BACKLOG_BYTES_PER_S 16384u
+#define BACKLOG_MS          5000u /* Maximum of that pause for unsolicited frames. */
 
 static const struct breaker_rule rule = {
     .failures_max = 5,
@@ -345,6 +352,21 @@ static bool is_of_old_era(struct client *c, uint64_t era)
 
 static void peer_on_lost(void *arg, int error, const char *text);
 
+static void on_response(struct client_peer *p)
+{
+    p->responded_mono_ns = now_mono(p->client);
+    p->pinged_mono_ns = 0;
+    breaker_succeed(&p->breaker);
+}
+
+/* Return true if `frame` proves that a request reached the node.  A mount's proxy sends failures
+ * of its own, so those do not. */
+static bool is_response(const struct client_peer *p, const Hf__NodeFrame *frame)
+{
+    bool proxied = p->client->has_relay && !p->direct;
+    return frame->id != 0 && !(proxied && frame->body_case == HF__NODE_FRAME__BODY_FAILURE);
+}
+
 static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
 {
     struct client_peer *p = arg;
@@ -369,7 +391,7 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
     p->greeted = true;
     p->refused = p->over_quota = false;
     p->why[0] = '\0';
-    breaker_succeed(&p->breaker);
+    on_response(p);
     if (p != &c->route.forwarded)
         drop_duplicates(c, p);
     if (!c->config.pinned)
@@ -398,12 +420,14 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
 {
     struct client_peer *p = arg;
     struct client *c = p->client;
-    breaker_succeed(&p->breaker);
+    if (is_response(p, frame))
+        on_response(p);
+    else if (now_mono(c) > p->backlog_mono_ns)
+        p->backlog_mono_ns = 0;
     if (frame->body_case != HF__NODE_FRAME__BODY_PONG) {
         read_quorum_on_frame(p, frame);
         return;
     }
-    p->pinged_mono_ns = 0;
     on_level(p, frame->pong->level);
     uint64_t leader_id = frame->pong->leader_id;
     struct client_peer *leader = route_find(c, leader_id);
@@ -518,7 +542,6 @@ void route_connect(struct client_peer *p)
     struct client *c = p->client;
     struct client_conn_config config = {
         .loop = c->config.loop,
-        .clock = c->config.clock,
         .address = &p->address,
         .agent = c->agent,
         .host = c->host,
@@ -570,6 +593,26 @@ void route_ping(struct client_peer *p, uint64_t now)
     frame.ping = &body;
     pack_add_frame(client_conn_out(p->conn), &frame.base);
     p->pinged_mono_ns = now;
+    p->counted_bytes = client_conn_received_bytes(p->conn);
+    /* A session needs the rest of its TTL to find another path. */
+    uint64_t limit_ms = p->client->session.ttl_ms / 8;
+    if (limit_ms == 0 || limit_ms > BACKLOG_MS)
+        limit_ms = BACKLOG_MS;
+    p->backlog_mono_ns = now + limit_ms * NS_PER_MS;
+}
+
+/* Extend the ping timeouts by the time that the input ahead of the pong may have taken.  Events can
+ * arrive without end, so they count only until `backlog_mono_ns`.  One large frame counts until
+ * it is complete. */
+static void allow_for_backlog(struct client_peer *p, uint64_t now)
+{
+    if (p->pinged_mono_ns == 0 || p->backlog_mono_ns == 0)
+        return;
+    uint64_t bytes = client_conn_received_bytes(p->conn) - p->counted_bytes;
+    p->counted_bytes += bytes;
+    p->pinged_mono_ns += bytes * (NS_PER_S / BACKLOG_BYTES_PER_S);
+    if (p->pinged_mono_ns > now)
+        p->pinged_mono_ns = now;
 }
 
 static bool something_due(const struct client *c)
@@ -581,11 +624,9 @@ static bool something_due(const struct client *c)
 static void watch_primary(struct client *c, uint64_t now)
 {
     struct client_peer *p = c->route.primary;
-    uint64_t heard = client_conn_heard_mono_ns(p->conn);
-    uint64_t silent = now > heard ? now - heard : 0;
+    uint64_t silent = now - p->responded_mono_ns;
     uint64_t limit = something_due(c) ? SILENT_PING_MS : IDLE_PING_MS;
-    if (p->pinged_mono_ns != 0 && heard > p->pinged_mono_ns)
-        p->pinged_mono_ns = 0; /* Any received data proves that the node is alive. */
+    allow_for_backlog(p, now);
     if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > DROP_MS * NS_PER_MS) {
         route_drop_silent(p);
     } else if (p->pinged_mono_ns != 0 && now - p->pinged_mono_ns > SILENT_MS * NS_PER_MS) {

@@ -59,8 +59,7 @@ static void check_alive(struct client_peer *p, uint64_t now)
 {
     if (warm_is_silent(p, now))
         route_drop_silent(p);
-    else if (p->pinged_mono_ns == 0 &&
-             now > client_conn_heard_mono_ns(p->conn) + PING_MS * NS_PER_MS)
+    else if (p->pinged_mono_ns == 0 && now > p->responded_mono_ns + PING_MS * NS_PER_MS)
         route_ping(p, now);
 }
 

@@ -23,7 +23,7 @@
 struct client_conn {
     struct client_conn_config config;
     struct buf in, out;
-    uint64_t heard_ns;
+    uint64_t received_bytes;
     bool ready, closed, told;
     unsigned n_busy; /* Number of active calls that use the connection. */
 };
@@ -120,9 +120,9 @@ enum client_conn_delivery client_conn_delivery(const struct client_conn *k)
     return CLIENT_CONN_UNKNOWN;
 }
 
-uint64_t client_conn_heard_mono_ns(const struct client_conn *k)
+uint64_t client_conn_received_bytes(const struct client_conn *k)
 {
-    return k->heard_ns;
+    return k->received_bytes;
 }
 
 /* Free closed connections that are no longer in use. */
@@ -192,7 +192,7 @@ static void hear(struct client_conn *k, struct bytes packed)
     k->config.handler->on_wake(k->config.arg);
     if (k->closed)
         return;
-    k->heard_ns = world.now_ns;
+    k->received_bytes += packed.size;
     ProtobufCMessage *m = pack_parse(a, &hf__node_frame__descriptor, packed);
     if (m == NULL)
         conn_lose(k, UV_EPROTO);

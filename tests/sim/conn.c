@@ -16,7 +16,7 @@ struct client_conn {
     struct cable *cable; /* NULL = closed. */
     struct buf in, out;
     bool ready, closed, flushing;
-    uint64_t heard_mono_ns;
+    uint64_t received_bytes;
     unsigned n_refs; /* One while open, plus one per pending call. */
 };
 
@@ -146,7 +146,7 @@ static void on_bytes(void *arg, struct bytes bytes)
     k->n_refs++; /* A callback may close the connection. */
     k->config.handler->on_wake(k->config.arg);
     if (!k->closed) {
-        k->heard_mono_ns = clock_mono_ns(k->config.clock);
+        k->received_bytes += bytes.size;
         buf_add(&k->in, bytes.data, bytes.size);
     }
     while (!k->closed && rv == 1) {
@@ -232,7 +232,7 @@ enum client_conn_delivery client_conn_delivery(const struct client_conn *k)
     return CLIENT_CONN_UNKNOWN;
 }
 
-uint64_t client_conn_heard_mono_ns(const struct client_conn *k)
+uint64_t client_conn_received_bytes(const struct client_conn *k)
 {
-    return k->heard_mono_ns;
+    return k->received_bytes;
 }

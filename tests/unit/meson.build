@@ -124,6 +124,7 @@ foreach name : [
   'client_bounds',
   'client_claims',
   'client_deadline',
+  'client_liveness',
   'client_load',
   'client_reads',
   'client_resume',
