@@ -6,6 +6,7 @@ peers_sources = files(
   'checksum.c',
   'peers.c',
   'peers_admit.c',
+  'peers_channel.c',
   'peers_forward.c',
   'peers_snapshot_in.c',
   'peers_snapshot_out.c',

@@ -105,6 +105,7 @@ static void link_drop(struct outlink *l)
     l->dial = NULL;
     stream_close(l->stream);
     l->stream = NULL;
+    peers_channels_close(l);
     if (l->up) {
         l->up = false;
         l->peers->config.link_changed(l->peers->config.arg, l->id, false);
@@ -212,7 +213,13 @@ static void link_ended(void *arg, int status)
                 status == -EACCES);
 }
 
-static const struct stream_ops link_ops = {.frame = link_frame, .ended = link_ended};
+static void link_drained(void *arg)
+{
+    peers_channels_resume(arg);
+}
+
+static const struct stream_ops link_ops = {
+    .frame = link_frame, .ended = link_ended, .drained = link_drained};
 
 static void link_dialled(void *arg, int status, struct stream *s)
 {
@@ -250,6 +257,7 @@ link_new(struct peers *p, uint64_t id, const struct address *address, bool membe
     l->id = id;
     l->address = *address;
     l->member = member;
+    TAILQ_INIT(&l->blocked_channels);
     (void)uv_timer_init(p->config.hub->loop, &l->timer); /* Cannot fail. */
     l->timer.data = l;
     LIST_INSERT_HEAD(&p->links, l, entry);
@@ -405,6 +413,8 @@ static void inlink_free(struct inlink *in)
     p->n_inlinks--;
     free(in);
     struct outlink *l = id != 0 && !image_stream ? peers_link(p, id) : NULL;
+    if (l != NULL)
+        peers_channels_close(l);
     if (l != NULL && !l->member && peers_inlink(p, id) == NULL)
         link_free(l); /* The outgoing link existed only to respond to this non-member. */
 }
@@ -513,11 +523,12 @@ static int inlink_message(struct inlink *in, const Hf__PeerFrame *f)
         return -EPROTO;
     if (f->body_case == HF__PEER_FRAME__BODY_APPEND_ENTRIES)
         member_again(p, in->id);
-    if (f->body_case == HF__PEER_FRAME__BODY_LEVEL) {
+    if (f->body_case == HF__PEER_FRAME__BODY_LEVEL)
         store_peer_level(p, in->id, f->level);
-        return 0;
-    }
-    p->config.frame(p->config.arg, in->id, f);
+    else if (f->body_case == HF__PEER_FRAME__BODY_CHANNEL)
+        peers_channel_receive(peers_link(p, in->id), f->channel);
+    else
+        p->config.frame(p->config.arg, in->id, f);
     return 0;
 }
 
@@ -570,7 +581,15 @@ static void peers_connection(uv_stream_t *server, int status)
         return;
     }
     struct stream *s = stream_new(p->config.hub, false, TLS_SERVER);
-    if (uv_accept(server, stream_handle(s)) < 0 || (p->n_inlinks >= INLINKS_MAX && !make_room(p))) {
+    if (uv_accept(server, stream_handle(s)) < 0)
+        stream_close(s);
+    else
+        peers_accept(p, s);
+}
+
+void peers_accept(struct peers *p, struct stream *s)
+{
+    if (p->n_inlinks >= INLINKS_MAX && !make_room(p)) {
         stream_close(s);
         return;
     }

@@ -143,7 +143,8 @@ bool peers_forward(struct peers *p, uint64_t id, struct stream *client, struct b
 /* Return 1 + the age of the last message of node `id`, or 0 if peers_forward() would fail. */
 uint64_t peers_forward_heard_ms(const struct peers *p, uint64_t id);
 
-/* Return the number of clients that this node forwards. */
+/* Return the number of clients that this node forwards, plus the number of channels
+ * (peers_channel.c).  Each needs up to two descriptors. */
 unsigned peers_n_tunnels(const struct peers *p);
 
 /* The version and feature level that a peer advertises. */

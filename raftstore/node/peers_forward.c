@@ -7,9 +7,13 @@
  *       |                      |-- ClientHello --------------->|  serves it like any other client
  *       |<-- NodeHello --------|<-- PeerHello, NodeHello ------|
  *
- * From then on, frames are copied unchanged and in order, and both connections close together. */
+ * From then on, frames are copied unchanged and in order, and both connections close together.
+ *
+ * If the leader does not accept the connection, the tunnel uses a channel (peers_channel.c).  A
+ * separate connection is preferred, because it keeps the clients' traffic off the Raft links. */
 #include "raftstore/node/peers_internal.h"
 
+#include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/frame.h"
 
@@ -22,6 +26,8 @@
 #define BACKLOG_BYTES (256u * 1024u)
 /* Time limit for opening, and for a client that does not read. */
 #define STUCK_MS 5000u
+/* How long new tunnels use channels after a connection to the leader has failed. */
+#define CHANNELS_MS 10000u
 
 enum tunnel_state { TUNNEL_QUEUED, TUNNEL_PEER_HELLO, TUNNEL_NODE_HELLO, TUNNEL_OPEN };
 
@@ -33,8 +39,9 @@ struct tunnel {
     struct address address;
     struct stream *client, *leader;
     struct dial *dial;
-    struct buf hello;  /* The frames that follow the PeerHello. */
-    uint64_t stuck_ms; /* uv_now() since which the tunnel has been opening or paused; else 0. */
+    struct buf hello;   /* The frames that follow the PeerHello. */
+    uint64_t stuck_ms;  /* uv_now() since which the tunnel has been opening or paused; else 0. */
+    uint64_t dialed_ms; /* uv_now() of the TCP connect, until the leader responds; else 0. */
 };
 
 static void dial_queued(struct peers *p);
@@ -52,7 +59,40 @@ static void tunnel_close(struct tunnel *t)
     free(t);
 }
 
-static void on_ended(void *arg, int status)
+/* Queue the tunnel again, to use a channel.  Return: false, without any effect, unless the tunnel
+ * awaits the first response on a TCP connection and a channel is available. */
+static bool retry_with_channel(struct tunnel *t)
+{
+    struct peers *p = t->peers;
+    struct outlink *l = peers_link(p, t->leader_id);
+    if (t->dialed_ms == 0 || !peers_channel_available(l))
+        return false;
+    LOG_WARN_LIMITED("cannot connect to the leader; forwarding clients over the Raft link",
+                     "peer=%llu remedy=\"check the firewall for the leader's ports\"",
+                     (unsigned long long)l->id);
+    l->channels_until_ms = uv_now(p->config.hub->loop) + CHANNELS_MS;
+    dial_cancel(t->dial);
+    stream_close(t->leader);
+    t->dial = NULL;
+    t->leader = NULL;
+    t->dialed_ms = 0;
+    t->state = TUNNEL_QUEUED;
+    p->n_opening--;
+    TAILQ_REMOVE(&p->tunnels, t, entry);
+    TAILQ_INSERT_HEAD(&p->queued_tunnels, t, entry);
+    return true;
+}
+
+static void on_leader_ended(void *arg, int status)
+{
+    struct peers *p = ((struct tunnel *)arg)->peers;
+    (void)status;
+    if (!retry_with_channel(arg))
+        tunnel_close(arg);
+    dial_queued(p);
+}
+
+static void on_client_ended(void *arg, int status)
 {
     struct peers *p = ((struct tunnel *)arg)->peers;
     (void)status;
@@ -98,6 +138,8 @@ static int on_peer_hello(struct tunnel *t, struct bytes body)
         peers_hello_validate(t->peers, t->leader, f->hello, why, sizeof why) != 0)
         return -EACCES;
     t->state = TUNNEL_NODE_HELLO;
+    t->dialed_ms = 0;
+    buf_deinit(&t->hello);
     return 0;
 }
 
@@ -135,32 +177,45 @@ static void on_leader_drained(void *arg)
     stream_resume(((struct tunnel *)arg)->client);
 }
 
-static void on_dialed(void *arg, int status, struct stream *s)
+/* Start the handshake with the leader on `s`.  Return: false if `s` is NULL or cannot be read. */
+static bool greet_leader(struct tunnel *t, struct stream *s)
 {
     static const struct stream_ops ops = {
-        .frame = on_leader_frame, .ended = on_ended, .drained = on_leader_drained};
-    struct tunnel *t = arg;
-    t->dial = NULL;
+        .frame = on_leader_frame, .ended = on_leader_ended, .drained = on_leader_drained};
     t->leader = s;
-    if (status < 0 || stream_start(s, &ops, t, FRAME_NODE_BYTES_MAX, PEERS_USER_TIMEOUT_MS) < 0) {
-        on_ended(t, status);
-        return;
-    }
+    if (s == NULL || stream_start(s, &ops, t, FRAME_NODE_BYTES_MAX, PEERS_USER_TIMEOUT_MS) < 0)
+        return false;
     stream_share(s);
     peers_hello(t->peers, s, t->leader_id, true);
     buf_add(stream_out(s), t->hello.data, t->hello.size);
-    buf_deinit(&t->hello);
+    return true;
+}
+
+static void on_dialed(void *arg, int status, struct stream *s)
+{
+    struct tunnel *t = arg;
+    t->dial = NULL;
+    if (!greet_leader(t, s))
+        on_leader_ended(t, status);
 }
 
 static void dial_queued(struct peers *p)
 {
-    struct tunnel *t;
-    while (p->n_opening < OPENING_MAX && (t = TAILQ_FIRST(&p->queued_tunnels)) != NULL) {
+    uint64_t now_ms = uv_now(p->config.hub->loop);
+    for (struct tunnel *t = TAILQ_FIRST(&p->queued_tunnels), *next;
+         t != NULL && p->n_opening < OPENING_MAX; t = next) {
+        struct outlink *l = peers_link(p, t->leader_id);
+        next = TAILQ_NEXT(t, entry);
         TAILQ_REMOVE(&p->queued_tunnels, t, entry);
         TAILQ_INSERT_TAIL(&p->tunnels, t, entry);
         t->state = TUNNEL_PEER_HELLO;
         p->n_opening++;
-        t->dial = dial_start(p->config.hub, &t->address, PEERS_CONNECT_MS, on_dialed, t);
+        if (!peers_channel_available(l) || now_ms >= l->channels_until_ms) {
+            t->dialed_ms = now_ms;
+            t->dial = dial_start(p->config.hub, &t->address, PEERS_CONNECT_MS, on_dialed, t);
+        } else if (!greet_leader(t, peers_channel_open(l))) {
+            tunnel_close(t);
+        }
     }
 }
 
@@ -194,7 +249,7 @@ static void add_client(struct tunnel *t, struct bytes hello)
 bool peers_forward(struct peers *p, uint64_t id, struct stream *client, struct bytes hello)
 {
     static const struct stream_ops ops = {
-        .frame = on_client_frame, .ended = on_ended, .drained = on_client_drained};
+        .frame = on_client_frame, .ended = on_client_ended, .drained = on_client_drained};
     if (peers_forward_heard_ms(p, id) == 0)
         return false;
     struct tunnel *t = xcalloc(1, sizeof *t);
@@ -231,7 +286,7 @@ int peers_forward_accept(struct inlink *in, const Hf__Forward *forward)
 
 unsigned peers_n_tunnels(const struct peers *p)
 {
-    return p->n_tunnels;
+    return p->n_tunnels + p->n_channels;
 }
 
 static void close_stuck(struct peers *p, struct tunnel_list *list)
@@ -241,6 +296,8 @@ static void close_stuck(struct peers *p, struct tunnel_list *list)
         if (p->closing ||
             (t->stuck_ms != 0 && uv_now(p->config.hub->loop) - t->stuck_ms > STUCK_MS))
             tunnel_close(t);
+        else if (uv_now(p->config.hub->loop) - t->dialed_ms >= PEERS_CONNECT_MS)
+            (void)retry_with_channel(t); /* A TCP proxy may accept and then stay silent. */
     }
 }
 

@@ -52,6 +52,10 @@ struct outlink {
     struct dial *dial;
     struct stream *stream;
     uv_timer_t timer; /* Redial delay or handshake timeout. */
+
+    struct channel *channels;               /* Hash table by id; empty unless `up`. */
+    TAILQ_HEAD(, channel) blocked_channels; /* They wait until `stream` is drained. */
+    uint64_t channels_until_ms;             /* uv_now() until which new tunnels use channels. */
 };
 
 /* An incoming connection from a peer, on which this node receives. */
@@ -88,7 +92,7 @@ struct peers {
     LIST_HEAD(, snapshot_out) snapshots_out;
     struct snapshot_in *snapshot_in;            /* Snapshot being received; at most one. */
     struct tunnel_list queued_tunnels, tunnels; /* Clients that this node forwards. */
-    unsigned n_tunnels;
+    unsigned n_tunnels, n_channels;
     unsigned n_opening; /* Tunnels in their handshake. */
     unsigned n_inlinks;
     unsigned n_links;
@@ -158,6 +162,22 @@ void peers_unref(struct peers *p);
 int peers_forward_accept(struct inlink *in, const Hf__Forward *forward);
 /* Close the tunnels that are stuck, or all if `p` is closing. */
 void peers_forward_sweep(struct peers *p);
+
+/* Take over a connected stream as an incoming connection, or close it if there are too many. */
+void peers_accept(struct peers *p, struct stream *s);
+
+/* Channels: peers_channel.c. */
+
+/* Return true if `l`, which may be NULL, can carry channels now. */
+bool peers_channel_available(const struct outlink *l);
+/* Connect to the peer through `l`.  Return: a stream to start, or NULL on failure. */
+struct stream *peers_channel_open(struct outlink *l);
+/* Handle a message from the peer of `l`.  It is ignored if `l` is NULL or down. */
+void peers_channel_receive(struct outlink *l, const Hf__Channel *m);
+/* Let the channels send again, because the link's output is drained. */
+void peers_channels_resume(struct outlink *l);
+/* Close all channels of a peer, because frames may have been lost.  Their streams end later. */
+void peers_channels_close(struct outlink *l);
 
 /* Snapshot transfer. */
 int peers_snapshot_chunk(struct inlink *in, const Hf__ImageChunk *chunk);

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""While a firewall closes the leader's client port, other nodes forward its clients, which keep their own rights."""
-# seconds: 40
+"""While a firewall closes the leader's ports, other nodes forward its clients, which keep their own rights."""
+# seconds: 55
 import contextlib
 import errno
 import fcntl
@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
@@ -28,16 +29,26 @@ POLICY = {"version": 1,
 
 
 @contextlib.contextmanager
-def closed(node, action="drop"):
-    """Close a node's client port in the test's network namespace, except for USER."""
-    table = f"table inet port{node.client_port}"
-    rules = f"meta skuid {USER} accept; tcp dport {node.client_port} {action};"
+def firewall(name, rules):
+    """Filter the packets in the test's network namespace."""
+    table = f"table inet {name}"
     subprocess.run(["nft", f"add {table} {{ chain out {{ type filter hook output priority 0; {rules} }}; }}"],
                    check=True)
     try:
         yield
     finally:
         subprocess.run(["nft", f"delete {table}"], check=True)
+
+
+def closed(node, action="drop"):
+    """Close a node's client port, except for USER."""
+    return firewall(f"port{node.client_port}", f"meta skuid {USER} accept; tcp dport {node.client_port} {action};")
+
+
+def no_new_connections(node, action):
+    """Close both ports of a node, but keep the established connections."""
+    ports = f"{node.raft_port}, {node.client_port}"
+    return firewall("no_new", f"tcp dport {{ {ports} }} tcp flags & (syn | ack) == syn {action};")
 
 
 def read(path):
@@ -109,8 +120,8 @@ def gateway_is_ready_and_delivers_events(c, a, leader):
     g = Gateway(c, options=("--tls", c.tls("gateway/web"), *PATIENT)).wait_ready()
     events = Events(g, "/events")
     events.until("state")
-    a.acquire("watched")
-    equal(events.until("granted")["lock_id"], "watched", "the granted lock")
+    a.acquire(f"watched-{a.name}")
+    equal(events.until("granted")["lock_id"], f"watched-{a.name}", "the granted lock")
     events.close()
     events = Events(g, "/events")  # Its cluster event may precede its state.
     wait_for("the leader in a cluster event", 60, lambda: events.until("cluster")["leader"] == leader.id)
@@ -120,7 +131,7 @@ def gateway_is_ready_and_delivers_events(c, a, leader):
 
 def leader_authorizes_the_client(c, a, leader):
     expect_errno(errno.EACCES, lambda: a.acquire("denied"), "a path that only the forwarding node may lock")
-    wait_for("the denial in the log", 60, lambda: "certificate=mount/host-a" in leader.process.text())
+    wait_for("the denial in the log", 60, lambda: f"certificate=mount/host-{a.name}" in leader.process.text())
     done = as_user(c, "run", "--ttl", "10m", a.path("new"), "--", "true")
     equal(done.returncode, 0, f"a command that starts while the port is closed: {done.stderr}")
 
@@ -142,11 +153,55 @@ def reports_name_the_port(c, a, leader):
 
 def large_response_arrives_whole(c, a):
     for i in range(200):
-        with open(a.path(f"file{i}"), "wb") as f:
+        with open(a.path(f"file-{a.name}{i}"), "wb") as f:
             f.write(os.urandom(16000))
-    backup = os.path.join(c.test.directory, "backup.db")
+    backup = os.path.join(c.test.directory, f"backup-{a.name}.db")
     c.cli("snapshot", "save", backup)
     check(os.path.getsize(backup) > 200 * 16000, "the backup lacks the files")
+
+
+def one_way_stall_is_forwarded_despite_probes(a, b, leader):
+    fds = [os.open(mount.path("probed"), os.O_CREAT | os.O_RDWR) for mount in (a, b)]
+    fcntl.flock(fds[0], fcntl.LOCK_EX)
+
+    def probe():
+        expect_errno(errno.EAGAIN, lambda: fcntl.flock(fds[1], fcntl.LOCK_EX | fcntl.LOCK_NB), "the held lock")
+        return write.done()
+
+    with ThreadPoolExecutor() as pool, firewall("mtu", f"tcp dport {leader.client_port} meta length > 1400 drop;"):
+        write = pool.submit(os.write, fds[0], b"x" * 2000)
+        wait_for("the write", 60, probe)
+    equal(write.result(), 2000, "the bytes written")
+    os.fsync(fds[0])
+    for fd in fds:
+        os.close(fd)
+
+
+def new_clients_need_no_new_connection_to_the_leader(c, a, leader):
+    def n_sockets():
+        return sum(os.path.realpath(entry.path).count("socket:")
+                   for entry in os.scandir(f"/proc/{leader.process.pid}/fd"))
+
+    before = n_sockets()
+    with no_new_connections(leader, "drop"):
+        subprocess.run([c.test.program("holdfast"), "--cluster", c.addresses(), "--tls", c.tls("client/test"),
+                        "--timeout", "60s", "run", "--ttl", "10m", "without-a-mount", "--", "true"], check=True)
+        late = c.mount("late", options=OPTIONS)
+        leader_authorizes_the_client(c, late, leader)
+        done = as_user(c, "run", "--ttl", "10m", a.path("old-mount"), "--", "true")
+        equal(done.returncode, 0, f"a command on a mount that is still connected: {done.stderr}")
+    with no_new_connections(leader, "reject with tcp reset"):
+        gateway_is_ready_and_delivers_events(c, late, leader)
+        large_response_arrives_whole(c, late)
+        address = wait_for("the status", 60, lambda: "forwarded_to" in (s := status(late)) and s["address"])
+        via = next(node for node in c.nodes.values() if node.client_address == address)
+        via.kill()
+        late.acquire("through-another-link")
+        equal(status(late)["leader"], str(leader.id), "the leader")
+        late.kill()
+    via.start()
+    via.wait_ready()
+    wait_for("the leader to close its channels", 60, lambda: n_sockets() <= before)
 
 
 def leader_applies_its_own_crl(c, b, leader):
@@ -174,6 +229,9 @@ def main(t):
     a, b = c.mount("a", options=OPTIONS), c.mount("b", options=OPTIONS)
     locks_and_queue_positions_survive(c, a, b)
     leader = c.wait_leader()
+    one_way_stall_is_forwarded_despite_probes(a, b, leader)
+    wait_for_path(a, leader, False)
+    new_clients_need_no_new_connection_to_the_leader(c, a, leader)
     with closed(leader, "reject with tcp reset"):
         leader_authorizes_the_client(c, a, leader)
         lock_and_waiter_survive_node_changes(c, a, b, leader)
