@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #define DIAL_MS         1000u
+#define SILENT_MS       2000u /* Wait for a hello after which new clients try other nodes first. */
 #define USER_TIMEOUT_MS 10000u
 #define HELLO_BYTES_MAX 4096u
 /* Unsent output per client above which reading from the node pauses. */
@@ -273,13 +274,32 @@ static void dial_next(struct proxy_connection *l, const char *why)
 
 /* ---- Node selection ---- */
 
-/* List all known nodes for this connection to try: the leader first, then the nodes that the mount
- * is connected to, then all other nodes. */
-static void choose_any(struct proxy_connection *l, const struct client_node *known, unsigned n)
+/* Return true if `address` has accepted a connection but does not respond to its hello. */
+static bool is_silent(const struct proxy *r, const char *address)
 {
-    for (int round = 0; round < 3; round++)
+    for (const struct proxy_connection *l = LIST_FIRST(&r->links); l != NULL;
+         l = LIST_NEXT(l, entry))
+        if (l->far != NULL && !l->greeted && uv_now(r->hub.loop) - l->began_ms > SILENT_MS &&
+            strcmp(l->nodes[l->n_tried - 1].address, address) == 0)
+            return true;
+    return false;
+}
+
+/* List all known nodes for this connection to try: the leader first, then the nodes that the mount
+ * is connected to, then all other nodes.  The mount's own connection does not prove that the leader
+ * serves new ones, so a silent leader comes last, unless the client can use no other node. */
+static void choose_any(struct proxy_connection *l,
+                       const struct client_node *known,
+                       unsigned n,
+                       bool needs_leader)
+{
+    int leader_rank = 0;
+    for (unsigned i = 0; i < n && !needs_leader; i++)
+        if (known[i].leads && is_silent(l->proxy, known[i].address))
+            leader_rank = 3;
+    for (int round = 0; round < 4; round++)
         for (unsigned i = 0; i < n; i++) {
-            int rank = known[i].leads ? 0 : known[i].connected ? 1 : 2;
+            int rank = known[i].leads ? leader_rank : known[i].connected ? 1 : 2;
             if (rank == round)
                 (void)snprintf(l->nodes[l->n_nodes++].address, sizeof l->nodes[0].address, "%s",
                                known[i].address);
@@ -309,13 +329,13 @@ choose(struct proxy_connection *l, const char *member, const struct client_node 
                        address != NULL ? address : member);
 }
 
-static void find_node(struct proxy_connection *l, const char *member)
+static void find_node(struct proxy_connection *l, const char *member, bool needs_leader)
 {
     struct client_node known[PROXY_NODES_MAX];
     unsigned n = client_nodes(l->proxy->fs->client, known, PROXY_NODES_MAX);
     l->nodes = xcalloc(PROXY_NODES_MAX, sizeof *l->nodes);
     if (member[0] == '\0')
-        choose_any(l, known, n);
+        choose_any(l, known, n, needs_leader);
     else
         choose(l, member, known, n);
     if (l->n_nodes == 0)
@@ -368,7 +388,7 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
     pack_add_frame(&l->hello, &frame.base);
     stream_set_frame_bytes_max(l->near, FRAME_CLIENT_BYTES_MAX);
     stream_pause(l->near);
-    find_node(l, h->member);
+    find_node(l, h->member, !has_key);
 }
 
 static int on_near_frame(void *arg, struct bytes body)

@@ -204,6 +204,16 @@ def new_clients_need_no_new_connection_to_the_leader(c, a, leader):
     wait_for("the leader to close its channels", 60, lambda: n_sockets() <= before)
 
 
+def command_avoids_a_leader_that_accepts_but_stays_silent(c, leader):
+    mount = c.mount("one-address", nodes=[leader.id], options=OPTIONS)
+    tls_handshake = "@ih,0,24 { 0x160301, 0x160303 }"
+    with firewall("silent", f"tcp dport {{ {leader.raft_port}, {leader.client_port} }} {tls_handshake} drop;"):
+        done = as_user(c, "run", "--ttl", "10m", mount.path("silent"), "--", "true")
+    equal(done.returncode, 0, f"a command on a mount that was given only the leader's address: {done.stderr}")
+    wait_for("the warning", 60, lambda: any("over the Raft link" in node.process.text() for node in c.nodes.values()))
+    mount.kill()
+
+
 def leader_applies_its_own_crl(c, b, leader):
     wait_for_path(b, leader, True)
     subprocess.run("""printf '[crl]\\ndatabase = revoked\\n' >crl.cnf; touch revoked
@@ -229,6 +239,7 @@ def main(t):
     a, b = c.mount("a", options=OPTIONS), c.mount("b", options=OPTIONS)
     locks_and_queue_positions_survive(c, a, b)
     leader = c.wait_leader()
+    command_avoids_a_leader_that_accepts_but_stays_silent(c, leader)
     one_way_stall_is_forwarded_despite_probes(a, b, leader)
     wait_for_path(a, leader, False)
     new_clients_need_no_new_connection_to_the_leader(c, a, leader)
