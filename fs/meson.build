@@ -78,6 +78,7 @@ fs_logic_sources = files(
   'core/fuse_encode.c',
   'core/fuse_request.c',
   'core/lookup_repeat.c',
+  'core/timed_out_walk.c',
   'core/request_id.c',
   'core/request_progress.c',
   'file/handle.c',

@@ -183,6 +183,8 @@ int cluster_request(struct fuse_request *request,
     struct fs *fs = request->fs;
     if (!fuse_request_waiting(request))
         return EINTR;
+    if (request->walk == WALK_TIMED_OUT)
+        return ETIMEDOUT;
     struct cluster_command *c = xmalloc(sizeof *c);
     *c = (struct cluster_command){.fs = fs,
                                   .request = request,
@@ -246,6 +248,8 @@ static void release_hold(struct fs *fs, const char *path, uint64_t token, uint32
     command.token = token;
     /* Find the hold by its token, because a rename in flight may change its path. */
     command.flags = flags | LOCK_F_ANYWHERE;
+    if (h != NULL && h->deadline != NULL)
+        client_lease_keep(h->deadline, false);
     int error = cluster_command(fs, &command, CLIENT_NO_TIMEOUT, on_released, release);
     if (error != 0) {
         LOG_WARN("cannot send the release of a lease; it stays held until it expires",
@@ -285,6 +289,8 @@ static int show(const struct fuse_request *request,
     query.with_text = detail == SHOW_TEXT;
     if (request->fs->failed)
         return EIO;
+    if (request->walk == WALK_TIMED_OUT)
+        return ETIMEDOUT;
     int r =
         client_query(request->fs->client, &query, fuse_request_timeout_ms(request), false, cb, arg);
     return errno_of_status(r);

@@ -15,6 +15,7 @@
 #include "fs/core/mount_record.h"
 #include "fs/core/owner_id.h"
 #include "fs/core/subscriptions.h"
+#include "fs/core/timed_out_walk.h"
 #include "fs/lease/auto_renew.h"
 #include "fs/lease/lease_table.h"
 #include "fs/state/record.h"
@@ -153,6 +154,7 @@ struct fs {
     uint64_t quota_log_due_ns;
     struct mkstemp_guard mkstemp_guard;
     struct lookup_repeat lookup_repeat;
+    struct timed_out_walks timed_out_walks;
     struct dir_refresh *dir_refresh; /* Busy directories (fs/ops/dir_refresh.h). */
     struct unconfirmed_lookup unconfirmed[FS_UNCONFIRMED_LOOKUPS]; /* Indexed by thread ID. */
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */

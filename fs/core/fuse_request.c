@@ -62,6 +62,7 @@ void fuse_request_init(struct fuse_request *r,
     r->req = request;
     r->unique = request_id_keep(request);
     r->caller = *fuse_req_ctx(request);
+    r->walk = timed_out_walk_state(r);
     r->on_interrupt = on_interrupt;
     r->until_mono_ns = clock_mono_ns(clock_system()) + r->fs->options->timeout_ms * NS_PER_MS;
     if (r->unique == r->fs->current.handed_over.unique && r->unique != 0)
@@ -120,8 +121,10 @@ fuse_req_t fuse_request_hand_over(struct fuse_request *r)
 void fuse_request_reply_errno(struct fuse_request *r, int error)
 {
     fuse_req_t request = fuse_request_take(r);
-    if (request != NULL)
-        (void)fs_reply_err(request, error); /* Fails only when the mount is gone. */
+    if (request == NULL)
+        return;
+    timed_out_walk_end(r);
+    (void)fs_reply_err(request, error); /* Fails only when the mount is gone. */
 }
 
 void fuse_request_set_grant(const struct fuse_request *r, struct reply_grant grant)
@@ -144,4 +147,11 @@ struct process_id fuse_request_process(const struct fuse_request *r)
 void fuse_request_lineage(const struct fuse_request *r, struct lineage *ret_lineage)
 {
     (void)process_identify(r->fs->processes, (uint32_t)r->caller.pid, ret_lineage);
+}
+
+bool fuse_request_owns(const struct fuse_request *r, const struct lease *lease)
+{
+    struct lineage caller;
+    fuse_request_lineage(r, &caller);
+    return leases_authorised(&r->fs->leases, lease, r->caller.uid, &caller);
 }

@@ -18,6 +18,7 @@ struct fuse_request {
     uint64_t unique;        /* The kernel's request ID, which is never reused. */
     struct fuse_ctx caller; /* Thread ID, uid, gid and umask; still valid after the reply. */
     uint64_t until_mono_ns; /* Deadline: arrival time plus timeout=. */
+    enum walk_state walk;   /* The calling thread's state on arrival (timed_out_walk.h). */
     uv_timer_t *grace;      /* Runs after an interrupt; otherwise NULL. */
     void (*on_interrupt)(struct fuse_request *r); /* Cancels the operation; may be NULL. */
     bool is_committed;
@@ -73,5 +74,8 @@ uint64_t fuse_request_timeout_ms(const struct fuse_request *r);
  * or an empty lineage. */
 struct process_id fuse_request_process(const struct fuse_request *r);
 void fuse_request_lineage(const struct fuse_request *r, struct lineage *ret_lineage);
+
+/* Return whether the calling process may renew or release the lease without its token. */
+bool fuse_request_owns(const struct fuse_request *r, const struct lease *lease);
 
 #endif

@@ -288,9 +288,14 @@ static void inode_delete(struct inode_table *t, struct inode *i)
     free(i);
 }
 
+static bool is_own_lease(const struct inode_table *t, const struct inode *i)
+{
+    return i->kind == INODE_HOLD && t->holds_lease != NULL && t->holds_lease(t->arg, i->id);
+}
+
 static void inode_drop_unused(struct inode_table *t, struct inode *i)
 {
-    while (i != NULL && i->n_refs == 0 && i->n_lookups == 0) {
+    while (i != NULL && i->n_refs == 0 && i->n_lookups == 0 && !is_own_lease(t, i)) {
         struct inode *parent = i->parent;
         assert(i->number != INODE_ROOT); /* The table holds a reference to the root. */
         assert(i->n_open == 0);          /* Every open file holds a reference. */

@@ -11,7 +11,10 @@
  * from then on.  It is never rebound.  `path` is only the last known location: the cluster finds
  * the inode by `file_id`, or by `parent` and the last component.
  *
- * An inode exists while the kernel or the daemon references it.  Inodes are saved
+ * The inode of one of this mount's leases exists until the lease ends, so that a release finds its
+ * path during an outage (timed_out_walk.h).
+ *
+ * Any other inode exists while the kernel or the daemon references it.  Inodes are saved
  * (fs/state/record.h), so call inode_changed() after every change.  The attributes that stat(2) shows
  * change only through the functions here, which do that themselves. */
 #ifndef HOLDFAST_FS_CORE_INODE_H
@@ -114,6 +117,9 @@ struct inode {
  * each inode's chain of parents is known. */
 struct inode_table {
     struct saved_state *saved;
+    /* Returns whether the mount holds the lease with this token; may be NULL. */
+    bool (*holds_lease)(void *arg, uint64_t token);
+    void *arg;
     struct inode *by_number; /* uthash. */
     /* uthash: the inode of the file or unlocked name (INODE_FREE) seen last at each path. */
     struct inode *free_by_path;

@@ -58,6 +58,18 @@ static void on_lease_lost(void *arg, struct lease *h, struct loss_cause cause)
         inotify_add_candidate(arg, inode);
 }
 
+static bool holds_lease(void *arg, uint64_t token)
+{
+    const struct lease *h = leases_find(arg, token);
+    return h != NULL && h->state != LEASE_ENDED;
+}
+
+/* Free the lease's inode if only the lease has kept it in the table. */
+static void on_lease_ended(void *arg, const struct lease *h)
+{
+    inode_forget(&((struct fs *)arg)->inodes, inode_hold_number(h->token), 0);
+}
+
 void fs_init(struct fs *fs,
              uv_loop_t *loop,
              const struct options *options,
@@ -85,6 +97,9 @@ void fs_init(struct fs *fs,
     mount_record_begin(fs);
     leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_holder_gone, fs);
     fs->leases.on_lost = on_lease_lost;
+    fs->leases.on_ended = on_lease_ended;
+    fs->inodes.holds_lease = holds_lease;
+    fs->inodes.arg = &fs->leases;
     fs->leases.keep_all = options->keep;
     fs->leases.unseen_by_uid = options->unseen_by_uid;
 }

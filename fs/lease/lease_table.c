@@ -423,6 +423,8 @@ static void end_lease(struct lease *h, const struct loss_cause *cause)
     lease_changed(h);
     if (cause != NULL && h->table->on_lost != NULL)
         h->table->on_lost(h->table->arg, h, *cause);
+    if (h->table->on_ended != NULL)
+        h->table->on_ended(h->table->arg, h);
     auto_renew_stop(h);
     client_lease_free(h->deadline);
     h->deadline = NULL;

@@ -111,6 +111,7 @@ struct lease_table {
     /* Called when an auto-renewed lease has no running holder left. */
     void (*on_holder_gone)(void *arg, struct lease *h);
     void (*on_lost)(void *arg, struct lease *h, struct loss_cause cause); /* May be NULL. */
+    void (*on_ended)(void *arg, const struct lease *h); /* Called for every lease; may be NULL. */
     void *arg;
 };
 

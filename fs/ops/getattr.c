@@ -32,10 +32,13 @@ static void getattr_done(struct getattr *g, int error, nlink_t n_links)
 {
     if (lock_lost_during(&g->request))
         error = ETIMEDOUT;
+    if (error != 0 && (error != ETIMEDOUT || !timed_out_walk_getattr(&g->request, g->inode)))
+        fuse_request_reply_errno(&g->request, error);
     fuse_req_t request = fuse_request_take(&g->request);
     struct stat st;
     if (request != NULL && error != 0) {
-        (void)fs_reply_err(request, error);
+        attr_inode(g->inode, &st);
+        (void)fs_reply_attr(request, &st, 0);
     } else if (request != NULL && n_links == 0 && attr_inode_locked(g->request.fs, g->inode, &st)) {
         (void)fs_reply_attr(request, &st, 0);
     } else if (request != NULL) {

@@ -18,8 +18,15 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+static struct lease *lease_change_hold(struct lease_change *a);
+
 static void lease_change_done(struct lease_change *a, int error)
 {
+    /* A holder's release continues in the background even if it timed out before it was sent. */
+    if (error == ETIMEDOUT && a->command.verb == COMMAND_RELEASE &&
+        fuse_request_waiting(&a->request) && lease_change_hold(a) != NULL &&
+        a->lease->state == LEASE_LIVE && (a->by_handle || fuse_request_owns(&a->request, a->lease)))
+        cluster_release(a->request.fs, a->path, a->token);
     a->on_done(a, error);
     fuse_request_reply_errno(&a->request, error); /* No effect if on_done() has replied. */
     if (a->lease != NULL && a->command.verb == COMMAND_RENAME)

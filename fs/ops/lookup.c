@@ -28,15 +28,6 @@ struct lookup {
     struct root_cached root; /* The stale root attributes that are being revalidated. */
 };
 
-static void lookup_done(struct lookup *l, int error)
-{
-    lookup_repeat_on_error(&l->request, l->directory->number, l->path, error);
-    fuse_request_reply_errno(&l->request, error);
-    inode_unref(&l->request.fs->inodes, l->directory);
-    free(l->path);
-    free(l);
-}
-
 static void reply_found(fuse_req_t req, struct inode *inode, struct fuse_entry_param *entry)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -48,16 +39,25 @@ static void reply_found(fuse_req_t req, struct inode *inode, struct fuse_entry_p
         inotify_add_candidate(fs, inode);
 }
 
-/* Reply from memory if the name is the caller's own lease.  Return: whether it is. */
-static bool reply_cached(fuse_req_t req, struct inode *directory, const char *path)
+/* Reply with the last known attributes, which the kernel may not cache. */
+static void reply_from_memory(fuse_req_t req, struct inode *inode)
 {
-    struct inode *inode = own_lookup_find(req, directory, path);
-    if (inode == NULL)
-        return false;
     struct fuse_entry_param entry = {.ino = inode->number};
     attr_inode(inode, &entry.attr);
     reply_found(req, inode, &entry);
-    return true;
+}
+
+static void lookup_done(struct lookup *l, int error)
+{
+    struct inode *known =
+        error == ETIMEDOUT ? timed_out_walk_lookup(&l->request, l->directory, l->path) : NULL;
+    if (known != NULL)
+        reply_from_memory(fuse_request_take(&l->request), known);
+    lookup_repeat_on_error(&l->request, l->directory->number, l->path, error);
+    fuse_request_reply_errno(&l->request, error);
+    inode_unref(&l->request.fs->inodes, l->directory);
+    free(l->path);
+    free(l);
 }
 
 static void lookup_query(struct lookup *l);
@@ -81,6 +81,10 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node == NULL || lock_lost_during(&l->request)) {
         lookup_done(l, node == NULL ? error : ETIMEDOUT);
+        return;
+    }
+    if (l->request.walk == WALK_STALE) {
+        lookup_done(l, ESTALE); /* The name of the directory may now refer to another one. */
         return;
     }
     if (needs_waiters(l, node)) {
@@ -143,9 +147,10 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         (void)fs_reply_err(req, r == -EPERM ? ENOENT : -r);
         return;
     }
-    bool is_cached = reply_cached(req, directory, path);
-    dir_refresh_on_use(fs->dir_refresh, directory, !is_cached);
-    if (is_cached) {
+    struct inode *own = own_lookup_find(req, directory, path);
+    dir_refresh_on_use(fs->dir_refresh, directory, own == NULL);
+    if (own != NULL) {
+        reply_from_memory(req, own);
         free(path);
         return;
     }

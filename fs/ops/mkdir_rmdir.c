@@ -45,6 +45,12 @@ static void rmdir_lock(fuse_req_t req, const struct target *name);
 
 static void dir_done(struct dir_op *d, int error)
 {
+    if (error == ETIMEDOUT && d->context == ERRNO_RMDIR) {
+        /* If the directory is the caller's lease, its release continues in the background. */
+        const struct lease *lease = leases_find_live(&d->request.fs->leases, d->target.path);
+        if (lease != NULL && fuse_request_owns(&d->request, lease))
+            cluster_release(d->request.fs, d->target.path, lease->token);
+    }
     fuse_request_reply_errno(&d->request, error);
     target_free(&d->target);
     free(d);

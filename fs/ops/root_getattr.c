@@ -22,24 +22,33 @@ struct root_getattr {
     uint64_t query_timeout_ms; /* Timeout of the next query. */
 };
 
-static void fail(struct root_getattr *g, int error)
+static void send_attributes(struct root_getattr *g, double timeout_s)
 {
-    fuse_request_reply_errno(&g->request, error);
-    free(g);
-}
-
-static void reply(struct root_getattr *g, double timeout_s)
-{
-    if (lock_lost_during(&g->request)) {
-        fail(g, ETIMEDOUT);
-        return;
-    }
     fuse_req_t request = fuse_request_take(&g->request);
     struct stat st;
     attr_inode(inode_get(&g->request.fs->inodes, INODE_ROOT), &st);
     if (request != NULL)
         (void)fs_reply_attr(request, &st, timeout_s);
     free(g);
+}
+
+static void fail(struct root_getattr *g, int error)
+{
+    const struct inode *root = inode_get(&g->request.fs->inodes, INODE_ROOT);
+    if (error == ETIMEDOUT && timed_out_walk_getattr(&g->request, root)) {
+        send_attributes(g, 0);
+        return;
+    }
+    fuse_request_reply_errno(&g->request, error);
+    free(g);
+}
+
+static void reply(struct root_getattr *g, double timeout_s)
+{
+    if (lock_lost_during(&g->request))
+        fail(g, ETIMEDOUT);
+    else
+        send_attributes(g, timeout_s);
 }
 
 static void send_query(struct root_getattr *g);

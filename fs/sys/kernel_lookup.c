@@ -1,6 +1,9 @@
 #include "fs/sys/kernel_lookup.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/utsname.h>
 
 /* The first kernel that returns the error of a failed revalidation instead of repeating it. */
@@ -10,4 +13,36 @@ bool kernel_repeats_lookups(void)
 {
     struct utsname kernel;
     return uname(&kernel) == 0 && strverscmp(kernel.release, FIRST_FIXED_RELEASE) < 0;
+}
+
+/* The calls that remove a name are not listed instead, because they have other numbers in 32-bit
+ * programs. */
+static const long non_removing_calls[] = {
+    SYS_statx,      SYS_fstat, SYS_openat, SYS_chdir,  SYS_faccessat, SYS_mkdirat, SYS_symlinkat,
+    SYS_linkat,
+#ifdef SYS_newfstatat
+    SYS_newfstatat,
+#endif
+#ifdef SYS_faccessat2
+    SYS_faccessat2,
+#endif
+#ifdef SYS_open
+    SYS_stat,       SYS_lstat, SYS_open,   SYS_access, SYS_mkdir,     SYS_symlink, SYS_link,
+#endif
+};
+
+bool kernel_call_may_remove(uint32_t tid)
+{
+    char path[32], text[16];
+    (void)snprintf(path, sizeof path, "/proc/%u/syscall", tid);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return true;
+    long call = fgets(text, sizeof text, file) != NULL ? strtol(text, NULL, 10) : -1;
+    (void)fclose(file);
+    for (size_t i = 0; i < sizeof non_removing_calls / sizeof non_removing_calls[0]; i++) {
+        if (call == non_removing_calls[i])
+            return false;
+    }
+    return true;
 }

@@ -113,6 +113,13 @@ bool kernel_repeats_lookups(void)
     return false;
 }
 
+/* The mount must be safe without knowing the system call. */
+bool kernel_call_may_remove(uint32_t tid)
+{
+    (void)tid;
+    return true;
+}
+
 int process_signal(struct process_id id, uint32_t uid, int number)
 {
     (void)id;
