@@ -138,6 +138,9 @@ def mount_service_problems_are_reported(host, c, node_options):
     expect(host.doctor(mount=m.dir))
     # Doctor finds the cluster through that file.
     expect(host.doctor(), not_mounted=f"systemctl enable --now {service}")
+    options(c.addresses() + "\nttl 1minute")
+    expect(host.doctor(mount=m.dir), mount_options=[f"/etc/{file}:3: ", "1minute", f"systemctl restart {service}"])
+    expect(host.doctor(), mount_options=f"/etc/{file}:3: ", not_mounted=f"correct /etc/{file}, then")
     one, gone = c.nodes[1].client_address, f"127.0.0.1:{host.t.free_port('127.0.0.1')}"
     options(one, "cluster")
     expect(host.doctor(mount=m.dir), mount_nodes=[node.client_address for node in c.nodes.values()])

@@ -37,7 +37,8 @@ class Host:
 
     def ask(self, *words, mount="-", env=None):
         """Return the output of `holdfast doctor --json` on the isolated host."""
-        path = os.path.dirname(self.t.program("holdfastd")) + ":" + os.environ["PATH"]
+        path = ":".join([*(os.path.dirname(self.t.program(p)) for p in ("holdfastd", "mount.holdfast")),
+                         os.environ["PATH"]])
         argv = ["unshare", "-m", "bash", "-c", HOST, "host", self.etc, mount, self.t.program("holdfast"), "doctor",
                 "--json", *words]
         done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False,

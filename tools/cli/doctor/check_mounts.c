@@ -24,6 +24,7 @@ struct doctor_mount {
     bool is_in_fstab;         /* An fstab entry takes precedence over a service. */
     char *next_source;        /* Owned: node addresses for the next start; NULL if unknown. */
     bool has_cluster_service; /* A service is configured to mount a cluster here. */
+    bool has_invalid_file;    /* The service's configuration file has errors. */
     struct probe *probe;      /* NULL if the mount is configured but not mounted. */
 };
 
@@ -134,7 +135,7 @@ static unsigned read_units(struct doctor_mount *list, unsigned n)
         char *path = xasprintf(UNIT_FILES "/%s", e->d_name);
         char *unit = xasprintf("%.*s", (int)(end - e->d_name), e->d_name), *dir = dir_of_unit(unit);
         unsigned i = find_dir(list, n, dir);
-        /* The mount reports syntax errors itself. */
+        /* check_file() reports the errors. */
         (void)config_file_read_mount(path, &config, &message);
         char *source = value_in(&config, "source");
         if (i == n)
@@ -188,6 +189,37 @@ static char *mount_command(const struct doctor_mount *m)
     return command;
 }
 
+/* Return the remedy `action`, followed by mount_command().  The caller frees it. */
+static char *start_remedy(const struct doctor_mount *m, const char *action)
+{
+    char *file = file_of(m);
+    char *text =
+        m->has_invalid_file ? xasprintf("correct %s, then %s", file, action) : xstrdup(action);
+    char *remedy = doctor_remedy(text, mount_command(m));
+    free(text);
+    free(file);
+    return remedy;
+}
+
+/* Report the errors in the configuration file of a mount service. */
+static void check_file(struct doctor *d, struct doctor_mount *m)
+{
+    char *file = file_of(m), *errors = doctor_mount_errors(d, file, m->dir, m->tls);
+    m->has_invalid_file = errors != NULL;
+    if (errors != NULL) {
+        char *text = xasprintf("correct %s%s", file, host_has_systemd() ? ", and run" : "");
+        doctor_report(
+            d, "mount-options",
+            xasprintf("The configuration of the mount %s is invalid: %s", m->dir, errors),
+            host_has_systemd()
+                ? doctor_remedy(text, xasprintf("systemctl restart '" UNIT "%s'", m->unit))
+                : xstrdup(text));
+        free(text);
+    }
+    free(errors);
+    free(file);
+}
+
 /* Report a mount that the cluster's policy locks out. */
 static void check_binding(struct doctor *d, const struct doctor_mount *m)
 {
@@ -223,7 +255,7 @@ static void report_not_mounted(struct doctor *d, const struct doctor_mount *m)
         d, "not-mounted",
         xasprintf("%s is in %s, but not mounted: locks taken there are local to this host%s",
                   m->dir, place, files),
-        doctor_remedy("mount it", mount_command(m)));
+        start_remedy(m, "mount it"));
     free(place);
 }
 
@@ -274,14 +306,14 @@ static bool check_mount(struct doctor *d, const struct doctor_mount *m)
         doctor_report(
             d, "mount-hangs",
             xasprintf("The mount %s does not respond: its daemon is stopped or hangs", m->dir),
-            doctor_remedy("replace the mount, which releases its locks", mount_command(m)));
+            start_remedy(m, "replace the mount, which releases its locks"));
     else if (result == PROBE_FAILED && (error == ENOTCONN || error == ECONNABORTED || error == EIO))
         doctor_report(
             d, "mount-dead",
             xasprintf(
                 "The mount %s is dead: its daemon has exited, and every operation on it fails",
                 m->dir),
-            doctor_remedy("replace the mount", mount_command(m)));
+            start_remedy(m, "replace the mount"));
     return fine;
 }
 
@@ -436,6 +468,8 @@ void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doct
     *ret_route = (struct doctor_route){0};
     for (unsigned i = 0; i < n; i++) {
         struct doctor_mount *m = &list[i];
+        if (m->unit != NULL)
+            check_file(d, m);
         check_binding(d, m);
         if (m->probe == NULL)
             report_not_mounted(d, m);

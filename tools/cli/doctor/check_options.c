@@ -1,5 +1,6 @@
-/* Option checks of `holdfast doctor` for this host's node.  `holdfastd --check` validates the
- * options and prints the resulting settings, so this file does not parse the options itself. */
+/* Option checks of `holdfast doctor` for this host's node and mount services.  The daemons validate
+ * the options, and `holdfastd --check` prints the resulting settings, so this file does not parse
+ * the options itself. */
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/doctor/doctor.h"
 
@@ -154,7 +155,7 @@ static const char *take_output(struct doctor_node *node, char *output)
     return error;
 }
 
-/* ---- Running holdfastd ----------------------------------------------------------------------- */
+/* ---- Running a daemon ------------------------------------------------------------------------ */
 
 struct daemon_check {
     char **argv;
@@ -174,13 +175,14 @@ static int exec_daemon(const void *arg)
     return 127;
 }
 
-/* Read from a pipe until the empty line that ends the settings, end of file or DAEMON_MS. */
-static void read_output(int fd, char *out, size_t size)
+/* Read from a pipe until end of file or DAEMON_MS.
+ * @settings_only: also stop at the empty line that ends the settings. */
+static void read_output(int fd, bool settings_only, char *out, size_t size)
 {
     uint64_t end = clock_mono_ns(clock_system()) + DAEMON_MS * NS_PER_MS;
     size_t n = 0;
     out[0] = '\0';
-    while (strstr(out, "\n\n") == NULL) {
+    while (!settings_only || strstr(out, "\n\n") == NULL) {
         uint64_t now = clock_mono_ns(clock_system());
         struct pollfd p = {.fd = fd, .events = POLLIN};
         if (now >= end || poll(&p, 1, (int)((end - now) / NS_PER_MS) + 1) <= 0)
@@ -193,8 +195,8 @@ static void read_output(int fd, char *out, size_t size)
     }
 }
 
-/* Run `argv`, a `holdfastd --check` command, and store its stdout and stderr in `out`. */
-static void run_daemon(char **argv, char *out, size_t size)
+/* Run `argv`, a daemon's check of its options, and store its stdout and stderr in `out`. */
+static void run_daemon(char **argv, bool settings_only, char *out, size_t size)
 {
     int fds[2];
     if (pipe2(fds, O_CLOEXEC) < 0) {
@@ -203,13 +205,11 @@ static void run_daemon(char **argv, char *out, size_t size)
     }
     pid_t pid = subprocess_start(exec_daemon, &(struct daemon_check){argv, fds[1]});
     (void)close(fds[1]);
-    read_output(fds[0], out, size);
+    read_output(fds[0], settings_only, out, size);
     (void)close(fds[0]);
-    if (out[0] == '\0')
-        (void)snprintf(out, size, "%s --check printed nothing", argv[0]);
     if (pid < 0)
         return;
-    (void)kill(pid, SIGKILL); /* The remaining checks of `holdfastd --check` are not needed. */
+    (void)kill(pid, SIGKILL); /* The daemon's remaining checks are not needed. */
     (void)subprocess_wait(pid);
 }
 
@@ -226,8 +226,9 @@ const struct doctor_member *doctor_node_self(const struct doctor_node *node)
 static void check_options(struct doctor *d, struct doctor_node *node, char **argv)
 {
     char *output = xmalloc(FILE_BYTES_MAX);
-    run_daemon(argv, output, FILE_BYTES_MAX);
-    const char *error = take_output(node, output);
+    run_daemon(argv, true, output, FILE_BYTES_MAX);
+    const char *error =
+        output[0] != '\0' ? take_output(node, output) : "holdfastd --check printed nothing";
     if (error != NULL)
         doctor_report(
             d, "options", xasprintf("This host's node cannot start with its options: %s", error),
@@ -283,4 +284,35 @@ void doctor_node_deinit(struct doctor_node *node)
     free(node->data);
     free(node->tls);
     free(node->policy);
+}
+
+/* Return true if a message of `mount.holdfast --check` is an error that the file's author must
+ * correct.  doctor_certificate() diagnoses an existing certificate directory, and the service can
+ * read files that an ordinary user cannot. */
+static bool is_mount_error(const char *message, const char *tls)
+{
+    if (strstr(message, ": tls: ") != NULL)
+        return tls != NULL && access(tls, F_OK) < 0 && errno == ENOENT;
+    return strstr(message, ": warning: ") == NULL &&
+           strstr(message, ": the configuration is good") == NULL &&
+           (geteuid() == 0 || strstr(message, strerror(EACCES)) == NULL);
+}
+
+char *doctor_mount_errors(struct doctor *d, char *file, char *dir, const char *tls)
+{
+    static const char prefix[] = "mount.holdfast: ";
+    char program[] = "mount.holdfast", check[] = "--check", config[] = "--config";
+    char *output = xmalloc(FILE_BYTES_MAX), *rest = output, *line;
+    struct buf errors = BUF_INIT;
+    run_daemon((char *[]){program, check, config, file, dir, NULL}, false, output, FILE_BYTES_MAX);
+    bool was_read = strstr(output, OPTION_SETTINGS_HEADING) != NULL;
+    while ((line = strsep(&rest, "\n")) != NULL)
+        if (strncmp(line, prefix, strlen(prefix)) == 0 && is_mount_error(line, tls))
+            buf_printf(&errors, "%s%s", errors.size > 0 ? "; " : "", line + strlen(prefix));
+    if (errors.size > 0)
+        buf_add(&errors, "", 1);
+    else if (!was_read)
+        doctor_skipped(d, xasprintf("%s was not checked: %s", file, output));
+    free(output);
+    return (char *)errors.data;
 }

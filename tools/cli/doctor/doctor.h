@@ -2,7 +2,7 @@
  * and every check that can hang has a timeout of a few seconds.
  *
  *     doctor.c          runs the checks and prints the findings
- *     check_options.c   the options of this host's node
+ *     check_options.c   the options of this host's node and mount services
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
  *     check_gateway.c   the gateway that is configured on this host
@@ -72,6 +72,12 @@ void doctor_node_deinit(struct doctor_node *node);
 
 /* Return the node's own --member entry, or NULL if it has none. */
 const struct doctor_member *doctor_node_self(const struct doctor_node *node);
+
+/* Validate the configuration file of the mount at `dir`.
+ *
+ * @tls: the certificate directory that the file names, or NULL.
+ * Return: the errors, each with its file and line, which the caller frees; NULL if there are none. */
+char *doctor_mount_errors(struct doctor *d, char *file, char *dir, const char *tls);
 
 /* ---- check_host.c ---------------------------------------------------------------------------- */
 
