@@ -4,8 +4,8 @@
 #include "fs/config/options.h"
 #include "fs/daemon/check_config.h"
 #include "fs/daemon/daemon.h"
-#include "fs/daemon/fuse_session.h"
 #include "fs/supervisor/live_upgrade.h"
+#include "fs/supervisor/lost_signal.h"
 #include "fs/supervisor/mount_takeover.h"
 #include "fs/sys/host.h"
 #include "fs/sys/mount_point.h"
@@ -29,6 +29,9 @@
 #include <unistd.h>
 
 #define EXIT_USAGE 1 /* mount(8): incorrect invocation. */
+#define CONFIG_REJECTED                                                                            \
+    "the new configuration is invalid, so the mount keeps its previous one; run 'holdfast "        \
+    "doctor', correct the error and restart the service"
 
 struct program {
     struct options options;
@@ -298,9 +301,8 @@ static int run_in_foreground(struct program *p)
     return status != 0 ? status : run(p);
 }
 
-/* Implement `mount --fake`: validate what can be validated without the cluster, and mount nothing.
- */
-static int run_fake(struct program *p)
+/* Validate what can be validated without the cluster.  Return: 0, or an exit status. */
+static int validate(struct program *p)
 {
     const struct daemon_config config = daemon_config(p);
     char *message = NULL;
@@ -326,17 +328,6 @@ static int run_check(struct program *p)
     return r < 0 ? DAEMON_EXIT_MOUNT : 0;
 }
 
-/* Before taking over a running mount, check that this program can serve it. */
-static int check_libfuse(const struct program *p)
-{
-    char *message = NULL;
-    if (fuse_channel_check(&p->options, &message) == 0)
-        return 0;
-    (void)fprintf(stderr, "mount.holdfast: %s\n", message);
-    free(message);
-    return DAEMON_EXIT_MOUNT;
-}
-
 static int run_remount(struct program *p)
 {
     int r = mount_point_remount(p->dir, bytes_of(p->options.fuse.data, p->options.fuse.size));
@@ -350,9 +341,13 @@ static int run_remount(struct program *p)
     return DAEMON_EXIT_MOUNT;
 }
 
+static bool has_previous_config(const struct program *p)
+{
+    return p->live_upgrade.fuse_fd >= 0 && p->live_upgrade.config_fd >= 0;
+}
+
 static int run_command(struct program *p, bool is_root)
 {
-
     if (p->options.help) {
         options_print_help();
         return 0;
@@ -369,14 +364,16 @@ static int run_command(struct program *p, bool is_root)
         return status;
     if (p->live_upgrade.is_check)
         return run_check(p);
+    if (has_previous_config(p) && (status = validate(p)) != 0)
+        return status;
     if (p->live_upgrade.fuse_fd >= 0)
         /* A mount inherited from a previous process must not fork into the background again. */
         return run_in_foreground(p);
     if (p->options.fake)
-        return run_fake(p);
+        return validate(p);
     if (p->options.remount)
         return run_remount(p);
-    if (p->options.take_over && (status = check_libfuse(p)) != 0)
+    if (p->options.take_over && (status = validate(p)) != 0)
         return status;
     if (p->options.take_over)
         mount_takeover_take(p->dir, &p->live_upgrade);
@@ -399,24 +396,68 @@ static void print_error_lines(char *messages)
         (void)fprintf(stderr, "mount.holdfast: %s\n", line);
 }
 
-/* Parse the command line and the configuration file that it names.
+/* Parse the command line and the configuration file at `path`, which may be NULL.
  * Return: 0, or -EINVAL after printing the errors. */
-static int parse(struct program *p, int argc, char **argv, bool is_root, bool by_mount)
+static int parse(struct program *p, int argc, char **argv, bool is_root, const char *path)
 {
     struct config_file config = {0};
-    char *message = NULL, *path = options_config(argc, argv);
+    char *message = NULL;
     int r = path != NULL ? config_file_read_mount(path, &config, &message) : 0;
     if (r == 0)
-        r = options_parse(argc, argv, is_root, by_mount, path != NULL ? &config : NULL, &p->options,
-                          &message);
+        r = options_parse(argc, argv, is_root, p->call.by_mount, path != NULL ? &config : NULL,
+                          &p->options, &message);
     if (r < 0)
         print_error_lines(message);
     else if (p->options.check && !p->options.help && !p->options.version)
         check_mount(&p->options, message, &config);
+    if (r == 0)
+        live_upgrade_call_set_config(&p->call, &config);
     free(message);
-    free(path);
     config_file_deinit(&config);
     return r;
+}
+
+/* Run the command with the configuration file at `path`, which is NULL or malloc()ed, and is freed.
+ * Return: the exit status. */
+static int run_configured(struct program *p, int argc, char **argv, char *path)
+{
+    bool is_root = geteuid() == 0;
+    int r = parse(p, argc, argv, is_root, path);
+    free(path);
+    if (r < 0)
+        return EXIT_USAGE;
+    int status = run_command(p, is_root);
+    options_deinit(&p->options);
+    free(p->dir);
+    free(p->data);
+    free(p->tls);
+    free(p->log);
+    p->dir = p->data = p->tls = p->log = NULL;
+    return status;
+}
+
+/* Resume the mount after a restart with an invalid configuration.  systemd has already stopped the
+ * previous process, so exiting would drop the locks. */
+static int run_with_previous_config(struct program *p, int argc, char **argv)
+{
+    char *path = xasprintf("/proc/self/fd/%d", p->live_upgrade.config_fd);
+    p->live_upgrade.config_fd = -1;
+    (void)fprintf(stderr, "mount.holdfast: " CONFIG_REJECTED "\n");
+    notify_systemd("STATUS=" CONFIG_REJECTED);
+    return run_configured(p, argc, argv, path);
+}
+
+/* End an inherited mount that this program cannot resume.  The previous program's standby process
+ * signals the lock holders (fs/supervisor/standby.h). */
+static void abandon_mount(const struct program *p)
+{
+    struct records *records = NULL;
+    /* After a failed takeover, the old supervisor keeps the mount. */
+    if (p->live_upgrade.predecessor_fd < 0 &&
+        records_open(p->live_upgrade.records_fd, &records) == 0)
+        lost_signal_log_final(records);
+    records_close(records);
+    live_upgrade_unstore();
 }
 
 int main(int argc, char **argv)
@@ -432,15 +473,11 @@ int main(int argc, char **argv)
         argv[1] = mount_helper_source(argv[1]);
     if (!is_root)
         find_home();
-    int status =
-        parse(&p, argc, argv, is_root, by_mount) < 0 ? EXIT_USAGE : run_command(&p, is_root);
+    int status = run_configured(&p, argc, argv, options_config(argc, argv));
+    if (!p.is_supervised && has_previous_config(&p))
+        status = run_with_previous_config(&p, argc, argv);
     if (!p.is_supervised && p.live_upgrade.fuse_fd >= 0)
-        live_upgrade_unstore();
-    options_deinit(&p.options);
-    free(p.dir);
-    free(p.data);
-    free(p.tls);
-    free(p.log);
+        abandon_mount(&p);
     live_upgrade_call_deinit(&p.call);
     return status;
 }

@@ -187,6 +187,7 @@ mount_holdfast = executable(
     'sys/host.c',
     'supervisor/supervisor.c',
     'supervisor/lost_signal.c',
+    'supervisor/standby.c',
     'supervisor/daemon_link.c',
     'main.c',
     'sys/mount_point.c',

@@ -29,6 +29,8 @@
 static const char variable[] = "HOLDFAST_HANDOVER";
 static const char how_check[] = "check", how_mount[] = "by-mount", how_plain[] = "plain";
 
+static bool is_config_stored; /* systemd's descriptor store contains LIVE_UPGRADE_CONFIG. */
+
 /* ---- In the new program ---- */
 
 static bool is_own_pid(const char *text)
@@ -48,7 +50,10 @@ static void take_from_systemd(struct live_upgrade *ret)
             ret->fuse_fd = fd;
         else if (strcmp(name, LIVE_UPGRADE_STATE) == 0)
             ret->records_fd = fd;
+        else if (strcmp(name, LIVE_UPGRADE_CONFIG) == 0)
+            ret->config_fd = fd;
     }
+    is_config_stored = ret->config_fd >= 0;
     free(copy);
 }
 
@@ -81,7 +86,7 @@ void live_upgrade_take(struct live_upgrade *ret)
 {
     static const char *const names[] = {"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", variable};
     *ret = (struct live_upgrade){
-        .fuse_fd = -1, .records_fd = -1, .socket_fd = -1, .predecessor_fd = -1};
+        .fuse_fd = -1, .records_fd = -1, .socket_fd = -1, .config_fd = -1, .predecessor_fd = -1};
     take_from_systemd(ret);
     take_from_program(ret);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
@@ -90,10 +95,15 @@ void live_upgrade_take(struct live_upgrade *ret)
         (void)close(ret->fuse_fd);
         ret->fuse_fd = -1;
     }
+    /* The remains of an ended mount would fill the store before the next restart. */
+    if (is_config_stored && ret->fuse_fd < 0)
+        live_upgrade_unstore();
     if (ret->socket_fd >= 0 && ret->fuse_fd < 0) {
         (void)close(ret->socket_fd);
         ret->socket_fd = -1;
     }
+    if (ret->config_fd >= 0)
+        (void)fcntl(ret->config_fd, F_SETFD, FD_CLOEXEC);
     if (ret->socket_fd >= 0)
         (void)fcntl(ret->socket_fd, F_SETFD, FD_CLOEXEC);
     if (ret->fuse_fd >= 0)
@@ -124,8 +134,23 @@ void live_upgrade_call_deinit(struct live_upgrade_call *c)
 {
     free(c->program);
     free(c->directory);
+    buf_deinit(&c->config);
     if (c->directory_fd >= 0)
         (void)close(c->directory_fd);
+}
+
+void live_upgrade_call_set_config(struct live_upgrade_call *c, const struct config_file *config)
+{
+    c->config.size = 0;
+    if (config->path != NULL) /* An empty file is a configuration too. */
+        buf_printf(&c->config, "\n");
+    for (unsigned i = 0; i < config->n_lines; i++) {
+        const char *value = config->lines[i].value;
+        buf_printf(&c->config, "%s%s", config->lines[i].name, value != NULL ? " \"" : "");
+        for (const char *at = value; at != NULL && *at != '\0'; at++)
+            buf_printf(&c->config, "%s%c", *at == '"' || *at == '\\' ? "\\" : "", *at);
+        buf_printf(&c->config, "%s\n", value != NULL ? "\"" : "");
+    }
 }
 
 void live_upgrade_call_set_mount(struct live_upgrade_call *c, const char *mount)
@@ -248,14 +273,26 @@ int live_upgrade_execute(const struct live_upgrade_call *c,
     return error;
 }
 
-void live_upgrade_store(int fuse_fd, int records_fd)
+void live_upgrade_store(const struct live_upgrade_call *c, int fuse_fd, int records_fd)
 {
     notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_MOUNT, fuse_fd);
     notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_STATE, records_fd);
+    int fd = c->config.size > 0 && !is_config_stored
+                 ? memfd_create(LIVE_UPGRADE_CONFIG, MFD_CLOEXEC)
+                 : -1;
+    if (fd < 0)
+        return;
+    is_config_stored = write(fd, c->config.data, c->config.size) == (ssize_t)c->config.size;
+    if (is_config_stored)
+        notify_systemd_fd("FDSTORE=1\nFDNAME=" LIVE_UPGRADE_CONFIG, fd);
+    (void)close(fd);
 }
 
 void live_upgrade_unstore(void)
 {
     notify_systemd("FDSTOREREMOVE=1\nFDNAME=" LIVE_UPGRADE_MOUNT);
     notify_systemd("FDSTOREREMOVE=1\nFDNAME=" LIVE_UPGRADE_STATE);
+    if (is_config_stored)
+        notify_systemd("FDSTOREREMOVE=1\nFDNAME=" LIVE_UPGRADE_CONFIG);
+    is_config_stored = false;
 }

@@ -5,11 +5,15 @@
 #ifndef HOLDFAST_FS_SUPERVISOR_LIVE_UPGRADE_H
 #define HOLDFAST_FS_SUPERVISOR_LIVE_UPGRADE_H
 
+#include "raftstore/base/config_file.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
 #define LIVE_UPGRADE_MOUNT "holdfast-mount" /* systemd's name for the /dev/fuse descriptor. */
 #define LIVE_UPGRADE_STATE "holdfast-state" /* systemd's name for the saved state's memfd. */
+/* systemd's name for the memfd with the configuration in use. */
+#define LIVE_UPGRADE_CONFIG "holdfast-config"
 
 /* How this program was invoked, so that the new version can be invoked in the same way. */
 struct live_upgrade_call {
@@ -17,6 +21,7 @@ struct live_upgrade_call {
     char *directory; /* The initial working directory; NULL if unknown. */
     /* The initial working directory, kept open if the mount hides it; otherwise -1. */
     int directory_fd;
+    struct buf config; /* The configuration file in use; empty if there is none. */
     char *const *argv; /* As passed to main(). */
     bool by_mount;     /* mount(8) started this program. */
 };
@@ -26,6 +31,7 @@ struct live_upgrade {
     int fuse_fd;     /* /dev/fuse; -1 if no mount was inherited. */
     int records_fd;  /* The memfd with the mount's saved state; -1: none. */
     int socket_fd;   /* The mount's listening socket; -1: none. */
+    int config_fd;   /* The previous configuration, in a restart by systemd; otherwise -1. */
     bool by_program; /* The descriptors were inherited through exec, not from systemd. */
     bool is_check;   /* Only check that this version can resume the mount, then exit. */
     bool by_mount;   /* mount(8) started the previous program. */
@@ -39,6 +45,9 @@ void live_upgrade_take(struct live_upgrade *ret);
 
 void live_upgrade_call_init(struct live_upgrade_call *c, char *const *argv, bool by_mount);
 void live_upgrade_call_deinit(struct live_upgrade_call *c);
+
+/* Remember the valid configuration in use, for a next process that finds the file invalid. */
+void live_upgrade_call_set_config(struct live_upgrade_call *c, const struct config_file *config);
 
 /* Keep the working directory open if it is at or below the absolute mount point `mount`.  Call
  * before changing directory. */
@@ -67,7 +76,7 @@ int live_upgrade_execute(const struct live_upgrade_call *c,
 /* Add the mount's descriptors to systemd's descriptor store, or remove them.  They must be stored
  * only during a restart: otherwise processes would block on a dead mount while systemd waits for
  * them to exit.  A program that does not resume the mount must therefore remove them. */
-void live_upgrade_store(int fuse_fd, int records_fd);
+void live_upgrade_store(const struct live_upgrade_call *c, int fuse_fd, int records_fd);
 void live_upgrade_unstore(void);
 
 #endif

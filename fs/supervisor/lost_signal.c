@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #define FINISH_POLL_MS 10
+#define WAIT_MAX_MS    100u /* The timeout of poll(2) does not advance during a suspend. */
 
 enum holder_kind { HOLDER_SESSION, HOLDER_KEPT_LEASE, HOLDER_LEASE };
 
@@ -243,6 +244,20 @@ void lost_signal_send_expired(struct holders *h, uint64_t now_boot_ns)
     while (signal_due_boot_ns(h) <= now_boot_ns)
         signal_holder(h, h->n_signaled++, false, now_boot_ns);
     send_due_kills(h, now_boot_ns);
+}
+
+bool lost_signal_send_until(struct holders *h, int fd)
+{
+    struct pollfd p = {.fd = fd, .events = POLLIN};
+    uint64_t due_boot_ns;
+    while ((due_boot_ns = lost_signal_due_boot_ns(h)) != UINT64_MAX) {
+        uint64_t now_boot_ns = clock_boot_ns(clock_system());
+        uint64_t ms = due_boot_ns > now_boot_ns ? (due_boot_ns - now_boot_ns) / NS_PER_MS + 1 : 0;
+        if (poll(&p, 1, (int)(ms < WAIT_MAX_MS ? ms : WAIT_MAX_MS)) > 0)
+            return true;
+        lost_signal_send_expired(h, clock_boot_ns(clock_system()));
+    }
+    return false;
 }
 
 void lost_signal_send_final(struct holders *h)

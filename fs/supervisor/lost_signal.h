@@ -39,6 +39,10 @@ void lost_signal_clear(struct holders *h);
 uint64_t lost_signal_due_boot_ns(const struct holders *h);
 void lost_signal_send_expired(struct holders *h, uint64_t now_boot_ns);
 
+/* Block, and send each signal when it is due, until `fd` is readable or no signal is left.
+ * Return: true if `fd` is readable. */
+bool lost_signal_send_until(struct holders *h, int fd);
+
 /* When the mount shuts down, signal the holders of all locks that depended on the mount for
  * renewal. */
 void lost_signal_send_final(struct holders *h);

@@ -4,6 +4,7 @@
 #include "fs/supervisor/daemon_link.h"
 #include "fs/supervisor/lost_signal.h"
 #include "fs/supervisor/mount_takeover.h"
+#include "fs/supervisor/standby.h"
 #include "fs/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
@@ -294,7 +295,7 @@ static void on_signal(struct supervisor *k, int number)
     } else if (number == SIGUSR1) {
         k->restart = k->ready && k->records_fd >= 0 && notify_is_wanted();
         if (k->restart)
-            live_upgrade_store(k->fuse_fd, k->records_fd);
+            live_upgrade_store(k->config->call, k->fuse_fd, k->records_fd);
     } else if (number == SIGUSR2) {
         k->upgrade = k->records_fd >= 0;
     } else if (number == SIGTERM && k->restart) {
@@ -538,7 +539,8 @@ static void upgrade(struct supervisor *k)
 {
     k->upgrade = false;
     /* Leave most of the remaining time for starting the next daemon. */
-    if (!live_upgrade_check(k->config->call, k->records_fd, time_left_ms(k) / 3))
+    if (!live_upgrade_check(k->config->call, k->records_fd, time_left_ms(k) / 3) ||
+        !standby_start(&k->holders, k->config->dir))
         return;
     int error =
         live_upgrade_execute(k->config->call, k->fuse_fd, k->records_fd, k->place.listen_fd);
@@ -562,6 +564,19 @@ static int start_in_time(struct supervisor *k, int *ret_status)
     return r;
 }
 
+/* Leave the mount to the process that systemd starts next.  Return: the exit status. */
+static int leave_for_restart(struct supervisor *k)
+{
+    if (set_limit(k) < 0 || !standby_start(&k->holders, k->config->dir)) {
+        close_mount(k);
+        return EXIT_FAILED;
+    }
+    LOG_INFO("exiting without unmounting; systemd keeps the mount open while the service restarts",
+             "%s", "");
+    socket_dir_unlock(&k->place);
+    return 0;
+}
+
 /* ---- Takeover by another program ---- */
 
 /* Pass the mount to the requesting program and wait for the outcome.
@@ -570,9 +585,13 @@ static bool transfer_mount(struct supervisor *k)
 {
     struct pollfd p = {.fd = k->requester_fd, .events = POLLIN};
     socket_dir_unlock(&k->place);
-    int r = mount_takeover_give(k->requester_fd, k->fuse_fd, k->records_fd);
+    int r = set_limit(k);
+    if (r == 0)
+        r = mount_takeover_give(k->requester_fd, k->fuse_fd, k->records_fd);
     if (r < 0)
         LOG_ERROR("cannot transfer the mount to the new process", "error=%d", -r);
+    else /* The new program may hang until the locks expire. */
+        (void)lost_signal_send_until(&k->holders, k->requester_fd);
     while (r == 0 && poll(&p, 1, -1) < 0 && errno == EINTR) {
     }
     if (r == 0 && mount_takeover_is_done(k->requester_fd))
@@ -613,13 +632,8 @@ static int supervise(struct supervisor *k)
                       "");
         bool reaped = reap(k, false, &status);
         close_fd(&k->link_fd);
-        if (k->left) {
-            LOG_INFO("exiting without unmounting; systemd keeps the mount open while the service "
-                     "restarts",
-                     "%s", "");
-            socket_dir_unlock(&k->place);
-            return 0;
-        }
+        if (k->left)
+            return leave_for_restart(k);
         if (died && k->requester_fd >= 0 && !k->over && transfer_mount(k))
             return idle_after_takeover(k);
         if (!died || is_end(k, reaped, status))

@@ -17,6 +17,7 @@
  *   is stopped, because a container runtime would restart it if it exited.
  * - A daemon that stops making progress is killed and replaced (watchdog.h).
  * - While no daemon is ready, the supervisor sends the `lost=` signal itself (lost_signal.h).
+ *   During a live upgrade or a restart by systemd, a standby process does so (standby.h).
  * - If the supervisor dies, the daemon is killed.  That closes /dev/fuse and ends the mount.
  * - The supervisor gives up if no daemon is ready by the session's deadline, or after
  *   SUPERVISOR_DEATHS_MAX consecutive early deaths.  The mount then ends before the cluster can

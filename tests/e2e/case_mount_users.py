@@ -18,7 +18,7 @@ import time
 from types import SimpleNamespace
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from case_mount_kept import Manager  # noqa: E402
+from service_manager import Manager  # noqa: E402
 from cluster import Mount, Process, check, equal, run_case, wait_for  # noqa: E402
 from inotify import CREATE, Inotify  # noqa: E402
 from jobs import (OTHER_USER, USER, Queue, as_user, public_copy, replace_daemon, stop_daemon,  # noqa: E402
@@ -123,12 +123,12 @@ def restart_the_service(t, c, cli):
     manager = Manager(t, m.process.popen.args)
     try:
         manager.start()
-        manager.hear_until("READY".__eq__)
+        manager.receive_until("READY".__eq__)
         queue = Queue(t, cli, m, USER, "service", 2)
         manager.stop_for_a_restart()
         time.sleep(0.3)  # Not a condition: it gives the jobs time to be refused by the socket and the nodes.
         manager.start()
-        manager.hear_until(lambda _: not manager.kept)
+        manager.receive_until(lambda _: not manager.kept)
         wait_for_keepalives(c)
         queue.check_held()
         queue.finish()
