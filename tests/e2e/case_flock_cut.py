@@ -220,7 +220,7 @@ def broken_in_doubt(bench, a, b):
     wait_for("the grant", 60, lambda: (b.read("doubt") or {}).get("host") == "cut-off")
     bench.cluster.cli("break", "doubt", "--token", b.token("doubt"))
     fcntl.flock(fd, EX | NB)
-    wait_for("the session to run out", 60, lambda: bench.cluster.cli_json("show", "kept")["holds"][0]["lapsed"], 0.2)
+    wait_lapsed(b)
     a.process.cont()
     equal(subprocess.run(["flock", "-w", "50", a.path("other"), "true"], check=False, timeout=60).returncode, 0,
           "flock when the mount goes on")

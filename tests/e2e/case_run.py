@@ -412,7 +412,9 @@ def waiting(bench):
     bench.wait_waiters("waiting", 1)
     p.send_signal(signal.SIGSTOP)
     bench.end(held)
-    wait_for("its session to run out", SECONDS, lambda: any(h["lapsed"] for h in bench.show("waiting")["holds"]))
+    wait_for("its session to expire", SECONDS, lambda: not bench.show("waiting")["holds"])
+    with open(bench.a.path(".holdfast/sessions"), encoding="utf-8") as sessions:
+        check("lapsed=yes" in sessions.read(), "the expired session cannot resume")
     p.send_signal(signal.SIGCONT)
     equal(p.wait(SECONDS), 0, "exit code")
 
