@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """peers-load, the load generator of tools/bench/peers, works with every Holdfast interface and with a plain disk."""
-# seconds: 52
+# seconds: 95
 # sanitized: no
 import fcntl
 import json
@@ -13,6 +13,7 @@ import termios
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib"), os.path.join(E2E, "..", "..", "tools", "bench")]
+import peers_client_failure  # noqa: E402
 import silent_failure  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
@@ -101,11 +102,19 @@ def every_interface_is_measured(t, silence):
     silent_failure_is_measured(t, c, nodes, silence)
 
 
+def client_failure_is_measured(t):
+    for row in ["holdfast-native", "holdfast-http", *(["holdfast-reopen"] if os.path.exists("/dev/fuse") else [])]:
+        figures, problems = peers_client_failure.measure(row, t.build, t.directory)
+        equal(problems, [], f"errors of {row}")
+        check(figures["recovery_s"] > 1, f"{row}: the lock passed on before its TTL, so the failure was not silent")
+
+
 def main(t):
     t.need_root()
     with silent_failure.private_network() as silence:
         every_interface_is_measured(t, silence)
     grant_in_flight_does_not_end_the_gap(t)
+    client_failure_is_measured(t)
     for wrong in ([], ["native", "cycle"], ["nonsense", "cycle", "x"], ["native", "nonsense", "x"],
                   ["--clients", "0", "native", "cycle", "x"], ["--seconds", "61", "native", "cycle", "x"]):
         equal(run(t, *wrong).returncode, 2, f"exit status of {wrong}")

@@ -142,6 +142,31 @@ class Table(unittest.TestCase):
         self.assertIn("new table", peers_table.replace(page, "new table"))
 
 
+class ClientFailure(unittest.TestCase):
+    def table(self, *times):
+        rounds = [{"recovery_s": value} for value in times]
+        return peers_table.client_table({**results(etcd={}), "client_rows": {"etcd": rounds}})
+
+    def test_a_row_shows_the_median_and_the_slowest_round(self):
+        self.assertEqual(cells(self.table(10.44, 7.0, 8.26), "etcd 1.2.3")[1:], ["8.3 s", "10.4 s"])
+
+    def test_failed_rounds_are_marked(self):
+        self.assertEqual(cells(self.table(None, 9.0), "etcd")[1:], ["9.0 s†", "9.0 s"])
+        self.assertIn("failed in some rounds", self.table(None, 9.0))
+        self.assertEqual(cells(self.table(None), "etcd")[1:], ["failed", "–"])
+
+    def test_a_service_that_never_started_is_missing(self):
+        rows = {side: [{}, {"recovery_s": None}] for side in peers_table.CLIENT_LABELS if side != "zookeeper"}
+        self.assertEqual(peers_table.missing_clients({"client_rows": {**rows, "etcd": [{}]}}), ["etcd", "zookeeper"])
+
+    def test_writing_one_table_keeps_the_others(self):
+        with open(os.path.join(ROOT, "docs", "benchmarks.md"), encoding="utf-8") as f:
+            page = peers_table.replace(f.read(), "new rates")
+        page = peers_table.replace(page, "new recovery times", peers_table.CLIENT_BEGIN)
+        self.assertIn("new rates", page)
+        self.assertIn("new recovery times", peers_table.replace(page, "newer rates"))
+
+
 class Picture(unittest.TestCase):
     def setUp(self):
         self.results = on_both_networks(results(

@@ -89,7 +89,7 @@ class Load:
         result = self.run("cycle", 1, seconds)
         return {**result, "acquire_ms": result["acquire_p50_us"] / 1000}
 
-    def gap(self, fail: Callable[[int], None]) -> dict[str, Any]:
+    def gap(self, fail: Callable[[int], object]) -> dict[str, Any]:
         """Call `fail` with the leader's pid, and measure the longest time without a grant."""
         assert self.running.leader
         argv = self.argv("gap", GAP_CLIENTS, GAP_LIMIT_S, "--timeout", str(GAP_TIMEOUT_MS))

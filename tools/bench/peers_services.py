@@ -114,17 +114,22 @@ def etcd(t: Any, _way: str, at_end: Endings) -> Running:
     return with_leader(processes, [f"{HOST}:{port}" for port in clients], etcd_leads, at_end)
 
 
-def zookeeper_leads(address: str) -> bool:
+def zookeeper_command(address: str, command: str) -> str:
+    """Return the response to a four-letter command, or "" if the server is unreachable."""
     host, port = address.split(":")
     text = b""
     try:
         with socket.create_connection((host, int(port)), 2) as s:
-            s.sendall(b"srvr")
+            s.sendall(command.encode())
             while data := s.recv(4096):
                 text += data
     except OSError:
-        return False
-    return b"Mode: leader" in text
+        return ""
+    return text.decode()
+
+
+def zookeeper_leads(address: str) -> bool:
+    return "Mode: leader" in zookeeper_command(address, "srvr")
 
 
 ZOOKEEPER_CONFIG = """\
@@ -152,7 +157,7 @@ def zookeeper(t: Any, _way: str, at_end: Endings) -> Running:
         with open(config, "w", encoding="ascii") as f:
             f.write(ZOOKEEPER_CONFIG.format(data=data, port=clients[i], host=HOST) + members)
         processes.append(lib.Process(t, f"zookeeper{i}", [
-            "java", "-Xmx1000m", "-cp", ZOOKEEPER_JAR, "-Dzookeeper.4lw.commands.whitelist=srvr",
+            "java", "-Xmx1000m", "-cp", ZOOKEEPER_JAR, "-Dzookeeper.4lw.commands.whitelist=srvr,dump",
             "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]))
     return with_leader(processes, [f"{HOST}:{port}" for port in clients], zookeeper_leads, at_end)
 

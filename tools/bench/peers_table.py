@@ -3,6 +3,7 @@ import statistics
 from typing import NamedTuple, Optional, TypedDict
 
 BEGIN = "<!-- tools/bench/peers writes from here -->"
+CLIENT_BEGIN = "<!-- tools/bench/peers --client-failure writes from here -->"
 END = "<!-- to here -->"
 
 Figures = dict[str, Optional[float]]  # None: the measurement failed.
@@ -19,6 +20,7 @@ class Results(TypedDict):
     versions: dict[str, str]  # By side; "" for Holdfast.
     rows: Rows  # On loopback.
     slow_rows: Rows  # On the 1 ms network.
+    client_rows: Rows  # After the failure of a client host.
     round_trip_ms: float  # As measured on the 1 ms network.
     sync_ms: float
 
@@ -54,6 +56,17 @@ SLOW_LABELS = {
     "zookeeper": "ZooKeeper",
     "redlock": "Redlock",
     "glusterfs": "GlusterFS",
+}
+
+CLIENT_TTL_S = 10
+RUN_GRACE_S = 5  # The default of `holdfast run`.
+DEAD_WAITERS = 7
+CLIENT_LABELS = {
+    "holdfast-reopen": "Holdfast, mount, `flock`",
+    "holdfast-native": f"Holdfast, `holdfast run` (includes {RUN_GRACE_S} s of grace period)",
+    "holdfast-http": "Holdfast, Python client",
+    "etcd": "etcd {}, `etcdctl lock`",
+    "zookeeper": "ZooKeeper {}, Kazoo",
 }
 
 CYCLES_ONLY = {"holdfast-excl-dirs", "holdfast-fleet-reopen", "holdfast-fleet-excl", "holdfast-fleet-excl-dirs"}
@@ -102,6 +115,11 @@ def missing(r: Results) -> list[str]:
     return [side for side in dict.fromkeys([*LABELS, *SLOW_LABELS])
             if (side in LABELS and absent(r["rows"], side, True))
             or (side in SLOW_LABELS and absent(r["slow_rows"], side, False))]
+
+
+def missing_clients(r: Results) -> list[str]:
+    """Return the services for which no round attempted the failure of a client host."""
+    return [side for side in CLIENT_LABELS if not any(r["client_rows"].get(side, []))]
 
 
 def number(value: Optional[float], unit: str = "") -> str:
@@ -170,24 +188,43 @@ def other_work(r: Results) -> str:
     return f" **Background load used {percent:.0f} % of the CPU** and skews the results." if percent >= 10 else ""
 
 
+def conditions(r: Results) -> str:
+    rounds = "one round" if r["rounds"] == 1 else f"medians of {r['rounds']} rounds"
+    return f"{r['date']}, {r['machine']}; {rounds}"
+
+
+def with_footnote(text: str) -> str:
+    return text + (f"\n{PARTIAL} The measurement failed in some rounds.\n" if PARTIAL in text else "")
+
+
 def table(r: Results) -> str:
     """Return the table of each network that was measured."""
-    rounds = "one round" if r["rounds"] == 1 else f"medians of {r['rounds']} rounds"
-    parts = [f"{r['date']}, {r['machine']}; {rounds}, {r['seconds']} s for cycles with 64 clients, "
+    parts = [f"{conditions(r)}, {r['seconds']} s for cycles with 64 clients, "
              f"{short_seconds(r['seconds'])} s for other rates.{other_work(r)}\n"]
     if r["rows"]:
         parts.append(loopback_table(r))
     if r["slow_rows"]:
         parts.append(slow_table(r))
-    if any(PARTIAL in part for part in parts):
-        parts.append(f"{PARTIAL} The measurement failed in some rounds.\n")
-    return "\n".join(parts)
+    return with_footnote("\n".join(parts))
 
 
-def replace(page: str, new: str) -> str:
-    """Return the page with the table between its two markers replaced."""
-    before, begin, rest = page.partition(BEGIN)
+def client_table(r: Results) -> str:
+    """Return the table of recovery times after the failure of a client host."""
+    text = (f"{conditions(r)}; TTL {CLIENT_TTL_S} s, {DEAD_WAITERS} dead waiters.\n\n"
+            "| service and client | time until the live waiter has the lock | slowest round |\n|---|--:|--:|\n")
+    for side, label in CLIENT_LABELS.items():
+        if rounds := r["client_rows"].get(side):
+            times = [value for figures in rounds if (value := figures.get("recovery_s")) is not None]
+            mark = PARTIAL if len(times) < len(rounds) else ""
+            cells = [f"{statistics.median(times):.1f} s{mark}", f"{max(times):.1f} s"] if times else ["failed", "–"]
+            text += line(label.format(r["versions"][side]), *cells)
+    return with_footnote(text)
+
+
+def replace(page: str, new: str, marker: str = BEGIN) -> str:
+    """Return the page with the table between `marker` and the next END replaced."""
+    before, begin, rest = page.partition(marker)
     _, end, after = rest.partition(END)
     if not begin or not end:
-        raise ValueError(f"cannot write the table: the page needs the marker '{BEGIN}', followed by '{END}'")
-    return f"{before}{BEGIN}\n\n{new}\n{END}{after}"
+        raise ValueError(f"cannot write the table: the page needs the marker '{marker}', followed by '{END}'")
+    return f"{before}{marker}\n\n{new}\n{END}{after}"
