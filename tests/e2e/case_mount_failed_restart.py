@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""A restart or takeover that fails keeps the mount's locks, or signals their holders."""
-# seconds: 15
+"""A restart, live upgrade or takeover that fails keeps the mount's locks, or signals their holders."""
+# seconds: 20
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -28,7 +29,8 @@ class Service(Manager):
         self.file = Path(t.directory, "locks.conf")
         self.valid = (f"source {c.addresses()}\nlost TERM\ngrace 2s\ntimeout 60s\nnoguard\ntake_over\n"
                       "x-note 'a \"quoted\" \\ #value'\n")
-        super().__init__(t, [t.program("mount.holdfast"), "--config", str(self.file), "--foreground", self.dir])
+        self.program = Path(shutil.copy(t.program("mount.holdfast"), t.directory))
+        super().__init__(t, [str(self.program), "--config", str(self.file), "--foreground", self.dir])
 
     def start_with(self, text, session_ttl="10m"):
         self.file.write_text(f"{text}\nsession_ttl {session_ttl}\n")
@@ -43,8 +45,8 @@ class Service(Manager):
         equal(holder.stdout.readline(), "locked\n", "the holder's output")
         return holder
 
-    def check_held(self, holder):
-        equal(subprocess.run(["flock", "-n", self.dir + "/job", "true"]).returncode, 1, "the status of flock -n")
+    def check_held(self, holder, name="job"):
+        equal(subprocess.run(["flock", "-n", f"{self.dir}/{name}", "true"]).returncode, 1, "the status of flock -n")
         equal(holder.poll(), None, "the holder's exit status")
 
     def drop_store(self):
@@ -94,6 +96,33 @@ def missing_successor_signals_the_holder(s):
     equal(holder.wait(LIMIT_S), -signal.SIGKILL, "the holder's exit status after the grace period")
 
 
+def hanging_takeover_signals_the_holder(s):
+    s.start_with(s.valid, session_ttl="6s")
+    holder = s.hold("taken-over")
+    os.mkfifo(f"{s.file}.fifo")  # The new process blocks when it opens this log file.
+    successor = subprocess.Popen([*s.argv, "-o", f"log={s.file}.fifo"])
+    equal(holder.stdout.readline(), "signaled\n", "the holder's output")
+    successor.kill()
+    successor.wait(LIMIT_S)
+    holder.communicate(timeout=LIMIT_S)
+    s.process.terminate()
+    s.process.wait(LIMIT_S)
+
+
+def only_a_failed_live_upgrade_stops_the_holder(s):
+    s.start_with(s.valid)
+    holder = s.hold("upgraded")
+    s.process.send_signal(signal.SIGUSR2)
+    s.receive_until("READY".__eq__)
+    s.check_held(holder, "upgraded")
+    s.program.unlink()
+    s.program.write_text("#!/bin/sh\nexit 0\n")  # Passes the check, and then serves nothing.
+    s.program.chmod(0o755)
+    s.process.send_signal(signal.SIGUSR2)
+    equal(holder.wait(LIMIT_S), -signal.SIGKILL, "the holder's exit status after the grace period")
+    equal(holder.stdout.read(), "signaled\n", "the holder's output")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -106,6 +135,8 @@ def main(t):
         invalid_takeover_keeps_the_locks(s, holder)
         failed_successor_stops_the_holder(s, holder)
         missing_successor_signals_the_holder(s)
+        hanging_takeover_signals_the_holder(s)
+        only_a_failed_live_upgrade_stops_the_holder(s)
     finally:
         s.drop_store()
         s.process.kill()
