@@ -1,27 +1,19 @@
 /* The holds of a lapsed session look released, and return only if no other client changed them. */
 #include "tests/unit/lock_script.h"
 
-#define SESSIONS                                                                                   \
-    {"open ttl=100", "ok s1 d100"},                                                                \
-    {                                                                                              \
-        "open ttl=9000", "ok s2 d9000"                                                             \
-    }
-#define START {"@0 level level=8", "ok"}, SESSIONS
+#define SESSIONS {"open ttl=100", "ok s1 d100"}, {"open ttl=9000", "ok s2 d9000"}
+#define START    {"@0 level level=8", "ok"}, SESSIONS
 /* Session 1 lapses with a hold on d/a, for which the directory d was created. */
 #define LAPSED_NAME                                                                                \
     START, {"s1 acquire d/a by=o1 X parents", "ok #1 | mkdir d; granted d/a o1 X#1"},              \
-    {                                                                                              \
-        "@100 tick", "ok | lapsed s1; ended d/a o1 X#1 session_ended (others)"                     \
-    }
+        {"@100 tick", "ok | lapsed s1; ended d/a o1 X#1 session_ended (others)"}
 #define NAME_EVICTED "ended d/a o1 X#1 session_ended (holder); s-ended s1; rmdir d"
 /* Session 1 lapses with a hold on the file that has the names a and b. */
 #define LAPSED_FILE                                                                                \
     START, {"s1 write a make create in=1", "ok #1 | file a#1"},                                    \
         {"s1 link a,b file in=1 into=1", "ok | file b#1"},                                         \
         {"s1 acquire a by=o1 kind=flock S in=1 fd=1", "ok #2 | granted a o1 S#2"},                 \
-    {                                                                                              \
-        "@100 tick", "ok | lapsed s1; ended a o1 S#2 session_ended (others)"                       \
-    }
+        {"@100 tick", "ok | lapsed s1; ended a o1 S#2 session_ended (others)"}
 #define FILE_EVICTED "ended a o1 S#2 session_ended (holder); s-ended s1"
 
 static void test_hold_and_implicit_parent_vanish_and_return(void **state)
