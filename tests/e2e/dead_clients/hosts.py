@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 from pathlib import Path
 from typing import NamedTuple, Optional
 
@@ -50,10 +51,19 @@ ACQUIRE_SCRIPT = """token=$("$0" acquire "$@") || exit
 echo held
 while read -rt 1; [ $? -gt 128 ]; do "$0" renew "$1" --token "$token" >/dev/null; done
 exec "$0" release "$1" --token "$token" >/dev/null"""
+# `marks` tags each connection with its host, and the tags in `cut` lose their packets.
+FIREWALL = """add table ip hosts {
+    map marks { type gid : mark; }
+    set cut { type mark; }
+    chain out { type filter hook output priority 0; ct mark set meta skgid map @marks; }
+    chain in { type filter hook input priority 0; ct mark @cut drop; }
+}"""
+NFT_MUTEX = threading.Lock()  # nft starts again whenever the rules change, so concurrent commands starve each other.
 
 
 def nft(command):
-    subprocess.run(["nft", command], check=True)
+    with NFT_MUTEX:
+        subprocess.run(["nft", command], check=True)
 
 
 class Host:
@@ -64,15 +74,14 @@ class Host:
     def __init__(self, service, ttl, failure=None):
         self.service, self.ttl, self.failure = service, ttl, failure
         self.gid = next(self.group_ids)
-        self.table = f"ip host{self.gid}"
         self.gateway = service.gateway
+        self.partitioned = False
         self.mounts, self.daemons, self.clients = {}, [], []
         if failure == "frozen-gateway":
             self.gateway = start_gateway(service.cluster, str(self.gid))
             self.daemons.append(self.gateway.process)
         elif failure == "partitioned":
-            nft(f"add table {self.table} {{ chain out {{ type filter hook output priority 0; "
-                f"meta skgid {self.gid} ct mark set {self.gid}; }}; }}")
+            nft(f"add element ip hosts marks {{ {self.gid} : {self.gid} }}")
 
     def argv(self, argv):
         """Return a command that runs `argv` on this host, as the leader of a process group."""
@@ -119,7 +128,8 @@ class Host:
 
     def partition(self):
         """Drop the packets of this host's connections in both directions, without an error for the sender."""
-        nft(f"add table {self.table} {{ chain in {{ type filter hook input priority 0; ct mark {self.gid} drop; }}; }}")
+        nft(f"add element ip hosts cut {{ {self.gid} }}")
+        self.partitioned = True
 
     def signal_clients(self, number):
         for client in self.clients:
@@ -152,8 +162,8 @@ class Host:
         for client in self.clients:
             client.process.wait(60)
         self.clients.clear()
-        if self.failure == "partitioned":
-            nft(f"delete table {self.table}")
+        if self.partitioned:  # A later connection that reuses a port would inherit the tag.
+            nft(f"delete element ip hosts cut {{ {self.gid} }}")
         for daemon in self.daemons:
             log = daemon.text()
             check(daemon.expected and not REPORT.search(log) and not FAULT.search(log), f"{daemon.name} crashed")

@@ -17,7 +17,7 @@ from client_drivers import LANGUAGES, install_drivers
 from client_scenarios import start_gateway
 from cluster import Failed, check, equal, wait_for
 from gateway import Events
-from hosts import KINDS, LOCK, LONG_S, MODES, SPARE, TREE, Host
+from hosts import FIREWALL, KINDS, LOCK, LONG_S, MODES, SPARE, TREE, Host, nft
 from probes import MOUNT_TAKES, NAME_TAKES, OK, read_all, take
 from wire import decode, one
 
@@ -38,6 +38,7 @@ class Service:
 
     def __init__(self, test):
         self.test = test
+        nft(FIREWALL)
         self.drivers = install_drivers(test)
         self.metrics_port = test.free_port("127.0.0.1")
         self.cluster = test.cluster(1, options=("--http", f"127.0.0.1:{self.metrics_port}")).start()
