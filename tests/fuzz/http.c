@@ -62,6 +62,11 @@ int client_command_traced(struct client *c,
     (void)c;
     (void)trace;
     (void)timeout_ms;
+    fuzz_require(command->wait_id.len <= LOCK_OWNER_BYTES_MAX, "a long wait_id");
+    if (command->op == LOCK_OP_WAIT || command->op == LOCK_OP_CANCEL) {
+        fuzz_require(command->wait_id.len > 0, "a command names no wait lease");
+        return ask(command->op, cb, NULL, arg);
+    }
     bool is_pool = (command->flags & LOCK_F_ANY) != 0;
     fuzz_require(command->n_paths >= 1 && command->n_paths <= (is_pool ? LOCK_POOL_MAX : 1),
                  "a command has %zu paths", command->n_paths);
@@ -165,6 +170,11 @@ struct bytes conn_peer(const struct conn *conn)
     return bytes_str("fuzz");
 }
 
+void conn_set_waiting(struct conn *conn)
+{
+    (void)conn;
+}
+
 void conn_resume(struct conn *conn)
 {
     (void)conn;
@@ -205,7 +215,7 @@ void handle_openapi(struct http_request *call)
 /* Errors that the lock table can return for an acquire that is not canceled. */
 static const uint32_t of_acquires[] = {
     LOCK_CONFLICT, LOCK_TIMEOUT, LOCK_DEADLOCK, LOCK_LIMIT,   LOCK_INVALID,
-    LOCK_EXISTS,   LOCK_NOT_DIR, LOCK_IS_DIR,   LOCK_DELAYED,
+    LOCK_EXISTS,   LOCK_NOT_DIR, LOCK_IS_DIR,   LOCK_DELAYED, LOCK_WAITING,
 };
 
 static bool is_odd(const struct pending *p, uint32_t code)
@@ -313,7 +323,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TAILQ_INIT(&gw.acquires);
     TAILQ_INIT(&gw.any_acquires);
     run(&gw, &f);
-    fuzz_require(TAILQ_EMPTY(&gw.acquires) && TAILQ_EMPTY(&gw.any_acquires) && gw.n_commands == 0,
+    fuzz_require(TAILQ_EMPTY(&gw.acquires) && TAILQ_EMPTY(&gw.any_acquires) && gw.polls == NULL &&
+                     gw.n_commands == 0,
                  "something is left");
     authenticator_close(gw.guard, free, NULL);
     free(gw.metrics);
