@@ -236,6 +236,13 @@ enum lock_code {
 /* ACQUIRE of a lease: a grant from the queue lasts only until the deadline of the waiter's session.
  * The client confirms the grant by renewing it. */
 #define LOCK_F_CONFIRM UINT32_C(1048576)
+/* REMOVE, RENAME of a file: if the removed or replaced name is one of several, the session's flock
+ * and fcntl holds on it stay with the file.  LOCK_F_UNLOCK then releases nothing, and a REMOVE
+ * reports the file in lock_result.file_id. */
+#define LOCK_F_FOLLOW UINT32_C(2097152)
+/* WRITE, LINK of a file: create the file only if `credentials` may write to its directory, or if
+ * the file will belong to root or the directory's owner (else LOCK_NOT_OWNER). */
+#define LOCK_F_CHECK_PARENT UINT32_C(4194304)
 
 /* Resources with a per-user quota.  The numbers are part of the wire protocol and never change. */
 enum lock_resource {

@@ -32,6 +32,8 @@ static const uint8_t flag_levels[] = {
     SINCE(7), /* LOCK_F_UNLOCK: remove a file and release the caller's lock on its name. */
     SINCE(7), /* LOCK_F_TOUCH: renew a lease and set the modification time of its file. */
     SINCE(8), /* LOCK_F_CONFIRM: keep a grant from the queue short until it is renewed. */
+    SINCE(8), /* LOCK_F_FOLLOW: keep the session's locks with a file that loses one name. */
+    SINCE(8), /* LOCK_F_CHECK_PARENT: create a file only with access to its directory. */
 };
 
 static const uint8_t kind_levels[] = {
