@@ -114,6 +114,7 @@ fs_logic_sources = files(
   'flock/release.c',
   'flock/acquire.c',
   'flock/request_record.c',
+  'flock/request_state.c',
   'core/mount_record.c',
   'watch/inotify_replies.c',
   'ops/setattr.c',

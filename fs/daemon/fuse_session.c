@@ -2,6 +2,7 @@
 
 #include "fs/control/control.h"
 #include "fs/daemon/heartbeat.h"
+#include "fs/flock/request.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"
@@ -13,6 +14,7 @@
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
+#include "raftstore/base/sanitized.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -130,6 +132,12 @@ static void dispatch(struct fuse_channel *c, struct bytes message)
         c->n_interrupts--;
 }
 
+static void check_state(const struct fuse_channel *c)
+{
+    if (SANITIZED_ADDRESS || SANITIZED_THREAD)
+        flock_check_requests(c->fs);
+}
+
 static void process(struct fuse_channel *c, struct bytes message)
 {
     const struct fuse_in_header *head = message.data; /* The kernel sends whole messages. */
@@ -148,6 +156,7 @@ static void process(struct fuse_channel *c, struct bytes message)
         fuse_stats_end(c->stats);
     }
     inflight_done(c->inflight);
+    check_state(c);
     if (is_init)
         c->fs->on_init(c->fs->arg);
 }
@@ -203,6 +212,7 @@ static void before_wait(uv_prepare_t *handle)
 {
     struct fuse_channel *c = handle->data;
     c->n_turns++;
+    check_state(c);
     cached_size_flush(&c->fs->sizes);
     fuse_channel_settle(c);
 }

@@ -139,7 +139,7 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
 {
     if (r->orphan || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
         lock_owner_changed(r->lock_owner);
-    r->step = step;
+    lock_request_set_step(r, step);
     struct send_options options = {.timeout_ms = CLIENT_NO_TIMEOUT, .is_lock = true};
     int status = cluster_send(lock_request_fs(r), command, options, on_response, r, &r->command);
     if (status != 0) {
@@ -317,7 +317,7 @@ void lock_request_granted(struct lock_request *r)
     if (lock_request_fs(r)->closed) {
         lock_request_finish(r, EIO); /* Closing the session releases the lock. */
     } else if (r->orphan && r->in_place) {
-        r->step = STEP_AWAIT_RESTART;
+        lock_request_set_step(r, STEP_AWAIT_RESTART);
         lock_owner_changed(l);
     } else if (r->orphan) {
         lock_request_undo(r);
@@ -331,7 +331,7 @@ void lock_request_granted(struct lock_request *r)
     } else if (r->handle->is_converting && !client_session_live(lock_request_fs(r)->client)) {
         lock_request_fail(r, ETIMEDOUT);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
-        r->step = STEP_SESSION;
+        lock_request_set_step(r, STEP_SESSION);
     } else {
         lock_owner_set(l, r->want.start, r->want.end, r->want.mode);
         lock_request_finish(r, 0);
@@ -363,7 +363,7 @@ static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
         lock_request_retry(r);
         return true;
     }
-    r->step = STEP_RETRY;
+    lock_request_set_step(r, STEP_RETRY);
     r->retry_file = f;
     TAILQ_INSERT_TAIL(&f->retry, r, retry_link);
     return true;
@@ -486,7 +486,7 @@ static void on_response(void *arg, const struct client_result *result)
     r->may_hold |= r->is_granted;
     if (code == LOCK_OK)
         lock_request_doubt_others(r);
-    if (r->restart) {
+    if (lock_request_is_dropped(r)) {
         if (r->is_granted)
             lock_request_release_grant(r, result->result->token);
         lock_request_restart(r);

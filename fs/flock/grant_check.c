@@ -155,7 +155,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
     r->sent = false;
     r->doubted_token = 0;
     lock_owner_changed(r->lock_owner);
-    if (r->restart) {
+    if (lock_request_is_dropped(r)) {
         lock_request_restart(r);
     } else if (error == ETIMEDOUT || (node != NULL && is_contested(r))) {
         lock_request_check_place(r, token);

@@ -15,17 +15,16 @@ static void on_timer(uv_timer_t *timer);
 
 void lock_request_set_timer(struct lock_request *r, uint64_t ms)
 {
-    if (!r->has_timer) {
+    if (r->timer.data == NULL) {
         (void)uv_timer_init(lock_request_fs(r)->loop, &r->timer); /* Never fails. */
         r->timer.data = r;
-        r->has_timer = true;
     }
     (void)uv_timer_start(&r->timer, on_timer, ms, 0);
 }
 
 static void stop_timer(struct lock_request *r)
 {
-    if (r->has_timer)
+    if (r->timer.data != NULL)
         (void)uv_timer_stop(&r->timer);
 }
 
@@ -75,13 +74,10 @@ static bool become_orphan(struct lock_request *r)
         return false;
     }
     if (r->step != STEP_SESSION && !r->sent) {
-        if (r->step == STEP_RETRY)
-            TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
-        r->step = STEP_UNDO;
         lock_request_fail(r, EINTR);
         return false;
     }
-    if (r->restart)
+    if (lock_request_is_dropped(r))
         return false; /* lock_request_restart() will finish the request. */
     r->orphan = true;
     r->lock_owner->n_orphans++;

@@ -14,10 +14,8 @@
 static void retry_all(struct lock_file *f)
 {
     struct lock_request *r;
-    while (LIST_EMPTY(&f->releases) && (r = TAILQ_FIRST(&f->retry)) != NULL) {
-        TAILQ_REMOVE(&f->retry, r, retry_link);
-        lock_request_retry(r);
-    }
+    while (LIST_EMPTY(&f->releases) && (r = TAILQ_FIRST(&f->retry)) != NULL)
+        lock_request_retry(r); /* Removes the request from the list. */
 }
 
 static void on_released(void *arg, const struct client_result *result)
@@ -162,7 +160,6 @@ static void drop(struct lock_owner *l)
     {
         if (r->doubted_token != 0)
             lock_request_release_grant(r, r->doubted_token);
-        r->restart = true;
         if (!r->orphan && !r->sent)
             lock_request_restart(r);
         else if (!r->orphan)

@@ -66,10 +66,8 @@ void lock_request_restart(struct lock_request *r)
         lock_request_finish(r, 0);
         return;
     }
-    if (r->step == STEP_RETRY)
-        TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
-    r->step = STEP_WAIT_FOR_CANCEL;
-    r->restart = r->is_granted = r->may_hold = false;
+    lock_request_set_step(r, STEP_WAIT_FOR_CANCEL);
+    r->is_granted = r->may_hold = false;
     TAILQ_REMOVE(&old->requests, r, link);
     struct lock_owner *l = owner_for(r->handle, &r->want, old->kernel_owner);
     lock_request_join(r,
@@ -210,7 +208,7 @@ static void request_free(struct lock_request *r)
         TAILQ_REMOVE(&r->retry_file->retry, r, retry_link);
     handle_unref(fs, r->handle);
     lock_owner_unref(l);
-    if (r->has_timer)
+    if (r->timer.data != NULL)
         uv_close((uv_handle_t *)&r->timer, on_timer_closed);
     else
         free(r);

@@ -1,11 +1,22 @@
 /* Requests for flock and fcntl locks: acquiring, waiting in the cluster's queue, and releasing.
  *
- * A request passes through these states (request.c describes interrupts):
+ * A request starts in WAIT_FOR_CANCEL and can finish in any state. request_state.c enforces these
+ * transitions, and request.c describes interrupts.
  *
- *     flock upgrade:      TRY_UPGRADE --conflict--> DROP_SHARED --> ACQUIRE   (as on Linux)
- *     any other lock:     ACQUIRE
- *     unlock:             UNLOCK
- *     granted while the session may have expired:   SESSION --resumed or ended--> ACQUIRE
+ *     WAIT_FOR_CANCEL -+- unlock ---------------------------------------> UNLOCK
+ *                      +- flock upgrade --------------------------------> TRY_UPGRADE
+ *                      +- any other lock -------------------------------> ACQUIRE
+ *     TRY_UPGRADE ------- conflict (as on Linux) -----------------------> DROP_SHARED
+ *     DROP_SHARED ------- released, and the call blocks ----------------> ACQUIRE
+ *     TRY_UPGRADE, ----+- retry, or confirmation of a grant ------------> TRY_UPGRADE, ACQUIRE
+ *     ACQUIRE          +- conflict while this mount releases the file --> RETRY
+ *                      +- granted while the session may have expired ---> SESSION
+ *     RETRY ------------- releases complete ----------------------------> TRY_UPGRADE, ACQUIRE
+ *     SESSION ----------- session resumed or ended ---------------------> ACQUIRE
+ *     ACQUIRE ----------- granted after an interrupt -------------------> AWAIT_RESTART
+ *     AWAIT_RESTART ----- the kernel restarts the call -----------------> ACQUIRE
+ *     any but UNDO ------ a possible grant has no caller ---------------> UNDO
+ *     any with a caller - a close drops the lock owner -----------------> WAIT_FOR_CANCEL
  *
  * The kernel gets exactly one reply. A request that is replied to before the cluster responds
  * (EINTR, ETIMEDOUT) becomes an orphan. An orphan is canceled, and any grant that it still receives
@@ -89,6 +100,10 @@ void flock_resume_rollbacks(struct fs *fs);
 /* Continue the requests that wait for the session to resume or end. */
 void flock_session_resumed(struct fs *fs);
 void flock_session_ended(struct fs *fs);
+
+/* Abort if a request has an illegal combination of state and flags. The simulator and sanitizer
+ * builds call this between events. The time is linear in the number of requests. */
+void flock_check_requests(const struct fs *fs);
 
 /* Return the number of blocking lock calls that await a reply. */
 uint64_t flock_n_waiting(const struct fs *fs);

@@ -2,6 +2,7 @@
  *
  *     request.c            start, completion, session changes, and the table of events
  *     acquire.c            the state machine
+ *     request_state.c      its legal states and transitions
  *     grant_check.c        verifying that a grant is the lock that the caller asked for
  *     interrupt_timeout.c  timeouts, interrupts and orphans
  *     rollback.c           undoing grants that no caller receives
@@ -37,15 +38,13 @@ struct lock_request {
     struct handle *handle;         /* Holds a reference. */
     struct lock_owner *lock_owner; /* Holds a reference. */
     struct lock_want want;
-    enum step step;
-    bool sent; /* A command is awaiting its response. */
+    enum step step; /* Only lock_request_set_step() assigns it. */
+    bool sent;      /* A command or query is awaiting its response. */
     /* The kernel already has its reply (such as EINTR), but the request is still in progress. */
     bool orphan;
     /* A signal interrupted the wait, but the request keeps its position in the cluster's queue
      * until `timer` fires, in case the system call is restarted. */
     bool in_place;
-    /* A close(2) dropped the request's lock owner; restart the request on a new owner. */
-    bool restart;
     /* The request was already retried after a conflict or deadlock, which happens only once. */
     bool retried;
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
@@ -67,9 +66,8 @@ struct lock_request {
     struct process_id process;    /* The calling process. */
     /* The caller's O_EXCL lease that the lock replaces (holds a reference), or NULL. */
     struct lease *lease;
-    bool has_timer;
     /* Fires at the timeout, at the next deadlock check, or when an interrupted wait must give up
-     * its queue position. */
+     * its queue position. Its `data` is NULL until the first use. */
     uv_timer_t timer;
     uint64_t check_after_ms;              /* The interval before the next deadlock check. */
     LIST_ENTRY(lock_request) in_fs;       /* In fs.lock_requests. */
@@ -78,6 +76,18 @@ struct lock_request {
 };
 
 struct fs *lock_request_fs(const struct lock_request *r);
+
+/* Return true if a close(2) has dropped the request's lock owner, so that the request must restart
+ * on a new owner. */
+static inline bool lock_request_is_dropped(const struct lock_request *r)
+{
+    return r->lock_owner->handle == NULL;
+}
+
+/* ---- request_state.c ---- */
+
+/* Enter state `step`. Aborts if the transition is illegal. */
+void lock_request_set_step(struct lock_request *r, enum step step);
 
 /* ---- request.c ---- */
 

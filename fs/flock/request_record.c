@@ -186,7 +186,7 @@ void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
     if (r->lease != NULL)
         lease_ref(r->lease);
     if (m->doubted_token != 0) {
-        r->step = STEP_ACQUIRE;
+        lock_request_set_step(r, STEP_ACQUIRE);
         r->has_downgraded = r->in_place;
         if (r->in_place)
             lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
@@ -198,7 +198,8 @@ void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
     } else if (m->step == SAVED_STEP_ACQUIRE) {
         reattach_command(r);
     } else if (m->step == SAVED_STEP_AWAIT_RESTART && r->in_place) {
-        r->step = STEP_AWAIT_RESTART;
+        lock_request_set_step(r, STEP_ACQUIRE); /* The previous daemon received the grant. */
+        lock_request_set_step(r, STEP_AWAIT_RESTART);
         lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
     } else {
         lock_request_undo(r);

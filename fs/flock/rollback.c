@@ -115,7 +115,7 @@ void flock_resume_rollbacks(struct fs *fs)
 
 void lock_request_undo(struct lock_request *r)
 {
-    r->step = STEP_UNDO;
+    lock_request_set_step(r, STEP_UNDO);
     r->in_place = false; /* A restarted call must not mistake this request for a grant. */
     lock_owner_changed(r->lock_owner);
     if (lock_request_fs(r)->pending_commands == NULL && may_undo(r->lock_owner))

@@ -2,6 +2,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "fs/control/control.h"
+#include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
@@ -22,6 +23,7 @@ static void process(struct mount *m, struct bytes bytes)
         mount_record_set_init(&m->daemon->fs, bytes);
     libfuse_process(&m->kernel, &message);
     inflight_done(m->kernel.inflight);
+    flock_check_requests(&m->daemon->fs);
 }
 
 void daemon_read(void *arg)
@@ -60,6 +62,7 @@ static void on_turn(void *arg)
 {
     struct mount *m = arg;
     settle(m);
+    flock_check_requests(&m->daemon->fs);
     if (m->daemon->client != NULL && !m->site.is_dead)
         m->daemon->saved_boot_ns = m->daemon->client->session.deadline_boot_ns;
     if (m->daemon->client != NULL && !m->kernel.is_down &&

@@ -22,7 +22,7 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
         node != NULL && (!bytes_equal(pack_bytes(node->path), bytes_str(r->lock_owner->path)) ||
                          (node->file != NULL && node->file->n_links > 1));
     r->sent = false;
-    if (r->restart) {
+    if (lock_request_is_dropped(r)) {
         flock_send_release(r->lock_owner, r->want.start, r->want.end);
         lock_request_restart(r);
         return;
