@@ -28,7 +28,10 @@
 #include <bsd/sys/queue.h>
 #include <fuse_lowlevel.h>
 
+struct fence_list;
+struct fence_state;
 struct fuse_channel;
+struct fuse_request;
 struct inflight;
 struct control;
 struct handle;
@@ -52,6 +55,7 @@ struct loss_hooks {
     void (*on_lock_lost)(struct fs *fs, const struct lock_owner *l);
     void (*on_lease_lost)(struct fs *fs, const struct lease *lease);
     void (*wake_pollers)(struct handle *h); /* `h` may be NULL. */
+    int (*fence)(struct fuse_request *r, Hf__Command *change, struct fence_list *list);
 };
 
 /* The lock that a FUSE reply grants.  It is saved with the reply for a restarted daemon, possibly
@@ -160,6 +164,7 @@ struct fs {
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
     struct size_queue sizes;
     struct loss_hooks loss;
+    struct fence_state *fences; /* Recent losses of locks. */
     struct frozen_list frozen;
     struct grace grace;
     struct signal_queue signals;

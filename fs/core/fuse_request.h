@@ -22,6 +22,8 @@ struct fuse_request {
     uv_timer_t *grace;      /* Runs after an interrupt; otherwise NULL. */
     void (*on_interrupt)(struct fuse_request *r); /* Cancels the operation; may be NULL. */
     bool is_committed;
+    bool is_flush;  /* The request is a FLUSH, whose caller must not be looked up in /proc. */
+    bool is_fenced; /* The change is to a file that its caller has locked. */
     /* Called instead of `on_interrupt` while the request is committed; may be NULL. */
     void (*try_cancel)(struct fuse_request *r);
     struct cluster_command *command; /* The command in flight (cluster_rpc.h), or NULL. */

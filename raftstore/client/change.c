@@ -11,7 +11,9 @@
  *   no delayed copy of the change can take effect. */
 #include "raftstore/client/command_internal.h"
 
+#include "raftstore/base/fence_list.h"
 #include "raftstore/wire/level.h"
+#include "raftstore/wire/pack.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -111,9 +113,20 @@ void change_revoke(struct client *c, struct command *k, int status)
     client_record_command(c, k);
 }
 
+static bool may_rely_on_lock(const struct command *k)
+{
+    struct fence_list list;
+    Hf__Command *command = hf__command__unpack(NULL, k->body_bytes, k->body);
+    assert(command != NULL); /* This client packed the body. */
+    bool relies = !fence_list_parse(pack_bytes(command->fences), &list) || list.n > 0;
+    hf__command__free_unpacked(command, NULL);
+    return relies;
+}
+
 static void revoke_now(struct client *c, struct command *k)
 {
-    if (!k->is_change || k->op == LOCK_OP_CANCEL || k->state == COMMAND_ANSWERED)
+    if (!k->is_change || k->op == LOCK_OP_CANCEL || k->state == COMMAND_ANSWERED ||
+        !may_rely_on_lock(k))
         return;
     change_revoke(c, k, -EAGAIN);
     k->deadline_ns = 0; /* The timer runs the callback. */

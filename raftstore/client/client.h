@@ -226,8 +226,9 @@ int client_upkeep(struct client *c,
                   void *arg,
                   uint64_t *ret_handle);
 
-/* Stop all pending changes (client_config.orders_changes).  Each fails with -EAGAIN if it has
- * certainly not run, and otherwise with -ETIMEDOUT.  None takes effect after a later command. */
+/* Stop all pending changes (client_config.orders_changes) that may rely on a lock.  Each fails with
+ * -EAGAIN if it has certainly not run, and otherwise with -ETIMEDOUT.  None takes effect after a
+ * later command. */
 void client_revoke_changes(struct client *c);
 
 /* Cancel a command that may be waiting. Its callback still runs once, with LOCK_CANCELED or with an

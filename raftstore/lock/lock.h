@@ -210,6 +210,9 @@ struct lock_command {
     /* No other client has ended a session hold of this session after this log index; else
      * LOCK_BROKEN. */
     uint64_t known_index;
+    /* From LOCK_LEVEL_LIVENESS on, and instead of `known_index`: no other client has ended any of
+     * these locks of this session (base/fence_list.h); else LOCK_BROKEN. */
+    struct bytes fences;
     /* paths[0] names the file or directory with this id; else LOCK_NOT_FOUND. */
     uint64_t entry_id;
     /* paths[1] names the file or directory with this id, a lease, or nothing; else LOCK_NOT_HELD. */

@@ -3,6 +3,7 @@
  * A mount decides on a change from what it has seen, which may be outdated when the command is
  * applied.  The command therefore names what must still be true. */
 #include "raftstore/base/credentials.h"
+#include "raftstore/base/fence_list.h"
 #include "raftstore/lock/layer_command.h"
 
 static bool holds_node(const struct path_node *n, struct bytes owner)
@@ -85,6 +86,46 @@ static bool may_access_all(const struct op *o)
     return true;
 }
 
+/* Subtract the bytes of `h` from the fence if it is the owner's.  Return: true if none remain. */
+static bool completes_fence(const struct hold *h, struct fence_entry *fence)
+{
+    uint64_t span = hold_extra(h)->end - hold_extra(h)->start;
+    if (bytes_hash(BYTES_HASH_BEGIN, hold_owner(h)) != fence->owner_hash)
+        return false;
+    if (span >= fence->span)
+        return true;
+    fence->span -= span + 1;
+    return false;
+}
+
+static bool fence_is_held(const struct op *o, struct fence_entry fence)
+{
+    const struct hold *h = tokens_find(&o->t->tokens, token_canonical(o->t, fence.token));
+    struct fence_entry rest = fence;
+    if (h != NULL && hold_session(h) == o->s && completes_fence(h, &rest))
+        return true;
+    h = o->s->holds;
+    while (h != NULL && !completes_fence(h, &fence))
+        h = hold_extra(h)->session_next;
+    return h != NULL;
+}
+
+/* Check that no other client has ended a lock that the command relies on. */
+static enum lock_code check_breaks(const struct op *o)
+{
+    const struct lock_command *c = o->c;
+    struct fence_list list;
+    if (c->fences.size == 0)
+        return c->known_index != 0 && c->known_index < o->s->broken_index ? LOCK_BROKEN : LOCK_OK;
+    if (!fence_list_parse(c->fences, &list))
+        return LOCK_INVALID;
+    for (unsigned i = 0; i < list.n && o->s->broken_index != 0; i++) {
+        if (!fence_is_held(o, fence_list_at(&list, i)))
+            return LOCK_BROKEN;
+    }
+    return LOCK_OK;
+}
+
 enum lock_code preconditions_check(const struct op *o)
 {
     const struct lock_table *t = o->t;
@@ -95,8 +136,9 @@ enum lock_code preconditions_check(const struct op *o)
         return LOCK_NOT_HELD;
     if (c->held_token != 0 && !token_is_held(t, c->held_token))
         return LOCK_NOT_HELD;
-    if (c->known_index != 0 && c->known_index < o->s->broken_index)
-        return LOCK_BROKEN;
+    enum lock_code code = check_breaks(o);
+    if (code != LOCK_OK)
+        return code;
     if (c->credentials.size > 0 && !may_access_all(o))
         return LOCK_NOT_OWNER;
     uint64_t replaced = c->entry2_id != 0 ? entry_id(o, 1) : 0;

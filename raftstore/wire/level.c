@@ -107,6 +107,7 @@ static const uint8_t field_levels[] = {
     [39] = SINCE(8), /* Command.ticket: a waiter of that wait lease. */
     [40] = SINCE(8), /* Command.wait_ttl_ms: lifetime of that wait lease. */
     [41] = SINCE(8), /* Command.cursor: acknowledges the tickets of finished waiters. */
+    [45] = SINCE(8), /* Command.fences: the locks that a change relies on. */
     [49] = SINCE(7), /* Command.target_session: the session that a break ends. */
     [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
     [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
