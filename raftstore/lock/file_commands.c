@@ -105,13 +105,23 @@ enum lock_code op_remove(struct op *o)
     struct path_node *home = node_home(o->t, at.node);
     if ((c->flags & LOCK_F_UNLOCKED) != 0 && home->holds != NULL)
         return LOCK_NOT_OWNER;
-    if (file_name_is_pinned_by_others(o->t, at.node, unlocks ? c->held_by : bytes_of(NULL, 0)))
+    struct name_change change = name_change_of(o, at.node);
+    if (unlocks && o->t->level >= LOCK_LEVEL_LIVENESS && node_linked_file(o->t, at.node) != NULL) {
+        /* Without LOCK_F_FOLLOW, the mount would give up its lock on a file that still has a name. */
+        if (change.follower == NULL)
+            return LOCK_CONFLICT;
+        unlocks = false;
+    }
+    change.unlocker = unlocks ? c->held_by : bytes_of(NULL, 0);
+    if (file_name_is_pinned(o->t, at.node, change))
         return file_evict_lapsed(o->t, at.node) ? op_remove(o) : LOCK_CONFLICT;
     if (unlocks)
         unlock_name(o->t, home, c->held_by);
     if (at.name == NULL)
         return LOCK_OK;
     uint64_t id = at.name->file->id;
+    o->r->file_id = change.follower != NULL ? id : 0;
+    file_lock_follow(o->t, at.node, change);
     file_name_drop(o->t, at.name);
     file_id_retire(o->t, at.node, id);
     return LOCK_OK;

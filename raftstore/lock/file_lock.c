@@ -81,43 +81,72 @@ static bool follows_removal(const struct link *l)
     return h != NULL ? h->follows : (l->waiter->flags & WAITER_F_FOLLOWS) != 0;
 }
 
-/* @except: an owner whose holds do not count; may be empty. */
-static bool keeps_users(const struct path_node *n, struct bytes except)
+static bool is_advisory_hold_of(const struct hold *h, const struct session *s)
+{
+    return s != NULL && hold_session(h) == s && kind_is_advisory((enum lock_kind)h->kind);
+}
+
+/* @name_stays: the command removes another name of the file.  A mount whose hold does not follow
+ * the file has locked this very name, so it does not need the other. */
+static bool keeps_users(const struct path_node *n, struct name_change change, bool name_stays)
 {
     for (const struct hold *h = n->holds; h != NULL; h = h->next) {
-        if (!h->follows && !bytes_equal(hold_owner(h), except))
+        const struct session *s =
+            name_stays && change.follower != NULL ? hold_session(h) : change.follower;
+        if (!h->follows && !bytes_equal(hold_owner(h), change.unlocker) &&
+            !is_advisory_hold_of(h, s))
             return true;
     }
     for (const struct link *l = first_link(n); l != NULL; l = next_link(l)) {
-        if (!follows_removal(l))
+        if (!follows_removal(l) &&
+            (change.follower == NULL || (l->waiter->flags & WAITER_F_IDENTITY) == 0))
             return true;
     }
     return n->contention != NULL && n->contention->delay_until_ns != 0;
 }
 
-bool node_keeps_users(const struct path_node *n)
+bool node_keeps_users(const struct path_node *n, struct name_change change)
 {
-    return keeps_users(n, bytes_of(NULL, 0));
+    return keeps_users(n, change, false);
 }
 
-bool file_name_is_pinned_by_others(const struct lock_table *t,
-                                   const struct path_node *n,
-                                   struct bytes owner)
+bool file_name_is_pinned(const struct lock_table *t,
+                         const struct path_node *n,
+                         struct name_change change)
 {
     struct small_file *f = node_linked_file(t, n);
     if (f == NULL)
         return false;
     const struct path_node *other = busiest_name(f, n);
-    if (node_is_in_use(n) && !node_is_created_lease(n) && (other != NULL || keeps_users(n, owner)))
+    if (node_is_in_use(n) && !node_is_created_lease(n) &&
+        (other != NULL || keeps_users(n, change, false)))
         /* This also covers two names that were locked separately at an older feature level, whose
          * locks cannot be merged. */
         return true;
-    return other != NULL && !node_is_created_lease(other) && keeps_users(other, owner);
+    return other != NULL && !node_is_created_lease(other) && keeps_users(other, change, true);
 }
 
-bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n)
+struct name_change name_change_of(const struct op *o, const struct path_node *n)
 {
-    return file_name_is_pinned_by_others(t, n, bytes_of(NULL, 0));
+    bool follows = (o->c->flags & LOCK_F_FOLLOW) != 0 && node_linked_file(o->t, n) != NULL;
+    return (struct name_change){.follower = follows ? o->s : NULL};
+}
+
+void file_lock_follow(struct lock_table *t, struct path_node *n, struct name_change change)
+{
+    if (change.follower == NULL || node_is_created_lease(n))
+        return;
+    for (struct hold *h = n->holds; h != NULL; h = h->next) {
+        digest_hold(t, h, false);
+        h->follows = true;
+        digest_hold(t, h, true);
+    }
+    for (const struct link *l = first_link(n); l != NULL; l = next_link(l)) {
+        digest_waiter(t, l->waiter, false);
+        if ((l->waiter->flags & WAITER_F_IDENTITY) != 0)
+            l->waiter->flags |= WAITER_F_FOLLOWS;
+        digest_waiter(t, l->waiter, true);
+    }
 }
 
 bool node_has_moving_waiters(const struct path_node *n)

@@ -44,14 +44,17 @@ static enum lock_code
 check_source(const struct op *o, const struct file_target *at, struct session **ret_lapsed)
 {
     bool is_directory = target_is_directory(o, at);
+    bool follows = o->t->level >= LOCK_LEVEL_LIVENESS && command_has_identity(o->c);
+    struct name_change change = {.follower = follows ? o->s : NULL};
     if (is_directory ? at->lease == NULL && lock_has_mkdir_lease(at->lock) : target_is_leased(at))
         return LOCK_NOT_OWNER;
     if (at->lease != NULL && (o->c->flags & LOCK_F_LEAVE) == 0)
         return LOCK_INVALID;
     if (!is_directory && at->name == NULL && at->lease == NULL && (o->c->flags & LOCK_F_MAKE) == 0)
-        return LOCK_NOT_FOUND;
+        return follows && check_holders(o, at, ret_lapsed) == LOCK_CONFLICT ? LOCK_CONFLICT
+                                                                            : LOCK_NOT_FOUND;
     if (!is_directory && at->lock != NULL && table_has_identity(o->t) &&
-        (node_has_old_waiters(at->lock) || file_name_is_pinned(o->t, at->lock)))
+        (node_has_old_waiters(at->lock) || file_name_is_pinned(o->t, at->lock, change)))
         return LOCK_CONFLICT;
     return check_holders(o, at, ret_lapsed);
 }
@@ -76,7 +79,7 @@ static enum lock_code check_new_name(const struct op *o, const struct place *to)
         return LOCK_IS_DIR;
     if (node_is_leased(n) && replaced_lease(o, n) == NULL)
         return LOCK_EXISTS;
-    if (file_name_is_pinned(o->t, n))
+    if (file_name_is_pinned(o->t, n, name_change_of(o, n)))
         return LOCK_CONFLICT;
     return node_name_of_file(n) == NULL || (o->c->flags & LOCK_F_REPLACE) != 0 ? LOCK_OK
                                                                                : LOCK_EXISTS;
@@ -92,15 +95,17 @@ static bool holds_something(const struct op *o, const struct path_node *lock)
 
 /* Check that a lock can move to the destination, which must have no holders or waiters.  Merging
  * two locks could block earlier requests or create an undetected deadlock. */
-static enum lock_code
-check_new_lock(const struct place *p, const struct path_node *from, struct session **ret_lapsed)
+static enum lock_code check_new_lock(const struct op *o,
+                                     const struct place *p,
+                                     const struct path_node *from,
+                                     struct session **ret_lapsed)
 {
     const struct path_node *n = p->node;
     struct claim all = {bytes_of(NULL, 0), 0, LOCK_RANGE_END, true, 0};
     enum lock_code code = place_admits(p, from, &all, ret_lapsed);
     if (code != LOCK_OK || n == NULL)
         return code;
-    if (node_name_of_file(n) != NULL && !node_keeps_users(n))
+    if (node_name_of_file(n) != NULL && !node_keeps_users(n, name_change_of(o, n)))
         /* The destination's holds and waiters all move away with the file that is replaced. */
         return LOCK_OK;
     if (n->contention != NULL && (n->contention->n_links > 0 || n->contention->delay_until_ns != 0))
@@ -136,7 +141,8 @@ extends_lock(const struct op *o, const struct file_target *at, const struct path
 {
     bool has_links = node_linked_file(o->t, at->node) != NULL ||
                      (at->lease != NULL && hold_twin(at->lease) != 0);
-    return table_has_identity(o->t) && has_links && to != NULL && node_keeps_users(to);
+    return table_has_identity(o->t) && has_links && to != NULL &&
+           node_keeps_users(to, name_change_of(o, to));
 }
 
 /* Move the session's holds to the new name, with new tokens. */
@@ -193,7 +199,7 @@ static enum lock_code rename_to_itself(const struct op *o,
     /* Move holds only for older mounts. A mount that sends file ids finds them under either name.
      */
     bool moves = !command_has_identity(o->c) && holds_something(o, at->lock);
-    enum lock_code code = moves ? check_new_lock(to, at->lock, ret_lapsed) : LOCK_OK;
+    enum lock_code code = moves ? check_new_lock(o, to, at->lock, ret_lapsed) : LOCK_OK;
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
     if (at->lease != NULL) {
@@ -233,12 +239,14 @@ rename_name(const struct op *o, struct file_target *at, struct session **ret_lap
     if (is_new)
         *at = (struct file_target){.node = to.node, .place = to};
     code = target_may_make(o, at, 0, is_new ? 0 : to.n_missing);
-    if (code == LOCK_OK && is_locked && check_new_lock(&to, locked, ret_lapsed) != LOCK_OK)
+    if (code == LOCK_OK && is_locked && check_new_lock(o, &to, locked, ret_lapsed) != LOCK_OK)
         code = command_has_identity(o->c) ? LOCK_CONFLICT : LOCK_EXISTS;
     if (code != LOCK_OK || *ret_lapsed != NULL)
         return code;
-    if (other != NULL)
+    if (other != NULL) {
+        file_lock_follow(t, to.node, name_change_of(o, to.node));
         file_name_drop(t, other);
+    }
     target_make(o, at, at->lease != NULL ? hold_note(at->lease) : bytes_of(NULL, 0));
     if (is_new) {
         move_lock(o, locked, at->node);
@@ -287,7 +295,7 @@ rename_directory(const struct op *o, const struct file_target *at, struct sessio
 static bool unpin(struct lock_table *t, struct bytes path)
 {
     const struct path_node *n = node_find(t, path);
-    return file_name_is_pinned(t, n) && file_evict_lapsed(t, n);
+    return file_name_is_pinned(t, n, (struct name_change){0}) && file_evict_lapsed(t, n);
 }
 
 enum lock_code rename_file(struct op *o)

@@ -1,4 +1,5 @@
 /* Find or create the target of a small file command.  See small_file.h. */
+#include "raftstore/base/credentials.h"
 #include "raftstore/lock/layer_command.h"
 
 #include <assert.h>
@@ -74,6 +75,20 @@ struct account *target_account(const struct op *o, const struct file_target *at)
     return at->lease != NULL ? lease_file_account(o->t, at->lease) : o->t->payer;
 }
 
+/* Return whether the command's user may store a file at a name that has none.  A waiter gets a
+ * name's lock without any access to the directory. */
+static bool parent_allows(const struct op *o, const struct file_target *at)
+{
+    const struct path_node *parent = at->node != NULL ? at->node->parent : at->place.parent;
+    if ((o->c->flags & LOCK_F_CHECK_PARENT) == 0 || !parent->is_directory ||
+        (at->lease != NULL && kind_makes((enum lock_kind)at->lease->kind)))
+        return true;
+    const struct directory *d = parent->directory;
+    uint32_t uid = at->lease != NULL ? at->lease->uid : o->c->uid;
+    return uid == 0 || uid == d->uid ||
+           credentials_allow(o->c->credentials, d->uid, d->gid, d->perm, NEEDS_WRITE);
+}
+
 enum lock_code target_may_make(const struct op *o,
                                const struct file_target *at,
                                uint64_t n_names,
@@ -84,6 +99,8 @@ enum lock_code target_may_make(const struct op *o,
         return LOCK_NOT_FOUND;
     if (at->name == NULL && at->lease == NULL && place_is_abandoned(&at->place))
         return LOCK_NO_PARENT;
+    if (at->name == NULL && !parent_allows(o, at))
+        return LOCK_NOT_OWNER;
     if (at->name == NULL)
         n_names += at->lease != NULL ? lease_file_names(t, at->lease) : 1;
     if (at->node == NULL)

@@ -142,17 +142,28 @@ bool file_is_in_use(const struct lock_table *t, const struct path_node *n);
  * that link does not count. */
 bool file_is_held_elsewhere(const struct lock_table *t, const struct path_node *n);
 
+/* What happens to the locks on a name that a command takes from its file. */
+struct name_change {
+    struct bytes unlocker; /* This owner's holds are released; may be empty. */
+    /* This session's flock and fcntl holds, and all mounts' waiters, stay with the file; or NULL. */
+    const struct session *follower;
+};
+
+/* Return the change of a command that removes or replaces `n`, which may be NULL (LOCK_F_FOLLOW). */
+struct name_change name_change_of(const struct op *o, const struct path_node *n);
+
 /* Return true if the name `n` of a hard-linked file must not be removed.  A client that locks by
  * path may have used any of the file's names, so all of them stay while it holds or waits. */
-bool file_name_is_pinned(const struct lock_table *t, const struct path_node *n);
-/* The same, as if `owner` had released its holds. */
-bool file_name_is_pinned_by_others(const struct lock_table *t,
-                                   const struct path_node *n,
-                                   struct bytes owner);
+bool file_name_is_pinned(const struct lock_table *t,
+                         const struct path_node *n,
+                         struct name_change change);
+
+/* Turn the lock of a name that is not pinned into its file's lock, if `change` has a follower. */
+void file_lock_follow(struct lock_table *t, struct path_node *n, struct name_change change);
 
 /* Return true if `n` has a lock-delay (a pause in grants after a lease expired), or a hold or
  * waiter that locks the path instead of the file. These stay at `n` when the file is unlinked. */
-bool node_keeps_users(const struct path_node *n);
+bool node_keeps_users(const struct path_node *n, struct name_change change);
 
 /* Return true if any request that waits for the lock `n` would move with the file on a rename. */
 bool node_has_moving_waiters(const struct path_node *n);
