@@ -104,6 +104,7 @@ fs_logic_sources = files(
     'flock/lock_owner.c',
   'flock/lock_owner_ranges.c',
   'flock/lock_owner_record.c',
+  'flock/name_lock.c',
   'flock/request.c',
   'flock/rollback.c',
   'flock/grant_check.c',

@@ -35,7 +35,8 @@ uint64_t inode_public_number(uint64_t number)
 
 uint64_t inode_st_ino(const struct inode *i)
 {
-    return i->is_wide ? i->file : inode_public_number(i->file);
+    uint64_t file = i->pinned != 0 ? i->pinned : i->file;
+    return i->is_wide ? file : inode_public_number(file);
 }
 
 uint64_t inode_directory_id(const struct inode *directory)
@@ -218,6 +219,29 @@ void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id)
         i->file = inode_hold_number(file_id);
     index_file(t, i);
     inode_changed(i);
+}
+
+void inode_pin_number(struct inode *i, uint64_t file)
+{
+    i->pinned = file;
+    inode_changed(i);
+}
+
+void inode_detach(struct inode *i)
+{
+    if (i->by_path)
+        vacate(i->table, i->path);
+    inode_set_links(i, 0);
+}
+
+void inode_reattach(struct inode *i)
+{
+    if (!inode_is_detached(i))
+        return;
+    inode_set_links(i, 1);
+    const struct inode *other = inode_free_lock_at(i->table, i->path);
+    if (other == NULL && inode_directory_at(i->table, i->path) == NULL)
+        free_add(i->table, i);
 }
 
 void inode_retire(struct inode_table *t, struct inode *i)

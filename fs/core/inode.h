@@ -57,6 +57,7 @@ struct inode {
     uint64_t changed_ns; /* Last reported ctime, which is the time of the last renewal. */
     mode_t type;         /* S_IFREG, S_IFDIR or S_IFLNK, depending on the call that created it. */
     uint64_t file;       /* Source of st_ino; hard links share the value. */
+    uint64_t pinned;     /* If not 0, it replaces `file` as the source of st_ino. */
     nlink_t n_links;     /* Link count.  1 for a directory, which means "unknown". */
     uint64_t file_id;    /* The cluster's ID of the inode's file; 0 if it has none. */
     /* For a lease's inode that is bound to a file: the lease was still held when last seen. */
@@ -195,6 +196,21 @@ gid_t inode_group_for(const struct inode *directory, gid_t gid);
 /* Set the file ID of an inode that has none. Prefer bind_inode_to_file(), which also moves the
  * inode's locks to the file. */
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
+
+/* Make stat(2) show the internal number `file`, whatever the inode is bound to later; 0 ends that.
+ * Java uses st_ino to detect that one of its threads has already locked the file. */
+void inode_pin_number(struct inode *i, uint64_t file);
+
+/* Leave the inode of a removed name to its descriptor, with a link count of 0. */
+void inode_detach(struct inode *i);
+
+static inline bool inode_is_detached(const struct inode *i)
+{
+    return i->kind == INODE_FREE && i->file_id == 0 && i->n_links == 0 && !i->by_path;
+}
+
+/* Let a detached inode stand for its name again.  Does nothing to other inodes. */
+void inode_reattach(struct inode *i);
 
 /* Leave a bound inode to its open descriptors, so that its file can get another one. */
 void inode_retire(struct inode_table *t, struct inode *i);

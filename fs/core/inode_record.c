@@ -26,6 +26,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.time_ns = i->time_ns;
     m.changed_ns = i->changed_ns;
     m.file = i->file != i->number ? i->file : 0;
+    m.pinned = i->pinned;
     m.links = i->n_links;
     m.file_id = i->file_id;
     m.state = i->state;
@@ -69,6 +70,7 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->time_ns = m->time_ns;
     i->changed_ns = m->changed_ns;
     i->file = m->file != 0 ? m->file : m->number;
+    i->pinned = m->pinned;
     i->n_links = (nlink_t)m->links; /* The value was saved from an nlink_t. */
     i->file_id = m->file_id;
     i->state = m->state;

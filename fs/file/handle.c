@@ -82,6 +82,17 @@ void handle_drop_snapshot(struct handle *h)
     handle_changed(h);
 }
 
+void handle_set_unlinked(struct handle *h, bool is_unlinked)
+{
+    if (h->closed || h->is_unlinked == is_unlinked)
+        return;
+    h->is_unlinked = is_unlinked;
+    h->is_new = false;
+    handle_changed(h);
+    if (!is_unlinked)
+        inode_reattach(h->inode);
+}
+
 void handle_end_conversion(struct handle *h, bool is_lost)
 {
     if (!h->is_converting)

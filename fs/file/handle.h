@@ -36,6 +36,9 @@ struct handle {
     /* Locks taken through this handle apply to the file itself; if false, to its name
      * (LOCK_F_OR_NAME). */
     bool is_of_file;
+    bool is_creator; /* The open found the name free, so the kernel has checked the directory. */
+    /* A holder has removed the name, so writes and fsync(2) fail until a lock is granted. */
+    bool is_unlinked;
     /* The opener's credentials, or empty if no check is needed (fs/file/name_access.h). */
     struct buf credentials;
     uint32_t granted;           /* NEEDS_*: the access to the inode's file that was checked. */
@@ -82,6 +85,8 @@ static inline void handle_changed(struct handle *h)
 
 /* Mark a handle as closed once its locks are released. Requests may still refer to it. */
 void handle_closed(struct handle *h);
+
+void handle_set_unlinked(struct handle *h, bool is_unlinked);
 
 /* Stop using the inode's report snapshot, if the handle does. */
 void handle_drop_snapshot(struct handle *h);

@@ -18,6 +18,8 @@ static void pack(const struct saved *s, struct buf *out)
     m.converts = h->is_converting;
     m.of_file = h->is_of_file;
     m.credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
+    m.creator = h->is_creator;
+    m.unlinked = h->is_unlinked;
     m.granted = h->granted;
     m.has_ownership = true;
     m.uid = h->ownership.uid;
@@ -56,6 +58,8 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->is_converting = m->converts;
     h->lost = m->lost || (m->lease != 0 && lease == NULL); /* A missing lease counts as lost. */
     buf_add(&h->credentials, m->credentials.data, m->credentials.len);
+    h->is_creator = m->creator;
+    h->is_unlinked = m->unlinked;
     h->granted = m->granted;
     if (m->has_ownership)
         h->ownership = (struct ownership){m->uid, m->gid, m->perm};

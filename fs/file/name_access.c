@@ -41,8 +41,31 @@ static bool is_checked(const struct inode *i)
     return i->file_id != 0 && !i->has_name_ownership && !i->had_other_ownership;
 }
 
+static uid_t uid_of(const struct buf *credentials)
+{
+    return credentials->size > 0 ? credentials_id(bytes_of(credentials->data, credentials->size), 0)
+                                 : 0;
+}
+
+/* Return true if the user has a descriptor that created the inode's name and has the access
+ * `granted`. */
+static bool has_created(const struct fs *fs, const struct inode *inode, uid_t uid, uint32_t granted)
+{
+    unsigned n = inode->n_open;
+    for (const struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0;
+         h = LIST_NEXT(h, link)) {
+        if (h->inode != inode || h->closed)
+            continue;
+        if (h->is_creator && uid_of(&h->credentials) == uid && (h->granted & granted) == granted)
+            return true;
+        n--;
+    }
+    return false;
+}
+
 void name_access_create(fuse_req_t req, struct handle *h)
 {
+    h->is_creator = true;
     h->credentials.size = 0; /* The previous daemon may have handled the request. */
     if (h->inode->file_id == 0)
         read_credentials(req, h->inode->parent, NEEDS_WRITE, &h->credentials);
@@ -76,7 +99,9 @@ void name_access_caller(fuse_req_t req, const struct inode *inode, uint32_t need
     /* For fchmod(2) and fchown(2), the kernel relies on the owner that it saw last. */
     if (needs == NEEDS_OWNER && fuse_req_ctx(req)->uid == inode->uid)
         user_access_credentials(&(struct access_user){.uid = inode->uid, .gid = inode->gid}, out);
-    else if (inode->type != S_IFDIR && !is_checked(inode))
+    /* A creator that has given its file away passes the kernel's check only by a capability. */
+    else if (inode->type != S_IFDIR && !is_checked(inode) &&
+             !has_created(fuse_request_fs(req), inode, fuse_req_ctx(req)->uid, NEEDS_OWNER))
         read_credentials(req, inode, needs, out);
 }
 
@@ -121,6 +146,31 @@ void name_access_granted(struct handle *h, uint32_t needs)
         return;
     h->granted |= needs | NEEDS_LOCK;
     handle_changed(h);
+}
+
+void name_access_keep(const struct fs *fs,
+                      const struct inode *inode,
+                      struct ownership before,
+                      const struct buf *owner)
+{
+    unsigned n = inode->n_open;
+    for (struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0; h = LIST_NEXT(h, link)) {
+        if (h->inode != inode || h->closed)
+            continue;
+        n--;
+        uid_t uid = uid_of(&h->credentials);
+        if (uid == uid_of(owner) && uid != inode->uid)
+            name_access_granted(h, NEEDS_READ | NEEDS_WRITE | NEEDS_OWNER);
+        else if (!inode->has_name_ownership && uid == before.uid)
+            name_access_granted(h, NEEDS_READ | NEEDS_WRITE);
+    }
+}
+
+bool name_access_checks_parent(fuse_req_t req, const struct inode *inode, const struct handle *h)
+{
+    const struct fs *fs = fuse_request_fs(req);
+    uid_t uid = h != NULL ? uid_of(&h->credentials) : fuse_req_ctx(req)->uid;
+    return inode->file_id == 0 && !cluster_lacks_name_rules(fs) && !has_created(fs, inode, uid, 0);
 }
 
 void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command)

@@ -38,6 +38,18 @@ bool name_access_may_read(const struct handle *h, const Hf__Node *node);
 /* Record a successful access to the inode's file, which a later chmod(2) must not revoke. */
 void name_access_granted(struct handle *h, uint32_t needs);
 
+/* Let the descriptors of a file keep their access after a chmod(2) or chown(2).
+ * @before: the inode's ownership before the change.
+ * @owner: credentials that the cluster has accepted as the owner's; may be empty. */
+void name_access_keep(const struct fs *fs,
+                      const struct inode *inode,
+                      struct ownership before,
+                      const struct buf *owner);
+
+/* Return true if a change may store a file in a directory that the kernel has not checked.
+ * @h: the descriptor, or NULL. */
+bool name_access_checks_parent(fuse_req_t req, const struct inode *inode, const struct handle *h);
+
 /* Make a command conditional on the opener's access.  The command borrows from the handle. */
 void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command);
 

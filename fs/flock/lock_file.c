@@ -137,8 +137,9 @@ bool lock_owners_stay_at(const struct fs *fs, const char *path, uint64_t file_id
         bool is_other = f->file_id != 0 && f->file_id != file_id;
         LIST_FOREACH(l, &f->lock_owners, in_file)
         {
-            bool stays = l->by_path || (is_other && (!l->is_of_file || l->by_name) &&
-                                        strcmp(l->handle->inode->path, path) == 0);
+            bool stays =
+                l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name) &&
+                               strcmp(l->handle->inode->path, path) == 0);
             if (stays && (lock_owner_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
                 strcmp(l->path, path) == 0)
                 return true;

@@ -88,8 +88,9 @@ struct lock_owner {
     bool is_of_file; /* The owner locks the file itself; if false, it locks the file's name. */
     /* The lock began below feature level 4.  It is tied to its path, also after an upgrade. */
     bool by_path;
-    bool by_name; /* The lock was requested by name, so it stays there if the file is removed. */
-    bool by_text; /* The owner is in fs.lock_owners_by_text. */
+    bool by_name;   /* The lock was requested by name, so it stays there if the file is removed. */
+    bool has_moved; /* The lock has left `path` together with its file. Not saved. */
+    bool by_text;   /* The owner is in fs.lock_owners_by_text. */
     UT_hash_handle hh;
     bool lost; /* The owner's locks are lost: the session expired, or an operator broke the lock. */
     /* The program was notified that its locks are lost, or will be killed, so the loss is final. */

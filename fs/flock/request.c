@@ -122,6 +122,8 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
     handle_ref(h);
     if (!h->was_locked) {
         h->was_locked = true;
+        if (h->inode->pinned == 0)
+            inode_pin_number(h->inode, h->inode->file);
         /* The cached status report still shows the previous holder. */
         handle_drop_snapshot(h);
         handle_changed(h);
@@ -253,6 +255,8 @@ void lock_request_finish(struct lock_request *r, int error)
     struct lock_owner *l = r->lock_owner;
     bool was_orphan = r->orphan;
     bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
+    if (grants)
+        handle_set_unlinked(r->handle, false);
     if (grants || error != 0)
         handle_end_conversion(r->handle, !grants);
     fuse_request_reply_errno(&r->request, error);

@@ -258,6 +258,7 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
         return;
     struct lock_owner *l = event->file_id != 0 ? lock_owner_with_text(fs, owner) : NULL;
     if (l != NULL) {
+        l->has_moved |= lock_owner_holds(l) && l->token == event->token;
         /* A lock held on a name attaches to whichever file takes that name, which may not be the
          * file that the owner opened. */
         if (lock_owner_holds(l) || l->covers != NULL)

@@ -184,8 +184,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     inode_ref(inode);
     fuse_request_init(&g->request, req, NULL);
     if (inode->kind == INODE_FREE && inode->file_id == 0 &&
-        (!fs->options->files || cluster_lacks_files(fs))) {
-        getattr_done(g, 0, 1);
+        (!fs->options->files || cluster_lacks_files(fs) || inode_is_detached(inode))) {
+        getattr_done(g, 0, inode_is_detached(inode) ? 0 : 1);
         return;
     }
     g->asked_mono_ns = clock_mono_ns(clock_system());

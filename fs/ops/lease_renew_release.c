@@ -6,6 +6,7 @@
 #include "fs/core/pending_commands.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/lease_rename.h"
+#include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/view/attr.h"
@@ -412,12 +413,17 @@ static void lease_change_release_lock_owner(struct lease_change *a)
     lock_owner_ref(holder);
 
     a->lock_owner = holder;
+    if (a->command.unlinks)
+        name_lock_unlink(holder);
     lock_owner_set(holder, 0, RANGE_END, RANGE_NONE);
     flock_drop_covered(holder);
     lock_owner_unref(l);
     while ((other = lock_owner_find_authorized(a->request.fs, &a->target, uid, &a->lineage)) !=
-           NULL)
+           NULL) {
+        if (a->command.unlinks)
+            name_lock_unlink(other);
         flock_release_owner(other);
+    }
     lease_change_send(a); /* The response to this release becomes the FUSE reply. May free `a`. */
     flock_release_owner(holder);
     lock_owner_unref(holder);

@@ -5,6 +5,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/handle.h"
 #include "fs/file/name_access.h"
+#include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
@@ -66,6 +67,7 @@ static void create_free(struct lease_acquire *a)
     if (inode->n_lookups == 0)
         inode_touch(inode, 0);
     inode_set_ownership(inode, (struct ownership){a->request.caller.uid, a->gid, a->perm});
+    name_lock_share_number(fs, inode);
     (void)reply_create(a, inode, NULL); /* A failure leaves nothing to undo. */
     inode_unref(&fs->inodes, inode);
     lease_acquire_done(a, 0);
@@ -104,6 +106,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         (void)fs_reply_err(req, ESTALE);
         return;
     }
+    inode_reattach(inode); /* The name may have been removed since the lookup. */
     struct handle *handle = handle_new(fs, fs->current.unique, inode, NULL);
     handle->is_of_file = fs->options->files || !inode->is_name_lock;
     int error = name_access_open(req, handle, fi->flags);
@@ -165,5 +168,5 @@ void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_in
     (void)ino;
     (void)datasync;
     if (h != NULL)
-        (void)fs_reply_err(req, handle_lost(h) ? ESTALE : 0);
+        (void)fs_reply_err(req, handle_lost(h) || h->is_unlinked ? ESTALE : 0);
 }

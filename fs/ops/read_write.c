@@ -63,7 +63,7 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
 {
     const Hf__File *file = reply->nodes[0]->file;
     struct inode *inode = h->inode;
-    if (file == NULL)
+    if (file == NULL || h->is_unlinked)
         return;
     if (inode->kind == INODE_FREE && file->hold_token == 0 &&
         !inode_outdates(inode, reply->index) && !flock_may_have_left(h->fs, inode, reply->nodes[0]))
@@ -161,6 +161,10 @@ void ops_write(fuse_req_t req,
     (void)ino;
     if (handle == NULL)
         return;
+    if (handle->is_unlinked) {
+        (void)fs_reply_err(req, file_change_lost_errno(fs));
+        return;
+    }
     /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
     bool was_note = !cluster_lacks_files(fs) &&
                     client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_NOTE) != 0;

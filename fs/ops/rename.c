@@ -14,6 +14,7 @@
 #include "fs/file/permission.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
+#include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/ops/lease_renew_release.h"
@@ -244,12 +245,14 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     c->new_parent = n->new_parent;
     command.op = LOCK_OP_RENAME;
     command.flags = LOCK_F_FILE | (n->replaces ? LOCK_F_REPLACE : 0);
+    command.flags |= name_lock_follow_flag(fs, &n->to, fs_entry_at(fs, n->to.path));
     command.replaced_token = replaced != NULL ? replaced->token : 0;
     if (lease != NULL) {
         command.token = lease->token;
         command.flags |= LOCK_F_LEAVE;
         leases_leaving(lease);
-    } else if (source != NULL && source->n_open > 0 && source->file_id == 0) {
+    } else if (source != NULL && source->file_id == 0 &&
+               (source->n_open > 0 || name_lock_is_held(fs, &n->from))) {
         /* Create the source: it was opened with O_CREAT, but is not stored in the cluster yet. */
         command.flags |= LOCK_F_MAKE;
         command.uid = source->uid;

@@ -98,6 +98,10 @@ void ops_setattr(
         (void)fs_reply_err(req, ESTALE);
         return;
     }
+    if (handle != NULL ? handle->is_unlinked : inode_is_detached(inode)) {
+        (void)fs_reply_err(req, file_change_lost_errno(fuse_request_fs(req)));
+        return;
+    }
     if (handle == NULL && !name_access_may_change(req, inode)) {
         (void)fs_reply_err(req, EACCES);
         return;

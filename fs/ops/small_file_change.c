@@ -7,6 +7,7 @@
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
@@ -130,6 +131,9 @@ void file_change_require(struct file_change *c, uint32_t needs, Hf__Command *com
         command->credentials = pack_binary(bytes_of(c->credentials.data, c->credentials.size));
         command->needs = needs;
     }
+    if (command->credentials.len > 0 &&
+        name_access_checks_parent(c->request.req, c->inode, c->handle))
+        command->flags |= LOCK_F_CHECK_PARENT;
 }
 
 void file_change_fill(struct file_change *c, Hf__Command *command)
@@ -174,6 +178,8 @@ void file_change_take_id(struct file_change *c)
         return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
     if (!inode_outdates(i, c->index))
         bind_inode_to_file(c->request.fs, i, c->file_id);
+    if (c->target.file_id == 0 && i->kind == INODE_FREE)
+        name_lock_bind(c->request.fs, &c->target, c->file_id, c->index);
     inode_set_leased(i, is_lease);
 }
 

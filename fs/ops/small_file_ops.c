@@ -188,6 +188,7 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
             fuse_request_reply_errno(&c->request, EPERM);
         return;
     }
+    struct ownership before = inode_ownership(c->inode);
     apply_attributes(c);
     if (was_lease) {
         leases_ended(left);
@@ -195,6 +196,9 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
         inode_set_leased(c->inode, false);
     }
     file_change_take_id(c);
+    if ((c->to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0 &&
+        c->handle == NULL && c->inode->file_id == c->file_id)
+        name_access_keep(c->request.fs, c->inode, before, &c->credentials);
     reply_attr(c);
 }
 

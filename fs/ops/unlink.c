@@ -6,6 +6,7 @@
 #include "fs/core/request_progress.h"
 #include "fs/file/permission.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
@@ -39,8 +40,8 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name,
     return l != NULL && l->covered_by != NULL ? l->covered_by : l;
 }
 
-/* Return true if the owner's lock is on the name, so that the unlink must release it.  A lock on the
- * file stays with the removed file. */
+/* Return true if the owner's lock is on the name, so that removing the last name releases it.  A
+ * lock on the file stays with the removed file. */
 static bool is_on_name(const struct lock_owner *l)
 {
     return !l->is_of_file || l->file->file_id == 0 || l->by_path || cluster_lacks_ids(l->file->fs);
@@ -53,10 +54,13 @@ static void on_removed(struct file_change *c, int error)
         error = EPERM;
     if (c->unlocks)
         c->holder->n_unlinks--;
-    if (c->unlocks && (error == 0 || error == ETIMEDOUT)) {
+    /* The response names the file if that has another name, and so keeps its lock. */
+    if (c->unlocks && ((error == 0 && c->file_id == 0) || error == ETIMEDOUT)) {
         for (struct lock_owner *l = c->holder; l != NULL;
-             l = find_holder(c->request.req, &c->target, 0))
+             l = find_holder(c->request.req, &c->target, 0)) {
+            name_lock_unlink(l);
             flock_release_owner(l);
+        }
     }
     fuse_request_reply_errno(&c->request, error);
     if (error != 0)
@@ -100,6 +104,7 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
         command.flags = unlocks                                 ? LOCK_F_UNLOCK
                         : holder == NULL && !fs->options->files ? LOCK_F_UNLOCKED
                                                                 : 0;
+        command.flags |= name_lock_follow_flag(fs, name, file_id);
         if (unlocks || (holder != NULL && !fs->options->files))
             command.held_by = pack_binary(bytes_str(holder->text));
     }
@@ -147,7 +152,7 @@ static void on_released(struct lease_change *a, int error)
 void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fuse_request_fs(req);
-    struct written_command release = {.verb = COMMAND_RELEASE};
+    struct written_command release = {.verb = COMMAND_RELEASE, .unlinks = true};
     struct inode *directory;
     char *path;
     if (inotify_is_replay_request(req)) {

@@ -31,6 +31,7 @@ struct written_command {
     const char *to;        /* RENAME, LINK: the destination path. */
     uint32_t kind;         /* LINK: the new hold's enum lock_kind. */
     uint64_t only;         /* The hold must have this token; 0 accepts any. */
+    bool unlinks;          /* RELEASE: the call is unlink(2). */
     bool touches_file;     /* RENEW: also set the mtime of the lease's file. */
 };
 

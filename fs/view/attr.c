@@ -2,6 +2,7 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/file/name_access.h"
+#include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "raftstore/base/lock_name.h"
 #include "raftstore/base/protocol.h"
@@ -138,7 +139,12 @@ bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *re
     if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lock_owners_on_inode(fs, inode))
         return false;
     struct target name = target_of_inode(inode);
-    attr_inode(lock_file_find(fs, &name)->inode, ret_stat);
+    const struct inode *shown = inode_free_lock_at(&fs->inodes, name.path);
+    attr_inode(shown != NULL && shown->file_id == 0 ? shown : lock_file_find(fs, &name)->inode,
+               ret_stat);
+    ret_stat->st_nlink = 1;
+    if (inode->pinned != 0) /* Otherwise the lock dates from before a live upgrade. */
+        ret_stat->st_ino = inode_st_ino(inode);
     return true;
 }
 
@@ -181,6 +187,8 @@ struct inode *attr_file_inode(struct fs *fs,
         inode = inode_new_free(&fs->inodes, directory, path);
     }
     bind_inode_to_file(fs, inode, file_id);
+    struct target name = target_of_name(directory, path);
+    name_lock_bind(fs, &name, file_id, index);
     /* All descriptors of an inode share its page cache, which sendfile(2) reads without a request. */
     if (name_access_excludes(fs, inode, node)) {
         inode_retire(&fs->inodes, inode);
@@ -275,6 +283,7 @@ int attr_entry(struct fs *fs,
     attr_update_file(fs, inode, node);
     if (hold != NULL && hold->kind == LOCK_KIND_DIRECTORY && inode->kind == INODE_HOLD)
         inode_set_provisional_dir(&fs->inodes, inode);
+    name_lock_share_number(fs, inode);
     inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
     inode->state = attr_lock_state(NULL, node);
     inode_changed(inode);

@@ -96,6 +96,42 @@ def name_descriptor_cannot_reach_private_file(a, b):
         equal((b.read(name), ownership(b.path(name))), (b"secret", (ALICE, ALICE, "0o600")), name)
 
 
+def waiter_needs_the_directory_to_store_a_file(a, b):
+    share(a, 0o775, ALICE)
+    for uid in (OUTSIDER, BOB):
+        name = f"job-{uid}"
+        with user(ALICE):
+            held = a.flock(name)
+        with user(uid):
+            fd = b.open(name, os.O_RDONLY)
+            fcntl.flock(held, fcntl.LOCK_UN)
+            try_lock(fd)
+            if uid == BOB:
+                b.write(name, b"text")
+            else:
+                expect_refused({
+                    "write": lambda: b.write(name, b"text"), "chmod": lambda: os.chmod(b.path(name), 0o600),
+                    "touch": lambda: os.utime(b.path(name)), "truncate": lambda: os.truncate(b.path(name), 1),
+                })
+            fcntl.flock(fd, fcntl.LOCK_UN)
+    equal(a.names(), [f"job-{BOB}"], "the directory")
+
+
+def creator_keeps_its_access_after_chown(a, _):
+    share(a)
+    code = f"""import fcntl, os
+fd = os.open("job", os.O_CREAT | os.O_RDWR, 0o600)
+os.fchown(fd, {BOB}, {BOB})
+os.fchmod(fd, 0o640)
+fcntl.flock(fd, fcntl.LOCK_EX)
+os.write(fd, b"text")
+os.pread(fd, 4, 0)"""
+    process = start(a, 0, "setpriv", f"--reuid={ALICE}", "--inh-caps=+chown,+fowner", "--ambient-caps=+chown,+fowner",
+                    sys.executable, "-c", code)
+    equal((process.communicate(timeout=60)[0], process.returncode), (b"", 0), "the creator's output and exit status")
+    equal(ownership(a.path("job")), (BOB, BOB, "0o640"), "the file")
+
+
 def name_descriptor_cannot_reach_private_lease(a, b):
     share(a, 0o1777)
     for name, host in (("remote", b), ("local", a)):
@@ -289,14 +325,15 @@ def main(t):
     os.chmod(t.directory, 0o755)
     shutil.copy(t.program("holdfast"), t.directory)  # The users may be unable to reach the build directory.
     c = t.cluster(1, tls=True).start()  # A mount's socket checks permissions only with TLS.
-    wait_level(c, 7)
+    wait_level(c, 8)
     c.gateway = Gateway(c, options=("--no-auth", "--tls", c.tls("client/gateway"))).wait_ready()
     common = [cli_needs_the_permission_of_flock, new_entries_inherit_the_group, user_waits_for_http_holder,
               user_waits_for_run, directory_owner_waits_for_http_holder, implicit_directory_stays_after_chmod_or_chown,
               link_rename_and_unlink_change_ctime_but_not_mtime, former_owner_cannot_change_the_mode]
     names = [name_descriptor_cannot_reach_private_file, name_descriptor_cannot_reach_private_lease,
              name_descriptor_gets_the_access_of_its_opener, file_belongs_to_its_writer,
-             shared_holder_cannot_release_run]
+             shared_holder_cannot_release_run, waiter_needs_the_directory_to_store_a_file,
+             creator_keeps_its_access_after_chown]
     run_checks((mount_pair(c), common + names), (mount_pair(c, "files"), common), (mount_pair(c, "persist"), common))
 
 

@@ -33,6 +33,11 @@ bool cluster_lacks_holder_names(const struct fs *fs)
     return client_level(fs->client) < LOCK_LEVEL_NAMES;
 }
 
+bool cluster_lacks_name_rules(const struct fs *fs)
+{
+    return client_level(fs->client) < LOCK_LEVEL_LIVENESS;
+}
+
 bool cluster_lacks_preconditions(const struct fs *fs)
 {
     return client_level(fs->client) < LOCK_LEVEL_PRECONDITIONS;

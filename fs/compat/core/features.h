@@ -30,6 +30,9 @@ bool cluster_lacks_overtaking(const struct fs *fs);
 /* The names of the user and the program in a hold. */
 bool cluster_lacks_holder_names(const struct fs *fs);
 
+/* LOCK_F_FOLLOW and LOCK_F_CHECK_PARENT. */
+bool cluster_lacks_name_rules(const struct fs *fs);
+
 /* Preconditions in commands. */
 bool cluster_lacks_preconditions(const struct fs *fs);
 

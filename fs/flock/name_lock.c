@@ -1,0 +1,94 @@
+#include "fs/flock/name_lock.h"
+
+#include "fs/compat/core/features.h"
+#include "raftstore/base/protocol.h"
+
+/* Return an owner that holds the target, or else, if `or_waiter`, one with a request; or NULL. */
+static const struct lock_owner *
+active_owner(const struct fs *fs, const struct target *target, bool or_waiter)
+{
+    const struct lock_file *f = lock_file_find(fs, target);
+    const struct lock_owner *l, *waiter = NULL;
+    if (f == NULL)
+        return NULL;
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        if (lock_owner_holds(l))
+            return l;
+        if (or_waiter && !TAILQ_EMPTY(&l->requests))
+            waiter = l;
+    }
+    return waiter;
+}
+
+bool name_lock_is_held(const struct fs *fs, const struct target *name)
+{
+    return active_owner(fs, name, false) != NULL;
+}
+
+void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index)
+{
+    const struct lock_owner *l;
+    while (file_id != 0 && (l = active_owner(fs, name, false)) != NULL) {
+        struct inode *i = l->handle->inode;
+        if (i->file_id != 0 || inode_outdates(i, index) || l->file->is_moving || l->lost ||
+            l->by_path)
+            return;
+        bind_inode_to_file(fs, i, file_id);
+    }
+}
+
+uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id)
+{
+    bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 &&
+                   active_owner(fs, name, true) == NULL &&
+                   !lock_owners_stay_at(fs, name->path, file_id);
+    return follows ? LOCK_F_FOLLOW : 0;
+}
+
+static bool has_other_holder(const struct lock_owner *l)
+{
+    const struct lock_owner *other;
+    LIST_FOREACH(other, &l->file->lock_owners, in_file)
+    {
+        if (other->handle != l->handle && lock_owner_holds(other))
+            return true;
+    }
+    return false;
+}
+
+void name_lock_unlink(const struct lock_owner *l)
+{
+    struct fs *fs = l->file->fs;
+    struct handle *h;
+    if (l->handle == NULL)
+        l = l->covers;
+    if (l == NULL || l->handle == NULL)
+        return;
+    struct inode *inode = l->handle->inode;
+    bool is_vacant = inode->file_id == 0 && !has_other_holder(l);
+    handle_set_unlinked(l->handle, true);
+    if (l->latest != NULL)
+        handle_set_unlinked(l->latest, true);
+    /* An inode with other descriptors stays with the name, because they may be about to lock it. */
+    if (is_vacant && inode->kind == INODE_FREE && inode->n_open == 1 && TAILQ_EMPTY(&l->requests)) {
+        inode_detach(inode);
+    } else if (is_vacant) {
+        const struct inode *name = inode_free_lock_at(&fs->inodes, inode->path);
+        LIST_FOREACH(h, &fs->handles, link)
+        {
+            if (h->inode == inode || (h->inode == name && name->file_id == 0))
+                handle_set_unlinked(h, true);
+        }
+    }
+}
+
+void name_lock_share_number(const struct fs *fs, struct inode *inode)
+{
+    bool is_own_lease = inode->kind == INODE_HOLD && leases_find(&fs->leases, inode->id) != NULL;
+    if (inode->type != S_IFREG || is_own_lease || (inode->n_open > 0 && inode->pinned != 0))
+        return;
+    struct target target = target_of_inode(inode);
+    const struct lock_owner *l = active_owner(fs, &target, true);
+    inode_pin_number(inode, l != NULL ? l->handle->inode->pinned : 0);
+}

@@ -1,0 +1,25 @@
+/* Locks that were taken through a descriptor of a name, when the name gets a file or is removed.
+ *
+ * The rules are in docs/internals/mount.md, "What a descriptor refers to". */
+#ifndef HOLDFAST_FS_FLOCK_NAME_LOCK_H
+#define HOLDFAST_FS_FLOCK_NAME_LOCK_H
+
+#include "fs/flock/lock_owner.h"
+
+/* Return true if a descriptor that is not bound to a file holds the name. */
+bool name_lock_is_held(const struct fs *fs, const struct target *name);
+
+/* Bind the descriptors that hold a name to the file that had the name at log index `index`. */
+void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index);
+
+/* Return LOCK_F_FOLLOW if this mount can find its locks on `name` under any other name of the file
+ * `file_id`, and otherwise 0. */
+uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id);
+
+/* Detach descriptors from a name that its holder `l` removes.  Call before releasing the lock. */
+void name_lock_unlink(const struct lock_owner *l);
+
+/* Make an inode that a path resolves to show the number of a descriptor that locks it. */
+void name_lock_share_number(const struct fs *fs, struct inode *inode);
+
+#endif

@@ -1,0 +1,144 @@
+#!/usr/bin/python3
+"""On a default mount, a descriptor of a name keeps its lock, its inode number and its writes to its own file."""
+# seconds: 3
+import errno
+import fcntl
+import itertools
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from cluster import check, equal, expect_errno, run_case  # noqa: E402
+from two_hosts import expect_locked, mount_pair, run_checks, start_cluster, try_lock, wait_level  # noqa: E402
+
+
+def lock_stays_with_the_remaining_name(a, b):
+    def rename(name):
+        a.rename(name, name + ".moved")
+
+    def replace(name):
+        a.write("new", b"new")
+        a.rename("new", name)
+
+    for lock, remove, gone in itertools.product((fcntl.flock, fcntl.lockf), (a.unlink, rename, replace), (0, 1)):
+        names = [f"{lock.__name__}-{remove.__name__}-{gone}{suffix}" for suffix in ("", ".bak")]
+        held = a.open(names[0], os.O_CREAT | os.O_RDWR)
+        try_lock(held, lock)
+        number = os.fstat(held).st_ino
+        os.write(held, b"one")
+        a.link(*names)
+        remove(names[gone])
+        kept = names[1 - gone]
+        other = b.open(kept)
+        expect_locked(other, f"lock of {kept}", lock)
+        os.fsync(held)
+        os.write(held, b"two")
+        equal((os.fstat(held).st_ino, os.stat(a.path(kept)).st_ino), (number, number), f"st_ino of {kept}")
+        b.flock(names[gone])
+        lock(held, fcntl.LOCK_UN)
+        equal(b.read(kept), b"onetwo", kept)
+        try_lock(other, lock)
+
+
+def waiter_follows_the_remaining_name(a, b):
+    held = a.flock("job")
+    waiter = b.queue("job", b.open("job"))
+    a.link("job", "kept")
+    a.unlink("job")
+    equal(b.report("kept")["waiters"], "1", "waiters under the remaining name")
+    a.close(held)
+    waiter.result(60)
+    expect_locked(a.open("kept"), "flock after the handoff")
+
+
+def vacated_name_is_independent_of_the_lock(a, _):
+    a.flock("temporary")
+    a.link("temporary", "first")
+    a.unlink("temporary")
+    a.write("temporary", b"text")
+    a.rename("temporary", "second")
+
+
+def name_that_another_mount_holds_stays(a, b):
+    fcntl.flock(b.flock("job"), fcntl.LOCK_SH)
+    expect_errno(errno.EBUSY, lambda: a.rename("job", "other"), "rename")
+    fcntl.flock(a.open("job"), fcntl.LOCK_SH)
+    a.link("job", "link")
+    expect_errno(errno.EBUSY, lambda: a.unlink("job"), "unlink")
+    a.unlink("link")
+    equal(b.report("job")["holders"], "2", "holders")
+
+
+def removed_name_does_not_reach_its_successor(a, b):
+    for host, text, n_others in itertools.product((a, b), (b"", b"old"), (0, 1)):
+        name = f"{host.mount.name}-{len(text)}-{n_others}"
+        old = [a.flock(name), *(a.open(name) for _ in range(n_others))]
+        os.write(old[0], text)
+        a.unlink(name)
+        expect_errno(errno.ESTALE, lambda: os.write(old[0], b"A"), f"write to the removed {name}")
+        new = host.flock(name)
+        os.write(new, b"BBBB")
+        expect_errno(errno.ESTALE, lambda: os.fsync(old[0]), f"fsync of {name}")
+        for fd in old:
+            expect_errno(errno.ESTALE, lambda: os.write(fd, b"A"), f"write to {name}")
+            expect_errno(errno.ESTALE, lambda: os.ftruncate(fd, 1), f"ftruncate of {name}")
+        fcntl.flock(old[0], fcntl.LOCK_UN)
+        fcntl.flock(new, fcntl.LOCK_UN)
+        equal(b.read(name), b"BBBB", name)
+
+
+def removed_name_can_be_locked_again(a, b):
+    fd = a.flock("job")
+    a.unlink("job")
+    check(a.mount.kill_daemon(), "the mount has no daemon")
+    equal(os.fstat(fd).st_nlink, 0, "the link count")
+    expect_errno(errno.ESTALE, lambda: os.write(fd, b"text"), "write")
+    expect_errno(errno.ESTALE, lambda: os.fchmod(fd, 0o600), "fchmod")
+    try_lock(fd)
+    check(os.path.samestat(os.fstat(fd), os.stat(a.path("job"))), "fstat and stat differ")
+    os.write(fd, b"text")
+    os.fsync(fd)
+    expect_locked(b.open("job"), "flock on the other mount")
+
+
+def waiter_can_write_after_the_holder_removes_the_name(a, _):
+    a.flock("job")
+    fd = a.open("job")
+    waiter = a.queue("job", fd)
+    a.unlink("job")
+    waiter.result(60)
+    os.write(fd, b"text")
+    os.fsync(fd)
+
+
+def waiter_behind_a_lease_keeps_its_inode_number(a, b):
+    def expect_number(when):
+        equal((os.fstat(fd).st_ino, os.fstat(a.open("job")).st_ino), (number, number), f"st_ino {when}")
+
+    token = b.acquire_by_name("job")
+    fd = a.open("job")
+    number = os.fstat(fd).st_ino
+    waiter = a.queue("job", fd)
+    b.release_by_name("job", token)
+    waiter.result(60)
+    expect_number("after the grant")
+    a.write("job", b"text")
+    check(a.mount.kill_daemon(), "the mount has no daemon")
+    expect_number("after a write and a restart")
+    a.link("job", "kept")
+    a.unlink("job")
+    expect_locked(b.open("kept"), "flock of the remaining name")
+
+
+def main(t):
+    c = start_cluster(t)
+    wait_level(c, 8)
+    both = [lock_stays_with_the_remaining_name, waiter_behind_a_lease_keeps_its_inode_number]
+    names = [waiter_follows_the_remaining_name, vacated_name_is_independent_of_the_lock,
+             name_that_another_mount_holds_stays, removed_name_does_not_reach_its_successor,
+             removed_name_can_be_locked_again, waiter_can_write_after_the_holder_removes_the_name]
+    run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both))
+
+
+if __name__ == "__main__":
+    run_case(main)
