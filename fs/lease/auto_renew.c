@@ -205,9 +205,8 @@ void lease_file_closing(struct lease *h, uint32_t tid)
     struct succession *s = h->succession;
     if (s == NULL || (h->holder != NULL && !process_watch_has_exited(h->holder)))
         return;
-    struct process_id process = process_of_thread(h->table->processes, tid);
-    struct process_job job = process_job_of(process);
-    if (process.pid != 0 && job.session != s->successors[0].job.session)
+    struct process_job job = process_job_of((struct process_id){.pid = tid});
+    if (tid != 0 && job.session != s->successors[0].job.session)
         s->job = job;
     lease_changed(h);
 }

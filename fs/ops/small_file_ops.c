@@ -363,8 +363,7 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
      * 9>FILE` closes a duplicate of the descriptor immediately and locks the file later. Each
      * command that runs in between also closes a duplicate. */
     uint32_t tid = (uint32_t)fuse_req_ctx(req)->pid;
-    if ((handle->maker != 0 &&
-         process_of_thread(handle->fs->processes, tid).pid != handle->maker) ||
+    if ((handle->maker != 0 && !process_has_thread(handle->maker, tid)) ||
         open_files_has(tid, i->path))
         return false;
     handle->is_new = false;

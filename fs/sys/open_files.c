@@ -26,12 +26,34 @@ static bool is_link_to(const char *text, size_t size, const char *name)
                                            ends_with(text, size - n, name));
 }
 
+/* Return the number after `key` in /proc/TID/status, or `fallback` if there is none. */
+static unsigned long status_field(uint32_t tid, const char *key, int base, unsigned long fallback)
+{
+    char name[64], line[256];
+    bool found = false;
+    (void)snprintf(name, sizeof name, "/proc/%u/status", tid);
+    FILE *f = fopen(name, "re");
+    if (f == NULL)
+        return fallback;
+    while (!found && fgets(line, sizeof line, f) != NULL)
+        found = strncmp(line, key, strlen(key)) == 0;
+    (void)fclose(f);
+    return found ? strtoul(line + strlen(key), NULL, base) : fallback;
+}
+
+/* On some kernels, the links in /proc/TID/fd are locked from the time that exec(2) unmaps the old
+ * program until just before it maps the new one, and exec(2) sends its FLUSH in between. */
+static bool has_program(uint32_t tid)
+{
+    return status_field(tid, "VmExe:", 10, 0) > 0;
+}
+
 bool open_files_has(uint32_t tid, const char *path)
 {
     char name[64], target[PATH_MAX];
     const char *slash = strrchr(path, '/'), *last = slash != NULL ? slash + 1 : path;
     (void)snprintf(name, sizeof name, "/proc/%u/fd", tid);
-    DIR *d = tid != 0 ? opendir(name) : NULL;
+    DIR *d = has_program(tid) ? opendir(name) : NULL;
     const struct dirent *e;
     bool found = false;
     if (d == NULL)
@@ -46,13 +68,5 @@ bool open_files_has(uint32_t tid, const char *path)
 
 uint32_t open_files_umask(uint32_t tid)
 {
-    static const char key[] = "\nUmask:";
-    char name[64], text[256] = {0}; /* The umask is on the second line. */
-    (void)snprintf(name, sizeof name, "/proc/%u/status", tid);
-    FILE *f = fopen(name, "re");
-    if (f == NULL)
-        return 022;
-    const char *line = fread(text, 1, sizeof text - 1, f) > 0 ? strstr(text, key) : NULL;
-    (void)fclose(f);
-    return line != NULL ? (uint32_t)strtoul(line + sizeof key - 1, NULL, 8) : 022;
+    return (uint32_t)status_field(tid, "Umask:", 8, 022);
 }

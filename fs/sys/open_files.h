@@ -8,7 +8,9 @@
 /* Return whether the process of thread `tid` has a file open whose name is the last component of
  * `path`.  The directories are not compared, because a bind mount can give them other names.  Only
  * symlinks in /proc are read, so the mount receives no request.  Returns false if /proc is
- * unreadable. */
+ * unreadable, or if exit(2) or exec(2) has unmapped the thread's program.
+ *
+ * The call cannot block while the thread waits for a reply from the mount. */
 bool open_files_has(uint32_t tid, const char *path);
 
 /* Return the umask of thread `tid`, or 022 if /proc is unreadable. */

@@ -64,6 +64,7 @@ struct process_table {
     struct process_entry *by_pid; /* uthash. */
     unsigned n_max;               /* The cache is emptied at this size. */
     bool proc_is_ours;            /* /proc is known to belong to the daemon's PID namespace. */
+    char name[16 + 1];            /* The command name that was read last. */
 };
 
 /* A descriptor that is closed to make room for reading /proc when no other one is free.  It is
@@ -405,24 +406,38 @@ static int process_find(struct process_table *t, struct process_id id, struct pr
     return r == 0 && !process_equal((*ret)->id, id) ? -ESRCH : r;
 }
 
+/* Read the name of a process into `t->name`, which is empty after a failure. */
+static bool read_name(struct process_table *t, uint32_t pid)
+{
+    bool is_read = pid != 0 && read_proc(pid, "comm", t->name, sizeof t->name) == 0;
+    t->name[is_read ? strlen(t->name) - 1 : 0] = '\0'; /* The file ends with a newline. */
+    return is_read;
+}
+
 const char *process_name(struct process_table *t, struct process_id id)
 {
     struct process_entry *p;
-    struct stat_line s;
     HASH_FIND(hh, t->by_pid, &id.pid, sizeof id.pid, p);
-    if (p == NULL || !process_equal(p->id, id))
-        return process_find(t, id, &p) == 0 ? p->name : "";
+    if (p == NULL)
+        return read_name(t, id.pid) ? t->name : "";
+    if (!process_equal(p->id, id))
+        return "";
     uint64_t now = clock_mono_ns(clock_system());
     uint64_t age_ns = now - p->named_ns;
     bool is_expired = age_ns >= NAME_VALID_MAX_NS ||
                       (age_ns >= NAME_VALID_MIN_NS && age_ns >= (p->named_ns - p->renamed_ns) / 2);
-    if (is_expired && read_stat(id.pid, &s) == 0 && s.start == id.start) {
-        if (strcmp(p->name, s.name) != 0)
+    if (is_expired && read_name(t, id.pid) && pidfd_liveness(p->pidfd) == RUNNING) {
+        if (strcmp(p->name, t->name) != 0)
             p->renamed_ns = now;
-        memcpy(p->name, s.name, sizeof p->name);
+        memcpy(p->name, t->name, sizeof p->name);
         p->named_ns = now;
     }
     return p->name;
+}
+
+bool process_has_thread(uint32_t pid, uint32_t tid)
+{
+    return syscall(SYS_tgkill, (pid_t)pid, (pid_t)tid, 0) == 0 || errno == EPERM;
 }
 
 /* Check that /proc shows the daemon's own PID namespace.

@@ -11,7 +11,11 @@
  * first, excluding any adoptive parent and the processes above it.
  *
  * A failed system call (EMFILE, ENOMEM, an unreadable /proc) never counts as the exit of a process:
- * only -ESRCH does.  The lookups also work when the daemon has no free descriptor. */
+ * only -ESRCH does.  The lookups also work when the daemon has no free descriptor.
+ *
+ * A process that is not cached is read from /proc/PID/stat.  On some kernels that read waits for
+ * exec(2), which waits for the FLUSH of its close-on-exec descriptors.  FLUSH must therefore not
+ * identify its caller.  It may use process_has_thread(), process_name() and process_job_of(). */
 #ifndef HOLDFAST_FS_SYS_PROCESS_H
 #define HOLDFAST_FS_SYS_PROCESS_H
 
@@ -72,8 +76,11 @@ unsigned process_descriptor_limit(void);
  * Return: {0, 0} if the thread has exited, is hidden, or is outside the daemon's PID namespace. */
 struct process_id process_of_thread(struct process_table *t, uint32_t tid);
 
-/* Return the name (comm) of a process, or "" if it is unknown.  The
- * string is valid until the next call on the table. */
+/* Return whether thread `tid` belongs to the process `pid`. */
+bool process_has_thread(uint32_t pid, uint32_t tid);
+
+/* Return the name (comm) of a process, or "" if it is unknown.  The start time is compared only if
+ * the pid is cached.  The string is valid until the next call on the table. */
 const char *process_name(struct process_table *t, struct process_id id);
 
 /* Read a running process and its ancestors.
@@ -111,7 +118,7 @@ successors_first_alive(struct process_table *t, const struct process_id *success
  * its session after status 0. */
 bool process_inherits(struct process_job successor, struct process_job ended, enum process_end end);
 
-/* Return the current process group and session of a running process. */
+/* Return the current process group and session of a running process or thread. */
 struct process_job process_job_of(struct process_id id);
 
 /* Get the cache entry of a process.  The entry outlives the process, which makes its exit status

@@ -69,6 +69,11 @@ struct process_id process_of_thread(struct process_table *t, uint32_t tid)
     return process_alive(t, id) ? id : (struct process_id){0, 0};
 }
 
+bool process_has_thread(uint32_t pid, uint32_t tid)
+{
+    return (tid & ~THREAD_BIT) == pid;
+}
+
 bool process_lineage(struct process_table *t, struct process_id id, struct lineage *ret_lineage)
 {
     ret_lineage->n = ret_lineage->n_successors = 0;
