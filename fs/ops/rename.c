@@ -10,6 +10,7 @@
 #include "fs/core/pending_commands.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
+#include "fs/core/user_access.h"
 #include "fs/file/handle.h"
 #include "fs/file/permission.h"
 #include "fs/flock/lease_rename.h"
@@ -22,6 +23,7 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -140,6 +142,8 @@ static void on_file_renamed(struct file_change *c, int error)
         flock_resume_after_rename(lock_file_find(fs, &(struct target){.file_id = c->file_id}));
     if (c->code == LOCK_TOO_BIG)
         fuse_request_reply_errno(&c->request, errno_of_code(ERRNO_RENAME, c->code));
+    if (c->code == LOCK_NOT_HELD && !cluster_lacks_sticky_check(fs))
+        fuse_request_reply_errno(&c->request, EPERM); /* Another user owns the destination. */
     /* The cluster refused to rename the source as a file because it is a lease, perhaps one that
      * the caller acquired through an earlier mount. Retry as the rename of a lease. */
     if (c->code == LOCK_NOT_OWNER && c->context == 0 && fuse_request_waiting(&c->request)) {
@@ -211,17 +215,21 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
 }
 
-/* Make a rename conditional on the entries whose permissions the kernel has checked. */
-static void require_entries(fuse_req_t req, const struct names *n, Hf__Command *command)
+/* Make a rename conditional on the entries whose permissions the kernel has checked.  If
+ * another entry has taken the destination, the cluster checks its owner. */
+static void require_entries(struct file_change *c, const struct names *n, Hf__Command *command)
 {
-    struct fs *fs = fuse_request_fs(req);
+    struct fs *fs = c->request.fs;
     const struct inode *to = inode_get(&fs->inodes, n->new_parent);
-    uid_t uid = fuse_req_ctx(req)->uid;
+    uid_t uid = c->request.caller.uid;
     command->entry_id = command->token == 0 ? fs_entry_at(fs, n->from.path) : 0;
     /* Only in a sticky directory does the permission depend on which entry is replaced. */
     if (n->replaces && (to->perm & S_ISVTX) != 0 && uid != 0 && uid != to->uid) {
         uint64_t replaced = fs_entry_at(fs, n->to.path);
         command->entry2_id = replaced != 0 ? replaced : LOCK_NO_ENTRY;
+        struct access_user user = {.uid = uid, .gid = c->request.caller.gid};
+        user_access_credentials(&user, &c->credentials);
+        command->credentials = pack_binary(bytes_of(c->credentials.data, c->credentials.size));
     }
 }
 
@@ -262,7 +270,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     if (source != NULL && source->type == S_IFDIR)
         command.mtime_ns = source->time_ns;
     if (!cluster_lacks_preconditions(fs))
-        require_entries(req, n, &command);
+        require_entries(c, n, &command);
     if (old != NULL)
         command = *old;
     c->context = command.token;

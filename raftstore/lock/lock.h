@@ -215,7 +215,8 @@ struct lock_command {
     struct bytes fences;
     /* paths[0] names the file or directory with this id; else LOCK_NOT_FOUND. */
     uint64_t entry_id;
-    /* paths[1] names the file or directory with this id, a lease, or nothing; else LOCK_NOT_HELD. */
+    /* paths[1] names the file or directory with this id, a lease, or nothing; else LOCK_NOT_HELD.
+     * From level 8, it may also name an entry that the user in `credentials` owns. */
     uint64_t entry2_id;
     /* This user has the access `needs` to what is at each path (base/credentials.h); else
      * LOCK_NOT_OWNER.  A WRITE that has `needs` without NEEDS_OWNER keeps the owner and mode of an

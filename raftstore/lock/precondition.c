@@ -126,6 +126,19 @@ static enum lock_code check_breaks(const struct op *o)
     return LOCK_OK;
 }
 
+/* Return true if the command's user owns the file or directory that a rename would replace. */
+static bool owns_destination(const struct op *o)
+{
+    const struct path_node *n = node_of_path(o, 1);
+    if (o->t->level < LOCK_LEVEL_LIVENESS || o->c->credentials.size < 4 || n == NULL)
+        return false;
+    uint32_t uid = credentials_id(o->c->credentials, 0);
+    if (n->is_directory)
+        return n->directory->uid == uid;
+    const struct file_name *name = node_name_of_file(n);
+    return name != NULL && name->file->uid == uid;
+}
+
 enum lock_code preconditions_check(const struct op *o)
 {
     const struct lock_table *t = o->t;
@@ -142,7 +155,7 @@ enum lock_code preconditions_check(const struct op *o)
     if (c->credentials.size > 0 && !may_access_all(o))
         return LOCK_NOT_OWNER;
     uint64_t replaced = c->entry2_id != 0 ? entry_id(o, 1) : 0;
-    if (replaced == 0 || replaced == c->entry2_id)
+    if (replaced == 0 || replaced == c->entry2_id || owns_destination(o))
         return LOCK_OK;
     /* RENAME has its own rules for a lease. */
     const struct path_node *lock = node_lock(node_of_path(o, 1));

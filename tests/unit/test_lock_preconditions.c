@@ -83,6 +83,17 @@ static void test_rename_replaces_only_the_checked_entry(void **state)
            {"ls /", " b"});
 }
 
+static void test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"s2 write b make create in=1 uid=5", "ok #2 | file b#2"},
+           {"s1 rename a,b file replace in=1 into=1 entry2=9 as=5", "not_held"},
+           {"level level=8", "ok"}, {"s1 rename a,b file replace in=1 into=1 entry2=9", "not_held"},
+           {"s1 rename a,b file replace in=1 into=1 entry2=9 as=6", "not_held"},
+           {"s1 rename a,b file replace in=1 into=1 entry2=9 as=5",
+            "ok | removed b#2; removed a#1; file b#1"});
+}
+
 static void test_remove_spares_a_locked_file(void **state)
 {
     (void)state;
@@ -239,6 +250,7 @@ int main(void)
         cmocka_unit_test(test_break_stops_changes_in_progress),
         cmocka_unit_test(test_remove_spares_a_file_that_replaced_its_target),
         cmocka_unit_test(test_rename_replaces_only_the_checked_entry),
+        cmocka_unit_test(test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8),
         cmocka_unit_test(test_remove_spares_a_locked_file),
         cmocka_unit_test(test_holder_removes_and_unlocks_in_one_step),
         cmocka_unit_test(test_waiters_of_all_names_are_served_in_order),

@@ -23,6 +23,11 @@ bool cluster_known_to_lack_ids(const struct fs *fs)
     return cluster_lacks_ids(fs) && fs->had_session;
 }
 
+bool cluster_lacks_sticky_check(const struct fs *fs)
+{
+    return client_level(fs->client) < LOCK_LEVEL_LIVENESS;
+}
+
 bool cluster_lacks_overtaking(const struct fs *fs)
 {
     return client_level(fs->client) < LOCK_LEVEL_FAIRNESS;

@@ -24,6 +24,9 @@ bool cluster_lacks_ids(const struct fs *fs);
  * command that uses IDs. */
 bool cluster_known_to_lack_ids(const struct fs *fs);
 
+/* The check that a rename in a sticky directory replaces an entry of its own user. */
+bool cluster_lacks_sticky_check(const struct fs *fs);
+
 /* Blocking requests that overtake the waiter for a tree lock. */
 bool cluster_lacks_overtaking(const struct fs *fs);
 
