@@ -71,6 +71,7 @@ struct current_request {
     uint64_t unique;      /* The kernel's request ID. */
     uint64_t poll_number; /* For POLL: the kernel's number for the polled file. */
     uint64_t unclaimed;   /* The ID until a handler claims it (request_id.h); otherwise 0. */
+    bool is_retry;        /* The kernel has probably repeated the system call after ESTALE. */
     /* What the request `unique` keeps when another operation continues it
      * (fuse_request_hand_over()). */
     struct {

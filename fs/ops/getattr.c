@@ -128,14 +128,6 @@ static void on_found(void *arg, const struct client_reply *reply)
     getattr_done(g, 0, g->inode->n_links);
 }
 
-/* Return true if this mount has turned the lease of the open inode into the file at `node`. */
-static bool has_become_file(struct fs *fs, const struct inode *i, const Hf__Node *node)
-{
-    const struct lease *lease = leases_find(&fs->leases, i->id);
-    return i->n_open > 0 && is_file_of(i, node) &&
-           (lease == NULL || (lease->state != LEASE_LIVE && !lease->lost));
-}
-
 /* Confirm that the name still refers to the lease that LOOKUP returned from memory. */
 static void on_confirmation(void *arg, const struct client_reply *reply)
 {
@@ -147,8 +139,6 @@ static void on_confirmation(void *arg, const struct client_reply *reply)
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node == NULL) {
         getattr_done(g, error, 0);
-    } else if (has_become_file(fs, g->inode, node)) {
-        on_getattr(g, reply); /* The call may be fstat(2), which is not retried after ESTALE. */
     } else if (attr_entry(fs, g->inode->parent, reply->query, g->asked_mono_ns, &entry, &found) <
                0) {
         getattr_done(g, ESTALE, 0);

@@ -1,6 +1,8 @@
 #include "fs/ops/own_lookup.h"
 
-/* A later GETATTR is assumed to come from fstat(2), which the kernel does not retry after ESTALE. */
+#include "fs/file/dir_handle.h"
+
+/* A later GETATTR is assumed to belong to another system call. */
 #define CONFIRM_MS 250u
 
 static struct unconfirmed_lookup *slot_of(struct fs *fs, uint32_t thread)
@@ -11,6 +13,15 @@ static struct unconfirmed_lookup *slot_of(struct fs *fs, uint32_t thread)
 static bool is_recent(const struct fs *fs, const struct unconfirmed_lookup *u)
 {
     return u->thread != 0 && uv_now(fs->loop) - u->since_ms < CONFIRM_MS;
+}
+
+/* Return true if a GETATTR can come from fstat(2), which the kernel does not retry after ESTALE. */
+static bool is_open(const struct fs *fs, const struct inode *inode)
+{
+    const struct dir_handle *d = inode->type == S_IFDIR ? fs->dir_handles : NULL;
+    while (d != NULL && d->inode != inode)
+        d = d->hh.next;
+    return d != NULL || inode->n_open > 0;
 }
 
 struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, const char *path)
@@ -28,7 +39,8 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
         return NULL;
     struct inode *inode = inode_get(&fs->inodes, inode_hold_number(lease->token));
     if (inode == NULL || inode->n_lookups == 0 || inode->parent != directory ||
-        strcmp(inode->path, path) != 0 || process_identify(fs->processes, thread, &lineage) < 0 ||
+        is_open(fs, inode) || strcmp(inode->path, path) != 0 ||
+        process_identify(fs->processes, thread, &lineage) < 0 ||
         !leases_authorised(&fs->leases, lease, caller->uid, &lineage))
         return NULL;
     if (inode->file_id != 0 && inode->file_id != lease->file_id)
@@ -45,12 +57,15 @@ bool own_lookup_must_confirm(fuse_req_t req, const struct inode *inode)
     if (slot->thread != thread || slot->inode != inode->number || !is_recent(fs, slot))
         return false;
     slot->thread = 0;
-    return inode->parent != NULL;
+    /* If another thread has opened the lease since the LOOKUP, that open has confirmed it. */
+    return inode->parent != NULL && !is_open(fs, inode);
 }
 
 void own_lookup_forget(struct fs *fs, uint32_t thread, bool is_path_walk)
 {
     struct unconfirmed_lookup *slot = slot_of(fs, thread);
+    fs->current.is_retry = thread != 0 && slot->thread == thread && slot->is_retry &&
+                           uv_now(fs->loop) - slot->since_ms < fs->options->timeout_ms;
     if (slot->thread == thread && !(slot->is_retry && is_path_walk))
         slot->thread = 0;
 }

@@ -30,6 +30,7 @@ struct creation {
     uint32_t perm;
     gid_t gid;
     uint64_t mtime_ns;
+    bool is_retry; /* The kernel has used its only retry of this system call. */
 };
 
 static void finish(struct creation *c, int error)
@@ -119,8 +120,11 @@ static int refusal(const struct creation *c, const struct inode *inode)
 {
     int access_mode = c->fi.flags & O_ACCMODE;
     bool writes = access_mode != O_RDONLY || (c->fi.flags & O_TRUNC) != 0;
-    if (inode->type != S_IFREG) /* ESTALE makes the kernel look the name up again. */
-        return inode->type == S_IFDIR ? EISDIR : ESTALE;
+    if (inode->type == S_IFDIR)
+        return EISDIR;
+    /* Only the kernel can follow a symbolic link, and ESTALE makes it look the name up again. */
+    if (inode->type != S_IFREG)
+        return c->is_retry ? EAGAIN : ESTALE;
     if (inode->is_api_lock) /* The caller may create the name, and so may wait for it. */
         return 0;
     if ((writes && !permission_by_mode(c->request.req, inode, USER_ACCESS_WRITE)) ||
@@ -224,6 +228,7 @@ creation_new(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
     }
     struct creation *c = xcalloc(1, sizeof *c);
     fuse_request_init(&c->request, req, NULL);
+    c->is_retry = c->request.fs->current.is_retry;
     c->directory = directory;
     inode_ref(directory);
     c->name = target_of_name(directory, path);

@@ -53,7 +53,7 @@ def test_fstat_shows_no_links_after_a_release():
 def test_fstat_succeeds_after_another_thread_has_locked_the_lease():
     with gated("files") as (m, _, _):
         fd = os.open(m.path("job"), os.O_CREAT | os.O_EXCL | os.O_RDWR)
-        with fails("ENOTDIR"):  # No GETATTR follows this lookup, so the fstat looks like its confirmation.
+        with fails("ENOTDIR"):  # No GETATTR follows this lookup.
             os.stat(m.path("job", "below"))
         Call(fcntl.lockf, fd, fcntl.LOCK_EX, 0, 2).returned()
         assert os.fstat(fd).st_nlink == 1
