@@ -59,15 +59,16 @@ int client_command(struct client *c,
 {
     (void)c;
     (void)timeout_ms;
-    if (command->flags == LOCK_F_ANY && !fake.has_pools)
+    if ((command->flags & LOCK_F_ANY) != 0 && !fake.has_pools)
         return -EOPNOTSUPP;
     struct request *q = &fake.requests[fake.n++];
     assert_true(fake.n <= REQUESTS_MAX);
     assert_int_equal(command->ttl_ms, fake.leases ? 10000 : 0);
+    assert_int_equal((command->flags & LOCK_F_CONFIRM) != 0, fake.leases && command->wait_ms != 0);
     *q = (struct request){cb, arg, command->wait_ms};
     q->lock = (unsigned)(command->paths[0].data[0] - '0');
     q->n = (unsigned)command->n_paths;
-    q->is_pool = command->flags == LOCK_F_ANY;
+    q->is_pool = (command->flags & LOCK_F_ANY) != 0;
     *ret_handle = (uint64_t)(uintptr_t)arg;
     (void)snprintf(q->owner, sizeof q->owner, "%.*s", (int)command->owner.len,
                    (const char *)command->owner.data);
