@@ -195,15 +195,22 @@ static void create_file(struct clients *g)
     begin(g, LOCK_OP_WRITE, any_name(g), LOCK_F_MAKE | (g->with_ids ? LOCK_F_CREATE : 0));
 }
 
+static uint32_t follow_flag(struct clients *g)
+{
+    return g->with_ids && g->state->level >= LOCK_LEVEL_LIVENESS ? maybe(g, 70, LOCK_F_FOLLOW) : 0;
+}
+
 static void remove_file(struct clients *g)
 {
     begin(g, LOCK_OP_REMOVE, any_file(g), 0);
+    g->command.flags |= follow_flag(g);
 }
 
 static void rename_path(struct clients *g, const char *from, const char *to, uint32_t flags)
 {
     const struct request *source = own_lease_at(g, from), *target = own_lease_at(g, to);
     begin(g, LOCK_OP_RENAME, from, flags | LOCK_F_FILE | maybe(g, 85, LOCK_F_REPLACE));
+    g->command.flags |= follow_flag(g);
     add_path(g, to);
     if (source != NULL) {
         g->command.token = source->token;
