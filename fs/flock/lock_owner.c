@@ -370,6 +370,24 @@ bool lock_owner_authorized(const struct lock_owner *l, uid_t uid, const struct l
                : successors_authorize(fs->processes, l->successors, l->n_successors, caller);
 }
 
+/* @name: if not NULL, the owner must have locked this name. */
+static struct lock_owner *find_authorized(const struct lock_file *f,
+                                          const char *name,
+                                          uid_t uid,
+                                          const struct lineage *caller)
+{
+    struct lock_owner *l;
+    if (f == NULL)
+        return NULL;
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        if (lock_owner_holds(l) && lock_owner_authorized(l, uid, caller) &&
+            (name == NULL || (!l->is_of_file && !l->has_moved && strcmp(l->path, name) == 0)))
+            return l;
+    }
+    return NULL;
+}
+
 struct lock_owner *lock_owner_find_authorized(struct fs *fs,
                                               const struct target *target,
                                               uid_t uid,
@@ -378,15 +396,12 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
     struct lock_file *f = lock_file_find(fs, target);
     if (target->file_id == 0 && (f == NULL || LIST_EMPTY(&f->lock_owners)))
         f = lock_file_at(fs, target->path);
-    struct lock_owner *l;
-    if (f == NULL)
-        return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
-        if (lock_owner_holds(l) && lock_owner_authorized(l, uid, caller))
-            return l;
-    }
-    return NULL;
+    struct lock_owner *l = find_authorized(f, NULL, uid, caller);
+    const struct inode *i = inode_free_lock_at(&fs->inodes, target->path);
+    if (l != NULL || target->file_id != 0 || i == NULL || i->former_file_id == 0)
+        return l;
+    f = lock_file_find(fs, &(struct target){.file_id = i->former_file_id});
+    return find_authorized(f, target->path, uid, caller);
 }
 
 struct lock_owner *lock_owner_of_handle(const struct handle *h)

@@ -2,6 +2,7 @@
 
 #include "fs/compat/core/features.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/wire/pack.h"
 
 /* Return an owner that holds the target, or else, if `or_waiter`, one with a request; or NULL. */
 static const struct lock_owner *
@@ -40,10 +41,22 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
 
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id)
 {
+    const struct inode *i = inode_of_file(&fs->inodes, file_id);
     bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 &&
-                   active_owner(fs, name, true) == NULL &&
-                   !lock_owners_stay_at(fs, name->path, file_id);
+                   active_owner(fs, name, true) == NULL && i != NULL && i->former_file_id == 0 &&
+                   (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id));
     return follows ? LOCK_F_FOLLOW : 0;
+}
+
+uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node)
+{
+    for (size_t i = 0; i < node->n_holds; i++) {
+        const struct lock_owner *l = lock_owner_find_holder(fs, pack_bytes(node->holds[i]->owner));
+        uint64_t file_id = l != NULL ? l->file->file_id : 0;
+        if (file_id != 0 && (node->file == NULL || node->file->id != file_id))
+            return file_id;
+    }
+    return 0;
 }
 
 static bool has_other_holder(const struct lock_owner *l)

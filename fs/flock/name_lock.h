@@ -16,6 +16,9 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
  * `file_id`, and otherwise 0. */
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id);
 
+/* Return the value of inode.former_file_id for a lookup that has found `node`. */
+uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node);
+
 /* Detach descriptors from a name that its holder `l` removes.  Call before releasing the lock. */
 void name_lock_unlink(const struct lock_owner *l);
 

@@ -53,6 +53,13 @@ static bool waits_by_former_name(const struct lock_owner *l)
 static struct lock_owner *owner_for(struct handle *h, const struct lock_want *want, uint64_t owner)
 {
     struct lock_owner *l = lock_owner_find(h, want->kind, owner);
+    /* An owner is bound to a file together with its first descriptor, which may have left the name. */
+    if (l != NULL && l->handle->inode != h->inode && l->file->file_id == 0 && l->ranges.n == 0 &&
+        !l->lost && l->covers == NULL && TAILQ_EMPTY(&l->requests) &&
+        h->fs->pending_commands == NULL) {
+        flock_flush(h, owner);
+        return NULL;
+    }
     if (l == NULL || want->mode == RANGE_NONE || !waits_by_former_name(l))
         return l;
     flock_release_owner(l); /* Restarts the waiter. */

@@ -10,7 +10,7 @@
 #include "fs/core/request_progress.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
-#include "fs/flock/lock_owner.h"
+#include "fs/flock/name_lock.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
@@ -112,6 +112,8 @@ static void on_file_linked(struct file_change *c, int error)
         bind_inode_to_file(fs, c->inode, c->file_id);
         inode_set_links(c->inode, c->inode->n_links + 1);
     }
+    if (c->target.file_id == 0)
+        name_lock_bind(fs, &c->target, c->file_id, c->index);
     inode_entries_changed(&fs->inodes, c->context);
     fuse_req_t request = fuse_request_take(&c->request);
     if (request == NULL)

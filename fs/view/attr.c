@@ -165,6 +165,14 @@ double attr_timeout_s(const struct fs *fs, const struct inode *inode)
     return inode->file_id != 0 && inode->n_open > 0 ? 0 : ATTR_LOCK_TIMEOUT_S;
 }
 
+/* The name's inode must not become a file that left the name before the name was opened, or that
+ * took the name after its lock had moved. */
+static bool
+may_bind(const struct fs *fs, const struct inode *name, uint64_t index, const Hf__Node *node)
+{
+    return !inode_outdates(name, index) && !flock_may_have_left(fs, name, node);
+}
+
 struct inode *attr_file_inode(struct fs *fs,
                               struct inode *directory,
                               const char *path,
@@ -174,15 +182,16 @@ struct inode *attr_file_inode(struct fs *fs,
 {
     struct inode *inode = inode_of_file(&fs->inodes, file_id);
     if (inode != NULL) {
+        struct inode *other = inode_free_lock_at(&fs->inodes, path);
         inode_ref(inode);
+        if (other != NULL && other->n_open > 0 && other->parent == directory && !other->is_moving &&
+            may_bind(fs, other, index, node))
+            bind_inode_to_file(fs, other, file_id);
         inode_found(&fs->inodes, inode, directory, path);
     } else {
         inode = inode_name(&fs->inodes, directory, path);
     }
-    /* The name's inode must not become a file that left the name before the name was opened, or
-     * that took the name after its lock had moved. */
-    if (inode->file_id == 0 &&
-        (inode_outdates(inode, index) || flock_may_have_left(fs, inode, node))) {
+    if (inode->file_id == 0 && !may_bind(fs, inode, index, node)) {
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);
     }
@@ -284,6 +293,7 @@ int attr_entry(struct fs *fs,
     if (hold != NULL && hold->kind == LOCK_KIND_DIRECTORY && inode->kind == INODE_HOLD)
         inode_set_provisional_dir(&fs->inodes, inode);
     name_lock_share_number(fs, inode);
+    inode->former_file_id = name_lock_former_file(fs, node);
     inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
     inode->state = attr_lock_state(NULL, node);
     inode_changed(inode);

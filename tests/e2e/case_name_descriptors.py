@@ -101,6 +101,26 @@ def removed_name_can_be_locked_again(a, b):
     expect_locked(b.open("job"), "flock on the other mount")
 
 
+def holder_removes_the_name_after_its_file_is_gone(a, b):
+    fd = a.flock("job")
+    os.write(fd, b"old")
+    a.write("new", b"new")
+    a.rename("new", "job")
+    a.unlink("job")
+    try_lock(fd)
+    a.unlink("job")
+    equal(b.names(), [], "the directory")
+
+
+def process_locks_the_successor_of_its_removed_name(a, b):
+    try_lock(a.open("job", os.O_CREAT | os.O_RDWR), fcntl.lockf)
+    a.unlink("job")
+    try_lock(a.open("job", os.O_CREAT | os.O_RDWR), fcntl.lockf)
+    a.link("job", "link")
+    a.unlink("link")
+    expect_locked(b.open("job"), "flock on the other mount")
+
+
 def waiter_can_write_after_the_holder_removes_the_name(a, _):
     a.flock("job")
     fd = a.open("job")
@@ -136,7 +156,8 @@ def main(t):
     both = [lock_stays_with_the_remaining_name, waiter_behind_a_lease_keeps_its_inode_number]
     names = [waiter_follows_the_remaining_name, vacated_name_is_independent_of_the_lock,
              name_that_another_mount_holds_stays, removed_name_does_not_reach_its_successor,
-             removed_name_can_be_locked_again, waiter_can_write_after_the_holder_removes_the_name]
+             removed_name_can_be_locked_again, waiter_can_write_after_the_holder_removes_the_name,
+             holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both))
 
 
