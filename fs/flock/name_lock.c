@@ -83,17 +83,21 @@ void name_lock_unlink(const struct lock_owner *l)
     handle_set_unlinked(l->handle, true);
     if (l->latest != NULL)
         handle_set_unlinked(l->latest, true);
+    if (!is_vacant)
+        return;
     /* An inode with other descriptors stays with the name, because they may be about to lock it. */
-    if (is_vacant && inode->kind == INODE_FREE && inode->n_open == 1 && TAILQ_EMPTY(&l->requests)) {
-        inode_detach(inode);
-    } else if (is_vacant) {
-        const struct inode *name = inode_free_lock_at(&fs->inodes, inode->path);
+    bool is_alone = inode->kind == INODE_FREE && inode->n_open == 1 && TAILQ_EMPTY(&l->requests);
+    if (!is_alone || !inode->by_path) {
         LIST_FOREACH(h, &fs->handles, link)
         {
-            if (h->inode == inode || (h->inode == name && name->file_id == 0))
+            const struct inode *i = h->inode;
+            if (i->file_id == 0 && (i->kind == INODE_FREE || i == inode) &&
+                i->parent == inode->parent && strcmp(i->path, inode->path) == 0)
                 handle_set_unlinked(h, true);
         }
     }
+    if (is_alone)
+        inode_detach(inode);
 }
 
 void name_lock_share_number(const struct fs *fs, struct inode *inode)

@@ -178,9 +178,15 @@ void ops_write(fuse_req_t req,
         handle_changed(handle);
     }
     struct target target = target_of_inode(handle->inode);
-    bool leased = handle_lease(handle) != NULL || target_lease(fs, &target) != NULL;
+    const struct lease *lease =
+        handle_lease(handle) != NULL ? handle->lease : target_lease(fs, &target);
+    bool leased = lease != NULL;
+    /* A descriptor of one lease reaches a later lease of the name only with that lease's token. */
+    bool is_replaced = leased && inode_is_lease(handle->inode) &&
+                       lease->token != handle->inode->id && (r < 0 || command.token == 0);
     bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
-    if (handle->lost || (was_note && !leased) || ((r < 0 || is_text) && handle_lost(handle)))
+    if (handle->lost || is_replaced || (was_note && !leased) ||
+        ((r < 0 || is_text) && handle_lost(handle)))
         (void)fs_reply_err(req, file_change_lost_errno(fs));
     else if (is_text && !leased && fs_has_files_at(fs, handle->inode->path))
         small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);

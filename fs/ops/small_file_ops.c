@@ -46,6 +46,7 @@ static void on_written(struct file_change *c, int error)
         /* The name is held as a lease, perhaps the caller's from an earlier mount. Store the data
          * as that lease's note instead of as file content. */
         struct written_command note = {.verb = COMMAND_NOTE,
+                                       .only = inode_is_lease(c->inode) ? c->inode->id : 0,
                                        .note = bytes_of(c->text.data, c->text.size)};
         lease_change_start(fuse_request_hand_over(&c->request), &target, c->handle, &note,
                            c->context, on_noted);

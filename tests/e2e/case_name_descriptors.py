@@ -121,6 +121,16 @@ def process_locks_the_successor_of_its_removed_name(a, b):
     expect_locked(b.open("job"), "flock on the other mount")
 
 
+def descriptor_of_a_lease_does_not_reach_the_next_lease(a, b):
+    a.create("job")
+    old = a.open("job")
+    a.unlink("job")
+    a.create("job", b"second")
+    for text in (b"first", b"release"):
+        expect_errno(errno.ESTALE, lambda: os.write(old, text), f"write of {text!r}")
+    equal(b.report("job")["note"], "second", "the note")
+
+
 def waiter_can_write_after_the_holder_removes_the_name(a, _):
     a.flock("job")
     fd = a.open("job")
@@ -157,7 +167,8 @@ def main(t):
     names = [waiter_follows_the_remaining_name, vacated_name_is_independent_of_the_lock,
              name_that_another_mount_holds_stays, removed_name_does_not_reach_its_successor,
              removed_name_can_be_locked_again, waiter_can_write_after_the_holder_removes_the_name,
-             holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name]
+             holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name,
+             descriptor_of_a_lease_does_not_reach_the_next_lease]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both))
 
 
