@@ -49,7 +49,8 @@ fs_pure_sources = files(
 )
 fs_lib = static_library(
   'fs',
-  [fs_pure_sources, files('supervisor/watchdog.c', 'sys/kernel_lookup.c', 'sys/open_files.c', 'sys/process.c', 'sys/user_names.c')],
+  [fs_pure_sources, files('supervisor/watchdog.c', 'sys/blocked_threads.c', 'sys/kernel_lookup.c',
+                          'sys/open_files.c', 'sys/process.c', 'sys/user_names.c')],
   dependencies: [auth_dep, telemetry_audit_dep, wire_dep],
 )
 fs_dep = declare_dependency(
@@ -72,6 +73,7 @@ fs_logic_sources = files(
     'file/name_access.c',
   'file/permission.c',
     'core/target.c',
+  'loss/fence.c',
   'loss/freeze.c',
   'core/grace_period.c',
   'daemon/wiring.c',

@@ -6,6 +6,7 @@
 #include "fs/core/pending_commands.h"
 #include "fs/core/quota_log.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/fence_list.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/session_retry.h"
@@ -73,13 +74,17 @@ static bool is_change(uint32_t op)
 
 static int send_command(struct cluster_command *c, const Hf__Command *command)
 {
-    /* The caller may have begun the change under a lock that another host now holds. */
-    if (is_change(c->op) && c->request != NULL && fuse_request_saw_loss(c->request))
-        return c->request->unique <= c->fs->replayed_unique ? -ETIMEDOUT : -EAGAIN;
+    Hf__Command fenced = *command;
+    struct fence_list list = {0};
+    if (is_change(c->op) && c->request != NULL) {
+        int status = c->fs->loss.fence(c->request, &fenced, &list);
+        if (status != 0) /* The previous daemon may have run a replayed request. */
+            return c->request->unique <= c->fs->replayed_unique ? -ETIMEDOUT : status;
+    }
     c->n_tries++;
     struct send_options options = {.timeout_ms = remaining_ms(c),
                                    .call_id = c->request != NULL ? c->request->unique : 0};
-    return cluster_send(c->fs, command, options, on_result, c, &c->handle);
+    return cluster_send(c->fs, &fenced, options, on_result, c, &c->handle);
 }
 
 static void ignore_result(void *arg, const struct client_result *r)

@@ -50,6 +50,8 @@ int errno_of_status(int status)
         return EBUSY;
     case -EAGAIN: /* The session or one of its locks was lost. */
         return EAGAIN;
+    case -ESTALE: /* The lock on the changed file was lost. */
+        return ESTALE;
     case -EPERM:  /* The access policy denied a command. */
     case -EACCES: /* The access policy denied a query. */
         return EACCES;

@@ -11,6 +11,7 @@
 #include "fs/file/handle.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
+#include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/revalidate.h"
@@ -81,7 +82,8 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
-    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake};
+    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
+    fs->fences = fence_state_new();
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
     fs->processes = process_table_new();
@@ -137,6 +139,7 @@ void fs_deinit(struct fs *fs)
     pending_commands_end(fs);
     request_progress_free(fs);
     free(fs->revalidations);
+    free(fs->fences);
     free(fs->dir_refresh);
     inotify_free(fs->inotify_state);
     inotify_thread_free(fs->inotify_thread);

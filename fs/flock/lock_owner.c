@@ -72,6 +72,16 @@ void lock_owner_granted_on(struct lock_owner *l, uint64_t file_id)
     lock_owner_changed(l);
 }
 
+static bool has_used(const struct lock_owner *l, const struct handle *h)
+{
+    size_t i = 0;
+    while (i < l->n_used && l->used[i] != h->number)
+        i++;
+    return i < l->n_used;
+}
+
+/* A lost owner stays with the descriptors that it has used.  Any other descriptor gets a new owner,
+ * whose locks survive the close of the lost descriptors. */
 static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t kernel_owner)
 {
     struct target target = target_of_inode(h->inode);
@@ -81,7 +91,8 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
         return NULL;
     LIST_FOREACH(l, &f->fcntl, in_fcntl)
     {
-        if (l->kernel_owner == kernel_owner)
+        if (l->kernel_owner == kernel_owner &&
+            (has_used(l, h) || !(h->lost || (l->lost && l->loss_reported))))
             return l;
     }
     return NULL;
@@ -184,11 +195,26 @@ void lock_owner_use_handle(struct lock_owner *l, struct handle *h)
     struct handle *old = l->latest;
     if (h == l->handle || h == old)
         return;
+    if (!has_used(l, h)) {
+        l->used = xrealloc(l->used, (l->n_used + 1) * sizeof l->used[0]);
+        l->used[l->n_used++] = h->number;
+    }
     handle_ref(h);
     l->latest = h;
     lock_owner_changed(l);
     if (old != NULL)
         handle_unref(l->file->fs, old);
+}
+
+void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h))
+{
+    if (l->handle != NULL)
+        visit(l->handle);
+    for (size_t i = 0; i < l->n_used; i++) {
+        struct handle *h = handle_find(l->file->fs, l->used[i]);
+        if (h != NULL && !h->closed)
+            visit(h);
+    }
 }
 
 bool lock_owner_move(struct lock_owner *l)
@@ -305,6 +331,7 @@ void lock_owner_unref(struct lock_owner *l)
         handle_unref(l->file->fs, l->latest);
     lock_file_unref(l->file);
     byte_ranges_deinit(&l->ranges);
+    free(l->used);
     free(l->successors);
     free(l->path);
     free(l);
@@ -421,7 +448,7 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
 {
     struct target target = target_of_inode(inode);
     struct lock_file *f = lock_file_find(r->fs, &target);
-    struct lock_owner *l = h != NULL ? lock_owner_of_handle(h) : NULL, *lost = NULL;
+    struct lock_owner *l = h != NULL ? lock_owner_of_handle(h) : NULL;
     struct lineage caller;
     if (l != NULL || f == NULL)
         return l;
@@ -429,14 +456,11 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
         fuse_request_lineage(r, &caller);
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
-        if ((!lock_owner_holds(l) && !l->lost) ||
-            !(h != NULL ? l->latest == h : lock_owner_authorized(l, r->caller.uid, &caller)))
-            continue;
-        if (lock_owner_holds(l))
+        if (lock_owner_holds(l) && !l->lost &&
+            (h != NULL ? has_used(l, h) : lock_owner_authorized(l, r->caller.uid, &caller)))
             return l;
-        lost = l;
     }
-    return lost;
+    return NULL;
 }
 
 /* Move a lock owner to the lock_file of `target`. A detached owner is in no list. */
@@ -534,6 +558,12 @@ bool handle_lost(const struct handle *h)
     LIST_FOREACH(l, &h->lock_owners, in_handle)
     {
         if (lock_owner_holds(l) && !lock_owner_check(l))
+            return true;
+    }
+    struct target target = target_of_inode(h->inode);
+    const struct lock_file *f = h->was_locked ? lock_file_find(h->fs, &target) : NULL;
+    for (l = f != NULL ? LIST_FIRST(&f->fcntl) : NULL; l != NULL; l = LIST_NEXT(l, in_fcntl)) {
+        if (lock_owner_holds(l) && has_used(l, h) && !lock_owner_check(l))
             return true;
     }
     return false;

@@ -70,6 +70,8 @@ struct lock_owner {
     /* The open file that the owner used most recently, if it is not `handle` (holds a reference);
      * otherwise NULL. */
     struct handle *latest;
+    uint64_t *used; /* The numbers of all open files that have been `latest`. Owned. */
+    size_t n_used;
     char *text;                /* The string that identifies this owner in the cluster. Owned. */
     struct byte_ranges ranges; /* The ranges that were granted to the program. */
     uint64_t token;            /* Fencing token of the latest grant. */
@@ -95,6 +97,7 @@ struct lock_owner {
     bool lost; /* The owner's locks are lost: the session expired, or an operator broke the lock. */
     /* The program was notified that its locks are lost, or will be killed, so the loss is final. */
     bool loss_reported;
+    bool is_dismissed; /* The program has unlocked after the loss, which ends the fence. */
     /* lock_request_agent() of the thread that requested all current locks; 0 if several did. */
     uint64_t agent;
     uid_t uid;                 /* User of the latest lock request. */
@@ -204,6 +207,9 @@ void lock_owners_forget(struct handle *h);
 /* Record that a lock owner uses handle `h`, which may differ from its first handle. */
 void lock_owner_use_handle(struct lock_owner *l, struct handle *h);
 
+/* Call `visit` for each open file through which the owner has locked. */
+void lock_owner_each_handle(const struct lock_owner *l, void (*visit)(struct handle *h));
+
 /* Move a lock owner whose handle is being closed to the handle that it used most recently. This
  * happens when the kernel reuses the ID of an open file; the old file's remaining ranges are then
  * released with the new file. (FLUSH has already released a process's fcntl locks.)
@@ -262,8 +268,7 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
  * NULL. */
 struct lock_owner *lock_owner_of_handle(const struct handle *h);
 
-/* Return the lock owner under whose lock a change to `inode` is made, or NULL.  One that holds a
- * lock takes precedence over one that has lost it.
+/* Return the lock owner that holds the lock under which a change to `inode` is made, or NULL.
  *
  * @h: the descriptor.  If it is NULL, the owner is one that the request's caller may act for. */
 struct lock_owner *lock_owner_of_change(const struct fuse_request *r,

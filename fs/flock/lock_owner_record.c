@@ -32,7 +32,10 @@ static void pack(const struct saved *s, struct buf *out)
     m.of_file = l->is_of_file;
     m.by_path = l->by_path;
     m.by_name = l->by_name;
+    m.used = l->used;
+    m.n_used = l->n_used;
     m.lost = l->lost;
+    m.dismissed = l->is_dismissed;
     m.told = l->loss_reported;
     m.agent = l->agent;
     m.uid = l->uid;

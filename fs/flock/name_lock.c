@@ -70,6 +70,11 @@ static bool has_other_holder(const struct lock_owner *l)
     return false;
 }
 
+static void mark_unlinked(struct handle *h)
+{
+    handle_set_unlinked(h, true);
+}
+
 void name_lock_unlink(const struct lock_owner *l)
 {
     struct fs *fs = l->file->fs;
@@ -80,9 +85,7 @@ void name_lock_unlink(const struct lock_owner *l)
         return;
     struct inode *inode = l->handle->inode;
     bool is_vacant = inode->file_id == 0 && !has_other_holder(l);
-    handle_set_unlinked(l->handle, true);
-    if (l->latest != NULL)
-        handle_set_unlinked(l->latest, true);
+    lock_owner_each_handle(l, mark_unlinked);
     if (!is_vacant)
         return;
     /* An inode with other descriptors stays with the name, because they may be about to lock it. */

@@ -3,6 +3,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/grace_period.h"
 #include "fs/flock/request.h"
+#include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
 #include "fs/loss/revalidate.h"
 #include "raftstore/base/log.h"
@@ -32,21 +33,19 @@ static struct process_id signal_target(const struct fs *fs, struct process_id pr
     return (struct process_id){0, 0};
 }
 
+static void lose_handle(struct handle *h)
+{
+    h->lost = true;
+    handle_changed(h);
+}
+
 /* Make the loss final: the owner's handles return ESTALE from now on. */
 static void lose(struct lock_owner *l)
 {
     l->lost = l->loss_reported = true;
-    if (l->handle != NULL) {
-        l->handle->lost = true;
-        handle_changed(l->handle);
-    }
-    if (l->latest != NULL) {
-        l->latest->lost = true;
-        handle_changed(l->latest);
-    }
+    lock_owner_each_handle(l, lose_handle);
     lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
-    l->file->fs->loss.wake_pollers(l->handle);
-    l->file->fs->loss.wake_pollers(l->latest);
+    lock_owner_each_handle(l, l->file->fs->loss.wake_pollers);
     if (l->covers != NULL)
         lose(l->covers);
 }
@@ -96,14 +95,13 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
         return;
     if (!pass->has_lost) {
         pass->has_lost = true;
-        mount_record_note_loss(fs);
         client_revoke_changes(fs->client);
     }
     l->lost = true;
     lock_owner_changed(l);
+    fence_note_loss(l, process);
     fs->loss.on_lock_lost(fs, l);
-    l->file->fs->loss.wake_pollers(l->handle);
-    l->file->fs->loss.wake_pollers(l->latest);
+    lock_owner_each_handle(l, fs->loss.wake_pollers);
     loss_log_lock(bytes_str(l->path), l->token, process.pid, session_loss_cause(fs));
     process = signal_target(fs, process, l->uid);
     if (o->lost_freeze)
@@ -178,6 +176,7 @@ void lock_lost_grace_ended(struct fs *fs)
 void lock_lost_restored(struct fs *fs)
 {
     freeze_restore(fs);
+    fence_restored(fs);
     if (client_info(fs->client).session_id == 0)
         lock_lost_session(fs, CLIENT_SESSION_ENDED);
     else
@@ -195,7 +194,7 @@ void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
     if (!was_lost || !l->loss_reported || grace_session_pending(fs)) {
         loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
         fs->loss.on_lock_lost(fs, l);
-        mount_record_note_loss(fs);
+        fence_note_loss(l, process);
     }
     process = signal_target(fs, process, uid);
     lose(l);
@@ -289,7 +288,7 @@ bool lock_lost_during(const struct fuse_request *r)
 {
     struct lineage caller;
     const struct lock_owner *l;
-    if (!fuse_request_saw_loss(r))
+    if (!fence_saw_loss(r))
         return false;
     fuse_request_lineage(r, &caller);
     for (const struct lock_file *f = r->fs->lock_files; f != NULL; f = f->hh.next) {

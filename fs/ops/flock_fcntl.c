@@ -6,6 +6,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/request.h"
+#include "fs/loss/fence.h"
 #include "fs/ops/flock_fcntl.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
@@ -17,6 +18,15 @@
 #include <string.h>
 #include <sys/file.h>
 
+/* The unlock of a lost lock fails, but shows that the program no longer relies on the lock. */
+static void dismiss_if_lost(struct lock_owner *l)
+{
+    if (l != NULL && !lock_owner_check(l)) {
+        l->is_dismissed = true;
+        lock_owner_changed(l);
+    }
+}
+
 /* Start a flock or fcntl request. If the mount signals processes that lose a lock (option lost=),
  * refuse the lock when the calling process cannot be identified. */
 static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
@@ -24,6 +34,9 @@ static void start(fuse_req_t req, struct handle *h, uint64_t owner, const struct
     const struct options *o = h->fs->options;
     const struct fuse_ctx *caller = fuse_req_ctx(req);
     struct lineage lineage;
+    fence_note_call(req);
+    if (want->mode == RANGE_NONE && handle_lost(h))
+        dismiss_if_lost(lock_owner_find(h, want->kind, owner));
     int r = want->mode != RANGE_NONE && (o->lost_signal != 0 || o->lost_freeze)
                 ? process_identify(h->fs->processes, (uint32_t)caller->pid, &lineage)
                 : 0;

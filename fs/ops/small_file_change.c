@@ -77,8 +77,9 @@ static void on_response(void *arg, const struct client_result *r)
     }
     if (c->code == LOCK_NOT_OWNER && c->handle != NULL)
         error = EACCES; /* The opener has no access to the file that has taken the name. */
-    /* The kernel would retry a removal or rename after ESTALE. */
-    if (error == EAGAIN && c->is_fenced && !lock_owner_check(c->holder))
+    /* The kernel retries a call after ESTALE, so the fence must also refuse the retry. */
+    if ((c->code == LOCK_BROKEN && c->request.is_fenced) ||
+        (error == EAGAIN && c->holder != NULL && !c->unlocks && !lock_owner_check(c->holder)))
         error = ESTALE;
     file_change_end(c, error);
 }
@@ -106,7 +107,7 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     /* A change that is concurrent with an unlock counts as coming after it. */
     if (l != NULL && !flock_is_unlocking(l)) {
         c->holder = l;
-        c->is_fenced = true;
+        c->request.is_fenced = c->handle != NULL;
         lock_owner_ref(l);
     }
     if (c->holder != NULL && !cluster_lacks_preconditions(fs))

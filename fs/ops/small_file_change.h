@@ -28,7 +28,6 @@ struct file_change {
     /* The owner of the lock under which the change is made (holds a reference), or NULL. */
     struct lock_owner *holder;
     bool unlocks;      /* The change is a REMOVE that releases the lock of `holder`. */
-    bool is_fenced;    /* The change is a WRITE under the lock of `holder`. */
     bool is_replayed;  /* A previous daemon may have sent the change. */
     struct stat attr;  /* SETATTR: the new attributes. */
     uint64_t mtime_ns; /* SETATTR: the new mtime, or 0. */

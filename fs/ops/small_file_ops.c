@@ -57,8 +57,8 @@ static void on_written(struct file_change *c, int error)
     }
 }
 
-/* Return true if the caller recently lost a lease at `path`. Such a caller must not store a file
- * there, because the file would look as if the lease still existed. */
+/* Return true if the caller has lost a lease at `path`.  Its touch(1) is then a renewal, and must
+ * not store a file that looks as if the lease still existed. */
 static bool caller_lost_lease(const struct fuse_request *r, const char *path)
 {
     struct fs *fs = r->fs;
@@ -86,9 +86,6 @@ void small_file_ops_write(
     c->context = text.size;
     buf_add(&c->text, text.data, text.size);
     int error = file_change_fence(c, &command);
-    if (error == 0 && handle->inode->kind == INODE_FREE && handle->inode->file_id == 0 &&
-        caller_lost_lease(&c->request, c->target.path))
-        error = ESTALE;
     if (error != 0) {
         file_change_end(c, error);
         return;
@@ -117,6 +114,9 @@ static void on_emptied(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     fuse_req_t request = fuse_request_take(&c->request);
+    /* A former holder may reopen an empty lock file with `>` in order to lock it again. */
+    if (error == ESTALE && c->inode->size == 0)
+        error = 0;
     /* If the file was removed since the lookup, the open counts as preceding the removal. */
     if (error == 0 || c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD) {
         inode_set_size(c->inode, 0);
@@ -306,7 +306,9 @@ bool small_file_ops_setattr(
     struct file_change *c =
         file_change_new(req, &target, inode, handle, small_file_ops_setattr_done);
     int error = file_change_fence(c, &command);
-    if (error == 0 && is_file && inode->file_id == 0 &&
+    if (error == 0 && is_file && inode->file_id == 0 && c->holder == NULL &&
+        (to_set &
+         (FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) == 0 &&
         caller_lost_lease(&c->request, c->target.path))
         error = ESTALE;
     if (error != 0) {
@@ -372,10 +374,7 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
     handle_changed(handle);
     struct target target = target_of_inode(i);
     struct file_change *c = file_change_new(req, &target, i, handle, on_made);
-    if (caller_lost_lease(&c->request, i->path)) {
-        file_change_end(c, 0);
-        return true;
-    }
+    c->request.is_flush = true;
     file_change_fill(c, &command);
     command.flags |= cluster_lacks_ids(handle->fs) ? 0 : LOCK_F_CREATE;
     command.mtime_ns = i->time_ns;

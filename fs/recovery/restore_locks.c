@@ -84,7 +84,10 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->is_of_file = m->of_file;
     l->by_path = m->by_path;
     l->by_name = m->by_name;
+    l->n_used = m->n_used;
+    l->used = m->n_used > 0 ? xmemdup(m->used, m->n_used * sizeof m->used[0]) : NULL;
     l->lost = m->lost;
+    l->is_dismissed = m->dismissed;
     l->loss_reported = m->told;
     l->agent = m->agent;
     l->uid = m->uid;

@@ -2,6 +2,7 @@
 #include "tests/sim/kernel.h"
 
 #include "fs/control/control.h"
+#include "fs/sys/blocked_threads.h"
 #include "fs/sys/kernel_lookup.h"
 #include "fs/sys/open_files.h"
 #include "fs/sys/user_names.h"
@@ -56,6 +57,17 @@ const char *user_names_get(struct user_names *names, uint32_t uid)
 {
     (void)names;
     return uid == 0 ? "root" : "user";
+}
+
+/* The simulated kernel has no /proc in which to find waiting calls. */
+void blocked_threads_find(
+    uid_t uid, int fuse_fd, bool is_busy, void (*visit)(void *arg, pid_t thread), void *arg)
+{
+    (void)uid;
+    (void)fuse_fd;
+    (void)is_busy;
+    (void)visit;
+    (void)arg;
 }
 
 bool process_alive(struct process_table *t, struct process_id id)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raftstore/base/fence_list.h"
 #include "raftstore/lock/view.h"
 
 #define SESSION_COUNT_MASK ((UINT64_C(1) << 40) - 1) /* Above it is the client's salt. */
@@ -359,11 +360,30 @@ request_check(struct world *w, const struct lock_command *c, const struct lock_r
     }
 }
 
-/* A change is refused exactly if a lock of its session was broken after the change began. */
+/* Return true if another client has ended a hold of one of the listed owners. */
+static bool lists_broken_owner(const struct ledger *l, const struct fence_list *list)
+{
+    for (size_t start = 0, end = 0; end < l->robbed.size; end++) {
+        if (l->robbed.data[end] != '\n')
+            continue;
+        uint64_t hash = bytes_hash(BYTES_HASH_BEGIN, bytes_of(l->robbed.data + start, end - start));
+        for (unsigned i = 0; i < list->n; i++) {
+            if (fence_list_at(list, i).owner_hash == hash)
+                return true;
+        }
+        start = end + 1;
+    }
+    return false;
+}
+
+/* A change that lists its locks is refused only if one of them was broken; mount_effects.c checks the converse.  Any other change is refused exactly if a lock of its session was broken after the change began. */
 static void break_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
 {
     const struct session_record *s = session_at(w->ledger, c->session_id);
     bool is_late = s != NULL && c->known_index != 0 && c->known_index < s->broken_index;
+    struct fence_list list;
+    if (fence_list_parse(c->fences, &list))
+        is_late = r->code == LOCK_BROKEN && lists_broken_owner(w->ledger, &list);
     if (!r->repeated && r->code == (is_late ? LOCK_OK : LOCK_BROKEN))
         world_fail(w, "change %llu of session %llu: %s, although %s of its locks was broken",
                    (unsigned long long)c->seq, (unsigned long long)c->session_id,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/fence_list.h"
 #include "raftstore/lock/restore.h"
 #include "raftstore/lock/view.h"
 
@@ -106,6 +107,19 @@ static void set_credentials(struct lock_command *c, uint8_t id)
     c->credentials = bytes_of(credentials, sizeof credentials);
 }
 
+/* Parse OWNER:SPAN, "none" or "malformed". */
+static void set_fence(struct lock_command *c, const char *value)
+{
+    static struct fence_list list;
+    const char *colon = strchr(value, ':');
+    list.n = 0;
+    if (colon != NULL) {
+        uint64_t hash = bytes_hash(BYTES_HASH_BEGIN, bytes_of(value, (size_t)(colon - value)));
+        fence_list_add(&list, (struct fence_entry){hash, number(colon + 1), 0});
+    }
+    c->fences = strcmp(value, "malformed") == 0 ? bytes_str(value) : fence_list_bytes(&list);
+}
+
 static void set_value(struct lock_command *c, const char *name, const char *value)
 {
     const struct {
@@ -158,6 +172,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         c->note = bytes_str(value);
     else if (strcmp(name, "held_by") == 0)
         c->held_by = bytes_str(value);
+    else if (strcmp(name, "fence") == 0)
+        set_fence(c, value);
     else if (strcmp(name, "wait_id") == 0)
         c->wait_id = bytes_str(value);
     else if (strcmp(name, "as") == 0)

@@ -18,7 +18,7 @@
  * Wait leases: wait_id= | ticket= | wait_ttl= | cursor= | confirm.
  *
  * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |
- * entry2= | unlocked | unlock | touch | as= (credentials with this uid and gid) | needs=.
+ * entry2= | unlocked | unlock | touch | as= (credentials with this uid and gid) | needs= | fence=.
  * The nth command of a script has log index n.
  *
  * "see PATH" describes the object at PATH, and "ls PATH" lists a directory.

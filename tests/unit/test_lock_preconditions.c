@@ -63,6 +63,21 @@ static void test_break_stops_changes_in_progress(void **state)
            {"s1 write a text=new in=1 fd=1 known=6", "ok #1 | file a#1"});
 }
 
+static void test_break_stops_only_changes_that_list_the_lock(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP, {"level level=8", "ok"},
+           {"s1 acquire l by=o1 kind=flock X", "ok #2 | granted l o1 X#2"},
+           {"s1 acquire m by=o2 kind=posix X range=0-4", NULL},
+           {"s1 acquire m by=o2 kind=posix X range=10-14", NULL},
+           {"s2 break l token=2", "ok | ended l o1 X#2 broken"},
+           {"s1 write a text=x in=1 fd=1 known=99 fence=o1:0", "broken"},
+           {"s1 write a text=x in=1 fd=1 known=5 fence=none", "ok #1 | file a#1"},
+           {"s1 write a text=x in=1 fd=1 known=5 fence=o2:9", "ok #1 | file a#1"},
+           {"s2 break m token=3", NULL}, {"s1 write a text=x in=1 fd=1 fence=o2:9", "broken"},
+           {"s1 write a text=x in=1 fd=1 fence=malformed", "invalid"});
+}
+
 static void test_remove_spares_a_file_that_replaced_its_target(void **state)
 {
     (void)state;
@@ -248,6 +263,7 @@ int main(void)
         cmocka_unit_test(test_command_does_not_overtake_a_change),
         cmocka_unit_test(test_revoked_change_never_runs),
         cmocka_unit_test(test_break_stops_changes_in_progress),
+        cmocka_unit_test(test_break_stops_only_changes_that_list_the_lock),
         cmocka_unit_test(test_remove_spares_a_file_that_replaced_its_target),
         cmocka_unit_test(test_rename_replaces_only_the_checked_entry),
         cmocka_unit_test(test_rename_replaces_an_unchecked_entry_of_its_user_from_level_8),

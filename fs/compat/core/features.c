@@ -47,3 +47,8 @@ bool cluster_lacks_preconditions(const struct fs *fs)
 {
     return client_level(fs->client) < LOCK_LEVEL_PRECONDITIONS;
 }
+
+bool cluster_lacks_fence_lists(const struct fs *fs)
+{
+    return client_level(fs->client) < LOCK_LEVEL_LIVENESS;
+}

@@ -39,4 +39,7 @@ bool cluster_lacks_name_rules(const struct fs *fs);
 /* Preconditions in commands. */
 bool cluster_lacks_preconditions(const struct fs *fs);
 
+/* The list of the locks that a change relies on. */
+bool cluster_lacks_fence_lists(const struct fs *fs);
+
 #endif

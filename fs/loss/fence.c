@@ -1,0 +1,328 @@
+#include "fs/loss/fence.h"
+
+#include "fs/compat/core/features.h"
+#include "fs/flock/request.h"
+#include "fs/sys/blocked_threads.h"
+#include "raftstore/base/fence_list.h"
+#include "raftstore/base/protocol.h"
+#include "raftstore/wire/pack.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define LOSSES_MAX  1024u /* Recent losses that are remembered with their holders. */
+#define THREADS_MAX 1024u /* Blocked threads that are remembered. */
+#define SEARCH_MAX  1024u /* Lock owners that are examined to list the caller's locks. */
+#define UNRELATED   LINEAGE_MAX
+
+struct recent_loss {
+    uint64_t unique; /* The ID of the newest FUSE request at the time. */
+    struct process_id holder;
+    uid_t uid;
+};
+
+struct blocked_thread {
+    pid_t thread;
+    uint64_t unique; /* That of the losses during which the thread was blocked. */
+};
+
+struct fence_state {
+    bool may_have_lost;                    /* False if no lock owner is lost. */
+    struct recent_loss losses[LOSSES_MAX]; /* Newest first. */
+    uint64_t forgotten_unique;             /* `unique` of the newest loss that `losses` lacks. */
+    uint64_t loss_ms;                      /* Loop time of the latest loss. */
+    unsigned n_simultaneous; /* Number of `losses` with that time and the same `unique`. */
+    struct blocked_thread blocked[THREADS_MAX]; /* Oldest first. */
+    unsigned n_blocked;
+};
+
+/* The caller of a change.  Its ancestors are read from /proc only if a lock may apply. */
+struct caller {
+    const struct fuse_request *request;
+    struct lineage lineage;
+    bool is_read;
+    struct process_id last_locker; /* The latest argument of distance_to(), and its result. */
+    unsigned last_distance;
+};
+
+/* ---- Losses ---- */
+
+struct fence_state *fence_state_new(void)
+{
+    return xcalloc(1, sizeof(struct fence_state));
+}
+
+static void note_blocked(void *arg, pid_t thread)
+{
+    struct fence_state *s = arg;
+    if (s->n_blocked == THREADS_MAX)
+        memmove(s->blocked, s->blocked + 1, --s->n_blocked * sizeof s->blocked[0]);
+    s->blocked[s->n_blocked++] = (struct blocked_thread){thread, s->losses[0].unique};
+}
+
+static void forget_blocked(struct fence_state *s, pid_t thread)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < s->n_blocked; i++) {
+        if (s->blocked[i].thread != thread)
+            s->blocked[n++] = s->blocked[i];
+    }
+    s->n_blocked = n;
+}
+
+void fence_note_loss(const struct lock_owner *l, struct process_id holder)
+{
+    struct fs *fs = l->file->fs;
+    struct fence_state *s = fs->fences;
+    bool is_new_user = true;
+    s->may_have_lost = true;
+    if (fs->current.unique > fs->newest_unique) /* The rate limit may be delaying that request. */
+        fs->newest_unique = fs->current.unique;
+    mount_record_note_loss(fs);
+    /* A session loses many locks at once, for which one search of /proc per user is enough. */
+    if (s->loss_ms != uv_now(fs->loop) || s->losses[0].unique != fs->newest_unique)
+        s->n_simultaneous = 0;
+    for (unsigned i = 0; i < s->n_simultaneous && i < LOSSES_MAX; i++) {
+        if (s->losses[i].uid == l->uid && process_equal(s->losses[i].holder, holder))
+            return;
+        is_new_user &= s->losses[i].uid != l->uid;
+    }
+    if (s->losses[LOSSES_MAX - 1].unique > s->forgotten_unique)
+        s->forgotten_unique = s->losses[LOSSES_MAX - 1].unique;
+    memmove(s->losses + 1, s->losses, (LOSSES_MAX - 1) * sizeof s->losses[0]);
+    s->losses[0] = (struct recent_loss){fs->newest_unique, holder, l->uid};
+    s->loss_ms = uv_now(fs->loop);
+    s->n_simultaneous++;
+    if (is_new_user)
+        blocked_threads_find(l->uid, fs->channel != NULL ? fs->fuse_fd : -1,
+                             fs->request_ids != NULL, note_blocked, s);
+}
+
+void fence_note_call(fuse_req_t req)
+{
+    forget_blocked(fuse_request_fs(req)->fences, fuse_req_ctx(req)->pid);
+}
+
+static const struct lineage *lineage_of(struct caller *c)
+{
+    if (!c->is_read)
+        fuse_request_lineage(c->request, &c->lineage);
+    c->is_read = true;
+    return &c->lineage;
+}
+
+/* Return true if the caller has had a loss whose `unique` is in first..last. */
+static bool had_loss(struct caller *c, uint64_t first, uint64_t last)
+{
+    const struct fence_state *s = c->request->fs->fences;
+    for (unsigned i = 0; i < LOSSES_MAX && first <= s->losses[i].unique; i++) {
+        const struct recent_loss *loss = &s->losses[i];
+        if (loss->unique <= last && loss->uid == c->request->caller.uid &&
+            (loss->holder.pid == 0 ? lineage_of(c)->n == 0
+                                   : lineage_contains(lineage_of(c), loss->holder)))
+            return true;
+    }
+    return false;
+}
+
+bool fence_saw_loss(const struct fuse_request *r)
+{
+    return r->unique <= r->fs->fences->forgotten_unique ||
+           had_loss(&(struct caller){.request = r}, r->unique, UINT64_MAX);
+}
+
+static bool was_blocked_during_loss(struct caller *c)
+{
+    const struct fence_state *s = c->request->fs->fences;
+    for (const struct blocked_thread *b = s->blocked; b < s->blocked + s->n_blocked; b++) {
+        if (b->thread == c->request->caller.pid && had_loss(c, b->unique, b->unique))
+            return true;
+    }
+    return false;
+}
+
+/* ---- The caller's locks ---- */
+
+/* Return the number of generations from the caller to the process that acts for a lock, or
+ * UNRELATED.  After the locking process has exited, that is its nearest running ancestor. */
+static unsigned distance_to(struct caller *c, const struct lock_owner *l)
+{
+    const struct lineage *lineage = lineage_of(c);
+    if (l->n_successors == 0 || lineage->n == 0) /* Only the user identifies a hidden process. */
+        return l->n_successors == lineage->n && l->uid == c->request->caller.uid ? 0 : UNRELATED;
+    if (process_equal(l->process, c->last_locker))
+        return c->last_distance;
+    c->last_locker = l->process;
+    for (unsigned i = 0; i < l->n_successors; i++) {
+        for (c->last_distance = 0; c->last_distance < lineage->n; c->last_distance++) {
+            if (process_equal(lineage->ids[c->last_distance], l->successors[i]))
+                return c->last_distance;
+        }
+        if (process_alive(c->request->fs->processes, l->successors[i]))
+            break;
+    }
+    c->last_distance = UNRELATED;
+    return UNRELATED;
+}
+
+static bool is_callers(struct caller *c, const struct lock_owner *l)
+{
+    return l->uid == c->request->caller.uid && distance_to(c, l) != UNRELATED;
+}
+
+static bool is_fence(const struct lock_owner *l)
+{
+    return l->lost ? !l->is_dismissed : lock_owner_holds(l);
+}
+
+/* Return the lock owner of the mount that follows `l`, or the first one if `l` is NULL. */
+static struct lock_owner *next_owner(const struct fs *fs, const struct lock_owner *l)
+{
+    if (l != NULL && LIST_NEXT(l, in_file) != NULL)
+        return LIST_NEXT(l, in_file);
+    const struct lock_file *f = l != NULL ? l->file->hh.next : fs->lock_files;
+    while (f != NULL && LIST_EMPTY(&f->lock_owners))
+        f = f->hh.next;
+    return f != NULL ? LIST_FIRST(&f->lock_owners) : NULL;
+}
+
+/* Like next_owner(), for the owners whose lost locks still refuse changes. */
+static struct lock_owner *next_lost(const struct fs *fs, const struct lock_owner *after)
+{
+    struct lock_owner *l = fs->fences->may_have_lost ? next_owner(fs, after) : NULL;
+    while (l != NULL && !(l->lost && is_fence(l)))
+        l = next_owner(fs, l);
+    if (after == NULL)
+        fs->fences->may_have_lost = l != NULL;
+    return l;
+}
+
+void fence_restored(struct fs *fs)
+{
+    fs->fences->forgotten_unique = fs->life.loss_unique;
+    fs->fences->may_have_lost = true;
+    for (const struct lock_owner *l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l))
+        fence_note_loss(l, successors_first_alive(fs->processes, l->successors, l->n_successors));
+}
+
+struct nearest {
+    struct lock_owner *owner;
+    unsigned rank;
+};
+
+/* Keep the nearer of two locks.  A process's valid lock takes precedence over its lost one. */
+static void consider(struct caller *c, struct lock_owner *l, struct nearest *best)
+{
+    if (!is_fence(l))
+        return;
+    unsigned rank = 2 * distance_to(c, l) + (l->lost ? 1 : 0);
+    /* A lock that has passed beyond the shell that ran flock(1) may have reached a process such as
+     * sshd, and must not fence the other users below it. */
+    if (rank < best->rank &&
+        (l->uid == c->request->caller.uid || lineage_contains(&c->lineage, l->process) ||
+         (l->n_successors > 1 && lineage_contains(&c->lineage, l->successors[1]))))
+        *best = (struct nearest){l, rank};
+}
+
+/* Return the caller's lock, valid or lost, on the file at one of a command's paths; or NULL. */
+static struct lock_owner *lock_on_file(struct caller *c, const Hf__Command *change, size_t index)
+{
+    struct fs *fs = c->request->fs;
+    char *path = pack_text(change->paths[index]);
+    struct target name = {path, index == 0 ? change->parent_id : change->parent2_id, 0, false};
+    struct target file = name;
+    file.file_id = index == 0 && change->file_id != 0 ? change->file_id : fs_entry_at(fs, path);
+    const struct lock_file *files[] = {lock_file_find(fs, &name), lock_file_find(fs, &file)};
+    struct nearest best = {NULL, 2 * UNRELATED};
+    struct lock_owner *l;
+    for (unsigned i = 0; i < 2; i++) {
+        l = files[i] != NULL ? LIST_FIRST(&files[i]->lock_owners) : NULL;
+        for (; l != NULL; l = LIST_NEXT(l, in_file))
+            consider(c, l, &best);
+    }
+    /* The next holder may have replaced the file. */
+    for (l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l)) {
+        if (strcmp(l->handle->inode->path, path) == 0)
+            consider(c, l, &best);
+    }
+    const struct lease *lease =
+        best.owner != NULL && best.owner->lost ? leases_find_live(&fs->leases, path) : NULL;
+    free(path);
+    return lease != NULL && fuse_request_owns(c->request, lease) ? NULL : best.owner;
+}
+
+/* ---- The list in the command ---- */
+
+/* Add a valid lock to the list.  Return: false if the list cannot describe it. */
+static bool list_lock(struct fence_list *list, const struct lock_owner *l)
+{
+    /* A change that is concurrent with an unlock comes after it, but other ranges may remain. */
+    if (flock_is_unlocking(l))
+        return l->kind == LOCK_OWNER_FLOCK || l->n_unlinks > 0;
+    if (list->n == FENCE_LIST_MAX || l->ranges.n > SEARCH_MAX)
+        return false;
+    struct fence_entry e = {bytes_hash(BYTES_HASH_BEGIN, bytes_str(l->text)), l->ranges.n - 1,
+                            l->token};
+    for (struct byte_range *r = byte_ranges_from(&l->ranges, 0); r != NULL; r = byte_ranges_next(r))
+        e.span += r->end - r->start;
+    fence_list_add(list, e);
+    return true;
+}
+
+/* List all valid locks of the caller.  Return: false if the list is incomplete. */
+static bool list_all_locks(struct caller *c, struct fence_list *list)
+{
+    const struct fs *fs = c->request->fs;
+    const struct lock_owner *l = next_owner(fs, NULL);
+    for (unsigned n = 0; l != NULL && n < SEARCH_MAX; l = next_owner(fs, l), n++) {
+        if (lock_owner_holds(l) && !l->lost && is_callers(c, l) && !list_lock(list, l))
+            return false;
+    }
+    return l == NULL;
+}
+
+/* Return: 1 if the list is complete, 0 if it is not, or an error of fence_change(). */
+static int list_fences(struct fuse_request *r, const Hf__Command *change, struct fence_list *list)
+{
+    struct fs *fs = r->fs;
+    struct caller c = {.request = r};
+    /* A note is part of a hold, and FLUSH only creates an empty file at a free name. */
+    if (change->held_token != 0 || change->op == LOCK_OP_NOTE || r->is_flush)
+        return 1;
+    struct lock_owner *l = r->is_fenced && change->held_by.len > 0
+                               ? lock_owner_find_holder(fs, pack_bytes(change->held_by))
+                               : NULL;
+    if (l != NULL && !l->lost)
+        return list_lock(list, l);
+    /* A former holder may create the file again in order to lock it. */
+    bool may_be_locked = fs->lock_files != NULL && (change->flags & LOCK_F_CREATE) == 0;
+    bool is_complete = true;
+    for (size_t i = 0; may_be_locked && i < change->n_paths; i++) {
+        l = lock_on_file(&c, change, i);
+        if (l != NULL && !lock_owner_check(l))
+            return -ESTALE;
+        if (l != NULL && !list_lock(list, l))
+            is_complete = false;
+    }
+    r->is_fenced = l != NULL; /* The lock on a rename's source does not protect its destination. */
+    if (r->is_fenced)
+        return is_complete;
+    if (fence_saw_loss(r) || was_blocked_during_loss(&c))
+        return -EAGAIN;
+    return is_complete && list_all_locks(&c, list);
+}
+
+int fence_change(struct fuse_request *r, Hf__Command *change, struct fence_list *list)
+{
+    bool has_lists = !cluster_lacks_fence_lists(r->fs);
+    int status = list_fences(r, change, list);
+    forget_blocked(r->fs->fences, r->caller.pid);
+    /* The result of a replayed request may have been lost with the session. */
+    if (fuse_request_saw_loss(r) && (!has_lists || r->unique <= r->fs->replayed_unique))
+        return -EAGAIN;
+    /* Without a list, the change relies on all locks of the mount. */
+    r->is_fenced &= status > 0 && has_lists;
+    change->fences =
+        pack_binary(status > 0 && has_lists ? fence_list_bytes(list) : bytes_of(NULL, 0));
+    return status < 0 ? status : 0;
+}

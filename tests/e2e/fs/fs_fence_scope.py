@@ -1,0 +1,231 @@
+"""A lost lock refuses the changes that rely on it, and no others."""
+import fcntl
+import itertools
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+from fs_survives import kill
+from fs_survives_locks import Call
+from gate import COMMAND
+from mountlib import daemon_pid, is_blocked, wait_until
+from races import EXCL, SHORT_SESSION, attempt, check_all, outcome, racing
+
+# seconds: 20
+OPTIONS = None
+MOUNTS = ("", "files", "persist")
+LOCKS = (fcntl.flock, fcntl.lockf)
+# Each script runs the lines of its input under the lock of "data", and prints their exit statuses.
+LOOP = 'echo 0; while read -r line; do eval "$line"; echo $?; done'
+IDIOMS = (f"flock data bash -c '{LOOP}'", f"exec 9>>data; flock 9; {LOOP}", f"(flock 9; {LOOP}) 9<data")
+CHANGES = ("echo stale > data", "echo stale >> data", ": > data", "truncate -s 1 data", "chmod 600 data",
+           "touch data", "mv new data", "mv data moved", "rm data")
+
+
+class Shell:
+    def __init__(self, host, script=LOOP):
+        self.process = subprocess.Popen(["bash", "-c", f"cd {host.path()}; {script}"], text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        assert self.succeeded()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.communicate(timeout=60)
+
+    def send(self, line):
+        print(line, file=self.process.stdin, flush=True)
+
+    def succeeded(self):
+        return int(self.process.stdout.readline()) == 0
+
+    def run(self, line):
+        self.send(line)
+        return self.succeeded()
+
+
+def hosts_with_files(race):
+    a, b = race.hosts()
+    b.write("data", b"start")
+    b.write("new", b"new")
+    return a, b
+
+
+def lose(race, host, name):
+    """Break a lock, and wait until its mount knows, without a call on the mount."""
+    race.break_lock(host, name)
+    wait_until(lambda: f'lost" path="{host.lock_name(name)}"' in Path(race.mounts[0].daemon.log).read_text("utf-8"))
+
+
+def check_refused(shell, other_host):
+    other_host.write("data", b"next")
+    assert not [change for change in CHANGES if shell.run(change)]
+    assert other_host.read("data") == b"next"
+
+
+def test_shell_changes_its_file_only_while_it_holds_the_lock():
+    def check(idiom, exists):
+        a, b = hosts_with_files(race)
+        if not exists:
+            b.unlink("data")
+        with Shell(a, idiom) as shell:
+            assert not exists or all(map(shell.run, CHANGES[:6]))
+            lose(race, a, "data")
+            check_refused(shell, b)
+            assert shell.run("echo text > unrelated")
+            assert shell.run("flock data sh -c 'echo again > data'")
+            a.write("data", b"not a descendant")
+
+    for options in MOUNTS:
+        with racing(options) as race:
+            check_all(check, [*itertools.product(IDIOMS, [True]), (IDIOMS[0], False)])
+
+
+def test_fence_survives_a_partition_a_replaced_file_and_a_daemon_restart():
+    with racing("files," + SHORT_SESSION, "files") as race:
+        a, b = hosts_with_files(race)
+        with Shell(a, IDIOMS[0]) as shell:
+            race.expire_session()
+            b.close(b.flock("data"))
+            race.gate.reconnect()
+            check_refused(shell, b)
+            b.unlink("data")
+            kill(race.mounts[0])
+            check_refused(shell, b)
+
+
+def test_unlock_or_close_ends_the_fence():
+    def check(ending):
+        a, _ = hosts_with_files(race)
+        with Shell(a, IDIOMS[1]) as shell:
+            lose(race, a, "data")
+            shell.run(ending)
+            assert shell.run("echo text > data")
+
+    with racing() as race:
+        check_all(check, [("flock -u 9",), ("exec 9>&-",)])
+
+
+def test_lock_of_an_ancestor_does_not_replace_a_lost_lock():
+    with racing("files") as race:
+        a, b = hosts_with_files(race)
+        with Shell(a, IDIOMS[0]) as shell:
+            lose(race, a, "data")
+            a.flock("data")
+            check_refused(shell, b)
+
+
+def test_cluster_refuses_a_descendants_change_that_arrives_after_a_break():
+    def check(change):
+        a, b = hosts_with_files(race)
+        with Shell(a, IDIOMS[0]) as shell:
+            race.gate.hold(COMMAND)
+            shell.send(change)
+            wait_until(race.gate.held_requests)
+            race.break_lock(b, "data")
+            race.gate.deliver()
+            assert not shell.succeeded() and b.read("data") == b"start"
+
+    with racing("files") as race:
+        check_all(check, itertools.product(CHANGES))
+
+
+def test_every_descriptor_that_locked_is_lost():
+    with racing("files") as race:
+        a, _ = hosts_with_files(race)
+        fds = [a.open("data") for _ in range(4)]
+        for fd in fds:
+            fcntl.lockf(fd, fcntl.LOCK_EX)
+        kill(race.mounts[0])
+        os.fsync(fds[0])
+        lose(race, a, "data")
+        assert {attempt(os.fsync, fd) for fd in fds} == {attempt(os.write, fd, b"x") for fd in fds} == {"ESTALE"}
+
+
+def test_new_descriptor_locks_while_the_lost_one_is_open():
+    def check(lock):
+        a, b = hosts_with_files(race)
+        lock(old := a.open("data"), fcntl.LOCK_EX)
+        lose(race, a, "data")
+        lock(new := a.open("data"), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert [attempt(os.write, fd, b"x") for fd in (old, new)] == ["ESTALE", "ok"]
+        os.truncate(a.path("data"), 1)
+        a.close(old)
+        race.settle()
+        assert attempt(lock, b.open("data"), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+
+    for options in MOUNTS[:2]:
+        with racing(options) as race:
+            check_all(check, itertools.product(LOCKS))
+
+
+def test_change_that_waits_in_the_kernel_during_a_loss_fails():
+    """Another process occupies the directory.  Another thread notices the loss and closes the lock file."""
+    with racing("files,dircache=60s") as race:
+        a, b = hosts_with_files(race)
+        with Shell(a) as other:
+            fd, directory = a.flock("lock"), a.open("", os.O_RDONLY)
+            race.gate.hold(COMMAND)
+            other.send(": > unrelated")
+            wait_until(race.gate.held_requests)
+            rename = Call(lambda: os.rename("new", "data", src_dir_fd=directory, dst_dir_fd=directory))
+            wait_until(lambda: ") D " in Path(f"/proc/self/task/{rename.native_id}/stat").read_text("utf-8"))
+            lose(race, a, "lock")
+            assert attempt(os.fsync, fd) == "ESTALE"
+            a.close(fd)
+            race.gate.deliver()
+            assert outcome(rename) != "ok" and b.read("data") == b"start"
+            a.rename("new", "data")
+
+
+def test_change_that_a_stopped_daemon_has_not_read_fails_after_a_loss():
+    with racing("files," + SHORT_SESSION, "files") as race:
+        a, b = hosts_with_files(race)
+        a.flock("lock")
+        fd = a.open("data")
+        pids = [race.mounts[0].daemon.pid, daemon_pid(race.mounts[0])]
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        try:
+            wait_until(lambda: all(") T " in Path(f"/proc/{pid}/stat").read_text("utf-8") for pid in pids))
+            write = Call(os.write, fd, b"stale")
+            wait_until(lambda: is_blocked(os.getpid()))
+            fcntl.flock(b.open("lock"), fcntl.LOCK_EX)
+        finally:
+            for pid in reversed(pids):
+                os.kill(pid, signal.SIGCONT)
+        assert outcome(write) != "ok"
+        race.settle()
+        assert b.read("data") == b"start"
+
+
+def test_loss_of_another_process_fails_no_change():
+    def check(locked):
+        a, _ = hosts_with_files(race)
+        with Shell(a, f"exec 9>>theirs; flock 9; {LOOP}"):
+            if locked:
+                a.flock(locked)
+            write = race.gate.start_held(os.write, a.open("data"), b"text")
+            lose(race, a, "theirs")
+            race.gate.deliver()
+            assert outcome(write) == "ok"
+
+    with racing("files") as race:
+        check_all(check, [(None,), ("data",), ("lock",)])
+
+
+def test_former_lease_holder_can_write_the_name_but_not_renew():
+    def check(change):
+        a, b = race.hosts()
+        a.close(a.open("job", EXCL))
+        lose(race, a, "job")
+        with Shell(a) as shell:
+            assert not shell.run("echo renew > job") and not shell.run("touch job") and not b.names()
+            assert shell.run(change)
+        wait_until(b.names)
+
+    with racing("ttl=10m") as race:
+        check_all(check, [("echo text | cat > job",), (": > job",), ("(flock 9; echo text >&9) 9>>job",),
+                          ("flock job touch job",)])
