@@ -165,9 +165,17 @@ static unsigned distance_to(struct caller *c, const struct lock_owner *l)
     return UNRELATED;
 }
 
-static bool is_callers(struct caller *c, const struct lock_owner *l)
+/* A daemon keeps the lock that it inherited, but loses its ancestors.  It may descend from any
+ * locking process that started before it and has exited. */
+static bool may_rely_on(struct caller *c, const struct lock_owner *l)
 {
-    return l->uid == c->request->caller.uid && distance_to(c, l) != UNRELATED;
+    if (l->uid != c->request->caller.uid)
+        return false;
+    if (distance_to(c, l) != UNRELATED)
+        return true;
+    unsigned n = c->lineage.n_successors;
+    return n > 0 && c->lineage.ids[n - 1].start >= l->process.start &&
+           !process_alive(c->request->fs->processes, l->process);
 }
 
 static bool is_fence(const struct lock_owner *l)
@@ -275,7 +283,7 @@ static bool list_all_locks(struct caller *c, struct fence_list *list)
     const struct fs *fs = c->request->fs;
     const struct lock_owner *l = next_owner(fs, NULL);
     for (unsigned n = 0; l != NULL && n < SEARCH_MAX; l = next_owner(fs, l), n++) {
-        if (lock_owner_holds(l) && !l->lost && is_callers(c, l) && !list_lock(list, l))
+        if (lock_owner_holds(l) && !l->lost && may_rely_on(c, l) && !list_lock(list, l))
             return false;
     }
     return l == NULL;

@@ -132,6 +132,19 @@ def test_cluster_refuses_a_descendants_change_that_arrives_after_a_break():
         check_all(check, itertools.product(CHANGES))
 
 
+def test_cluster_refuses_a_daemons_change_after_its_inherited_lock_is_broken():
+    with racing("files") as race:
+        a, b = hosts_with_files(race)
+        with Shell(a, f"flock lock setsid --fork bash -c '{LOOP}'") as shell:
+            shell.process.wait(60)
+            race.gate.hold(COMMAND)
+            shell.send("echo stale >> data")
+            wait_until(race.gate.held_requests)
+            race.break_lock(b, "lock")
+            race.gate.deliver()
+            assert not shell.succeeded() and b.read("data") == b"start"
+
+
 def test_every_descriptor_that_locked_is_lost():
     with racing("files") as race:
         a, _ = hosts_with_files(race)
