@@ -106,7 +106,7 @@ enum fence process_fence(struct process *p, const struct file *f)
         return p->has_lease ? FENCE_LEASE : FENCE_NONE;
     if (p->state != LOCKS || !process_has_locks(p))
         return FENCE_NONE;
-    if (f != NULL && (p->flocked != UNLOCKED || !p->has_used_second))
+    if (f != NULL)
         return FENCE_FILE_LOCK;
     /* Any other change is protected only if the lock is still valid when the change begins. */
     return p->broken_ns == 0 && process_confirms(p) ? FENCE_ANY_LOCK : FENCE_NONE;

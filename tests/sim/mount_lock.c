@@ -105,7 +105,6 @@ void process_send_want(struct process *p, const struct want *want, struct kernel
     struct fuse_file_info fi = owned(p, want);
     struct flock lock = lock_of(p, want);
     p->has_flocked |= want->kind == BY_FLOCK;
-    p->has_used_second |= want->file != &p->files[0];
     if (want->kind == BY_FLOCK)
         call_flock(c, want->file->ino, &fi, ops[want->mode] | (want->sleep ? 0 : LOCK_NB));
     else

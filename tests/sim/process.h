@@ -145,7 +145,6 @@ struct process {
     bool asked[2];               /* By enum lock_call: the process may hold such a lock. */
     bool was_lease;              /* The first descriptor has acquired a lease. */
     bool has_flocked;            /* It has called flock(2) since it opened the file. */
-    bool has_used_second;        /* It has locked through the second descriptor. */
     bool may_hold_more;          /* The cluster may still be undoing a call. */
     /* The kernel has reused the ID of an open file whose RELEASE the daemon has not read, so the
      * process may have got that file's locks. */
