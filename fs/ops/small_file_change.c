@@ -104,8 +104,10 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     if ((c->handle != NULL && handle_lost(c->handle)) || (l != NULL && !lock_owner_check(l)) ||
         (lease != NULL && !lease_is_live(lease)))
         return file_change_lost_errno(fs);
-    /* A change that is concurrent with an unlock counts as coming after it. */
-    if (l != NULL && !flock_is_unlocking(l)) {
+    /* A change that is concurrent with an unlock counts as coming after it.  An unlink keeps the
+     * lock if the file has another name, and otherwise the change must fail. */
+    if (l != NULL &&
+        (!flock_is_unlocking(l) || (l->covered_by != NULL ? l->covered_by : l)->n_unlinks > 0)) {
         c->holder = l;
         c->request.is_fenced = c->handle != NULL;
         lock_owner_ref(l);
