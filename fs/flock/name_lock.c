@@ -39,6 +39,17 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
     }
 }
 
+void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
+{
+    for (size_t i = 0; node != NULL && node->file->n_links > 1 && i < node->n_holds; i++) {
+        const struct lock_owner *l = lock_owner_find_holder(fs, pack_bytes(node->holds[i]->owner));
+        if (l == NULL || l->handle->inode->file_id != 0)
+            continue;
+        struct target name = target_of_inode(l->handle->inode);
+        name_lock_bind(fs, &name, node->file->id, index);
+    }
+}
+
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id)
 {
     const struct inode *i = inode_of_file(&fs->inodes, file_id);

@@ -12,6 +12,9 @@ bool name_lock_is_held(const struct fs *fs, const struct target *name);
 /* Bind the descriptors that hold a name to the file that had the name at log index `index`. */
 void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index);
 
+/* The same for the holders that a response shows under any name of a file.  `node` may be NULL. */
+void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index);
+
 /* Return LOCK_F_FOLLOW if this mount can find its locks on `name` under any other name of the file
  * `file_id`, and otherwise 0. */
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id);

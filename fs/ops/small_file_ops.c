@@ -203,6 +203,16 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     reply_attr(c);
 }
 
+/* A name that is free or leased has no contents to truncate. */
+static void on_name_emptied(struct file_change *c, int error)
+{
+    if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT || c->code == LOCK_CONFLICT ||
+        c->code == LOCK_IS_DIR)
+        reply_attr(c);
+    else
+        small_file_ops_setattr_done(c, error);
+}
+
 /* Return true if the calling process itself acquired the lease, not an ancestor or descendant. The
  * kernel does not report which descriptor a mode change uses. */
 static bool is_creator(const struct file_change *c, const struct lease *lease)
@@ -279,6 +289,7 @@ bool small_file_ops_setattr(
     /* With `-o files`, a leased file is an ordinary file on every mount except the one that holds
      * the lease. */
     bool is_file = !inode_is_lease(inode) ||
+                   (handle != NULL && lock_owner_of_handle(handle) != NULL) ||
                    (fs->options->files && inode->file_id != 0 && (lease == NULL || lease->left));
     if (is_file)
         lease = NULL;
@@ -296,15 +307,15 @@ bool small_file_ops_setattr(
     }
     if (!is_file && (lease == NULL || !prepares) && !cuts)
         return false;
-    if (is_file && inode->file_id == 0 && (to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size == 0)
-        return false; /* Nothing to truncate: no file is stored at the name yet. */
+    bool empties_name =
+        is_file && inode->file_id == 0 && (to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size == 0;
     if ((to_set & FUSE_SET_ATTR_SIZE) != 0 && attr->st_size > (off_t)LOCK_FILE_BYTES_MAX) {
         (void)fs_reply_err(req, EFBIG);
         return true;
     }
     struct target target = target_of_inode(inode);
-    struct file_change *c =
-        file_change_new(req, &target, inode, handle, small_file_ops_setattr_done);
+    struct file_change *c = file_change_new(
+        req, &target, inode, handle, empties_name ? on_name_emptied : small_file_ops_setattr_done);
     int error = file_change_fence(c, &command);
     if (error == 0 && is_file && inode->file_id == 0 && c->holder == NULL &&
         (to_set &
@@ -316,6 +327,10 @@ bool small_file_ops_setattr(
         return true;
     }
     file_change_fill(c, &command);
+    if (empties_name) { /* Another mount may have stored a file, but this call stores none. */
+        command.flags &= ~LOCK_F_MAKE;
+        command.uid = command.gid = command.perm = UINT32_MAX;
+    }
     if (prepares && lease != NULL) {
         if (!may_convert_to_file(c, lease)) {
             file_change_end(c, EPERM);

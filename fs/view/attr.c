@@ -180,6 +180,7 @@ struct inode *attr_file_inode(struct fs *fs,
                               uint64_t index,
                               const Hf__Node *node)
 {
+    name_lock_bind_shown(fs, node, index);
     struct inode *inode = inode_of_file(&fs->inodes, file_id);
     if (inode != NULL) {
         struct inode *other = inode_free_lock_at(&fs->inodes, path);

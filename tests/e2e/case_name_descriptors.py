@@ -131,6 +131,35 @@ def descriptor_of_a_lease_does_not_reach_the_next_lease(a, b):
     equal(b.report("job")["note"], "second", "the note")
 
 
+def truncation_reaches_a_file_of_another_mount(a, b):
+    fd = a.open("job", os.O_CREAT | os.O_RDWR)
+    os.ftruncate(fd, 0)
+    equal(b.names(), [], "the directory")
+    b.write("job", b"text")
+    os.ftruncate(fd, 0)
+    equal(b.read("job"), b"", "the contents")
+
+
+def holder_removes_a_link_of_another_mount(a, b):
+    a.flock("job")
+    b.link("job", "link")
+    a.unlink("link")
+    expect_locked(b.open("job"), "flock on the other mount")
+
+
+def waiter_of_a_renamed_lease_writes_to_the_old_name(a, b):
+    a.create("job")
+    fd = b.open("job")
+    waiter = b.queue("job", fd)
+    a.rename("job", "moved")
+    waiter.result(60)
+    b.open("moved")
+    a.unlink("moved")
+    os.write(fd, b"text")
+    fcntl.flock(fd, fcntl.LOCK_UN)
+    equal((a.names(), a.read("job")), (["job"], b"text"), "the directory and the contents")
+
+
 def waiter_can_write_after_the_holder_removes_the_name(a, _):
     a.flock("job")
     fd = a.open("job")
@@ -168,7 +197,8 @@ def main(t):
              name_that_another_mount_holds_stays, removed_name_does_not_reach_its_successor,
              removed_name_can_be_locked_again, waiter_can_write_after_the_holder_removes_the_name,
              holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name,
-             descriptor_of_a_lease_does_not_reach_the_next_lease]
+             descriptor_of_a_lease_does_not_reach_the_next_lease, truncation_reaches_a_file_of_another_mount,
+             holder_removes_a_link_of_another_mount, waiter_of_a_renamed_lease_writes_to_the_old_name]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both))
 
 
