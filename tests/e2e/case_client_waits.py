@@ -100,14 +100,17 @@ def timeout_leaves_a_shared_wait_lease(t):
 def grant_of_abandoned_waiter_is_released(t):
     """A waiter cannot leave the queue, and another waiter keeps the wait lease alive."""
     def fault(operation, n, forward):
+        if granted.is_set() and operation == "acquire" and ("release", 200) not in proxy.statuses:
+            return 503, {}  # The other waiter must keep polling, even if its ticket is reported first.
         return (403, {}) if refusing.is_set() and operation != "wait" else forward()
 
-    refusing, proxy = threading.Event(), FaultyProxy(t.gateway, fault)
+    refusing, granted, proxy = threading.Event(), threading.Event(), FaultyProxy(t.gateway, fault)
     driver = queue(t, proxy.url, 2, op="contend", waits=[TTL, 7200], shared=True)
     wait_for("two polls", LIMIT_S, lambda: proxy.statuses.count(("wait", 200)) >= 2)
     refusing.set()
     driver.expect("error 403")
     refusing.clear()
+    granted.set()
     t.gateway.release(t.name, "rival")
     driver.expect("released")
     wait_for("the release of both grants", LIMIT_S, lambda: proxy.statuses.count(("release", 200)) >= 2)
