@@ -55,7 +55,11 @@ static void on_done(void *arg, const struct answer *a)
         buf_add(&m->lost_leases, &token, sizeof token);
     }
     process_change_returned(p, a->error);
+    p->call.ends_late = a->error == 0 && a->entry.ino != 0 &&
+                        (p->call.follows_timeout ||
+                         (mount_now_ns(m) - a->sent_ns) / NS_PER_MS + 1 >= m->options.timeout_ms);
     then(p, a);
+    p->call.ends_late = false;
     if (p->killed && !process_is_in_call(p))
         process_exit(p);
 }
@@ -82,6 +86,7 @@ void process_record_call(struct process *p, struct call_record *r, struct kernel
     struct mount *m = p->mount;
     *r = (struct call_record){
         .pending = c,
+        .follows_timeout = r->ends_late,
         .before = mount_incidents(m),
         .since_index = world_acked_index(m->site.world),
         .level = m->site.level,
@@ -153,7 +158,8 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return r->was_signaled;
     case ETIMEDOUT:
         return (elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled)) ||
-               has_lost_lock || may_outlast_lease(p, r) || p->may_lose_response;
+               r->follows_timeout || has_lost_lock || may_outlast_lease(p, r) ||
+               p->may_lose_response;
     case EBUSY:
         return now.n_busy != r->before.n_busy;
     case EAGAIN:

@@ -73,6 +73,8 @@ struct call_record {
     struct kernel_call *pending; /* NULL after the call has returned. */
     struct incidents before;
     uint64_t began_ns;    /* The mount's clock when the kernel sent the request. */
+    bool ends_late;       /* The request has returned an entry, but only after the timeout. */
+    bool follows_timeout; /* The previous request of the same system call ended late. */
     uint64_t since_index; /* The newest acknowledged log index when the call began. */
     uint32_t level;       /* mount.site.level when the call began. */
     bool is_blocking;     /* It waits for a lock without a timeout. */
