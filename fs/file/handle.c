@@ -87,7 +87,7 @@ void handle_set_unlinked(struct handle *h, bool is_unlinked)
     if (h->closed || h->is_unlinked == is_unlinked)
         return;
     h->is_unlinked = is_unlinked;
-    h->is_new = false;
+    h->is_new = h->is_released = false;
     handle_changed(h);
     if (!is_unlinked)
         inode_reattach(h->inode);

@@ -37,8 +37,9 @@ struct handle {
      * (LOCK_F_OR_NAME). */
     bool is_of_file;
     bool is_creator; /* The open found the name free, so the kernel has checked the directory. */
-    /* A holder has removed the name, so writes and fsync(2) fail until a lock is granted. */
+    /* A holder has removed the name, so writes fail until a lock is granted. */
     bool is_unlinked;
+    bool is_released; /* That removal has released this handle's lock, so fsync(2) fails too. */
     /* The opener's credentials, or empty if no check is needed (fs/file/name_access.h). */
     struct buf credentials;
     uint32_t granted;           /* NEEDS_*: the access to the inode's file that was checked. */

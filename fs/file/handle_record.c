@@ -20,6 +20,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
     m.creator = h->is_creator;
     m.unlinked = h->is_unlinked;
+    m.released = h->is_released;
     m.granted = h->granted;
     m.has_ownership = true;
     m.uid = h->ownership.uid;
@@ -60,6 +61,7 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     buf_add(&h->credentials, m->credentials.data, m->credentials.len);
     h->is_creator = m->creator;
     h->is_unlinked = m->unlinked;
+    h->is_released = m->released;
     h->granted = m->granted;
     if (m->has_ownership)
         h->ownership = (struct ownership){m->uid, m->gid, m->perm};

@@ -81,9 +81,11 @@ static bool has_other_holder(const struct lock_owner *l)
     return false;
 }
 
-static void mark_unlinked(struct handle *h)
+static void mark_released(struct handle *h)
 {
     handle_set_unlinked(h, true);
+    h->is_released = true;
+    handle_changed(h);
 }
 
 void name_lock_unlink(const struct lock_owner *l)
@@ -96,7 +98,7 @@ void name_lock_unlink(const struct lock_owner *l)
         return;
     struct inode *inode = l->handle->inode;
     bool is_vacant = inode->file_id == 0 && !has_other_holder(l);
-    lock_owner_each_handle(l, mark_unlinked);
+    lock_owner_each_handle(l, mark_released);
     if (!is_vacant)
         return;
     /* An inode with other descriptors stays with the name, because they may be about to lock it. */

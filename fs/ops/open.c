@@ -168,5 +168,5 @@ void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_in
     (void)ino;
     (void)datasync;
     if (h != NULL)
-        (void)fs_reply_err(req, handle_lost(h) || h->is_unlinked ? ESTALE : 0);
+        (void)fs_reply_err(req, handle_lost(h) || h->is_released ? ESTALE : 0);
 }

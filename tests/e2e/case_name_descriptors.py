@@ -79,6 +79,8 @@ def removed_name_does_not_reach_its_successor(a, b):
         new = host.flock(name)
         os.write(new, b"BBBB")
         expect_errno(errno.ESTALE, lambda: os.fsync(old[0]), f"fsync of {name}")
+        for fd in old[1:]:
+            os.fsync(fd)
         for fd in old:
             expect_errno(errno.ESTALE, lambda: os.write(fd, b"A"), f"write to {name}")
             expect_errno(errno.ESTALE, lambda: os.ftruncate(fd, 1), f"ftruncate of {name}")
