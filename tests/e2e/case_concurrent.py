@@ -12,14 +12,14 @@ import fcntl
 import multiprocessing
 import os
 import re
-import socket
+import struct
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, run_case, wait_for  # noqa: E402
-from proxy import Relay  # noqa: E402
+from faulty_relay import start_behind_relay  # noqa: E402
 from seed import rng  # noqa: E402
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "linear"))
@@ -33,33 +33,13 @@ MOUNTS = {"host-default": "", "host-files": ",files", "host-persist": ",files,pe
 PROCESSES = [("host-default", 1), ("host-default", 1), ("host-files", 2), ("host-persist", 2)]
 
 
-class FaultyRelay(Relay):
-    """A relay that can stall the requests or the responses of a host."""
+def set_flock(fd, locks):
+    fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB if locks else fcntl.LOCK_UN)
 
-    def __init__(self):
-        super().__init__(list(MOUNTS))
-        self.stalled = set()  # (host, is_request)
 
-    def move(self, link, source):
-        with self.mutex:
-            if source.fileno() >= 0 and (link.host, source is link.client) in self.stalled:
-                self.selector.unregister(source)
-                self.held.append((link, source))
-                return
-        super().move(link, source)
-
-    def stall(self, host, directions, seconds, drops):
-        """`drops`: reset the connections at the end, instead of delivering the stalled data."""
-        with self.mutex:
-            self.stalled = {(host.encode(), is_request) for is_request in directions}
-        time.sleep(seconds)
-        with self.mutex:
-            self.stalled = set()
-            for link, _ in self.held if drops else ():
-                for end in link.client, link.node:
-                    with contextlib.suppress(OSError):  # The mount has already closed the connection.
-                        end.shutdown(socket.SHUT_RDWR)
-        self.wake_write.send(b"x")
+def set_ofd_lock(fd, locks):
+    """An open file description lock on the whole file behaves like an flock lock."""
+    fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqq", fcntl.F_WRLCK if locks else fcntl.F_UNLCK, 0, 0, 0, 0))
 
 
 class Actor:
@@ -109,14 +89,15 @@ class Actor:
             self.calls[-1].text = text.decode()
 
     def use_lock(self, fd, descriptor):
-        if self.record("flock", fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB, descriptor=descriptor) is None:
+        set_lock = self.random.choice((set_flock, set_ofd_lock))
+        if self.record("flock", set_lock, fd, True, descriptor=descriptor) is None:
             return
         self.append(fd, descriptor, True)
         if self.random.random() < 0.3:
             self.change_name()
             self.append(fd, descriptor, True)
         self.record("fsync", os.fsync, fd, descriptor=descriptor)
-        self.record("unlock", fcntl.flock, fd, fcntl.LOCK_UN, descriptor=descriptor)
+        self.record("unlock", set_lock, fd, False, descriptor=descriptor)
 
     def use_file(self, name, use):
         descriptor = self.take_number()
@@ -217,11 +198,7 @@ def main(t):
         ours, theirs = multiprocessing.Pipe()
         multiprocessing.get_context("fork").Process(target=serve, args=(theirs,), daemon=True).start()
         pipes.append(ours)
-    c = t.cluster(1)
-    node, relay, behind = c.nodes[1], FaultyRelay(), t.free_port("127.0.0.1")
-    relay.listen(node.client_port, behind)
-    node.start(options=("--listen", f"{node.raft_address},127.0.0.1:{behind}"))
-    c.wait_leader()
+    c, relay = start_behind_relay(t, MOUNTS)
     mounts = {host: c.mount(host, options=f"host={host},session_ttl={SESSION_TTL_S}s,timeout={TIMEOUT_S}s{options}")
               for host, options in MOUNTS.items()}
     c.wait_files()
