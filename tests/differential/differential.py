@@ -9,14 +9,16 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Test, check, run_case  # noqa: E402
+from cluster import Cluster, Test, check, run_case  # noqa: E402
+from default.generator import WEIGHTS as DEFAULT_WEIGHTS  # noqa: E402
 from differences import check_manual  # noqa: E402
+from generate import WEIGHTS  # noqa: E402
 from search import Search, replay  # noqa: E402
 from steps import SYNTAX, Sequence, parse  # noqa: E402
 from trial import Setup, Statistics  # noqa: E402
 from workers import Pool  # noqa: E402
 
-OPTION_SETS = ("files", "files,persist")
+OPTION_SETS = ("files", "files,persist", "default")
 PATIENT = "ttl=10m,session_ttl=10m,timeout=10m"  # No lock expires because the machine is slow.
 
 
@@ -32,7 +34,7 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(usage="tests/differential/run BUILDDIR [OPTION...]", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    add("-o", "--options", action="append", help="mount options; may be repeated (files, then files,persist)")
+    add("-o", "--options", action="append", help="mount options; may be repeated (files; files,persist; default)")
     add("-n", "--sequences", type=int, default=1000, help="sequences for each set of options (1000)")
     add("--first-seed", type=int, default=1, help="seed of the first sequence (1)")
     add("--seed", type=int, help="run only this sequence, and print it")
@@ -44,23 +46,31 @@ def parse_arguments(arguments: list[str]) -> argparse.Namespace:
     return parser.parse_args(arguments)
 
 
-def start_mounts(t: Test, option_sets: list[str]) -> dict[str, tuple[str, str]]:
-    """Start one node, and two mounts for each set of options.  Return a directory on each mount."""
+def is_default(options: str) -> bool:
+    return not {"files", "persist", "local"} & set(options.split(","))
+
+
+def start_mounts(t: Test, cluster: Cluster, option_sets: list[str]) -> dict[str, tuple[str, ...]]:
+    """Start the cluster, and the mounts for each set of options.  Return a directory on each mount."""
     t.need_root()
     t.need_fuse()
-    cluster = t.cluster(1).start()
+    cluster.start()
     cluster.wait_files()
     directories = {}
     for number, options in enumerate(option_sets):
-        first, second = (cluster.mount(f"{host}{number}", options=f"{PATIENT},host={host}{number},{options}")
-                         for host in "ab")
-        directories[options] = (first.dir, second.dir)
+        hosts = dict.fromkeys((f"a{number}", f"b{number}"), "" if options == "default" else f",{options}")
+        if is_default(options):
+            hosts[f"observer{number}"] = ",files,persist"
+        directories[options] = tuple(cluster.mount(host, options=f"{PATIENT},host={host}{more}").dir
+                                     for host, more in hosts.items())
     return directories
 
 
 def run(setup: Setup, arguments: argparse.Namespace) -> bool:
     """Return whether all sequences have passed."""
     if arguments.replay:
+        unknown = {step.op for step in arguments.replay.steps} - set(DEFAULT_WEIGHTS if setup.is_default else WEIGHTS)
+        check(not unknown, f"cannot replay {sorted(unknown)} with these mount options; select others with -o")
         mismatch = replay(setup, arguments.replay, Statistics())
         print(mismatch or "the sequence passes")
         return mismatch is None
@@ -83,14 +93,17 @@ def main(t: Test, defaults: tuple[str, ...] = ()) -> None:
     reference, local = (os.path.join(t.directory, name) for name in ("reference", "local"))
     os.mkdir(reference)
     os.mkdir(local)
-    mounts = {"local": (local, local)} if arguments.local else start_mounts(t, arguments.options or OPTION_SETS)
+    cluster, option_sets = t.cluster(1), arguments.options or OPTION_SETS
+    mounts = {"local": (local, local)} if arguments.local else start_mounts(t, cluster, option_sets)
     pool = Pool(t.program("differential_worker"))
-    setup = Setup(pool, (local, local), reference, False, arguments.local, arguments.timeout)
+    setup = Setup(pool, (local, local), reference, False, arguments.local, arguments.timeout,
+                  lambda path, token: cluster.cli("break", path, "--token", token))
     failed = []
     try:
         for options, setup.mounts in mounts.items():
             print(f"# options: {options}", flush=True)
             setup.leases = not arguments.local and "persist" not in options.split(",")
+            setup.is_default = is_default(options)
             if not run(setup, arguments):
                 failed.append(options)
     finally:

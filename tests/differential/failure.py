@@ -10,6 +10,7 @@ class Mismatch(Exception):
     def __init__(self, kind: str, detail: str = "") -> None:
         super().__init__(f"{kind}: {detail}" if detail else kind)
         self.kind = kind
+        self.detail = detail
 
 
 def outcome(result: int) -> str:

@@ -2,6 +2,8 @@
 import time
 from collections import defaultdict
 
+from default.generator import DefaultGenerator
+from default.trial import DefaultTrial
 from differences import Difference
 from failure import Mismatch
 from generate import Generator
@@ -13,9 +15,13 @@ ATTEMPTS_PER_STEP = 20
 SHRINK_TIMEOUT_S = 0.2  # Keeps shrinking fast.  The result is confirmed with the full timeout.
 
 
+def start_trial(setup: Setup, sequence: Sequence, statistics: Statistics) -> Trial | DefaultTrial:
+    return (DefaultTrial if setup.is_default else Trial)(setup, sequence, statistics)
+
+
 def replay(setup: Setup, sequence: Sequence, statistics: Statistics) -> Mismatch | None:
     try:
-        with Trial(setup, sequence, statistics) as trial:
+        with start_trial(setup, sequence, statistics) as trial:
             for step in sequence.steps:
                 trial.run(step)
             trial.finish()
@@ -35,11 +41,11 @@ class Search:
 
     def run(self, seed: int) -> Sequence:
         """Run the sequence of one seed.  The first failure of each kind is shrunk and printed."""
-        generator = Generator(seed, self.excluded)
+        generator = (DefaultGenerator if self.setup.is_default else Generator)(seed, self.excluded)
         sequence = Sequence(generator.observer, [], generator.top, generator.users)
         self.n_sequences += 1
         try:
-            with Trial(self.setup, sequence, self.statistics) as trial:
+            with start_trial(self.setup, sequence, self.statistics) as trial:
                 for _ in range(generator.length * ATTEMPTS_PER_STEP):
                     if step := generator.step(trial.state):
                         sequence.steps.append(step)
@@ -73,11 +79,14 @@ class Search:
               f"succeeded, {statistics.waits} waited) in {seconds:.1f} s, {self.n_sequences / seconds:.0f} sequences/s")
         print("succeeded/run: " + ", ".join(f"{op} {statistics.succeeded[op]}/{count}"
                                             for op, count in statistics.steps.most_common()))
-        print(f"{statistics.denied} calls were denied on both sides; the ctime had changed in "
-              f"{statistics.ctimes[True]} of {statistics.ctimes.total()} comparisons")
-        print("allowed differences:")
-        for difference in Difference:
-            print(f"{statistics.differences[difference]:9}  {difference.title}")
+        print(f"{statistics.denied} calls were denied on both sides")
+        if self.setup.is_default:
+            print(f"{statistics.skipped} calls were skipped, because the model leaves their result open")
+        else:
+            print(f"the ctime had changed in {statistics.ctimes[True]} of {statistics.ctimes.total()} comparisons")
+            print("allowed differences:")
+            for difference in Difference:
+                print(f"{statistics.differences[difference]:9}  {difference.title}")
         if self.failures:
             print("failures:")
         for kind, seeds in sorted(self.failures.items(), key=lambda item: -len(item[1])):

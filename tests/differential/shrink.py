@@ -28,6 +28,9 @@ def candidates(steps: list[Step]) -> Iterator[list[Step]]:
 
 def shrink(sequence: Sequence, still_fails: Callable[[Sequence], bool]) -> Sequence:
     """Return a sequence from which no single step, flag or user can be removed."""
+    for index in reversed(range(len(sequence.steps))):  # One pass removes most steps with few trials.
+        if still_fails(shorter := replace(sequence, steps=sequence.steps[:index] + sequence.steps[index + 1:])):
+            sequence = shorter
     while True:
         smaller = [replace(sequence, steps=steps) for steps in candidates(sequence.steps)]
         smaller += [replace(sequence, users={name: user for name, user in sequence.users.items() if name != omitted})

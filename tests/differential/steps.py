@@ -27,6 +27,8 @@ SYNTAX = {
     "getlk": "FD TYPE START LENGTH",
     "rename": "PATH PATH [FLAG]", "link": "PATH PATH", "symlink": "PATH TARGET",
     "unlink": "PATH", "mkdir": "PATH [MODE]", "rmdir": "PATH",
+    # Only for default mounts.  "expire" shortens the TTL of a lease and waits, and "break" runs `holdfast break`.
+    "fsync": "FD", "renew": "FD", "release": "FD", "expire": "FD", "break": "PATH",
 }
 
 

@@ -4,6 +4,7 @@ import fcntl
 import os
 import shutil
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import leases
@@ -23,11 +24,13 @@ NAMING = ("rename", "link", "symlink", "unlink", "mkdir", "rmdir")
 @dataclass
 class Setup:
     pool: Pool
-    mounts: tuple[str, str]
+    mounts: tuple[str, ...]  # Two default mounts are followed by the mount that observes them.
     reference: str
     leases: bool  # The mounts lack the option `persist`.
     local: bool  # The "mounts" are a second local directory, which checks the test itself.
     timeout_s: float
+    break_lock: Callable[[str, str], object]  # Takes a path and a fencing token.
+    is_default: bool = False  # The mounts lack the option `files`.
     n_trials: int = 0
 
 
@@ -39,6 +42,7 @@ class Statistics:
     ctimes: Counter[bool] = field(default_factory=Counter)  # Comparisons, by whether the ctime had changed.
     waits: int = 0
     denied: int = 0
+    skipped: int = 0  # System calls on default mounts that have no single correct result.
 
 
 class Trial:

@@ -142,6 +142,8 @@ static int64_t perform(const struct request *q, int channel, struct response *r,
         return write_and_settle(fd, first);
     if (IS("pwrite"))
         return pwrite(fd, first, strlen(first), a);
+    if (IS("fsync"))
+        return fsync(fd);
     if (IS("lseek"))
         return lseek(fd, a, (int)b);
     if (IS("truncate"))

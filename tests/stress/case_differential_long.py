@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Two mounts behave like a local directory on new sequences of the differential test."""
-# seconds: 150
+# seconds: 230
 # sanitized: no
 import os
 import sys

@@ -1,0 +1,480 @@
+"""Predict the result of each call on a default mount.
+
+The rules are those of holdfast-files(7) and of "What a descriptor refers to" in docs/internals/mount.md, whose numbers
+the comments cite.  A local disk decides the rest.  open_cases.py lists the calls that have no single result.
+"""
+import os
+from errno import EACCES, EAGAIN, EBADF, EBUSY, EEXIST, EINVAL, ENOENT, EPERM, ESTALE
+
+from call import AT_FDCWD, LOCKING
+from default.disk import Disk, Ownership
+from default.objects import N_BYTES, Description, File, Lock, Process
+from steps import Step
+
+
+class Refused(Exception):
+    """The call must fail.  The arguments are the errnos that apply."""
+
+
+def refuse_if(condition: object, *errnos: int) -> None:
+    if condition:
+        raise Refused(*errnos)
+
+
+def open_flags(text: str) -> int:
+    return sum(getattr(os, flag) for flag in text.split("|"))
+
+
+def requested_lock(op: str, process: Process, d: Description, kind: str, *args: str) -> Lock:
+    start, length = (0, 0) if op == "flock" else map(int, args[:2])
+    span = range(start, start + length if length else N_BYTES)
+    return Lock(op, process, [d], dict.fromkeys(span, kind == "exclusive"), d.locks_name)
+
+
+class Model:
+    """Each method do_OP applies a call, or raises Refused."""
+
+    def __init__(self, disk: Disk) -> None:
+        self.disk = disk
+        self.names: dict[str, File] = {}
+        self.files: list[File] = []
+        self.processes: dict[str, Process] = {}
+        self.woken: list[tuple[Process, int]] = []  # Blocking calls that must now return, each with its errno.
+        self.lost: list[Lock] = []  # Broken locks that their holders have not unlocked or closed.
+        self.expired: set[tuple[Process, str]] = set()  # The former holders and the names of lost leases.
+
+    def apply(self, process: Process, step: Step, description: Description | None) -> None:
+        args = (description, *step.args[1:]) if description else step.args
+        try:
+            if step.op in LOCKING:
+                self.lock(step.op, process, *args)
+            else:
+                getattr(self, f"do_{step.op}")(process, *args)
+        finally:
+            for file in self.files:
+                self.grant_waiters(file)
+            self.names = {name: file for name, file in self.names.items() if file.is_stored or file.is_held}
+
+    # What descriptors refer to.
+
+    def descriptions(self) -> list[Description]:
+        return [d for process in self.processes.values() for d in process.descriptors.values()]
+
+    def names_of(self, file: File) -> list[str]:
+        return [name for name, named in self.names.items() if named is file]
+
+    def target(self, d: Description) -> File | None:
+        return d.file or self.names.get(d.name)
+
+    def read_target(self, d: Description) -> File | None:
+        return self.lock_target(d) if d.file and d.file.lessee else self.target(d)
+
+    def lock_target(self, d: Description) -> File | None:
+        if d.file and not d.file.lessee and (self.names_of(d.file) or not d.locks_name or
+                                             any(d in lock.descriptions for lock in d.file.locks)):
+            return d.file
+        return self.names.get(d.name)
+
+    def is_same(self, first: Description, second: Description) -> bool:
+        return (self.target(first) or first.name) == (self.target(second) or second.name)
+
+    def holds(self, d: Description) -> bool:
+        return any(file.lease is d or any(d in lock.descriptions for lock in file.locks) for file in self.files)
+
+    def describe(self, d: Description | None, name: str) -> str:
+        file = self.target(d) if d else self.names.get(name)
+        traits = {"by name": d and not d.file, "lost": d and d.is_lost, "void": d and d.is_void, "free": not file}
+        if file:
+            traits |= {"stored": file.is_stored, "lease": file.lessee, "locked": file.locks,
+                       "removed": not self.names_of(file)}
+        return ", ".join(word for word, applies in traits.items() if applies)
+
+    def of_name(self, name: str) -> list[Description]:
+        return [d for d in self.descriptions() if not d.file and d.name == name]
+
+    def displace(self, name: str) -> None:
+        for d in self.of_name(name):
+            d.is_displaced = True
+
+    def look_up(self, process: Process, name: str, through: Description | None = None) -> File | None:
+        """The caller's mount sees what has the name, which binds its descriptors (rule 1)."""
+        file = self.names.get(name)
+        for d in self.descriptions() if file else ():
+            if d.opener.mount != process.mount or (self.target(d) if file.is_stored else d.file) is not file:
+                continue
+            if not d.file and d.name != name:
+                if self.holds(d):
+                    self.look_up(process, d.name, d)
+            elif d.file or d is through or not (d.is_displaced or d.candidate or (through and through.is_displaced)):
+                d.file, d.name, d.candidate = file, name, None
+            else:
+                d.candidate = d.candidate or file
+        return file
+
+    def check_access(self, d: Description, file: File | None, *accesses: int) -> None:
+        """The opener needs one of the accesses to a file that it has not opened (rule 1)."""
+        if file and file is not d.opened and (file.is_stored or not self.holds(d)):
+            refuse_if(all(self.disk.attempt(d.opener.on_disk, {"f": file.path}, "open", access, first="f")
+                          for access in accesses), EACCES, *(EPERM,) * bool(file.lease))
+
+    def check_creation(self, d: Description) -> None:
+        """Rule 2."""
+        if d.ownership.uid not in (0, self.disk.uid):
+            refuse_if(self.disk.attempt(d.opener.on_disk, {}, "open", os.O_CREAT, first="f"), EACCES)
+
+    def reach(self, d: Description, access: int) -> File | None:
+        """Return the file that a read or write acts on."""
+        refuse_if(d.is_lost, ESTALE)
+        self.check_access(d, self.target(d), access)
+        return d.file or self.look_up(d.opener, d.name, d)
+
+    def create(self, d: Description, name: str = "") -> File:
+        file = self.names[name or d.name] = File(self.disk.create(d.ownership))
+        self.files.append(file)
+        return file
+
+    def store(self, process: Process, file: File, d: Description | None = None) -> None:
+        if not file.is_stored:
+            if d:
+                d.ownership.assign(file.path)
+            file.is_stored = True
+            self.look_up(process, self.names_of(file)[0], d)
+
+    def on_disk(self, process: Process, op: str, *numbers: int, first: str, second: str = "") -> None:
+        names = {name: file.path for name in (first, second) if (file := self.look_up(process, name))}
+        error = self.disk.attempt(process.on_disk, names, op, *numbers, first=first, second=second)
+        refuse_if(error, error)
+
+    def is_fenced_off(self, process: Process, name: str, file: File | None) -> bool:
+        """The lock of the caller's nearest ancestor decides, and a valid lock overrides a lost one."""
+        if file and file.lease:
+            return False
+        while process and not (file and any(lock.process is process for lock in file.locks)):
+            lost = [lock.descriptions[0] for lock in self.lost if lock.process is process]
+            if any(d.name == name or (file and d.file is file) for d in lost):
+                return True
+            process = process.parent
+        return False
+
+    def check_fence(self, process: Process, name: str, file: File | None) -> None:
+        refuse_if(self.is_fenced_off(process, name, file), ESTALE)
+
+    # Opening and closing.
+
+    def do_open(self, process: Process, label: str, name: str, words: str, mode: str = "666") -> None:
+        flags = open_flags(words)
+        self.on_disk(process, "open", flags & ~os.O_TRUNC, first=name)
+        file = self.names.get(name)
+        d = Description(process, name, flags,
+                        Ownership.of(file.path) if file else self.disk.ownership_of_new(process.user, int(mode, 8)))
+        d.locks_name = not file or not file.is_stored or file.is_locked_by_name
+        if flags & os.O_EXCL:
+            d.file = d.opened = self.create(d)
+            self.displace(name)
+            d.file.lease, d.file.lessee = d, process
+        elif file is None:
+            d.creates_on_close = bool(flags & os.O_TRUNC)
+        elif file.is_stored or file.lease:
+            d.file = d.opened = file
+            if flags & os.O_TRUNC and file.is_stored:
+                if self.is_fenced_off(process, name, file):  # A file that shows size 0 can be opened, and is unchanged.
+                    refuse_if(file.text and not file.is_held, ESTALE)
+                else:
+                    os.truncate(file.path, 0)
+        process.descriptors[label] = d
+
+    def do_close(self, process: Process, d: Description) -> None:
+        process.descriptors = {label: other for label, other in process.descriptors.items() if other is not d}
+        is_last = d not in self.descriptions()
+
+        def is_released(lock: Lock) -> bool:
+            if lock.op != "setlk":
+                return is_last and d in lock.descriptions
+            return lock.process is process and self.is_same(d, lock.descriptions[0])
+
+        for locks in (self.lost, *(file.locks for file in self.files)):
+            locks[:] = [lock for lock in locks if not is_released(lock)]
+        if d.creates_on_close and not d.file and (is_last or process is d.opener):
+            d.creates_on_close = False
+            file = self.target(d) or self.create(d)
+            if not file.is_held:
+                self.displace(d.name)  # The mount may store the file in the background, without seeing it.
+                d.is_displaced = True
+                self.store(process, file, d)
+
+    def do_fork(self, parent: Process, name: str) -> None:
+        self.processes[name] = Process(name, parent.mount, parent.user, parent.on_mount.fork(), parent.on_disk.fork(),
+                                       parent, dict(parent.descriptors))
+
+    # Contents and attributes.
+
+    def do_stat(self, process: Process, name: str) -> None:
+        refuse_if(not self.look_up(process, name), ENOENT)
+
+    def do_fstat(self, _: Process, d: Description) -> None:
+        """The call always succeeds, and does not bind a descriptor."""
+
+    def do_fsync(self, _: Process, d: Description) -> None:
+        refuse_if(d.is_lost or d.was_released, ESTALE)
+
+    def do_pread(self, _: Process, d: Description, *__: str) -> None:
+        refuse_if(d.flags & os.O_ACCMODE == os.O_WRONLY, EBADF)
+        if d.file and d.file.lessee and not d.is_lost:
+            self.check_access(d, self.read_target(d), os.O_RDONLY)
+        else:
+            self.reach(d, os.O_RDONLY)
+
+    def file_to_change(self, process: Process, d: Description) -> File:
+        refuse_if(d.is_lost or d.is_void, ESTALE)
+        if d.is_of_lease and not self.holds(d):
+            refuse_if(self.names.get(d.name) is not d.opened, ESTALE, EPERM, EACCES)
+        refuse_if(d.file and not self.names_of(d.file), ESTALE)
+        if not self.holds(d):
+            self.check_fence(process, d.name, self.target(d))
+        file = self.reach(d, os.O_WRONLY)
+        if not file or not (file.is_stored or file.lessee):
+            self.check_creation(d)
+        file = file or self.create(d)
+        if file.lease:
+            refuse_if(not process.descends_from(file.lease.opener), EPERM)
+        else:
+            self.store(process, file, d)
+        return file
+
+    def do_pwrite(self, process: Process, d: Description, text: str, offset: str) -> None:
+        refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
+        file = self.file_to_change(process, d)
+        if file.lease:
+            file.note = text
+            return
+        fd = os.open(file.path, os.O_WRONLY | d.flags & os.O_APPEND)
+        os.pwrite(fd, text.encode(), int(offset))
+        os.close(fd)
+
+    def do_ftruncate(self, process: Process, d: Description, size: str) -> None:
+        refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EINVAL)
+        refuse_if(d.is_lost or d.is_void, ESTALE)
+        file = self.target(d)
+        refuse_if(d.file and file.lessee and not process.descends_from(file.lessee), EPERM)
+        if not d.file and (self.holds(d) or not d.is_of_lease) and not (file and file.is_stored):
+            self.check_fence(process, d.name, file)
+            self.check_access(d, file, os.O_WRONLY)
+            if int(size) == 0:
+                return  # The call stores no file.
+            refuse_if(file and file.lease, EPERM)
+        if not (file := self.file_to_change(process, d)).lease:
+            os.truncate(file.path, int(size))
+
+    # Leases.
+
+    def end_lease(self, file: File) -> None:
+        file.lease.is_lost = True
+        file.lease = None
+        self.remove_name(self.names_of(file)[0])
+
+    def converts(self, process: Process, d: Description, file: File) -> bool:
+        """Whether a lock request turns a lease into a small file."""
+        if not file.lease or file.lease in self.descriptions():
+            return file.lease is d
+        return process.descends_from(file.lessee) and not (d.file and d.file.is_stored)
+
+    def convert(self, process: Process, file: File) -> None:
+        file.lease = file.lessee = None
+        with open(file.path, "w", encoding="utf-8") as f:
+            f.write(file.note)
+        for d in self.descriptions():
+            if d.file is file and d.opener.mount != process.mount:  # Its mount has not seen the file yet.
+                d.file, d.candidate, d.is_displaced = None, file, True
+        self.store(process, file)
+
+    def check_command(self, process: Process, d: Description, renews: bool) -> None:
+        file = self.lock_target(d)
+        refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
+        d.creates_on_close = False
+        refuse_if(d.is_lost or d.is_void, ESTALE)
+        refuse_if(d.is_of_lease and file is not d.opened, ESTALE, EPERM, ENOENT)
+        if not file or not file.lease:
+            has_expired = any(name == d.name and process.descends_from(holder) for holder, name in self.expired)
+            raise Refused(ESTALE if renews and has_expired else ENOENT)
+        refuse_if(not process.descends_from(file.lease.opener), EPERM)
+
+    def do_renew(self, process: Process, d: Description) -> None:
+        self.check_command(process, d, True)
+
+    def do_release(self, process: Process, d: Description) -> None:
+        self.check_command(process, d, False)
+        self.end_lease(self.read_target(d))
+
+    def do_expire(self, process: Process, d: Description) -> None:
+        self.do_break(process, self.names_of(d.file)[0])
+
+    def do_break(self, _: Process, name: str) -> None:
+        file = self.names[name]
+        if file.lease:
+            self.expired.add((file.lease.opener, name))
+            self.end_lease(file)
+            return
+        self.lost.append(file.locks.pop())
+        for d in self.lost[-1].descriptions:
+            d.is_lost = True
+
+    # flock and fcntl.
+
+    def lock(self, op: str, process: Process, d: Description, kind: str, *args: str) -> None:
+        wanted, file = requested_lock(op, process, d, kind, *args), self.lock_target(d)
+        if d.locks_name and file and file.had_other_name:
+            wanted.is_of_name = None
+        if kind == "unlock":
+            self.lost = [lock for lock in self.lost if lock.owner != wanted.owner or d not in lock.descriptions]
+            refuse_if(d.is_lost, ESTALE)
+            self.unlock(wanted)
+            return
+        refuse_if(op != "flock" and d.flags & os.O_ACCMODE == (os.O_RDONLY if kind == "exclusive" else os.O_WRONLY),
+                  EBADF)
+        d.creates_on_close = False
+        refuse_if(d.is_lost, ESTALE)
+        d.has_requested_lock = True
+        file = file or self.create(d)
+        if not any(lock.owner == wanted.owner for lock in file.locks):
+            refuse_if(not self.names_of(file), ESTALE)
+            if file.is_stored or file.lease:
+                self.check_access(d, file, os.O_RDONLY, os.O_WRONLY)
+        if self.converts(process, d, file):
+            self.convert(process, file)
+        if not file.locks:
+            file.locked_name = d.name
+        if not file.blocks(wanted):
+            self.grant(file, wanted)
+            return
+        if op == "flock":
+            self.unlock(wanted)
+        refuse_if("wait" not in args, EAGAIN)
+        file.waiters.append(wanted)
+        process.waits_for = wanted
+
+    def unlock(self, wanted: Lock) -> None:
+        if file := self.lock_target(wanted.descriptions[0]):
+            file.release(wanted)
+
+    def grant(self, file: File, wanted: Lock) -> None:
+        d = wanted.descriptions[0]
+        d.is_void = d.was_released = False
+        if not file.grant(wanted):
+            return
+        if d.file and d.file.lessee:
+            d.file.relocked_by.add(d.opener.mount)
+            d.file, d.is_displaced = None, True
+        if not d.file:
+            self.look_up(d.opener, d.name, d)
+
+    def grant_waiters(self, file: File) -> None:
+        while file.waiters and not file.blocks(file.waiters[0]):
+            waiter = file.waiters.pop(0)
+            waiter.process.waits_for = None
+            self.grant(file, waiter)
+            self.woken.append((waiter.process, 0))
+        if file.locks and not file.is_stored:
+            d = file.locks[0].descriptions[0]
+            self.disk.ownership_of_new(d.opener.user, 0)._replace(mode=d.ownership.mode).assign(file.path)
+
+    # Names.
+
+    def follow(self, file: File, name: str) -> None:
+        """Holds and waiters stay with a file that loses a name and has another (rule 3)."""
+        for lock in (*file.locks, *file.waiters):
+            if not self.names_of(file) or (lock.is_of_name and file.locked_name == name):
+                lock.is_of_name = False
+                for d in lock.descriptions:
+                    d.file, d.candidate = d.file or file, None
+
+    def remove_name(self, name: str, successor: File | None = None) -> None:
+        file = self.names.pop(name)
+        if self.names_of(file):
+            self.follow(file, name)
+            return
+        staying = [[lock for lock in locks if lock.is_of_name] for locks in (file.locks, file.waiters)]  # Rule 4.
+        if any(staying):
+            successor = successor or self.create((staying[0] + staying[1])[0].descriptions[0], name)
+            successor.locked_name = name
+            successor.locks += staying[0]
+            successor.waiters += staying[1]
+        for waiter in file.waiters:
+            if not waiter.is_of_name:
+                waiter.process.waits_for = None
+                self.woken.append((waiter.process, ESTALE))
+        file.locks, file.waiters = [lock for lock in file.locks if not lock.is_of_name], []
+
+    def do_link(self, process: Process, name: str, to: str) -> None:
+        file = self.names.get(name)
+        self.on_disk(process, "link", AT_FDCWD, first=name, second=to)
+        refuse_if(file.lease, EPERM)
+        self.check_fence(process, name, file)
+        self.check_fence(process, to, None)
+        own = [d for d in self.descriptions() if self.target(d) is file and d.opener.mount == process.mount and
+               d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
+        self.store(process, file, max(own, key=lambda d: d.serial, default=None))
+        self.names[to] = file
+        file.had_other_name = file.is_stored
+        self.displace(to)
+
+    def do_rename(self, process: Process, name: str, to: str) -> None:
+        file, replaced = self.names.get(name), self.names.get(to)
+        self.on_disk(process, "rename", AT_FDCWD, first=name, second=to)
+        if file is replaced:
+            return
+        if file.lease:
+            refuse_if(not process.descends_from(file.lease.opener), EPERM)
+            self.check_fence(process, to, replaced)
+            refuse_if(replaced, EEXIST)
+            if all(w.descriptions[0].file is file and w.process.mount == process.mount for w in file.waiters):
+                del self.names[name]
+            else:
+                self.remove_name(name)
+        else:
+            self.check_fence(process, name, file)
+            self.check_fence(process, to, replaced)
+            is_linked = len(self.names_of(file)) > 1
+            refuse_if(not is_linked and any(lock.process.mount != process.mount for lock in file.locks), EBUSY)
+            refuse_if(any(self.target(d) is not file for lock in file.locks for d in lock.descriptions), EBUSY)
+            refuse_if(replaced and replaced.lease, EEXIST)
+            if replaced and len(self.names_of(replaced)) == 1 and any(lock.is_of_name for lock in replaced.locks):
+                refuse_if(is_linked or file.locks, EBUSY)
+            self.store(process, file)
+            del self.names[name]
+            self.follow(file, name)
+        if replaced:
+            self.remove_name(to, file)
+        self.names[to] = file
+        file.had_other_name = file.is_stored
+        self.displace(to)
+        for d in self.descriptions():
+            if d.file is file and d.opener.mount == process.mount:
+                d.name = to
+
+    def do_unlink(self, process: Process, name: str) -> None:
+        self.on_disk(process, "unlink", first=name)
+        file = self.names[name]
+        if file.lease:
+            refuse_if(not process.descends_from(file.lease.opener), EPERM)
+            self.end_lease(file)
+            return
+        own = [lock for lock in file.locks if process.descends_from(lock.process)]
+        refuse_if(file.locks and not own, EPERM)
+        self.check_fence(process, name, file)
+        own = [lock for lock in own if lock.descriptions[0].locks_name]
+        if self.names_of(file) == [name] and own:  # Rule 4.
+            released = [d for lock in own for d in lock.descriptions]
+            for d in released:
+                d.was_released = True
+            file.locks = [lock for lock in file.locks if lock not in own]
+            if not file.is_stored and all(lock.process.mount != process.mount for lock in file.locks):
+                for d in self.of_name(name):
+                    if d.opener.mount != process.mount or d in released:
+                        continue
+                    if d.is_displaced or any(other.is_displaced or other.file for other in released):
+                        d.candidate = file
+                    else:
+                        released.append(d)
+            for d in released:
+                d.is_void, d.is_displaced, d.creates_on_close = True, True, False
+        self.remove_name(name)

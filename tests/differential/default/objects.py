@@ -1,0 +1,125 @@
+"""The processes, descriptors, files and locks of the model."""
+from __future__ import annotations
+
+import itertools
+from dataclasses import dataclass, field
+
+from default.disk import Ownership
+from steps import User
+from workers import Worker
+
+N_BYTES = 8  # The last byte of a lock stands for the rest of the file.
+
+
+@dataclass(eq=False)
+class Process:
+    name: str
+    mount: int
+    user: User
+    on_mount: Worker
+    on_disk: Worker
+    parent: Process | None = None
+    descriptors: dict[str, Description] = field(default_factory=dict)
+    waits_for: Lock | None = None
+
+    def descends_from(self, other: Process) -> bool:
+        return self is other or (self.parent is not None and self.parent.descends_from(other))
+
+
+@dataclass(eq=False)
+class Description:
+    """An open file description.  It refers to `file`, or to `name` while that is None."""
+    opener: Process
+    name: str
+    flags: int
+    ownership: Ownership  # What the name showed at the open, or would have if the open had created a file.
+    file: File | None = None
+    opened: File | None = None  # The file whose permissions open has checked.
+    number: int = -1  # The descriptor in the workers on the mount.
+    locks_name: bool | None = False  # Its locks are those of a name, not of a file.  None: either is correct.
+    serial: int = field(default_factory=itertools.count().__next__)
+    is_lost: bool = False
+    is_void: bool = False  # A holder has removed its name, so that it refers to nothing.
+    was_released: bool = False  # That removal has released its lock.
+    # Rule 1 does not tell whether a lookup binds a descriptor after a lease or a renamed file has had its name.
+    is_displaced: bool = False
+    candidate: File | None = None  # The file that such a lookup has found.
+    has_requested_lock: bool = False
+    creates_on_close: bool = False
+    inode: int = 0  # The inode number at its first lock request.
+
+    @property
+    def is_of_lease(self) -> bool:
+        """Whether it was opened on a lease and is not bound to a small file."""
+        return bool(self.opened and self.opened.lessee and not (self.file and self.file.is_stored))
+
+
+@dataclass(eq=False)
+class Lock:
+    """The bytes that one owner holds or requests, each with whether it is exclusive."""
+    op: str
+    process: Process
+    descriptions: list[Description]  # The owner has locked through these.
+    bytes: dict[int, bool]
+    is_of_name: bool | None
+    was_split: bool = False
+
+    @property
+    def owner(self) -> tuple[str, Process | Description]:
+        return self.op, self.process if self.op == "setlk" else self.descriptions[0]
+
+    def conflicts(self, other: Lock) -> bool:
+        return self.owner != other.owner and any(
+            exclusive or other.bytes[byte] for byte, exclusive in self.bytes.items() if byte in other.bytes)
+
+
+@dataclass(eq=False)
+class File:
+    """A small file, a lease, or a name that exists only because it is locked."""
+    path: str  # On the local disk.
+    is_stored: bool = False
+    lease: Description | None = None  # The description that acquired the lease.
+    lessee: Process | None = None  # The process that acquired the lease, even after its end.
+    locked_name: str = ""  # The name under which the first of the current holders has locked it.
+    had_other_name: bool = False
+    relocked_by: set[int] = field(default_factory=set)  # The mounts that have locked the name through this lease.
+    note: str = ""
+    locks: list[Lock] = field(default_factory=list)
+    waiters: list[Lock] = field(default_factory=list)
+
+    @property
+    def is_held(self) -> bool:
+        return bool(self.locks or self.lease)
+
+    @property
+    def is_locked_by_name(self) -> bool | None:
+        kinds = {lock.is_of_name for lock in self.locks} or {False}
+        return kinds.pop() if len(kinds) == 1 else None
+
+    @property
+    def text(self) -> bytes:
+        with open(self.path, "rb", buffering=0) as f:
+            return f.read()
+
+    def blocks(self, wanted: Lock) -> bool:
+        return self.lease is not None or any(lock.conflicts(wanted) for lock in self.locks)
+
+    def grant(self, wanted: Lock) -> bool:
+        """Return whether the owner has gained access, which needs the cluster."""
+        for lock in self.locks:
+            if lock.owner == wanted.owner:
+                gains = any(lock.bytes.get(byte, -1) < exclusive for byte, exclusive in wanted.bytes.items())
+                if lock.bytes != wanted.bytes:
+                    lock.process = wanted.process
+                lock.bytes |= wanted.bytes
+                lock.descriptions += wanted.descriptions
+                return gains
+        self.locks.append(wanted)
+        return True
+
+    def release(self, wanted: Lock) -> None:
+        for lock in self.locks:
+            if lock.owner == wanted.owner:
+                lock.was_split = True
+                lock.bytes = {byte: mode for byte, mode in lock.bytes.items() if byte not in wanted.bytes}
+        self.locks = [lock for lock in self.locks if lock.bytes]

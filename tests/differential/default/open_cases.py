@@ -1,0 +1,122 @@
+"""Calls on a default mount that have no single correct result, or that the model does not cover.
+
+The conditions use only the state of the model.  "What a descriptor refers to" in docs/internals/mount.md lists the
+results that depend on a mount's caches.
+"""
+import os
+
+from call import LOCKING
+from default.model import Model, requested_lock
+from default.objects import N_BYTES, Description, File, Lock, Process
+from steps import Step
+
+CHANGES = ("open", "pwrite", "ftruncate", "link", "rename", "unlink")
+
+
+def may_be_busy(model: Model, process: Process, step: Step) -> bool:
+    """Whether the manual permits both success and EBUSY: another mount holds a file that has several names."""
+    files = [model.names.get(name) for name in step.args] if step.op in ("rename", "unlink") else []
+    return any(lock.process.mount != process.mount and
+               (lock.is_of_name is not False or (step.op == "rename" and file is files[0]))
+               for file in files if file and len(model.names_of(file)) > 1 for lock in file.locks)
+
+
+def is_skipped(model: Model, process: Process, step: Step, d: Description | None) -> bool:
+    op = step.op
+    files = [model.lock_target(d)] if d else [model.names.get(name) for name in step.args[op == "open":]]
+    file = files[0]
+    if d and is_binding_open(model, d):
+        return True
+    if op in CHANGES and is_fence_open(model, process, d.file if d else file, files):
+        return True
+    if op in ("setlk", "close") and is_fcntl_owner_open(model, process, d):
+        return True
+    if op in LOCKING:
+        return is_lock_open(model, requested_lock(op, process, d, *step.args[1:]), step)
+    if op in ("rename", "unlink"):
+        return file is not None and is_removal_open(model, process, step, files)
+    if op == "link":  # The model has no linked leases.
+        return bool(file and file.lease and process.descends_from(file.lease.opener) and not files[1])
+    if op in ("renew", "release"):  # The model has commands only for leases and free names.
+        return bool((file and file.locks) or (d.file and d.file.is_stored))
+    if op == "expire":
+        return not file or file.lease is not d or d.flags & os.O_ACCMODE == os.O_RDONLY
+    if op == "break":  # A token selects one range of one owner.
+        return not file or not (file.lease or [len(lock.descriptions) for lock in file.locks] == [1] and
+                                not file.locks[0].was_split)
+    return d.is_void if op == "pread" else op == "fork" and step.args[0] in model.processes
+
+
+def is_binding_open(model: Model, d: Description) -> bool:
+    """Whether the descriptor may be bound to a file that has left its name, or shares a lease's inode with a holder."""
+    if d.is_of_lease and d.file and not d.is_lost:
+        return d.opener.mount in d.file.relocked_by
+    return d.candidate not in (None, model.target(d))
+
+
+def is_fence_open(model: Model, process: Process, known: File | None, files: list[File | None]) -> bool:
+    """A lost lock fences its file if the mount knows it, and the name under which the mount has last seen it."""
+    lost = [d for lock in model.lost if process.descends_from(lock.process) for d in lock.descriptions]
+    return any(not (d.file and d.file is known) and
+               any(file and file.had_other_name for file in (d.file, d.candidate, *files)) for d in lost)
+
+
+def is_fcntl_owner_open(model: Model, process: Process, d: Description) -> bool:
+    """Whether the process has locked through another descriptor that may or may not count as the same file."""
+    for lock in (*model.lost, *(lock for file in model.files for lock in file.locks)):
+        other = lock.descriptions[0]
+        if lock.owner != ("setlk", process) or other is d:
+            continue
+        is_related = (other.name == d.name or model.is_same(d, other) or (d.opened and d.opened is other.opened) or
+                      ((file := model.lock_target(d)) and lock in file.locks))
+        is_certain = d.file is other.file and (not d.file or model.names_of(d.file)) and not any(
+            each.is_of_lease or each.is_lost or (each.is_displaced and not each.file) for each in (d, other))
+        if is_related and not is_certain:
+            return True
+    return False
+
+
+def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
+    d, process = wanted.descriptions[0], wanted.process
+    if d.file and d.file.had_other_name and not model.names_of(d.file) and d.locks_name is not False:
+        return True  # The descriptor locks the name under which its mount has last seen the file.
+    if (file := model.lock_target(d)) is None:
+        return False
+    if any(d in waiter.descriptions for waiter in file.waiters):
+        return True  # The call races with the waiter's grant.
+    if any((lock.op == "flock") != (wanted.op == "flock") and d in lock.descriptions for lock in file.locks):
+        return True  # The model has no combined locks.
+    if wanted.op == "ofd_setlk" and any(lock.owner == wanted.owner and lock.process is not process
+                                        for lock in file.locks):
+        return True  # The manual does not tell which of two processes then acts for the lock.
+    if step.args[1] == "unlock":
+        return False
+    if not file.blocks(wanted) or model.converts(process, d, file):
+        return bool(file.waiters)  # The request overtakes the waiters after a delay.
+    if "wait" not in step.args:
+        return False
+    may_be_overtaken = file.waiters and any(len(lock.bytes) < N_BYTES or not lock.bytes[0]
+                                            for lock in (wanted, *file.waiters))
+    may_deadlock = (any(model.holds(other) for other in process.descriptors.values()) or
+                    any(lock.process is process for other in model.files for lock in other.locks))
+    return bool(may_be_overtaken or may_deadlock)
+
+
+def is_removal_open(model: Model, process: Process, step: Step, files: list[File | None]) -> bool:
+    for file in filter(None, files):
+        is_moved, is_linked = step.op == "rename" and file is files[0], len(model.names_of(file)) > 1
+        if file.lease:
+            is_open = is_moved and len(file.waiters) > 1  # The waiters are queued again in any order.
+        elif is_moved or is_linked:
+            # A waiter that is not bound can get the old name, and a descriptor of a removed file holds only a name.
+            is_open = any(d.file is not file and (d.file or d.is_displaced or d.opener.mount != process.mount)
+                          for waiter in file.waiters for d in waiter.descriptions)
+            is_open |= any(d.candidate not in (None, file) or (is_linked and d.file not in (None, file))
+                           for lock in file.locks for d in lock.descriptions)
+        else:  # The result depends on whether each lock is that of the name.
+            own = [lock for lock in file.locks if step.op == "unlink" and process.descends_from(lock.process)]
+            is_open = ({d.locks_name for lock in own for d in lock.descriptions} not in (set(), {True}, {False}) or
+                       any(lock.is_of_name is None for lock in (*file.locks, *file.waiters) if lock not in own))
+        if is_open:
+            return True
+    return False

@@ -1,0 +1,274 @@
+"""Run one sequence on two default mounts, and compare every result with the prediction of the model.
+
+A third mount, which has the option `files`, observes the cluster after each step.  It shows the contents of locked
+files, and does not change what the default mounts know.
+"""
+import contextlib
+import errno
+import fcntl
+import os
+import re
+import shutil
+
+from call import AT_FDCWD, FCNTL_COMMANDS, FCNTL_TYPES, FLOCK_TYPES, LOCKING, NotApplicable
+from default.disk import Disk
+from default.model import Model, Refused, open_flags
+from default.objects import Description, File, Process
+from default.open_cases import is_skipped, may_be_busy
+from failure import Mismatch, eventually, outcome
+from observer import refresh_attributes
+from state import Attributes
+from steps import INITIAL_PROCESSES, SYNTAX, Sequence, Step, User
+from trial import Setup, Statistics
+from workers import Response, request
+
+COMMANDS = {"renew": "renew", "release": "release", "expire": "renew 10ms"}
+READ_ONLY = ("stat", "fstat", "pread", "fsync", "fork")
+
+
+def encode(step: Step, description: Description | None) -> bytes:
+    op, args = step.op, step.args
+    if op == "open":
+        return request(op, AT_FDCWD, open_flags(args[2]), int(args[3], 8) if args[3:] else 0o666, first=args[1])
+    if op in ("link", "rename"):
+        return request(op, AT_FDCWD, AT_FDCWD, first=args[0], second=args[1])
+    if description is None:
+        return request(op, AT_FDCWD, first=args[0])
+    fd, blocking = description.number, args[-1] == "wait"
+    if op == "flock":
+        return request(op, fd, FLOCK_TYPES[args[1]] | (0 if blocking else fcntl.LOCK_NB))
+    if op in LOCKING:
+        return request("fcntl", fd, FCNTL_COMMANDS[op][blocking], FCNTL_TYPES[args[1]], *map(int, args[2:4]))
+    if op in COMMANDS:
+        return request("pwrite", fd, first=COMMANDS[op])
+    if op == "pwrite":
+        return request(op, fd, int(args[2]), first=args[1])
+    return request("stat" if op == "fstat" else op, fd, *map(int, args[1:]))
+
+
+class DefaultTrial:
+    """A context manager with the interface of Trial."""
+
+    def __init__(self, setup: Setup, sequence: Sequence, statistics: Statistics) -> None:
+        self.setup, self.sequence, self.statistics = setup, sequence, statistics
+        setup.n_trials += 1
+        self.name = str(setup.n_trials)
+        self.directories = [f"{top}/{self.name}" for top in setup.mounts]
+        os.mkdir(self.directories[2])
+        self.root = os.open(self.directories[2], os.O_RDONLY)
+        os.chown(self.root, *sequence.top[1:])
+        os.chmod(self.root, sequence.top[0])
+        self.state = Model(Disk(f"{setup.reference}/{self.name}", *sequence.top))
+
+    def __enter__(self) -> "DefaultTrial":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for process in self.state.processes.values():
+            process.on_mount.stop(kill=True)
+            process.on_disk.stop(kill=True)
+        os.close(self.root)
+        self.state.disk.close()
+        shutil.rmtree(self.directories[2], ignore_errors=True)
+
+    def process(self, name: str) -> Process:
+        processes, pool = self.state.processes, self.setup.pool
+        if name in INITIAL_PROCESSES and name not in processes:
+            user = self.sequence.users.get(name, User())
+            new = processes[name] = Process(name, INITIAL_PROCESSES[name], user, pool.take(), pool.take())
+            for worker, path in (new.on_mount, self.directories[new.mount]), (new.on_disk, self.state.disk.directory):
+                if (result := worker.call(request("start", *new.user, first=path)).result) < 0:
+                    raise Mismatch(f"start: {outcome(result)}", name)
+        if name not in processes or processes[name].waits_for:
+            raise NotApplicable
+        return processes[name]
+
+    def run(self, step: Step) -> bool:
+        """Return False if the step is not applicable.  Raise Mismatch if a mount differs from the model."""
+        model, errnos, got = self.state, (0,), None
+        try:
+            process = self.process(step.process)
+            description = process.descriptors.get(step.args[0]) if step.args else None
+            if SYNTAX[step.op].startswith("FD") != (description is not None):
+                raise NotApplicable
+            if is_skipped(model, process, step, description):
+                self.statistics.skipped += step.op not in ("break", *COMMANDS)
+                raise NotApplicable
+            what = f"{step.op} ({model.describe(description, step.args[step.op == 'open'])})"
+            if may_be_busy(model, process, step):
+                got = process.on_mount.call(encode(step, None))
+                if got.result == -errno.EBUSY:
+                    for name in step.args:
+                        model.look_up(process, name)
+                    raise Refused(errno.EBUSY)
+            model.apply(process, step, description)
+        except NotApplicable:
+            return False
+        except Refused as refused:
+            errnos = refused.args
+        wanted = -errnos[0]
+        self.statistics.steps[step.op] += 1
+        self.statistics.succeeded[step.op] += wanted == 0
+        self.statistics.denied += -wanted in (errno.EACCES, errno.EPERM)
+        try:
+            if got := got or self.perform(process, step, description, wanted):
+                self.check_response(process, step, description, got, got.result if -got.result in errnos else wanted)
+            self.check_waiters()
+            if step.op not in READ_ONLY:
+                self.settle(step.op in ("close", "expire", "break") or process.waits_for is not None)
+            if step.op in LOCKING:
+                self.check_inode_number(process, description)
+        except Mismatch as mismatch:
+            raise Mismatch(f"{what}: {mismatch.kind}", mismatch.detail) from None
+        return True
+
+    def perform(self, process: Process, step: Step, description: Description | None, wanted: int) -> Response | None:
+        if step.op == "break":
+            self.setup.break_lock(f"{self.name}/{step.args[0]}", self.report(step.args[0], "token")[0])
+        if step.op in ("break", "fork"):
+            return None
+        process.on_mount.send(encode(step, description))
+        if process.waits_for:
+            self.statistics.waits += 1
+            return None
+        if step.args[-1] == "wait" and not process.on_mount.has_response(self.setup.timeout_s):
+            raise Mismatch(f"the call waits instead of returning {outcome(wanted)}")
+        return process.on_mount.receive()
+
+    def check_response(self, process: Process, step: Step, description: Description | None, got: Response,
+                       wanted: int) -> None:
+        if step.op == "expire" and got.result == -errno.ESTALE:
+            return  # The lease has expired before the response arrived.
+        if min(got.result, 0) != wanted:
+            raise Mismatch(f"{outcome(got.result)} instead of {outcome(wanted)}")
+        if wanted < 0:
+            return
+        file = description.file if description else self.state.names.get(step.args[0])
+        if step.op == "open":
+            process.descriptors[step.args[0]].number = got.result
+        elif step.op == "pwrite" and got.result != len(step.args[1]):
+            raise Mismatch("short write")
+        elif step.op == "pread":
+            file = self.state.read_target(description)
+            is_report = file is not None and file.is_held
+            text = b"owner=" if is_report else file.text[:int(step.args[1])] if file else b""
+            if text != (got.data[:len(text)] if is_report else got.data):
+                raise Mismatch("wrong contents", f"{got.data!r} instead of {text!r}")
+        elif step.op in ("stat", "fstat"):
+            attributes = Attributes(*got.values)
+            if file and (file.is_stored or not description):
+                self.check_attributes(file, attributes)
+            if description:
+                self.check_inode_number(process, description)
+
+    def check_inode_number(self, process: Process, description: Description) -> None:
+        """Rule 5.  /proc reaches the descriptor even while its process waits."""
+        if description.has_requested_lock:
+            path = f"/proc/{process.on_mount.pid}/fd/{description.number}"
+            refresh_attributes(path)  # The kernel caches the attributes of a name for 10 ms.
+            inode = os.stat(path).st_ino
+            if description.inode not in (0, inode):
+                raise Mismatch("the inode number of a descriptor has changed", process.name)
+            description.inode = inode
+
+    def check_attributes(self, file: File, got: Attributes) -> None:
+        wanted = Attributes.of(os.stat(file.path))._replace(nlink=len(self.state.names_of(file)))
+        for field in ("uid", "gid", "mode", "nlink", *("size",) * (wanted.nlink > 0 and not file.is_held)):
+            if getattr(got, field) != getattr(wanted, field):
+                raise Mismatch(f"wrong {field}", f"{got} instead of {wanted}")
+
+    def check_waiters(self) -> None:
+        while self.state.woken:
+            process, wanted = self.state.woken.pop()
+            if not process.on_mount.has_response(self.setup.timeout_s):
+                raise Mismatch(f"a waiter does not return {outcome(-wanted)}", process.name)
+            if (got := process.on_mount.receive().result) != -wanted:
+                raise Mismatch(f"a waiter gets {outcome(got)} instead of {outcome(-wanted)}", process.name)
+        for process in self.state.processes.values():
+            if process.waits_for and process.on_mount.has_response():
+                raise Mismatch(f"a waiter gets {outcome(process.on_mount.receive().result)} early", process.name)
+
+    def settle(self, is_asynchronous: bool) -> None:
+        def agrees() -> bool:
+            self.check_waiters()
+            with contextlib.suppress(Mismatch):
+                self.observe()
+                return True
+            return False
+
+        if not is_asynchronous or not eventually(agrees, self.setup.timeout_s):
+            self.observe()
+
+    def report(self, name: str, key: str) -> list[str]:
+        report = os.getxattr(f"{self.directories[2]}/{name}", "user.holdfast.report").decode()
+        return re.findall(f"^{key}=(.*)", report, re.M)
+
+    def observe(self) -> None:
+        """Check that exactly the holders' fsync succeeds, and that the cluster has the model's files and locks."""
+        for process in self.state.processes.values():
+            for label, description in () if process.waits_for else process.descriptors.items():
+                is_stale = description.is_lost or description.was_released
+                if is_stale or self.state.holds(description):
+                    got = process.on_mount.call(request("fsync", description.number)).result
+                    if got != (-errno.ESTALE if is_stale else 0):
+                        raise Mismatch(f"fsync then returns {outcome(got)}", f"{process.name} {label}")
+        if (names := sorted(os.listdir(self.root))) != sorted(self.state.names):
+            raise Mismatch("wrong names", f"{names} instead of {sorted(self.state.names)}")
+        for name, file in self.state.names.items():
+            try:
+                with open(os.open(name, os.O_RDONLY, dir_fd=self.root), "rb", buffering=0) as f:
+                    self.observe_file(name, file, f.fileno())
+            except OSError as e:
+                raise Mismatch(f"the observer gets {outcome(-e.errno)}", name) from None
+
+    def observe_file(self, name: str, file: File, fd: int) -> None:
+        try:
+            report = os.getxattr(f"/proc/self/fd/{self.root}/{name}", "user.holdfast.report").decode()
+        except OSError as e:
+            if e.errno != errno.ENODATA:
+                raise
+            report = ""
+        fields = [line.partition("=")[::2] for line in report.splitlines()]
+        got = len({value for key, value in fields if key == "owner"}), int(dict(fields).get("waiters", 0))
+        if got != (wanted := (len(file.locks) + bool(file.lease), len(file.waiters))):
+            raise Mismatch("wrong holders or waiters", f"{name} has {got} instead of {wanted}")
+        if file.lease and dict(fields).get("note", "") != file.note:
+            raise Mismatch("a lease has the wrong note", f"{name}: {report!r} instead of {file.note!r}")
+        if not file.lease and (text := os.read(fd, 4096)) != file.text:
+            raise Mismatch("a file has the wrong contents", f"{name}: {text!r} instead of {file.text!r}")
+        self.check_attributes(file, Attributes.of(os.fstat(fd)))
+
+    def probe(self, name: str, file: File) -> None:
+        """Check that another owner can lock a name if and only if the model has no holder."""
+        fd = os.open(f"{self.directories[self.sequence.observer == 'other']}/{name}", os.O_RDWR)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if file.is_held:
+                raise Mismatch("a lock has two holders", name)
+        except BlockingIOError:
+            if not file.is_held:
+                raise Mismatch("a released lock is still held", name) from None
+        finally:
+            os.close(fd)
+
+    def finish(self) -> None:
+        processes = self.state.processes
+        try:
+            for name, file in self.state.names.items():
+                self.probe(name, file)
+            for process in processes.values():
+                for description in process.descriptors.values():
+                    self.check_inode_number(process, description)
+        except OSError as e:
+            raise Mismatch(f"{outcome(-e.errno)} at the end of the sequence", str(e)) from None
+        self.check_waiters()
+        for process in [process for process in processes.values() if process.waits_for or process.parent]:
+            del processes[process.name]
+            process.on_mount.stop(kill=True)
+            process.on_disk.stop(kill=True)
+        for name, file in self.state.names.items():
+            if file.lease:
+                with open(f"{self.directories[0]}/{name}", "w", encoding="utf-8") as f:
+                    f.write(f"release {self.report(name, 'token')[0]}")
+        self.setup.pool.give_back([worker for p in processes.values() for worker in (p.on_mount, p.on_disk)])
+        processes.clear()
