@@ -147,7 +147,7 @@ class Model:
 
     def is_fenced_off(self, process: Process, name: str, file: File | None) -> bool:
         """The lock of the caller's nearest ancestor decides, and a valid lock overrides a lost one."""
-        if file and file.lease:
+        if file and file.lease and process.descends_from(file.lessee):
             return False
         while process and not (file and any(lock.process is process for lock in file.locks)):
             lost = [lock.descriptions[0] for lock in self.lost if lock.process is process]
@@ -157,7 +157,7 @@ class Model:
         return False
 
     def check_fence(self, process: Process, name: str, file: File | None) -> None:
-        refuse_if(self.is_fenced_off(process, name, file), ESTALE)
+        refuse_if(self.is_fenced_off(process, name, file), ESTALE, *(EPERM,) * bool(file and file.lease))
 
     # Opening and closing.
 
@@ -411,34 +411,39 @@ class Model:
         self.check_fence(process, name, file)
         self.check_fence(process, to, None)
         own = [d for d in self.descriptions() if self.target(d) is file and d.opener.mount == process.mount and
-               d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
+               not d.is_of_lease and d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
         self.store(process, file, max(own, key=lambda d: d.serial, default=None))
         self.names[to] = file
         file.had_other_name = file.is_stored
         self.displace(to)
+
+    def rename_errors(self, process: Process, name: str, to: str) -> list[int]:
+        file, replaced = self.names[name], self.names.get(to)
+        is_linked = len(self.names_of(file)) > 1
+        stays_locked = replaced and self.names_of(replaced) == [to] and any(lock.is_of_name for lock in replaced.locks)
+        conditions = {
+            ESTALE: self.is_fenced_off(process, name, file) or self.is_fenced_off(process, to, replaced),
+            EPERM: file.lease and not process.descends_from(file.lease.opener),
+            EEXIST: replaced and (file.lease or replaced.lease),
+            EBUSY: (not is_linked and any(lock.process.mount != process.mount for lock in file.locks)) or
+            any(self.target(d) is not file for lock in file.locks for d in lock.descriptions) or
+            (stays_locked and (is_linked or file.locks)),
+        }
+        return [number for number, applies in conditions.items() if applies]
 
     def do_rename(self, process: Process, name: str, to: str) -> None:
         file, replaced = self.names.get(name), self.names.get(to)
         self.on_disk(process, "rename", AT_FDCWD, first=name, second=to)
         if file is replaced:
             return
+        errnos = self.rename_errors(process, name, to)
+        refuse_if(errnos, *errnos)
         if file.lease:
-            refuse_if(not process.descends_from(file.lease.opener), EPERM)
-            self.check_fence(process, to, replaced)
-            refuse_if(replaced, EEXIST)
             if all(w.descriptions[0].file is file and w.process.mount == process.mount for w in file.waiters):
                 del self.names[name]
             else:
                 self.remove_name(name)
         else:
-            self.check_fence(process, name, file)
-            self.check_fence(process, to, replaced)
-            is_linked = len(self.names_of(file)) > 1
-            refuse_if(not is_linked and any(lock.process.mount != process.mount for lock in file.locks), EBUSY)
-            refuse_if(any(self.target(d) is not file for lock in file.locks for d in lock.descriptions), EBUSY)
-            refuse_if(replaced and replaced.lease, EEXIST)
-            if replaced and len(self.names_of(replaced)) == 1 and any(lock.is_of_name for lock in replaced.locks):
-                refuse_if(is_linked or file.locks, EBUSY)
             self.store(process, file)
             del self.names[name]
             self.follow(file, name)

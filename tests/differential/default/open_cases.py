@@ -14,7 +14,14 @@ CHANGES = ("open", "pwrite", "ftruncate", "link", "rename", "unlink")
 
 
 def may_be_busy(model: Model, process: Process, step: Step) -> bool:
-    """Whether the manual permits both success and EBUSY: another mount holds a file that has several names."""
+    """Whether both success and EBUSY are correct."""
+    # The caller's mount may know another locked file under the source's name.
+    if step.op == "rename" and any(
+            d.opener.mount == process.mount and d.name == step.args[0] and d.locks_name is not False
+            for file in model.files if file is not model.names.get(step.args[0])
+            for lock in (*file.locks, *file.waiters) for d in lock.descriptions):
+        return True
+    # Another mount holds a file that has several names.
     files = [model.names.get(name) for name in step.args] if step.op in ("rename", "unlink") else []
     return any(lock.process.mount != process.mount and
                (lock.is_of_name is not False or (step.op == "rename" and file is files[0]))
@@ -35,6 +42,8 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
         return is_lock_open(model, requested_lock(op, process, d, *step.args[1:]), step)
     if op in ("rename", "unlink"):
         return file is not None and is_removal_open(model, process, step, files)
+    if op == "ftruncate":  # The mount may not know yet that the lease has become a file.
+        return d.candidate is not None and d.candidate is d.opened
     if op == "link":  # The model has no linked leases.
         return bool(file and file.lease and process.descends_from(file.lease.opener) and not files[1])
     if op in ("renew", "release"):  # The model has commands only for leases and free names.
@@ -89,6 +98,10 @@ def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
     if wanted.op == "ofd_setlk" and any(lock.owner == wanted.owner and lock.process is not process
                                         for lock in file.locks):
         return True  # The manual does not tell which of two processes then acts for the lock.
+    shown = {(each.opener.user, each.ownership) for lock in (wanted, *file.locks) for each in lock.descriptions}
+    if not file.is_stored and len(shown) > 1 and wanted.op != "flock" and any(
+            lock.owner == wanted.owner for lock in file.locks):
+        return True  # The name can then show the owner and mode of any of its holders.
     if step.args[1] == "unlock":
         return False
     if not file.blocks(wanted) or model.converts(process, d, file):
@@ -111,11 +124,13 @@ def is_removal_open(model: Model, process: Process, step: Step, files: list[File
             # A waiter that is not bound can get the old name, and a descriptor of a removed file holds only a name.
             is_open = any(d.file is not file and (d.file or d.is_displaced or d.opener.mount != process.mount)
                           for waiter in file.waiters for d in waiter.descriptions)
-            is_open |= any(d.candidate not in (None, file) or (is_linked and d.file not in (None, file))
+            is_open |= any(d.candidate not in (None, file) or
+                           (d.file not in (None, file) and (is_linked or d.file.had_other_name))
                            for lock in file.locks for d in lock.descriptions)
         else:  # The result depends on whether each lock is that of the name.
             own = [lock for lock in file.locks if step.op == "unlink" and process.descends_from(lock.process)]
             is_open = ({d.locks_name for lock in own for d in lock.descriptions} not in (set(), {True}, {False}) or
+                       len({model.target(d) for lock in own for d in lock.descriptions}) > 1 or
                        any(lock.is_of_name is None for lock in (*file.locks, *file.waiters) if lock not in own))
         if is_open:
             return True
