@@ -143,6 +143,16 @@ static void schedule_renewal(struct client_lease *l, uint64_t in_ms)
         boot_timer_stop(&l->client->timers, &l->renew);
 }
 
+/* Return the time until a third of the TTL has passed.  The TTL counts from the request, so a late
+ * response may leave less than a third of it. */
+static uint64_t renewal_due_ms(const struct client_lease *l)
+{
+    struct deadline_pair now = {clock_boot_ns(l->client->config.clock), 1};
+    uint64_t fresh_ns = deadline_boot_ns(&now, now.stamp_ns + l->ttl_ms * NS_PER_MS);
+    uint64_t age_ms = fresh_ns > l->until_boot_ns ? (fresh_ns - l->until_boot_ns) / NS_PER_MS : 0;
+    return age_ms < l->ttl_ms / 3 ? l->ttl_ms / 3 - age_ms : 0;
+}
+
 static uint64_t retry_ms(const struct client_lease *l)
 {
     uint64_t ms = l->ttl_ms / 20;
@@ -197,7 +207,7 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
     ttl_ms -= ttl_ms > l->grace_ms ? l->grace_ms : 0;
     deadline_boot_ns = deadline_before_grace(deadline_boot_ns, l->grace_ms);
     if (is_old(l, stamp_ns, ttl_ms, deadline_boot_ns)) {
-        schedule_renewal(l, l->ttl_ms / 3);
+        schedule_renewal(l, renewal_due_ms(l));
         return;
     }
     l->ttl_ms = ttl_ms;
@@ -208,7 +218,7 @@ extend(struct client_lease *l, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t dead
         raise_cap(l);
     }
     set_deadline(l);
-    schedule_renewal(l, ttl_ms / 3);
+    schedule_renewal(l, renewal_due_ms(l));
 }
 
 /* Return true if a command submitted now executes after every renewal with an unknown outcome. That
