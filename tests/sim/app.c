@@ -5,6 +5,7 @@
 #include "raftstore/client/lease.h"
 #include "raftstore/wire/pack.h"
 #include "tests/sim/cable.h"
+#include "tests/sim/outage.h"
 #include "tests/sim/site.h"
 
 #include <assert.h>
@@ -31,6 +32,8 @@ struct hold {
     bool ran_out;               /* The last acquire timed out. */
     bool for_session;           /* The last acquire requested a session hold. */
     uint64_t n_renewals;        /* Sent. */
+    uint64_t kept_ttl_ms;       /* The TTL, if only the library has renewed the lease; else 0. */
+    uint64_t valid_ns;          /* Local time until which the lease lasts without a renewal. */
     bool in_doubt;              /* Events were missed, so the cluster must be queried. */
 };
 
@@ -55,6 +58,7 @@ struct app {
     struct client *client;
     uint64_t incarnation;
     uint64_t n_owners;
+    uint64_t session_ttl_ms;
     uint64_t asleep_ns; /* World time until which the process is stopped. */
     uint64_t awake_ns;  /* Local time at which it last resumed. */
     unsigned n_paths;
@@ -96,8 +100,14 @@ static void forget(struct hold *h)
 static void on_lost(void *arg, struct client_lease *l, uint32_t reason)
 {
     struct hold *h = arg;
+    const struct site *s = &h->app->site;
+    bool may_expire =
+        now_ns(h->app) >= h->valid_ns &&
+        (h->kept_ttl_ms == 0 || outage_may_expire(s->world, s->number, h->kept_ttl_ms));
     (void)l;
-    (void)reason;
+    if (!may_expire && world_taken(s->world, h->token) == 0)
+        world_fail(s->world, "app %u loses the lease with token %llu without a cause: %s",
+                   s->number, (unsigned long long)h->token, lock_code_name((enum lock_code)reason));
     h->app->counts.lost++;
     h->token = 0; /* This is the lease's callback, so free it in the next step. */
 }
@@ -106,6 +116,8 @@ static void on_session(void *arg, enum client_session_event event)
 {
     struct app *a = arg;
     world_trace(a->site.world, "app %u session event %d", a->site.number, (int)event);
+    if (event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED)
+        outage_check_session_loss(a->site.world, a->site.number, a->session_ttl_ms);
     if (event == CLIENT_SESSION_LOST)
         a->counts.sessions_lost++;
     if (event == CLIENT_SESSION_RESUMED) {
@@ -185,9 +197,9 @@ static void granted(struct op *o, const struct client_result *r)
     if (o->ttl_ms != 0) {
         char path[16];
         (void)snprintf(path, sizeof path, "%s", world_path(h->path));
-        h->lease =
-            client_lease_new(a->client, bytes_str(path), h->token, o->ttl_ms, r->deadline_boot_ns,
-                             world_chance(a->site.world, 400), on_lost, h);
+        h->kept_ttl_ms = world_chance(a->site.world, 400) ? o->ttl_ms : 0;
+        h->lease = client_lease_new(a->client, bytes_str(path), h->token, o->ttl_ms,
+                                    r->deadline_boot_ns, h->kept_ttl_ms != 0, on_lost, h);
         world_promised(a->site.world, h->token, r->result->deadline_ns);
     }
     world_trace(a->site.world, "app %u granted %u: token %llu%s", a->site.number, h->path,
@@ -288,6 +300,12 @@ static void choose_claim(struct hold *h, struct op *o)
     o->ttl_ms = h->for_session ? 0 : world_lasting(w, 100, world_chance(w, 200) ? 4000 : 1500);
 }
 
+/* Return until when the manual guarantees a lease that is requested now. */
+static uint64_t lease_end_ns(const struct app *a, uint64_t ttl_ms)
+{
+    return now_ns(a) + ttl_ms * NS_PER_MS - ttl_ms * NS_PER_MS / 128 - 5 * NS_PER_MS;
+}
+
 static void acquire(struct hold *h)
 {
     struct app *a = h->app;
@@ -309,6 +327,7 @@ static void acquire(struct hold *h)
         a->counts.waited++;
     }
     h->asked = true;
+    h->valid_ns = lease_end_ns(a, o->ttl_ms);
     world_trace(w, "app %u asks for job%u as %s, waits %llu ms, time-out %llu ms", a->site.number,
                 h->path, owner, (unsigned long long)m.wait_ms, (unsigned long long)timeout_ms);
     send_command(o, &m, timeout_ms, &h->handle);
@@ -324,6 +343,8 @@ static void renew(struct hold *h)
     m.token = o->token = h->token;
     m.ttl_ms = o->ttl_ms = world_lasting(w, 100, short_of_time ? 400 : 1500);
     o->number = ++h->n_renewals;
+    if (lease_end_ns(h->app, m.ttl_ms) < h->valid_ns)
+        h->valid_ns = lease_end_ns(h->app, m.ttl_ms);
     client_lease_shorten(h->lease, m.ttl_ms);
     world_trace(w, "app %u renews token %llu for %llu ms", h->app->site.number,
                 (unsigned long long)h->token, (unsigned long long)m.ttl_ms);
@@ -421,6 +442,8 @@ static void start(struct app *a)
         .arg = a,
     };
     site_enter(&a->site);
+    a->session_ttl_ms = config.session_ttl_ms;
+    outage_set_running(a->site.world, a->site.number, true);
     if (client_new(&config, &a->client) < 0)
         world_fail(a->site.world, "app %u can't make a client", a->site.number);
     world_trace(a->site.world, "app %u starts", a->site.number);
@@ -451,6 +474,7 @@ static void crash(struct app *a)
         forget(&a->holds[i]);
         a->holds[i].asked = false;
     }
+    outage_forget(a->site.world, a->site.number);
     a->incarnation++;
     a->client = NULL;
     client_abandon(c, on_abandoned, a);
@@ -487,6 +511,7 @@ static void act(struct app *a)
     } else if (h->leaving) {
         return;
     } else if (h->lease != NULL && world_chance(w, 500)) {
+        h->kept_ttl_ms = 0;
         if (world_chance(w, 300))
             client_lease_keep(h->lease, world_chance(w, 500));
         else
@@ -514,6 +539,8 @@ void app_think(struct app *a)
         return;
     site_enter(&a->site);
     check_answered(a);
+    if (!client_session_live(a->client))
+        outage_check_session_loss(w, a->site.number, a->session_ttl_ms);
     for (unsigned i = 0; i < a->n_paths; i++)
         world_believed(w, a->site.number, i);
     if (!world_is_healed(w) && world_chance(w, 4)) {

@@ -85,6 +85,8 @@ void check_effects(struct node *n,
     for (size_t i = 0; i < effects->n; i++) {
         if (effects->list[i].audience != LOCK_FOR_OTHERS)
             list[seen.n++] = effects->list[i];
+        progress_on_effect(w, &effects->list[i]);
+        waits_on_effect(w, index, &effects->list[i]);
     }
     seen.list = list;
     ledger_add(w, replica_table(n->replica), index, command, &seen);
@@ -147,6 +149,7 @@ void check_read(struct node *n, uint64_t acked_index)
     if (applied < acked_index)
         world_fail(n->world, "node %u serves a read at index %llu, %llu was acknowledged before",
                    n->number + 1, (unsigned long long)applied, (unsigned long long)acked_index);
+    progress_check(n);
 }
 
 /* ---- Mutual exclusion -------------------------------------------------------------------- */
@@ -318,7 +321,7 @@ struct node *check_leader_ready(struct world *w)
     struct node *best = NULL;
     for (unsigned i = 0; i < w->n_nodes; i++) {
         struct node *n = &w->nodes[i];
-        if (n->up && replica_view(n->replica).ready &&
+        if (n->up && !n->is_cut_off && replica_view(n->replica).ready &&
             (best == NULL || replica_view(n->replica).term > replica_view(best->replica).term))
             best = n;
     }
@@ -360,6 +363,8 @@ static void check_end_client(struct world *w, struct client *c, const struct loc
         client_clock_ns(w, c) > last->first_ns + w->stretch * 4000 * MS)
         world_fail(w, "client %u waits for an answer since %.3f s", c->number,
                    (double)(client_clock_ns(w, c) - last->first_ns) / 1e9);
+    if (waits_are_pending(c))
+        world_fail(w, "client %u still has a waiter in its wait lease in the end", c->number);
     uint64_t done = c->app != NULL     ? app_counts(c->app).done_after_heal
                     : c->mount != NULL ? mount_counts(c->mount).done_after_heal
                                        : c->done_after_heal;
@@ -419,7 +424,7 @@ void check_end(struct world *w)
         return;
     }
     for (unsigned i = 0; i < w->n_nodes; i++) {
-        if (is_member(leader, &w->nodes[i]))
+        if (is_member(leader, &w->nodes[i]) && !w->nodes[i].is_cut_off)
             check_end_node(w, &w->nodes[i], applied);
     }
     check_end_level(w, leader);
@@ -427,7 +432,8 @@ void check_end(struct world *w)
     for (unsigned i = 0; i < w->n_nodes; i++)
         w->n_replaced += w->nodes[i].refused && !is_member(leader, &w->nodes[i]);
     for (unsigned i = 0; i < w->n_clients; i++) {
-        check_end_client(w, &w->clients[i], replica_table(leader->replica));
+        if (w->clients[i].died_ns == 0)
+            check_end_client(w, &w->clients[i], replica_table(leader->replica));
     }
 }
 

@@ -15,6 +15,19 @@ uint64_t client_clock_ns(const struct world *w, const struct client *c)
     return clock_local_ns(w->now_ns, c->drift_ppm, c->offset_ns);
 }
 
+/* Every owner begins with letters, followed by the number of its client. */
+struct client *client_of_owner(struct world *w, struct bytes owner)
+{
+    const char *p = owner.data;
+    unsigned number = 0;
+    size_t i = 0;
+    while (i < owner.size && p[i] >= 'a' && p[i] <= 'z')
+        i++;
+    while (i < owner.size && p[i] >= '0' && p[i] <= '9')
+        number = number * 10 + (unsigned)(p[i++] - '0');
+    return &w->clients[number];
+}
+
 /* Each mount has MOUNT_PROCESSES clients in a row. */
 static void client_start_mount(struct client *c, struct world *w)
 {
@@ -34,6 +47,8 @@ void client_start(struct client *c, struct world *w, unsigned kinds)
         client_start_mount(c, w);
     else if (kinds >= 1 && c->mount == NULL && world_chance(w, 600))
         c->app = app_new(w, c->number, PATHS);
+    else if (c->mount == NULL && !w->options.overlap && world_chance(w, 300))
+        c->waits.ttl_ms = world_lasting(w, 400, 3000);
     c->drift_ppm = (int64_t)world_below(w, 6001) - 3000;
     c->offset_ns = world_below(w, 1000000) * MS;
     c->guess = (unsigned)world_below(w, w->n_nodes);
@@ -42,6 +57,8 @@ void client_start(struct client *c, struct world *w, unsigned kinds)
 
 void client_stop(struct client *c)
 {
+    for (unsigned i = 0; i < SLOTS; i++)
+        c->requests[i].active = false;
     if (c->app != NULL)
         app_stop(c->app);
     if (c->mount != NULL && c->process == 0)
@@ -129,6 +146,7 @@ request_command(struct world *w, struct client *c, enum slot slot, Hf__Command *
     q->mode = (enum lock_mode)m->mode;
     q->limit = m->limit;
     q->ttl_ms = m->ttl_ms;
+    q->confirms = (m->flags & LOCK_F_CONFIRM) != 0;
     if (m->op != LOCK_OP_SESSION_OPEN) {
         q->seq = ++c->seq;
         m->session_id = c->session_id;
@@ -137,6 +155,11 @@ request_command(struct world *w, struct client *c, enum slot slot, Hf__Command *
     }
     pack_add(&q->packed, &m->base);
     request_transmit(w, c, slot, false);
+}
+
+void client_send(struct world *w, struct client *c, Hf__Command *m, unsigned path)
+{
+    request_command(w, c, SLOT_OP, m, path);
 }
 
 static void ask_keepalive(struct world *w, struct client *c)
@@ -149,6 +172,12 @@ static void ask_keepalive(struct world *w, struct client *c)
 static void path_name(unsigned path, char *out, size_t size)
 {
     snprintf(out, size, "%s", world_path(path));
+}
+
+static bool has_level(struct world *w, uint32_t level)
+{
+    const struct node *leader = check_leader_ready(w);
+    return leader != NULL && lock_level(replica_table(leader->replica)) >= level;
 }
 
 static void ask_acquire(struct world *w, struct client *c, unsigned path)
@@ -171,6 +200,9 @@ static void ask_acquire(struct world *w, struct client *c, unsigned path)
     /* Acquire some leases as O_EXCL does, without a prior lookup. */
     if (m.ttl_ms != 0 && m.limit == 0 && m.mode == LOCK_EXCLUSIVE && world_chance(w, 300))
         m.kind = LOCK_KIND_EXCL;
+    if (m.ttl_ms != 0 && m.wait_ms != 0 && !w->options.overlap && world_chance(w, 500) &&
+        has_level(w, LOCK_LEVEL_LIVENESS))
+        m.flags = LOCK_F_CONFIRM;
     if (w->options.overlap) {
         m.mode = c->number < WRITERS ? LOCK_EXCLUSIVE : LOCK_SHARED;
         m.kind = LOCK_KIND_API;
@@ -193,6 +225,19 @@ static void ask_on_hold(struct world *w, struct client *c, unsigned path, uint32
     m.token = c->beliefs[path].token;
     if (op == LOCK_OP_RELEASE)
         c->beliefs[path].token = 0; /* Stop relying on the lock before sending the request. */
+    request_command(w, c, SLOT_OP, &m, path);
+}
+
+/* A grant from the queue gets its whole TTL only through a renewal. */
+static void ask_confirm(struct world *w, struct client *c, unsigned path, uint64_t ttl_ms)
+{
+    Hf__Command m = HF__COMMAND__INIT;
+    ProtobufCBinaryData packed = pack_binary(bytes_str(world_path(path)));
+    m.op = LOCK_OP_RENEW;
+    m.n_paths = 1;
+    m.paths = &packed;
+    m.token = c->beliefs[path].token;
+    m.ttl_ms = ttl_ms;
     request_command(w, c, SLOT_OP, &m, path);
 }
 
@@ -290,12 +335,6 @@ static void ask_on_file(struct world *w, struct client *c, unsigned path, unsign
     request_command(w, c, SLOT_OP, &m, path);
 }
 
-static bool has_level(struct world *w, uint32_t level)
-{
-    const struct node *leader = check_leader_ready(w);
-    return leader != NULL && lock_level(replica_table(leader->replica)) >= level;
-}
-
 /* Send `m` with the acquire of a short session: an exclusive session hold on `path`.
  * @serial: makes the owner unique. */
 static void
@@ -316,7 +355,8 @@ send_with_acquire(struct world *w, struct client *c, Hf__Command *m, unsigned pa
 /* Return true if the client's next request should be one of a short session. */
 static bool wants_short_session(struct world *w, const struct client *c)
 {
-    return c->serial % 2 == 0 && !w->options.overlap && has_level(w, LOCK_LEVEL_SHORT_SESSIONS);
+    return c->serial % 2 == 0 && !w->options.overlap && !world_is_quiet(w) &&
+           c->waits.ttl_ms == 0 && has_level(w, LOCK_LEVEL_SHORT_SESSIONS);
 }
 
 static void ask_session(struct world *w, struct client *c)
@@ -325,7 +365,8 @@ static void ask_session(struct world *w, struct client *c)
     unsigned path = (unsigned)(c->serial / 2 % PATHS);
     m.op = LOCK_OP_SESSION_OPEN;
     /* A waiter can starve only if its session outlasts the faults. */
-    m.ttl_ms = w->options.overlap ? 20000 : world_lasting(w, 800, 3000);
+    m.ttl_ms = w->options.overlap || c == w->probe.client ? w->stretch * LONG_TTL_MS
+                                                          : world_lasting(w, 800, 3000);
     if (!wants_short_session(w, c) || c->beliefs[path].token != 0) {
         request_command(w, c, SLOT_OP, &m, 0);
         return;
@@ -458,10 +499,24 @@ static void client_act_overlapping(struct world *w, struct client *c)
     }
 }
 
+static void client_act_over_http(struct world *w, struct client *c)
+{
+    if (!world_is_quiet(w) && world_chance(w, 50)) {
+        session_forget(c); /* The next request goes to another gateway. */
+        return;
+    }
+    if (world_is_quiet(w) || world_chance(w, 300))
+        client_give_back(w, c);
+    if (!c->requests[SLOT_OP].active)
+        waits_act(w, c);
+}
+
 void client_think(struct world *w, struct client *c)
 {
     uint64_t now_ns = client_clock_ns(w, c);
     uint64_t pace = w->healed || w->options.overlap ? 1 : w->pace;
+    if (c->died_ns != 0)
+        return;
     world_event(w, EVENT_CLIENT, c->number, pace * world_lasting(w, 5 * MS, 120 * MS));
     check_heard(w, c);
     if (c->mount != NULL) {
@@ -486,12 +541,17 @@ void client_think(struct world *w, struct client *c)
     }
     if (!c->requests[SLOT_KEEPALIVE].active && now_ns >= c->keepalive_at_ns)
         ask_keepalive(w, c);
-    bool quiet = world_is_quiet(w);
-    if (!c->requests[SLOT_OP].active && quiet)
+    if (c->requests[SLOT_OP].active)
+        return;
+    if (c == w->probe.client)
+        probe_act(w, c);
+    else if (c->waits.ttl_ms != 0 && (waits_are_pending(c) || has_level(w, LOCK_LEVEL_LIVENESS)))
+        client_act_over_http(w, c);
+    else if (world_is_quiet(w))
         client_give_back(w, c);
-    else if (!c->requests[SLOT_OP].active && w->options.overlap)
+    else if (w->options.overlap)
         client_act_overlapping(w, c);
-    else if (!c->requests[SLOT_OP].active && world_chance(w, 700))
+    else if (world_chance(w, 700))
         client_act(w, c);
 }
 
@@ -640,6 +700,12 @@ static void reply_result(struct world *w, struct client *c, enum slot slot, cons
         session_forget(c);
         return;
     }
+    if (c == w->probe.client && slot == SLOT_OP && q->op != LOCK_OP_SESSION_OPEN) {
+        probe_reply(w, c, r);
+        return;
+    }
+    if (q->has_wait_id)
+        waits_reply(w, c, e);
     bool is_of_file = q->op == LOCK_OP_RENAME && q->moving.token == 0;
     switch (q->meddles || is_of_file ? 0 : q->op) {
     case LOCK_OP_SESSION_OPEN:
@@ -651,6 +717,8 @@ static void reply_result(struct world *w, struct client *c, enum slot slot, cons
         break;
     case LOCK_OP_ACQUIRE:
         reply_acquire(w, c, q, r);
+        if (q->confirms && r->code == LOCK_OK)
+            ask_confirm(w, c, q->path, q->ttl_ms);
         break;
     case LOCK_OP_RENEW:
         reply_renew(w, c, q, r);

@@ -224,12 +224,61 @@ static void fault_member(struct world *w)
     node_turn(n);
 }
 
+static void cut_off_for_good(struct world *w, struct node *n)
+{
+    w->n_cut_off += !n->is_cut_off;
+    n->is_cut_off = true;
+    network_isolate(w, n);
+}
+
+/* A client's host fails, so the nodes do not see its connections close. */
+static void on_client_death(struct call *call)
+{
+    struct world *w = call->arg;
+    struct client *c = &w->clients[call->a];
+    world_trace(w, "client %u dies and does not return", c->number);
+    w->n_dead++;
+    for (unsigned i = 0; i < (c->mount != NULL ? MOUNT_PROCESSES : 1); i++)
+        c[i].died_ns = w->now_ns;
+    memset(w->app_cut[c->number], true, sizeof w->app_cut[c->number]);
+    client_stop(c);
+}
+
+/* Cut off the largest minority, and leave some clients only one node of the quorum. */
+static void partition_for_good(struct world *w)
+{
+    while (w->n_cut_off < (w->n_voters - 1) / 2)
+        cut_off_for_good(w, &w->nodes[world_below(w, w->n_voters)]);
+    for (unsigned i = 0; i < w->n_clients; i++) {
+        unsigned via = (unsigned)world_below(w, w->n_voters), open = (unsigned)world_below(w, 3);
+        for (unsigned j = 0; j < w->n_voters && !w->nodes[via].is_cut_off; j++) {
+            bool cut = j != via && !w->nodes[j].is_cut_off;
+            w->app_cut[i][j][CABLE_APP] = cut && open != CABLE_APP;
+            w->app_cut[i][j][CABLE_NODE] = cut && open != CABLE_NODE;
+        }
+    }
+}
+
+static void degrade(struct world *w)
+{
+    /* A bootstrap needs all nodes, and the quorum is uncertain during a membership change.
+     * fault_leader_dies() cuts off a node in those runs. */
+    if (!w->options.members && w->n_rotten == 0 && w->acked_index != 0)
+        partition_for_good(w);
+    for (unsigned i = 0; i < w->n_clients; i++) {
+        /* After a late death, no other client touches the locks before the final checks. */
+        uint64_t delay_ns = world_chance(w, 500) ? 0 : world_lasting(w, 6000 * MS, 7000 * MS);
+        if (w->clients[i].process == 0 && world_chance(w, 400))
+            world_call(w, delay_ns, on_client_death, w)->a = i;
+    }
+}
+
 /* Kill the leader of a healthy cluster to measure the time without a leader. */
 static void fault_leader_dies(struct world *w)
 {
     struct node *leader = check_leader_ready(w);
     unsigned n_voters = 0;
-    if (leader == NULL)
+    if (leader == NULL || w->n_cut_off > 0)
         return;
     const struct raft_configuration *c = replica_members(leader->replica);
     for (unsigned i = 0; i < c->n; i++) {
@@ -241,6 +290,8 @@ static void fault_leader_dies(struct world *w)
         return;
     w->leader_lost_ns = w->now_ns;
     node_crash(leader, 3000 * MS);
+    if (w->stays_degraded)
+        cut_off_for_good(w, leader);
 }
 
 /* Stall all disks of a healthy cluster for longer than any timeout. This must not cause an
@@ -248,7 +299,7 @@ static void fault_leader_dies(struct world *w)
 static void fault_disks_hang(struct world *w)
 {
     const struct node *leader = check_leader_ready(w);
-    if (leader == NULL || w->options.members || w->calm_term != 0)
+    if (leader == NULL || w->options.members || w->calm_term != 0 || w->n_cut_off > 0)
         return;
     for (unsigned i = 0; i < w->n_nodes; i++) {
         if (!w->nodes[i].up)
@@ -275,6 +326,8 @@ void fault_next(struct world *w, const struct event *e)
             fault_leader_dies(w);
         if (w->now_ns >= w->heal_ns + 9000 * MS)
             fault_disks_hang(w);
+        if (w->stays_degraded && check_leader_ready(w) != NULL)
+            progress_check(check_leader_ready(w));
         operator_step(w);
         fault_later(w, 200 * MS);
         if (w->now_ns >= w->heal_ns + 4000 * MS && w->now_ns < w->heal_ns + 4200 * MS)
@@ -379,4 +432,6 @@ void fault_heal(struct world *w)
     }
     fault_later(w, 200 * MS);
     world_trace(w, "healed");
+    if (w->stays_degraded)
+        degrade(w);
 }

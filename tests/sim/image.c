@@ -37,6 +37,7 @@ static int image_visit(void *arg, const struct lock_row *row)
     case LOCK_ROW_SESSION:
         r->session.host = keep(i, r->session.host);
         r->session.user = keep(i, r->session.user);
+        r->session.wait_id = keep(i, r->session.wait_id);
         break;
     case LOCK_ROW_HOLD:
         r->hold.path = keep(i, r->hold.path);

@@ -31,11 +31,13 @@ struct told {
     uint64_t yield_until_ns; /* The latest end of a minimum yield that began at an earlier path. */
     /* The request has waited at a single path, and only from LOCK_LEVEL_PRECONDITIONS on. */
     bool checks_age;
+    bool confirms; /* Its grant from the queue lasts no longer than its session. */
 };
 
 struct session_record {
     uint64_t id; /* 0 = no session has this number. */
     uint64_t deadline_ns;
+    uint64_t wait_ttl_ms;  /* 0 unless it is a wait lease. */
     struct mount *mount;   /* NULL if another kind of client has opened it. */
     uint64_t broken_index; /* Where another client last ended one of its session holds. */
     struct told *told;
@@ -284,7 +286,8 @@ session_opened(struct world *w, const struct lock_command *c, const struct lock_
 static void session_over(struct world *w, const struct lock_effect *e, uint64_t stamp_ns)
 {
     const struct session_record *s = session_at(w->ledger, e->session_id);
-    if (s != NULL && stamp_ns < s->deadline_ns)
+    /* A wait lease without waiters may end early.  refusal_check() covers one with waiters. */
+    if (s != NULL && s->wait_ttl_ms == 0 && stamp_ns < s->deadline_ns)
         world_fail(w, "session %llu is over at %llu, promised until %llu",
                    (unsigned long long)e->session_id, (unsigned long long)stamp_ns,
                    (unsigned long long)s->deadline_ns);
@@ -315,6 +318,40 @@ static void decided(struct world *w, const struct lock_effect *e, enum lock_code
                    (unsigned long long)e->session_id);
     t->code = code;
     t->token = e->token;
+}
+
+/* Record a new waiter of a wait lease.  A ticket can queue again after it has left the queue. */
+static void ticket_queued(struct world *w, const struct lock_command *c, uint64_t session_id)
+{
+    if (session_at(w->ledger, session_id) == NULL)
+        session_opened(w, c, &(struct lock_result){.session_id = session_id});
+    session_at(w->ledger, session_id)->wait_ttl_ms = c->wait_ttl_ms;
+    struct told *t = told_at(w->ledger, session_id, c->ticket);
+    if (t->code == LOCK_QUEUED)
+        world_fail(w, "ticket %llu is queued twice", (unsigned long long)c->ticket);
+    *t = (struct told){.code = LOCK_QUEUED, .confirms = true};
+}
+
+/* A waiter of a wait lease keeps its place until its client gives up or the wait lease expires. */
+static void
+refusal_check(struct world *w, const struct lock_command *c, const struct lock_effect *e)
+{
+    const struct session_record *s = session_at(w->ledger, e->session_id);
+    bool gives_up = c->ticket == e->seq && c->wait_ttl_ms == 0 && bytes_equal(c->owner, e->owner);
+    if (s != NULL && s->wait_ttl_ms != 0 && !gives_up && c->stamp_ns < s->deadline_ns)
+        world_fail(w, "the live waiter %.*s loses its place: %s", (int)e->owner.size,
+                   (const char *)e->owner.data, lock_code_name(e->code));
+}
+
+/* A waiter may be dead, so its grant must not delay the next waiter beyond its session's deadline. */
+static void unconfirmed_grant_check(struct world *w, const struct lock_effect *e)
+{
+    const struct told *t = e->waited ? told_at(w->ledger, e->session_id, e->seq) : NULL;
+    if (t != NULL && t->confirms &&
+        e->deadline_ns > w->ledger->last_stamp_ns + LOCK_TTL_MS_MIN * MS &&
+        e->deadline_ns > session_at(w->ledger, e->session_id)->deadline_ns)
+        world_fail(w, "token %llu is not confirmed, but outlasts the session of its waiter",
+                   (unsigned long long)e->token);
 }
 
 /* A retry must get the original result, unless the granted hold has since ended. A POSIX lock
@@ -350,6 +387,7 @@ request_check(struct world *w, const struct lock_command *c, const struct lock_r
             world_fail(w, "request %llu of session %llu is executed twice",
                        (unsigned long long)c->seq, (unsigned long long)c->session_id);
         t->executed = true;
+        t->confirms = (c->flags & LOCK_F_CONFIRM) != 0;
         t->code = r->code;
         t->token = r->token;
     } else if (!t->executed || !is_told_again(w->ledger, c, t, r)) {
@@ -398,11 +436,16 @@ static void result_check(struct world *w, const struct lock_command *c, const st
         r->deadline_ns < r->stamp_ns + c->ttl_ms * MS)
         world_fail(w, "token %llu was asked for %llu ms, and ends earlier",
                    (unsigned long long)r->token, (unsigned long long)c->ttl_ms);
+    if ((ok && c->op == LOCK_OP_WAIT) || (r->code == LOCK_WAITING && !r->repeated)) {
+        struct session_record *lease = session_at(w->ledger, r->session_id);
+        lease->deadline_ns = c->stamp_ns + lease->wait_ttl_ms * MS;
+    }
     if (ok && c->op == LOCK_OP_SESSION_OPEN)
         session_opened(w, c, r);
     else if (ok && c->op == LOCK_OP_SESSION_KEEPALIVE && s != NULL)
         s->deadline_ns = r->deadline_ns;
-    else if (c->op != LOCK_OP_SESSION_KEEPALIVE && c->op != LOCK_OP_SESSION_CLOSE)
+    else if (c->op != LOCK_OP_SESSION_KEEPALIVE && c->op != LOCK_OP_SESSION_CLOSE &&
+             c->op != LOCK_OP_WAIT)
         request_check(w, c, r);
     if (ok && c->op == LOCK_OP_SESSION_OPEN && r->token != 0) {
         struct lock_command acquire = lock_opening_acquire(c);
@@ -620,7 +663,7 @@ static bool owner_holds(struct world *w, const struct lock_table *t, const struc
  * LOCK_LEVEL_FAIRNESS on, this applies only to requests that cannot wait. */
 static bool may_be_nested(const struct lock_table *t, const struct lock_command *c)
 {
-    return (c->wait_ms == 0 || lock_level(t) < LOCK_LEVEL_FAIRNESS) &&
+    return ((c->wait_ms == 0 && c->wait_ttl_ms == 0) || lock_level(t) < LOCK_LEVEL_FAIRNESS) &&
            lock_lookup(t, bytes_str(LOCK_COMPONENT_RESERVED)).n_waiters > 0;
 }
 
@@ -681,6 +724,8 @@ static void effect_check(struct world *w,
     trace(w, e, stamp_ns);
     switch (e->type) {
     case LOCK_EFFECT_QUEUED:
+        if (c->ticket != 0 && bytes_equal(c->owner, e->owner))
+            ticket_queued(w, c, e->session_id);
         told = told_at(l, e->session_id, e->seq);
         if (told != NULL) {
             told->checks_age = told->place == 0 && lock_level(t) >= LOCK_LEVEL_PRECONDITIONS;
@@ -694,9 +739,11 @@ static void effect_check(struct world *w,
             token_granted(w, e);
             turn_check(w, t, c, e);
         }
+        unconfirmed_grant_check(w, e);
         decided(w, e, LOCK_OK);
         break;
     case LOCK_EFFECT_REFUSED:
+        refusal_check(w, c, e);
         decided(w, e, e->code);
         break;
     case LOCK_EFFECT_CONVERTED: /* The token may or may not change. */

@@ -142,7 +142,7 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
 struct totals {
     uint64_t seeds, events, entries, elections, crashes, images, snapshots, done, grants, reads,
         changes, shared_slots, renamed, trees, torn, failed_writes, rotten, refused, refused_images,
-        replaced, by_loop, overtakings;
+        replaced, by_loop, overtakings, tickets, cut_off, dead, probed;
     uint64_t *leaderless_ns; /* Owned; failover times of otherwise healthy clusters. */
     size_t n_leaderless;
     uint64_t digest; /* Digest of all events. */
@@ -213,6 +213,10 @@ static void totals_add(struct totals *t, const struct world *w)
     t->changes += w->n_changes;
     t->shared_slots += w->n_shared_slots;
     t->overtakings += w->n_overtakings;
+    t->tickets += w->n_tickets;
+    t->cut_off += w->n_cut_off;
+    t->dead += w->n_dead;
+    t->probed += probe_is_done(w);
     t->torn += w->n_torn;
     t->by_loop += w->n_by_loop;
     t->failed_writes += w->n_failed_writes;
@@ -283,6 +287,10 @@ static void totals_print(const struct totals *t)
         (unsigned long long)t->rotten, (unsigned long long)t->refused,
         (unsigned long long)t->refused_images, (unsigned long long)t->replaced,
         (unsigned long long)t->by_loop);
+    printf("progress: %llu waits in wait leases, %llu nodes and %llu clients never returned, "
+           "%llu runs ended by locking each name\n",
+           (unsigned long long)t->tickets, (unsigned long long)t->cut_off,
+           (unsigned long long)t->dead, (unsigned long long)t->probed);
     printf("the client library: %llu answers, %llu grants, %llu reads, %llu asked to wait, %llu "
            "canceled, %llu out of time, %llu leases lost, %llu sessions lost, %llu resumed, %llu "
            "processes died\n",

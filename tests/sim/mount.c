@@ -2,6 +2,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "tests/sim/cable.h"
+#include "tests/sim/outage.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,6 +56,7 @@ void mount_cut_off(struct mount *m)
     m->mounted = false;
     m->daemon->steps_left = 0;
     m->site.level = 0;
+    outage_forget(m->site.world, m->site.number);
     mount_abandon_changes(m);
     for (unsigned i = 0; i < MOUNT_PROCESSES; i++)
         process_cut_off(&m->processes[i]);
@@ -76,6 +78,8 @@ void mount_think(struct mount *m, unsigned process)
 {
     struct world *w = m->site.world;
     struct process *p = &m->processes[process];
+    if (!m->site.is_dead && daemon_session_remaining_ns(m) == 0)
+        outage_check_session_loss(w, m->site.number, m->options.session_ttl_ms);
     if (!m->mounted)
         return;
     site_enter(&m->site);

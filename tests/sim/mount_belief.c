@@ -5,6 +5,8 @@
  * report the loss.  A lease without a descriptor is valid for its TTL instead. */
 #include "tests/sim/process.h"
 
+#include "tests/sim/outage.h"
+
 #include <errno.h>
 
 #define HEARD_NS                                                                                   \
@@ -86,6 +88,13 @@ static bool has_rename_in_progress(const struct mount *m)
     return false;
 }
 
+/* The daemon may not have reported the expiry yet.  control_session() checks those that it has. */
+static bool has_session_expired(const struct mount *m)
+{
+    return outage_may_expire(m->site.world, m->site.number, m->options.session_ttl_ms) &&
+           daemon_session_remaining_ns(m) == 0;
+}
+
 bool process_may_have_lost(const struct process *p)
 {
     const struct mount *m = p->mount;
@@ -94,7 +103,7 @@ bool process_may_have_lost(const struct process *p)
     if (p->state == LEASE)
         return !p->has_lease || p->is_moving || mount_now_ns(m) >= p->lease_until_ns;
     return p->state == LOCKS && (m->incidents.n_session_losses != p->opened.n_session_losses ||
-                                 daemon_session_remaining_ns(m) == 0 || has_rename_in_progress(m) ||
+                                 has_session_expired(m) || has_rename_in_progress(m) ||
                                  m->incidents.n_unknown_renames != p->opened.n_unknown_renames ||
                                  (p->first_level < LOCK_LEVEL_IDENTITY &&
                                   m->incidents.n_renames != p->opened.n_renames) ||

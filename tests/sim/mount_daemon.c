@@ -9,6 +9,7 @@
 #include "fs/view/attr.h"
 #include "raftstore/client/internal.h"
 #include "tests/sim/cable.h"
+#include "tests/sim/outage.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -83,7 +84,10 @@ void control_session(struct fs *fs, enum client_session_event event)
 {
     struct mount *m = site_current()->step_arg;
     (void)fs;
-    m->incidents.n_session_losses += event == CLIENT_SESSION_LOST || event == CLIENT_SESSION_ENDED;
+    if (event != CLIENT_SESSION_LOST && event != CLIENT_SESSION_ENDED)
+        return;
+    outage_check_session_loss(m->site.world, m->site.number, m->options.session_ttl_ms);
+    m->incidents.n_session_losses++;
 }
 
 void control_lock_lost(struct fs *fs, const struct lock_owner *l)
@@ -126,6 +130,7 @@ void daemon_free(struct mount *m)
 {
     struct client *c = m->daemon->client;
     m->daemon->client = NULL;
+    outage_set_running(m->site.world, m->site.number, false);
     fs_close(&m->daemon->fs);
     client_abandon(c, on_client_gone, m);
 }
@@ -230,6 +235,7 @@ static void begin(struct mount *m, struct records *records)
     m->daemon->fs.namer.nonce = (uint32_t)world_below(m->site.world, UINT32_MAX);
     m->daemon->fs.take_requests = take_requests;
     m->daemon->fs.take_arg = m;
+    outage_set_running(m->site.world, m->site.number, true);
     start_client(m, host);
 }
 

@@ -10,6 +10,7 @@
 #include "tests/sim/mount_internal.h"
 
 #include "tests/sim/cable.h"
+#include "tests/sim/outage.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -199,10 +200,12 @@ static void on_late(struct call *c)
 {
     struct mount *m = c->arg;
     site_enter(&m->site);
-    if (m->daemon->ending)
+    if (m->daemon->ending) {
         drop_left(m);
-    else
-        give_up(m, "the session's own deadline is over");
+        return;
+    }
+    outage_check_session_loss(m->site.world, m->site.number, m->options.session_ttl_ms);
+    give_up(m, "the session's own deadline is over");
 }
 
 /* The new daemon relies on the session for exactly as long as its predecessor did.  That one may not

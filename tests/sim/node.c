@@ -113,6 +113,9 @@ static void reply(struct node *n,
     e->status = status;
     if (result != NULL)
         e->result = *result;
+    if (e->result.n_tokens > 0)
+        buf_add(&e->bytes, e->result.tokens, e->result.n_tokens * sizeof *e->result.tokens);
+    e->result.tokens = NULL;
     e->result.holder = (struct bytes){0};
 }
 

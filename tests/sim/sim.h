@@ -17,11 +17,14 @@
 #include "tests/model/fairness/oracle.h"
 #include "tests/sim/app.h"
 #include "tests/sim/mount.h"
+#include "tests/sim/outage.h"
 #include "tests/sim/serve.h"
 #include "tests/sim/world.h"
 
 #define NODES_MAX      7
-#define CLIENTS_MAX    48
+#define CLIENTS_MANY   48
+#define CLIENTS_MAX    (CLIENTS_MANY + 1) /* The last one is for client_probe.c. */
+#define LONG_TTL_MS    20000
 #define CLIENTS_FEW    12
 #define LOCKS          (PATHS + 1) /* Locks that a modelled client can hold. */
 #define MS             UINT64_C(1000000)
@@ -115,6 +118,7 @@ struct node {
     struct world *world;
     unsigned number; /* 0-based; the Raft id is number + 1. */
     bool up;
+    bool is_cut_off; /* It reaches no other node for the rest of the run. */
     uint64_t incarnation;
     uint32_t level; /* The highest feature level that its current version supports. */
     uint64_t paused_from_ns, paused_until_ns;
@@ -168,12 +172,43 @@ struct request {
     unsigned to;          /* RENAME: the target path. */
     struct belief moving; /* RENAME: the hold, not relied on until the result arrives. */
     bool meddles;         /* The request targets another client's hold. */
+    bool has_wait_id;
+    bool confirms; /* ACQUIRE: it has LOCK_F_CONFIRM. */
     struct buf packed;
     unsigned attempts;
 };
 
+enum ticket_intent { TICKET_WAIT, TICKET_LAST_TRY, TICKET_CANCEL, TICKET_INTENTS };
+
+/* A waiter of a wait lease. */
+struct ticket {
+    uint64_t number;         /* 0 = none. */
+    uint64_t generation;     /* The wait lease that has queued it; 0 = its request is due. */
+    uint64_t finished_index; /* Where it left the queue.  Only the checks use this. */
+    uint64_t ttl_ms;
+    enum lock_mode mode;
+    enum ticket_intent intent;
+};
+
+struct waits {
+    uint64_t ttl_ms; /* Of the wait lease; 0 if the client uses none. */
+    uint64_t cursor;
+    struct ticket tickets[PATHS];
+};
+
+/* The paths from an application or mount to a quorum (outage.c). */
+struct contact {
+    bool is_running;
+    unsigned nodes;     /* The set of serving nodes that it can reach. */
+    uint64_t since_ns;  /* When that set or the service last changed. */
+    uint64_t served_ns; /* Each renewal that was due by this time must have succeeded. */
+};
+
 struct client {
     unsigned number;
+    struct contact contact;
+    uint64_t died_ns;   /* When it died for the rest of the run; 0 if it has not. */
+    uint64_t leased_ns; /* When one of its leases was last granted or renewed. */
     /* If set, the client uses the real library and none of the fields below. Otherwise client.c
      * models it. */
     struct app *app;
@@ -191,6 +226,7 @@ struct client {
     uint64_t n_done, n_grants, n_reads, n_waited, n_renamed, n_trees;
     uint64_t done_after_heal;
     uint64_t release_at_ns; /* With options.overlap: when it releases its locks; 0 = not chosen. */
+    struct waits waits;
 };
 
 /* ---- Checks ------------------------------------------------------------------------------ */
@@ -207,6 +243,15 @@ struct history {
 struct term_record {
     uint64_t term;
     unsigned leader; /* Number + 1. */
+};
+
+/* The part of the cluster that can serve requests (outage.c). */
+struct service {
+    unsigned nodes; /* The set of nodes; empty without a quorum. */
+    uint64_t term, n_faults;
+    uint64_t since_ns; /* When one of the above last changed, or there was no quorum. */
+    uint64_t lossy_ns; /* Until when lost messages can delay a request. */
+    uint64_t sampled_ns;
 };
 
 struct options {
@@ -259,6 +304,7 @@ struct world {
     uint64_t app_cut_until_ns[CLIENTS_MAX][2]; /* Likewise, for all nodes. */
     uint64_t fault_order;                      /* Identifies the event of the next fault. */
     bool healed;
+    bool stays_degraded; /* Some nodes and clients do not return when the faults end. */
     uint64_t heal_ns;
     uint64_t leader_lost_ns; /* When the healthy cluster's leader crashed; 0 if it has one. */
     uint64_t calm_term;      /* The term after which no election is expected; 0 = not set. */
@@ -266,6 +312,12 @@ struct world {
     uint64_t leaderless_ns;  /* The measured time without a leader. */
 
     /* Checks. */
+    struct service service;
+    struct {
+        struct client *client; /* NULL until the probe begins. */
+        unsigned step;
+        uint64_t token; /* The hold to release next; 0 = none. */
+    } probe;
     struct history *history;
     size_t n_history;
     uint64_t applied_max; /* Newest index that any node has ever applied. */
@@ -282,6 +334,7 @@ struct world {
 
     /* Statistics. */
     uint64_t n_overtakings;
+    uint64_t n_tickets, n_cut_off, n_dead;
     uint64_t n_shared_slots; /* Times that clients held slots of one semaphore together. */
     uint64_t n_events, n_crashes, n_elections, n_images, n_snapshots, n_transfers, n_entries,
         n_changes;
@@ -340,6 +393,25 @@ void client_retry(struct world *w, struct client *c, const struct event *e);
 void client_stop(struct client *c);
 void client_free(struct client *c);
 uint64_t client_clock_ns(const struct world *w, const struct client *c);
+struct client *client_of_owner(struct world *w, struct bytes owner);
+/* Send a command in the session of a modelled client, and retry it until it has a result. */
+void client_send(struct world *w, struct client *c, Hf__Command *m, unsigned path);
+
+/* client_wait.c */
+void waits_act(struct world *w, struct client *c);
+void waits_reply(struct world *w, struct client *c, const struct event *e);
+void waits_on_effect(struct world *w, uint64_t index, const struct lock_effect *e);
+bool waits_are_pending(const struct client *c);
+
+/* client_probe.c */
+void probe_act(struct world *w, struct client *c);
+void probe_reply(struct world *w, struct client *c, const struct lock_result *r);
+bool probe_is_done(const struct world *w);
+
+/* progress.c */
+void progress_on_effect(struct world *w, const struct lock_effect *e);
+/* Check the lock table of a node that can serve a read now. */
+void progress_check(struct node *n);
 
 /* faults.c */
 void fault_later(struct world *w, uint64_t delay_ns);

@@ -8,6 +8,7 @@
 #include "raftstore/base/sanitized.h"
 
 #define QUIET_NS (7000 * MS)
+#define PROBE_NS (10000 * MS)
 #define STRETCH  40
 
 const char *world_path(unsigned path)
@@ -286,7 +287,7 @@ static void world_time_outs(struct world *w)
 static void world_clients(struct world *w)
 {
     bool crowd = world_chance(w, 200) && !w->options.overlap;
-    w->n_clients = (unsigned)(crowd ? world_between(w, 2 * CLIENTS_FEW, CLIENTS_MAX)
+    w->n_clients = (unsigned)(crowd ? world_between(w, 2 * CLIENTS_FEW, CLIENTS_MANY)
                                     : world_between(w, 4, CLIENTS_FEW));
     w->meddles = world_chance(w, 300);
     w->pace = (crowd ? w->n_clients / CLIENTS_FEW : 1) << world_below(w, crowd ? 3 : 5);
@@ -306,6 +307,7 @@ static void world_init(struct world *w, const struct options *o)
     w->rots = !o->members && w->n_voters >= 3 && world_chance(w, 300);
     w->n_nodes = w->n_voters + (o->members || w->rots ? SPARES : 0);
     w->stretch = world_chance(w, 300) && !o->overlap ? STRETCH : 1;
+    w->stays_degraded = world_chance(w, 400);
     world_clients(w);
     world_members(w);
     world_time_outs(w);
@@ -389,8 +391,21 @@ static void run_until(struct world *w, uint64_t heal_ns, uint64_t end_ns)
             fault_heal(w);
         }
         w->now_ns = e->at_ns;
+        outage_observe(w);
         world_dispatch(w, e);
     }
+}
+
+static void run_probe(struct world *w)
+{
+    uint64_t end_ns = w->now_ns + w->stretch * PROBE_NS;
+    struct client *c = w->probe.client = &w->clients[w->n_clients];
+    c->number = w->n_clients++;
+    world_event(w, EVENT_CLIENT, c->number, 0);
+    for (uint64_t ns = w->now_ns; ns < end_ns && !probe_is_done(w); ns += 100 * MS)
+        run_until(w, w->heal_ns, ns);
+    if (!probe_is_done(w))
+        world_fail(w, "a new client completed only %u of its lock requests", w->probe.step);
 }
 
 bool world_run(struct world *w, const struct options *o)
@@ -399,6 +414,8 @@ bool world_run(struct world *w, const struct options *o)
     world_init(w, o);
     heal_ns = w->now_ns + w->stretch * o->seconds * 1000 * MS;
     end_ns = heal_ns + w->stretch * 12500 * MS;
+    if (w->stays_degraded) /* A dead waiter can get a lease of 4 s after 2.5 s. */
+        end_ns += w->stretch * 2000 * MS;
     run_until(w, heal_ns, end_ns);
     /* A nested request can wait for four times the length of an earlier hold (holdfast-files(7)). */
     uint64_t left_ns = w->failed ? 0 : long_patience_left_ns(w);
@@ -406,6 +423,8 @@ bool world_run(struct world *w, const struct options *o)
         run_until(w, heal_ns, end_ns + left_ns + w->stretch * (12500 * MS - QUIET_NS));
     if (!w->failed)
         check_end(w);
+    if (!w->failed && w->stays_degraded && !o->overlap)
+        run_probe(w);
     if (w->failed)
         check_print(w);
     return !w->failed;

@@ -1,0 +1,18 @@
+/* Decides from the injected faults whether a client could have kept its session or lease alive. */
+#ifndef HOLDFAST_SIM_OUTAGE_H
+#define HOLDFAST_SIM_OUTAGE_H
+
+#include "tests/sim/world.h"
+
+/* Sample the paths from each client to a quorum.  Called before each event. */
+void outage_observe(struct world *w);
+/* Record that a client's process has died, or that it has started. */
+void outage_set_running(struct world *w, unsigned client, bool is_running);
+/* Record that a client has died, and that no successor resumes its session. */
+void outage_forget(struct world *w, unsigned client);
+/* Return true if faults explain the expiry of a TTL that the client renews after each third. */
+bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms);
+/* Fail the run unless faults explain why the client has no valid session now. */
+void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms);
+
+#endif
