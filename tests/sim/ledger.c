@@ -23,7 +23,7 @@ struct told {
     bool executed;
     enum lock_code code;
     uint64_t token;
-    uint64_t place;          /* In the order in which requests began to wait; 0 = it never did. */
+    uint64_t place;          /* In the order in which requests began to wait; 0 = not queued. */
     bool known;              /* Its owner already held this lock when it began to wait. */
     unsigned n_yields;       /* A lower bound: a yield is visible only if a request overtakes. */
     uint64_t yield_token;    /* The newest token when the latest yield became visible. */
@@ -316,6 +316,7 @@ static void decided(struct world *w, const struct lock_effect *e, enum lock_code
     if (t->code != LOCK_QUEUED)
         world_fail(w, "request %llu of session %llu is decided twice", (unsigned long long)e->seq,
                    (unsigned long long)e->session_id);
+    t->place = 0; /* The same command can queue a ticket again. */
     t->code = code;
     t->token = e->token;
 }
