@@ -2,6 +2,7 @@
 
 #include "raftstore/base/log.h"
 #include "raftstore/base/text_file.h"
+#include "raftstore/base/utf8.h"
 #include "raftstore/tls/ca.h"
 #include "raftstore/tls/certificate.h"
 
@@ -228,7 +229,7 @@ static char *check_token(const struct admission *a,
 
 static char *check_clock(const struct admission *a, const struct join_request *q)
 {
-    int64_t ahead_s = q->clock_s - a->now_s;
+    int64_t ahead_s = (q->clock_s > 0 ? q->clock_s : 0) - a->now_s; /* Cannot overflow. */
     if (ahead_s >= -ADMISSION_CLOCK_S_MAX && ahead_s <= ADMISSION_CLOCK_S_MAX)
         return NULL;
     return refuse("the clocks differ by %" PRId64
@@ -548,7 +549,10 @@ json_t *admission_respond(const struct admission *a, struct bytes join_request, 
         *ret_log =
             xasprintf("host=%s why=%s", log_quote(bytes_str(q.host)), log_quote(bytes_str(why)));
         json_decref(ret);
-        ret = json_pack("{s:i, s:s}", "format", ADMISSION_FORMAT, "error", why);
+        struct buf text = BUF_INIT;
+        utf8_escape(&text, bytes_str(why)); /* A quoted field can be cut inside a character. */
+        ret = json_pack("{s:i, s:s%}", "format", ADMISSION_FORMAT, "error", text.data, text.size);
+        buf_deinit(&text);
     }
     free(why);
     free(q.key);
