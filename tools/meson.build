@@ -49,6 +49,7 @@ holdfast = executable(
     'cli/setup/invite.c',
     'cli/setup/join.c',
     'cli/setup/join_member.c',
+    'cli/setup/join_request.c',
     'cli/setup/join_server.c',
     'cli/setup/take_over.c',
     'cli/help/commands.c',

@@ -1,12 +1,12 @@
-/* `holdfast cluster serve`: the network server for join requests, which admission.h decides.
+/* `holdfast cluster serve`: the network server for join requests, which join_request.h decides.
  *
  * Each connection gets a short-lived child process, so a slow or malicious client cannot stall or
  * crash the server.  At most CHILDREN_MAX run concurrently; further connections wait in the listen
  * backlog. */
-#include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/invite.h"
+#include "tools/cli/setup/join_request.h"
 #include "tools/cli/setup/members.h"
 #include "tools/cli/setup/setup.h"
 
@@ -135,42 +135,6 @@ static bool resolves(void *arg, const char *host)
     return rv == 0;
 }
 
-/* Add the new node to this host's mount configuration, for the mount's next start. */
-static void learn(const json_t *o)
-{
-    const char *client = json_string_value(json_object_get(o, "client"));
-    if (client != NULL)
-        host_mount_add_node(client);
-}
-
-static json_t *renew(const struct admission *a, const json_t *request, char **ret_log)
-{
-    char *message = NULL;
-    json_t *rows = a->rows(a->arg, &message);
-    json_t *members = message == NULL ? a->members(a->arg, &message) : NULL;
-    json_t *reply = cert_rejoin_respond(request, members, rows, ret_log);
-    json_decref(members);
-    json_decref(rows);
-    free(message);
-    return reply;
-}
-
-/* Admit a new host, or renew the certificates of a host that has joined before. */
-static json_t *respond(const struct admission *a, struct bytes request, char **ret_log)
-{
-    char *trust = cert_read(HOST_CA_DIR, "ca.crt");
-    json_t *o = json_loadb(request.data, request.size, 0, NULL);
-    json_t *reply = json_object_get(o, "certificates") != NULL
-                        ? renew(a, o, ret_log)
-                        : admission_respond(a, request, ret_log);
-    /* During a CA rotation, the host must trust more than the CA of its join token. */
-    if (trust != NULL && json_object_get(reply, "error") == NULL)
-        (void)json_object_set_new(reply, "trust", json_string(trust));
-    json_decref(o);
-    free(trust);
-    return reply;
-}
-
 static void handle_join(int fd, const char *from)
 {
     struct host_node node; /* Reread for each join, because a policy may have been added. */
@@ -186,14 +150,15 @@ static void handle_join(int fd, const char *from)
                                   .arg = &node};
     struct buf request = BUF_INIT;
     struct exchange *x;
-    char *message = NULL, *log_fields = NULL;
+    char *message = NULL, *log_fields = NULL, *new_node = NULL;
     if (exchange_accept(fd, node.tls, HOST_CA_DIR "/ca.crt", REQUEST_MS, &x, &request, &message) <
         0) {
         (void)sleep(REFUSED_S);
         LOG_WARN("invalid join request", "from=%s why=%s", from, log_quote(bytes_str(message)));
         return;
     }
-    json_t *reply = respond(&admission, bytes_of(request.data, request.size), &log_fields);
+    json_t *reply = join_request_respond(&admission, bytes_of(request.data, request.size),
+                                         &log_fields, &new_node);
     bool refused = json_object_get(reply, "error") != NULL;
     if (refused)
         (void)sleep(REFUSED_S);
@@ -203,8 +168,8 @@ static void handle_join(int fd, const char *from)
         LOG_WARN("join refused", "from=%s %s", from, log_fields);
     else
         LOG_INFO("host joined", "from=%s %s answered=%s", from, log_fields, rv == 0 ? "yes" : "no");
-    json_t *parsed = refused ? NULL : json_loadb((const char *)request.data, request.size, 0, NULL);
-    learn(parsed);
+    if (new_node != NULL)
+        host_mount_add_node(new_node); /* For the next start of this host's mount. */
 }
 
 /* ---- Accepting connections ------------------------------------------------------------------- */
