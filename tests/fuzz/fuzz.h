@@ -2,7 +2,8 @@
  *
  * A target defines LLVMFuzzerTestOneInput() and is linked twice: with libFuzzer by tests/fuzz/run,
  * and with main.c into a unit test that replays corpus/TARGET with any compiler.  A target must be
- * a pure function of its input, with no clock, randomness or state between runs.
+ * a pure function of its input, with no clock, randomness or state between runs.  The keys and
+ * dates of pki.h are the exception: they differ in each process, but do not decide the outcome.
  *
  * A target fails by a sanitizer report, an assertion or fuzz_fail(). */
 #ifndef HOLDFAST_FUZZ_H

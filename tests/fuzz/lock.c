@@ -1,14 +1,15 @@
 /* Fuzz target that compares the lock table with the reference model (tests/model).
  *
  * All results and effects must match, all invariants must hold, and a table that is periodically
- * exported and imported must keep the same digest.  A second pass raises the feature level to
- * LOCK_LEVEL_FAIRNESS during the run and compares three replicas instead (level5.h).
+ * exported and imported must keep the same digest.  Two more passes raise the feature level to 5
+ * and to 8 during the run, and compare three replicas instead (level5.h, level8.h).
  *
  * Input: two bytes that configure the run, then four bytes per command. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raftstore/lock/restore.h"
 #include "tests/fuzz/level5.h"
+#include "tests/fuzz/level8.h"
 #include "tests/model/compare.h"
 #include "tests/model/generate.h"
 #include "tests/model/replicas.h"
@@ -45,8 +46,15 @@ static uint64_t feed_number(struct feed *f, unsigned n_bytes)
 }
 
 /* The model only guides the generator here.  Its state drifts away from that of the table. */
-static void run_at_level5(struct feed f)
+static void run_at_level(struct feed f,
+                         uint32_t level,
+                         struct lock_command (*vary)(const struct lock_command *))
 {
+    /* Wait leases use up session ids, so the table's ids differ from the model's. */
+    struct {
+        uint64_t in_model, in_table;
+    } sessions[COMMANDS_MAX];
+    unsigned n_sessions = 0;
     struct generator g;
     struct model *m = model_new();
     struct replicas replicas;
@@ -56,19 +64,27 @@ static void run_at_level5(struct feed f)
     replicas_init(&replicas);
     for (unsigned step = 1; step <= COMMANDS_MAX && !feed_is_empty(&f); step++) {
         struct lock_command c, raise = level5_raise(about);
-        struct lock_result ignored;
+        struct lock_result modeled;
         struct lock_effects got;
+        raise.level = level;
         const char *why = step == rise_at ? replicas_step(&replicas, ++index, &raise, &got) : NULL;
         g.random.state = feed_number(&f, 4);
         generator_next(&g, m, &c);
-        model_step(m, step, &c, &ignored);
-        struct lock_command varied = level5_vary(&c);
+        model_step(m, step, &c, &modeled);
+        struct lock_command varied = vary(&c);
+        for (unsigned i = 0; i < n_sessions; i++)
+            if (sessions[i].in_model == c.session_id)
+                varied.session_id = sessions[i].in_table;
         why = why != NULL ? why : replicas_step(&replicas, ++index, &varied, &got);
         if (why != NULL) {
             print_command(&varied);
-            fuzz_fail("step %u of the level 5 pass: %s", step, why);
+            fuzz_fail("step %u of the level %u pass: %s", step, level, why);
         }
-        generator_result(&g, &c, &got.result);
+        if (c.op == LOCK_OP_SESSION_OPEN && modeled.code == LOCK_OK) {
+            sessions[n_sessions].in_model = modeled.session_id;
+            sessions[n_sessions++].in_table = got.result.session_id;
+        }
+        generator_result(&g, &c, &modeled);
     }
     replicas_deinit(&replicas);
     generator_deinit(&g);
@@ -114,6 +130,7 @@ static void run_against_model(struct feed f)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     run_against_model(feed_of(data, size));
-    run_at_level5(feed_of(data, size));
+    run_at_level(feed_of(data, size), LOCK_LEVEL_FAIRNESS, level5_vary);
+    run_at_level(feed_of(data, size), LOCK_LEVEL_LIVENESS, level8_vary);
     return 0;
 }

@@ -16,10 +16,24 @@ fuzz_model = files(
   '../model/model_wait.c',
   'level5.c',
 )
+fuzz_admin_node = files(
+  '../../raftstore/node/member_address.c',
+  '../../raftstore/node/node_certificates.c',
+  '../../raftstore/node/node_identities.c',
+  '../../raftstore/node/node_trust.c',
+  'admin_node.c',
+  'pki.c',
+  'quiet_io.c',
+)
+fuzz_admin_deps = [jansson_dep, replica_dep, telemetry_audit_dep, tls_dep, uv_dep]
 fuzz_targets = {
   'auth': {
     'sources': [files('auth.c')],
     'dependencies': [auth_dep],
+  },
+  'certificates': {
+    'sources': [files('certificates.c'), fuzz_admin_node],
+    'dependencies': fuzz_admin_deps,
   },
   'clients': {
     'sources': [
@@ -43,6 +57,10 @@ fuzz_targets = {
       wire_dep,
     ],
   },
+  'identities': {
+    'sources': [files('identities.c'), fuzz_admin_node],
+    'dependencies': fuzz_admin_deps,
+  },
   'image': {
     'sources': [files('image.c', 'rows.c'), fuzz_model],
     'dependencies': [store_dep],
@@ -51,12 +69,26 @@ fuzz_targets = {
     'sources': [files('import.c', 'rows.c'), fuzz_model],
     'dependencies': [base_dep, lock_dep],
   },
+  'join': {
+    'sources': [
+      files(
+        '../../tools/cli/setup/cert_files.c',
+        '../../tools/cli/setup/cert_rejoin.c',
+        '../../tools/cli/setup/join_request.c',
+        'join.c',
+        'pki.c',
+      ),
+      cli_joining_files,
+    ],
+    'dependencies': [jansson_dep, tls_dep, uv_dep, wire_dep],
+    'c_args': ['-include', 'tests/fuzz/join_paths.h'],
+  },
   'library': {
     'sources': [files('library.c'), client_logic_sources],
     'dependencies': client_deps,
   },
   'lock': {
-    'sources': [files('../model/replicas.c', 'lock.c'), fuzz_model],
+    'sources': [files('../model/replicas.c', 'level8.c', 'lock.c'), fuzz_model],
     'dependencies': [base_dep, lock_dep],
   },
   'log': {
@@ -82,6 +114,7 @@ foreach name, t : fuzz_targets
     t['sources'],
     fuzz_support,
     dependencies: t['dependencies'],
+    c_args: t.get('c_args', []),
     link_args: fuzz_link_args,
   )
   if not get_option('fuzz')
