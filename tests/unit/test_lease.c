@@ -70,6 +70,18 @@ static void kept_lease_is_renewed_every_third_of_its_ttl(void **state)
     harness_deinit(&h);
 }
 
+static void lease_from_a_late_response_is_renewed_before_its_deadline(void **state)
+{
+    struct harness h;
+    struct follower f;
+    (void)state;
+    struct client_lease *l = granted_lease(&h, 900000, true, &f);
+    client_lease_renewed(l, 1000, 900000, clock_boot_ns(clock_system()) + 200 * NS_PER_S);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 0) != NULL);
+    client_lease_free(l);
+    harness_deinit(&h);
+}
+
 static bool
 refuse_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -367,6 +379,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lease_is_lost_at_its_local_deadline),
         cmocka_unit_test(kept_lease_is_renewed_every_third_of_its_ttl),
+        cmocka_unit_test(lease_from_a_late_response_is_renewed_before_its_deadline),
         cmocka_unit_test(cluster_response_overrides_the_local_deadline),
         cmocka_unit_test(lease_can_be_freed_with_a_renewal_in_flight),
         cmocka_unit_test(stale_response_does_not_extend_the_lease),
