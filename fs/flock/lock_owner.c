@@ -409,7 +409,8 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
         if (lock_owner_holds(l) && lock_owner_authorized(l, uid, caller) &&
-            (name == NULL || (!l->is_of_file && !l->has_moved && strcmp(l->path, name) == 0)))
+            (name == NULL ||
+             ((!l->is_of_file || l->by_name) && !l->has_moved && strcmp(l->path, name) == 0)))
             return l;
     }
     return NULL;

@@ -23,6 +23,15 @@ bool fs_has_files_at(const struct fs *fs, const char *path)
     return !cluster_lacks_files(fs) && !tree_lock_is_at(path);
 }
 
+/* Return the lock of the descriptor through which a change is made, or NULL. */
+static struct lock_owner *descriptor_lock(const struct file_change *c)
+{
+    if (c->handle != NULL)
+        return lock_owner_of_handle(c->handle);
+    const struct handle *h = c->holder != NULL ? c->holder->handle : NULL;
+    return h != NULL && h->inode == c->inode ? c->holder : NULL;
+}
+
 struct file_change *file_change_new(fuse_req_t req,
                                     const struct target *target,
                                     struct inode *inode,
@@ -144,8 +153,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
     const struct inode *i = c->inode;
     /* Decide whether to address the name instead of a particular file. A descriptor whose lease is
      * gone, and that has since locked the name with flock or fcntl, refers to the name. */
-    bool is_name =
-        i->kind == INODE_FREE || (c->handle != NULL && lock_owner_of_handle(c->handle) != NULL);
+    bool is_name = i->kind == INODE_FREE || descriptor_lock(c) != NULL;
     command->op = LOCK_OP_WRITE;
     command->uid = command->gid = command->perm = UINT32_MAX;
     file_change_require(c, NEEDS_WRITE, command);
@@ -160,7 +168,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
         return;
     }
     if (i->kind == INODE_HOLD) {
-        struct target locked = lock_owner_target(lock_owner_of_handle(c->handle));
+        struct target locked = lock_owner_target(descriptor_lock(c));
         target_free(&c->target);
         c->target = target_copy(&locked);
     }
@@ -175,8 +183,7 @@ void file_change_fill(struct file_change *c, Hf__Command *command)
 void file_change_take_id(struct file_change *c)
 {
     struct inode *i = c->inode;
-    bool is_lease =
-        inode_is_lease(i) && (c->handle == NULL || lock_owner_of_handle(c->handle) == NULL);
+    bool is_lease = inode_is_lease(i) && descriptor_lock(c) == NULL;
     if (is_lease && !c->request.fs->options->files)
         return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
     if (!inode_outdates(i, c->index))

@@ -43,10 +43,11 @@ static void on_written(struct file_change *c, int error)
                 (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode))) &&
                !fs->options->files && fuse_request_waiting(&c->request)) {
         struct target target = target_of_inode(c->inode);
+        bool is_of_lease = inode_is_lease(c->inode) && lock_owner_of_handle(c->handle) == NULL;
         /* The name is held as a lease, perhaps the caller's from an earlier mount. Store the data
          * as that lease's note instead of as file content. */
         struct written_command note = {.verb = COMMAND_NOTE,
-                                       .only = inode_is_lease(c->inode) ? c->inode->id : 0,
+                                       .only = is_of_lease ? c->inode->id : 0,
                                        .note = bytes_of(c->text.data, c->text.size)};
         lease_change_start(fuse_request_hand_over(&c->request), &target, c->handle, &note,
                            c->context, on_noted);
@@ -281,6 +282,21 @@ is_no_op(const struct fs *fs, const struct inode *i, const struct stat *attr, in
            ((to_set & FUSE_SET_ATTR_GID) == 0 || attr->st_gid == i->gid);
 }
 
+/* Return true if the caller's descriptor of the inode holds a lock.  The kernel does not report which
+ * descriptor fchmod(2), fchown(2) or futimens(2) uses. */
+static bool has_locked(fuse_req_t req, const struct inode *inode, const struct handle *handle)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct target name = target_of_inode(inode);
+    struct lineage caller;
+    if (handle != NULL || lock_file_find(fs, &name) == NULL)
+        return handle != NULL && lock_owner_of_handle(handle) != NULL;
+    (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
+    const struct lock_owner *l =
+        lock_owner_find_authorized(fs, &name, fuse_req_ctx(req)->uid, &caller);
+    return l != NULL && l->handle != NULL && l->handle->inode == inode;
+}
+
 bool small_file_ops_setattr(
     fuse_req_t req, struct inode *inode, struct handle *handle, const struct stat *attr, int to_set)
 {
@@ -288,8 +304,7 @@ bool small_file_ops_setattr(
     struct lease *lease = inode_is_lease(inode) ? leases_find(&fs->leases, inode->id) : NULL;
     /* With `-o files`, a leased file is an ordinary file on every mount except the one that holds
      * the lease. */
-    bool is_file = !inode_is_lease(inode) ||
-                   (handle != NULL && lock_owner_of_handle(handle) != NULL) ||
+    bool is_file = !inode_is_lease(inode) || has_locked(req, inode, handle) ||
                    (fs->options->files && inode->file_id != 0 && (lease == NULL || lease->left));
     if (is_file)
         lease = NULL;

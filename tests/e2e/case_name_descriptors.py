@@ -191,17 +191,53 @@ def waiter_behind_a_lease_keeps_its_inode_number(a, b):
     expect_locked(b.open("kept"), "flock of the remaining name")
 
 
+def holder_that_waited_behind_a_lease_sets_attributes(a, b):
+    for field, change in (("st_mode", os.fchmod), ("st_mtime", lambda fd, value: os.utime(fd, (value, value)))):
+        token = b.acquire_by_name(field)
+        fd = a.open(field)
+        waiter = a.queue(field, fd)
+        b.release_by_name(field, token)
+        waiter.result(60)
+        change(fd, 0o100640)
+        expect_locked(b.open(field), f"flock after the change of {field}")
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        equal(getattr(os.stat(b.path(field)), field), 0o100640, field)
+
+
+def holder_that_shares_a_lease_can_write(a, b):
+    b.mount.cluster.cli("acquire", b.lock_name("job"), "--shared", "--ttl", "10m")
+    fd = a.open("job")
+    fcntl.flock(fd, fcntl.LOCK_SH)
+    os.write(fd, b"text")
+    check(b"note=text" in b.read("job"), "the report lacks the holder's note")
+
+
+def holder_removes_a_name_that_has_lost_its_file(a, b):
+    token = b.acquire_by_name("job")
+    fd = a.open("job")
+    waiter = a.queue("job", fd)
+    b.release_by_name("job", token)
+    waiter.result(60)
+    os.write(fd, b"text")
+    b.unlink("job")
+    a.unlink("job")
+    b.create("job")
+
+
 def main(t):
     c = start_cluster(t)
     wait_level(c, 8)
-    both = [lock_stays_with_the_remaining_name, waiter_behind_a_lease_keeps_its_inode_number]
+    both = [lock_stays_with_the_remaining_name, waiter_behind_a_lease_keeps_its_inode_number,
+            holder_that_waited_behind_a_lease_sets_attributes]
     names = [waiter_follows_the_remaining_name, vacated_name_is_independent_of_the_lock,
              name_that_another_mount_holds_stays, removed_name_does_not_reach_its_successor,
              removed_name_can_be_locked_again, waiter_can_write_after_the_holder_removes_the_name,
              holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name,
              descriptor_of_a_lease_does_not_reach_the_next_lease, truncation_reaches_a_file_of_another_mount,
-             holder_removes_a_link_of_another_mount, waiter_of_a_renamed_lease_writes_to_the_old_name]
-    run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both))
+             holder_removes_a_link_of_another_mount, waiter_of_a_renamed_lease_writes_to_the_old_name,
+             holder_that_shares_a_lease_can_write]
+    files = [holder_removes_a_name_that_has_lost_its_file]
+    run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both + files))
 
 
 if __name__ == "__main__":
