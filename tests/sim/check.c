@@ -90,6 +90,8 @@ void check_effects(struct node *n,
     }
     seen.list = list;
     ledger_add(w, replica_table(n->replica), index, command, &seen);
+    if (effects->n > 0 || command->op == LOCK_OP_LEVEL)
+        timeline_add(w, replica_table(n->replica));
     const char *why = w->fairness != NULL ? fairness_check(w->fairness, command, &seen) : NULL;
     free(list);
     if (why != NULL)
@@ -489,6 +491,7 @@ void check_free(struct world *w)
     ledger_free(w->ledger);
     fairness_free(w->fairness);
     files_free(w->files);
+    timeline_free(w->timeline);
     free(w->closed);
     free(w->terms);
 }

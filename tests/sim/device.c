@@ -210,6 +210,8 @@ static void on_return(struct call *call)
     void *arg = c->arg;
     struct kernel *k = c->kernel;
     a.sent_ns = c->sent_ns;
+    struct message request = c->message;
+    a.request = &request;
     call_free(c);
     site_enter(k->site);
     if (done != NULL)

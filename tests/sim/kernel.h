@@ -26,9 +26,10 @@ struct answer {
     struct fuse_file_info fi;
     struct flock lock;
     size_t size;
-    void *data;         /* Data that was read, or NULL; freed after `done`. */
-    uint64_t sent_ns;   /* kernel_call.sent_ns */
-    bool was_immediate; /* The daemon replied without waiting for the cluster. */
+    void *data;                    /* Data that was read, or NULL; freed after `done`. */
+    uint64_t sent_ns;              /* kernel_call.sent_ns */
+    bool was_immediate;            /* The daemon replied without waiting for the cluster. */
+    const struct message *request; /* Valid during `done`. */
 };
 
 /* A request as the daemon reads it: the FUSE header and the arguments that it needs. */

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Another process may have removed the file, hold it, or have made a directory at its name. */
-static const int change_errors[] = {ENOENT, EPERM, ESTALE, EISDIR, EEXIST, 0};
+/* Another process may have made a directory at the file's name. */
+static const int change_errors[] = {EISDIR, 0};
 
 /* ---- With an open file --------------------------------------------------------------------- */
 
@@ -51,11 +51,10 @@ void process_write(struct process *p)
 /* The text must have been the file's at some time during the call. */
 static void on_read(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ESTALE, 0};
     struct world *w = p->mount->site.world;
     struct bytes text = bytes_of(a->data, a->data != NULL ? a->size : 0);
     bool is_report = text.size > 6 && memcmp(text.data, "owner=", 6) == 0;
-    process_expects(p, "read", a->error, expected);
+    process_expects(p, "read", a->error, NULL);
     if (a->error != 0 || is_report)
         return;
     if (p->rival != 0 && !world_file_had_text(w, p->rival, text, p->call.since_index))
@@ -154,7 +153,7 @@ static void open_to_write(struct process *p)
 
 static void on_removed(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, EPERM, ESTALE, EISDIR, ENOTDIR, EBUSY, 0};
+    static const int expected[] = {EISDIR, ENOTDIR, 0};
     process_expects(p, "unlink or rmdir", a->error, expected);
     p->mount->counts.removed += a->error == 0;
 }

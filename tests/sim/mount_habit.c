@@ -12,8 +12,7 @@
 
 static void on_made(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, 0};
-    process_expects(p, "mkdir", a->error, expected);
+    process_expects(p, "mkdir", a->error, NULL);
     if (a->error != 0)
         return;
     p->made = a->entry.ino;
@@ -59,19 +58,15 @@ static void close_claim(struct process *p)
         process_close_all(p);
 }
 
-/* Only this process uses the name, so on a `persist` mount nothing else can remove the claim. */
 static void on_claim_unlinked(struct process *p, const struct answer *a)
 {
-    static const int of_lease[] = {ENOENT, EPERM, ESTALE, EBUSY, 0}, of_file[] = {EBUSY, 0};
-    bool is_settled = p->mount->options.persist && p->files[0].fi.fh != 0;
-    process_expects(p, "unlink of the claim", a->error, is_settled ? of_file : of_lease);
+    process_expects(p, "unlink of the claim", a->error, NULL);
     close_claim(p);
 }
 
 static void on_claim_found(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, 0};
-    process_expects(p, "lookup of the claim", a->error, expected);
+    process_expects(p, "lookup of the claim", a->error, NULL);
     if (a->error == ENOENT)
         world_was_missing(p->mount->site.world, claim_name(p), p->call.since_index);
     if (a->error == 0)
@@ -96,8 +91,7 @@ static void unlink_claim(struct process *p)
 
 static void on_linked(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, ENOENT, EPERM, ESTALE, EBUSY, 0};
-    process_expects(p, "link", a->error, expected);
+    process_expects(p, "link", a->error, NULL);
     if (a->error == 0)
         p->made = a->entry.ino;
     if (a->error == 0 && !p->mount->options.persist)
@@ -123,8 +117,7 @@ static void on_looked_up_link(struct process *p, const struct answer *a)
 
 static void on_claim_created(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, 0};
-    process_expects(p, "open(O_CREAT|O_EXCL) of the claim", a->error, expected);
+    process_expects(p, "open(O_CREAT|O_EXCL) of the claim", a->error, NULL);
     if (a->error == EEXIST) /* An earlier process has left it behind. */
         unlink_claim(p);
     if (a->error != 0)
@@ -158,8 +151,7 @@ static void end_rename(struct process *p)
 /* After an unknown outcome, the lease is lost under both names. */
 static void on_renamed(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, EBUSY,  EISDIR,    ENOTDIR, ENOENT,
-                                   EPERM,  ESTALE, ENOTEMPTY, 0};
+    static const int expected[] = {EISDIR, ENOTDIR, ENOTEMPTY, 0};
     process_expects(p, "rename", a->error, expected);
     if (a->error != 0 && a->error != EEXIST && a->error != EBUSY && a->error != EISDIR) {
         process_close_all(p);
@@ -210,8 +202,7 @@ void process_rename_lease(struct process *p)
 
 static void on_touched(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, EPERM, ESTALE, 0};
-    process_expects(p, "touch", a->error, expected);
+    process_expects(p, "touch", a->error, NULL);
     if (a->error == 0 && p->has_lease)
         process_renewed(p);
 }

@@ -37,8 +37,7 @@ void process_leased(struct process *p, bool is_directory)
 
 static void on_created(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, 0};
-    process_expects(p, "open(O_CREAT|O_EXCL)", a->error, expected);
+    process_expects(p, "open(O_CREAT|O_EXCL)", a->error, NULL);
     if (a->error != 0)
         return;
     process_created(p, a);
@@ -89,8 +88,7 @@ static void write_command(struct process *p, const char *text, process_step then
 
 static void on_renewed(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ESTALE, 0};
-    process_expects(p, "renew", a->error, expected);
+    process_expects(p, "renew", a->error, NULL);
     if (a->error != 0)
         return;
     if (p->asked_ttl_ms != 0 && !p->may_hold_more)
@@ -137,9 +135,8 @@ static void keep(struct process *p)
 
 static void on_released(struct process *p, const struct answer *a)
 {
-    /* The lease may have ended, and another entry may have its name.  EBUSY: that name is one of
-     * several links, and a holder has locked the file by name. */
-    static const int expected[] = {ENOENT, EPERM, ESTALE, EISDIR, ENOTDIR, EBUSY, 0};
+    /* The lease may have ended, and another entry may have its name. */
+    static const int expected[] = {EISDIR, ENOTDIR, 0};
     process_expects(p, "unlink", a->error, expected);
     process_close_all(p);
 }

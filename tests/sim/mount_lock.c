@@ -157,10 +157,10 @@ static void verify(struct process *p)
 
 static void on_locked(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EDEADLK, ESTALE, 0}, refused[] = {EAGAIN, ESTALE, 0};
+    static const int expected[] = {EDEADLK, 0};
     struct mount *m = p->mount;
     bool is_refused = a->error == EAGAIN || a->error == EDEADLK;
-    process_expects(p, "flock or fcntl", a->error, p->want.sleep ? expected : refused);
+    process_expects(p, "flock or fcntl", a->error, p->want.sleep ? expected : NULL);
     if (is_refused)
         memcpy(p->parts, p->before, sizeof p->parts);
     p->has_orphans |= a->error != 0 && !is_refused;
@@ -187,8 +187,7 @@ static void on_locked(struct process *p, const struct answer *a)
 
 static void on_tested(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ESTALE, 0};
-    process_expects(p, "F_GETLK", a->error, expected);
+    process_expects(p, "F_GETLK", a->error, NULL);
     if (a->error != 0)
         return;
     if (a->lock.l_type == F_UNLCK && p->rival != 0 && process_rival(p, &p->want, false) == p->rival)
@@ -216,8 +215,7 @@ static void test_lock(struct process *p)
 /* From LOCK_LEVEL_FILES on, the lock replaces the lease.  Below it, the lease stands for the lock. */
 static void on_lease_locked(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ESTALE, EAGAIN, 0};
-    process_expects(p, "flock or fcntl of the own lease", a->error, expected);
+    process_expects(p, "flock or fcntl of the own lease", a->error, NULL);
     p->is_moving = p->is_converting = false;
     p->has_orphans |= a->error != 0;
     if (p->mount->site.level < LOCK_LEVEL_FILES && a->error == 0) {

@@ -16,8 +16,7 @@ static void finish(struct process *p)
 
 static void on_changed(struct process *p, const struct answer *a)
 {
-    /* EBUSY: the file is locked through another mount, or by name. */
-    static const int expected[] = {ENOENT, EPERM, ESTALE, EISDIR, EEXIST, EBUSY, ENOTDIR, 0};
+    static const int expected[] = {EISDIR, ENOTDIR, 0};
     process_expects(p, "rename, link or unlink", a->error, expected);
     p->mount->counts.removed += a->error == 0;
     if (a->error == 0 && a->entry.ino != 0)

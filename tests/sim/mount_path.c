@@ -8,8 +8,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-static const int lookup_errors[] = {ENOENT, 0};
-
 fuse_ino_t process_parent(const struct process *p, unsigned path)
 {
     return path < SUBDIRECTORY_PATH ? FUSE_ROOT_ID : p->cwd;
@@ -102,7 +100,7 @@ bool process_file_is_at(const struct process *p, const struct file *f, unsigned 
 static void on_looked_up(struct process *p, const struct answer *a)
 {
     struct mount *m = p->mount;
-    process_expects(p, "lookup", a->error, lookup_errors);
+    process_expects(p, "lookup", a->error, NULL);
     if (a->error == ENOENT && !process_may_be_moved(p, p->looked_at))
         world_was_missing(m->site.world, world_path(p->looked_at), p->call.since_index);
     if (a->error == ENOENT && !a->was_immediate)
@@ -110,6 +108,9 @@ static void on_looked_up(struct process *p, const struct answer *a)
     /* The mount looks up the caller's own lease from memory, even just after it was broken. */
     p->is_lookup_current = !a->was_immediate && m->incidents.n_deaths == p->call.before.n_deaths;
     p->lookup_index = p->call.since_index;
+    /* The kernel fails O_EXCL, mkdir(2) and link(2) with EEXIST if the lookup succeeds. */
+    if (a->error == 0)
+        process_expects(p, "creation of a name that a lookup has found", EEXIST, NULL);
     if (a->error == 0 && S_ISREG(a->entry.attr.st_mode))
         identify(p, a);
     p->after_lookup(p, a);
@@ -150,6 +151,7 @@ void process_unlink(struct process *p, process_step then)
     process_set_fence(p, fence);
     if (p->state == LOCKS) { /* A holder's unlink can also release its locks. */
         p->is_closing = true;
+        p->mount->unlinked_state[p->path] = SIZE_MAX;
         process_unlocked(p, NULL);
     }
     call_unlink(c, process_parent(p, p->path), world_name(p->path));
@@ -190,8 +192,7 @@ static void enter(struct process *p, const struct answer *a)
 
 static void on_directory_made(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {EEXIST, 0};
-    process_expects(p, "mkdir", a->error, expected);
+    process_expects(p, "mkdir", a->error, NULL);
     if (a->error == 0)
         enter(p, a);
 }
@@ -199,7 +200,7 @@ static void on_directory_made(struct process *p, const struct answer *a)
 static void on_directory_found(struct process *p, const struct answer *a)
 {
     const struct options *o = &p->mount->options;
-    process_expects(p, "lookup", a->error, lookup_errors);
+    process_expects(p, "lookup", a->error, NULL);
     if (a->error == 0)
         enter(p, a);
     if (a->error != ENOENT || p->killed)
@@ -227,7 +228,7 @@ void process_choose_path(struct process *p, process_step then)
 
 static void on_directory_changed(struct process *p, const struct answer *a)
 {
-    static const int expected[] = {ENOENT, ENOTEMPTY, EEXIST, EBUSY, EPERM, 0};
+    static const int expected[] = {ENOTEMPTY, 0};
     process_expects(p, "rmdir or rename of a directory", a->error, expected);
     p->mount->counts.directories += a->error == 0;
 }
@@ -235,7 +236,7 @@ static void on_directory_changed(struct process *p, const struct answer *a)
 static void on_directory_target(struct process *p, const struct answer *a)
 {
     const char *from = world_directory(p->cwd_number), *to = world_directory(!p->cwd_number);
-    process_expects(p, "lookup", a->error, lookup_errors);
+    process_expects(p, "lookup", a->error, NULL);
     if (a->error == 0)
         p->source = a->entry.ino;
     if (p->killed || (a->error != 0 && a->error != ENOENT) || p->source == p->cwd)
@@ -247,7 +248,7 @@ static void on_directory_target(struct process *p, const struct answer *a)
 
 static void on_directory_source(struct process *p, const struct answer *a)
 {
-    process_expects(p, "lookup", a->error, lookup_errors);
+    process_expects(p, "lookup", a->error, NULL);
     if (a->error == 0)
         p->cwd = a->entry.ino;
     if (a->error != 0 || p->killed)

@@ -42,6 +42,7 @@ static void on_done(void *arg, const struct answer *a)
     process_step then = p->then;
     p->call.pending = NULL;
     p->call.began_ns = a->sent_ns;
+    p->call.request = *a->request;
     p->then = NULL;
     m->counts.done_after_heal += world_is_healed(m->site.world);
     m->counts.timeouts += a->error == ETIMEDOUT;
@@ -54,12 +55,16 @@ static void on_done(void *arg, const struct answer *a)
         uint64_t token = (p->made != 0 ? p->made : p->files[0].ino) - LEASE_INODE;
         buf_add(&m->lost_leases, &token, sizeof token);
     }
+    if (p->state == LOCKS && a->request->head.opcode == FUSE_UNLINK)
+        m->unlinked_state[p->path] = timeline_now(m->site.world);
     process_change_returned(p, a->error);
     p->call.ends_late = a->error == 0 && a->entry.ino != 0 &&
                         (p->call.follows_timeout ||
                          (mount_now_ns(m) - a->sent_ns) / NS_PER_MS + 1 >= m->options.timeout_ms);
+    p->call.continues = a->request->head.opcode == FUSE_LOOKUP;
+    process_note_origin(p, a);
     then(p, a);
-    p->call.ends_late = false;
+    p->call.ends_late = p->call.continues = false;
     if (p->killed && !process_is_in_call(p))
         process_exit(p);
 }
@@ -90,6 +95,9 @@ void process_record_call(struct process *p, struct call_record *r, struct kernel
         .before = mount_incidents(m),
         .since_index = world_acked_index(m->site.world),
         .level = m->site.level,
+        .since_state = r->continues ? r->since_state : timeline_now(m->site.world),
+        .had_locks = process_has_locks(p),
+        .had_file = process_file_id(p, &p->files[0]) != 0,
     };
 }
 
@@ -160,10 +168,6 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return (elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled)) ||
                r->follows_timeout || has_lost_lock || may_outlast_lease(p, r) ||
                p->may_lose_response;
-    case EBUSY:
-        return now.n_busy != r->before.n_busy;
-    case EAGAIN:
-        return has_lost_lock;
     case EOPNOTSUPP:
         return r->level < LOCK_LEVEL_IDENTITY;
     case ENOLCK:
@@ -172,7 +176,11 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return now.n_deaths - r->before.n_deaths >= DEATHS_MAX;
     case ENOENT:
     case ESTALE:
-        return process_may_be_moved(p, p->path) || process_may_be_moved(p, p->to);
+    case EPERM:
+    case EEXIST:
+    case EAGAIN:
+    case EBUSY:
+        return process_explains(p, r, error);
     default:
         return false;
     }
@@ -180,10 +188,12 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
 
 void process_expects(struct process *p, const char *what, int error, const int *expected)
 {
-    while (*expected != 0 && *expected != error)
-        expected++;
-    if (error != *expected && !process_has_cause(p, &p->call, error))
-        process_fail(p, "%s: %s", what, strerror(error));
+    for (; expected != NULL && *expected != 0; expected++) {
+        if (*expected == error)
+            return;
+    }
+    if (error != 0 && !process_has_cause(p, &p->call, error))
+        process_fail(p, "%s fails without a cause: %s", what, strerror(error));
 }
 
 static void check_returns(const struct process *p, const struct call_record *r)
@@ -255,7 +265,7 @@ static void release(struct process *p, struct file *f)
 static void on_flushed(struct process *p, const struct answer *a)
 {
     struct world *w = p->mount->site.world;
-    (void)a;
+    process_expects(p, "close", a->error, NULL);
     release(p, p->at);
     bool is_last = p->files[0].fi.fh == 0 && p->files[1].fi.fh == 0;
     /* A restarted or resumed daemon cannot respond to the leader until it has reconnected. */

@@ -13,10 +13,10 @@ static void on_returned(void *arg, const struct answer *a)
     const struct want *want = &p->thread_want;
     p->thread.pending = NULL;
     p->thread.began_ns = a->sent_ns;
+    p->thread.request = *a->request;
     world_trace(p->mount->site.world, "process %u.%u: second thread: result %d",
                 p->mount->site.number, p->slot, a->error);
-    if (a->error != 0 && a->error != EDEADLK && a->error != ESTALE &&
-        !process_has_cause(p, &p->thread, a->error))
+    if (a->error != 0 && a->error != EDEADLK && !process_has_cause(p, &p->thread, a->error))
         process_fail(p, "flock or fcntl in a second thread: %s", strerror(a->error));
     if (a->error != 0 || p->is_closing)
         return;

@@ -10,6 +10,8 @@
  *     mount_path.c      lookups, subdirectories, and the file that each inode stands for
  *     mount_belief.c    the locks that a process relies on
  *     mount_effects.c   the effects of calls in the cluster's log
+ *     mount_referent.c  what the inodes and names in a call can refer to
+ *     mount_cause.c     the causes that a refused call must have
  *
  * These files see the results of calls, the control directory and the cluster.  They cannot see the
  * daemon's memory, so a bug in the daemon cannot excuse itself. */
@@ -19,6 +21,7 @@
 #include "fs/config/options.h"
 #include "tests/sim/kernel.h"
 #include "tests/sim/mount.h"
+#include "tests/sim/timeline.h"
 
 #define FILES       2u                  /* Descriptors per process. */
 #define LEASE_INODE (UINT64_C(1) << 63) /* The node ID of a lease is this plus its token. */
@@ -46,6 +49,23 @@ struct file {
     uint64_t since_index;
     bool outlives_name; /* The file can still be locked after its removal. */
     bool is_stale;      /* fsync(2) has reported a lost lock. */
+};
+
+/* Where and when a process has found an inode. */
+struct origin {
+    fuse_ino_t ino;
+    uint64_t names;
+    size_t since_state;
+};
+#define ORIGINS (FILES + 4) /* Also `cwd`, `source`, `made` and the result of a call. */
+
+/* What an inode or a name can refer to. */
+struct referent {
+    uint64_t names;     /* The set of the names that it can have had (timeline.h). */
+    uint64_t file_id;   /* Its file, if that is certain; otherwise 0. */
+    unsigned ended;     /* enum fact_type: an object that it can refer to no longer exists. */
+    size_t since_state; /* The first state that these fields cover. */
+    bool is_lease;      /* The inode was found as a lease. */
 };
 
 /* The arguments of flock(2) or fcntl(2). */
@@ -83,6 +103,12 @@ struct call_record {
     bool has_seen_end;    /* A hold that was granted during the call has also ended during it. */
     bool was_signaled;
     uint64_t signaled_ns; /* The mount's clock at the first signal. */
+
+    struct message request; /* Set when the call returns. */
+    size_t since_state;     /* timeline_now() when the system call began, before its lookups. */
+    bool continues; /* A lookup is returning, so the next request is part of its system call. */
+    bool had_locks; /* The caller had an flock or fcntl lock when the call began. */
+    bool had_file;  /* The file of its descriptors was known at that time. */
 };
 
 enum change_kind {
@@ -127,6 +153,8 @@ struct process {
     uint64_t cwd_index;       /* The log index before the lookup of `cwd`. */
     struct file files[FILES]; /* Both have the same file; the second is for fcntl only. */
     fuse_ino_t source;        /* An inode that the current call uses, with a reference; or 0. */
+
+    struct origin origins[ORIGINS];
 
     /* Fields for state LEASE. */
     fuse_ino_t made; /* The inode of a lease without a descriptor, with a reference; or 0. */
@@ -201,6 +229,8 @@ struct mount {
     struct change_list changes; /* Changes that may still take effect or have not returned. */
     uint64_t n_files, n_texts;
     uint32_t last_pid;
+    /* The state in which a holder's unlink of each path last returned; SIZE_MAX during the call. */
+    size_t unlinked_state[ALL_PATHS];
     struct process processes[MOUNT_PROCESSES];
     struct mount_counts counts;
 };
@@ -243,7 +273,7 @@ void process_signal_call(struct process *p, struct call_record *r);
 void process_put(struct process *p, fuse_ino_t *ino);
 void process_forget(struct process *p, fuse_ino_t ino);
 
-/* Fail the run unless `error` is 0, is in `expected` (which ends with 0), or has a cause. */
+/* Fail the run unless `error` is 0, is in `expected` (NULL, or ends with 0), or has a cause. */
 void process_expects(struct process *p, const char *what, int error, const int *expected);
 bool process_has_cause(const struct process *p, const struct call_record *r, int error);
 
@@ -332,6 +362,23 @@ void process_change_returned(struct process *p, int error);
 /* The mount has failed, so no caller learns the outcome of its changes. */
 void mount_abandon_changes(struct mount *m);
 void mount_free_changes(struct mount *m);
+
+/* ---- mount_referent.c, mount_cause.c ---- */
+
+/* Record the name of the inode that the current call returns, if it returns one. */
+void process_note_origin(struct process *p, const struct answer *a);
+/* The process must have a reference to `ino`. */
+struct referent process_referent(const struct process *p, fuse_ino_t ino);
+/* Follow everything that has had one of the names since a state, across renames and links. */
+struct referent process_follow(const struct process *p, uint64_t names, size_t since_state);
+/* Return the set of the paths that an entry can have had, given that its parent can be renamed. */
+uint64_t process_names(const struct process *p, fuse_ino_t parent, const char *name);
+/* Return the entries with this name in a set of directories; all entries if `name` is NULL. */
+uint64_t names_below(uint64_t directories, const char *name);
+
+/* Return true if ESTALE, EPERM, ENOENT, EEXIST, EAGAIN or EBUSY is a correct result of a call that
+ * has just returned.  For a lookup, EEXIST means that it has found the name. */
+bool process_explains(const struct process *p, const struct call_record *call, int error);
 
 /* ---- mount_lease.c, mount_habit.c ---- */
 

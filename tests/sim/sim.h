@@ -19,6 +19,7 @@
 #include "tests/sim/mount.h"
 #include "tests/sim/outage.h"
 #include "tests/sim/serve.h"
+#include "tests/sim/timeline.h"
 #include "tests/sim/world.h"
 
 #define NODES_MAX      7
@@ -323,6 +324,7 @@ struct world {
     uint64_t applied_max; /* Newest index that any node has ever applied. */
     uint64_t acked_index;
     struct ledger *ledger;
+    struct timeline *timeline;
     struct fairness *fairness;     /* NULL without options.overlap. */
     struct files *files;           /* files.c. */
     struct closed_process *closed; /* closed.c. */

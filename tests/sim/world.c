@@ -302,6 +302,7 @@ static void world_init(struct world *w, const struct options *o)
     arena_init(&w->arena);
     w->ledger = ledger_new();
     w->files = files_new();
+    w->timeline = timeline_new();
     w->fairness = o->overlap ? fairness_new() : NULL;
     w->n_voters = o->nodes != 0 ? o->nodes : world_chance(w, 700) ? 3 : 5;
     w->rots = !o->members && w->n_voters >= 3 && world_chance(w, 300);

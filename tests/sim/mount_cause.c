@@ -1,0 +1,494 @@
+/* Checks that each refusal of a call has a cause that holdfast-files(7) gives.
+ *
+ * The evidence is the cluster's state at the instants of the call (timeline.h), the caller's earlier
+ * calls, and the injected faults.  Neither a result code nor a report of the daemon counts. */
+#include "tests/sim/process.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* A call that has been refused. */
+struct refusal {
+    const struct process *process;
+    const struct call_record *call;
+    const struct message *request;
+    const struct world *world;
+    struct referent object; /* The inode or name that the call acts on. */
+    struct referent target; /* The new name of a rename or link. */
+    bool has_lost_directory;
+};
+
+typedef bool (*fact_test)(const struct refusal *r, const struct fact *f);
+
+/* ---- The states during the call ---------------------------------------------------------- */
+
+static bool belongs_to(const struct fact *f, const struct referent *o)
+{
+    if (o->file_id != 0)
+        return f->file_id == o->file_id || (o->ended != 0 && (f->name & o->names) != 0);
+    return (f->name & o->names) != 0 || (f->name == 0 && (o->ended & FACT_FILE) != 0);
+}
+
+/* Return true if `o` had a fact of one of the `types` that passes `test`, which may be NULL. */
+static bool had(const struct refusal *r, struct referent o, unsigned types, fact_test test)
+{
+    for (size_t i = r->call->since_state; i <= timeline_now(r->world); i++) {
+        struct facts state = timeline_at(r->world, i);
+        for (const struct fact *f = state.begin; f != state.end; f++) {
+            if ((f->type & types) != 0 && belongs_to(f, &o) && (test == NULL || test(r, f)))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if the mount may consider a hold of its own released or lost, although the cluster
+ * still has it. */
+static bool is_in_doubt(const struct refusal *r, const struct fact *f)
+{
+    const struct mount *m = r->process->mount;
+    if (f->mount != m)
+        return false;
+    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (p->pid != f->pid || f->id <= p->first_token)
+            continue;
+        if (f->type == FACT_LOCK)
+            return !process_has_locks(p) || p->has_orphans || process_may_have_lost(p);
+        return p->is_lost || mount_now_ns(m) >= p->lease_until_ns ||
+               (p != r->process && process_may_have_lost(p));
+    }
+    return true;
+}
+
+/* Return true if one of the names was without a fact of the `types` at some instant. */
+static bool lacked(const struct refusal *r, uint64_t names, unsigned types)
+{
+    for (size_t i = r->call->since_state; i <= timeline_now(r->world); i++) {
+        struct facts state = timeline_at(r->world, i);
+        uint64_t missing = names;
+        for (const struct fact *f = state.begin; f != state.end; f++)
+            missing &= (f->type & types) != 0 && !is_in_doubt(r, f) ? ~f->name : UINT64_MAX;
+        if (missing != 0)
+            return true;
+    }
+    return false;
+}
+
+static struct referent named(uint64_t names)
+{
+    return (struct referent){.names = names};
+}
+
+/* ---- Tests of one fact ------------------------------------------------------------------- */
+
+static bool is_remote(const struct refusal *r, const struct fact *f)
+{
+    return f->mount != r->process->mount;
+}
+
+/* Return true unless the caller has acquired the hold since it began to use its path. */
+static bool is_foreign(const struct refusal *r, const struct fact *f)
+{
+    const struct process *p = r->process;
+    return is_remote(r, f) || f->pid != p->pid || f->id <= p->first_token || p->has_orphans;
+}
+
+static bool is_uncontrolled(const struct refusal *r, const struct fact *f)
+{
+    return is_foreign(r, f) || (f->type == FACT_LOCK && !r->call->had_locks);
+}
+
+static bool is_by_name(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return !f->follows;
+}
+
+static bool has_links(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return f->has_links;
+}
+
+static bool is_directory(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return f->type == FACT_DIRECTORY || f->kind == LOCK_KIND_MKDIR ||
+           f->kind == LOCK_KIND_DIRECTORY;
+}
+
+/* Return true if a later state does not have the object under this name. */
+static bool has_left(const struct refusal *r, const struct fact *f)
+{
+    struct facts now = timeline_at(r->world, timeline_now(r->world));
+    for (const struct fact *g = now.begin; g != now.end; g++) {
+        if (g->type == f->type && g->id == f->id && g->name == f->name)
+            return false;
+    }
+    return true;
+}
+
+static bool conflicts(const struct refusal *r, const struct fact *f)
+{
+    const struct want *want = &r->process->want;
+    bool is_other_kind = (f->kind == LOCK_KIND_FLOCK) != (want->kind == BY_FLOCK) ||
+                         r->process->asked[!want->kind]; /* The two kinds can share a hold. */
+    return (is_foreign(r, f) || (f->type == FACT_LOCK && is_other_kind)) &&
+           (!f->is_shared || want->mode == EXCLUSIVE) && f->start < part_start(want->to + 1) &&
+           f->end >= part_start(want->from);
+}
+
+/* ---- Causes ------------------------------------------------------------------------------ */
+
+static bool was_tree_locked(const struct refusal *r, fact_test test)
+{
+    return had(r, named(NAME_OF_PATH(TREE)), FACT_HOLD | FACT_WAITER, test);
+}
+
+static bool was_taken(const struct refusal *r, struct referent name)
+{
+    return had(r, name, FACT_ENTRY | FACT_WAITER, NULL) || was_tree_locked(r, NULL);
+}
+
+/* Return true if the entry that had the name was removed or replaced during the call. */
+static bool was_vacated(const struct refusal *r, struct referent name)
+{
+    return lacked(r, name.names, FACT_ENTRY) ||
+           had(r, name, FACT_FILE | FACT_DIRECTORY | FACT_LEASE, has_left);
+}
+
+/* Return a name together with the other names that its entries had during the call. */
+static struct referent with_links(const struct refusal *r, struct referent name)
+{
+    return process_follow(r->process, name.names, r->call->since_state);
+}
+
+static bool may_have_lost_lock(const struct refusal *r)
+{
+    return r->process->state == LOCKS && process_may_have_lost(r->process);
+}
+
+/* A descriptor of a lease refers to the name once it has locked it. */
+static bool is_of_ended_lease(const struct refusal *r)
+{
+    return (r->object.ended & FACT_LEASE) != 0 && !r->call->had_locks;
+}
+
+static bool may_have_lost_lease(const struct refusal *r)
+{
+    return is_of_ended_lease(r) || had(r, r->object, FACT_LEASE, is_in_doubt);
+}
+
+/* Return true if the descriptor may have lost the lock or lease that was taken through it. */
+static bool may_have_lost_hold(const struct refusal *r)
+{
+    return may_have_lost_lock(r) || (r->process->state == LEASE && may_have_lost_lease(r));
+}
+
+/* A descriptor of a lease follows a remote rename only after a lookup.  So does any descriptor below
+ * feature level 4. */
+static bool may_have_missed_rename(const struct refusal *r)
+{
+    return __builtin_popcountll(r->object.names) > 1 &&
+           (r->process->first_level < LOCK_LEVEL_IDENTITY ||
+            (r->object.is_lease && !r->call->had_locks));
+}
+
+static bool holds_removed_file(const struct refusal *r)
+{
+    const struct process *p = r->process;
+    return r->call->had_locks && (process_referent(p, p->files[0].ino).ended & FACT_FILE) != 0;
+}
+
+static bool is_removed(const struct refusal *r)
+{
+    return (r->object.ended & FACT_FILE) != 0 || r->has_lost_directory ||
+           may_have_missed_rename(r) ||
+           had(r, r->object, FACT_DIRECTORY | FACT_LEASE, is_directory);
+}
+
+static bool is_local(const struct refusal *r, const struct fact *f)
+{
+    return !is_remote(r, f);
+}
+
+/* Return true if the name has had a lease of this mount, which the mount may still remember. */
+static bool may_remember_lease(const struct refusal *r)
+{
+    struct refusal ever = *r;
+    ever.call = &(struct call_record){.since_state = 0};
+    return had(&ever, r->object, FACT_LEASE, is_local);
+}
+
+/* The former holder of a lost lease must not mistake a touch(1) of the name for a renewal. */
+static bool touches_lost_lease(const struct refusal *r)
+{
+    return r->request->head.opcode == FUSE_SETATTR && r->request->number == FUSE_SET_ATTR_MTIME &&
+           !r->call->had_locks && r->object.file_id == 0 && may_remember_lease(r);
+}
+
+/* A waiter for a name follows a renamed file, even if its descriptor is then bound to another one. */
+static bool waited_with_removed_file(const struct refusal *r)
+{
+    return r->call->is_blocking && !r->call->had_file &&
+           (with_links(r, r->object).ended & FACT_FILE) != 0;
+}
+
+/* A holder's unlink detaches the mount's descriptors of a lock without contents. */
+static bool may_be_detached(const struct refusal *r)
+{
+    const struct process *p = r->process;
+    for (unsigned path = 0; path < ALL_PATHS && r->object.file_id == 0; path++) {
+        if ((r->object.names & NAME_OF_PATH(path)) != 0 && (r->object.ended & FACT_LOCK) != 0 &&
+            p->mount->unlinked_state[path] >= r->object.since_state)
+            return true;
+    }
+    return false;
+}
+
+static bool was_held_by_other(const struct refusal *r, struct referent o)
+{
+    return had(r, o, FACT_LEASE, is_foreign) || had(r, o, FACT_LEASE, is_in_doubt) ||
+           had(r, o, FACT_LOCK, may_have_lost_lock(r) ? NULL : is_uncontrolled);
+}
+
+static bool was_linked_and_locked_by_name(const struct refusal *r, struct referent name)
+{
+    return had(r, name, FACT_FILE, has_links) &&
+           had(r, with_links(r, name), FACT_HOLD | FACT_WAITER, is_by_name);
+}
+
+/* Return true if the new name of a file could not share the file's lock. */
+static bool could_not_take_lock(const struct refusal *r, struct referent file)
+{
+    return (had(r, file, FACT_HOLD | FACT_WAITER, NULL) || had(r, file, FACT_FILE, has_links)) &&
+           (had(r, r->target, FACT_HOLD | FACT_WAITER, is_by_name) || was_tree_locked(r, NULL));
+}
+
+/* Return true if a process on this mount has requested the name through a descriptor whose file has
+ * left it.  The mount cannot always tell whether that lock has stayed with the name. */
+static bool is_locked_through_former_file(const struct refusal *r)
+{
+    const struct mount *m = r->process->mount;
+    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (p->state != LOCKS || p->files[0].fi.fh == 0 || p->files[0].outlives_name)
+            continue;
+        struct referent o = process_referent(p, p->files[0].ino);
+        if ((o.names & r->object.names) != 0 &&
+            (o.names != r->object.names || (o.ended & FACT_FILE) != 0))
+            return true;
+    }
+    return false;
+}
+
+/* ---- Operations -------------------------------------------------------------------------- */
+
+static bool explains_lookup(const struct refusal *r, int error)
+{
+    const struct process *p = r->process;
+    switch (error) {
+    case ENOENT:
+        return lacked(r, r->object.names, FACT_ENTRY);
+    case EEXIST:
+        return had(r, r->object, FACT_ENTRY, NULL) ||
+               ((!p->is_lookup_current || r->call->ends_late) && may_remember_lease(r));
+    default:
+        return false;
+    }
+}
+
+static bool explains_creation(const struct refusal *r, int error)
+{
+    const struct message *m = r->request;
+    return error == EEXIST && (m->head.opcode == FUSE_MKDIR || (m->fi.flags & O_EXCL) != 0) &&
+           was_taken(r, r->object);
+}
+
+static bool explains_lock(const struct refusal *r, int error)
+{
+    const struct process *p = r->process;
+    if (error == ESTALE)
+        return may_have_lost_hold(r) ||
+               (!p->files[0].outlives_name && (is_removed(r) || waited_with_removed_file(r)));
+    return error == EAGAIN && !r->call->is_blocking && p->want.mode != UNLOCKED &&
+           (had(r, r->object, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
+}
+
+static bool explains_write(const struct refusal *r, int error)
+{
+    bool lacks_files = r->call->level < LOCK_LEVEL_FILES;
+    bool needs_file = lacks_files && lacked(r, r->object.names, FACT_HOLD);
+    switch (error) {
+    case ESTALE:
+        return may_have_lost_lock(r) || may_have_lost_lease(r) || is_removed(r) ||
+               may_be_detached(r) || touches_lost_lease(r) || needs_file;
+    case EPERM:
+        return was_held_by_other(r, r->object) ||
+               (r->request->head.opcode == FUSE_SETATTR && (lacks_files || is_of_ended_lease(r)));
+    case ENOENT:
+        return may_have_lost_lease(r) || may_have_missed_rename(r) || needs_file;
+    default:
+        return false;
+    }
+}
+
+static bool explains_removal(const struct refusal *r, int error)
+{
+    switch (error) {
+    case ENOENT:
+        return was_vacated(r, r->object) || may_have_lost_lease(r);
+    case ESTALE:
+        return may_have_lost_lock(r) || may_have_lost_lease(r);
+    case EPERM:
+        return was_held_by_other(r, with_links(r, r->object)) ||
+               (r->process->first_level < LOCK_LEVEL_IDENTITY && holds_removed_file(r));
+    case EBUSY:
+        return was_linked_and_locked_by_name(r, r->object);
+    default:
+        return false;
+    }
+}
+
+static bool explains_rename(const struct refusal *r, int error)
+{
+    struct referent source = with_links(r, r->object);
+    if (explains_removal(r, error))
+        return true;
+    switch (error) {
+    case EEXIST:
+        return was_taken(r, r->target);
+    case EBUSY:
+        return had(r, source, FACT_HOLD, is_remote) || had(r, source, FACT_LOCK, is_by_name) ||
+               had(r, source, FACT_HOLD, is_in_doubt) || could_not_take_lock(r, source) ||
+               is_locked_through_former_file(r) || was_linked_and_locked_by_name(r, r->target) ||
+               had(r, named(names_below(source.names, NULL)), FACT_LOCK | FACT_WAITER, NULL);
+    case ENOENT:
+        return r->call->level < LOCK_LEVEL_LIVENESS && was_held_by_other(r, source) &&
+               lacked(r, r->object.names, FACT_FILE);
+    case EPERM:
+        return r->call->level < LOCK_LEVEL_FILES && had(r, source, FACT_DIRECTORY, NULL);
+    default:
+        return false;
+    }
+}
+
+static bool explains_link(const struct refusal *r, int error)
+{
+    switch (error) {
+    case EEXIST:
+        return was_taken(r, r->target);
+    case EBUSY:
+        return could_not_take_lock(r, r->object);
+    case EPERM:
+        return was_held_by_other(r, r->object) ||
+               (r->call->level < LOCK_LEVEL_FILES && lacked(r, r->object.names, FACT_LEASE));
+    case ENOENT:
+        return is_removed(r) || may_have_lost_lease(r) || may_be_detached(r) ||
+               (r->object.file_id == 0 && lacked(r, r->object.names, FACT_ENTRY));
+    default:
+        return explains_removal(r, error);
+    }
+}
+
+static bool explains_operation(const struct refusal *r, int error)
+{
+    switch (r->request->head.opcode) {
+    case FUSE_LOOKUP:
+        return explains_lookup(r, error);
+    case FUSE_CREATE:
+    case FUSE_MKDIR:
+        return explains_creation(r, error);
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return explains_lock(r, error);
+    case FUSE_GETLK:
+        return error == ESTALE && explains_lock(r, error);
+    case FUSE_READ:
+        return error == ESTALE && (may_have_lost_hold(r) || is_removed(r));
+    case FUSE_WRITE:
+    case FUSE_SETATTR:
+        return explains_write(r, error);
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+        return explains_removal(r, error);
+    case FUSE_RENAME2:
+        return explains_rename(r, error);
+    case FUSE_LINK:
+        return explains_link(r, error);
+    default:
+        return false;
+    }
+}
+
+/* The ERRORS section of the manual allows these for any call that reaches the cluster. */
+static bool explains_any_call(const struct refusal *r, int error)
+{
+    struct incidents now = mount_incidents(r->process->mount), before = r->call->before;
+    switch (error) {
+    case EBUSY:
+        return now.n_busy != before.n_busy;
+    case EAGAIN:
+        return now.n_session_losses != before.n_session_losses ||
+               (now.n_breaks != before.n_breaks &&
+                (r->process->broken_ns != 0 || r->call->level < LOCK_LEVEL_LIVENESS ||
+                 now.n_deaths != before.n_deaths));
+    case ENOENT:
+        return r->has_lost_directory;
+    default:
+        return false;
+    }
+}
+
+/* ---- Entry point ------------------------------------------------------------------------- */
+
+static struct referent resolve(struct refusal *r, fuse_ino_t parent, const char *name)
+{
+    r->has_lost_directory |= process_referent(r->process, parent).ended != 0;
+    return named(process_names(r->process, parent, name));
+}
+
+static void find_operands(struct refusal *r)
+{
+    const struct process *p = r->process;
+    const struct message *m = r->request;
+    if (m->head.opcode == FUSE_LINK)
+        r->target = resolve(r, m->head.nodeid, m->names[0]);
+    if (m->head.opcode == FUSE_RENAME2)
+        r->target = resolve(r, m->other, m->names[1]);
+    if (m->names[0][0] != '\0' && m->head.opcode != FUSE_LINK) {
+        r->object = resolve(r, m->head.nodeid, m->names[0]);
+        if (p->source != 0 && m->head.opcode != FUSE_LOOKUP)
+            r->object.ended = process_referent(p, p->source).ended & FACT_LEASE;
+        return;
+    }
+    r->object = process_referent(p, m->head.opcode == FUSE_LINK ? m->other : m->head.nodeid);
+    if (r->object.file_id == 0 && p->cwd != 0)
+        r->object.names |= resolve(r, p->cwd, world_name(p->path)).names;
+}
+
+static void trace_facts(const struct refusal *r)
+{
+    world_trace(r->world, "level %u, names %llx, file %llu, ended %x, target %llx", r->call->level,
+                (unsigned long long)r->object.names, (unsigned long long)r->object.file_id,
+                r->object.ended, (unsigned long long)r->target.names);
+    for (size_t i = r->call->since_state; i <= timeline_now(r->world); i++) {
+        struct facts state = timeline_at(r->world, i);
+        for (const struct fact *f = state.begin; f != state.end; f++) {
+            if (belongs_to(f, &r->object) || belongs_to(f, &r->target))
+                world_trace(r->world, "state %zu: type %x, name %llx, ID %llu, %s pid %u%s", i,
+                            f->type, (unsigned long long)f->name, (unsigned long long)f->id,
+                            is_remote(r, f) ? "remote" : "local", f->pid,
+                            f->follows ? ", follows" : "");
+        }
+    }
+}
+
+bool process_explains(const struct process *p, const struct call_record *call, int error)
+{
+    struct refusal r = {p, call, &call->request, .world = p->mount->site.world};
+    find_operands(&r);
+    if (explains_operation(&r, error) || explains_any_call(&r, error))
+        return true;
+    trace_facts(&r);
+    return false;
+}
