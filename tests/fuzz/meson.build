@@ -16,13 +16,13 @@ fuzz_model = files(
   '../model/model_wait.c',
   'level5.c',
 )
-fuzz_admin_node = files(
+fuzz_json = files('pki.c') + (get_option('fuzz') ? files('json_mutator.c') : [])
+fuzz_admin_node = fuzz_json + files(
   '../../raftstore/node/member_address.c',
   '../../raftstore/node/node_certificates.c',
   '../../raftstore/node/node_identities.c',
   '../../raftstore/node/node_trust.c',
   'admin_node.c',
-  'pki.c',
   'quiet_io.c',
 )
 fuzz_admin_deps = [jansson_dep, replica_dep, telemetry_audit_dep, tls_dep, uv_dep]
@@ -76,8 +76,8 @@ fuzz_targets = {
         '../../tools/cli/setup/cert_rejoin.c',
         '../../tools/cli/setup/join_request.c',
         'join.c',
-        'pki.c',
       ),
+      fuzz_json,
       cli_joining_files,
     ],
     'dependencies': [jansson_dep, tls_dep, uv_dep, wire_dep],
