@@ -5,7 +5,7 @@ Processes and threads use the same three names, while a relay delays, drops and 
 round has a new directory, and tests/linear/file_model.py checks its history.
 
     case_concurrent.py BUILDDIR [ROUNDS]"""
-# seconds: 25
+# seconds: 37
 import contextlib
 import errno
 import fcntl
@@ -20,6 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, run_case, wait_for  # noqa: E402
 from faulty_relay import start_behind_relay  # noqa: E402
+from progress import check_progress  # noqa: E402
 from seed import rng  # noqa: E402
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "linear"))
@@ -208,6 +209,7 @@ def main(t):
         check_round(number, history)
         succeeded |= {call.kind for call in history.calls if call.result == "ok"}
     check(len(succeeded) == 10, f"only these kinds of calls have succeeded: {sorted(succeeded)}")
+    check_progress(c, [f"round{n}/{name}" for n in range(number + 1)[-5:] for name in NAMES])
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ traffic.  A holder writes and links the file, and then unlocks, removes or renam
 holders make changes and no session expires, so each error needs a cause in the history.
 
     case_concurrent_names.py BUILDDIR [ROUNDS]"""
-# seconds: 15
+# seconds: 26
 import errno
 import fcntl
 import itertools
@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import Failed, check, equal, run_case  # noqa: E402
 from faulty_relay import start_behind_relay  # noqa: E402
+from progress import check_progress  # noqa: E402
 from seed import rng  # noqa: E402
 
 ROUNDS, ATTEMPTS = 40, 5
@@ -235,9 +236,10 @@ def main(t):
     mounts = {host: c.mount(host, options=f"host={host},{PATIENT}") for host in HOSTS}
     observer = c.mount("observer", options=f"host=host-observer,{PATIENT},files,persist")
     c.wait_files()
-    endings = {attempt.ending for number in range(int(t.arguments[0]) if t.arguments else ROUNDS)
-               for attempt in run_round(number, mounts, observer, relay, pipes)}
+    rounds = range(int(t.arguments[0]) if t.arguments else ROUNDS)
+    endings = {attempt.ending for number in rounds for attempt in run_round(number, mounts, observer, relay, pipes)}
     equal(endings, set(ANY), "endings that have occurred")
+    check_progress(c, [f"round{number}/{name}" for number in rounds[-5:] for name in (NAME, ALIAS)])
 
 
 if __name__ == "__main__":
