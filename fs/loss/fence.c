@@ -1,6 +1,8 @@
 #include "fs/loss/fence.h"
 
 #include "fs/compat/core/features.h"
+#include "fs/core/path.h"
+#include "fs/file/tree_lock.h"
 #include "fs/flock/request.h"
 #include "fs/sys/blocked_threads.h"
 #include "raftstore/base/fence_list.h"
@@ -232,14 +234,14 @@ static void consider(struct caller *c, struct lock_owner *l, struct nearest *bes
         *best = (struct nearest){l, rank};
 }
 
-/* Return the caller's lock, valid or lost, on the file at one of a command's paths; or NULL. */
-static struct lock_owner *lock_on_file(struct caller *c, const Hf__Command *change, size_t index)
+/* Return the caller's lock, valid or lost, on a file or its name; or NULL. */
+static struct lock_owner *lock_on_target(struct caller *c, struct target file)
 {
     struct fs *fs = c->request->fs;
-    char *path = pack_text(change->paths[index]);
-    struct target name = {path, index == 0 ? change->parent_id : change->parent2_id, 0, false};
-    struct target file = name;
-    file.file_id = index == 0 && change->file_id != 0 ? change->file_id : fs_entry_at(fs, path);
+    const char *path = file.path;
+    struct target name = {path, file.parent_id, 0, false};
+    if (file.file_id == 0)
+        file.file_id = fs_entry_at(fs, path);
     const struct lock_file *files[] = {lock_file_find(fs, &name), lock_file_find(fs, &file)};
     struct nearest best = {NULL, 2 * UNRELATED};
     struct lock_owner *l;
@@ -250,13 +252,24 @@ static struct lock_owner *lock_on_file(struct caller *c, const Hf__Command *chan
     }
     /* The next holder may have replaced the file. */
     for (l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l)) {
-        if (strcmp(l->handle->inode->path, path) == 0)
+        if (strcmp(l->handle->inode->path, path) == 0 ||
+            (!l->has_moved && strcmp(l->path, path) == 0))
             consider(c, l, &best);
     }
     const struct lease *lease =
         best.owner != NULL && best.owner->lost ? leases_find_live(&fs->leases, path) : NULL;
-    free(path);
     return lease != NULL && fuse_request_owns(c->request, lease) ? NULL : best.owner;
+}
+
+/* The same for one of a command's paths. */
+static struct lock_owner *lock_on_file(struct caller *c, const Hf__Command *change, size_t index)
+{
+    char *path = pack_text(change->paths[index]);
+    struct lock_owner *l = lock_on_target(
+        c, index == 0 ? (struct target){path, change->parent_id, change->file_id, false}
+                      : (struct target){path, change->parent2_id, 0, false});
+    free(path);
+    return l;
 }
 
 /* ---- The list in the command ---- */
@@ -289,6 +302,32 @@ static bool list_all_locks(struct caller *c, struct fence_list *list)
     return l == NULL;
 }
 
+/* List the caller's lost locks that may be on the changed file under another name, because the
+ * change or the lock is not bound to a file.  Return: their number, even if the list is full. */
+static unsigned
+list_lost_locks(struct caller *c, const Hf__Command *change, struct fence_list *list)
+{
+    const struct fs *fs = c->request->fs;
+    bool is_by_name = change->op == LOCK_OP_WRITE && (change->file_id | change->token) == 0;
+    unsigned n = 0;
+    for (struct lock_owner *l = next_lost(fs, NULL); l != NULL && n <= FENCE_LIST_MAX;
+         l = next_lost(fs, l)) {
+        struct target t = target_of_inode(l->handle->inode);
+        if ((t.file_id != 0 && !is_by_name) || tree_lock_is_at(t.path))
+            continue;
+        struct nearest own = {NULL, 2 * UNRELATED};
+        consider(c, l, &own);
+        const struct lock_owner *nearest = own.owner != NULL ? lock_on_target(c, t) : NULL;
+        if (nearest == NULL || !nearest->lost)
+            continue;
+        uint64_t hash = bytes_hash(BYTES_HASH_BEGIN, bytes_str(path_name(t.path)));
+        if (list->n < FENCE_LIST_MAX)
+            fence_list_add(list, (struct fence_entry){hash, t.parent_id, FENCE_LOST | t.file_id});
+        n++;
+    }
+    return n;
+}
+
 /* Return: 1 if the list is complete, 0 if it is not, or an error of fence_change(). */
 static int list_fences(struct fuse_request *r, const Hf__Command *change, struct fence_list *list)
 {
@@ -317,7 +356,11 @@ static int list_fences(struct fuse_request *r, const Hf__Command *change, struct
         return is_complete;
     if (fence_saw_loss(r) || was_blocked_during_loss(&c))
         return -EAGAIN;
-    return is_complete && list_all_locks(&c, list);
+    is_complete = is_complete && list_all_locks(&c, list);
+    unsigned room = is_complete ? FENCE_LIST_MAX - list->n : 0;
+    if (may_be_locked && !cluster_lacks_fence_lists(fs) && list_lost_locks(&c, change, list) > room)
+        return -ESTALE;
+    return is_complete;
 }
 
 int fence_change(struct fuse_request *r, Hf__Command *change, struct fence_list *list)

@@ -10,7 +10,8 @@
  * that was in progress at the loss.  Such a call may still be waiting in the kernel, so the mount
  * notes which threads are blocked at that time.
  *
- * The command lists the locks that are not known to be lost, and the lock table checks them. */
+ * The command lists the locks that are not known to be lost, and the lock table checks them.  It
+ * also lists lost locks if only the lock table can tell whether they are on the changed file. */
 #ifndef HOLDFAST_FS_LOSS_FENCE_H
 #define HOLDFAST_FS_LOSS_FENCE_H
 

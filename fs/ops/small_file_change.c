@@ -87,7 +87,7 @@ static void on_response(void *arg, const struct client_result *r)
     if (c->code == LOCK_NOT_OWNER && c->handle != NULL)
         error = EACCES; /* The opener has no access to the file that has taken the name. */
     /* The kernel retries a call after ESTALE, so the fence must also refuse the retry. */
-    if ((c->code == LOCK_BROKEN && c->request.is_fenced) ||
+    if ((c->code == LOCK_BROKEN && (c->request.is_fenced || c->file_id != 0)) ||
         (error == EAGAIN && c->holder != NULL && !c->unlocks && !lock_owner_check(c->holder)))
         error = ESTALE;
     file_change_end(c, error);

@@ -19,6 +19,11 @@ struct fence_entry {
     uint64_t token; /* The owner's latest grant.  It only saves a search. */
 };
 
+/* An entry with this bit in `token` describes a lost lock, whose file the change must not reach
+ * under any name.  The other bits are the file's id.  If that is 0, the lock was on a name: `span`
+ * is then the id of its directory, and `owner_hash` the hash of its last component. */
+#define FENCE_LOST (UINT64_C(1) << 63)
+
 /* A zeroed struct is an empty list. */
 struct fence_list {
     uint8_t n;

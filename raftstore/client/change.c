@@ -118,7 +118,9 @@ static bool may_rely_on_lock(const struct command *k)
     struct fence_list list;
     Hf__Command *command = hf__command__unpack(NULL, k->body_bytes, k->body);
     assert(command != NULL); /* This client packed the body. */
-    bool relies = !fence_list_parse(pack_bytes(command->fences), &list) || list.n > 0;
+    bool relies = !fence_list_parse(pack_bytes(command->fences), &list);
+    for (unsigned i = 0; !relies && i < list.n; i++)
+        relies = (fence_list_at(&list, i).token & FENCE_LOST) == 0;
     hf__command__free_unpacked(command, NULL);
     return relies;
 }

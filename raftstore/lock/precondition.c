@@ -110,6 +110,25 @@ static bool fence_is_held(const struct op *o, struct fence_entry fence)
     return h != NULL;
 }
 
+/* Return true if `n` is a name of the file that an entry with FENCE_LOST describes. */
+static bool is_lost_file(const struct path_node *n, struct fence_entry lost)
+{
+    struct file_name *name = n != NULL && !n->is_directory ? node_name_of_file(n) : NULL;
+    if (name == NULL)
+        return false;
+    struct small_file *f = name->file;
+    if (lost.token != FENCE_LOST)
+        return lost.token == (FENCE_LOST | f->id);
+    const struct path_node *parent = directory_find(node_table(n), lost.span);
+    RB_FOREACH(name, file_name_tree, &f->names)
+    {
+        if (name->node->parent == parent &&
+            bytes_hash(BYTES_HASH_BEGIN, node_name(name->node)) == lost.owner_hash)
+            return true;
+    }
+    return false;
+}
+
 /* Check that no other client has ended a lock that the command relies on. */
 static enum lock_code check_breaks(const struct op *o)
 {
@@ -119,9 +138,17 @@ static enum lock_code check_breaks(const struct op *o)
         return c->known_index != 0 && c->known_index < o->s->broken_index ? LOCK_BROKEN : LOCK_OK;
     if (!fence_list_parse(c->fences, &list))
         return LOCK_INVALID;
-    for (unsigned i = 0; i < list.n && o->s->broken_index != 0; i++) {
-        if (!fence_is_held(o, fence_list_at(&list, i)))
+    for (unsigned i = 0; i < list.n; i++) {
+        struct fence_entry e = fence_list_at(&list, i);
+        bool is_lost = (e.token & FENCE_LOST) != 0;
+        if (!is_lost && o->s->broken_index != 0 && !fence_is_held(o, e))
             return LOCK_BROKEN;
+        for (unsigned k = 0; is_lost && k < 2; k++) {
+            if (is_lost_file(node_of_path(o, k), e)) {
+                o->r->file_id = entry_id(o, k);
+                return LOCK_BROKEN;
+            }
+        }
     }
     return LOCK_OK;
 }

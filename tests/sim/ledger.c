@@ -415,6 +415,16 @@ static bool lists_broken_owner(const struct ledger *l, const struct fence_list *
     return false;
 }
 
+static bool lists_lost_file(const struct fence_list *list, uint64_t file_id)
+{
+    for (unsigned i = 0; i < list->n && file_id != 0; i++) {
+        uint64_t token = fence_list_at(list, i).token;
+        if (token == FENCE_LOST || token == (FENCE_LOST | file_id))
+            return true;
+    }
+    return false;
+}
+
 /* A change that lists its locks is refused only if one of them was broken; mount_effects.c checks the converse.  Any other change is refused exactly if a lock of its session was broken after the change began. */
 static void break_check(struct world *w, const struct lock_command *c, const struct lock_result *r)
 {
@@ -422,7 +432,8 @@ static void break_check(struct world *w, const struct lock_command *c, const str
     bool is_late = s != NULL && c->known_index != 0 && c->known_index < s->broken_index;
     struct fence_list list;
     if (fence_list_parse(c->fences, &list))
-        is_late = r->code == LOCK_BROKEN && lists_broken_owner(w->ledger, &list);
+        is_late = r->code == LOCK_BROKEN &&
+                  (lists_broken_owner(w->ledger, &list) || lists_lost_file(&list, r->file_id));
     if (!r->repeated && r->code == (is_late ? LOCK_OK : LOCK_BROKEN))
         world_fail(w, "change %llu of session %llu: %s, although %s of its locks was broken",
                    (unsigned long long)c->seq, (unsigned long long)c->session_id,
