@@ -7,6 +7,7 @@
 #include "fs/file/name_access.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
+#include "fs/loss/fence.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/report_open.h"
@@ -167,6 +168,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_in
     const struct handle *h = handle_of(req, fi);
     (void)ino;
     (void)datasync;
+    fence_note_call(req);
     if (h != NULL)
         (void)fs_reply_err(req, handle_lost(h) || h->is_released ? ESTALE : 0);
 }
