@@ -451,6 +451,10 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     if (inode->is_leased)
         inode_set_leased(inode, false);
     l->token = result->token;
+    /* The file may have another name than the one under which the mount saw it last. */
+    l->has_moved |= result->file_id != 0 && result->file_id == inode->file_id &&
+                    result->holder_path.len > 0 &&
+                    !bytes_equal(pack_bytes(result->holder_path), bytes_str(l->path));
     lock_owner_changed(l);
     invalidate_attributes(r);
     if (path_check_is_needed(r))

@@ -397,20 +397,43 @@ bool lock_owner_authorized(const struct lock_owner *l, uid_t uid, const struct l
                : successors_authorize(fs->processes, l->successors, l->n_successors, caller);
 }
 
-/* @name: if not NULL, the owner must have locked this name. */
+/* Prefer the lock of a name to that of a file.
+ * @name: if not NULL, the owner must have locked this name. */
 static struct lock_owner *find_authorized(const struct lock_file *f,
                                           const char *name,
                                           uid_t uid,
                                           const struct lineage *caller)
 {
-    struct lock_owner *l;
+    struct lock_owner *l, *of_file = NULL;
     if (f == NULL)
         return NULL;
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
-        if (lock_owner_holds(l) && lock_owner_authorized(l, uid, caller) &&
-            (name == NULL ||
-             ((!l->is_of_file || l->by_name) && !l->has_moved && strcmp(l->path, name) == 0)))
+        if (!lock_owner_holds(l) || (l->is_of_file && of_file != NULL) ||
+            (name != NULL &&
+             ((l->is_of_file && !l->by_name) || l->has_moved || strcmp(l->path, name) != 0)) ||
+            !lock_owner_authorized(l, uid, caller))
+            continue;
+        if (!l->is_of_file)
+            return l;
+        of_file = l;
+    }
+    return of_file;
+}
+
+/* Find an owner that holds `name` through a descriptor of a removed file. */
+static struct lock_owner *find_authorized_former(const struct fs *fs,
+                                                 const char *name,
+                                                 uid_t uid,
+                                                 const struct lineage *caller)
+{
+    const struct inode *i = inode_free_lock_at(&fs->inodes, name);
+    if (i == NULL || i->former_file_id == 0)
+        return NULL;
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        struct lock_owner *l = f->file_id != 0 ? find_authorized(f, name, uid, caller) : NULL;
+        if (l != NULL &&
+            (f->file_id == i->former_file_id || strcmp(l->handle->inode->path, name) == 0))
             return l;
     }
     return NULL;
@@ -424,12 +447,10 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
     struct lock_file *f = lock_file_find(fs, target);
     if (target->file_id == 0 && (f == NULL || LIST_EMPTY(&f->lock_owners)))
         f = lock_file_at(fs, target->path);
-    struct lock_owner *l = find_authorized(f, NULL, uid, caller);
-    const struct inode *i = inode_free_lock_at(&fs->inodes, target->path);
-    if (l != NULL || target->file_id != 0 || i == NULL || i->former_file_id == 0)
-        return l;
-    f = lock_file_find(fs, &(struct target){.file_id = i->former_file_id});
-    return find_authorized(f, target->path, uid, caller);
+    /* These come first, because releasing any other owner can hide the inode that leads to them. */
+    struct lock_owner *l =
+        target->file_id == 0 ? find_authorized_former(fs, target->path, uid, caller) : NULL;
+    return l != NULL ? l : find_authorized(f, NULL, uid, caller);
 }
 
 struct lock_owner *lock_owner_of_handle(const struct handle *h)

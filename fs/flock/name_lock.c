@@ -39,6 +39,18 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
     }
 }
 
+void name_lock_bind_new_name(struct fs *fs,
+                             const struct target *name,
+                             uint64_t file_id,
+                             uint64_t index)
+{
+    struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
+    /* A waiter may have left the name with an earlier file. */
+    if (i != NULL && i->n_open > 0 && inode_directory_id(i->parent) == name->parent_id &&
+        !i->is_moving && !inode_outdates(i, index) && active_owner(fs, name, true) == NULL)
+        bind_inode_to_file(fs, i, file_id);
+}
+
 void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
 {
     for (size_t i = 0; node != NULL && node->file->n_links > 1 && i < node->n_holds; i++) {
@@ -81,9 +93,48 @@ static bool has_other_holder(const struct lock_owner *l)
     return false;
 }
 
-static void mark_released(struct handle *h)
+static bool has_unlinked_handle(const struct fs *fs, const struct inode *inode)
+{
+    unsigned n = fs->options->files ? 0 : inode->n_open;
+    for (const struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0;
+         h = LIST_NEXT(h, link)) {
+        if (h->inode != inode || h->closed)
+            continue;
+        if (h->is_unlinked)
+            return true;
+        n--;
+    }
+    return false;
+}
+
+/* Make lookups find another inode.  The link count stays, because a descriptor may hold the name. */
+static void hide_inode(struct inode *inode)
+{
+    nlink_t n_links = inode->n_links;
+    inode_detach(inode);
+    inode_set_links(inode, n_links);
+    if (inode->by_file)
+        inode_retire(inode->table, inode);
+}
+
+bool name_lock_hide_unlinked(const struct fs *fs, struct inode *inode)
+{
+    bool is_unlinked = has_unlinked_handle(fs, inode);
+    if (is_unlinked)
+        hide_inode(inode);
+    return is_unlinked;
+}
+
+static void mark_unlinked(struct handle *h)
 {
     handle_set_unlinked(h, true);
+    if (h->inode->file_id == 0)
+        hide_inode(h->inode);
+}
+
+static void mark_released(struct handle *h)
+{
+    mark_unlinked(h);
     h->is_released = true;
     handle_changed(h);
 }
@@ -98,18 +149,19 @@ void name_lock_unlink(const struct lock_owner *l)
         return;
     struct inode *inode = l->handle->inode;
     bool is_vacant = inode->file_id == 0 && !has_other_holder(l);
+    bool had_name = inode->by_path;
     lock_owner_each_handle(l, mark_released);
     if (!is_vacant)
         return;
-    /* An inode with other descriptors stays with the name, because they may be about to lock it. */
+    /* An inode with other descriptors keeps its link count, because they may lock the name. */
     bool is_alone = inode->kind == INODE_FREE && inode->n_open == 1 && TAILQ_EMPTY(&l->requests);
-    if (!is_alone || !inode->by_path) {
+    if (!is_alone || !had_name) {
         LIST_FOREACH(h, &fs->handles, link)
         {
             const struct inode *i = h->inode;
             if (i->file_id == 0 && (i->kind == INODE_FREE || i == inode) &&
                 i->parent == inode->parent && strcmp(i->path, inode->path) == 0)
-                handle_set_unlinked(h, true);
+                mark_unlinked(h);
         }
     }
     if (is_alone)

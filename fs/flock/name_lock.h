@@ -15,6 +15,12 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
 /* The same for the holders that a response shows under any name of a file.  `node` may be NULL. */
 void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index);
 
+/* Bind the descriptors of an unlocked name to the file that this mount has linked or renamed to it. */
+void name_lock_bind_new_name(struct fs *fs,
+                             const struct target *name,
+                             uint64_t file_id,
+                             uint64_t index);
+
 /* Return LOCK_F_FOLLOW if this mount can find its locks on `name` under any other name of the file
  * `file_id`, and otherwise 0. */
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id);
@@ -24,6 +30,10 @@ uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node);
 
 /* Detach descriptors from a name that its holder `l` removes.  Call before releasing the lock. */
 void name_lock_unlink(const struct lock_owner *l);
+
+/* If an inode has such a descriptor, hide it from lookups and return true.  fchmod(2) and
+ * futimens(2) name only an inode, so later users of the name need another one. */
+bool name_lock_hide_unlinked(const struct fs *fs, struct inode *inode);
 
 /* Make an inode that a path resolves to show the number of a descriptor that locks it. */
 void name_lock_share_number(const struct fs *fs, struct inode *inode);

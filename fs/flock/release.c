@@ -177,8 +177,11 @@ static void drop(struct lock_owner *l)
 
 void flock_flush(const struct handle *h, uint64_t owner)
 {
-    struct lock_owner *l = lock_owner_find(h, LOCK_OWNER_FCNTL, owner);
-    if (l != NULL)
+    /* A process has several owners if it locked through two names before both were bound to the
+     * file.  A request that drop() restarts gets a new owner, which stays. */
+    uint64_t newest = h->fs->n_lock_owners_made;
+    struct lock_owner *l;
+    while ((l = lock_owner_find(h, LOCK_OWNER_FCNTL, owner)) != NULL && l->number <= newest)
         drop(l);
 }
 

@@ -131,6 +131,9 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         h->was_locked = true;
         if (h->inode->pinned == 0)
             inode_pin_number(h->inode, h->inode->file);
+        /* The kernel may still cache the number that the inode had as a name. */
+        if (h->inode->pinned != h->inode->number && !h->is_of_file)
+            fs_notify_attr_changed(h->fs, h->inode->number);
         /* The cached status report still shows the previous holder. */
         handle_drop_snapshot(h);
         handle_changed(h);

@@ -114,6 +114,7 @@ static void on_file_linked(struct file_change *c, int error)
     }
     if (c->target.file_id == 0)
         name_lock_bind(fs, &c->target, c->file_id, c->index);
+    name_lock_bind_new_name(fs, &c->to, c->file_id, c->index);
     inode_entries_changed(&fs->inodes, c->context);
     fuse_req_t request = fuse_request_take(&c->request);
     if (request == NULL)

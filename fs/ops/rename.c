@@ -100,6 +100,7 @@ static void follow_rename(struct file_change *c)
         bind_inode_to_file(fs, c->inode,
                            c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
         inode_set_leased(c->inode, false);
+        name_lock_bind_new_name(fs, &c->to, c->file_id, c->index);
     }
     /* The file's creator may have the original lease's inode open, which differs from the inode
      * that later lookups found. Update both. */
@@ -209,7 +210,8 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
     if (source->type == S_IFDIR)
         return source->kind == INODE_DIRECTORY && cluster_known_to_lack_ids(fs) ? EOPNOTSUPP : 0;
     struct target target = target_of_inode(source);
-    if (lock_owners_stay_at(fs, source->path, source->file_id) ||
+    if ((source->former_file_id != 0 && !fs->options->files) ||
+        lock_owners_stay_at(fs, source->path, source->file_id) ||
         !lock_file_may_move(lock_file_find(fs, name)))
         return EBUSY;
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;

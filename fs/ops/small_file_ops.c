@@ -5,7 +5,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/file/permission.h"
-#include "fs/flock/lock_owner.h"
+#include "fs/flock/name_lock.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/sys/open_files.h"
@@ -70,6 +70,18 @@ static bool caller_lost_lease(const struct fuse_request *r, const char *path)
     return leases_remembered(&fs->leases, path, r->caller.uid, &caller);
 }
 
+/* Address the small file that the inode's lease may have become.  Without a token, the cluster
+ * rejects the command while the lease exists, instead of changing the lease's contents. */
+static void address_file_of_lease(struct file_change *c, Hf__Command *command)
+{
+    command->token = 0;
+    command->flags &= ~LOCK_F_ANYWHERE;
+    if (!cluster_lacks_ids(c->request.fs)) { /* Never write to a replacement of the file. */
+        command->flags |= LOCK_F_OR_NAME;
+        c->target.file_id = c->target.file_id != 0 ? c->target.file_id : c->inode->id;
+    }
+}
+
 void small_file_ops_write(
     fuse_req_t req, struct handle *handle, struct bytes text, off_t off, bool is_append)
 {
@@ -93,17 +105,8 @@ void small_file_ops_write(
     }
     file_change_fill(c, &command);
     if (inode_is_lease(handle->inode) && !handle->fs->options->files &&
-        (command.flags & LOCK_F_MAKE) == 0) {
-        /* Only the holder may write to a lease, and the data becomes the lease's note. Send no
-         * token, so that the cluster rejects the write and on_written() retries it as a note. With
-         * the token set, the cluster would treat the data as file content. */
-        command.token = 0;
-        command.flags &= ~LOCK_F_ANYWHERE;
-        if (!cluster_lacks_ids(handle->fs)) { /* Never write to a replacement of the file. */
-            command.flags |= LOCK_F_OR_NAME;
-            c->target.file_id = c->target.file_id != 0 ? c->target.file_id : handle->inode->id;
-        }
-    }
+        (command.flags & LOCK_F_MAKE) == 0)
+        address_file_of_lease(c, &command); /* on_written() retries a rejected write as a note. */
     command.flags |= is_append ? LOCK_F_APPEND : 0;
     command.start = is_append ? 0 : at;
     file_change_send(c, &command);
@@ -111,15 +114,11 @@ void small_file_ops_write(
 
 /* ---- OPEN with O_TRUNC -------------------------------------------------------------------- */
 
-static void on_emptied(struct file_change *c, int error)
+static void reply_open(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     fuse_req_t request = fuse_request_take(&c->request);
-    /* A former holder may reopen an empty lock file with `>` in order to lock it again. */
-    if (error == ESTALE && c->inode->size == 0)
-        error = 0;
-    /* If the file was removed since the lookup, the open counts as preceding the removal. */
-    if (error == 0 || c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD) {
+    if (error == 0) {
         inode_set_size(c->inode, 0);
         if (fs_reply_open(request, &c->fi) == 0)
             return;
@@ -127,6 +126,35 @@ static void on_emptied(struct file_change *c, int error)
         (void)fs_reply_err(request, error);
     }
     handle_unref(fs, c->handle); /* No RELEASE follows a failed OPEN. */
+}
+
+static void on_size_shown(void *arg, const struct client_reply *reply)
+{
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node != NULL)
+        error = node->file != NULL && node->file->size > 0 ? ESTALE : 0;
+    file_change_end(arg, error);
+}
+
+static void on_emptied(struct file_change *c, int error)
+{
+    /* If the file was removed since the lookup, the open counts as preceding the removal. */
+    if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD)
+        error = 0;
+    if (error != ESTALE || !fuse_request_waiting(&c->request)) {
+        reply_open(c, error);
+        return;
+    }
+    /* A former holder may reopen an empty lock file with `>` in order to lock it again.  The inode
+     * cannot tell whether the file is empty, because a held file shows size 0. */
+    struct file_change *query = file_change_new(fuse_request_hand_over(&c->request), &c->target,
+                                                c->inode, c->handle, reply_open);
+    query->fi = c->fi;
+    fuse_request_commit(&query->request, NULL);
+    error = cluster_show(&query->request, &query->target, on_size_shown, query);
+    if (error != 0)
+        file_change_end(query, error);
 }
 
 bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
@@ -271,6 +299,28 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
     c->mtime_ns = command->mtime_ns = mtime_of(attr, to_set);
 }
 
+static void on_lease_truncated(struct file_change *c, int error)
+{
+    if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD)
+        fuse_request_reply_errno(&c->request, EPERM);
+    else
+        small_file_ops_setattr_done(c, error);
+}
+
+/* Truncate another mount's lease, which succeeds only if it has become a small file. */
+static void
+truncate_remote_lease(fuse_req_t req, struct handle *handle, const struct stat *attr, int to_set)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct target target = target_of_inode(handle->inode);
+    struct file_change *c =
+        file_change_new(req, &target, handle->inode, handle, on_lease_truncated);
+    file_change_fill(c, &command);
+    address_file_of_lease(c, &command);
+    fill_attributes(c, attr, to_set, &command);
+    file_change_send(c, &command);
+}
+
 /* Return true if a SETATTR request changes nothing, which any user may do. Requests replayed after
  * a daemon restart are excluded, because an older daemon updates the inode before the cluster. */
 static bool
@@ -312,12 +362,21 @@ bool small_file_ops_setattr(
                     (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
     bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
     Hf__Command command = HF__COMMAND__INIT;
+    if (handle == NULL && name_lock_hide_unlinked(fs, inode) && !has_locked(req, inode, NULL)) {
+        (void)fs_reply_err(req, file_change_lost_errno(fs));
+        return true;
+    }
     /* A stored file still gets a new ctime. */
     if ((inode_is_lease(inode) || inode->file_id == 0 || inode->n_links == 0) &&
         is_no_op(fs, inode, attr, to_set)) {
         struct stat st;
         attr_inode(inode, &st);
         (void)fs_reply_attr(req, &st, 0);
+        return true;
+    }
+    if (!is_file && lease == NULL && !cuts && (to_set & FUSE_SET_ATTR_SIZE) != 0 &&
+        handle != NULL && !handle_lost(handle) && !cluster_lacks_name_rules(fs)) {
+        truncate_remote_lease(req, handle, attr, to_set);
         return true;
     }
     if (!is_file && (lease == NULL || !prepares) && !cuts)

@@ -35,8 +35,10 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name,
         return NULL;
     (void)process_identify(fs->processes, (uint32_t)ctx->pid, &caller);
     struct lock_owner *l = lock_owner_find_authorized(fs, &file, ctx->uid, &caller);
-    if (l == NULL)
-        l = lock_owner_find_authorized(fs, name, ctx->uid, &caller);
+    struct lock_owner *of_name =
+        l == NULL || l->is_of_file ? lock_owner_find_authorized(fs, name, ctx->uid, &caller) : NULL;
+    if (of_name != NULL)
+        l = of_name;
     return l != NULL && l->covered_by != NULL ? l->covered_by : l;
 }
 
@@ -56,7 +58,7 @@ static void on_removed(struct file_change *c, int error)
         c->holder->n_unlinks--;
     /* The response names the file if that has another name, and so keeps its lock. */
     if (c->unlocks && ((error == 0 && c->file_id == 0) || error == ETIMEDOUT)) {
-        for (struct lock_owner *l = c->holder; l != NULL;
+        for (struct lock_owner *l = c->holder; l != NULL && (l == c->holder || is_on_name(l));
              l = find_holder(c->request.req, &c->target, 0)) {
             name_lock_unlink(l);
             flock_release_owner(l);

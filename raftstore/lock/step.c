@@ -375,12 +375,14 @@ static void run_once(struct op *o, enum lock_code resolved)
     }
 }
 
-/* Report the path of a new lease if its directory was renamed after the caller had looked it up. */
-static void show_lease_path(struct op *o)
+/* Report the path of a new lease if its directory was renamed after the caller had looked it up, and
+ * that of a lock which was requested under an outdated name of its file. */
+static void show_granted_path(struct op *o)
 {
     const struct lock_command *c = o->unresolved;
+    bool may_be_name = (c->flags & LOCK_F_OR_NAME) != 0 && o->t->level >= LOCK_LEVEL_LIVENESS;
     if ((c->op != LOCK_OP_ACQUIRE && c->op != LOCK_OP_LINK) || !command_has_identity(c) ||
-        o->r->code != LOCK_OK || o->r->ttl_ms == 0 || c->n_paths == 0)
+        o->r->code != LOCK_OK || (o->r->ttl_ms == 0 && !may_be_name) || c->n_paths == 0)
         return;
     const struct hold *h = tokens_find(&o->t->tokens, o->r->token);
     if (h != NULL && !node_has_path(h->node, c->paths[c->n_paths - 1]))
@@ -435,7 +437,7 @@ void lock_step(struct lock_table *t,
     struct op o = {.t = t, .c = command, .r = &result, .unresolved = command};
     struct lock_resolved storage;
     dispatch(&o, lock_resolve(t, command, &storage, &o.c));
-    show_lease_path(&o);
+    show_granted_path(&o);
     settle(t);
     if (changed || (command->op != LOCK_OP_TICK && command->op != LOCK_OP_SESSION_KEEPALIVE))
         waiters_review_soon(t);

@@ -81,7 +81,8 @@ class Search:
                                             for op, count in statistics.steps.most_common()))
         print(f"{statistics.denied} calls were denied on both sides")
         if self.setup.is_default:
-            print(f"{statistics.skipped} calls were skipped, because the model leaves their result open")
+            print(f"calls whose result the model leaves open: {statistics.unpredicted} were checked only for "
+                  f"exclusion and stray writes, {statistics.skipped} were skipped")
         else:
             print(f"the ctime had changed in {statistics.ctimes[True]} of {statistics.ctimes.total()} comparisons")
             print("allowed differences:")

@@ -43,6 +43,7 @@ class Statistics:
     waits: int = 0
     denied: int = 0
     skipped: int = 0  # System calls on default mounts that have no single correct result.
+    unpredicted: int = 0  # Such calls that were made nevertheless, at the end of a sequence.
 
 
 class Trial:

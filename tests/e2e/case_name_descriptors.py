@@ -168,7 +168,9 @@ def waiter_can_write_after_the_holder_removes_the_name(a, _):
     waiter = a.queue("job", fd)
     a.unlink("job")
     waiter.result(60)
+    check(os.path.samestat(os.fstat(fd), os.stat(a.path("job"))), "fstat and stat differ")
     os.write(fd, b"text")
+    os.fchmod(fd, 0o600)
     os.fsync(fd)
 
 
@@ -224,6 +226,63 @@ def holder_removes_a_name_that_has_lost_its_file(a, b):
     b.create("job")
 
 
+def attributes_of_a_removed_name_do_not_reach_its_successor(a, b):
+    for host, text in itertools.product((a, b), (b"", b"new")):
+        name = f"{host.mount.name}-{len(text)}"
+        old = [a.flock(name), a.open(name)]
+        a.unlink(name)
+        os.write(host.flock(name), text)
+        os.stat(a.path(name))
+        for fd in old:
+            expect_errno(errno.ESTALE, lambda: os.fchmod(fd, 0o600), f"fchmod of {name}")
+            expect_errno(errno.ESTALE, lambda: os.utime(fd, (1, 1)), f"futimens of {name}")
+        os.chmod(a.path(name), 0o640)
+        os.utime(a.open(name))
+
+
+def close_under_a_new_name_releases_the_fcntl_lock(a, b):
+    for give_name in (a.link, a.rename):
+        name = give_name.__name__
+        try_lock(a.open(name + ".old", os.O_CREAT | os.O_RDWR), fcntl.lockf)
+        fd = a.open(name, os.O_CREAT | os.O_RDWR)
+        give_name(name + ".old", name)
+        a.close(fd)
+        try_lock(b.open(name))
+
+
+def unlink_releases_all_of_the_callers_locks_of_the_name(a, b):
+    fds = []
+    for _ in range(2):
+        fds.append(a.open("job", os.O_CREAT | os.O_RDWR))
+        os.write(fds[-1], b"text")
+        a.unlink("job")
+    for fd in (*fds, a.open("job", os.O_CREAT | os.O_RDWR)):
+        fcntl.flock(fd, fcntl.LOCK_SH)
+    a.unlink("job")
+    try_lock(b.open("job", os.O_CREAT | os.O_RDWR))
+
+
+def lock_of_a_renamed_file_does_not_pin_its_old_name(a, b):
+    fd = a.open("job", os.O_CREAT | os.O_RDWR)
+    os.write(fd, b"text")
+    b.rename("job", "moved")
+    try_lock(fd)
+    b.write("job", b"other")
+    a.rename("job", "other")
+    expect_locked(b.open("moved"), "flock of the renamed file")
+
+
+def truncation_reaches_a_lease_that_has_become_a_file(a, b):
+    lease = b.open("job", os.O_CREAT | os.O_EXCL | os.O_RDWR)
+    os.write(lease, b"text")
+    fd = a.open("job")
+    expect_errno(errno.EPERM, lambda: os.ftruncate(fd, 2), "ftruncate of the lease")
+    try_lock(lease)
+    fcntl.flock(lease, fcntl.LOCK_UN)
+    os.ftruncate(fd, 2)
+    equal(b.read("job"), b"te", "the contents")
+
+
 def main(t):
     c = start_cluster(t)
     wait_level(c, 8)
@@ -235,7 +294,9 @@ def main(t):
              holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name,
              descriptor_of_a_lease_does_not_reach_the_next_lease, truncation_reaches_a_file_of_another_mount,
              holder_removes_a_link_of_another_mount, waiter_of_a_renamed_lease_writes_to_the_old_name,
-             holder_that_shares_a_lease_can_write]
+             attributes_of_a_removed_name_do_not_reach_its_successor, close_under_a_new_name_releases_the_fcntl_lock,
+             unlink_releases_all_of_the_callers_locks_of_the_name, lock_of_a_renamed_file_does_not_pin_its_old_name,
+             truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write]
     files = [holder_removes_a_name_that_has_lost_its_file]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both + files))
 

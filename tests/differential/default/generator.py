@@ -18,7 +18,7 @@ class DefaultGenerator:
     def __init__(self, seed: int, excluded: list[str]) -> None:
         self.random = random.Random(seed)
         choice = self.random.choice
-        self.length = self.random.randint(12, 28)
+        self.length = self.random.randint(13, 29)
         self.observer = choice(("own", "other"))
         users = self.random.sample(USERS, self.random.randint(1, 3))
         self.top = (choice(TOP_MODES), users[0][0], TEAM)

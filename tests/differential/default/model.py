@@ -151,7 +151,8 @@ class Model:
             return False
         while process and not (file and any(lock.process is process for lock in file.locks)):
             lost = [lock.descriptions[0] for lock in self.lost if lock.process is process]
-            if any(d.name == name or (file and d.file is file) for d in lost):
+            if any((file and self.target(d) is file) or (d.name == name and not (d.file and d.file.all_names))
+                   for d in lost if d.candidate in (None, self.target(d))):
                 return True
             process = process.parent
         return False
@@ -177,8 +178,8 @@ class Model:
         elif file.is_stored or file.lease:
             d.file = d.opened = file
             if flags & os.O_TRUNC and file.is_stored:
-                if self.is_fenced_off(process, name, file):  # A file that shows size 0 can be opened, and is unchanged.
-                    refuse_if(file.text and not file.is_held, ESTALE)
+                if self.is_fenced_off(process, name, file):  # An empty file can be opened in order to lock it.
+                    refuse_if(file.text, ESTALE)
                 else:
                     os.truncate(file.path, 0)
         process.descriptors[label] = d
@@ -322,7 +323,7 @@ class Model:
 
     def lock(self, op: str, process: Process, d: Description, kind: str, *args: str) -> None:
         wanted, file = requested_lock(op, process, d, kind, *args), self.lock_target(d)
-        if d.locks_name and file and file.had_other_name:
+        if d.locks_name and file and file.all_names:
             wanted.is_of_name = None
         if kind == "unlock":
             self.lost = [lock for lock in self.lost if lock.owner != wanted.owner or d not in lock.descriptions]
@@ -349,6 +350,7 @@ class Model:
         if op == "flock":
             self.unlock(wanted)
         refuse_if("wait" not in args, EAGAIN)
+        wanted.has_waited = True
         file.waiters.append(wanted)
         process.waits_for = wanted
 
@@ -404,6 +406,20 @@ class Model:
                 self.woken.append((waiter.process, ESTALE))
         file.locks, file.waiters = [lock for lock in file.locks if not lock.is_of_name], []
 
+    def add_name(self, process: Process, file: File, name: str, to: str) -> None:
+        """The caller's mount binds its descriptors of the new name, unless one of them locks it (rule 1)."""
+        self.names[to] = file
+        if file.is_stored:
+            file.all_names |= {name, to}
+            own = [d for d in self.of_name(to) if d.opener.mount == process.mount]
+            is_locked = any(d in lock.descriptions for d in own for lock in (*file.locks, *file.waiters))
+            for d in () if is_locked else own:
+                if d.is_displaced or d.candidate:
+                    d.candidate = d.candidate or file
+                else:
+                    d.file = file
+        self.displace(to)
+
     def do_link(self, process: Process, name: str, to: str) -> None:
         file = self.names.get(name)
         self.on_disk(process, "link", AT_FDCWD, first=name, second=to)
@@ -413,9 +429,7 @@ class Model:
         own = [d for d in self.descriptions() if self.target(d) is file and d.opener.mount == process.mount and
                not d.is_of_lease and d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
         self.store(process, file, max(own, key=lambda d: d.serial, default=None))
-        self.names[to] = file
-        file.had_other_name = file.is_stored
-        self.displace(to)
+        self.add_name(process, file, name, to)
 
     def rename_errors(self, process: Process, name: str, to: str) -> list[int]:
         file, replaced = self.names[name], self.names.get(to)
@@ -449,9 +463,7 @@ class Model:
             self.follow(file, name)
         if replaced:
             self.remove_name(to, file)
-        self.names[to] = file
-        file.had_other_name = file.is_stored
-        self.displace(to)
+        self.add_name(process, file, name, to)
         for d in self.descriptions():
             if d.file is file and d.opener.mount == process.mount:
                 d.name = to
@@ -480,6 +492,8 @@ class Model:
                         d.candidate = file
                     else:
                         released.append(d)
+            for d in self.of_name(name):
+                d.is_displaced |= d.opener.mount == process.mount
             for d in released:
                 d.is_void, d.is_displaced, d.creates_on_close = True, True, False
         self.remove_name(name)

@@ -63,6 +63,7 @@ class Lock:
     bytes: dict[int, bool]
     is_of_name: bool | None
     was_split: bool = False
+    has_waited: bool = False
 
     @property
     def owner(self) -> tuple[str, Process | Description]:
@@ -81,7 +82,7 @@ class File:
     lease: Description | None = None  # The description that acquired the lease.
     lessee: Process | None = None  # The process that acquired the lease, even after its end.
     locked_name: str = ""  # The name under which the first of the current holders has locked it.
-    had_other_name: bool = False
+    all_names: set[str] = field(default_factory=set)  # Empty until a small file is linked or renamed.
     relocked_by: set[int] = field(default_factory=set)  # The mounts that have locked the name through this lease.
     note: str = ""
     locks: list[Lock] = field(default_factory=list)
@@ -111,6 +112,7 @@ class File:
                 gains = any(lock.bytes.get(byte, -1) < exclusive for byte, exclusive in wanted.bytes.items())
                 if lock.bytes != wanted.bytes:
                     lock.process = wanted.process
+                lock.has_waited |= wanted.has_waited
                 lock.bytes |= wanted.bytes
                 lock.descriptions += wanted.descriptions
                 return gains

@@ -15,11 +15,11 @@ CHANGES = ("open", "pwrite", "ftruncate", "link", "rename", "unlink")
 
 def may_be_busy(model: Model, process: Process, step: Step) -> bool:
     """Whether both success and EBUSY are correct."""
-    # The caller's mount may know another locked file under the source's name.
+    # The caller's mount may wait for another file that it has last seen under the source's name.
     if step.op == "rename" and any(
             d.opener.mount == process.mount and d.name == step.args[0] and d.locks_name is not False
             for file in model.files if file is not model.names.get(step.args[0])
-            for lock in (*file.locks, *file.waiters) for d in lock.descriptions):
+            for lock in (*file.locks, *file.waiters) if lock.has_waited for d in lock.descriptions):
         return True
     # Another mount holds a file that has several names.
     files = [model.names.get(name) for name in step.args] if step.op in ("rename", "unlink") else []
@@ -28,13 +28,24 @@ def may_be_busy(model: Model, process: Process, step: Step) -> bool:
                for file in files if file and len(model.names_of(file)) > 1 for lock in file.locks)
 
 
+def may_be_fenced(model: Model, process: Process, step: Step, d: Description | None) -> bool:
+    """Whether ESTALE is correct too.  A lost lock also fences the name under which its mount has last seen the file."""
+    if step.op not in CHANGES or (step.op == "open" and "O_TRUNC" not in step.args[2]) or (d and model.holds(d)):
+        return False
+    names = {d.name, *(d.file.all_names if d.file else ())} if d else set(step.args)
+    for lost in (lock.descriptions[0] for lock in model.lost if process.descends_from(lock.process)):
+        files = [lost.file] if lost.file else [lost.candidate, model.target(lost)] if lost.candidate else []
+        if names & {lost.name}.union(*(file.all_names for file in files if file)) and (
+                lost.candidate or any(file and file.all_names for file in (lost.file, d and d.file))):
+            return True
+    return False
+
+
 def is_skipped(model: Model, process: Process, step: Step, d: Description | None) -> bool:
     op = step.op
     files = [model.lock_target(d)] if d else [model.names.get(name) for name in step.args[op == "open":]]
     file = files[0]
     if d and is_binding_open(model, d):
-        return True
-    if op in CHANGES and is_fence_open(model, process, d.file if d else file, files):
         return True
     if op in ("setlk", "close") and is_fcntl_owner_open(model, process, d):
         return True
@@ -42,8 +53,6 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
         return is_lock_open(model, requested_lock(op, process, d, *step.args[1:]), step)
     if op in ("rename", "unlink"):
         return file is not None and is_removal_open(model, process, step, files)
-    if op == "ftruncate":  # The mount may not know yet that the lease has become a file.
-        return d.candidate is not None and d.candidate is d.opened
     if op == "link":  # The model has no linked leases.
         return bool(file and file.lease and process.descends_from(file.lease.opener) and not files[1])
     if op in ("renew", "release"):  # The model has commands only for leases and free names.
@@ -63,13 +72,6 @@ def is_binding_open(model: Model, d: Description) -> bool:
     return d.candidate not in (None, model.target(d))
 
 
-def is_fence_open(model: Model, process: Process, known: File | None, files: list[File | None]) -> bool:
-    """A lost lock fences its file if the mount knows it, and the name under which the mount has last seen it."""
-    lost = [d for lock in model.lost if process.descends_from(lock.process) for d in lock.descriptions]
-    return any(not (d.file and d.file is known) and
-               any(file and file.had_other_name for file in (d.file, d.candidate, *files)) for d in lost)
-
-
 def is_fcntl_owner_open(model: Model, process: Process, d: Description) -> bool:
     """Whether the process has locked through another descriptor that may or may not count as the same file."""
     for lock in (*model.lost, *(lock for file in model.files for lock in file.locks)):
@@ -87,7 +89,7 @@ def is_fcntl_owner_open(model: Model, process: Process, d: Description) -> bool:
 
 def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
     d, process = wanted.descriptions[0], wanted.process
-    if d.file and d.file.had_other_name and not model.names_of(d.file) and d.locks_name is not False:
+    if d.file and d.file.all_names and not model.names_of(d.file) and d.locks_name is not False:
         return True  # The descriptor locks the name under which its mount has last seen the file.
     if (file := model.lock_target(d)) is None:
         return False
@@ -125,12 +127,11 @@ def is_removal_open(model: Model, process: Process, step: Step, files: list[File
             is_open = any(d.file is not file and (d.file or d.is_displaced or d.opener.mount != process.mount)
                           for waiter in file.waiters for d in waiter.descriptions)
             is_open |= any(d.candidate not in (None, file) or
-                           (d.file not in (None, file) and (is_linked or d.file.had_other_name))
+                           (d.file not in (None, file) and is_linked)
                            for lock in file.locks for d in lock.descriptions)
         else:  # The result depends on whether each lock is that of the name.
             own = [lock for lock in file.locks if step.op == "unlink" and process.descends_from(lock.process)]
-            is_open = ({d.locks_name for lock in own for d in lock.descriptions} not in (set(), {True}, {False}) or
-                       len({model.target(d) for lock in own for d in lock.descriptions}) > 1 or
+            is_open = (any({d.locks_name for d in lock.descriptions} not in ({True}, {False}) for lock in own) or
                        any(lock.is_of_name is None for lock in (*file.locks, *file.waiters) if lock not in own))
         if is_open:
             return True

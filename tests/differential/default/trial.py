@@ -14,9 +14,9 @@ from call import AT_FDCWD, FCNTL_COMMANDS, FCNTL_TYPES, FLOCK_TYPES, LOCKING, No
 from default.disk import Disk
 from default.model import Model, Refused, open_flags
 from default.objects import Description, File, Process
-from default.open_cases import is_skipped, may_be_busy
+from default.open_cases import is_skipped, may_be_busy, may_be_fenced
+from default.properties import check_properties
 from failure import Mismatch, eventually, outcome
-from observer import refresh_attributes
 from state import Attributes
 from steps import INITIAL_PROCESSES, SYNTAX, Sequence, Step, User
 from trial import Setup, Statistics
@@ -51,6 +51,7 @@ class DefaultTrial:
 
     def __init__(self, setup: Setup, sequence: Sequence, statistics: Statistics) -> None:
         self.setup, self.sequence, self.statistics = setup, sequence, statistics
+        self.unpredicted: list[Step] = []
         setup.n_trials += 1
         self.name = str(setup.n_trials)
         self.directories = [f"{top}/{self.name}" for top in setup.mounts]
@@ -92,15 +93,20 @@ class DefaultTrial:
             if SYNTAX[step.op].startswith("FD") != (description is not None):
                 raise NotApplicable
             if is_skipped(model, process, step, description):
-                self.statistics.skipped += step.op not in ("break", *COMMANDS)
-                raise NotApplicable
+                if step.op in ("break", "fork", *COMMANDS):
+                    raise NotApplicable
+                self.statistics.skipped += 1
+                self.unpredicted.append(step)
+                return True
             what = f"{step.op} ({model.describe(description, step.args[step.op == 'open'])})"
-            if may_be_busy(model, process, step):
-                got = process.on_mount.call(encode(step, None))
-                if got.result == -errno.EBUSY:
+            allowed = {errno.EBUSY: may_be_busy(model, process, step),
+                       errno.ESTALE: may_be_fenced(model, process, step, description)}
+            if any(allowed.values()):
+                got = process.on_mount.call(encode(step, description))
+                if allowed.get(-got.result):
                     for name in step.args:
                         model.look_up(process, name)
-                    raise Refused(errno.EBUSY)
+                    raise Refused(-got.result)
             model.apply(process, step, description)
         except NotApplicable:
             return False
@@ -165,7 +171,6 @@ class DefaultTrial:
         """Rule 5.  /proc reaches the descriptor even while its process waits."""
         if description.has_requested_lock:
             path = f"/proc/{process.on_mount.pid}/fd/{description.number}"
-            refresh_attributes(path)  # The kernel caches the attributes of a name for 10 ms.
             inode = os.stat(path).st_ino
             if description.inode not in (0, inode):
                 raise Mismatch("the inode number of a descriptor has changed", process.name)
@@ -216,14 +221,17 @@ class DefaultTrial:
             raise Mismatch("wrong names", f"{names} instead of {sorted(self.state.names)}")
         for name, file in self.state.names.items():
             try:
-                with open(os.open(name, os.O_RDONLY, dir_fd=self.root), "rb", buffering=0) as f:
-                    self.observe_file(name, file, f.fileno())
+                fd = os.open(name, os.O_RDONLY, dir_fd=self.root)  # open() would add a query for fstat.
+                try:
+                    self.observe_file(name, file, fd)
+                finally:
+                    os.close(fd)
             except OSError as e:
                 raise Mismatch(f"the observer gets {outcome(-e.errno)}", name) from None
 
     def observe_file(self, name: str, file: File, fd: int) -> None:
         try:
-            report = os.getxattr(f"/proc/self/fd/{self.root}/{name}", "user.holdfast.report").decode()
+            report = os.getxattr(fd, "user.holdfast.report").decode()
         except OSError as e:
             if e.errno != errno.ENODATA:
                 raise
@@ -251,6 +259,19 @@ class DefaultTrial:
         finally:
             os.close(fd)
 
+    def run_unpredicted(self) -> None:
+        """Make the latest call whose result is still open.  The model cannot continue after it."""
+        for step in reversed(self.unpredicted):
+            process = self.state.processes[step.process]
+            d = process.descriptors.get(step.args[0])
+            if (not process.waits_for and SYNTAX[step.op].startswith("FD") == (d is not None) and
+                    is_skipped(self.state, process, step, d)):
+                step = step._replace(args=tuple(word for word in step.args if word != "wait"))
+                self.statistics.skipped -= 1
+                self.statistics.unpredicted += 1
+                check_properties(self.state, self.root, step, encode(step, d))
+                return
+
     def finish(self) -> None:
         processes = self.state.processes
         try:
@@ -262,13 +283,16 @@ class DefaultTrial:
         except OSError as e:
             raise Mismatch(f"{outcome(-e.errno)} at the end of the sequence", str(e)) from None
         self.check_waiters()
+        self.run_unpredicted()
         for process in [process for process in processes.values() if process.waits_for or process.parent]:
             del processes[process.name]
             process.on_mount.stop(kill=True)
             process.on_disk.stop(kill=True)
         for name, file in self.state.names.items():
-            if file.lease:
-                with open(f"{self.directories[0]}/{name}", "w", encoding="utf-8") as f:
-                    f.write(f"release {self.report(name, 'token')[0]}")
+            if file.lease:  # An unpredicted call may have ended or renamed the lease.
+                with contextlib.suppress(*(OSError, IndexError) * bool(self.unpredicted)):
+                    command = f"release {self.report(name, 'token')[0]}"
+                    with open(f"{self.directories[0]}/{name}", "w", encoding="utf-8") as f:
+                        f.write(command)
         self.setup.pool.give_back([worker for p in processes.values() for worker in (p.on_mount, p.on_disk)])
         processes.clear()

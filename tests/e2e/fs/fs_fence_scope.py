@@ -96,6 +96,43 @@ def test_fence_survives_a_partition_a_replaced_file_and_a_daemon_restart():
             check_refused(shell, b)
 
 
+def test_fence_covers_a_name_that_another_mount_has_linked():
+    def check(text, is_bound):
+        a, b = race.hosts()
+        os.write(held := a.flock("data"), text)
+        alias, unrelated = (a.open(name, os.O_CREAT | os.O_RDWR) for name in ("alias", "unrelated"))
+        lose(race, a, "data")
+        b.write("data", b"next")
+        b.link("data", "alias")
+        if is_bound:
+            os.stat(a.path("alias"))
+        assert {attempt(os.write, alias, b"x"), attempt(os.ftruncate, alias, 0), attempt(os.utime, alias)} == {"ESTALE"}
+        assert b.read("data") == b"next"
+        os.write(unrelated, b"text")
+        attempt(fcntl.flock, held, fcntl.LOCK_UN)
+        os.write(alias, b"text")
+
+    with racing() as race:
+        check_all(check, itertools.product((b"", b"old"), (False, True)))
+
+
+def test_former_holder_reopens_a_held_file_with_o_trunc_only_if_it_is_empty():
+    def check(text):
+        a, b = hosts_with_files(race)
+        with Shell(a, IDIOMS[1]) as shell:
+            lose(race, a, "data")
+            b.write("data", text)
+            held = b.flock("data")
+            assert shell.run(": > data") == shell.run("exec 9>data") == (not text)
+            fcntl.flock(held, fcntl.LOCK_UN)
+            assert b.read("data") == text
+            assert not text or shell.run("exec 9>>data")
+            assert shell.run("flock 9 && echo again > data")
+
+    with racing() as race:
+        check_all(check, [(b"",), (b"next",)])
+
+
 def test_unlock_or_close_ends_the_fence():
     def check(ending):
         a, _ = hosts_with_files(race)

@@ -1,0 +1,58 @@
+"""Check the two properties of "What a descriptor refers to" across a call whose result the model leaves open."""
+import contextlib
+import fcntl
+import os
+
+from call import LOCKING
+from default.model import Model, requested_lock
+from default.objects import Description, File, Lock
+from failure import Mismatch
+from steps import Step
+from workers import request
+
+
+def is_confirmed(model: Model, lock: Lock) -> bool:
+    """Whether fsync succeeds on the descriptor that took the lock."""
+    d = lock.descriptions[0]
+    return any(process.on_mount.call(request("fsync", d.number)).result == 0 for process in model.processes.values()
+               if d in process.descriptors.values() and not process.waits_for)
+
+
+def can_lock(fd: int) -> bool:
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def possible_targets(model: Model, d: Description) -> list[File | None]:
+    """Once a descriptor of a lease has locked the name, the mount's others are bound with it."""
+    if d.is_of_lease and d.file and d.opener.mount in d.file.relocked_by:
+        return [file for file in model.files if d.name in (*file.all_names, *model.names_of(file))]
+    return [model.target(d), d.candidate]
+
+
+def check_properties(model: Model, root: int, step: Step, call: bytes) -> None:
+    """Make the call of `step`.  `root` is the directory on the observer's mount."""
+    process = model.processes[step.process]
+    d = process.descriptors.get(step.args[0])
+    with contextlib.ExitStack() as stack:
+        # A descriptor of a lock without a file does not follow a rename.
+        fds = {file: stack.enter_context(open(os.open(name, os.O_RDONLY, dir_fd=root), "rb", buffering=0)).fileno()
+               for name, file in model.names.items()
+               if not file.lease and (file.is_stored or step.op != "rename")}
+        result = process.on_mount.call(call).result
+        reached = possible_targets(model, d) if step.op in ("pwrite", "ftruncate") and result >= 0 else []
+        for file, fd in fds.items():
+            if file.is_stored and os.fstat(fd).st_nlink == 0:
+                continue
+            if file.is_stored and file not in reached and os.pread(fd, 4096, 0) != file.text:
+                raise Mismatch(f"an unpredicted {step.op} changes another file", str(step))
+            held = [lock for lock in file.locks
+                    if not (step.op in (*LOCKING, "close") and lock.owner[1] in (process, d) or d in lock.descriptions)
+                    and is_confirmed(model, lock)]
+            is_granted = step.op in LOCKING and step.args[1] != "unlock" and result == 0 and d.file is file
+            if held and (can_lock(fd) or is_granted and
+                         any(map(requested_lock(step.op, process, d, *step.args[1:]).conflicts, held))):
+                raise Mismatch(f"a lock has two holders after an unpredicted {step.op}", str(step))
