@@ -110,6 +110,29 @@ bool process_may_have_lost(const struct process *p)
                                  (p->was_lease && mount_now_ns(m) >= p->lease_until_ns));
 }
 
+void mount_check_lock_loss(const struct mount *m, const char *owner)
+{
+    bool has_holder = false;
+    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (process_may_have_lost(p))
+            return;
+        has_holder |= relies_on_locks(p);
+    }
+    if (has_holder && !outage_may_expire(m->site.world, m->site.number, m->options.session_ttl_ms))
+        world_fail(m->site.world, "mount %u loses the lock of %s without a cause", m->site.number,
+                   owner);
+}
+
+void mount_check_lease_loss(const struct mount *m, uint64_t token)
+{
+    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (relies_on_lease(p) &&
+            (p->made != 0 ? p->made : p->files[0].ino) == LEASE_INODE + token &&
+            !process_may_have_lost(p))
+            process_fail(p, "the mount reports its lease as lost without a cause");
+    }
+}
+
 static void take_fsync_result(struct process *p, struct file *f, int error)
 {
     if (error == 0 && f->is_stale)

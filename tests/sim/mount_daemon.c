@@ -93,15 +93,16 @@ void control_session(struct fs *fs, enum client_session_event event)
 void control_lock_lost(struct fs *fs, const struct lock_owner *l)
 {
     struct mount *m = site_current()->step_arg;
-    (void)fs;
-    (void)l;
+    if (!fs->closed && !world_robbed(m->site.world, l->text))
+        mount_check_lock_loss(m, l->text);
     m->incidents.n_lock_losses++;
 }
 
 void control_lease_lost(struct fs *fs, const struct lease *h)
 {
     struct mount *m = site_current()->step_arg;
-    (void)fs;
+    if (!fs->closed)
+        mount_check_lease_loss(m, h->token);
     buf_add(&m->lost_leases, &h->token, sizeof h->token);
 }
 

@@ -330,6 +330,9 @@ void process_check_holds(struct process *p);
 bool process_confirms(struct process *p);
 /* Return true if the manual allows the process to have lost its lock. */
 bool process_may_have_lost(const struct process *p);
+/* Check the cause of a loss that the daemon reports, whether or not the holder calls fsync(2). */
+void mount_check_lock_loss(const struct mount *m, const char *owner);
+void mount_check_lease_loss(const struct mount *m, uint64_t token);
 /* kernel_call.check of a call that grants a lock. */
 void process_check_grant(void *arg, const struct answer *a);
 void process_fsync(struct process *p);
