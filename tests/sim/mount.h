@@ -36,9 +36,6 @@ mount_believes_of_file(const struct mount *m, unsigned process, uint64_t *ret_fi
 /* Let the process verify that belief, as a careful program does.  Return: true if it is confirmed. */
 bool mount_confirms(struct mount *m, unsigned process);
 
-/* Return true if the lock requests of a process certainly stay with its file, not with a name. */
-bool mount_waits_for_file(const struct mount *m, uint32_t pid);
-
 /* Report a command of the mount's session.  `t` is the table after the command. */
 void mount_on_command(struct mount *m,
                       const struct lock_table *t,

@@ -104,6 +104,12 @@ static bool is_by_name(const struct refusal *r, const struct fact *f)
     return !f->follows;
 }
 
+static bool is_old(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return f->is_old;
+}
+
 static bool has_links(const struct refusal *r, const struct fact *f)
 {
     (void)r;
@@ -310,6 +316,9 @@ static bool explains_lock(const struct refusal *r, int error)
     if (error == ESTALE)
         return may_have_lost_hold(r) ||
                (!p->files[0].outlives_name && (is_removed(r) || waited_with_removed_file(r)));
+    if (error == EAGAIN && p->first_level < LOCK_LEVEL_IDENTITY &&
+        had(r, r->object, FACT_FILE, has_links))
+        return true;
     return error == EAGAIN && !r->call->is_blocking && p->want.mode != UNLOCKED &&
            (had(r, r->object, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
 }
@@ -317,7 +326,8 @@ static bool explains_lock(const struct refusal *r, int error)
 static bool explains_write(const struct refusal *r, int error)
 {
     bool lacks_files = r->call->level < LOCK_LEVEL_FILES;
-    bool needs_file = lacks_files && lacked(r, r->object.names, FACT_HOLD);
+    bool needs_file = lacks_files && (lacked(r, r->object.names, FACT_HOLD) ||
+                                      (r->object.ended & FACT_LEASE) != 0);
     switch (error) {
     case ESTALE:
         return may_have_lost_lock(r) || may_have_lost_lease(r) || is_removed(r) ||
@@ -359,8 +369,9 @@ static bool explains_rename(const struct refusal *r, int error)
         return was_taken(r, r->target);
     case EBUSY:
         return had(r, source, FACT_HOLD, is_remote) || had(r, source, FACT_LOCK, is_by_name) ||
-               had(r, source, FACT_HOLD, is_in_doubt) || could_not_take_lock(r, source) ||
-               is_locked_through_former_file(r) || was_linked_and_locked_by_name(r, r->target) ||
+               had(r, source, FACT_HOLD, is_in_doubt) || had(r, source, FACT_WAITER, is_old) ||
+               could_not_take_lock(r, source) || is_locked_through_former_file(r) ||
+               was_linked_and_locked_by_name(r, r->target) ||
                had(r, named(names_below(source.names, NULL)), FACT_LOCK | FACT_WAITER, NULL);
     case ENOENT:
         return r->call->level < LOCK_LEVEL_LIVENESS && was_held_by_other(r, source) &&
@@ -378,7 +389,7 @@ static bool explains_link(const struct refusal *r, int error)
     case EEXIST:
         return was_taken(r, r->target);
     case EBUSY:
-        return could_not_take_lock(r, r->object);
+        return could_not_take_lock(r, r->object) || was_linked_and_locked_by_name(r, r->object);
     case EPERM:
         return was_held_by_other(r, r->object) ||
                (r->call->level < LOCK_LEVEL_FILES && lacked(r, r->object.names, FACT_LEASE));
@@ -420,6 +431,13 @@ static bool explains_operation(const struct refusal *r, int error)
     }
 }
 
+static bool is_change(const struct refusal *r)
+{
+    uint32_t op = r->request->head.opcode;
+    return op != FUSE_LOOKUP && op != FUSE_READ && op != FUSE_FSYNC && op != FUSE_GETLK &&
+           op != FUSE_SETLK && op != FUSE_SETLKW;
+}
+
 /* The ERRORS section of the manual allows these for any call that reaches the cluster. */
 static bool explains_any_call(const struct refusal *r, int error)
 {
@@ -429,9 +447,10 @@ static bool explains_any_call(const struct refusal *r, int error)
         return now.n_busy != before.n_busy;
     case EAGAIN:
         return now.n_session_losses != before.n_session_losses ||
+               (is_change(r) &&
+                (r->process->broken_ns != 0 || (r->call->had_locks && may_have_lost_lock(r)))) ||
                (now.n_breaks != before.n_breaks &&
-                (r->process->broken_ns != 0 || r->call->level < LOCK_LEVEL_LIVENESS ||
-                 now.n_deaths != before.n_deaths));
+                (r->call->level < LOCK_LEVEL_LIVENESS || now.n_deaths != before.n_deaths));
     case ENOENT:
         return r->has_lost_directory;
     default:

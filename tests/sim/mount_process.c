@@ -57,6 +57,8 @@ static void on_done(void *arg, const struct answer *a)
     }
     if (p->state == LOCKS && a->request->head.opcode == FUSE_UNLINK)
         m->unlinked_state[p->path] = timeline_now(m->site.world);
+    /* The mount releases a lost lock in the background, so a later unlock does not wait for that. */
+    p->may_hold_more |= a->error == ESTALE && p->state == LOCKS && process_may_have_lost(p);
     process_change_returned(p, a->error);
     p->call.ends_late = a->error == 0 && a->entry.ino != 0 &&
                         (p->call.follows_timeout ||

@@ -89,13 +89,16 @@ struct referent process_referent(const struct process *p, fuse_ino_t ino)
     return r;
 }
 
-bool mount_waits_for_file(const struct mount *m, uint32_t pid)
+void mount_describe_waiter(struct fact *waiter)
 {
+    const struct mount *m = waiter->mount;
+    waiter->is_old = true;
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
-        if (p->pid == pid)
-            return p->files[0].outlives_name && !p->has_orphans;
+        if (p->pid != waiter->pid)
+            continue;
+        waiter->follows = p->files[0].outlives_name && !p->has_orphans;
+        waiter->is_old = p->first_level < LOCK_LEVEL_IDENTITY;
     }
-    return false;
 }
 
 uint64_t names_below(uint64_t directories, const char *name)

@@ -90,15 +90,16 @@ static bool visit_hold(void *arg, const struct lock_hold_view *h)
 static bool visit_waiter(void *arg, const struct lock_waiter_view *v)
 {
     struct scan *s = arg;
-    const struct mount *m = world_mount_of(s->world, v->owner);
-    add(s, (struct fact){.type = FACT_WAITER,
-                         .mount = m,
-                         .pid = v->holder.pid,
-                         .kind = v->kind,
-                         .is_shared = v->mode == LOCK_SHARED && v->limit == 0,
-                         .follows = m != NULL && mount_waits_for_file(m, v->holder.pid),
-                         .start = v->start,
-                         .end = v->end});
+    struct fact waiter = {.type = FACT_WAITER,
+                          .mount = world_mount_of(s->world, v->owner),
+                          .pid = v->holder.pid,
+                          .kind = v->kind,
+                          .is_shared = v->mode == LOCK_SHARED && v->limit == 0,
+                          .start = v->start,
+                          .end = v->end};
+    if (waiter.mount != NULL)
+        mount_describe_waiter(&waiter);
+    add(s, waiter);
     return true;
 }
 
