@@ -55,6 +55,7 @@ void probe_act(struct world *w, struct client *c)
         return;
     const struct way *way = current_way(w);
     struct bytes path = bytes_str(world_path(current_path(w)));
+    struct lock_node_view node = lock_lookup(t, path);
     ProtobufCBinaryData packed = pack_binary(path);
     Hf__Command m = HF__COMMAND__INIT;
     char owner[32];
@@ -64,7 +65,9 @@ void probe_act(struct world *w, struct client *c)
     if (w->probe.token != 0) {
         m.op = LOCK_OP_RELEASE;
         m.token = w->probe.token;
-    } else if (way->is_lease && way->kind != LOCK_KIND_API && lock_lookup(t, path).file.id != 0) {
+    } else if (node.type == LOCK_NODE_DIRECTORY && !node.implicit && node.n_holds == 0) {
+        m.op = LOCK_OP_RMDIR; /* A `persist` mount creates directories that are not locks. */
+    } else if (way->is_lease && way->kind != LOCK_KIND_API && node.file.id != 0) {
         m.op = LOCK_OP_REMOVE; /* As on a disk, a file prevents the creation of its name. */
     } else {
         m.op = LOCK_OP_ACQUIRE;

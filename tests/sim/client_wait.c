@@ -122,7 +122,8 @@ void waits_reply(struct world *w, struct client *c, const struct event *e)
         t->generation = e->result.session_id;
         t->finished_index = 0;
         w->n_tickets++;
-    } else if (code == LOCK_OK || (code == LOCK_CONFLICT && t->intent == TICKET_LAST_TRY)) {
+    } else if (code == LOCK_OK || code == LOCK_IS_DIR ||
+               (code == LOCK_CONFLICT && t->intent == TICKET_LAST_TRY)) {
         *t = (struct ticket){0};
     } else if (code != LOCK_SESSION_ENDED) { /* That grant has ended, so the client asks again. */
         world_fail(w, "client %u: command %u of its wait lease fails: %s", c->number, q->op,
