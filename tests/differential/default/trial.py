@@ -121,7 +121,10 @@ class DefaultTrial:
                 self.check_response(process, step, description, got, got.result if -got.result in errnos else wanted)
             self.check_waiters()
             if step.op not in READ_ONLY:
-                self.settle(step.op in ("close", "expire", "break") or process.waits_for is not None)
+                # A waiter that follows a renamed lease is first granted the old name, which its mount then releases.
+                moved = model.names.get(step.args[1]) if step.op == "rename" else None
+                requeues = bool(moved and moved.lease and moved.waiters)
+                self.settle(requeues or step.op in ("close", "expire", "break") or process.waits_for is not None)
             if step.op in LOCKING:
                 self.check_inode_number(process, description)
         except Mismatch as mismatch:
