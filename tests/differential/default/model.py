@@ -427,7 +427,7 @@ class Model:
         self.check_fence(process, name, file)
         self.check_fence(process, to, None)
         own = [d for d in self.descriptions() if self.target(d) is file and d.opener.mount == process.mount and
-               not d.is_of_lease and d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
+               not (d.is_of_lease or d.is_hidden) and d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
         self.store(process, file, max(own, key=lambda d: d.serial, default=None))
         self.add_name(process, file, name, to)
 
@@ -493,7 +493,8 @@ class Model:
                     else:
                         released.append(d)
             for d in self.of_name(name):
-                d.is_displaced |= d.opener.mount == process.mount
+                if d.opener.mount == process.mount:
+                    d.is_displaced = d.is_hidden = True
             for d in released:
                 d.is_void, d.is_displaced, d.creates_on_close = True, True, False
         self.remove_name(name)
