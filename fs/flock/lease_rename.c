@@ -16,7 +16,9 @@ void lease_renamed(struct fs *fs, uint64_t token, struct bytes to, uint64_t inde
     path[to.size] = '\0';
     char *old = h != NULL ? xstrdup(h->at->path) : NULL;
     if (h == NULL || leases_moved(h, path, index, event)) {
-        if (inode != NULL && !lock_owners_keep_inode(fs, inode, path))
+        /* The inode of another client's lease may stand for a file at the vacated name by now. */
+        if (inode != NULL && (h != NULL || inode->file_id == 0 || inode->is_leased) &&
+            !lock_owners_keep_inode(fs, inode, path))
             inode_moved(&fs->inodes, inode, path);
         if (h != NULL)
             LOG_DEBUG("renamed", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(old)),

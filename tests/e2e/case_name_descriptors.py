@@ -162,6 +162,19 @@ def waiter_of_a_renamed_lease_writes_to_the_old_name(a, b):
     equal((a.names(), a.read("job")), (["job"], b"text"), "the directory and the contents")
 
 
+def waiter_of_a_renamed_lease_locks_the_old_name_again(a, b):
+    a.create("job")
+    fd = b.open("job")
+    waiter = b.queue("job", fd)
+    a.rename("job", "moved")
+    waiter.result(60)
+    os.write(fd, b"text")
+    os.stat(b.path("moved"))
+    b.unlink("job")
+    try_lock(fd)
+    expect_locked(a.open("job"), "flock on the other mount")
+
+
 def waiter_can_write_after_the_holder_removes_the_name(a, _):
     a.flock("job")
     fd = a.open("job")
@@ -294,6 +307,7 @@ def main(t):
              holder_removes_the_name_after_its_file_is_gone, process_locks_the_successor_of_its_removed_name,
              descriptor_of_a_lease_does_not_reach_the_next_lease, truncation_reaches_a_file_of_another_mount,
              holder_removes_a_link_of_another_mount, waiter_of_a_renamed_lease_writes_to_the_old_name,
+             waiter_of_a_renamed_lease_locks_the_old_name_again,
              attributes_of_a_removed_name_do_not_reach_its_successor, close_under_a_new_name_releases_the_fcntl_lock,
              unlink_releases_all_of_the_callers_locks_of_the_name, lock_of_a_renamed_file_does_not_pin_its_old_name,
              truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write]
