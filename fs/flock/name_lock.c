@@ -1,6 +1,7 @@
 #include "fs/flock/name_lock.h"
 
 #include "fs/compat/core/features.h"
+#include "fs/core/reply.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
@@ -46,9 +47,12 @@ void name_lock_bind_new_name(struct fs *fs,
 {
     struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
     /* A waiter may have left the name with an earlier file. */
-    if (i != NULL && i->n_open > 0 && inode_directory_id(i->parent) == name->parent_id &&
-        !i->is_moving && !inode_outdates(i, index) && active_owner(fs, name, true) == NULL)
+    if (i != NULL && i->file_id == 0 && i->n_open > 0 &&
+        inode_directory_id(i->parent) == name->parent_id && !i->is_moving &&
+        !inode_outdates(i, index) && active_owner(fs, name, true) == NULL) {
         bind_inode_to_file(fs, i, file_id);
+        fs_notify_attr_changed(fs, i->number);
+    }
 }
 
 void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
