@@ -256,7 +256,8 @@ class Model:
         refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EINVAL)
         refuse_if(d.is_lost or d.is_void, ESTALE)
         file = self.target(d)
-        refuse_if(d.file and file.lessee and not process.descends_from(file.lessee), EPERM)
+        refuse_if(d.file and file.lessee and not process.descends_from(file.lessee), EPERM,
+                  *(ESTALE,) * bool(self.lost and self.is_fenced_off(process, d.name, None)))
         if not d.file and (self.holds(d) or not d.is_of_lease) and not (file and file.is_stored):
             self.check_fence(process, d.name, file)
             self.check_access(d, file, os.O_WRONLY)
@@ -335,6 +336,7 @@ class Model:
         d.creates_on_close = False
         refuse_if(d.is_lost, ESTALE)
         d.has_requested_lock = True
+        d.has_requested_setlk |= op == "setlk"
         file = file or self.create(d)
         if not any(lock.owner == wanted.owner for lock in file.locks):
             refuse_if(not self.names_of(file), ESTALE)
@@ -350,7 +352,7 @@ class Model:
         if op == "flock":
             self.unlock(wanted)
         refuse_if("wait" not in args, EAGAIN)
-        wanted.has_waited = True
+        wanted.has_waited, wanted.was_unbound = True, d.file is not file or not file.is_stored
         file.waiters.append(wanted)
         process.waits_for = wanted
 
@@ -427,7 +429,8 @@ class Model:
         self.check_fence(process, name, file)
         self.check_fence(process, to, None)
         own = [d for d in self.descriptions() if self.target(d) is file and d.opener.mount == process.mount and
-               not (d.is_of_lease or d.is_hidden) and d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
+               not (d.is_of_lease or d.is_hidden) and
+               d.ownership.uid == process.user.uid != Ownership.of(file.path).uid]
         self.store(process, file, max(own, key=lambda d: d.serial, default=None))
         self.add_name(process, file, name, to)
 

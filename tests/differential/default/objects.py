@@ -46,6 +46,7 @@ class Description:
     is_displaced: bool = False
     candidate: File | None = None  # The file that such a lookup has found.
     has_requested_lock: bool = False
+    has_requested_setlk: bool = False
     creates_on_close: bool = False
     inode: int = 0  # The inode number at its first lock request.
 
@@ -65,6 +66,7 @@ class Lock:
     is_of_name: bool | None
     was_split: bool = False
     has_waited: bool = False
+    was_unbound: bool = False  # It began to wait before its descriptor was bound to the file.
 
     @property
     def owner(self) -> tuple[str, Process | Description]:

@@ -97,6 +97,8 @@ def is_lock_open(model: Model, wanted: Lock, step: Step) -> bool:
         return True  # The call races with the waiter's grant.
     if any((lock.op == "flock") != (wanted.op == "flock") and d in lock.descriptions for lock in file.locks):
         return True  # The model has no combined locks.
+    if wanted.op == "flock" and d.has_requested_setlk and any(lock.owner == ("setlk", process) for lock in file.locks):
+        return True  # The same: a process's fcntl locks belong to the first descriptor that it has used.
     if wanted.op == "ofd_setlk" and any(lock.owner == wanted.owner and lock.process is not process
                                         for lock in file.locks):
         return True  # The manual does not tell which of two processes then acts for the lock.
@@ -133,6 +135,9 @@ def is_removal_open(model: Model, process: Process, step: Step, files: list[File
             own = [lock for lock in file.locks if step.op == "unlink" and process.descends_from(lock.process)]
             is_open = (any({d.locks_name for d in lock.descriptions} not in ({True}, {False}) for lock in own) or
                        any(lock.is_of_name is None for lock in (*file.locks, *file.waiters) if lock not in own))
+            # A waiter that was bound in the queue is queued again.
+            is_open |= any(waiter.was_unbound and file in (d.file, d.candidate)
+                           for waiter in file.waiters[:-1] for d in waiter.descriptions)
         if is_open:
             return True
     return False

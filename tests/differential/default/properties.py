@@ -6,6 +6,7 @@ import os
 from call import LOCKING
 from default.model import Model, requested_lock
 from default.objects import Description, File, Lock
+from default.open_cases import is_binding_open
 from failure import Mismatch
 from steps import Step
 from workers import request
@@ -27,10 +28,10 @@ def can_lock(fd: int) -> bool:
 
 
 def possible_targets(model: Model, d: Description) -> list[File | None]:
-    """Once a descriptor of a lease has locked the name, the mount's others are bound with it."""
-    if d.is_of_lease and d.file and d.opener.mount in d.file.relocked_by:
+    """A descriptor whose binding is open can refer to any file that has had its name."""
+    if is_binding_open(model, d):
         return [file for file in model.files if d.name in (*file.all_names, *model.names_of(file))]
-    return [model.target(d), d.candidate]
+    return [model.target(d)]
 
 
 def check_properties(model: Model, root: int, step: Step, call: bytes) -> None:
