@@ -2,6 +2,7 @@
 #include "client_harness.h"
 
 #include <errno.h>
+#include <poll.h>
 
 static uint64_t now_boot(void)
 {
@@ -85,6 +86,40 @@ static void jeopardy_ends_when_a_keepalive_is_acknowledged(void **state)
     h.nodes[0].mute = false;
     RUN_UNTIL(&h, h.n_session_events[CLIENT_SESSION_SAFE] == 1);
     assert_int_equal(h.n_session_events[CLIENT_SESSION_LOST], 0);
+    harness_deinit(&h);
+}
+
+/* Execute a command, and keep the client from reading the response for 100 ms. */
+static bool
+respond_late(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
+{
+    uint64_t *executed_boot_ns = k->node->arg;
+    if (command == NULL)
+        return false;
+    *executed_boot_ns = now_boot();
+    fake_execute(k, frame->id, command);
+    (void)poll(NULL, 0, 100);
+    return true;
+}
+
+static void late_response_extends_no_deadline(void **state)
+{
+    enum { TTL_MS = 3000 };
+    struct harness h;
+    struct outcome o;
+    uint64_t executed_boot_ns = 0;
+    (void)state;
+    harness_init(&h, 1);
+    h.nodes[0].script = respond_late;
+    h.nodes[0].arg = &executed_boot_ns;
+    harness_client(&h, 1, TTL_MS);
+    RUN_UNTIL(&h, client_session_live(h.client));
+    assert_true(client_info(h.client).session_deadline_boot_ns <
+                executed_boot_ns + TTL_MS * NS_PER_MS);
+    harness_acquire(&h, TTL_MS, 0, 2000, &o);
+    RUN_UNTIL(&h, o.n == 1);
+    assert_true(o.deadline_boot_ns > now_boot());
+    assert_true(o.deadline_boot_ns < executed_boot_ns + TTL_MS * NS_PER_MS);
     harness_deinit(&h);
 }
 
@@ -675,6 +710,7 @@ int main(void)
         cmocka_unit_test(keepalive_is_sent_every_third_of_the_ttl),
         cmocka_unit_test(a_silent_cluster_means_jeopardy_then_loss_at_the_deadline),
         cmocka_unit_test(jeopardy_ends_when_a_keepalive_is_acknowledged),
+        cmocka_unit_test(late_response_extends_no_deadline),
         cmocka_unit_test(expired_session_fails_its_commands_and_is_replaced),
         cmocka_unit_test(command_result_can_report_session_expiry),
         cmocka_unit_test(lapsed_session_is_resumed),

@@ -717,6 +717,46 @@ static void test_read_waits_for_quorum_confirmation(void **state)
     assert_int_equal(read_round(OFF(RULE_READ_ROUND)), 1);
 }
 
+static void test_probe_from_a_deposed_leader_is_not_confirmed(void **state)
+{
+    Hf__PeerFrame f = HF__PEER_FRAME__INIT;
+    Hf__ReadProbe m = HF__READ_PROBE__INIT;
+    (void)state;
+    f.body_case = HF__PEER_FRAME__BODY_READ_PROBE;
+    f.read_probe = &m;
+    rig_open(&rig, &(struct rig_stored){.term = 3, .n_voters = 3});
+    for (m.term = 2; m.term <= 3; m.term++) {
+        replica_receive(rig.r, rig.now_ns, 2, &f);
+        (void)rig_flush(&rig);
+        assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_READ_PROBE_RESULT), m.term == 3);
+    }
+    rig_close(&rig);
+}
+
+static void test_probe_does_not_confirm_a_later_read(void **state)
+{
+    Hf__PeerFrame f = HF__PEER_FRAME__INIT;
+    Hf__ReadProbeResult m = HF__READ_PROBE_RESULT__INIT;
+    const Hf__ReadProbe *probes[2];
+    (void)state;
+    f.body_case = HF__PEER_FRAME__BODY_READ_PROBE_RESULT;
+    f.read_probe_result = &m;
+    rig_open(&rig, &(struct rig_stored){.term = 1, .n_voters = 3});
+    rig_ready(&rig);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_int_equal(replica_read(rig.r, rig.now_ns, i + 1, UINT64_MAX), REPLICA_OK);
+        (void)rig_flush(&rig);
+        probes[i] = rig_last(&rig, 2, HF__PEER_FRAME__BODY_READ_PROBE)->read_probe;
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        m.term = probes[i]->term;
+        m.nonce = probes[i]->nonce;
+        replica_receive(rig.r, rig.now_ns, 2, &f);
+        assert_int_equal(rig.n_reads, i + 1);
+    }
+    rig_close(&rig);
+}
+
 /* Difference of the stamps of two commands that arrived 50 ms apart and share an entry. */
 static uint64_t own_stamp(uint64_t rules_off)
 {
@@ -770,6 +810,8 @@ int main(void)
         cmocka_unit_test(test_second_snapshot_is_refused_during_an_install),
         cmocka_unit_test(test_spare_node_does_not_cause_a_heartbeat_busy_loop),
         cmocka_unit_test(test_read_waits_for_quorum_confirmation),
+        cmocka_unit_test(test_probe_from_a_deposed_leader_is_not_confirmed),
+        cmocka_unit_test(test_probe_does_not_confirm_a_later_read),
         cmocka_unit_test(test_only_a_ready_leader_serves_unconfirmed_reads),
         cmocka_unit_test(test_batched_commands_keep_their_own_timestamps),
         cmocka_unit_test(test_excessive_term_jump_is_ignored),
