@@ -260,6 +260,21 @@ void disk_free(struct node *n)
     sim_image_unref(n->disk.image);
 }
 
+/* A forgotten term or vote breaks an election only after a rare crash, so check each response. */
+void disk_check_response(const struct node *n, uint64_t to, const Hf__PeerFrame *frame)
+{
+    const struct disk *d = &n->disk;
+    bool is_vote = frame->body_case == HF__PEER_FRAME__BODY_REQUEST_VOTE_RESULT &&
+                   frame->request_vote_result->vote_granted &&
+                   !frame->request_vote_result->pre_vote;
+    if (!is_vote && frame->body_case != HF__PEER_FRAME__BODY_APPEND_ENTRIES_RESULT)
+        return;
+    uint64_t term = is_vote ? frame->request_vote_result->term : frame->append_entries_result->term;
+    if (d->term < term || (is_vote && d->term == term && d->voted_for != to && disk_is_sound(n)))
+        world_fail(n->world, "node %u responds in term %llu before its term and vote are durable",
+                   n->number + 1, (unsigned long long)term);
+}
+
 /* ---- Corruption -------------------------------------------------------------------------- */
 
 bool disk_is_sound(const struct node *n)

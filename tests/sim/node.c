@@ -51,6 +51,7 @@ static void on_send(void *arg, uint64_t to, const Hf__PeerFrame *frame)
         world_fail(w, "node %u sends to %llu", n->number + 1, (unsigned long long)to);
         return;
     }
+    disk_check_response(n, to, frame);
     unsigned copies = world_chance(w, w->duplicate_permille) ? 2 : 1;
     if (w->blocked[n->number][to - 1] || world_chance(w, w->loss_permille))
         return;

@@ -370,6 +370,7 @@ void disk_crash(struct node *n);
 void disk_bootstrap(struct node *n);
 /* Return true if the stored data is complete and intact, as checked when a store opens. */
 bool disk_is_sound(const struct node *n);
+void disk_check_response(const struct node *n, uint64_t to, const Hf__PeerFrame *frame);
 /* Flip one stored bit. */
 void disk_rot(struct node *n);
 void disk_free(struct node *n);
