@@ -40,6 +40,10 @@ unit_tests = {
       '../../fs/core/report_snapshot.c',
     ],
   },
+  'fs_holder_probe': {
+    'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
+    'sources': ['../../fs/flock/holder_probe.c'],
+  },
   'fs_inflight': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'sources': ['../../fs/recovery/inflight.c'],

@@ -227,10 +227,29 @@ static void expired_grant_is_undone_before_the_error_reply(void **state)
     end(&r);
 }
 
+/* The dead daemon may have read an INTERRUPT.  The kernel sends it again if its reply is EAGAIN. */
+static void new_daemon_requests_interrupts_again(void **state)
+{
+    struct rig r;
+    struct bytes message;
+    struct fuse_out_header reply;
+    bool is_requested = false;
+    (void)state;
+    begin(&r);
+    assert_true(dies(&r, true));
+    inflight_done(r.inflight);
+    assert_false(inflight_next(r.inflight, false, &message));
+    while (read(r.kernel, &reply, sizeof reply) == (ssize_t)sizeof reply)
+        is_requested |= reply.unique == (UNIQUE | 1) && reply.error == -EAGAIN;
+    assert_true(is_requested);
+    end(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(waiting_request_survives_many_daemon_kills),
+        cmocka_unit_test(new_daemon_requests_interrupts_again),
         cmocka_unit_test(request_that_crashes_daemons_fails),
         cmocka_unit_test(request_active_at_every_kill_fails),
         cmocka_unit_test(expired_grant_is_undone_before_the_error_reply),

@@ -187,11 +187,40 @@ static void test_store_recovers_after_a_full_tmpfs_is_enlarged(void **state)
     assert_null(difference);
 }
 
+/* Fail each I/O call of one write in turn. */
+static void test_vote_and_entries_of_a_write_are_atomic(void **state)
+{
+    bool has_failed = true;
+    (void)state;
+    for (unsigned nth = 1; has_failed; nth++) {
+        assert_true(nth < 100);
+        assert_int_equal(rig_open(&rig, RIG_FILE_BYTES), 0);
+        ops[0] = (struct op){
+            .set_vote = true, .term = model.term + 1, .n_entries = 1, .entry_bytes = 10};
+        /* Recovery ignores a log file until its first write is complete. */
+        rig_write(&rig, &model, &ops[0]);
+        model_apply(&model, &ops[0]);
+        assert_true(rig_wait(&rig));
+        threads_wait_idle();
+        ops[0].term++;
+        fault_vfs_fail(nth, SQLITE_IOERR_WRITE, SQLITE_IOERR_FSYNC);
+        rig_write(&rig, &model, &ops[0]);
+        tickets[0] = rig.ticket;
+        has_failed = !rig_wait(&rig);
+        uint64_t persisted = rig.persisted;
+        rig_close(&rig);
+        fault_vfs_fail(0, 0, 0);
+        check_after(1, persisted);
+    }
+}
+
 int main(void)
 {
     fault_vfs_install();
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_io_error_loses_no_acknowledged_write, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_vote_and_entries_of_a_write_are_atomic, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_full_disk_loses_no_acknowledged_write, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_store_recovers_after_a_full_tmpfs_is_enlarged, setup,

@@ -52,10 +52,14 @@ class RequestGate(Gate):
             with self.mutex:
                 passes = self.admit(link, source, frame)
             if passes and link in self.links:
-                super().forward(link, source, target, frame)
+                super().forward(link, source, target, self.rewrite(frame) if source is link.node else frame)
             elif passes:
                 target.sendall(frame)
         self.partial[source] = data
+
+    def rewrite(self, frame):
+        """Return the frame that the mount receives instead of this frame from the node."""
+        return frame
 
     def admit(self, link, source, frame):
         """Return whether the frame can be forwarded now."""
@@ -203,14 +207,14 @@ class Race:
 
 
 @contextlib.contextmanager
-def racing(options="", other_options=None):
+def racing(options="", other_options=None, gate_class=RequestGate):
     """Yield a Race.  The other mount has the same options unless `other_options` is given."""
     def with_host(host, more):
         return ",".join(filter(None, ("host=" + host, more)))
 
     with tempfile.TemporaryDirectory(prefix="holdfast-fs-") as base:
         raft, front, behind = free_ports(3)
-        gate = RequestGate()
+        gate = gate_class()
         gate.listen(front, behind)
         node = Node(base, (raft, front), ("--listen", f"127.0.0.1:{raft},127.0.0.1:{behind}"))
         try:

@@ -1,0 +1,39 @@
+"""Until a mount learns of feature level 4, it locks a file by its path and then checks that the file has not moved."""
+import fcntl
+import struct
+
+from fs_survives_locks import Call
+from gate import QUERY
+from mountlib import wait_until
+from races import RequestGate, outcome, racing
+from wire import decode, field, one
+
+OPTIONS = None
+LEVEL_FIELDS = {2: 8, 7: 2}  # The hello and the pong in a NodeFrame, and the feature level in each.
+
+
+class OldLevelGate(RequestGate):
+    """Reports feature level 3 to the mount."""
+
+    def rewrite(self, frame):
+        message = decode(frame[4:])
+        for kind in LEVEL_FIELDS.keys() & message.keys():
+            # The last value of a repeated scalar field wins.
+            body = field(1, one(message, 1)) + field(kind, one(message, kind) + field(LEVEL_FIELDS[kind], 3))
+            return struct.pack("<I", len(body)) + body
+        return frame
+
+
+def test_grant_that_is_broken_during_the_check_is_not_reported():
+    with racing("files", gate_class=OldLevelGate) as race:
+        a, b = race.hosts()
+        b.write("data", b"text")
+        fd = a.open("data")
+        race.gate.hold(QUERY)
+        lock = Call(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        wait_until(race.gate.held_requests)
+        race.gate.pause_events()
+        race.break_lock(b, "data")
+        b.flock("data")
+        race.gate.deliver()
+        assert outcome(lock) == "EAGAIN"
