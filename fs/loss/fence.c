@@ -240,14 +240,26 @@ static struct lock_owner *lock_on_target(struct caller *c, struct target file)
     struct fs *fs = c->request->fs;
     const char *path = file.path;
     struct target name = {path, file.parent_id, 0, false};
+    const struct target addressed = file;
     if (file.file_id == 0)
         file.file_id = fs_entry_at(fs, path);
-    const struct lock_file *files[] = {lock_file_find(fs, &name), lock_file_find(fs, &file)};
+    /* A new lock of a name that the file has left does not replace a lost lock of the file. */
+    bool has_name = file.file_id == fs_entry_at(fs, path);
+    const struct lock_file *files[] = {has_name ? lock_file_find(fs, &name) : NULL,
+                                       lock_file_find(fs, &file)};
     struct nearest best = {NULL, 2 * UNRELATED};
     struct lock_owner *l;
     for (unsigned i = 0; i < 2; i++) {
         l = files[i] != NULL ? LIST_FIRST(&files[i]->lock_owners) : NULL;
         for (; l != NULL; l = LIST_NEXT(l, in_file))
+            consider(c, l, &best);
+    }
+    /* A descriptor of a removed file can hold the name. */
+    const struct inode *shown = inode_free_lock_at(&fs->inodes, path);
+    struct target former = {.file_id = shown != NULL && has_name ? shown->former_file_id : 0};
+    const struct lock_file *f = former.file_id != 0 ? lock_file_find(fs, &former) : NULL;
+    for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
+        if (!l->is_of_file && !l->has_moved && strcmp(l->path, path) == 0)
             consider(c, l, &best);
     }
     /* The next holder may have replaced the file. */
@@ -257,7 +269,7 @@ static struct lock_owner *lock_on_target(struct caller *c, struct target file)
             consider(c, l, &best);
     }
     const struct lease *lease =
-        best.owner != NULL && best.owner->lost ? leases_find_live(&fs->leases, path) : NULL;
+        best.owner != NULL && best.owner->lost ? target_lease(fs, &addressed) : NULL;
     return lease != NULL && fuse_request_owns(c->request, lease) ? NULL : best.owner;
 }
 

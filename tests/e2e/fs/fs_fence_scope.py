@@ -133,6 +133,31 @@ def test_former_holder_reopens_a_held_file_with_o_trunc_only_if_it_is_empty():
         check_all(check, [(b"",), (b"next",)])
 
 
+def test_new_lock_through_a_removed_file_replaces_a_lost_lock_of_its_name():
+    with racing() as race:
+        a, _ = race.hosts()
+        os.write(removed := a.open("data", os.O_CREAT | os.O_RDWR), b"old")
+        a.unlink("data")
+        a.flock("data")
+        lose(race, a, "data")
+        fcntl.flock(removed, fcntl.LOCK_EX)
+        a.link("data", "link")
+
+
+def test_lock_of_a_vacated_name_does_not_replace_the_lost_lock_of_its_file():
+    def check(is_lease):
+        a, b = hosts_with_files(race)
+        a.flock("data")
+        fd = a.open("data")
+        lose(race, a, "data")
+        b.rename("data", "moved")
+        (a.create if is_lease else a.flock)("data")
+        assert attempt(os.write, fd, b"stale") == "ESTALE" and b.read("moved") == b"start"
+
+    with racing() as race:
+        check_all(check, [(False,), (True,)])
+
+
 def test_unlock_or_close_ends_the_fence():
     def check(ending):
         a, _ = hosts_with_files(race)
