@@ -99,6 +99,8 @@ class Model:
     def look_up(self, process: Process, name: str, through: Description | None = None) -> File | None:
         """The caller's mount sees what has the name, which binds its descriptors (rule 1)."""
         file = self.names.get(name)
+        for d in self.of_name(name) if file and file.lease and not through else ():
+            d.is_hidden |= d.opener.mount == process.mount
         for d in self.descriptions() if file else ():
             if d.opener.mount != process.mount or (self.target(d) if file.is_stored else d.file) is not file:
                 continue
@@ -141,7 +143,8 @@ class Model:
             self.look_up(process, self.names_of(file)[0], d)
 
     def on_disk(self, process: Process, op: str, *numbers: int, first: str, second: str = "") -> None:
-        names = {name: file.path for name in (first, second) if (file := self.look_up(process, name))}
+        looked_up = (first, second) if first in self.names else ()  # The kernel stops at a missing source.
+        names = {name: file.path for name in looked_up if (file := self.look_up(process, name))}
         error = self.disk.attempt(process.on_disk, names, op, *numbers, first=first, second=second)
         refuse_if(error, error)
 

@@ -41,7 +41,7 @@ class Description:
     is_lost: bool = False
     is_void: bool = False  # A holder has removed its name, so that it refers to nothing.
     was_released: bool = False  # That removal has released its lock.
-    is_hidden: bool = False  # Since such a removal, lookups of the name find another inode.
+    is_hidden: bool = False  # Since such a removal or a lease, lookups of the name find another inode.
     # Rule 1 does not tell whether a lookup binds a descriptor after a lease or a renamed file has had its name.
     is_displaced: bool = False
     candidate: File | None = None  # The file that such a lookup has found.

@@ -30,7 +30,8 @@ def can_lock(fd: int) -> bool:
 def possible_targets(model: Model, d: Description) -> list[File | None]:
     """A descriptor whose binding is open can refer to any file that has had its name."""
     if is_binding_open(model, d):
-        return [file for file in model.files if d.name in (*file.all_names, *model.names_of(file))]
+        return [file for file in model.files
+                if file is d.candidate or d.name in (*file.all_names, *model.names_of(file))]
     return [model.target(d)]
 
 

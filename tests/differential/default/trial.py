@@ -99,6 +99,9 @@ class DefaultTrial:
                 self.unpredicted.append(step)
                 return True
             what = f"{step.op} ({model.describe(description, step.args[step.op == 'open'])})"
+            removed = model.names.get(step.args[0]) if step.op == "unlink" else None
+            # unlink waits only for the release of the first of the caller's locks.
+            releases_several = bool(removed and sum(process.descends_from(lock.process) for lock in removed.locks) > 1)
             allowed = {errno.EBUSY: may_be_busy(model, process, step),
                        errno.ESTALE: may_be_fenced(model, process, step, description)}
             if any(allowed.values()):
@@ -124,7 +127,8 @@ class DefaultTrial:
                 # A waiter that follows a renamed lease is first granted the old name, which its mount then releases.
                 moved = model.names.get(step.args[1]) if step.op == "rename" else None
                 requeues = bool(moved and moved.lease and moved.waiters)
-                self.settle(requeues or step.op in ("close", "expire", "break") or process.waits_for is not None)
+                self.settle(requeues or releases_several or step.op in ("close", "expire", "break") or
+                            process.waits_for is not None)
             if step.op in LOCKING:
                 self.check_inode_number(process, description)
         except Mismatch as mismatch:
