@@ -123,6 +123,16 @@ static bool shows_grant(const Hf__Node *node, uint64_t token)
     return node->n_holds >= LOCK_LIST_MAX; /* A withdrawal could release a hold that is in use. */
 }
 
+/* Return true if the request has waited for a name, and its descriptor was bound to a file meanwhile.
+ * A grant on the name is then the right one only if that file has been removed. */
+static bool was_bound_in_queue(const struct lock_request *r)
+{
+    const struct lock_owner *l = r->lock_owner;
+    return r->by_name && r->want.sleep && l->ranges.n == 0 && !l->is_of_file && !l->by_path &&
+           !r->orphan && is_alone(r) && !r->handle->is_converting &&
+           target_of_inode(r->handle->inode).file_id != 0;
+}
+
 /* Continue with the owner's holds on the descriptor's file, which `node` shows. */
 static void take_shown(struct lock_request *r, const Hf__Node *node, uint64_t token)
 {
@@ -169,8 +179,10 @@ static void on_shown(void *arg, const struct client_reply *reply)
     }
 }
 
-/* The result stays true, because the hold keeps other sessions from renaming the file. */
-void lock_request_check_place(struct lock_request *r, uint64_t token)
+/* Query the lock that the descriptor stands for.  The result stays true, because the hold keeps
+ * other sessions from renaming the file.
+ * @own: show only the owner's holds, and find them at the name even if its file has moved. */
+static void query_place(struct lock_request *r, uint64_t token, bool own, client_reply_cb cb)
 {
     struct fs *fs = lock_request_fs(r);
     const struct lock_owner *l = r->lock_owner;
@@ -180,15 +192,39 @@ void lock_request_check_place(struct lock_request *r, uint64_t token)
     query.what = HF__QUERY__WHAT__SHOW;
     target_query(fs, &target, &query);
     query.or_name = !l->is_of_file;
-    query.owner = pack_binary(bytes_str(l->text));
-    query.own = query.brief = true;
+    query.owner = pack_binary(bytes_str(own ? l->text : ""));
+    query.own = own;
+    query.brief = true;
     r->sent = r->may_hold = r->is_granted = true;
     r->is_doubted = false;
     r->doubted_token = token;
     lock_owner_changed(r->lock_owner);
-    int error = client_query(fs->client, &query, fs->options->timeout_ms, false, on_shown, r);
+    int error = client_query(fs->client, &query, fs->options->timeout_ms, false, cb, r);
     if (error < 0)
-        on_shown(r, &(struct client_reply){.status = error});
+        cb(r, &(struct client_reply){.status = error});
+}
+
+void lock_request_check_place(struct lock_request *r, uint64_t token)
+{
+    query_place(r, token, true, on_shown);
+}
+
+/* If the descriptor's file is gone, the query has shown the name.  A grant there is what a request
+ * for that file would have received, so the waiter need not queue again. */
+static void on_name_shown(void *arg, const struct client_reply *reply)
+{
+    struct lock_request *r = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    if (node == NULL || lock_request_is_dropped(r)) {
+        on_shown(r, reply);
+        return;
+    }
+    for (size_t i = 0; i < node->n_holds; i++) {
+        if (node->holds[i]->token == r->doubted_token && !node->holds[i]->follows)
+            r->by_name = false;
+    }
+    lock_request_check_place(r, r->doubted_token);
 }
 
 bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
@@ -196,7 +232,9 @@ bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
     /* The cluster repeats a result as long as the owner has any part of the range. */
     r->is_doubted |= result->repeated_ && !r->handle->is_converting;
     r->is_doubted |= result->file_id != 0 && inode_outdates(r->handle->inode, result->index);
-    if (is_elsewhere(r, result->file_id))
+    if (is_elsewhere(r, result->file_id) && was_bound_in_queue(r))
+        query_place(r, result->token, false, on_name_shown);
+    else if (is_elsewhere(r, result->file_id))
         withdraw(r, result->token);
     else if (is_contested(r) || may_have_moved(r, result->file_id))
         lock_request_check_place(r, result->token);
