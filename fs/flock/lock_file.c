@@ -10,6 +10,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#define UNSURE_BYTES_MAX 16384u /* The list of owners must fit into a command. */
+
 #define KEY_BYTES (LOCK_COMPONENT_BYTES_MAX + 2 * sizeof(uint64_t))
 
 /* Write the hash key of a target to `key`, and return its size. */
@@ -130,7 +132,10 @@ void lock_file_begin_move(struct lock_file *f)
     }
 }
 
-bool lock_owners_stay_at(const struct fs *fs, const char *path, uint64_t file_id)
+bool lock_owners_stay_at(const struct fs *fs,
+                         const char *path,
+                         uint64_t file_id,
+                         struct buf *unsure)
 {
     const struct lock_owner *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
@@ -140,9 +145,12 @@ bool lock_owners_stay_at(const struct fs *fs, const char *path, uint64_t file_id
             bool stays =
                 l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name) &&
                                strcmp(l->handle->inode->path, path) == 0);
-            if (stays && (lock_owner_holds(l) || !TAILQ_EMPTY(&l->requests)) &&
-                strcmp(l->path, path) == 0)
+            if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||
+                strcmp(l->path, path) != 0)
+                continue;
+            if (l->by_path || unsure == NULL || unsure->size > UNSURE_BYTES_MAX)
                 return true;
+            buf_add(unsure, l->text, strlen(l->text) + 1);
         }
     }
     return false;

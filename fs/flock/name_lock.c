@@ -71,7 +71,7 @@ uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, u
     const struct inode *i = inode_of_file(&fs->inodes, file_id);
     bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 &&
                    active_owner(fs, name, true) == NULL && i != NULL && i->former_file_id == 0 &&
-                   (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id));
+                   (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id, NULL));
     return follows ? LOCK_F_FOLLOW : 0;
 }
 

@@ -202,8 +202,12 @@ static struct inode *source_inode(struct fs *fs, const struct names *n, const st
 }
 
 /* Return the errno for a rename that would separate a file from this mount's locks on it or that
- * the cluster does not support, or 0 if the rename may proceed. */
-static int refusal(struct fs *fs, const struct target *name, const struct inode *source)
+ * the cluster does not support, or 0 if the rename may proceed.
+ * @absent_owners: receives the owners whose locks the cluster must check. */
+static int refusal(struct fs *fs,
+                   const struct target *name,
+                   const struct inode *source,
+                   struct buf *absent_owners)
 {
     if (source == NULL)
         return 0;
@@ -211,7 +215,8 @@ static int refusal(struct fs *fs, const struct target *name, const struct inode 
         return source->kind == INODE_DIRECTORY && cluster_known_to_lack_ids(fs) ? EOPNOTSUPP : 0;
     struct target target = target_of_inode(source);
     if ((source->former_file_id != 0 && !fs->options->files) ||
-        lock_owners_stay_at(fs, source->path, source->file_id) ||
+        lock_owners_stay_at(fs, source->path, source->file_id,
+                            cluster_lacks_name_rules(fs) ? NULL : absent_owners) ||
         !lock_file_may_move(lock_file_find(fs, name)))
         return EBUSY;
     return lock_file_may_move(lock_file_find(fs, &target)) ? 0 : EBUSY;
@@ -245,8 +250,10 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     struct inode *source = source_inode(fs, n, lease);
     const struct lease *replaced =
         n->replaces && !cluster_lacks_ids(fs) ? own_lease(req, n->to.path, S_IFREG) : NULL;
-    int error = old == NULL ? refusal(fs, &n->from, source) : 0;
+    struct buf absent_owners = BUF_INIT;
+    int error = old == NULL ? refusal(fs, &n->from, source, &absent_owners) : 0;
     if (error != 0) {
+        buf_deinit(&absent_owners);
         (void)fs_reply_err(req, error);
         return;
     }
@@ -256,6 +263,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     command.op = LOCK_OP_RENAME;
     command.flags = LOCK_F_FILE | (n->replaces ? LOCK_F_REPLACE : 0);
     command.flags |= name_lock_follow_flag(fs, &n->to, fs_entry_at(fs, n->to.path));
+    command.absent_owners = pack_binary(bytes_of(absent_owners.data, absent_owners.size));
     command.replaced_token = replaced != NULL ? replaced->token : 0;
     if (lease != NULL) {
         command.token = lease->token;
@@ -284,6 +292,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
         source->is_moving = true;
     file_change_check_overwrite(inode_free_lock_at(&fs->inodes, n->to.path));
     file_change_send(c, &command);
+    buf_deinit(&absent_owners);
 }
 
 static void rename_names(fuse_req_t req,

@@ -259,7 +259,7 @@ static bool names_only_paths(const Hf__Command *c)
     }
     return (c->parent_id | c->parent2_id | c->file_id | c->replaced_token | c->held_by.len |
             c->held_token | c->entry_id | c->entry2_id | c->credentials.len | c->fences.len |
-            c->needs) == 0;
+            c->absent_owners.len | c->needs) == 0;
 }
 
 bool proxy_allows_query(const Hf__Query *q)

@@ -213,6 +213,9 @@ struct lock_command {
     /* From LOCK_LEVEL_LIVENESS on, and instead of `known_index`: no other client has ended any of
      * these locks of this session (base/fence_list.h); else LOCK_BROKEN. */
     struct bytes fences;
+    /* From LOCK_LEVEL_LIVENESS on: none of these owners, each followed by a NUL byte, holds or
+     * awaits the lock of paths[0]; else LOCK_CONFLICT. */
+    struct bytes absent_owners;
     /* paths[0] names the file or directory with this id; else LOCK_NOT_FOUND. */
     uint64_t entry_id;
     /* paths[1] names the file or directory with this id, a lease, or nothing; else LOCK_NOT_HELD.

@@ -166,6 +166,24 @@ static bool owns_destination(const struct op *o)
     return name != NULL && name->file->uid == uid;
 }
 
+static enum lock_code check_absent_owners(const struct op *o)
+{
+    struct bytes rest = o->c->absent_owners;
+    const struct path_node *n = rest.size > 0 ? node_lock(node_of_path(o, 0)) : NULL;
+    while (n != NULL && rest.size > 0) {
+        struct bytes owner = bytes_of(rest.data, 0);
+        while (owner.size < rest.size && ((const char *)rest.data)[owner.size] != '\0')
+            owner.size++;
+        if (owner.size == rest.size || !owner_valid(owner))
+            return LOCK_INVALID;
+        if (holds_target(o->t, n, owner) || owner_waits(n, owner) ||
+            owner_waits(node_home(o->t, n), owner))
+            return LOCK_CONFLICT;
+        rest = bytes_of((const char *)rest.data + owner.size + 1, rest.size - owner.size - 1);
+    }
+    return LOCK_OK;
+}
+
 enum lock_code preconditions_check(const struct op *o)
 {
     const struct lock_table *t = o->t;
@@ -177,6 +195,8 @@ enum lock_code preconditions_check(const struct op *o)
     if (c->held_token != 0 && !token_is_held(t, c->held_token))
         return LOCK_NOT_HELD;
     enum lock_code code = check_breaks(o);
+    if (code == LOCK_OK)
+        code = check_absent_owners(o);
     if (code != LOCK_OK)
         return code;
     if (c->credentials.size > 0 && !may_access_all(o))

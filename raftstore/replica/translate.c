@@ -85,6 +85,7 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .held_token = command->held_token,
         .known_index = command->known_index,
         .fences = pack_bytes(command->fences),
+        .absent_owners = pack_bytes(command->absent_owners),
         .entry_id = command->entry_id,
         .entry2_id = command->entry2_id,
         .credentials = pack_bytes(command->credentials),

@@ -108,6 +108,7 @@ static const uint8_t field_levels[] = {
     [40] = SINCE(8), /* Command.wait_ttl_ms: lifetime of that wait lease. */
     [41] = SINCE(8), /* Command.cursor: acknowledges the tickets of finished waiters. */
     [45] = SINCE(8), /* Command.fences: the locks that a change relies on. */
+    [46] = SINCE(8), /* Command.absent_owners: owners that must not hold or await the target. */
     [49] = SINCE(7), /* Command.target_session: the session that a break ends. */
     [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
     [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
