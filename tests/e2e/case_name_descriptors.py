@@ -285,6 +285,44 @@ def lock_of_a_renamed_file_does_not_pin_its_old_name(a, b):
     expect_locked(b.open("moved"), "flock of the renamed file")
 
 
+def waiter_pins_a_name_only_while_it_is_there(a, b):
+    held, fd = b.flock("job"), a.open("job")
+    os.write(held, b"text")
+    os.stat(a.path("job"))
+    waiter = a.queue("job", fd)
+    b.rename("job", "moved")
+    b.write("job", b"other")
+    a.rename("job", "while-waiting")
+    b.close(held)
+    waiter.result(60)
+    b.write("job", b"other")
+    a.rename("job", "while-holding")
+    expect_locked(b.open("moved"), "flock of the renamed file")
+
+    removed = a.open("pinned", os.O_CREAT | os.O_RDWR)
+    os.write(removed, b"text")
+    a.unlink("pinned")
+    a.write("pinned", b"other")
+    held = a.flock("pinned")
+    waiter = a.queue("pinned", removed)
+    expect_errno(errno.EBUSY, lambda: a.rename("pinned", "free"), "rename of an awaited name")
+    a.close(held)
+    waiter.result(60)
+
+
+def waiters_keep_their_order_when_the_file_is_removed(a, b):
+    held, fd = a.flock("job"), b.open("job")
+    first = b.queue("job", fd)
+    os.write(held, b"pid")
+    later = b.open("job")  # The lookup binds the first waiter's descriptor.
+    second = b.queue("job", later, position=2)
+    a.unlink("job")
+    first.result(60)
+    check(not second.done(), "both waiters have the lock")
+    b.close(fd)
+    second.result(60)
+
+
 def truncation_reaches_a_lease_that_has_become_a_file(a, b):
     lease = b.open("job", os.O_CREAT | os.O_EXCL | os.O_RDWR)
     os.write(lease, b"text")
@@ -310,7 +348,8 @@ def main(t):
              waiter_of_a_renamed_lease_locks_the_old_name_again,
              attributes_of_a_removed_name_do_not_reach_its_successor, close_under_a_new_name_releases_the_fcntl_lock,
              unlink_releases_all_of_the_callers_locks_of_the_name, lock_of_a_renamed_file_does_not_pin_its_old_name,
-             truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write]
+             truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write,
+             waiter_pins_a_name_only_while_it_is_there, waiters_keep_their_order_when_the_file_is_removed]
     files = [holder_removes_a_name_that_has_lost_its_file]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both + files))
 

@@ -272,10 +272,13 @@ static bool could_not_take_lock(const struct refusal *r, struct referent file)
 }
 
 /* Return true if a process on this mount has requested the name through a descriptor whose file has
- * left it.  The mount cannot always tell whether that lock has stayed with the name. */
+ * left it.  Below level 8, the mount cannot tell whether that lock has stayed with the name. */
 static bool is_locked_through_former_file(const struct refusal *r)
 {
     const struct mount *m = r->process->mount;
+    if (r->call->level >= LOCK_LEVEL_LIVENESS &&
+        !had(r, with_links(r, r->object), FACT_HOLD | FACT_WAITER, NULL))
+        return false;
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (p->state != LOCKS || p->files[0].fi.fh == 0 || p->files[0].outlives_name)
             continue;

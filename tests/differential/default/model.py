@@ -355,7 +355,6 @@ class Model:
         if op == "flock":
             self.unlock(wanted)
         refuse_if("wait" not in args, EAGAIN)
-        wanted.has_waited, wanted.was_unbound = True, d.file is not file or not file.is_stored
         file.waiters.append(wanted)
         process.waits_for = wanted
 

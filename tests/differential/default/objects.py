@@ -65,8 +65,6 @@ class Lock:
     bytes: dict[int, bool]
     is_of_name: bool | None
     was_split: bool = False
-    has_waited: bool = False
-    was_unbound: bool = False  # It began to wait before its descriptor was bound to the file.
 
     @property
     def owner(self) -> tuple[str, Process | Description]:
@@ -115,7 +113,6 @@ class File:
                 gains = any(lock.bytes.get(byte, -1) < exclusive for byte, exclusive in wanted.bytes.items())
                 if lock.bytes != wanted.bytes:
                     lock.process = wanted.process
-                lock.has_waited |= wanted.has_waited
                 lock.bytes |= wanted.bytes
                 lock.descriptions += wanted.descriptions
                 return gains

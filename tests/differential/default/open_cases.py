@@ -15,12 +15,6 @@ CHANGES = ("open", "pwrite", "ftruncate", "link", "rename", "unlink")
 
 def may_be_busy(model: Model, process: Process, step: Step) -> bool:
     """Whether both success and EBUSY are correct."""
-    # The caller's mount may wait for another file that it has last seen under the source's name.
-    if step.op == "rename" and any(
-            d.opener.mount == process.mount and d.name == step.args[0] and d.locks_name is not False
-            for file in model.files if file is not model.names.get(step.args[0])
-            for lock in (*file.locks, *file.waiters) if lock.has_waited for d in lock.descriptions):
-        return True
     # Another mount holds a file that has several names.
     files = [model.names.get(name) for name in step.args] if step.op in ("rename", "unlink") else []
     return any(lock.process.mount != process.mount and
@@ -135,9 +129,6 @@ def is_removal_open(model: Model, process: Process, step: Step, files: list[File
             own = [lock for lock in file.locks if step.op == "unlink" and process.descends_from(lock.process)]
             is_open = (any({d.locks_name for d in lock.descriptions} not in ({True}, {False}) for lock in own) or
                        any(lock.is_of_name is None for lock in (*file.locks, *file.waiters) if lock not in own))
-            # A waiter that was bound in the queue is queued again.
-            is_open |= any(waiter.was_unbound and file in (d.file, d.candidate)
-                           for waiter in file.waiters[:-1] for d in waiter.descriptions)
         if is_open:
             return True
     return False

@@ -93,7 +93,7 @@ class Host:
     def wait_free(self, name):
         wait_for(f"{name} to be unlocked", 60, lambda: "token" not in self.report(name))
 
-    def queue(self, name, fd, operation=fcntl.LOCK_EX):
+    def queue(self, name, fd, operation=fcntl.LOCK_EX, position=1):
         """Call flock in a thread.  Return its future once the request is in the cluster's queue."""
         future = Future()
 
@@ -104,7 +104,7 @@ class Host:
                 future.set_exception(e)
 
         threading.Thread(target=wait, daemon=True).start()
-        wait_for(f"a waiter for {name}", 60, lambda: future.done() or self.report(name).get("waiters") == "1")
+        wait_for(f"a waiter for {name}", 60, lambda: future.done() or self.report(name).get("waiters") == str(position))
         check(not future.done(), f"flock of {name} did not wait")
         return future
 
