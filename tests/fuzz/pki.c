@@ -1,5 +1,6 @@
 #include "tests/fuzz/pki.h"
 
+#include "raftstore/base/clock.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/ca.h"
 #include "tests/fuzz/fuzz.h"
@@ -7,7 +8,6 @@
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #define FILE_BYTES_MAX 65536u
 #define OPEN_DIRS_MAX  8
@@ -120,7 +120,7 @@ static bool add_placeholder(struct buf *out, char name)
     else if (name == 'r')
         add_escaped(out, bytes_of(p->signing_request.data, p->signing_request.size));
     else if (name == 't')
-        buf_printf(out, "%lld", (long long)time(NULL));
+        buf_printf(out, "%lld", (long long)(clock_wall_ns(clock_system()) / NS_PER_S));
     else
         return false;
     return true;

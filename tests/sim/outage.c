@@ -5,10 +5,10 @@
 
 #define SAMPLE_NS (10 * MS)
 #define HICCUP_NS (25 * MS) /* A write to a healthy disk can block a node for this long. */
-#define RECOVERY_NS                                                                                \
-    (3000 * MS)                /* The time to find a new path (docs/concepts.md, "Availability"). */
-#define REQUEST_NS (300 * MS)  /* The duration of a request with late messages. */
-#define RESEND_NS  (1000 * MS) /* The additional duration if the nodes lose messages. */
+/* The time to find a new path (docs/concepts.md, "Guarantees"). */
+#define RECOVERY_NS (3000 * MS)
+#define REQUEST_NS  (300 * MS)  /* The duration of a request with late messages. */
+#define RESEND_NS   (1000 * MS) /* The additional duration if the nodes lose messages. */
 
 static bool is_healthy(const struct node *n)
 {
