@@ -114,7 +114,7 @@ static bool evict_for_change(struct lock_table *t, const struct lock_command *c,
         return false;
     if (n->is_directory && (n->is_ghost || c->op == LOCK_OP_RMDIR || i == 1))
         return directory_count_visible(n) == 0 && (evict_below(t, n) || evict_entry(t, n));
-    return evict_entry(t, n);
+    return (n->is_directory && c->op == LOCK_OP_RENAME && evict_below(t, n)) || evict_entry(t, n);
 }
 
 /* A token selects a hold or a file, which need not be at the command's path. */
@@ -125,6 +125,13 @@ static bool evict_for_token(struct lock_table *t, const struct lock_command *c)
         return evict_entry(t, h->node);
     struct small_file *f = small_file_find(t, c->token);
     return f != NULL && evict_entry(t, RB_MIN(file_name_tree, &f->names)->node);
+}
+
+/* End the lapsed sessions that hold the lock at path `i`, if the command's owner is among them. */
+static bool evict_own(struct lock_table *t, const struct lock_command *c, unsigned i)
+{
+    struct path_node *lock = node_lock(node_find(t, c->paths[i]));
+    return node_lapsed_hold(lock, c->owner) != NULL && evict_lapsed(t, lock, &any_hold);
 }
 
 /* A hold that another client has tried to release or break must not return. */
@@ -138,17 +145,38 @@ static bool evict_named_hold(struct lock_table *t, const struct lock_command *c)
         session_end(t, hold_session(h));
         return true;
     }
-    struct path_node *lock = node_lock(node_find(t, c->paths[0]));
-    return node_lapsed_hold(lock, c->owner) != NULL && evict_lapsed(t, lock, &any_hold);
+    return evict_own(t, c, 0);
+}
+
+/* A command that needs its directory to exist must not find a ghost there. */
+static bool evict_parents(struct lock_table *t, const struct lock_command *c)
+{
+    if (t->n_ghost_directories == 0 || command_is_pool(c) ||
+        ((c->flags & LOCK_F_PARENTS) != 0 && c->parent_id == 0))
+        return false;
+    for (unsigned i = 0; i < c->n_paths && i < LOCK_PATHS_MAX; i++) {
+        bool found = false;
+        const struct path_node *n = path_valid(t, c->paths[i]) && removed_path_id(c->paths[i]) == 0
+                                        ? find_nearest(t, c->paths[i], &found)
+                                        : NULL;
+        n = n != NULL && found ? n->parent : n;
+        if (n != NULL && n->is_directory && n->is_ghost && evict_below(t, n))
+            return true;
+    }
+    return false;
 }
 
 static bool evict_some(struct lock_table *t, const struct lock_command *c)
 {
     bool any = false;
+    if (evict_parents(t, c))
+        return true;
     switch (c->op) {
     case LOCK_OP_ACQUIRE:
-        for (unsigned i = 0; i < c->n_paths; i++)
-            any |= removed_path_id(c->paths[i]) == 0 && evict_for_acquire(t, c, i);
+        /* A pool prefers a lock that its owner holds, and then runs an ACQUIRE for each path. */
+        for (unsigned i = 0; i < c->n_paths && i < LOCK_POOL_MAX; i++)
+            any |= removed_path_id(c->paths[i]) == 0 &&
+                   (command_is_pool(c) ? evict_own(t, c, i) : evict_for_acquire(t, c, i));
         return any;
     case LOCK_OP_RENEW:
     case LOCK_OP_RELEASE:

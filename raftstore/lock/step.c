@@ -198,8 +198,8 @@ static enum lock_code run(struct op *o)
     enum lock_code code = preconditions_check(o);
     if (code != LOCK_OK)
         return code;
-    /* An ACQUIRE evicts later, because it may need only one lock of a pool. */
-    if (o->c->op != LOCK_OP_ACQUIRE && lapsed_evict(o->t, o->c))
+    /* acquire() evicts by itself, because a pool runs it only for the locks that it tries. */
+    if ((o->c->op != LOCK_OP_ACQUIRE || command_is_pool(o->c)) && lapsed_evict(o->t, o->c))
         return resolve_and_run(o);
     o->t->payer = account_of_command(o);
     if (o->c->wait_id.size > 0)

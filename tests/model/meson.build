@@ -41,7 +41,7 @@ test(
     include_directories: root_inc,
     dependencies: [base_dep, lock_dep],
   ),
-  args: ['1', '300', '1000'],
+  args: ['1', '330', '1000'],
   suite: 'model',
   timeout: 300,
 )

@@ -56,7 +56,7 @@ static void test_write_below_a_tree_lock_ends_the_session(void **state)
 static void test_commands_that_change_nothing_held_keep_the_session(void **state)
 {
     (void)state;
-    SCRIPT(LAPSED_NAME, {"s2 acquire d/b,d/a by=o2 X any", "ok #2 | granted d/b o2 X#2"},
+    SCRIPT(LAPSED_NAME, {"s2 acquire d/b,d/a by=o2 X any parents", "ok #2 | granted d/b o2 X#2"},
            {"ls d", " b"}, {"s2 rmdir d", "not_empty"}, {"s2 release d/a by=o2", "not_held"},
            {"s2 write c make held_token=1", "not_held"});
     SCRIPT(LAPSED_FILE, {"s2 write a make create in=1", "exists"}, {"s2 mkdir a", "exists"},
