@@ -3,6 +3,7 @@
 #include "fs/control/control.h"
 #include "fs/daemon/heartbeat.h"
 #include "fs/flock/request.h"
+#include "fs/loss/fence.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"
@@ -119,6 +120,7 @@ static void dispatch(struct fuse_channel *c, struct bytes message)
     c->fs->current.unclaimed = head->unique;
     if (head->opcode == FUSE_POLL)
         c->fs->current.poll_number = ((const struct fuse_poll_in *)(head + 1))->kh;
+    fence_note_request(c->fs, (pid_t)head->pid);
     fuse_session_process_buf(c->session, &buf);
     /* libfuse itself replies to FUSE_INIT, to operations without a handler, and to interrupts. */
     bool is_unhandled =

@@ -25,7 +25,8 @@ struct recent_loss {
 
 struct blocked_thread {
     pid_t thread;
-    uint64_t unique; /* That of the losses during which the thread was blocked. */
+    uint64_t unique;     /* That of the losses during which the thread was blocked. */
+    bool is_unconfirmed; /* The thread awaited a reply, and this mount has not read its request. */
 };
 
 struct fence_state {
@@ -36,6 +37,7 @@ struct fence_state {
     unsigned n_simultaneous; /* Number of `losses` with that time and the same `unique`. */
     struct blocked_thread blocked[THREADS_MAX]; /* Oldest first. */
     unsigned n_blocked;
+    bool has_unconfirmed;
 };
 
 /* The caller of a change.  Its ancestors are read from /proc only if a lock may apply. */
@@ -54,12 +56,17 @@ struct fence_state *fence_state_new(void)
     return xcalloc(1, sizeof(struct fence_state));
 }
 
-static void note_blocked(void *arg, pid_t thread)
+static void note_blocked(void *arg, pid_t thread, bool awaits_reply)
 {
-    struct fence_state *s = arg;
+    const struct fs *fs = arg;
+    struct fence_state *s = fs->fences;
+    /* Before the daemon serves, the request may be one that its predecessor has read. */
+    bool is_unconfirmed = awaits_reply && fs->channel != NULL;
+    s->has_unconfirmed |= is_unconfirmed;
     if (s->n_blocked == THREADS_MAX)
         memmove(s->blocked, s->blocked + 1, --s->n_blocked * sizeof s->blocked[0]);
-    s->blocked[s->n_blocked++] = (struct blocked_thread){thread, s->losses[0].unique};
+    s->blocked[s->n_blocked++] =
+        (struct blocked_thread){thread, s->losses[0].unique, is_unconfirmed};
 }
 
 static void forget_blocked(struct fence_state *s, pid_t thread)
@@ -97,7 +104,22 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
     s->n_simultaneous++;
     if (is_new_user)
         blocked_threads_find(l->uid, fs->channel != NULL ? fs->fuse_fd : -1,
-                             fs->request_ids != NULL, note_blocked, s);
+                             fs->request_ids != NULL, note_blocked, fs);
+}
+
+void fence_note_request(struct fs *fs, pid_t thread)
+{
+    struct fence_state *s = fs->fences;
+    unsigned n = 0;
+    if (!s->has_unconfirmed)
+        return;
+    s->has_unconfirmed = blocked_threads_has_unread(fs->fuse_fd);
+    for (unsigned i = 0; i < s->n_blocked; i++) {
+        s->blocked[i].is_unconfirmed &= s->blocked[i].thread != thread;
+        if (s->has_unconfirmed || !s->blocked[i].is_unconfirmed)
+            s->blocked[n++] = s->blocked[i];
+    }
+    s->n_blocked = n;
 }
 
 void fence_note_call(fuse_req_t req)

@@ -26,6 +26,10 @@ void fence_restored(struct fs *fs);
 /* Record the loss of a lock.  @holder: the process that acts for it; {0, 0} if unknown. */
 void fence_note_loss(const struct lock_owner *l, struct process_id holder);
 
+/* Record that the daemon has read a request of `thread`.  Once none is left to read, the other threads
+ * that awaited a reply during a loss are known to have used another mount. */
+void fence_note_request(struct fs *fs, pid_t thread);
+
 /* Record that the calling thread has no change waiting in the kernel, because it makes this call. */
 void fence_note_call(fuse_req_t req);
 

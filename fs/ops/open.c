@@ -91,6 +91,7 @@ void ops_create(
     if (a == NULL)
         return;
     a->fi = *fi;
+    fence_note_call(req);
     if ((fi->flags & O_EXCL) != 0)
         lease_acquire_start(a);
     else
@@ -107,6 +108,8 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         (void)fs_reply_err(req, ESTALE);
         return;
     }
+    if ((fi->flags & O_TRUNC) == 0)
+        fence_note_call(req);
     inode_reattach(inode); /* The name may have been removed since the lookup. */
     struct handle *handle = handle_new(fs, fs->current.unique, inode, NULL);
     handle->is_of_file = fs->options->files || !inode->is_name_lock;
@@ -139,6 +142,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     (void)ino;
     if (h == NULL)
         return;
+    fence_note_call(req);
     if (h->fs->lock_files != NULL)
         flock_flush(h, fi->lock_owner);
     if (handle_lease(h) != NULL)

@@ -37,10 +37,18 @@ static pid_t next_id(DIR *d)
     return 0;
 }
 
-void blocked_threads_find(
-    uid_t uid, int fuse_fd, bool is_busy, void (*visit)(void *arg, pid_t thread), void *arg)
+bool blocked_threads_has_unread(int fuse_fd)
 {
-    bool has_unread = fuse_fd < 0 || poll(&(struct pollfd){fuse_fd, POLLIN, 0}, 1, 0) != 0;
+    return fuse_fd < 0 || poll(&(struct pollfd){fuse_fd, POLLIN, 0}, 1, 0) != 0;
+}
+
+void blocked_threads_find(uid_t uid,
+                          int fuse_fd,
+                          bool is_busy,
+                          void (*visit)(void *arg, pid_t thread, bool awaits_reply),
+                          void *arg)
+{
+    bool has_unread = blocked_threads_has_unread(fuse_fd);
     DIR *processes = is_busy || has_unread ? opendir("/proc") : NULL;
     for (pid_t pid = next_id(processes); pid != 0; pid = next_id(processes)) {
         char path[64];
@@ -48,9 +56,10 @@ void blocked_threads_find(
         (void)snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
         DIR *threads = stat(path, &st) == 0 && st.st_uid == uid ? opendir(path) : NULL;
         for (pid_t thread = next_id(threads); thread != 0; thread = next_id(threads)) {
-            if (file_contains(thread, "status", "\nState:\tD") ||
-                (has_unread && file_contains(thread, "wchan", "request_wait_answer")))
-                visit(arg, thread);
+            if (file_contains(thread, "status", "\nState:\tD"))
+                visit(arg, thread, false);
+            else if (has_unread && file_contains(thread, "wchan", "request_wait_answer"))
+                visit(arg, thread, true);
         }
     }
 }

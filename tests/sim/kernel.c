@@ -60,14 +60,23 @@ const char *user_names_get(struct user_names *names, uint32_t uid)
 }
 
 /* The simulated kernel has no /proc in which to find waiting calls. */
-void blocked_threads_find(
-    uid_t uid, int fuse_fd, bool is_busy, void (*visit)(void *arg, pid_t thread), void *arg)
+void blocked_threads_find(uid_t uid,
+                          int fuse_fd,
+                          bool is_busy,
+                          void (*visit)(void *arg, pid_t thread, bool awaits_reply),
+                          void *arg)
 {
     (void)uid;
     (void)fuse_fd;
     (void)is_busy;
     (void)visit;
     (void)arg;
+}
+
+bool blocked_threads_has_unread(int fuse_fd)
+{
+    (void)fuse_fd;
+    return false;
 }
 
 bool process_alive(struct process_table *t, struct process_id id)

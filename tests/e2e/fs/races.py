@@ -202,12 +202,8 @@ class Race:
 
     def settle(self):
         """Commit a change through the gated mount, so that the commands that it sent earlier have been applied."""
-        def write():
-            with open(self.mounts[0].path("barrier"), "wb") as f:
-                f.write(b"barrier")
-
-        # The test's own thread may have been blocked on the other mount while this one lost a lock.
-        Call(write).returned()
+        with open(self.mounts[0].path("barrier"), "wb") as f:
+            f.write(b"barrier")
 
 
 @contextlib.contextmanager
