@@ -9,8 +9,8 @@
 
 #include "fs/supervisor/lost_signal.h"
 
-/* Start a standby for the mount at `dir`, unless there is no holder to signal.  No daemon may be
- * running.  The standby is not a child of the caller.
+/* Start a standby for the mount at `dir`, if any lock holder may need a signal.  Call this only
+ * after the daemon has exited.  The standby is not a child of the caller.
  *
  * Return: false, after logging an error, if the caller must not pass the mount on. */
 bool standby_start(struct holders *holders, const char *dir);

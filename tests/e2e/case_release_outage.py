@@ -11,7 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 
 LIMIT_S = 120
-NOBODY = 65534
+OTHER_UID = 65534
 
 
 def create(path):
@@ -49,7 +49,7 @@ CASES = {
     "open": (create, times_out(open), False),
     "chmod": (create, times_out(lambda path: os.chmod(path, 0o600)), False),
     "neighbor": (create, times_out(lambda path: os.unlink(path + "-missing")), False),
-    "other-user": (create, fails("rm", "-f", user=NOBODY), False),
+    "other-user": (create, fails("rm", "-f", user=OTHER_UID), False),
 }
 FILES_CASES = {"plain-directory": (os.mkdir, times_out(os.rmdir), True)}
 
