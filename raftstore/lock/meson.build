@@ -65,7 +65,7 @@ lock_lib = static_library(
     'validate.c',
     'view.c',
     'wait_lease.c',
-  'waiter.c',
+    'waiter.c',
   ),
   include_directories: root_inc,
 )
