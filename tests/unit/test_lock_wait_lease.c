@@ -61,6 +61,25 @@ static void test_only_the_flag_limits_a_grant_to_its_session(void **state)
            {"s2 acquire b by=o1 S ttl=50000 wait=inf confirm", "ok #4 d50010 | granted b o1 S#4"});
 }
 
+static void test_unconfirmed_grant_does_not_shorten_the_owners_lease(void **state)
+{
+    (void)state;
+    SCRIPT(SETUP,
+           {"s2 acquire a by=o1 X ttl=5000 wait=inf", "queued | queued a o1 X; wanted a h X#1"},
+           {"s1 acquire a by=o1 X ttl=5000 wait_id=w ticket=7 wait_ttl=100",
+            "waiting s3 | queued a o1 X"},
+           {"s1 release a by=h", "ok | ended a h X#1 released; granted a o1 X#2 s2/1; renewed a o1 "
+                                 "X#2; granted a o1 X#2 s3/7"},
+           {"@4999 tick", "ok | s-ended s3"}, {"s1 acquire a by=o2 S", "conflict holder=o1"});
+    SCRIPT(SETUP,
+           {"s2 acquire a by=o1 S ttl=5000 wait=inf", "queued | queued a o1 S; wanted a h X#1"},
+           {"s1 acquire a by=o1 X ttl=5000 wait_id=w ticket=7 wait_ttl=100",
+            "waiting s3 | queued a o1 X"},
+           {"s1 release a by=h", "ok | ended a h X#1 released; granted a o1 S#2 s2/1; converted a "
+                                 "o1 X#3; granted a o1 X#3 s3/7"},
+           {"@4999 tick", "ok | s-ended s3"}, {"s1 acquire a by=o2 S", "conflict holder=o1"});
+}
+
 static void test_tickets_stay_until_they_are_acknowledged(void **state)
 {
     (void)state;
@@ -150,6 +169,7 @@ int main(void)
         cmocka_unit_test(test_waiter_keeps_its_place_when_its_gateway_fails),
         cmocka_unit_test(test_dead_waiters_expire_together),
         cmocka_unit_test(test_only_the_flag_limits_a_grant_to_its_session),
+        cmocka_unit_test(test_unconfirmed_grant_does_not_shorten_the_owners_lease),
         cmocka_unit_test(test_tickets_stay_until_they_are_acknowledged),
         cmocka_unit_test(test_waiter_leaves_by_cancel_or_last_try),
         cmocka_unit_test(test_invalid_uses_change_nothing),
