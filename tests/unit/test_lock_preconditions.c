@@ -68,13 +68,14 @@ static void test_break_stops_only_changes_that_list_the_lock(void **state)
     (void)state;
     SCRIPT(SETUP, {"level level=8", "ok"},
            {"s1 acquire l by=o1 kind=flock X", "ok #2 | granted l o1 X#2"},
-           {"s1 acquire m by=o2 kind=posix X range=0-4", NULL},
-           {"s1 acquire m by=o2 kind=posix X range=10-14", NULL},
+           {"s1 acquire m by=o2 kind=posix X range=0-4", "ok #3 | granted m o2 X#3[0-4]"},
+           {"s1 acquire m by=o2 kind=posix X range=10-14", "ok #4 | granted m o2 X#4[10-14]"},
            {"s2 break l token=2", "ok | ended l o1 X#2 broken"},
            {"s1 write a text=x in=1 fd=1 known=99 fence=o1:0", "broken"},
            {"s1 write a text=x in=1 fd=1 known=5 fence=none", "ok #1 | file a#1"},
            {"s1 write a text=x in=1 fd=1 known=5 fence=o2:9", "ok #1 | file a#1"},
-           {"s2 break m token=3", NULL}, {"s1 write a text=x in=1 fd=1 fence=o2:9", "broken"},
+           {"s2 break m token=3", "ok | ended m o2 X#3[0-4] broken"},
+           {"s1 write a text=x in=1 fd=1 fence=o2:9", "broken"},
            {"s1 write a text=x in=1 fd=1 fence=malformed", "invalid"});
 }
 
