@@ -57,11 +57,14 @@ def main(t):
         m.run(f"systemctl start {UNIT}; systemd-run --unit=lockers --property=KillMode=mixed python3 /root/lockers")
         wait_for("the lockers", 90, lambda: sum(numbers(m, "count")) > N)
         for i in range(1, 4):
+            if i == 2:  # The mount keeps its previous configuration in the remaining restarts.
+                m.run("echo ttl 1minute >>/etc/holdfast/mounts/locks.conf")
             m.run(f"systemctl restart {UNIT}")
             equal(restarts(m), i, "restarts")
             before = sum(numbers(m, "count"))
             wait_for("the lockers to resume", 90, lambda b=before: sum(numbers(m, "count")) > b + N)
-        m.run("touch /run/enough")
+        wait_for("the error in the journal", 60, lambda: "locks.conf:4" in m.journal(UNIT))
+        m.run("sed -i /1minute/d /etc/holdfast/mounts/locks.conf; touch /run/enough")
         wait_for("their end", 60, lambda: m.show("lockers", "SubState") in ("dead", "failed"))
         done = numbers(m, "done")
         equal(len(done), N, f"lockers that ended well: {m.journal('lockers')[-1500:]}")
