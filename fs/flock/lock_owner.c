@@ -1,6 +1,7 @@
 #include "fs/flock/lock_owner.h"
 
 #include "fs/compat/flock/lease_adoption.h"
+#include "fs/core/reply.h"
 #include "fs/core/target.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
@@ -515,8 +516,10 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
     lock_file_ref(f);
     LIST_FOREACH(l, &f->lock_owners, in_file)
     {
-        if (moves_with_rename(l) && l->handle->inode->file_id == 0)
+        if (moves_with_rename(l) && l->handle->inode->file_id == 0) {
             inode_bind(&fs->inodes, l->handle->inode, file->file_id);
+            fs_notify_attr_changed(fs, l->handle->inode->number);
+        }
     }
     /* All owners on a bound inode follow, so that a process keeps one fcntl owner per file. */
     LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)

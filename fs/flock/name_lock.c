@@ -28,6 +28,13 @@ bool name_lock_is_held(const struct fs *fs, const struct target *name)
     return active_owner(fs, name, false) != NULL;
 }
 
+void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id)
+{
+    if (inode->file_id == 0)
+        fs_notify_attr_changed(fs, inode->number);
+    bind_inode_to_file(fs, inode, file_id);
+}
+
 void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index)
 {
     const struct lock_owner *l;
@@ -36,7 +43,7 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
         if (i->file_id != 0 || inode_outdates(i, index) || l->file->is_moving || l->lost ||
             l->by_path)
             return;
-        bind_inode_to_file(fs, i, file_id);
+        name_lock_bind_inode(fs, i, file_id);
     }
 }
 
@@ -49,10 +56,8 @@ void name_lock_bind_new_name(struct fs *fs,
     /* A waiter may have left the name with an earlier file. */
     if (i != NULL && i->file_id == 0 && i->n_open > 0 &&
         inode_directory_id(i->parent) == name->parent_id && !i->is_moving &&
-        !inode_outdates(i, index) && active_owner(fs, name, true) == NULL) {
-        bind_inode_to_file(fs, i, file_id);
-        fs_notify_attr_changed(fs, i->number);
-    }
+        !inode_outdates(i, index) && active_owner(fs, name, true) == NULL)
+        name_lock_bind_inode(fs, i, file_id);
 }
 
 void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)

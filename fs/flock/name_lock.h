@@ -9,6 +9,10 @@
 /* Return true if a descriptor that is not bound to a file holds the name. */
 bool name_lock_is_held(const struct fs *fs, const struct target *name);
 
+/* Bind an inode other than the one in the current reply.  The kernel may cache the attributes of a
+ * name, but not those of an open file, so they are invalidated. */
+void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id);
+
 /* Bind the descriptors that hold a name to the file that had the name at log index `index`. */
 void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index);
 

@@ -187,7 +187,7 @@ struct inode *attr_file_inode(struct fs *fs,
         inode_ref(inode);
         if (other != NULL && other->n_open > 0 && other->parent == directory && !other->is_moving &&
             may_bind(fs, other, index, node))
-            bind_inode_to_file(fs, other, file_id);
+            name_lock_bind_inode(fs, other, file_id);
         inode_found(&fs->inodes, inode, directory, path);
     } else {
         inode = inode_name(&fs->inodes, directory, path);

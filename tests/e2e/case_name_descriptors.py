@@ -334,6 +334,28 @@ def truncation_reaches_a_lease_that_has_become_a_file(a, b):
     equal(b.read("job"), b"te", "the contents")
 
 
+def fstat_shows_a_file_that_was_stored_through_another_inode(a, _):
+    for store, n_links in (a.link, 2), (a.rename, 1):
+        name = store.__name__
+        a.flock(name)
+        fd = a.open(name)
+        a.unlink(name)  # Later lookups of the name find another inode.
+        try_lock(fd)
+        os.fstat(fd)  # The kernel caches the attributes of the name.
+        store(name, name + ".new")
+        os.chmod(a.path(name + ".new"), 0o604)
+        equal((os.fstat(fd).st_nlink, os.fstat(fd).st_mode & 0o777), (n_links, 0o604), f"links and mode after {name}")
+
+
+def fstat_shows_a_link_that_a_lookup_has_found(a, b):
+    a.write("data", b"text")
+    fd = a.open("job", os.O_CREAT | os.O_RDWR)
+    os.fstat(fd)
+    b.link("data", "job")
+    os.stat(a.path("job"))
+    equal(os.fstat(fd).st_nlink, 2, "the link count")
+
+
 def main(t):
     c = start_cluster(t)
     wait_level(c, 8)
@@ -349,7 +371,8 @@ def main(t):
              attributes_of_a_removed_name_do_not_reach_its_successor, close_under_a_new_name_releases_the_fcntl_lock,
              unlink_releases_all_of_the_callers_locks_of_the_name, lock_of_a_renamed_file_does_not_pin_its_old_name,
              truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write,
-             waiter_pins_a_name_only_while_it_is_there, waiters_keep_their_order_when_the_file_is_removed]
+             waiter_pins_a_name_only_while_it_is_there, waiters_keep_their_order_when_the_file_is_removed,
+             fstat_shows_a_file_that_was_stored_through_another_inode, fstat_shows_a_link_that_a_lookup_has_found]
     files = [holder_removes_a_name_that_has_lost_its_file]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both + files))
 
