@@ -34,6 +34,13 @@ struct holder_probe {
     struct deferred_list tries, late;
 };
 
+/* A rename or link that has been submitted.  It can give each of its paths the other's holders. */
+struct pending_rename {
+    TAILQ_ENTRY(pending_rename) link;
+    uint64_t request_id;
+    struct bytes paths[2]; /* Owned. */
+};
+
 static uint64_t now(const struct listener *l)
 {
     return clock_mono_ns(l->config.clock);
@@ -64,7 +71,8 @@ static struct conn *holder_of(const struct listener *l, const struct lock_hold_v
 struct holder_search {
     const struct listener *listener;
     const struct lock_command *command;
-    uint64_t after; /* Holds up to this token have been probed. */
+    struct bytes at; /* The path that is being searched. */
+    uint64_t after;  /* Holds up to this token have been probed. */
     unsigned n;
     struct conn *holder; /* NULL until a hold is found. */
     struct lock_hold_view hold;
@@ -97,7 +105,16 @@ static bool visit_hold_at(void *arg, struct bytes path, const struct lock_hold_v
 static bool visit_hold(void *arg, const struct lock_hold_view *h)
 {
     struct holder_search *s = arg;
-    return visit_hold_at(arg, s->command->paths[0], h);
+    return visit_hold_at(arg, s->at, h);
+}
+
+static void search_path(struct holder_search *s, const struct lock_table *t, struct bytes path)
+{
+    const struct lock_command *c = s->command;
+    struct lock_node_view node = lock_lookup(t, path);
+    s->at = path;
+    lock_node_conflicts(t, &node, c->start, c->end, c->mode, visit_hold, s);
+    lock_holds_around(t, path, visit_hold_at, s);
 }
 
 /* ---- Sending probes ------------------------------------------------------------------------ */
@@ -176,10 +193,14 @@ find_probe(struct listener *l, const struct lock_command *command, uint64_t afte
     if (!state.ready || lock_resolve(state.table, command, &storage, &command) != LOCK_OK)
         return NULL;
     struct holder_search s = {.listener = l, .command = command, .after = after};
-    struct lock_node_view node = lock_lookup(state.table, command->paths[0]);
-    lock_node_conflicts(state.table, &node, command->start, command->end, command->mode, visit_hold,
-                        &s);
-    lock_holds_around(state.table, command->paths[0], visit_hold_at, &s);
+    search_path(&s, state.table, command->paths[0]);
+    const struct pending_rename *m = TAILQ_FIRST(&l->renames);
+    for (unsigned n = 0; m != NULL && n < LOOKS_MAX; n++, m = TAILQ_NEXT(m, link)) {
+        for (unsigned i = 0; i < 2; i++) {
+            if (bytes_equal(m->paths[i], command->paths[0]))
+                search_path(&s, state.table, m->paths[1 - i]);
+        }
+    }
     return s.holder != NULL ? probe_get(s.holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
 }
 
@@ -191,11 +212,39 @@ static void wait_for(struct holder_probe *q, struct deferred *t)
         send_probe(q);
 }
 
+static void
+note_rename(struct listener *l, const struct request *r, const struct lock_command *command)
+{
+    struct access_state state = l->config.state(l->config.arg);
+    struct lock_resolved storage;
+    if (!state.ready || lock_resolve(state.table, command, &storage, &command) != LOCK_OK)
+        return;
+    struct pending_rename *m = xmalloc(sizeof *m);
+    *m = (struct pending_rename){.request_id = request_id(r),
+                                 .paths = {keep(command->paths[0]), keep(command->paths[1])}};
+    TAILQ_INSERT_TAIL(&l->renames, m, link);
+}
+
+void holder_probe_forget_renames(struct listener *l)
+{
+    struct pending_rename *m = TAILQ_FIRST(&l->renames), *next;
+    for (; m != NULL && request_find(&l->requests, m->request_id) == NULL; m = next) {
+        next = TAILQ_NEXT(m, link);
+        TAILQ_REMOVE(&l->renames, m, link);
+        free((void *)(uintptr_t)m->paths[0].data);
+        free((void *)(uintptr_t)m->paths[1].data);
+        free(m);
+    }
+}
+
 bool holder_probe_defer(struct listener *l,
                         struct request *r,
                         const struct lock_command *command,
                         struct bytes packed)
 {
+    holder_probe_forget_renames(l);
+    if ((command->op == LOCK_OP_RENAME || command->op == LOCK_OP_LINK) && command->n_paths == 2)
+        note_rename(l, r, command);
     /* Acquires of several paths are not probed. */
     if (command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 || command->wait_ttl_ms != 0 ||
         command->n_paths != 1 || l->n_tries >= TRIES_MAX)

@@ -14,6 +14,9 @@
  * The try-lock is deferred until the holder's response has been submitted, and follows it in the
  * log. It is in no queue of the lock table, so it blocks no request and cannot cause a deadlock.
  *
+ * The lock table does not show a rename or link until it is applied.  Until then, a try-lock of one of
+ * its paths also probes the holders of the other.  The oldest 64 such commands are considered.
+ *
  * The RENEW is not logged, because a session-bound hold has nothing to renew.
  *
  * One probe per path and owner is in flight at a time. Try-locks that arrive meanwhile share the
@@ -47,9 +50,10 @@ struct request;
 struct holder_probe;
 LIST_HEAD(holder_probe_list, holder_probe);   /* Probes to one client. */
 TAILQ_HEAD(holder_probe_queue, holder_probe); /* All probes, oldest first. */
+TAILQ_HEAD(pending_renames, pending_rename);  /* Oldest first. */
 
 /* Defer an authorized non-blocking acquire if the conflicting holder must first be asked whether it
- * still uses the lock.
+ * still uses the lock.  Call this for every command, because it also records renames and links.
  *
  * @packed: the encoded command; copied.
  * Return: true if the command was deferred and will be submitted later. */
@@ -57,6 +61,9 @@ bool holder_probe_defer(struct listener *l,
                         struct request *r,
                         const struct lock_command *command,
                         struct bytes packed);
+
+/* Free the records of the renames and links whose requests have ended. */
+void holder_probe_forget_renames(struct listener *l);
 
 /* Handle a RENEW with which a holder confirms that it still uses a probed lock. Return true if
  * `command` is such a response; the caller must then not submit it. */

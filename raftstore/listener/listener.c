@@ -370,6 +370,7 @@ struct listener *listener_new(const struct listener_config *config)
     TAILQ_INIT(&l->conns);
     TAILQ_INIT(&l->surplus);
     TAILQ_INIT(&l->probes);
+    TAILQ_INIT(&l->renames);
     arena_init(&l->arena);
     arena_init(&l->response_arena);
     return l;
@@ -432,6 +433,7 @@ static void listener_unref(void *arg)
     void (*closed)(void *arg) = l->closed;
     void *closed_arg = l->closed_arg;
     requests_deinit(&l->requests);
+    holder_probe_forget_renames(l);
     access_policy_unref(l->policy);
     buf_deinit(&l->changed);
     arena_deinit(&l->arena);

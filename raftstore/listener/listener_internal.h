@@ -89,6 +89,7 @@ struct listener {
     struct conn_list surplus;
     unsigned n_surplus;
     struct holder_probe_queue probes;
+    struct pending_renames renames;
     unsigned n_tries; /* Number of non-blocking acquires deferred by holder_probe_defer(). */
     unsigned n_conns;
     size_t output_bytes; /* Unread output of all clients, as last measured. */

@@ -76,18 +76,24 @@ static void subscribe(struct scene *s, struct raw *r, uint64_t session_id)
     assert_non_null(lt_receive(&s->t, r));
 }
 
-static void
-say(struct raw *r, uint64_t session_id, uint32_t op, const char *path, const char *owner)
+/* @to: the second path, or NULL. */
+static void send_command(struct raw *r,
+                         uint64_t session_id,
+                         uint32_t op,
+                         const char *path,
+                         const char *to,
+                         const char *owner)
 {
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData paths[1] = {pack_binary(bytes_str(path))};
+    ProtobufCBinaryData paths[2] = {pack_binary(bytes_str(path)),
+                                    pack_binary(bytes_str(to != NULL ? to : ""))};
     struct buf packed = BUF_INIT;
     command.op = op;
     command.session_id = session_id;
     command.seq = 1;
     command.paths = paths;
-    command.n_paths = 1;
+    command.n_paths = to != NULL ? 2 : 1;
     command.owner = pack_binary(bytes_str(owner));
     command.mode = LOCK_EXCLUSIVE;
     pack_add(&packed, &command.base);
@@ -96,6 +102,12 @@ say(struct raw *r, uint64_t session_id, uint32_t op, const char *path, const cha
     frame.command = pack_binary(bytes_of(packed.data, packed.size));
     raw_send_message(r, &frame.base);
     buf_deinit(&packed);
+}
+
+static void
+say(struct raw *r, uint64_t session_id, uint32_t op, const char *path, const char *owner)
+{
+    send_command(r, session_id, op, path, NULL, owner);
 }
 
 struct count {
@@ -358,6 +370,24 @@ static void test_either_client_may_disconnect_during_a_probe(void **state)
     end(&s);
 }
 
+static void test_holder_is_probed_across_a_pending_rename(void **state)
+{
+    const char *names[] = {"a", "free"};
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        struct scene s;
+        begin(&s, 1);
+        send_command(&s.other, s.sessions[1], LOCK_OP_RENAME, names[i], names[1 - i], "mine");
+        say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "unrelated", "mine");
+        expect_submitted(&s, 3);
+        say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "free", "mine");
+        expect_question(&s, "his");
+        say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "a", "his");
+        expect_submitted(&s, 5);
+        end(&s);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -370,6 +400,7 @@ int main(void)
         cmocka_unit_test(test_unanswered_probe_times_out),
         cmocka_unit_test(test_either_client_may_disconnect_during_a_probe),
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_the_callers_session),
+        cmocka_unit_test(test_holder_is_probed_across_a_pending_rename),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
