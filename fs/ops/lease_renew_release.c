@@ -442,7 +442,8 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
     } else if (a->command.verb == COMMAND_NOTE) {
         a->by_handle = true;
-        a->token = l->token;
+        /* The range of the latest grant may be unlocked, so the owner identifies an fcntl lock. */
+        a->token = l->kind == LOCK_OWNER_FCNTL && l->covered_by == NULL ? 0 : l->token;
         lease_change_send(a);
     } else if (a->command.verb != COMMAND_RELEASE) {
         lease_change_done(a, 0);

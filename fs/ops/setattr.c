@@ -34,8 +34,10 @@ static void on_touched(struct lease_change *a, int error)
     if (request == NULL)
         return;
     struct inode *inode = inode_get(&fs->inodes, a->context);
-    if (inode == NULL || (inode->kind == INODE_HOLD && inode->id != a->token)) {
-        /* The lease has ended, and the caller holds the name. */
+    const struct handle *locked = a->lock_owner != NULL ? a->lock_owner->handle : NULL;
+    bool is_locked = locked != NULL && locked->inode == inode;
+    if (inode == NULL || (inode->kind == INODE_HOLD && inode->id != a->token && !is_locked)) {
+        /* The lease has ended, and the caller holds the name through another inode. */
         (void)fs_reply_err(request, ESTALE);
         return;
     }
