@@ -134,6 +134,14 @@ static bool is_own(const struct lock_owner *l, const Hf__Hold *h)
     return bytes_equal(pack_bytes(h->owner), bytes_str(l->text));
 }
 
+/* Return true if the caller has lost the hold through another descriptor.  The cluster has it until
+ * the mount's release arrives. */
+static bool is_own_lost(const struct getlk *g, const Hf__Hold *h)
+{
+    const struct lock_owner *l = lock_owner_with_text(g->request.fs, pack_bytes(h->owner));
+    return l != NULL && l->lost && l->kind == LOCK_OWNER_FCNTL && l->kernel_owner == g->owner;
+}
+
 /* Return the holder's PID, or 0 if the holder is on another host. */
 static pid_t local_pid(const struct fs *fs, const Hf__Hold *h)
 {
@@ -158,7 +166,7 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
         const Hf__Hold *h = node->holds[i];
         if (h->start > g->want.end || UINT64_MAX - h->end_inverted < g->want.start ||
             (h->mode == LOCK_SHARED && g->want.mode == RANGE_SHARED) || is_own(l, h) ||
-            is_own(covering, h) ||
+            is_own(covering, h) || is_own_lost(g, h) ||
             (h->session_bound && lock_owner_is_closed(g->request.fs, pack_bytes(h->owner))))
             continue;
         if (first == NULL || h->start < first->start)
