@@ -21,8 +21,10 @@
 
 static void on_noted(struct lease_change *a, int error)
 {
-    if (error == ENOENT) /* The lease that the file was opened for has expired or been released. */
-        fuse_request_reply_errno(&a->request, ESTALE);
+    /* The lease has ended.  A descriptor of the name stays valid if the lease was not the caller's. */
+    if (error == ENOENT)
+        fuse_request_reply_errno(&a->request,
+                                 a->command.only != 0 || a->token != 0 ? ESTALE : EPERM);
     fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
     if (request != NULL)
         (void)fs_reply_write(request, a->context);
@@ -347,6 +349,26 @@ static bool has_locked(fuse_req_t req, const struct inode *inode, const struct h
     return l != NULL && l->handle != NULL && l->handle->inode == inode;
 }
 
+/* Return true if the caller's descriptor of the inode has lost its lock. */
+static bool has_lost_lock(fuse_req_t req, const struct inode *inode)
+{
+    struct fs *fs = fuse_request_fs(req);
+    struct target name = target_of_inode(inode);
+    const struct lock_file *f = lock_file_find(fs, &name);
+    struct lock_owner *l;
+    struct lineage caller;
+    if (f == NULL)
+        return false;
+    (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
+    LIST_FOREACH(l, &f->lock_owners, in_file)
+    {
+        if (l->lost && !l->is_dismissed && l->handle->inode == inode &&
+            lock_owner_authorized(l, fuse_req_ctx(req)->uid, &caller))
+            return !lock_owner_check(l);
+    }
+    return false;
+}
+
 bool small_file_ops_setattr(
     fuse_req_t req, struct inode *inode, struct handle *handle, const struct stat *attr, int to_set)
 {
@@ -362,7 +384,8 @@ bool small_file_ops_setattr(
                     (fs->options->files && (to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0);
     bool cuts = (to_set & FUSE_SET_ATTR_SIZE) != 0 && fs->options->files;
     Hf__Command command = HF__COMMAND__INIT;
-    if (handle == NULL && name_lock_hide_unlinked(fs, inode) && !has_locked(req, inode, NULL)) {
+    if (handle == NULL && ((name_lock_hide_unlinked(fs, inode) && !has_locked(req, inode, NULL)) ||
+                           (!is_file && has_lost_lock(req, inode)))) {
         (void)fs_reply_err(req, file_change_lost_errno(fs));
         return true;
     }

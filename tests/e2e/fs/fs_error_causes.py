@@ -1,0 +1,64 @@
+"""A call fails only for a cause that applies to its descriptor, and with the error of that cause."""
+import fcntl
+import os
+
+from fs_fence_scope import lose
+from fs_lock_by_path import OldLevelGate
+from fs_survives_locks import Call
+from gate import QUERY
+from mountlib import wait_until
+from races import attempt, outcome, racing
+
+OPTIONS = None
+
+
+class NoFilesGate(OldLevelGate):
+    level = 1
+
+
+def lock_through_ended_lease(host, other_host):
+    """Return a descriptor that was opened on another host's lease, and has locked the name after its release."""
+    other_host.create("data")
+    fd = host.open("data")
+    other_host.unlink("data")
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    return fd
+
+
+def test_holder_touches_a_descriptor_of_a_lease_below_level_2():
+    with racing(gate_class=NoFilesGate) as race:
+        os.utime(lock_through_ended_lease(*race.hosts()))
+
+
+def test_holder_writes_a_note_after_unlocking_its_latest_range_below_level_2():
+    with racing(gate_class=NoFilesGate) as race:
+        a, b = race.hosts()
+        fd = a.open("data", os.O_CREAT | os.O_RDWR)
+        fcntl.lockf(fd, fcntl.LOCK_EX, 1, 0)
+        fcntl.lockf(fd, fcntl.LOCK_EX, 1, 10)
+        fcntl.lockf(fd, fcntl.LOCK_UN, 1, 10)
+        os.write(fd, b"text")
+        assert b"note=text" in b.read("data")
+
+
+def test_attribute_changes_report_a_lock_that_was_lost_through_a_descriptor_of_a_lease():
+    with racing() as race:
+        a, b = race.hosts()
+        fd = lock_through_ended_lease(a, b)
+        lose(race, a, "data")
+        assert (attempt(os.fchmod, fd, 0o600), attempt(os.utime, fd)) == ("ESTALE", "ESTALE")
+
+
+def test_descriptor_of_a_name_survives_a_lease_that_ends_during_its_write():
+    with racing() as race:
+        a, b = race.hosts()
+        fd = a.open("data", os.O_CREAT | os.O_RDWR)
+        b.create("data")
+        race.gate.hold(QUERY)
+        write = Call(os.write, fd, b"text")
+        wait_until(race.gate.held_requests)
+        b.unlink("data")
+        race.gate.deliver()
+        assert outcome(write) == "EPERM"
+        os.write(fd, b"text")
+        assert b.read("data") == b"text"
