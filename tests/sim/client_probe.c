@@ -37,6 +37,12 @@ static unsigned current_path(const struct world *w)
 static bool is_possible(const struct world *w, const struct lock_table *t)
 {
     const struct way *way = current_way(w);
+    struct lock_node_view node = lock_lookup(t, bytes_str(world_path(current_path(w))));
+    /* This client sends no file IDs.  Below feature level 8, its flock and fcntl requests do not evict
+     * an expired session that holds the file under another name. */
+    if (lock_level(t) < LOCK_LEVEL_LIVENESS && w->probe.token == 0 && !way->is_lease &&
+        way->kind != LOCK_KIND_API && node.file.n_links > 1 && node.n_holds > 0)
+        return false;
     return current_path(w) != TREE ||
            (lock_level(t) >= LOCK_LEVEL_TREES && way->kind == LOCK_KIND_API && way->limit == 0);
 }

@@ -42,6 +42,17 @@ static bool had(const struct refusal *r, struct referent o, unsigned types, fact
     return false;
 }
 
+/* Return true if the process of the local lock `f` no longer has a lock of that name. */
+static bool has_given_up_name(const struct refusal *r, const struct fact *f)
+{
+    struct facts now = timeline_at(r->world, timeline_now(r->world));
+    for (const struct fact *g = now.begin; g != now.end; g++) {
+        if (g->type == FACT_LOCK && g->mount == f->mount && g->pid == f->pid && g->name == f->name)
+            return false;
+    }
+    return true;
+}
+
 /* Return true if the mount may consider a hold of its own released or lost, although the cluster
  * still has it. */
 static bool is_in_doubt(const struct refusal *r, const struct fact *f)
@@ -52,8 +63,10 @@ static bool is_in_doubt(const struct refusal *r, const struct fact *f)
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (p->pid != f->pid || f->id <= p->first_token)
             continue;
+        /* The mount may have released this hold and acquired another before it reported a grant. */
         if (f->type == FACT_LOCK)
-            return !process_has_locks(p) || p->has_orphans || process_may_have_lost(p);
+            return !process_has_locks(p) || p->has_orphans || process_may_have_lost(p) ||
+                   (p->granted_index > r->call->since_index && has_given_up_name(r, f));
         return p->is_lost || mount_now_ns(m) >= p->lease_until_ns ||
                (p != r->process && process_may_have_lost(p));
     }
@@ -322,8 +335,12 @@ static bool explains_lock(const struct refusal *r, int error)
     if (error == EAGAIN && p->first_level < LOCK_LEVEL_IDENTITY &&
         had(r, r->object, FACT_FILE, has_links))
         return true;
+    /* Below feature level 4, the mount requests the name under which it last saw the file. */
+    struct referent asked =
+        p->first_level < LOCK_LEVEL_IDENTITY ? named(r->object.names) : r->object;
     return error == EAGAIN && !r->call->is_blocking && p->want.mode != UNLOCKED &&
-           (had(r, r->object, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
+           (had(r, r->object, FACT_HOLD | FACT_WAITER, conflicts) ||
+            had(r, asked, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
 }
 
 static bool explains_write(const struct refusal *r, int error)
@@ -484,8 +501,13 @@ static void find_operands(struct refusal *r)
         return;
     }
     r->object = process_referent(p, m->head.opcode == FUSE_LINK ? m->other : m->head.nodeid);
-    if (r->object.file_id == 0 && p->cwd != 0)
-        r->object.names |= resolve(r, p->cwd, world_name(p->path)).names;
+    if (r->object.file_id != 0 || p->cwd == 0)
+        return;
+    /* A free name moves with its directory, and can get its file afterwards. */
+    uint64_t moved = resolve(r, p->cwd, world_name(p->path)).names & ~r->object.names;
+    struct referent later = process_follow(p, moved, r->object.since_state);
+    r->object.names |= later.names;
+    r->object.ended |= later.ended & (FACT_FILE | FACT_LOCK);
 }
 
 static void trace_facts(const struct refusal *r)
