@@ -2,6 +2,7 @@
 #include "tests/sim/process.h"
 
 #include "tests/sim/cable.h"
+#include "tests/sim/outage.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -147,29 +148,51 @@ static bool may_outlast_lease(const struct process *p, const struct call_record 
 {
     uint64_t now_ns = mount_now_ns(p->mount);
     if (r->lease_token != 0 &&
-        (mount_has_lost_lease(p->mount, r->lease_token) ||
-         world_lease_ends_within(p->mount->site.world, r->lease_token, now_ns - r->began_ns)))
+        world_lease_ends_within(p->mount->site.world, r->lease_token, now_ns - r->began_ns))
         return true;
     if (r->grants_lease)
         return r->has_seen_end || now_ns - r->began_ns >= lease_span_ns(p->mount->options.ttl_ms);
     return p->is_moving && now_ns >= p->lease_until_ns;
 }
 
+/* Return true if `timeout=` has passed, and faults explain why no quorum has responded. */
+static bool may_time_out(const struct process *p, const struct call_record *r)
+{
+    const struct mount *m = p->mount;
+    uint64_t elapsed_ms = (mount_now_ns(m) - r->began_ns) / NS_PER_MS + 1;
+    bool is_due = elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled);
+    return (is_due || r->follows_timeout) &&
+           (mount_incidents(m).n_busy != r->before.n_busy ||
+            outage_may_delay(m->site.world, m->site.number, m->options.timeout_ms));
+}
+
+/* Return true if an outage has cost the mount its session during the call. */
+static bool may_lose_session(const struct process *p, const struct call_record *r)
+{
+    return p->mount->incidents.n_session_losses != r->before.n_session_losses;
+}
+
+/* Return true if a lock that the call relies on may have ended.  Below feature level 8 and across a
+ * daemon restart, a change relies on every lock of the mount. */
+static bool may_lose_fence(const struct process *p, const struct call_record *r)
+{
+    const struct incidents *now = &p->mount->incidents;
+    return (r->had_locks && process_may_have_lost(p)) ||
+           (now->n_breaks != r->before.n_breaks &&
+            (p->broken_ns != 0 || r->level < LOCK_LEVEL_LIVENESS ||
+             now->n_deaths != r->before.n_deaths));
+}
+
 bool process_has_cause(const struct process *p, const struct call_record *r, int error)
 {
     const struct mount *m = p->mount;
     struct incidents now = mount_incidents(m);
-    uint64_t elapsed_ms = (mount_now_ns(m) - r->began_ns) / NS_PER_MS + 1;
-    bool has_lost_lock = now.n_session_losses != r->before.n_session_losses ||
-                         now.n_lock_losses != r->before.n_lock_losses ||
-                         now.n_breaks != r->before.n_breaks;
     switch (error) {
     case EINTR:
         return r->was_signaled;
     case ETIMEDOUT:
-        return (elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled)) ||
-               r->follows_timeout || has_lost_lock || may_outlast_lease(p, r) ||
-               p->may_lose_response;
+        return may_time_out(p, r) || may_lose_session(p, r) || may_lose_fence(p, r) ||
+               may_outlast_lease(p, r) || p->may_lose_response;
     case EOPNOTSUPP:
         return r->level < LOCK_LEVEL_IDENTITY;
     case ENOLCK:

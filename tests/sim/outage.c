@@ -92,6 +92,12 @@ bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms)
     return served_ns == 0 || w->now_ns + drift_ns >= served_ns + 2 * ttl_ns / 3;
 }
 
+bool outage_may_delay(const struct world *w, unsigned client, uint64_t age_ms)
+{
+    uint64_t served_ns = w->clients[client].contact.served_ns, age_ns = age_ms * MS;
+    return served_ns == 0 || w->now_ns + age_ns / 256 >= served_ns + age_ns;
+}
+
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms)
 {
     if (!outage_may_expire(w, client, ttl_ms))
