@@ -56,6 +56,19 @@ def test_signal_interrupts_a_wait_for_a_lock():
             Call(fcntl.flock, held, fcntl.LOCK_EX).returned()  # The interrupted request leaves no lock behind.
 
 
+def test_grant_to_an_interrupted_wait_is_released():
+    """The grant arrives while the mount waits for a restart of the call.  That wait is short, so the test repeats."""
+    with racing("files") as race, handled_signal() as interrupt:
+        for wait in (wait_flock, wait_fcntl) * 3:
+            a, b = race.hosts()
+            b.write("lock", b"text")
+            waiter = race.gate.start_applied(wait, a.open("lock"))
+            interrupt(waiter)
+            assert outcome(waiter) == "EINTR"
+            race.gate.open()
+            Call(wait, b.open("lock")).returned()
+
+
 def test_failed_flock_upgrade_keeps_the_upgrade_of_another_thread():
     with racing() as race:
         a, b = race.hosts()
