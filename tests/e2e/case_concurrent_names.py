@@ -163,6 +163,8 @@ class Actor:
                 result = self.call(os.unlink, NAME, results=("ok", "EBUSY"))
             if result == "EBUSY":  # The name is locked through a descriptor of a removed file.
                 attempt.causes.append(REMOVED)
+                if attempt.ending == "link and unlink":  # The next holder expects NAME to be the only name.
+                    self.call(os.unlink, attempt.tag)
                 return
             self.call(self.lock_as_other_owner, attempt.tag, results=("EAGAIN",))
             self.call(os.fsync, self.fd)
