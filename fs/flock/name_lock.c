@@ -71,11 +71,23 @@ void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
     }
 }
 
+void name_lock_forget_name(const struct fs *fs, const struct inode *inode)
+{
+    unsigned n = fs->options->files ? 0 : inode->n_open;
+    for (struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0; h = LIST_NEXT(h, link)) {
+        if (h->inode != inode || h->closed)
+            continue;
+        h->is_of_file = true;
+        handle_changed(h);
+        n--;
+    }
+}
+
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id)
 {
     const struct inode *i = inode_of_file(&fs->inodes, file_id);
-    bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 &&
-                   active_owner(fs, name, true) == NULL && i != NULL && i->former_file_id == 0 &&
+    bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 && !name_lock_is_held(fs, name) &&
+                   i != NULL && i->former_file_id == 0 &&
                    (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id, NULL));
     return follows ? LOCK_F_FOLLOW : 0;
 }

@@ -25,6 +25,10 @@ void name_lock_bind_new_name(struct fs *fs,
                              uint64_t file_id,
                              uint64_t index);
 
+/* Make an inode's descriptors lock only its file.  Call before the inode takes the path of another
+ * hard link: after the file's removal, they would lock a name that they have not opened. */
+void name_lock_forget_name(const struct fs *fs, const struct inode *inode);
+
 /* Return LOCK_F_FOLLOW if this mount can find its locks on `name` under any other name of the file
  * `file_id`, and otherwise 0. */
 uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id);

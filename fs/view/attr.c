@@ -188,6 +188,8 @@ struct inode *attr_file_inode(struct fs *fs,
         if (other != NULL && other->n_open > 0 && other->parent == directory && !other->is_moving &&
             may_bind(fs, other, index, node))
             name_lock_bind_inode(fs, other, file_id);
+        if (node != NULL && node->file->n_links > 1 && strcmp(inode->path, path) != 0)
+            name_lock_forget_name(fs, inode);
         inode_found(&fs->inodes, inode, directory, path);
     } else {
         inode = inode_name(&fs->inodes, directory, path);
@@ -295,7 +297,8 @@ int attr_entry(struct fs *fs,
         inode_set_provisional_dir(&fs->inodes, inode);
     name_lock_share_number(fs, inode);
     inode->former_file_id = name_lock_former_file(fs, node);
-    inode->is_name_lock = node->file == NULL || (hold != NULL && !hold->follows);
+    inode->is_name_lock =
+        node->file == NULL || (hold != NULL && !hold->follows && node->file->n_links < 2);
     inode->state = attr_lock_state(NULL, node);
     inode_changed(inode);
     struct fuse_entry_param e = {.ino = inode->number};

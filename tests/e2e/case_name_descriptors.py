@@ -356,6 +356,43 @@ def fstat_shows_a_link_that_a_lookup_has_found(a, b):
     equal(os.fstat(fd).st_nlink, 2, "the link count")
 
 
+def waiter_of_a_removed_name_does_not_pin_a_later_link(a, b):
+    first, fd = a.flock("job"), a.open("job")
+    held = b.open("job")
+    remote = b.queue("job", held)
+    a.unlink("job")
+    remote.result(60)
+    a.close(first)
+    second = a.open("job")
+    holder = a.queue("job", second)
+    waiter = a.queue("job", fd, position=2)
+    b.close(held)
+    holder.result(60)
+    os.write(second, b"text")
+    a.link("job", "kept")
+    a.unlink("job")
+    expect_locked(b.open("kept"), "flock of the remaining name")
+    a.close(second)
+    waiter.result(60)
+    name = "job" if "job" in b.names() else "kept"
+    expect_locked(b.open(name), "flock after the handoff")
+    os.write(fd, b"next")
+    fcntl.flock(fd, fcntl.LOCK_UN)
+    equal(b.read(name), b"next", "the file that the waiter has locked")
+
+
+def descriptor_does_not_lock_a_link_of_its_removed_file(a, b):
+    held, fd = a.flock("job"), b.open("job")
+    os.write(held, b"text")
+    a.link("job", "link")
+    for name in "job", "link":
+        os.stat(b.path(name))
+    a.unlink("link")
+    a.unlink("job")
+    a.flock("job")
+    expect_errno(errno.ESTALE, lambda: try_lock(fd), "flock beside the holder of the opened name")
+
+
 def main(t):
     c = start_cluster(t)
     wait_level(c, 8)
@@ -372,7 +409,8 @@ def main(t):
              unlink_releases_all_of_the_callers_locks_of_the_name, lock_of_a_renamed_file_does_not_pin_its_old_name,
              truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write,
              waiter_pins_a_name_only_while_it_is_there, waiters_keep_their_order_when_the_file_is_removed,
-             fstat_shows_a_file_that_was_stored_through_another_inode, fstat_shows_a_link_that_a_lookup_has_found]
+             fstat_shows_a_file_that_was_stored_through_another_inode, fstat_shows_a_link_that_a_lookup_has_found,
+             waiter_of_a_removed_name_does_not_pin_a_later_link, descriptor_does_not_lock_a_link_of_its_removed_file]
     files = [holder_removes_a_name_that_has_lost_its_file]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both + files))
 

@@ -104,6 +104,8 @@ class Model:
         for d in self.descriptions() if file else ():
             if d.opener.mount != process.mount or (self.target(d) if file.is_stored else d.file) is not file:
                 continue
+            if d.file and d.locks_name and len(self.names_of(file)) > 1:
+                d.locks_name = None  # It depends on the name under which the mount has last seen the inode.
             if not d.file and d.name != name:
                 if self.holds(d):
                     self.look_up(process, d.name, d)
@@ -171,7 +173,7 @@ class Model:
         file = self.names.get(name)
         d = Description(process, name, flags,
                         Ownership.of(file.path) if file else self.disk.ownership_of_new(process.user, int(mode, 8)))
-        d.locks_name = not file or not file.is_stored or file.is_locked_by_name
+        d.locks_name = not file or not file.is_stored or (self.names_of(file) == [name] and file.is_locked_by_name)
         if flags & os.O_EXCL:
             d.file = d.opened = self.create(d)
             self.displace(name)
