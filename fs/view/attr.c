@@ -140,11 +140,13 @@ bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *re
         return false;
     struct target name = target_of_inode(inode);
     const struct inode *shown = inode_free_lock_at(&fs->inodes, name.path);
-    attr_inode(shown != NULL && shown->file_id == 0 ? shown : lock_file_find(fs, &name)->inode,
-               ret_stat);
+    if (shown == NULL || shown->file_id != 0)
+        shown = lock_file_find(fs, &name)->inode;
+    /* The name's inode has no owner or mode before its first lookup. */
+    attr_inode(shown->n_lookups > 0 ? shown : inode, ret_stat);
     ret_stat->st_nlink = 1;
-    if (inode->pinned != 0) /* Otherwise the lock dates from before a live upgrade. */
-        ret_stat->st_ino = inode_st_ino(inode);
+    /* A lock without a pinned number dates from before a live upgrade. */
+    ret_stat->st_ino = inode_st_ino(inode->pinned != 0 ? inode : shown);
     return true;
 }
 

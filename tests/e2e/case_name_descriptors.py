@@ -5,6 +5,7 @@ import errno
 import fcntl
 import itertools
 import os
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
@@ -393,6 +394,17 @@ def descriptor_does_not_lock_a_link_of_its_removed_file(a, b):
     expect_errno(errno.ESTALE, lambda: try_lock(fd), "flock beside the holder of the opened name")
 
 
+def holder_that_waited_behind_a_lease_keeps_its_mode(a, b):
+    b.create("job")
+    fd = a.open("job")
+    mode = os.fstat(fd).st_mode
+    waiter = a.queue("job", fd)
+    b.unlink("job")
+    waiter.result(60)
+    shown = subprocess.check_output(["stat", "--cached=never", "--format=%f", "-"], stdin=fd)
+    equal(int(shown, 16), mode, "st_mode after the grant")
+
+
 def main(t):
     c = start_cluster(t)
     wait_level(c, 8)
@@ -410,7 +422,8 @@ def main(t):
              truncation_reaches_a_lease_that_has_become_a_file, holder_that_shares_a_lease_can_write,
              waiter_pins_a_name_only_while_it_is_there, waiters_keep_their_order_when_the_file_is_removed,
              fstat_shows_a_file_that_was_stored_through_another_inode, fstat_shows_a_link_that_a_lookup_has_found,
-             waiter_of_a_removed_name_does_not_pin_a_later_link, descriptor_does_not_lock_a_link_of_its_removed_file]
+             waiter_of_a_removed_name_does_not_pin_a_later_link, descriptor_does_not_lock_a_link_of_its_removed_file,
+             holder_that_waited_behind_a_lease_keeps_its_mode]
     files = [holder_removes_a_name_that_has_lost_its_file]
     run_checks((mount_pair(c), both + names), (mount_pair(c, "files"), both + files))
 
