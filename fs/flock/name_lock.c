@@ -83,12 +83,15 @@ void name_lock_forget_name(const struct fs *fs, const struct inode *inode)
     }
 }
 
-uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id)
+uint32_t name_lock_follow_flag(const struct fs *fs,
+                               const struct target *name,
+                               uint64_t file_id,
+                               struct buf *absent_owners)
 {
     const struct inode *i = inode_of_file(&fs->inodes, file_id);
     bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 && !name_lock_is_held(fs, name) &&
                    i != NULL && i->former_file_id == 0 &&
-                   (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id, NULL));
+                   (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id, absent_owners));
     return follows ? LOCK_F_FOLLOW : 0;
 }
 

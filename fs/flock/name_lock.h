@@ -30,8 +30,12 @@ void name_lock_bind_new_name(struct fs *fs,
 void name_lock_forget_name(const struct fs *fs, const struct inode *inode);
 
 /* Return LOCK_F_FOLLOW if this mount can find its locks on `name` under any other name of the file
- * `file_id`, and otherwise 0. */
-uint32_t name_lock_follow_flag(const struct fs *fs, const struct target *name, uint64_t file_id);
+ * `file_id`, and otherwise 0.
+ * @absent_owners: receives the owners whose locks the cluster must check; may be NULL. */
+uint32_t name_lock_follow_flag(const struct fs *fs,
+                               const struct target *name,
+                               uint64_t file_id,
+                               struct buf *absent_owners);
 
 /* Return the value of inode.former_file_id for a lookup that has found `node`. */
 uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node);

@@ -262,7 +262,7 @@ rename_file(fuse_req_t req, const struct names *n, struct lease *lease, const Hf
     c->new_parent = n->new_parent;
     command.op = LOCK_OP_RENAME;
     command.flags = LOCK_F_FILE | (n->replaces ? LOCK_F_REPLACE : 0);
-    command.flags |= name_lock_follow_flag(fs, &n->to, fs_entry_at(fs, n->to.path));
+    command.flags |= name_lock_follow_flag(fs, &n->to, fs_entry_at(fs, n->to.path), NULL);
     command.absent_owners = pack_binary(bytes_of(absent_owners.data, absent_owners.size));
     command.replaced_token = replaced != NULL ? replaced->token : 0;
     if (lease != NULL) {

@@ -100,18 +100,21 @@ remove_file(fuse_req_t req, const struct target *name, fuse_ino_t parent, uint64
         lock_owner_ref(holder);
         holder->n_unlinks++;
     }
+    struct buf absent_owners = BUF_INIT;
     command.op = LOCK_OP_REMOVE;
     if (!cluster_lacks_preconditions(fs)) {
         command.entry_id = unlocks ? 0 : file_id;
         command.flags = unlocks                                 ? LOCK_F_UNLOCK
                         : holder == NULL && !fs->options->files ? LOCK_F_UNLOCKED
                                                                 : 0;
-        command.flags |= name_lock_follow_flag(fs, name, file_id);
+        command.flags |= name_lock_follow_flag(fs, name, file_id, &absent_owners);
+        command.absent_owners = pack_binary(bytes_of(absent_owners.data, absent_owners.size));
         if (unlocks || (holder != NULL && !fs->options->files))
             command.held_by = pack_binary(bytes_str(holder->text));
     }
     request_progress_set(fs, c->request.unique, STEP_REMOVE);
     file_change_send(c, &command);
+    buf_deinit(&absent_owners);
 }
 
 /* Return true if the refusal of a release says nothing about removing the file `seen`: another file

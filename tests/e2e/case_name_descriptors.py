@@ -294,6 +294,9 @@ def waiter_pins_a_name_only_while_it_is_there(a, b):
     b.rename("job", "moved")
     b.write("job", b"other")
     a.rename("job", "while-waiting")
+    a.flock("job")
+    a.link("job", "linked-while-waiting")
+    a.unlink("job")
     b.close(held)
     waiter.result(60)
     b.write("job", b"other")
@@ -307,6 +310,8 @@ def waiter_pins_a_name_only_while_it_is_there(a, b):
     held = a.flock("pinned")
     waiter = a.queue("pinned", removed)
     expect_errno(errno.EBUSY, lambda: a.rename("pinned", "free"), "rename of an awaited name")
+    a.link("pinned", "link")
+    expect_errno(errno.EBUSY, lambda: a.unlink("pinned"), "unlink of an awaited name")
     a.close(held)
     waiter.result(60)
 
