@@ -30,6 +30,8 @@ static bool has_own_mtime(const struct fs *fs, const struct inode *inode)
 static void on_touched(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
+    if (error == ENOENT && a->target.file_id != 0) /* The inode's file no longer has the lease. */
+        fuse_request_reply_errno(&a->request, ESTALE);
     fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
     if (request == NULL)
         return;
