@@ -32,6 +32,7 @@ struct file_change {
     struct stat attr;  /* SETATTR: the new attributes. */
     uint64_t mtime_ns; /* SETATTR: the new mtime, or 0. */
     int to_set;        /* SETATTR: the FUSE_SET_ATTR_* bits of those that change. */
+    off_t offset;      /* WRITE: the position, or -1 to append. */
     uint64_t index;    /* The change has not run before this log index. */
     uint32_t code;     /* The response's enum lock_code. */
     uint64_t file_id;  /* The file's ID, if the response has one. */

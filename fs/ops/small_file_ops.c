@@ -17,6 +17,15 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+/* Return true if a holder's change has missed its lock, because a concurrent rename has moved the
+ * lock from the name to a file.  A retry addresses that file, so there is at most one. */
+static bool has_missed_rename(const struct file_change *c)
+{
+    return c->code == LOCK_NOT_HELD && c->target.file_id == 0 && c->inode->file_id != 0 &&
+           c->holder != NULL && lock_owner_holds(c->holder) && !c->holder->lost &&
+           fuse_request_waiting(&c->request);
+}
+
 /* ---- WRITE -------------------------------------------------------------------------------- */
 
 static void on_noted(struct lease_change *a, int error)
@@ -41,6 +50,9 @@ static void on_written(struct file_change *c, int error)
         fuse_req_t request = fuse_request_take(&c->request);
         if (request != NULL)
             (void)fs_reply_write(request, c->context);
+    } else if (has_missed_rename(c)) {
+        small_file_ops_write(fuse_request_hand_over(&c->request), c->handle,
+                             bytes_of(c->text.data, c->text.size), c->offset, c->offset < 0);
     } else if ((c->code == LOCK_CONFLICT ||
                 (c->code == LOCK_NOT_FOUND && inode_is_lease(c->inode))) &&
                !fs->options->files && fuse_request_waiting(&c->request)) {
@@ -99,6 +111,7 @@ void small_file_ops_write(
     struct target target = target_of_inode(handle->inode);
     struct file_change *c = file_change_new(req, &target, handle->inode, handle, on_written);
     c->context = text.size;
+    c->offset = is_append ? -1 : (off_t)at;
     buf_add(&c->text, text.data, text.size);
     int error = file_change_fence(c, &command);
     if (error != 0) {
@@ -210,6 +223,12 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     struct lease *left = leases_find(&c->request.fs->leases, c->context);
     /* True if the command was sent to turn the caller's lease into an ordinary file. */
     bool was_lease = left != NULL && left->left;
+    if (!was_lease && has_missed_rename(c)) {
+        fuse_req_t req = fuse_request_hand_over(&c->request);
+        if (!small_file_ops_setattr(req, c->inode, c->handle, &c->attr, c->to_set))
+            (void)fs_reply_err(req, error);
+        return;
+    }
     if (error != 0) {
         if (was_lease)
             leases_not_released(left);

@@ -62,3 +62,18 @@ def test_descriptor_of_a_name_survives_a_lease_that_ends_during_its_write():
         assert outcome(write) == "EPERM"
         os.write(fd, b"text")
         assert b.read("data") == b"text"
+
+
+def test_change_of_a_holder_follows_a_concurrent_rename_of_its_lock():
+    with racing() as race:
+        a, b = race.hosts()
+        b.create("data")
+        fd = a.open("data")  # The kernel serializes the calls only if they use the same inode.
+        b.unlink("data")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        rename = race.gate.start_held(a.rename, "data", "moved")
+        write = race.gate.start_held(os.write, fd, b"text")
+        race.gate.release()
+        assert outcome(rename) == outcome(write) == "ok"
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        assert b.read("moved") == b"text"
