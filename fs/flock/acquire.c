@@ -231,6 +231,23 @@ static bool is_covered(struct lock_request *r, bool alone)
     return true;
 }
 
+/* Complete a request of an owner that shares a hold.  If the hold shrinks, the caller waits for an
+ * unlock command, which follows that release. */
+static void change_covered(struct lock_request *r)
+{
+    struct lock_owner *l = r->lock_owner;
+    bool shrinks = false;
+    lock_owner_set(l, r->want.start, r->want.end, r->want.mode);
+    if (l->covered_by != NULL && l->ranges.n == 0) {
+        shrinks = !byte_ranges_all(&l->covered_by->ranges);
+        flock_uncover(l);
+    }
+    if (shrinks)
+        lock_request_send_step(r, STEP_UNLOCK);
+    else
+        lock_request_finish(r, 0);
+}
+
 /* Return true if the lock owner holds nothing, locally or possibly in the cluster. */
 static bool is_idle(const struct lock_owner *l)
 {
@@ -298,10 +315,7 @@ void lock_request_begin(struct lock_request *r)
                !lock_request_was_begun(r)) {
         lock_request_finish(r, 0); /* The range already has this mode. */
     } else if (is_covered(r, alone)) {
-        lock_owner_set(l, want->start, want->end, want->mode);
-        if (l->covered_by != NULL && l->ranges.n == 0)
-            flock_uncover(l);
-        lock_request_finish(r, 0);
+        change_covered(r);
     } else if (want->mode == RANGE_NONE) {
         lock_request_send_step(r, STEP_UNLOCK);
     } else if (tries_upgrade(r, mode)) {

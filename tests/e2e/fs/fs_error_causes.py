@@ -77,3 +77,17 @@ def test_change_of_a_holder_follows_a_concurrent_rename_of_its_lock():
         assert outcome(rename) == outcome(write) == "ok"
         fcntl.flock(fd, fcntl.LOCK_UN)
         assert b.read("moved") == b"text"
+
+
+def test_last_unlock_of_a_shared_hold_waits_for_the_release():
+    with racing() as race:
+        a, b = race.hosts()
+        fd = a.flock("data")
+        fcntl.lockf(fd, fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        unlock = race.gate.start_held(fcntl.lockf, fd, fcntl.LOCK_UN)
+        unlock.join(0.2)
+        assert unlock.is_alive()
+        race.gate.release()
+        assert outcome(unlock) == "ok"
+        b.create("data")
