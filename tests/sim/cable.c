@@ -69,6 +69,9 @@ static void arrive(struct cable *c, enum cable_end from)
     uint64_t now_ns = world_now_ns(w);
     uint64_t awake_ns =
         from == CABLE_NODE ? world_app_asleep_ns(w, c->app) : world_node_asleep_ns(w, c->node);
+    /* A paused node delays the data that it forwards, but loses none. */
+    if (c->via != c->node && world_node_asleep_ns(w, c->via) > awake_ns)
+        awake_ns = world_node_asleep_ns(w, c->via);
     if (to->ops == NULL) {
         buf_deinit(&e->on_way);
         return;
