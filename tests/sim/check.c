@@ -91,7 +91,8 @@ void check_effects(struct node *n,
     seen.list = list;
     ledger_add(w, replica_table(n->replica), index, command, &seen);
     if (effects->n > 0 || command->op == LOCK_OP_LEVEL)
-        timeline_add(w, replica_table(n->replica));
+        timeline_add(w, replica_table(n->replica),
+                     effects->result.code == LOCK_OK ? command : NULL);
     const char *why = w->fairness != NULL ? fairness_check(w->fairness, command, &seen) : NULL;
     free(list);
     if (why != NULL)

@@ -4,6 +4,7 @@
  * fs/recovery/inflight.c uses a real descriptor, so the linker redirects read(2) and related calls
  * to this file (--wrap in meson.build). */
 #include "tests/sim/kernel.h"
+#include "tests/sim/outage.h"
 
 #include "raftstore/base/buf.h"
 
@@ -224,6 +225,7 @@ static void call_return(struct kernel_call *c)
 {
     struct world *w = c->kernel->site->world;
     c->state = CALL_ANSWERED;
+    c->answer.outage_ms = outage_delay_ms(w, c->kernel->site->number);
     /* A caller that is preempted after its lookup lets other hosts change the name first. */
     bool is_preempted = c->message.head.opcode == FUSE_LOOKUP && c->locked[0] != 0 &&
                         !world_is_healed(w) && world_chance(w, 100);

@@ -28,6 +28,7 @@ struct answer {
     size_t size;
     void *data;                    /* Data that was read, or NULL; freed after `done`. */
     uint64_t sent_ns;              /* kernel_call.sent_ns */
+    uint64_t outage_ms;            /* outage_delay_ms() at the reply. */
     bool was_immediate;            /* The daemon replied without waiting for the cluster. */
     const struct message *request; /* Valid during `done`. */
 };

@@ -123,6 +123,12 @@ static bool is_old(const struct refusal *r, const struct fact *f)
     return f->is_old;
 }
 
+static bool pins_directory(const struct refusal *r, const struct fact *f)
+{
+    (void)r;
+    return f->type != FACT_LEASE || f->kind == LOCK_KIND_API;
+}
+
 static bool has_links(const struct refusal *r, const struct fact *f)
 {
     (void)r;
@@ -190,7 +196,8 @@ static bool may_have_lost_lock(const struct refusal *r)
 /* A descriptor of a lease refers to the name once it has locked it. */
 static bool is_of_ended_lease(const struct refusal *r)
 {
-    return (r->object.ended & FACT_LEASE) != 0 && !r->call->had_locks;
+    return (r->object.ended & FACT_LEASE) != 0 &&
+           !(r->call->had_locks && r->process->files[0].has_locked);
 }
 
 static bool may_have_lost_lease(const struct refusal *r)
@@ -392,7 +399,8 @@ static bool explains_rename(const struct refusal *r, int error)
                had(r, source, FACT_HOLD, is_in_doubt) || had(r, source, FACT_WAITER, is_old) ||
                could_not_take_lock(r, source) || is_locked_through_former_file(r) ||
                was_linked_and_locked_by_name(r, r->target) ||
-               had(r, named(names_below(source.names, NULL)), FACT_LOCK | FACT_WAITER, NULL);
+               had(r, named(names_below(source.names, NULL)), FACT_HOLD | FACT_WAITER,
+                   pins_directory);
     case ENOENT:
         return r->call->level < LOCK_LEVEL_LIVENESS && was_held_by_other(r, source) &&
                lacked(r, r->object.names, FACT_FILE);

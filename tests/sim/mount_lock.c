@@ -54,6 +54,7 @@ void process_take(struct process *p, const struct want *want)
     p->asked[want->kind] &= !is_whole || want->mode != UNLOCKED;
     if (want->mode == UNLOCKED)
         return;
+    want->file->has_locked = true;
     world_acknowledged(p->mount->site.world, p->granted_index);
     p->mount->counts.flocks += want->kind == BY_FLOCK;
     p->mount->counts.ranges += want->kind == BY_FCNTL;

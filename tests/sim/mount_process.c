@@ -2,7 +2,6 @@
 #include "tests/sim/process.h"
 
 #include "tests/sim/cable.h"
-#include "tests/sim/outage.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -43,6 +42,8 @@ static void on_done(void *arg, const struct answer *a)
     process_step then = p->then;
     p->call.pending = NULL;
     p->call.began_ns = a->sent_ns;
+    if (a->outage_ms > p->call.outage_ms)
+        p->call.outage_ms = a->outage_ms;
     p->call.request = *a->request;
     p->then = NULL;
     m->counts.done_after_heal += world_is_healed(m->site.world);
@@ -95,6 +96,7 @@ void process_record_call(struct process *p, struct call_record *r, struct kernel
     *r = (struct call_record){
         .pending = c,
         .follows_timeout = r->ends_late,
+        .outage_ms = r->ends_late ? r->outage_ms : 0,
         .before = mount_incidents(m),
         .since_index = world_acked_index(m->site.world),
         .level = m->site.level,
@@ -162,8 +164,7 @@ static bool may_time_out(const struct process *p, const struct call_record *r)
     uint64_t elapsed_ms = (mount_now_ns(m) - r->began_ns) / NS_PER_MS + 1;
     bool is_due = elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled);
     return (is_due || r->follows_timeout) &&
-           (mount_incidents(m).n_busy != r->before.n_busy ||
-            outage_may_delay(m->site.world, m->site.number, m->options.timeout_ms));
+           (mount_incidents(m).n_busy != r->before.n_busy || r->outage_ms >= m->options.timeout_ms);
 }
 
 /* Return true if an outage has cost the mount its session during the call. */

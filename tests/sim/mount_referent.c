@@ -47,7 +47,9 @@ static void follow(struct referent *r, const struct fact *object, struct facts l
     if (find(later, object->type, object->id) == NULL)
         r->ended |= object->type;
     for (const struct fact *f = later.begin; f != later.end; f++) {
-        if (f->type == object->type && f->id == object->id)
+        /* A lease that becomes a file keeps its token as the file's ID. */
+        if (f->id == object->id &&
+            (f->type == object->type || (object->type == FACT_LEASE && f->type == FACT_FILE)))
             r->names |= f->name;
     }
 }
@@ -60,9 +62,11 @@ struct referent process_follow(const struct process *p, uint64_t names, size_t s
         struct facts state = timeline_at(w, i), next = timeline_at(w, i < now ? i + 1 : now);
         uint64_t known = r.names;
         for (const struct fact *f = state.begin; f != state.end; f++) {
-            if ((f->name & known) != 0 && f->type != FACT_WAITER)
+            if ((f->name & known) != 0 && (f->type & FACT_ENTRY) != 0)
                 follow(&r, f, next);
         }
+        for (const struct fact *f = next.begin; f != next.end && i < now; f++)
+            r.names |= f->type == FACT_RENAME && (f->name & known) != 0 ? f->id : 0;
     }
     return r;
 }

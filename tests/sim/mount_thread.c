@@ -13,6 +13,7 @@ static void on_returned(void *arg, const struct answer *a)
     const struct want *want = &p->thread_want;
     p->thread.pending = NULL;
     p->thread.began_ns = a->sent_ns;
+    p->thread.outage_ms = a->outage_ms;
     p->thread.request = *a->request;
     world_trace(p->mount->site.world, "process %u.%u: second thread: result %d",
                 p->mount->site.number, p->slot, a->error);

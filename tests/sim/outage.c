@@ -92,10 +92,10 @@ bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms)
     return served_ns == 0 || w->now_ns + drift_ns >= served_ns + 2 * ttl_ns / 3;
 }
 
-bool outage_may_delay(const struct world *w, unsigned client, uint64_t age_ms)
+uint64_t outage_delay_ms(const struct world *w, unsigned client)
 {
-    uint64_t served_ns = w->clients[client].contact.served_ns, age_ns = age_ms * MS;
-    return served_ns == 0 || w->now_ns + age_ns / 256 >= served_ns + age_ns;
+    uint64_t ns = w->now_ns - w->clients[client].contact.served_ns;
+    return (ns + ns / 256) / MS + 1; /* The client's clock can be fast. */
 }
 
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms)

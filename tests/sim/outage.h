@@ -12,8 +12,8 @@ void outage_set_running(struct world *w, unsigned client, bool is_running);
 void outage_forget(struct world *w, unsigned client);
 /* Return true if faults explain the expiry of a TTL that the client renews after each third. */
 bool outage_may_expire(const struct world *w, unsigned client, uint64_t ttl_ms);
-/* Return true if faults explain why a request that is `age_ms` old has had no response. */
-bool outage_may_delay(const struct world *w, unsigned client, uint64_t age_ms);
+/* Return the longest time for which faults can have delayed a request that is still pending. */
+uint64_t outage_delay_ms(const struct world *w, unsigned client);
 /* Fail the run unless faults explain why the client has no valid session now. */
 void outage_check_session_loss(struct world *w, unsigned client, uint64_t ttl_ms);
 

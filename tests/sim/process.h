@@ -48,6 +48,7 @@ struct file {
     unsigned path;
     uint64_t since_index;
     bool outlives_name; /* The file can still be locked after its removal. */
+    bool has_locked;    /* A lock has been granted through it. */
     bool is_stale;      /* fsync(2) has reported a lost lock. */
 };
 
@@ -91,7 +92,9 @@ struct incidents {
 struct call_record {
     struct kernel_call *pending; /* NULL after the call has returned. */
     struct incidents before;
-    uint64_t began_ns;    /* The mount's clock when the kernel sent the request. */
+    uint64_t began_ns; /* The mount's clock when the kernel sent the request. */
+    uint64_t
+        outage_ms; /* answer.outage_ms; with `follows_timeout`, also that of the previous request. */
     bool ends_late;       /* The request has returned an entry, but only after the timeout. */
     bool follows_timeout; /* The previous request of the same system call ended late. */
     uint64_t since_index; /* The newest acknowledged log index when the call began. */

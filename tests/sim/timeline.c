@@ -155,7 +155,7 @@ static bool has_mounts(const struct world *w)
     return false;
 }
 
-void timeline_add(struct world *w, const struct lock_table *t)
+void timeline_add(struct world *w, const struct lock_table *t, const struct lock_command *c)
 {
     struct timeline *l = w->timeline;
     struct scan s = {.world = w, .table = t};
@@ -163,6 +163,10 @@ void timeline_add(struct world *w, const struct lock_table *t)
         return;
     lock_list_prefix(t, bytes_str(""), bytes_str(""), visit_node, NULL, &s);
     lock_sessions(t, 0, visit_session, &s);
+    if (c != NULL && c->op == LOCK_OP_RENAME && (c->flags & LOCK_F_MAKE) != 0) {
+        s.node = (struct fact){.name = timeline_name(c->paths[0])};
+        add(&s, (struct fact){.type = FACT_RENAME, .id = timeline_name(c->paths[1])});
+    }
     if (l->n == l->n_alloc) {
         l->n_alloc *= 2;
         l->states = xrealloc(l->states, l->n_alloc * sizeof *l->states);

@@ -17,6 +17,8 @@ enum fact_type {
     FACT_LEASE = 1 << 2,
     FACT_LOCK = 1 << 3, /* A hold of a session. */
     FACT_WAITER = 1 << 4,
+    FACT_RENAME =
+        1 << 5, /* The name has just been renamed, perhaps without a file; `id` is the new name. */
 };
 #define FACT_HOLD  (FACT_LEASE | FACT_LOCK)
 #define FACT_ENTRY (FACT_FILE | FACT_DIRECTORY | FACT_HOLD) /* What makes a name exist. */
@@ -45,8 +47,8 @@ struct facts {
 
 struct timeline *timeline_new(void);
 void timeline_free(struct timeline *l);
-/* Append the state of the lock table after a command. */
-void timeline_add(struct world *w, const struct lock_table *t);
+/* Append the state of the lock table after a command.  @c: NULL if the command has failed. */
+void timeline_add(struct world *w, const struct lock_table *t, const struct lock_command *c);
 
 /* Return the number of the newest state. */
 size_t timeline_now(const struct world *w);
