@@ -310,6 +310,20 @@ static bool is_locked_through_former_file(const struct refusal *r)
     return false;
 }
 
+/* Return true if a lock call from below feature level 4 may be on its way to the cluster. */
+static bool is_requested_by_path(const struct refusal *r)
+{
+    const struct mount *m = r->process->mount;
+    for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        const struct kernel_call *c = p->call.pending;
+        uint32_t op = c != NULL ? c->message.head.opcode : 0;
+        if (p->first_level < LOCK_LEVEL_IDENTITY && (op == FUSE_SETLK || op == FUSE_SETLKW) &&
+            (r->object.names & NAME_OF_PATH(p->path)) != 0)
+            return true;
+    }
+    return false;
+}
+
 /* ---- Operations -------------------------------------------------------------------------- */
 
 static bool explains_lookup(const struct refusal *r, int error)
@@ -398,7 +412,7 @@ static bool explains_rename(const struct refusal *r, int error)
         return had(r, source, FACT_HOLD, is_remote) || had(r, source, FACT_LOCK, is_by_name) ||
                had(r, source, FACT_HOLD, is_in_doubt) || had(r, source, FACT_WAITER, is_old) ||
                could_not_take_lock(r, source) || is_locked_through_former_file(r) ||
-               was_linked_and_locked_by_name(r, r->target) ||
+               is_requested_by_path(r) || was_linked_and_locked_by_name(r, r->target) ||
                had(r, named(names_below(source.names, NULL)), FACT_HOLD | FACT_WAITER,
                    pins_directory);
     case ENOENT:
