@@ -141,6 +141,11 @@ class Program:
         return line
 
 
+def without_unset_limit(fields):
+    """Depending on the language, the limit of a lock that is not a semaphore is absent, null or 0."""
+    return {key: value for key, value in fields.items() if key != "limit" or value}
+
+
 class Driver(Program):
     """A process that runs one job.  `job` has the options of the client and of the call."""
 
@@ -156,7 +161,11 @@ class Driver(Program):
 
     def value(self, word):
         """Return the JSON value of the next line, which must begin with `word`."""
-        return json.loads(self.expect(word)[len(word):])
+        return json.loads(self.expect(word)[len(word):], object_hook=without_unset_limit)
+
+    def detach(self, ttl="", outcome="detached"):
+        print(f"detach {ttl}".strip(), file=self.process.stdin, flush=True)
+        return self.expect(outcome, skip=None if outcome == "detached" else "lost")
 
     def set_note(self, text, outcome="noted"):
         print(f"note {text}".strip(), file=self.process.stdin, flush=True)
