@@ -91,3 +91,14 @@ def test_last_unlock_of_a_shared_hold_waits_for_the_release():
         race.gate.release()
         assert outcome(unlock) == "ok"
         b.create("data")
+
+
+def test_touch_of_a_removed_file_of_a_lease_fails_with_estale():
+    with racing(other_options="files") as race, race.client() as client:
+        a, b = race.hosts()
+        b.write("data", b"text")
+        client.open_session()
+        assert client.acquire(a.lock_name("data"), "other", ttl_ms=600_000)["code"] == "ok"
+        fd = a.open("data")
+        b.unlink("data")
+        assert attempt(os.utime, fd) == "ESTALE"
