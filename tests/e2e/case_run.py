@@ -209,7 +209,8 @@ def places(bench):
     where = os.path.join(t.directory, "elsewhere")
     os.mkdir(where)
     for word in (os.path.join(where, "lock"), "/tmp/no/such/directory/lock", "lock", "/lock", "../lock"):
-        done = bench.code(78, word, "--", "touch", os.path.join(where, "ran"), cwd=where)
+        done = bench.code(78, word, "--", "touch", os.path.join(where, "ran"), cwd=where,
+                          env=dict(os.environ, HOLDFAST_MOUNT=os.path.join(t.directory, "unmounted")))
         check(word in done.stderr, f"{word}: {done.stderr}")
     bench.code(78, bench.a.path("x"), os.path.join(where, "y"), "--", "touch", os.path.join(where, "ran"))
     check(not os.path.exists(os.path.join(where, "ran")), "a command ran without its locks")

@@ -28,7 +28,7 @@ def name_conflicts_with_flock(bench, mount):
 
 def mount_path_takes_precedence(bench, mount):
     """HOLDFAST_CLUSTER does not change which lock a path on a mount refers to."""
-    home, cluster = bench.home, bench.cluster.addresses()
+    home, variables, cluster = bench.home, bench.variables, bench.cluster.addresses()
     os.mkdir(mount.path("jobs"))
     os.chmod(mount.path("jobs"), 0o777)
     os.symlink(mount.path("jobs"), os.path.join(home, "link"))
@@ -47,7 +47,44 @@ def mount_path_takes_precedence(bench, mount):
     bench.variables = [f"HOLDFAST_CLUSTER=127.0.0.1:{bench.t.free_port('127.0.0.1')}"]
     bench.busy("nightly")
     bench.end(held)
-    bench.variables = [f"HOLDFAST_CLUSTER={cluster}"]
+    bench.variables = variables
+
+
+def name_uses_the_default_mount(bench, mount):
+    """Without a cluster address, a name is locked through the mount, with the user's permissions."""
+    home, variables = bench.home, bench.variables
+    bench.variables = [f"HOLDFAST_MOUNT={mount.dir}"]
+    held = bench.listener("new/deep/job")
+    check(not flock_free(mount, "new/deep/job"), "flock acquired a lock that run holds by name")
+    for path in ("./job", "../job", "~/job", os.path.join(home, "job")):
+        bench.refused(78, "not on a Holdfast mount", path)
+    os.mkdir(mount.path("closed"), 0o755)
+    bench.refused(77, "not writable", "closed/deep/job")
+    bench.refused(1, "does not exist", mount.path("absent/job"))
+    bench.home = mount.path("new")
+    bench.busy("deep/job")
+    bench.code(0, "--wait", "0", "new/deep/job", "--", "true")
+    bench.refused(1, "does not exist", "./absent/job")
+    bench.busy("--mount", mount.dir, "new/deep/job")
+    bench.home = mount.path("closed")
+    bench.refused(77, "not writable", "deep/job")
+    bench.home, bench.variables = home, [f"HOLDFAST_MOUNT={home}/unmounted"]
+    bench.refused(78, "specify --mount", "job")
+    bench.busy("--mount", mount.dir, "new/deep/job")
+    bench.end(held)
+    bench.variables = variables
+
+
+def file_on_a_stopped_mount_is_not_a_name(bench, mount):
+    """A file in the mount point of a stopped service is not locked as a name on another mount."""
+    point = os.path.join(bench.home, "second-mount")
+    unit = point[1:].replace("-", r"\x2d").replace("/", "-")
+    configure = 'mount -t tmpfs none /etc && mkdir -p /etc/holdfast/mounts && : >"/etc/holdfast/mounts/$0.conf"'
+    variables = bench.variables
+    bench.variables = [f"HOLDFAST_MOUNT={mount.dir}", "unshare", "--mount", "sh", "-c", configure + ' && "$@"', unit]
+    bench.refused(78, f"could be a file in {point}", "second-mount/job")
+    bench.code(0, "second/job", "--", "true")
+    bench.variables = variables
 
 
 def inaccessible_path_is_not_a_name(bench):
@@ -60,9 +97,11 @@ def inaccessible_path_is_not_a_name(bench):
 def main(t):
     t.need_root()
     t.need_fuse()
-    bench = NameBench(t, tls=False)
+    bench = NameBench(t, tls=True)
     mount = bench.cluster.mount("a")
     name_conflicts_with_flock(bench, mount)
+    name_uses_the_default_mount(bench, mount)
+    file_on_a_stopped_mount_is_not_a_name(bench, mount)
     mount_path_takes_precedence(bench, mount)
     inaccessible_path_is_not_a_name(bench)
 

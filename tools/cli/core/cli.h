@@ -160,6 +160,9 @@ void cli_sleep(struct cli *cli, uint64_t ms);
  * Return: EXIT_DONE, or another exit code after printing an error. */
 int cli_path(struct cli *cli, const char *argument, char **ret_path);
 
+/* Return true if cli->mount comes from --mount, not from $HOLDFAST_MOUNT. */
+bool cli_mount_given(const struct cli *cli);
+
 /* Return true if `path` is a valid lock name. */
 bool cli_path_valid(const char *path);
 

@@ -82,6 +82,11 @@ static char *resolve_relative(const char *directory, const char *name)
     return (char *)out.data;
 }
 
+bool cli_mount_given(const struct cli *cli)
+{
+    return cli->mount != NULL && cli->mount != getenv("HOLDFAST_MOUNT");
+}
+
 /* Treat a relative name as a path if the working directory is on a mount and no cluster or mount
  * was specified.
  *
@@ -89,8 +94,7 @@ static char *resolve_relative(const char *directory, const char *name)
 static char *path_in_cwd(const struct cli *cli, const char *argument)
 {
     char here[PATH_MAX];
-    bool mount_named = cli->mount != NULL && cli->mount != getenv("HOLDFAST_MOUNT");
-    if (cli->cluster != NULL || mount_named || argument[0] == '\0' ||
+    if (cli->cluster != NULL || cli_mount_given(cli) || argument[0] == '\0' ||
         getcwd(here, sizeof here) == NULL)
         return NULL;
     char *cluster = cli_cluster_of(here);

@@ -143,12 +143,13 @@ const struct command_row commands[] = {
             "processes that another program starts on behalf of CMD, as systemd does for "
             "systemctl(1).  Descendants that outlive CMD are reported on standard error after five "
             "seconds.\n"
-            "Each PATH is a file on a Holdfast mount.  Up to 16 are allowed, all on the same "
-            "mount.  You must be able to create these files, or to open them if they exist.  The "
-            "locks conflict with locks taken in any other way, and share their queues.\n"
-            "No mount is needed with --cluster or 'HOLDFAST_CLUSTER': each PATH is then a lock "
-            "name, such as jobs/nightly.  With only the variable, a PATH that leads to a mount "
-            "still names the file there.  A path on a missing mount is rejected.\n"
+            "Each PATH is a lock name, such as jobs/nightly, or a file on a Holdfast mount.  Up to "
+            "16 are allowed, either all names or all files on one mount.  You must be able to "
+            "create the files, or to open them if they exist.  The locks conflict with locks taken "
+            "in any other way, and share their queues.\n"
+            "A relative PATH that leads to a mount is the file there, unless --mount or --cluster "
+            "is given.  A PATH that starts with '/' or './' is rejected outside a mount.  No mount "
+            "is needed with --cluster or 'HOLDFAST_CLUSTER'.\n"
             "With --any, one of up to 64 locks is enough.  With --at-least, the locks stay held "
             "for that long after they are granted, even if CMD fails or 'run' or its host dies.\n"
             "If the locks are lost, CMD and its descendants receive SIGTERM, and SIGKILL when the "
@@ -159,7 +160,7 @@ const struct command_row commands[] = {
             "'HOLDFAST_TOKENS' has the tokens of all, in the order given.",
         .instead = " lock exec with flock do wrap command ",
         .options = run_options,
-        .refused = OPTION_BIT(OPTION_MOUNT) | NO_JSON,
+        .refused = NO_JSON,
         .takes_command_line = true,
         .own_exits = true,
     },

@@ -87,11 +87,12 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     const char *note = run_note(r);
     size_t note_bytes = strlen(note);
     bool is_pool = r->opt->any && n > 1;
-    for (unsigned i = 0; i < n; i++)
+    for (unsigned i = 0; i < n; i++) {
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
+        command.flags |= r->places[first + i].creates_parents ? LOCK_F_PARENTS : 0;
+    }
     command.op = LOCK_OP_ACQUIRE;
-    /* Without a mount the caller cannot create directories, so the cluster creates them. */
-    command.flags = (is_pool ? LOCK_F_ANY : 0) | (r->by_name ? LOCK_F_PARENTS : 0);
+    command.flags |= is_pool ? LOCK_F_ANY : 0;
     command.flags |= run_uses_leases(r) && wait_ms != 0 ? LOCK_F_CONFIRM : 0;
     command.token = r->related_token;
     command.paths = paths;

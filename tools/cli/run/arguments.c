@@ -1,9 +1,10 @@
 /* Resolves the arguments of `holdfast run`, which are either all lock names or all paths on a mount.
  *
- *     no cluster specified   Every argument is a path.
- *     --cluster              Every argument is a name, as for `holdfast acquire`.
- *     $HOLDFAST_CLUSTER      An argument that leads to a mount is a path, because scripts that lock
- *                            files may inherit the variable.  Any other argument is a name.
+ *     --cluster    Every argument is a name, as for `holdfast acquire`.
+ *     --mount      Every argument without path syntax, such as a leading "./", is a name.
+ *     otherwise    An argument that leads to a mount is a path, even with $HOLDFAST_CLUSTER, which
+ *                  scripts that lock files may inherit.  Any other is a name in the cluster of
+ *                  that variable, or else of the default mount.
  *
  * A path and a name with the same spelling can be different locks: in /locks/a, the path "b" is the
  * lock "a/b".  An argument is therefore never used as a name if it could be a path on a mount that
@@ -15,14 +16,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-
-/* Return true if the first component is "", ".", ".." or a "~" that the shell did not expand. */
-static bool has_path_syntax(const char *word)
-{
-    size_t n = strcspn(word, "/");
-    return word[0] == '/' || (n > 0 && n <= 2 && strspn(word, ".") == n) ||
-           (n == 1 && word[0] == '~');
-}
 
 static int fail_path_with_cluster(const char *word, bool on_mount)
 {
@@ -37,17 +30,38 @@ static int fail_path_with_cluster(const char *word, bool on_mount)
                     word);
 }
 
-/* Decide whether an argument is a lock name, given that a cluster was specified.
+/* Check that there is a cluster in which `word` can be locked as a name. */
+static int check_cluster_of_name(const struct cli *cli, const char *word)
+{
+    const char *mount = cli->mount != NULL ? cli->mount : CLI_DEFAULT_MOUNT;
+    if (cli->cluster != NULL)
+        return EXIT_DONE;
+    char *cluster = cli_cluster_of(mount);
+    if (cluster != NULL) {
+        free(cluster);
+        return EXIT_DONE;
+    }
+    if (!place_is_no_mount(errno))
+        return cli_fail_mount(mount);
+    return cli_fail(EXIT_NOT_HOLDFAST,
+                    "cannot lock %s: %s is not on a Holdfast mount that this user can access; "
+                    "mount the file system, or specify --mount DIR or --cluster HOST:PORT,...",
+                    word, mount);
+}
+
+/* Decide whether an argument is a lock name.
  *
  * Return: EXIT_DONE, or another exit code after printing an error. */
 static int classify(const struct run *r, const char *word, bool *ret_is_name)
 {
-    bool is_path = has_path_syntax(word), on_mount = false;
+    bool is_path = place_has_path_syntax(word), on_mount = false;
     if (word[0] == '\0')
         return cli_fail(EXIT_USAGE, "the lock name is empty");
-    *ret_is_name = true;
-    if (r->cli->cluster_given && !is_path)
+    *ret_is_name = !is_path;
+    if (is_path && r->cli->cluster == NULL)
         return EXIT_DONE;
+    if (!is_path && (r->cli->cluster_given || cli_mount_given(r->cli)))
+        return check_cluster_of_name(r->cli, word);
     int code = place_probe(word, r->opt->tree, &on_mount);
     if (code != EXIT_DONE)
         return code;
@@ -56,10 +70,13 @@ static int classify(const struct run *r, const char *word, bool *ret_is_name)
     *ret_is_name = !on_mount;
     char *missing = on_mount ? NULL : missing_mount_find(word, r->cli->mount);
     if (missing != NULL)
-        code = cli_fail(EXIT_NOT_HOLDFAST,
-                        "%s could be a file in %s, which is not on a Holdfast mount that this user "
-                        "can access; mount the file system, or pass --cluster to lock the name",
-                        word, missing);
+        code = cli_fail(
+            EXIT_NOT_HOLDFAST,
+            "%s could be a file in %s, which is not on a Holdfast mount that this user "
+            "can access; mount the file system, or pass --cluster or --mount to lock the name",
+            word, missing);
+    else if (!on_mount)
+        code = check_cluster_of_name(r->cli, word);
     free(missing);
     return code;
 }
@@ -67,7 +84,7 @@ static int classify(const struct run *r, const char *word, bool *ret_is_name)
 /* Set r->by_name.  Return: EXIT_DONE, or another exit code after printing an error. */
 static int classify_all(struct run *r)
 {
-    for (unsigned i = 0; i < r->n_words && r->cli->cluster != NULL; i++) {
+    for (unsigned i = 0; i < r->n_words; i++) {
         bool is_name = false;
         int code = classify(r, r->words[i], &is_name);
         if (code != EXIT_DONE)
@@ -152,7 +169,7 @@ static void warn_if_ambiguous(const struct run *r)
         const struct place *p = &r->places[i];
         const char *word = r->words[i];
         struct bytes lock = r->opt->tree ? lock_name_tree(bytes_str(p->path)) : bytes_str(p->path);
-        if (has_path_syntax(word) ||
+        if (place_has_path_syntax(word) ||
             (bytes_equal(lock, bytes_str(word)) && strcmp(p->cluster, r->cli->cluster) == 0))
             continue;
         (void)cli_fail(0,
@@ -176,12 +193,12 @@ int run_resolve_arguments(struct run *r)
     }
     for (unsigned i = 0; i < r->n_words && code == EXIT_DONE; i++)
         code = check_pattern(r, r->words[i]);
+    r->cli->by_mount = true;
     if (code != EXIT_DONE || r->by_name)
         return code;
     warn_if_ambiguous(r);
     free(r->cli->cluster);
     r->cli->cluster = xstrdup(r->places[0].cluster);
-    r->cli->by_mount = true;
     cli_use_mount(r->cli, r->places[0].root);
     return EXIT_DONE;
 }

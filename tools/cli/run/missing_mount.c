@@ -2,6 +2,7 @@
 #include "tools/cli/run/run.h"
 
 #include <dirent.h>
+#include <glob.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,13 +35,39 @@ static bool is_listed(const char *table, const char *file)
     return listed;
 }
 
+/* Return true if `file` is within the mount point of a configured holdfast-mount@ service.  The
+ * configuration file is named after the mount point, in the encoding of systemd-escape(1). */
+static bool is_configured(const char *file)
+{
+    glob_t found = {0};
+    bool within = false;
+    (void)glob("/etc/holdfast/mounts/*.conf", 0, NULL, &found); /* An error leaves no match. */
+    for (size_t i = 0; i < found.gl_pathc && !within; i++) {
+        char *point = strrchr(found.gl_pathv[i], '/'), *out = point;
+        const char *end = strrchr(point, '.');
+        for (const char *at = point; at < end; at++) {
+            if (end - at >= 4 && at[0] == '\\' && at[1] == 'x') {
+                *out++ = (char)strtol((char[]){at[2], at[3], '\0'}, NULL, 16);
+                at += 3;
+            } else {
+                *out++ = (char)(*at == '-' ? '/' : *at);
+            }
+        }
+        *out = '\0';
+        within = is_within(file, point);
+    }
+    globfree(&found);
+    return within;
+}
+
 /* Return true if `file` is within a known mount point.  The kernel's table adds the mounts of other
  * users, which deny access.  Only strings are compared, so that an unrelated mount that does not
  * respond cannot block the caller. */
 static bool is_in_mount_point(const char *file, const char *mount)
 {
     return is_within(file, CLI_DEFAULT_MOUNT) || (mount != NULL && is_within(file, mount)) ||
-           is_listed("/etc/fstab", file) || is_listed("/proc/self/mounts", file);
+           is_listed("/etc/fstab", file) || is_listed("/proc/self/mounts", file) ||
+           is_configured(file);
 }
 
 static bool is_empty_directory(const char *path)

@@ -34,6 +34,13 @@ char *place_join(const char *directory, const char *name)
     return (char *)out.data;
 }
 
+bool place_has_path_syntax(const char *word)
+{
+    size_t n = strcspn(word, "/");
+    return word[0] == '/' || (n > 0 && n <= 2 && strspn(word, ".") == n) ||
+           (n == 1 && word[0] == '~');
+}
+
 void place_deinit(struct place *p)
 {
     free(p->root);
@@ -59,8 +66,7 @@ static int access_error(const char *path, int mode)
     return 0;
 }
 
-/* Return true if this errno means that a directory is inaccessible or not on a Holdfast mount. */
-static bool is_no_mount(int error)
+bool place_is_no_mount(int error)
 {
     return error == ENODATA || error == ENOTSUP || error == ENOENT || error == ENOTDIR ||
            error == EACCES || error == EPERM || error == ELOOP || error == ENAMETOOLONG;
@@ -88,7 +94,7 @@ static int find_root(const char *file, struct place *ret)
         char *cluster = cli_cluster_of(directory);
         if (cluster != NULL)
             return place_on_mount(directory, file + n + 1, cluster, ret);
-        int code = is_no_mount(errno) ? EXIT_DONE : cli_fail_mount(directory);
+        int code = place_is_no_mount(errno) ? EXIT_DONE : cli_fail_mount(directory);
         free(directory);
         if (code != EXIT_DONE)
             return code;
@@ -143,8 +149,8 @@ static char *follow_link(const char *file)
 static int fail_elsewhere(const char *argument, int error)
 {
     return cli_fail(EXIT_NOT_HOLDFAST,
-                    "%s is not on a Holdfast mount%s%s, so it cannot be locked; without a mount, "
-                    "use a lock name with --cluster or HOLDFAST_CLUSTER",
+                    "%s is not on a Holdfast mount%s%s, so it cannot be locked; mount the file "
+                    "system, or use a lock name such as 'jobs/nightly'",
                     argument, error != 0 ? ", " : "", error != 0 ? strerror(error) : "");
 }
 
@@ -174,7 +180,7 @@ static int search(const char *argument, const char *begin, bool required, struct
             break;
         if (next == NULL || n_links == LINKS_MAX) {
             free(next);
-            if (!is_no_mount(error) && error != 0 && error != EISDIR)
+            if (!place_is_no_mount(error) && error != 0 && error != EISDIR)
                 code = cli_fail_mount(argument);
             else if (required)
                 code = fail_elsewhere(argument, error);
@@ -243,6 +249,8 @@ static int check_access(const char *argument, const struct place *p)
         return cli_fail(EXIT_NOT_ALLOWED,
                         "%s has the sticky bit: only its owner can take a tree lock on it",
                         argument);
+    if (error == ENOENT && p->creates_parents)
+        return EXIT_DONE; /* The mount's socket authorizes the request, as for any name. */
     if (error == ENOENT || error == ENOTDIR)
         return cli_fail(EXIT_REFUSED,
                         tree ? "%s: the directory does not exist"
@@ -297,7 +305,8 @@ static int check_name(const char *argument, const char *path, bool tree)
 
 int place_of_name(const char *name, bool tree, struct place *ret)
 {
-    *ret = (struct place){.path = tree ? file_of_tree(name) : xstrdup(name)};
+    *ret =
+        (struct place){.path = tree ? file_of_tree(name) : xstrdup(name), .creates_parents = true};
     return check_name(name, ret->path, tree);
 }
 
@@ -310,6 +319,13 @@ int place_probe(const char *argument, bool tree, bool *ret_on_mount)
     free(file);
     place_deinit(&p);
     return code;
+}
+
+static bool is_cwd_within(const char *directory)
+{
+    char here[PATH_MAX];
+    return getcwd(here, sizeof here) != NULL &&
+           (strcmp(here, directory) == 0 || lock_is_below(bytes_str(here), bytes_str(directory)));
 }
 
 int place_find(const char *argument, bool tree, struct place *ret)
@@ -330,8 +346,10 @@ int place_find(const char *argument, bool tree, struct place *ret)
             cli_fail(EXIT_USAGE, "%s: cannot lock a whole mount; lock a directory in it", argument);
     if (code == EXIT_DONE)
         code = check_name(argument, p.path, tree);
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE) {
+        p.creates_parents = !tree && !place_has_path_syntax(argument) && is_cwd_within(p.root);
         code = check_access(argument, &p);
+    }
     if (code != EXIT_DONE) {
         place_deinit(&p);
         return code;

@@ -27,7 +27,7 @@
 
 /* ---- mount_path.c ---------------------------------------------------------------------------- */
 
-/* A resolved argument.  For a lock name, only `path` is set. */
+/* A resolved argument.  For a lock name, `root` and `cluster` are NULL. */
 struct place {
     char *root; /* Root of the mount, or of the part of it that is visible to this process. */
     char *path; /* Lock name. */
@@ -35,7 +35,16 @@ struct place {
      * the top of the mount. */
     size_t above;
     char *cluster; /* Node addresses. */
+    /* The cluster creates missing directories.  True for a name, also for one that is relative to a
+     * working directory on a mount. */
+    bool creates_parents;
 };
+
+/* Return true if the first component is "", ".", ".." or a "~" that the shell did not expand. */
+bool place_has_path_syntax(const char *word);
+
+/* Return true if this errno means that a directory is inaccessible or not on a Holdfast mount. */
+bool place_is_no_mount(int error);
 
 /* Resolve a path, which need not exist, to its mount and lock name.  Symbolic links are followed
  * until the path reaches a mount.  On the mount, a link in the place of the lock is not followed.
@@ -231,7 +240,7 @@ struct run {
     char **command; /* NULL-terminated command line to run. */
     char **words;   /* The paths as given on the command line. */
     unsigned n_words;
-    bool by_name;                      /* The words are lock names, and no mount is used. */
+    bool by_name;                      /* The words are lock names, not paths. */
     struct place places[RUN_POOL_MAX]; /* The resolved paths. */
     /* The locks that are held or requested: `n` entries of `places`, starting at index `first`.  At
      * most LOCK_PATHS_MAX are held. */
