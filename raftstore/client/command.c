@@ -131,6 +131,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         .shortens = command->op == LOCK_OP_RENEW && command->ttl_ms != 0,
         .by_token = command->token != 0,
         .many = command->n_paths > 1,
+        .has_count = command->count != 0,
         .owner_key =
             command->op == LOCK_OP_ACQUIRE || command->op == LOCK_OP_RELEASE ? owner_key : 0,
         .deadline_ns = UINT64_MAX,

@@ -29,12 +29,17 @@ uint64_t commands_ack_seq(const struct client *c)
     return (first != NULL ? first->seq : c->session.seq_next) - 1;
 }
 
+/* Return the newest feature level that the proxy on the way to a node supports, if there is one. */
+static uint32_t proxy_level(const struct client_peer *p)
+{
+    return p->client->has_relay && !p->direct ? p->proxy_level : UINT32_MAX;
+}
+
 /* Return the packed command to send to a node.  The user and program names and LOCK_F_CONFIRM are
  * left out if the cluster or the mount's proxy would reject them as unknown. */
 static struct bytes body_for(const struct client_peer *p, const struct command *k)
 {
-    bool proxied = p->client->has_relay && !p->direct;
-    uint32_t level = proxied && p->proxy_level < p->level ? p->proxy_level : p->level;
+    uint32_t level = proxy_level(p) < p->level ? proxy_level(p) : p->level;
     size_t omitted = level < LOCK_LEVEL_NAMES      ? k->names_bytes
                      : level < LOCK_LEVEL_LIVENESS ? k->confirm_bytes
                                                    : 0;
@@ -47,7 +52,10 @@ void command_send(struct client *c, struct command *k, uint64_t now)
     /* Do not send a command that needs a higher feature level than the cluster has: older nodes
      * would execute only part of it. The highest level that any node has reported also counts,
      * because a restarted node reports a lower one until it has read its log. */
-    if (k->level > p->level && k->level > c->route.level && k->sent_boot_ns == 0) {
+    bool too_new = k->level > p->level && k->level > c->route.level;
+    /* An older proxy would reject `count` as a lack of permission. */
+    too_new |= k->has_count && proxy_level(p) < k->level;
+    if (too_new && k->sent_boot_ns == 0) {
         k->too_new = true;
         boot_timer_set(&c->timers, &k->timer, 0);
         return;

@@ -320,9 +320,10 @@ struct command {
     bool matches;
     /* Other acquires of the same lock owner are held back until this command completes. */
     bool bars_owner;
-    bool shortens; /* A renewal with its own ttl, which may shorten the lease. */
-    bool by_token; /* Identifies a hold by its fencing token. */
-    bool many;     /* Has several paths. */
+    bool shortens;  /* A renewal with its own ttl, which may shorten the lease. */
+    bool by_token;  /* Identifies a hold by its fencing token. */
+    bool many;      /* Has several paths. */
+    bool has_count; /* Acquires several locks of a pool. */
     /* Not sent, because the cluster's feature level (wire/level.h) is too low for this command. */
     bool too_new;
     uint32_t level; /* Feature level that the cluster needs for this command. */

@@ -32,8 +32,8 @@ static const struct command *find_candidate(const struct client *c)
 static bool is_expressible(const Hf__Command *acquire)
 {
     return acquire->kind == LOCK_KIND_API && acquire->ttl_ms == 0 && acquire->token == 0 &&
-           acquire->agent == 0 && acquire->n_paths <= LOCK_PATHS_MAX && acquire->owner.len > 0 &&
-           acquire->owner.len <= LOCK_OWNER_BYTES_MAX;
+           acquire->agent == 0 && acquire->count == 0 && acquire->n_paths <= LOCK_PATHS_MAX &&
+           acquire->owner.len > 0 && acquire->owner.len <= LOCK_OWNER_BYTES_MAX;
 }
 
 /* Append `open` combined with the command `k`.  Return: false if they cannot be combined. */

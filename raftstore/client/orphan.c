@@ -91,14 +91,16 @@ void commands_undo_grant(struct client *c,
     size_t first = k->op == LOCK_OP_LINK ? 1 : 0; /* The first path of a link is its source. */
     /* An acquire of any one of several paths (LOCK_F_ANY) was granted only one lock, which the
      * token identifies. */
-    size_t end = (was->flags & LOCK_F_ANY) != 0 ? 1 : was->n_paths;
+    size_t end = (was->flags & LOCK_F_ANY) != 0 && was->count == 0 ? 1 : was->n_paths;
     /* The tokens of a lease set are not consecutive.  Without their list, let the leases expire,
      * because a guessed token could belong to another owner. */
-    bool is_set =
-        lease && end > 1 && (was->flags & LOCK_F_NO_LESS) != 0 && k->op == LOCK_OP_ACQUIRE;
+    bool is_set = was->count != 0 || (lease && end > 1 && (was->flags & LOCK_F_NO_LESS) != 0 &&
+                                      k->op == LOCK_OP_ACQUIRE);
     if (is_set && (r == NULL || r->n_tokens != end))
         end = 0;
     for (size_t i = first; i < end && token > k->token_before; i++) {
+        if (is_set && r->tokens[i] <= k->token_before)
+            continue; /* The owner already held this lock, or the pool did not grant it. */
         Hf__Command command = HF__COMMAND__INIT;
         command.op = LOCK_OP_RELEASE;
         command.paths = &was->paths[i];

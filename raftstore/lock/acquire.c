@@ -41,7 +41,7 @@ static bool paths_valid(const struct lock_table *t, const struct lock_command *c
 
 static bool acquire_valid(const struct lock_table *t, const struct lock_command *c)
 {
-    return paths_valid(t, c) && owner_valid(c->owner) && mode_valid(c->mode) &&
+    return c->count == 0 && paths_valid(t, c) && owner_valid(c->owner) && mode_valid(c->mode) &&
            (unsigned)c->kind <= LOCK_KIND_DIRECTORY &&
            (c->file_id == 0 || (kind_is_advisory(c->kind) && c->ttl_ms == 0)) &&
            c->start <= c->end && limit_valid(c->limit, c->mode, c->kind, c->start, c->end) &&

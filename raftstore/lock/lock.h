@@ -96,6 +96,9 @@ struct lock_command {
      * LOCK_F_ANY. LINK and RENAME take the source and the destination. Other ops take one path. */
     struct bytes paths[LOCK_POOL_MAX];
     unsigned n_paths;
+    /* ACQUIRE with LOCK_F_ANY, from LOCK_LEVEL_LIVENESS on: how many of the paths to grant together,
+     * from 2 to LOCK_PATHS_MAX; 0 for one.  LOCK_F_NO_LESS is implied. */
+    uint32_t count;
     /* The lock owner.  The namespace is cluster-wide, so the client must make the name unique (a
      * mount includes its session).  Empty if token != 0.  BREAK: the requester, for the audit log;
      * may be empty. */
@@ -255,8 +258,8 @@ struct lock_result {
      * have token .. token + n - 1, in the order of the paths, except in a lease set, where this is
      * the highest of `tokens`. WRITE: the file's id. */
     uint64_t token;
-    /* A granted lease set: the token of each path; valid until the next step.  deadline_ns and
-     * ttl_ms describe the lease that expires first. */
+    /* A granted lease set: the token of each path, or 0 if a command with `count` did not get it;
+     * valid until the next step.  deadline_ns and ttl_ms describe the lease that expires first. */
     const uint64_t *tokens;
     unsigned n_tokens;
     uint64_t cursor; /* WAIT: see lock_command.cursor. */

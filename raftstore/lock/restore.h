@@ -82,7 +82,7 @@ struct lock_row {
             uint64_t convert_token;
             enum lock_mode mode;
             enum lock_kind kind;
-            uint32_t flags, limit;
+            uint32_t flags, limit, count;
         } waiter;
         struct {
             struct bytes path;

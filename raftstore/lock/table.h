@@ -77,7 +77,7 @@ static inline uint64_t session_count(uint64_t session_id)
 #define WAITER_F_REMOVED UINT32_C(0x04000000)
 #define WAITER_F_OF_FILE (WAITER_F_IDENTITY | WAITER_F_FOLLOWS | WAITER_F_REMOVED)
 
-#define WAITER_F_ANY UINT32_C(0x02000000) /* The waiter needs only one of its paths (pool.c). */
+#define WAITER_F_ANY UINT32_C(0x02000000) /* The waiter needs only some of its paths (pool.c). */
 /* One hold has blocked the waiter for so long that later requests may overtake it; see
  * waiter_yields(). */
 #define WAITER_F_YIELDS UINT32_C(0x01000000)
@@ -354,6 +354,7 @@ struct waiter {
     uint32_t gid;
     uint32_t perm;
     uint32_t n_paths;
+    uint32_t count; /* As in lock_command. */
     /* How often the waiter's patience has doubled: at least once for each yield (overtake.c). */
     uint32_t n_yields;
     uint16_t note_size;
@@ -602,8 +603,9 @@ struct acquisition {
     uint32_t lock_delay_ms;
     uint32_t flags;
     unsigned n_paths;
-    bool has_file; /* Allocate the hold with the optional file attributes (struct hold_file). */
-    bool no_less;  /* Never shorten or weaken the owner's existing lease (LOCK_F_NO_LESS). */
+    uint32_t count; /* As in lock_command. */
+    bool has_file;  /* Allocate the hold with the optional file attributes (struct hold_file). */
+    bool no_less;   /* Never shorten or weaken the owner's existing lease (LOCK_F_NO_LESS). */
     enum lock_kind kind;
 };
 
@@ -645,6 +647,11 @@ static inline bool session_is_wait_lease(const struct session *s)
 static inline bool command_is_pool(const struct lock_command *c)
 {
     return c->op == LOCK_OP_ACQUIRE && (c->flags & LOCK_F_ANY) != 0;
+}
+
+static inline bool command_is_one_of_pool(const struct lock_command *c)
+{
+    return command_is_pool(c) && c->count == 0;
 }
 
 /* Make room for one more element of an array that a table owns. */

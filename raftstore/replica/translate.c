@@ -70,6 +70,7 @@ int translate_command(const Hf__Command *command, struct lock_command *ret)
         .node_id = command->node_id,
         .epoch = command->epoch,
         .limit = command->limit,
+        .count = command->count,
         .mtime_ns = command->mtime_ns,
         .level = command->level,
         .parent_id = command->parent_id,

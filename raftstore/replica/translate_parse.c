@@ -63,6 +63,7 @@ static const struct command_member {
     [41] = MEMBER(U64, cursor),
     [45] = MEMBER(BYTES, fences),
     [46] = MEMBER(BYTES, absent_owners),
+    [47] = MEMBER(U32, count),
     [49] = MEMBER(U64, target_session),
     [50] = MEMBER(U64, session_number),
     [51] = MEMBER(U64, after_seq),

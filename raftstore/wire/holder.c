@@ -32,3 +32,14 @@ const char *wire_origin_prefix(struct wire_origin origin)
 {
     return origin.is_gateway && origin.host.size > 0 ? "via:" : "";
 }
+
+uint32_t wire_node_limit(const Hf__Node *n)
+{
+    uint32_t smallest = 0;
+    for (size_t i = 0; i < n->n_holds; i++) {
+        uint32_t limit = n->holds[i]->limit;
+        if (limit != 0 && (smallest == 0 || limit < smallest))
+            smallest = limit;
+    }
+    return smallest;
+}

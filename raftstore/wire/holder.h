@@ -1,4 +1,4 @@
-/* Determines where the holder or waiter in a query response runs, so that all listings agree. */
+/* Describes the holders and waiters in a query response, so that all listings agree. */
 #ifndef HOLDFAST_WIRE_HOLDER_H
 #define HOLDFAST_WIRE_HOLDER_H
 
@@ -15,5 +15,9 @@ struct wire_origin wire_waiter_origin(const Hf__Waiter *w);
 
 /* Return the static text that precedes the host in a one-word field: "via:" or "". */
 const char *wire_origin_prefix(struct wire_origin origin);
+
+/* Return the limit of a semaphore, which is the smallest among its listed holders; 0 for any other
+ * lock. */
+uint32_t wire_node_limit(const Hf__Node *n);
 
 #endif

@@ -109,6 +109,7 @@ static const uint8_t field_levels[] = {
     [41] = SINCE(8), /* Command.cursor: acknowledges the tickets of finished waiters. */
     [45] = SINCE(8), /* Command.fences: the locks that a change relies on. */
     [46] = SINCE(8), /* Command.absent_owners: owners that must not hold or await the target. */
+    [47] = SINCE(8), /* Command.count: how many locks of a pool to acquire. */
     [49] = SINCE(7), /* Command.target_session: the session that a break ends. */
     [50] = SINCE(6), /* Command.session_number: open a session and acquire in one command. */
     [51] = SINCE(7), /* Command.after_seq: the command that must run first. */
