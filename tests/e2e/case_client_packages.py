@@ -61,7 +61,7 @@ def check_installed_files(t, origin):
     python, node = Path(t.directory, f"python-{origin}"), Path(t.directory, f"node-{origin}")
     manifest = json.loads((node / "node_modules/holdfast/package.json").read_text())
     equal(manifest["version"], VERSION, f"the version of the Node.js client from {origin}")
-    for path in (python / "holdfast/py.typed", python / f"holdfast-{VERSION}.dist-info",
+    for path in (python / "holdfast/py.typed", python / f"holdfast_client-{VERSION}.dist-info",
                  node / "node_modules/holdfast" / manifest["types"]):
         check(path.exists(), f"{path} was not installed")
     run(["node", "--input-type=module", "-e", 'import { Client } from "holdfast"'], node)

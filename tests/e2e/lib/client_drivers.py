@@ -43,7 +43,7 @@ def make_repository(test):
 def install_python(project, source, origin):
     if subprocess.run([sys.executable, "-c", "import pip"], capture_output=True, check=False).returncode != 0:
         raise Missing("python3-pip", "e2e")
-    what = {"checkout": f"{source}/tools/clients/python", "package": f"{source}/holdfast-{VERSION}-py3-none-any.whl",
+    what = {"checkout": f"{source}/tools/clients/python", "package": f"{source}/holdfast_client-{VERSION}-py3-none-any.whl",
             "git": f"git+file://{source}#subdirectory=tools/clients/python"}[origin]
     run([sys.executable, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
          "--target", project, what], project)
