@@ -1,7 +1,8 @@
-"""Run peers-load, and clean up after a benchmark's servers.  Shared by tools/bench/peers and targets.py."""
+"""Run peers-load, and clean up after a benchmark's servers.  Shared by peers, targets.py and libraries.py."""
 import contextlib
 import json
 import os
+import platform
 import shutil
 import subprocess
 import sys
@@ -14,6 +15,14 @@ import cluster as lib  # type: ignore[import]  # noqa: E402
 
 RATES = {"cycle": "cycles_per_s", "handoff": "handovers_per_s", "read": "reads_per_s"}  # By mode of peers-load.
 FAILURES = (lib.Failed, OSError, ValueError, subprocess.SubprocessError)  # What a failed measurement raises.
+
+
+def machine() -> str:
+    """Describe the processor and the kernel."""
+    with open("/proc/cpuinfo", encoding="utf-8") as f:
+        names = [line.split(":", 1)[1].strip() for line in f if line.startswith("model name")]
+    model = f" ({names[0]})" if names else ""
+    return f"{os.cpu_count()} cores{model}, Linux {platform.release().split('-')[0]}"
 
 
 def load_program(build: str) -> str:
