@@ -20,27 +20,62 @@ declare module "node:os" {
   function hostname(): string;
   function uptime(): number;
 }
+declare module "node:dns" {
+  interface LookupAddress {
+    address: string;
+    family: number;
+  }
+  function lookup(host: string, options: { all: true }, done: (error: Error | null, all: LookupAddress[]) => void): void;
+}
+declare module "node:net" {
+  interface Socket {
+    on(event: "connect", listener: () => void): this;
+    on(event: "error", listener: (error: Error) => void): this;
+    destroy(): void;
+  }
+  function connect(options: { host?: string; port: number; noDelay: boolean }): Socket;
+  function isIP(text: string): number;
+}
+declare module "node:tls" {
+  import { Socket } from "node:net";
+  function createSecureContext(options: { ca?: string }): object;
+  function connect(options: { socket: Socket; host: string; servername?: string; secureContext: object }): Socket;
+}
 declare module "node:http" {
+  import { Socket } from "node:net";
+  class Agent {
+    constructor(options: { keepAlive: boolean; keepAliveMsecs?: number; maxFreeSockets?: number; timeout?: number });
+    freeSockets: Record<string, Socket[]>;
+    createConnection(options: object, done: (error: Error | null, socket?: Socket) => void): void;
+  }
   interface IncomingMessage extends AsyncIterable<string> {
     statusCode?: number;
     headers: Record<string, string | string[] | undefined>;
     setEncoding(encoding: "utf8"): this;
+    on(event: "data", listener: (chunk: string) => void): this;
+    on(event: "end", listener: () => void): this;
+    on(event: "error", listener: (error: Error) => void): this;
+    destroy(): void;
   }
   interface ClientRequest {
+    reusedSocket: boolean;
     on(event: "error", listener: (error: Error) => void): this;
+    on(event: "response", listener: (response: IncomingMessage) => void): this;
     end(data?: string): this;
+    destroy(): void;
   }
   interface RequestOptions {
-    method?: string;
-    headers?: Record<string, string | undefined>;
-    signal?: AbortSignal;
-    agent?: boolean;
-    ca?: string;
+    host: string;
+    port: number;
+    agent: Agent;
+    method: string;
+    path: string;
+    headers: Record<string, string>;
   }
-  function request(url: string, options: RequestOptions, callback: (response: IncomingMessage) => void): ClientRequest;
+  function request(options: RequestOptions): ClientRequest;
 }
 declare module "node:https" {
-  export { request } from "node:http";
+  export { Agent, request } from "node:http";
 }
 declare const Buffer: { from(text: string): { toString(encoding: "base64"): string } };
 declare const process: {

@@ -112,7 +112,13 @@ export interface State {
   readonly error: HoldfastError | null;
 }
 
-/** A client of one cluster.  It uses no proxy and follows no redirects. */
+/**
+ * A client of one cluster.  It uses no proxy and follows no redirects.
+ *
+ * It reuses connections, and needs no cleanup: idle ones close after 30 seconds and do not keep the process alive.  It
+ * sends at most 32 requests of each kind concurrently (256 in all, besides watches and waits), so acquires and reads
+ * never delay a renewal or release.
+ */
 export class Client {
   /** @param url A gateway URL, or several as an array or separated by commas.  Default: $HOLDFAST_URL. */
   constructor(url?: string | readonly string[], options?: ClientOptions);

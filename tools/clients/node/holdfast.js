@@ -57,8 +57,8 @@ class Client {
   /** @param {string} name @param {{signal?: AbortSignal}} options */
   async get(name, options = {}) {
     checkOptions(options, ["signal"]);
-    const end = now() + this._gateways.timeout;
-    return readLock((path) => this._gateways.request(`cannot read "${name}"`, path, null, end, options.signal), name);
+    const failed = `cannot read "${name}"`, end = now() + this._gateways.timeout;
+    return readLock((path) => this._gateways.request(failed, path, null, end, options.signal, { kind: "read" }), name);
   }
 
   /** @param {string} name @param {import("./holdfast").WatchOptions} options */

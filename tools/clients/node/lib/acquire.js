@@ -47,14 +47,14 @@ async function acquire(gateways, target, options) {
   let waiter;
   try {
     // The first request does not wait, because a free lock needs no wait lease.
-    for (let queue = false; now() < end; ) {
+    for (let queue = false, confirm = false; now() < end; ) {
       let reply;
       if (queue) {
         waiter = new Waiter(gateways, ttl);
         reply = await waiter.wait(failed, path, request, waitEnd, end, signal);
         if (lacksWaitLeases(reply)) reply = await gateways.request(failed, path, request, end, signal, { waitEnd });
       } else {
-        reply = await gateways.request(failed, path, request, end, signal, { kind: "acquire" });
+        reply = await gateways.request(failed, path, request, end, signal, { kind: confirm ? "confirm" : "acquire" });
       }
       const expiry = expiryOf(reply, "lock_acquired");
       const granted = Array.isArray(reply.body.locks) ? reply.body.locks : [reply.body];
@@ -62,6 +62,7 @@ async function acquire(gateways, target, options) {
       if (expiry !== undefined && holds.every((hold) => Number.isSafeInteger(hold.token))) {
         if (expiry - now() >= ttl / 2) return { holds, ttl, expiry };
         queue = false; // A long wait or a slow response used up the lease.  Acquiring again renews it.
+        confirm = true;
       } else if (reply.status !== 409) {
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
       } else if (now() >= waitEnd) {

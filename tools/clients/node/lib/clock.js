@@ -2,17 +2,27 @@
 "use strict";
 
 const os = require("node:os");
+const { onAbort } = require("./abort");
 
 const TICK = 0.25; // Timers stop during suspend, so the deadline is checked at least this often.
+const UPTIME_MS = 5; // Longest time between two readings of the uptime, while the clock is in use.
 
-let clockOffset = -Infinity;
+let clockOffset = -Infinity, checkedMonotonic = -Infinity, checkedWall = -Infinity;
 
-/** Reads a monotonic clock.  The uptime is coarse, but supplies the time spent in suspend. */
+/**
+ * Reads a monotonic clock.  The uptime supplies the time spent in suspend.  It is coarse and slow to read, so it is
+ * read only if another clock has moved.  A suspend moves the wall clock.
+ */
 function now() {
-  const uptime = os.uptime();
-  const monotonic = performance.now() / 1000;
-  clockOffset = Math.max(clockOffset, uptime - monotonic);
-  return monotonic + clockOffset;
+  let monotonic = performance.now();
+  const wall = Date.now();
+  if (monotonic - checkedMonotonic > UPTIME_MS || Math.abs(wall - checkedWall) > UPTIME_MS) {
+    const uptime = os.uptime();
+    checkedMonotonic = monotonic = performance.now();
+    checkedWall = wall;
+    clockOffset = Math.max(clockOffset, uptime - monotonic / 1000);
+  }
+  return monotonic / 1000 + clockOffset;
 }
 
 /**
@@ -23,11 +33,11 @@ function sleep(seconds, signal) {
   return new Promise((resolve) => {
     const finish = () => {
       clearTimeout(timer);
-      if (signal) signal.removeEventListener("abort", finish);
+      unsubscribe();
       resolve();
     };
     const timer = setTimeout(finish, signal && signal.aborted ? 0 : Math.max(0, seconds * 1000));
-    if (signal) signal.addEventListener("abort", finish);
+    const unsubscribe = onAbort(signal, finish);
   });
 }
 
@@ -48,16 +58,16 @@ class Wakeup {
    * @param {() => number} deadline @param {AbortSignal} [signal]
    */
   async wait(deadline, signal) {
+    const unsubscribe = onAbort(signal, () => this.notify());
     for (let left = 0; !this.isSet && !(signal && signal.aborted) && (left = deadline() - now()) > 0; ) {
       let timer;
       await new Promise((resolve) => {
         this.notify = () => resolve(undefined);
         timer = setTimeout(this.notify, Math.min(left, 3600) * 1000); // A very long timer would fire immediately.
-        if (signal) signal.addEventListener("abort", this.notify);
       });
       clearTimeout(timer);
-      if (signal) signal.removeEventListener("abort", this.notify);
     }
+    unsubscribe();
   }
 }
 

@@ -1,23 +1,21 @@
-// HTTP requests, credentials and failover.
+// Retries, failover, credentials and concurrency limits.
 "use strict";
 
 const { readFileSync } = require("node:fs");
-const http = require("node:http");
-const https = require("node:https");
 const { resolve: resolvePath } = require("node:path");
+const { onAbort } = require("./abort");
 const { now, sleep } = require("./clock");
 const { HoldfastError, UnavailableError, checkOptions, messageOf } = require("./errors");
+const { Exchange, Pool } = require("./http");
 const { Semaphore } = require("./semaphore");
 
 /** @typedef {Record<string, unknown>} Fields */
-/**
- * @typedef {{status: number, body: Fields, retryAfter: number, sent: number, events?: AsyncIterable<string>}} Reply
- */
+/** @typedef {import("./http").Reply} Reply */
 /**
  * @typedef {object} RequestOptions
  * @property {number} [waitEnd] The time until which the gateway may hold an acquire or a poll.
- * @property {"acquire" | "confirm" | "release" | "abandon"} [kind] Each kind has its own concurrency limit, so a burst
- *   delays no other kind.
+ * @property {"acquire" | "confirm" | "release" | "abandon" | "read" | `renew-${"short" | "medium" | "long"}`} [kind]
+ *   Each kind has its own concurrency limit, so a burst delays no other kind.
  * @property {number} [attempt] A short initial timeout for each attempt, if a wait lease depends on the request.
  */
 
@@ -64,6 +62,8 @@ class Gateways {
     this.urls = urls.map(parseUrl);
     this.caFile = typeof caFile === "string" ? resolvePath(caFile) : caFile;
     this.ca = caFile === undefined ? undefined : readFileSync(caFile, "utf8");
+    /** @type {Map<string, Pool>} By URL, for the present CAs. */
+    this.pools = new Map();
     this.timeout = timeout;
     this.token = token;
     this.authorization = "";
@@ -82,7 +82,6 @@ class Gateways {
 
   /**
    * Sends a request to each gateway in turn, until one gives a final response or the time `end` is reached.
-   * `retried` in the result means that an earlier attempt may have taken effect.
    * @param {string} failed The start of an error message.
    * @param {string} path @param {Fields | null} body @param {number} end @param {AbortSignal} [signal]
    * @param {RequestOptions} options
@@ -110,7 +109,7 @@ class Gateways {
     const { waitEnd = -Infinity } = options;
     let attempt = options.attempt ? Math.max(options.attempt, 2 * this.latency) : ATTEMPT;
     const first = this.first, count = this.urls.length;
-    let cause = "timed out", failures = 0, untrusted = 0, refreshed = false;
+    let cause = "timed out", failures = 0, untrusted = 0, refreshed = false, resent = false;
     for (;;) {
       if (signal) signal.throwIfAborted();
       const left = end - now();
@@ -125,6 +124,7 @@ class Gateways {
       let pause = 0.05 + Math.random() * 0.2;
       try {
         const reply = await this.send(url, path, wait ? { ...body, wait } : body, timeout, signal);
+        resent = resent || reply.retried;
         if (!refreshed && this.discardRejectedToken(reply)) {
           refreshed = true;
           continue;
@@ -138,7 +138,8 @@ class Gateways {
           this.first = usable || lacksWaitLeases(reply) ? index : index + 1;
           this.responded = now();
           if (this.responded >= began + wait) this.latency = this.responded - began - wait;
-          return { ...reply, retried: failures > 0 };
+          reply.retried = resent || failures > 0;
+          return reply;
         }
         cause = `${url}: ${detailOf(reply)}`;
         pause += reply.retryAfter;
@@ -178,45 +179,56 @@ class Gateways {
     } catch {
       // Keep the previous CAs while the file is being replaced.
     }
+    this.pools.clear();
     return this.ca;
   }
 
-  /** @returns {Promise<Record<string, string>>} */
-  async credentials() {
-    if (!this.authorization && this.token !== undefined) {
-      let token;
-      try {
-        token = (typeof this.token === "function" ? await this.token() : this.token).trim();
-      } catch (cause) {
-        throw new HoldfastError(`cannot get the access token: ${messageOf(cause)}`, 0, { cause });
-      }
-      if (!/^[!-~]+$/.test(token)) {
-        throw new HoldfastError("invalid access token: expected printable ASCII without spaces");
-      }
-      this.authorization = "Bearer " + token;
+  /**
+   * Obtains the access token, and returns the Authorization header.
+   * @param {string | (() => string | Promise<string>)} source
+   */
+  async authorize(source) {
+    let token;
+    try {
+      token = (typeof source === "function" ? await source() : source).trim();
+    } catch (cause) {
+      throw new HoldfastError(`cannot get the access token: ${messageOf(cause)}`, 0, { cause });
     }
-    return this.authorization ? { Authorization: this.authorization } : {};
+    if (!/^[!-~]+$/.test(token)) {
+      throw new HoldfastError("invalid access token: expected printable ASCII without spaces");
+    }
+    return (this.authorization = "Bearer " + token);
   }
 
   /**
-   * Makes one request: a POST, or a GET if `body` is null.
+   * Makes one request: a POST, or a GET if `body` is null.  With `stream`, an event stream is returned unread.
    * @param {string} url @param {string} path @param {Fields | null} body @param {number} timeout
    * @param {AbortSignal} [signal] @returns {Promise<Reply>}
    */
-  async send(url, path, body, timeout, signal) {
+  async send(url, path, body, timeout, signal, stream = false) {
     if (signal) signal.throwIfAborted();
-    const attempt = new AbortController();
-    const abort = () => attempt.abort();
-    if (signal) signal.addEventListener("abort", abort);
-    const limits = [sleep(timeout, attempt.signal)];
-    if (body && body.wait && !body.wait_id) limits.push(this.probe(url, attempt.signal));
+    const pool = this.pools.get(url) || Pool.get(url, this.ca);
+    this.pools.set(url, pool);
+    const exchange = new Exchange(pool, path, body, stream);
+    if (path === "/readyz") exchange.start("");
+    else if (this.authorization || this.token === undefined) exchange.start(this.authorization);
+    else this.authorize(this.token).then((header) => exchange.start(header)).catch((error) => exchange.fail(error));
+
+    const expire = () => exchange.fail(new Error("timed out"));
+    const timer = setTimeout(expire, timeout * 1000), unsubscribe = onAbort(signal, expire);
+    const probing = body && body.wait && !body.wait_id ? new AbortController() : undefined;
+    if (probing) this.probe(url, probing.signal).then(expire);
     try {
-      const reply = await Promise.race([this.exchange(url, path, body, attempt.signal), ...limits]);
-      if (!reply) throw new Error("timed out");
+      const reply = await exchange.reply;
+      if (reply.status >= 500 || (path === "/locks/wait" && [404, 405].includes(reply.status))) pool.closeIdle();
       return reply;
+    } catch (error) {
+      if (!(signal && signal.aborted)) pool.closeIdle();
+      throw error;
     } finally {
-      abort(); // Disconnecting cancels a wait that has no wait lease.
-      if (signal) signal.removeEventListener("abort", abort);
+      clearTimeout(timer);
+      unsubscribe();
+      if (probing) probing.abort();
     }
   }
 
@@ -232,41 +244,6 @@ class Gateways {
       const ready = await this.send(url, "/readyz", null, PROBE, signal).then((r) => r.status < 500, () => false);
       missed = ready ? 0 : missed + 1;
     }
-  }
-
-  /**
-   * Makes one request without a timeout.  An event stream stays open until `signal` is aborted.
-   * @param {string} url @param {string} path @param {Fields | null} body @param {AbortSignal} signal
-   * @returns {Promise<Reply>}
-   */
-  async exchange(url, path, body, signal) {
-    const headers = path === "/readyz" ? {} : await this.credentials();
-    if (body) headers["Content-Type"] = "application/json";
-    // The path is passed separately, because the URL parser would resolve the lock name "..".
-    const target = new URL(url).pathname.replace(/\/$/, "") + path;
-    signal.throwIfAborted();
-    const sent = now();
-    /** @type {import("node:http").IncomingMessage} */
-    const response = await new Promise((resolve, reject) => {
-      // Without autoSelectFamily, Node.js 18 tries only the first address of a name such as localhost.
-      const method = body ? "POST" : "GET";
-      const options = { method, path: target, headers, signal, agent: false, autoSelectFamily: true, ca: this.ca };
-      const request = (url.startsWith("https:") ? https : http).request(url, options, resolve);
-      request.on("error", reject).end(body ? JSON.stringify(body) : undefined);
-    });
-    response.setEncoding("utf8");
-    if (response.statusCode === 200 && String(response.headers["content-type"]).startsWith("text/event-stream")) {
-      return { status: 200, body: {}, retryAfter: 0, sent, events: response };
-    }
-    let text = "", parsed;
-    for await (const chunk of response) text += chunk;
-    try {
-      parsed = JSON.parse(text);
-    } catch (_) {
-      // A proxy's error page is not JSON.
-    }
-    const retryAfter = Math.max(0, Number(response.headers["retry-after"]) || 0);
-    return { status: response.statusCode || 0, body: Object(parsed), retryAfter, sent };
   }
 }
 

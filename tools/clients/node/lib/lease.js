@@ -1,14 +1,14 @@
 // Held locks: renewal, loss, notes and release.
 "use strict";
 
-const { setMaxListeners } = require("node:events");
-const { TICK, now, sleep } = require("./clock");
+const { TICK, now } = require("./clock");
 const { HoldfastError, LockLostError, messageOf } = require("./errors");
 const { CLEANUP, detailOf } = require("./gateways");
 
 /** @typedef {import("./gateways").Gateways} Gateways */
 /** @typedef {{lock_id: string, owner_id: string, token: number}} Hold */
 /** @typedef {{holds: Hold[], ttl: number, expiry: number}} Grant */
+/** @typedef {LockLostError | "released"} Outcome */
 
 const RENEWAL = 10; // Longest interval between renewals, which bounds the time to notice a break.
 
@@ -25,10 +25,18 @@ function expiryOf({ status, body, sent }, flag) {
 }
 
 /**
+ * Returns the options of a renewal.  Attempts for long leases can stay at a frozen gateway for longer than a short
+ * lease lasts, so they have separate concurrency limits.
+ * @param {number} ttl @returns {import("./gateways").RequestOptions}
+ */
+const renewalOptions = (ttl) => ({ kind: ttl < 4 ? "renew-short" : ttl < 16 ? "renew-medium" : "renew-long" });
+
+/**
  * Waits for all requests to finish, and then throws if any has failed.  A loss takes precedence over other errors.
  * @param {Promise<void>[]} requests
  */
 async function finishAll(requests) {
+  if (requests.length === 1) return requests[0];
   const errors = (await Promise.allSettled(requests)).flatMap((r) => (r.status === "rejected" ? [r.reason] : []));
   if (errors.length) throw errors.find((error) => error instanceof LockLostError) || errors[0];
 }
@@ -55,24 +63,31 @@ class Lease {
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
     this._deadlines = holds.map(() => expiry - ttl / 10);
-    this._done = new AbortController();
-    setMaxListeners(0, this._done.signal); // Each member's request adds a listener.
+    /** @type {Outcome | undefined} Why the lock is no longer held. */
+    this._outcome = undefined;
+    /** @type {AbortController | undefined} Created on demand, because a signal and its reason are expensive. */
+    this._done = undefined;
     this._released = false;
     this._renewalError = "no response";
     /** @type {string | undefined} */
     this._note = undefined;
     this._queue = Promise.resolve();
-    this._watchDeadline();
-    this._keepAlive();
+    this._renewAt = Infinity;
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    this._timer = undefined;
+    Object.defineProperty(this, "_timer", { enumerable: false }); // JSON.stringify() fails on a timer.
+    this._schedule();
   }
 
   get signal() {
+    if (!this._done) this._done = new AbortController();
     this._remaining();
+    if (this._outcome) this._stop(this._outcome);
     return this._done.signal;
   }
 
   check() {
-    this.signal.throwIfAborted();
+    if (!this._remaining()) throw this.signal.reason;
   }
 
   /** @param {string} note */
@@ -97,8 +112,8 @@ class Lease {
     if (this._released) return;
     this._released = true;
     const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this._gateways.timeout));
-    const loss = this._done.signal.reason;
-    this._done.abort(new HoldfastError(`lock ${this._label} has been released`));
+    const loss = this._outcome;
+    this._stop("released");
     await finishAll(this._holds.map(async (hold) => {
       const failed = `cannot release "${hold.lock_id}"`;
       const reply = await this._gateways.request(failed, "/locks/release", hold, end, undefined, { kind: "release" });
@@ -117,12 +132,24 @@ class Lease {
 
   /** Returns the time until the deadline, or 0 if the lock is not held.  A passed deadline is final. */
   _remaining() {
+    if (this._outcome) return 0;
     const left = Math.min(...this._deadlines) - now();
     if (left <= 0) {
       const cause = `the lease was not renewed in time: ${this._renewalError}`;
-      this._done.abort(new LockLostError(`lost lock ${this._label}: ${cause}`));
+      this._stop(new LockLostError(`lost lock ${this._label}: ${cause}`));
     }
-    return this._done.signal.aborted ? 0 : left;
+    return Math.max(0, left);
+  }
+
+  /**
+   * Stops the renewals and aborts the signal.  The first outcome is final.
+   * @param {Outcome} outcome
+   */
+  _stop(outcome) {
+    const first = (this._outcome = this._outcome || outcome);
+    clearTimeout(this._timer);
+    if (!this._done || this._done.signal.aborted) return;
+    this._done.abort(typeof first === "string" ? new HoldfastError(`lock ${this._label} has been ${first}`) : first);
   }
 
   /**
@@ -140,40 +167,50 @@ class Lease {
    * @param {string} failed @param {number} index @param {string | undefined} note @param {number} end
    */
   async _renew(failed, index, note, end) {
-    const body = { ...this._holds[index], ttl: this._ttl, note };
-    const reply = await this._gateways.request(failed, "/locks/renew", body, end, this.signal);
+    const ttl = this._ttl, body = { ...this._holds[index], ttl, note };
+    const reply = await this._gateways.request(failed, "/locks/renew", body, end, this.signal, renewalOptions(ttl));
     this.check();
-    if (reply.status === 409) this._done.abort(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
+    if (reply.status === 409) this._stop(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
     const expiry = reply.body.token === body.token ? expiryOf(reply, "renewed") : undefined;
-    if (expiry !== undefined) this._deadlines[index] = Math.max(this._deadlines[index], expiry - this._ttl / 10);
+    if (expiry !== undefined) this._deadlines[index] = Math.max(this._deadlines[index], expiry - ttl / 10);
     return { ...reply, renewed: expiry !== undefined };
   }
 
-  async _watchDeadline() {
-    for (let left; (left = this._remaining()); ) await sleep(Math.min(left, TICK), this._done.signal);
+  /** Sets the time of the next automatic renewal. */
+  _schedule() {
+    const ttl = this._ttl;
+    const due = ttl * 0.9 - ttl / 3; // Time remaining at which a renewal is due.
+    this._renewAt = now() + Math.min(RENEWAL, Math.max(this._remaining() - due, Math.min(ttl / 20, 1)));
+    this._tick();
+  }
+
+  /** Checks the deadline and starts a renewal that is due.  The timer keeps the process alive. */
+  _tick() {
+    clearTimeout(this._timer);
+    const left = this._remaining(), time = now();
+    if (!left) return;
+    if (time >= this._renewAt) {
+      this._renewAt = Infinity;
+      this._serialize(() => this._keepAlive());
+    }
+    this._timer = setTimeout(() => this._tick(), Math.min(left, TICK, this._renewAt - time) * 1000);
   }
 
   async _keepAlive() {
-    const ttl = this._ttl, { signal } = this._done;
-    const due = ttl * 0.9 - ttl / 3; // Time remaining at which a renewal is due.
-    while (!signal.aborted) {
-      await sleep(Math.min(RENEWAL, Math.max(this._remaining() - due, Math.min(ttl / 20, 1))), signal);
-      try {
-        await this._serialize(() => finishAll(this._holds.map(async (hold, index) => {
-          const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
-          // Repeating the note corrects the effect of a delayed request.  An older gateway rejects the field.
-          let reply = await this._renew(failed, index, this._note, end);
-          if (reply.status === 400 && this._note !== undefined) {
-            reply = await this._renew(failed, index, undefined, end);
-          }
-          if (!reply.renewed) throw new Error(detailOf(reply));
-        })));
-        this._renewalError = "no response";
-      } catch (error) {
-        // The lease outlives an error such as 401, so the loop keeps trying.
-        this._renewalError = messageOf(error);
-      }
+    try {
+      await finishAll(this._holds.map(async (hold, index) => {
+        const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
+        // Repeating the note corrects the effect of a delayed request.  An older gateway rejects the field.
+        let reply = await this._renew(failed, index, this._note, end);
+        if (reply.status === 400 && this._note !== undefined) reply = await this._renew(failed, index, undefined, end);
+        if (!reply.renewed) throw new Error(detailOf(reply));
+      }));
+      this._renewalError = "no response";
+    } catch (error) {
+      // The lease outlives an error such as 401, so the renewals continue.
+      this._renewalError = messageOf(error);
     }
+    this._schedule();
   }
 }
 

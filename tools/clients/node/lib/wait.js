@@ -32,6 +32,7 @@ class WaitLease {
     /** @type {Map<number, {ticket: number, release: () => unknown}>} By ticket modulo ABANDONED_MAX. */
     this.abandoned = new Map();
     this.polling = false;
+    this.needed = new Wakeup(); // Set when a waiter starts to sleep.
     this.stop = new AbortController();
   }
 
@@ -42,6 +43,7 @@ class WaitLease {
   async sleep(waiter, generation, end, signal) {
     const group = this.sleeping.get(generation) || new Set();
     this.sleeping.set(generation, group.add(waiter));
+    this.needed.set();
     if (!this.polling) this.poll();
     await waiter.woken.wait(() => end, signal);
     group.delete(waiter);
@@ -72,6 +74,11 @@ class WaitLease {
         for (const ticket of ready) this.deliver(ticket);
         if (!generation) break;
         this.wakeExcept(generation);
+        if (ready.length >= this.waiters.size && [...this.waiters.values()].every((waiter) => waiter.ready)) {
+          // The last waiter is about to leave and would cancel the next poll, which closes its connection.
+          this.needed = new Wakeup();
+          await this.needed.wait(() => reply.sent + 2 * this.interval, signal);
+        }
       }
     } catch (error) {
       failure = error;

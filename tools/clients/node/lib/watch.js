@@ -41,9 +41,12 @@ class Stream {
 
   /** @param {Reply} reply */
   async receive(reply) {
-    if (!reply.events) throw new Error(detailOf(reply));
+    const { events } = reply, { signal } = this.closed;
+    if (!events) throw new Error(detailOf(reply));
+    if (signal.aborted) events.destroy();
+    signal.addEventListener("abort", () => events.destroy());
     let partial = "", type = "";
-    for await (const chunk of reply.events) {
+    for await (const chunk of events) {
       this.received = now();
       const lines = (partial + chunk).split("\n");
       partial = lines.pop() || "";
@@ -183,7 +186,7 @@ class Watch {
       return reply;
     };
     this.confirmed = now();
-    this.request(() => this.gateways.exchange(url, this.path, null, signal))
+    this.request(() => this.gateways.send(url, this.path, null, STALE, signal, true))
       .then((reply) => stream.receive(reply))
       .catch((error) => stream.close(error));
     for (let locks = new Map(); ; ) {
