@@ -139,7 +139,8 @@ export class Client {
   /**
    * Yields the present state, and then the newest state after each change; short-lived states can be skipped.  About 5
    * seconds after losing the cluster at the latest, it yields a state that is not `current`, and tries all gateways
-   * until one responds.  Throws HoldfastError on status 400, 401 or 403.  Leaving the loop stops the watch.
+   * until one responds.  Throws HoldfastError on status 400, 401 or 403, and before the first state also for a wrong
+   * URL, an untrusted certificate or a failing token function.  Leaving the loop stops the watch.
    */
   watch(name: string, options?: WatchOptions): AsyncIterableIterator<State>;
 }

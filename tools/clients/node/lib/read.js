@@ -7,10 +7,34 @@ const { FREE, detailOf } = require("./gateways");
 /** @typedef {import("../holdfast").LockInfo} LockInfo */
 /** @typedef {(path: string) => Promise<import("./gateways").Reply>} Get */
 
-/** @param {string} name */
-function lockPath(name) {
+/**
+ * Returns the path of a name.  Slashes stay unencoded, because some proxies reject "%2F".
+ * @param {string} name
+ */
+function namePath(name) {
   if (typeof name !== "string" || !name) throw new TypeError("invalid lock name: expected a non-empty string");
-  return "/locks/" + encodeURIComponent(name);
+  const segments = name.split("/");
+  // A proxy would normalize an invalid name such as "a/../b" to the name of another lock.
+  const separator = segments.some((segment) => ["", ".", ".."].includes(segment)) ? "%2F" : "/";
+  return "/locks/" + segments.map(encodeURIComponent).join(separator);
+}
+
+/** @param {string} name */
+const eventsPath = (name) => namePath(name) + "/events";
+
+/**
+ * Returns the path that reads a lock.  An unencoded "/events" at the end would select the parent's event stream.
+ * @param {string} name
+ */
+const lockPath = (name) => namePath(name).replace(/^(\/locks\/.+)\/events$/, "$1%2Fevents");
+
+/**
+ * Rethrows an error unless the gateway refused to read one name.  A mount can create names that only a listing shows.
+ * @param {unknown} error
+ */
+function ignoreRefusal(error) {
+  if (!(error instanceof HoldfastError && [400, 403].includes(error.status))) throw error;
+  return undefined;
 }
 
 /** @param {string} prefix @param {number} limit */
@@ -34,6 +58,19 @@ async function readLock(get, name) {
   throw new HoldfastError(`cannot read "${name}": ${detailOf(reply)}`, reply.status);
 }
 
+/**
+ * Updates the entries of `names` in `locks`, and returns `locks`.
+ * @param {Get} get @param {string[]} names @param {Map<string, LockInfo>} locks
+ */
+async function readNames(get, names, locks) {
+  for (const name of names) {
+    const info = await readLock(get, name);
+    if (info) locks.set(name, info);
+    else locks.delete(name);
+  }
+  return locks;
+}
+
 /** @param {Get} get @param {string} prefix @returns {Promise<Map<string, LockInfo>>} */
 async function readPrefix(get, prefix) {
   const locks = new Map();
@@ -42,7 +79,7 @@ async function readPrefix(get, prefix) {
     if (!Array.isArray(reply.body.locks)) throw new HoldfastError(detailOf(reply), reply.status);
     for (const lock of reply.body.locks) {
       // A listing has only the first holder.  It escapes invalid UTF-8, and a read does not find the escaped name.
-      const info = lock.n_holds > 1 && (await readLock(get, lock.lock_id));
+      const info = lock.n_holds > 1 && (await readLock(get, lock.lock_id).catch(ignoreRefusal));
       locks.set(lock.lock_id, info || infoOf(lock));
     }
     if (!reply.body.cursor) return locks;
@@ -50,4 +87,4 @@ async function readPrefix(get, prefix) {
   }
 }
 
-module.exports = { listPath, lockPath, readLock, readPrefix };
+module.exports = { eventsPath, ignoreRefusal, listPath, readLock, readNames, readPrefix };

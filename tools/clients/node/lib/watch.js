@@ -5,7 +5,7 @@ const { isDeepStrictEqual } = require("node:util");
 const { TICK, now, sleep } = require("./clock");
 const { HoldfastError, UnavailableError, messageOf } = require("./errors");
 const { FREE, detailOf, isUntrusted } = require("./gateways");
-const { listPath, lockPath, readLock, readPrefix } = require("./read");
+const { eventsPath, ignoreRefusal, listPath, readNames, readPrefix } = require("./read");
 
 /** @typedef {import("../holdfast").State} State */
 /** @typedef {import("./gateways").Reply} Reply */
@@ -17,8 +17,8 @@ const SILENCE = 20; // A gateway sends a heartbeat every 15 seconds.
 const BATCH = 0.05; // Pause that collects a burst of events into one round of reads.
 const BATCH_MAX = 16; // With more changed names, a listing is cheaper.
 const UNCONFIRMED = `no contact with the cluster for ${STALE} seconds`;
-const IGNORED = ["renewed", "queued", "refused", "delay_over", "written", "cluster"];
-const ONE_NAME = ["granted", "converted", "ended", "noted", "removed"];
+const IGNORED = ["renewed", "queued", "refused", "delay_over", "cluster"];
+const ONE_NAME = ["granted", "converted", "ended", "noted", "written", "removed"];
 
 /** One event stream, and the changes that it has reported since the last round of reads. */
 class Stream {
@@ -42,7 +42,7 @@ class Stream {
   /** @param {Reply} reply */
   async receive(reply) {
     const { events } = reply, { signal } = this.closed;
-    if (!events) throw new Error(detailOf(reply));
+    if (!events) throw new HoldfastError(detailOf(reply), reply.status);
     if (signal.aborted) events.destroy();
     signal.addEventListener("abort", () => events.destroy());
     let partial = "", type = "";
@@ -76,7 +76,7 @@ class Watch {
     this.gateways = gateways;
     this.name = name;
     this.prefix = prefix;
-    this.path = prefix ? "/events?prefix=" + encodeURIComponent(name) : lockPath(name) + "/events";
+    this.path = prefix ? "/events?prefix=" + encodeURIComponent(name) : eventsPath(name);
     /** @type {State | undefined} */
     this.latest = undefined;
     this.confirmed = 0;
@@ -130,21 +130,35 @@ class Watch {
     this.publish({ current: false, locks: new Map(), error });
   }
 
+  /**
+   * Returns whether an error stops the watch.  Before the first state, a status such as 404 indicates a wrong URL.
+   * Later, it can come from a proxy that is being reconfigured.
+   * @param {number} status
+   */
+  isFatal(status) {
+    return this.latest ? [400, 401, 403].includes(status) : status !== 429 && status < 500;
+  }
+
   /** Follows each gateway in turn, until the watch is stopped or a gateway rejects it. */
   async run() {
     const { urls, first } = this.gateways, { signal } = this.done;
-    for (let attempt = 1, backoff = BATCH; !signal.aborted; attempt++) {
-      const url = urls[(first + attempt - 1) % urls.length], began = now();
+    for (let attempt = 1, backoff = BATCH, untrusted = 0; !signal.aborted; attempt++) {
+      const url = urls[(first + attempt - 1) % urls.length], began = now(), { ca } = this.gateways;
       const stream = new Stream((name) => (this.prefix ? name.startsWith(this.name) : name === this.name));
       const close = () => stream.close();
       signal.addEventListener("abort", close);
       await this.follow(url, stream).catch((error) => stream.close(error));
       signal.removeEventListener("abort", close);
       const error = stream.closed.signal.reason;
-      if (error instanceof HoldfastError && [400, 401, 403].includes(error.status)) {
+      if (error instanceof HoldfastError && this.isFatal(error.status)) {
         throw new HoldfastError(`cannot watch "${this.name}": ${error.message}`, error.status);
       }
-      if (isUntrusted(error)) this.gateways.reloadCa();
+      if (isUntrusted(error)) {
+        if (this.gateways.reloadCa() !== ca && !this.latest) continue;
+        if (!this.latest && ++untrusted === urls.length) {
+          throw new HoldfastError(`cannot watch "${this.name}": ${url}: ${messageOf(error)}: check the URL and caFile`);
+        }
+      }
       // A new watch tries every gateway before it reports an outage.
       if (this.latest || attempt >= urls.length) this.publishOutage(`${url}: ${messageOf(error)}`);
       if (this.confirmed - began > CONFIRM) backoff = BATCH;
@@ -201,14 +215,10 @@ class Watch {
         const names = this.prefix ? [...stream.names] : [this.name];
         stream.names.clear();
         stream.everything = false;
-        if (this.prefix && everything) {
+        if (!this.prefix) {
+          await readNames(get, names, locks);
+        } else if (everything || !(await readNames(get, names, locks).catch(ignoreRefusal))) {
           locks = await readPrefix(get, this.name);
-        } else {
-          for (const name of names) {
-            const info = await readLock(get, name);
-            if (info) locks.set(name, info);
-            else locks.delete(name);
-          }
         }
         this.publish({ current: true, locks: new Map(locks), error: null });
         await sleep(BATCH, signal);
