@@ -19,12 +19,19 @@ declare global {
   }
 }
 
+/**
+ * Without `token` and `basicAuth`, the credentials come from one of $HOLDFAST_BASIC_AUTH (NAME:PASSWORD),
+ * $HOLDFAST_ACCESS_TOKEN and $HOLDFAST_ACCESS_TOKEN_FILE.  The file is read again whenever the token is rejected.
+ */
 export interface ClientOptions {
   /** A bearer token, or a function that is called before the first request and whenever the token is rejected. */
   token?: string | (() => string | Promise<string>);
   /** A user name and password, instead of a token. */
   basicAuth?: { username: string; password: string };
-  /** A PEM file with the CAs to trust instead of the default ones.  It is reloaded if verification fails. */
+  /**
+   * A PEM file with the CAs to trust instead of the default ones.  It is reloaded if verification fails.
+   * Default: $HOLDFAST_CA_FILE.
+   */
   caFile?: string;
   /** How long to retry a request (an acquire: after its `wait`) while the service is unavailable.  Default: 15. */
   timeout?: number;

@@ -5,6 +5,7 @@ const { readFileSync } = require("node:fs");
 const { resolve: resolvePath } = require("node:path");
 const { onAbort } = require("./abort");
 const { now, sleep } = require("./clock");
+const { environmentCredentials } = require("./environment");
 const { HoldfastError, UnavailableError, checkOptions, messageOf } = require("./errors");
 const { Exchange, Pool } = require("./http");
 const { Semaphore } = require("./semaphore");
@@ -20,6 +21,7 @@ const { Semaphore } = require("./semaphore");
  */
 
 const FREE = "urn:holdfast:problem:free";
+const CHECK_CA = "check the URL, and caFile or HOLDFAST_CA_FILE";
 const ATTEMPT = 5; // Longest time that one gateway may take to respond, in addition to a wait.
 const PROBE = 2; // Interval and timeout of the readiness probes during a wait without a wait lease.
 const CLEANUP = 1; // Time allowed for releasing a lock that is probably not held.
@@ -54,7 +56,8 @@ class Gateways {
   /** @param {readonly string[]} urls @param {import("../holdfast").ClientOptions} options */
   constructor(urls, options) {
     checkOptions(options, ["token", "basicAuth", "caFile", "timeout"]);
-    const { token, basicAuth, caFile, timeout = 15 } = options;
+    const { caFile = process.env.HOLDFAST_CA_FILE || undefined, timeout = 15 } = options;
+    const { token, basicAuth } = options.token !== undefined || options.basicAuth ? options : environmentCredentials();
     if (token !== undefined && basicAuth) throw new TypeError("conflicting credentials: pass token or basicAuth");
     if (!(Number.isFinite(timeout) && timeout > 0)) {
       throw new RangeError(`invalid timeout ${timeout}: expected a positive number of seconds`);
@@ -149,7 +152,7 @@ class Gateways {
         const unverified = isUntrusted(error);
         if (unverified && this.reloadCa() !== ca) continue;
         untrusted = unverified ? untrusted + 1 : 0;
-        if (untrusted === count) throw new HoldfastError(`${failed}: ${cause}: check the URL and caFile`);
+        if (untrusted === count) throw new HoldfastError(`${failed}: ${cause}: ${CHECK_CA}`);
       }
       refreshed = false;
       failures++;
@@ -247,4 +250,4 @@ class Gateways {
   }
 }
 
-module.exports = { CLEANUP, FREE, Gateways, detailOf, isUntrusted, lacksWaitLeases };
+module.exports = { CHECK_CA, CLEANUP, FREE, Gateways, detailOf, isUntrusted, lacksWaitLeases };

@@ -4,7 +4,7 @@
 const { isDeepStrictEqual } = require("node:util");
 const { TICK, now, sleep } = require("./clock");
 const { HoldfastError, UnavailableError, messageOf } = require("./errors");
-const { FREE, detailOf, isUntrusted } = require("./gateways");
+const { CHECK_CA, FREE, detailOf, isUntrusted } = require("./gateways");
 const { eventsPath, ignoreRefusal, listPath, readNames, readPrefix } = require("./read");
 
 /** @typedef {import("../holdfast").State} State */
@@ -156,7 +156,7 @@ class Watch {
       if (isUntrusted(error)) {
         if (this.gateways.reloadCa() !== ca && !this.latest) continue;
         if (!this.latest && ++untrusted === urls.length) {
-          throw new HoldfastError(`cannot watch "${this.name}": ${url}: ${messageOf(error)}: check the URL and caFile`);
+          throw new HoldfastError(`cannot watch "${this.name}": ${url}: ${messageOf(error)}: ${CHECK_CA}`);
         }
       }
       // A new watch tries every gateway before it reports an outage.
