@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The Node.js client validates options, disposes of locks, orders notes and notices a suspend during a watch."""
+"""The Node.js client validates options, disposes of locks, orders notes, shares connections and notices a suspend."""
 # seconds: 20
 # sanitized: no
 import os

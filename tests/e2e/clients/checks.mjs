@@ -1,6 +1,8 @@
 // Checks of the Node.js client that the shared scenarios cannot express.  case_client_node.py runs them.
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import dns from "node:dns";
+import { getEventListeners, once } from "node:events";
+import net from "node:net";
 import os from "node:os";
 import test from "node:test";
 import { inspect } from "node:util";
@@ -24,9 +26,16 @@ test("invalid options throw before anything is acquired", async () => {
     await assert.rejects(client.get("options", options), expected);
     await assert.rejects(client.lock("options", options), expected);
     await assert.rejects(client.lockAll(["options"], options), expected);
+    await assert.rejects(client.lockAny(["options"], options), expected);
+    await assert.rejects(client.adopt("options", "owner", 1, options), expected);
+    await assert.rejects(client.runOnce("options", options, () => {}), expected);
     await assert.rejects(client.withLock("options", options, () => {}), expected);
   }
   await assert.rejects(client.lockAll("options"), TypeError);
+  await assert.rejects(client.lockAny("options"), TypeError);
+  await assert.rejects(client.runOnce("options", {}, () => {}), /atLeast/);
+  for (const count of [0, 2, 0.5, "1", null]) await assert.rejects(client.lockAny(["options"], { count }), RangeError);
+  for (const token of [undefined, 0, NaN, "1"]) await assert.rejects(client.adopt("options", "a", token), TypeError);
   assert.equal(await client.get("options"), null);
 });
 
@@ -55,6 +64,46 @@ test("a gateway that rejects notes still renews the lock", async () => {
   await assert.rejects(lock.setNote("second"), /upgrade the gateway/);
   await once(lock.signal, "abort");
   assert.match(lock.signal.reason.message, /renewal without a note/);
+});
+
+test("a signal that is first read after the release is aborted", async () => {
+  const lock = await client.lock("late-signal", LONG);
+  assert.equal(JSON.parse(JSON.stringify(lock)).token, lock.token);
+  await lock.release();
+  assert.match(lock.signal.reason.message, /has been released/);
+  assert.throws(() => lock.check(), (error) => error === lock.signal.reason);
+});
+
+test("tasks that share a signal add one listener, and all are cancelled", async () => {
+  const lock = await client.lock("one-signal", LONG), stop = new AbortController(), { signal } = stop;
+  const tasks = Array.from({ length: 50 }, () => client.lock(lock.name, { wait: Infinity, signal }));
+  await client.get(lock.name);
+  assert.equal(getEventListeners(signal, "abort").length, 1);
+  stop.abort();
+  await Promise.all(tasks.map((task) => assert.rejects(task, { name: "AbortError" })));
+  assert.equal(getEventListeners(signal, "abort").length, 0);
+  await lock.release();
+});
+
+test("a client for each job does not open a connection for each job", async (t) => {
+  const connect = t.mock.method(net, "connect");
+  const url = process.env.HOLDFAST_URL.replace("127.0.0.1", "localhost"); // No connection to this URL exists yet.
+  for (let job = 0; job < 30; job++) await new Client(url, { timeout: 60 }).get("jobs");
+  assert.ok(connect.mock.callCount() > 0 && connect.mock.callCount() < 10);
+});
+
+test("a slow address can still connect after the next one has been tried", async (t) => {
+  const { port } = new URL(process.env.HOLDFAST_URL), sockets = [];
+  const addresses = ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }));
+  t.mock.method(dns, "lookup", (host, options, done) => done(null, addresses));
+  // The first socket connects when the second attempt starts, and the second never does.
+  t.mock.method(net, "connect", () => {
+    if (sockets.length % 2 && !sockets.at(-1).destroyed) sockets.at(-1).connect(port, "127.0.0.1");
+    sockets.push(new net.Socket());
+    return sockets.at(-1);
+  });
+  assert.equal(await new Client(`http://127.0.0.2:${port}`, { timeout: 60 }).get("slow"), null);
+  assert.ok(sockets[1].destroyed);
 });
 
 test("a signal interrupts a watch that waits for a change", async () => {

@@ -1,7 +1,6 @@
 // Drives the Node.js client for case_clients.py, which describes the protocol.
 "use strict";
 
-const { setMaxListeners } = require("node:events");
 const { readFileSync } = require("node:fs");
 const { createInterface } = require("node:readline");
 const holdfast = require("holdfast");
@@ -20,12 +19,23 @@ async function hold(lock, tokens) {
   });
   for await (const line of createInterface({ input: process.stdin })) {
     if (line.startsWith("note")) await lock.setNote(line.slice(5)).then(() => console.log("noted"), report);
+    if (line.startsWith("detach")) {
+      const ttl = line.slice(7) ? Number(line.slice(7)) : undefined;
+      await lock.detach({ ttl }).then(() => console.log("detached"), report);
+    }
   }
 }
 
+/** @param {holdfast.Lease} lock @param {unknown[]} tokens */
+async function holdAndRelease(lock, tokens) {
+  await hold(lock, tokens);
+  await lock[Symbol.asyncDispose]();
+  return "released";
+}
+
 async function main() {
-  const { op, name, names, waits, prefix, tokenFile, token, username, password, caFile, timeout, ...options } =
-    JSON.parse(process.argv[2]);
+  const { tokenFile, token, username, password, caFile, timeout, ...job } = JSON.parse(process.argv[2]);
+  const { op, name, names, waits, prefix, count, fail, owner, fence, guard, ...options } = job;
   const client = new holdfast.Client(undefined, {
     token: tokenFile ? async () => readFileSync(tokenFile, "utf8") : token,
     basicAuth: username ? { username, password } : undefined,
@@ -36,7 +46,7 @@ async function main() {
   process.on("SIGINT", () => interrupt.abort());
   if (op === "get") {
     const info = await client.get(name, { signal });
-    return "info " + JSON.stringify(info && { name: info.name, holders: info.holders });
+    return "info " + JSON.stringify(info && { name: info.name, limit: info.limit, holders: info.holders });
   }
   if (op === "watch") {
     process.stdin.on("end", () => interrupt.abort()).resume();
@@ -52,16 +62,41 @@ async function main() {
     return "closed";
   }
   if (op === "contend") {
-    setMaxListeners(0, signal);
-    await Promise.all([...waits].map((wait) => client.lock(name, { ...options, wait, signal })
+    const guardLock = guard && (await client.lock(guard, { ttl: options.ttl }));
+    const waiters = Promise.all([...waits].map((wait) => client.lock(name, { ...options, wait, signal })
       .then((lock) => lock.release()).then(() => console.log("released"), report)));
+    if (guardLock) return holdAndRelease(guardLock, [guardLock.token]);
+    await waiters;
     await new Promise((resolve) => process.stdin.on("end", resolve).resume());
     return "closed";
   }
+  if (op === "run_once") {
+    const ran = await client.runOnce(name, { ...options, signal }, async (lock) => {
+      await hold(lock, [lock.token]);
+      if (fail) throw new holdfast.LockBusyError("the job failed");
+    });
+    return ran ? "released" : "skipped";
+  }
+  if (op === "adopt") {
+    const lock = await client.adopt(name, owner, fence, { ...options, signal });
+    return holdAndRelease(lock, [lock.token]);
+  }
+  if (op === "lock_any") {
+    const request = { ...options, count, signal };
+    const held = /** @type {holdfast.Lock | holdfast.LockSet} */ (await client.lockAny(names, request));
+    const tokens = "tokens" in held ? Object.fromEntries(held.tokens) : { [held.name]: held.token };
+    console.log("granted " + JSON.stringify(tokens));
+    return holdAndRelease(held, Object.values(tokens));
+  }
   if (op === "lock_all") {
     const locks = await client.lockAll(names, { ...options, signal });
-    await hold(locks, [...names].map((member) => locks.tokens.get(member)));
-    await locks[Symbol.asyncDispose]();
+    return holdAndRelease(locks, [...names].map((member) => locks.tokens.get(member)));
+  }
+  if (op === "cycles") {
+    for (let cycle = 0; cycle < count; cycle++) {
+      await client.withLock(name, options, () => {});
+      await client.get(name);
+    }
   } else {
     await client.withLock(name, { ...options, signal }, (lock) => hold(lock, [lock.token]));
   }

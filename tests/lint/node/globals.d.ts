@@ -5,7 +5,6 @@ declare module "node:crypto" {
 }
 declare module "node:events" {
   function once(target: EventTarget, event: string, options: { signal: AbortSignal }): Promise<unknown[]>;
-  function setMaxListeners(limit: number, target: EventTarget): void;
 }
 declare module "node:readline" {
   function createInterface(options: { input: unknown }): AsyncIterable<string>;
@@ -88,6 +87,10 @@ declare const process: {
 };
 interface AbortSignal {
   throwIfAborted(): void;
+}
+// The DOM library declares timers as numbers.
+interface Number {
+  unref(): void;
 }
 declare module "node:path" {
   function resolve(path: string): string;

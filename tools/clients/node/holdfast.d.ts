@@ -52,7 +52,17 @@ export interface LockOptions {
   signal?: AbortSignal;
 }
 
-/** The members common to Lock and LockSet.  A lease keeps the process alive until it is released or lost. */
+export interface OnceOptions extends Pick<LockOptions, "ttl" | "note" | "signal"> {
+  /**
+   * The minimum time for which the lock stays held (0.1 seconds to 30 days).  Choose more than the spread of the hosts'
+   * start times and less than the job's period.
+   */
+  atLeast: number;
+}
+
+export type AdoptOptions = Pick<LockOptions, "ttl" | "signal">;
+
+/** The members common to Lock and LockSet.  The process stays alive until a lease is released, detached or lost. */
 export interface Lease {
   /** The unique owner ID, as shown to other clients. */
   readonly owner: string;
@@ -69,6 +79,11 @@ export interface Lease {
    * other error, the lease expires within `ttl`.
    */
   release(): Promise<void>;
+  /**
+   * Renews the lease for `ttl` (default: the lock's) and leaves it held for Client.adopt().  This object then behaves
+   * as if released.  After an error other than LockLostError, the lock is still held and renewed.
+   */
+  detach(options?: { ttl?: number }): Promise<void>;
   /**
    * Replaces the note (at most 256 bytes); "" clears it.  Needs a gateway of version 0.4 or later.  After an
    * UnavailableError, the note may or may not have changed.
@@ -96,12 +111,16 @@ export interface Holder {
   readonly token: number;
   readonly shared: boolean;
   readonly note: string;
+  /** The semaphore limit that this holder requested, if any. */
+  readonly limit?: number;
 }
 
 /** A lock with at least one holder.  `owner`, `token` and `note` are those of the first. */
 export interface LockInfo extends Omit<Holder, "shared"> {
   readonly name: string;
   readonly holders: readonly Holder[];
+  /** The number of slots if the lock is a semaphore: the smallest of its holders' limits. */
+  readonly limit?: number;
 }
 
 export interface WatchOptions {
@@ -141,6 +160,26 @@ export class Client {
   withLock<T>(name: string, options: LockOptions, work: (lock: Lock) => T | Promise<T>): Promise<T>;
   /** Acquires up to 16 locks, all or none.  The order of the names cannot cause a deadlock.  Fails like lock(). */
   lockAll(names: readonly string[], options?: LockOptions): Promise<LockSet>;
+  /** Acquires one free lock of a pool of up to 64.  `name` identifies it.  Fails like lock(). */
+  lockAny(names: readonly string[], options?: LockOptions & { count?: undefined }): Promise<Lock>;
+  /**
+   * Acquires `count` locks of a pool (at most 16), all or none.  The keys of `tokens` identify them.  A count above 1
+   * needs feature level 8 and a gateway of version 0.5 or later.
+   */
+  lockAny(names: readonly string[], options: LockOptions & { count: number }): Promise<LockSet>;
+  /**
+   * Runs `work` as withLock() does and resolves to true, or resolves to false if the lock is busy.  The lock stays held
+   * for `atLeast`, even if `work` fails, calls release() or crashes, and until `work` finishes if that is later.  If
+   * the process exits near or after the end of `atLeast`, the lock expires within `ttl`.  Blocking the event loop
+   * across the end of `atLeast` can lose the lock.
+   */
+  runOnce(name: string, options: OnceOptions, work: (lock: Lock) => unknown): Promise<boolean>;
+  /**
+   * Takes over a lock that a client of the same gateway user has detached, with its token, mode and note.  Never
+   * acquires: rejects with LockLostError unless `owner` still holds the lock with `token`.  Adoption does not exclude
+   * another process that has the same three values.
+   */
+  adopt(name: string, owner: string, token: number, options?: AdoptOptions): Promise<Lock>;
   /** Reads the holders of a lock.  Resolves to null if it is free. */
   get(name: string, options?: { signal?: AbortSignal }): Promise<LockInfo | null>;
   /**

@@ -1,9 +1,12 @@
 // Client for the HTTP API of the Holdfast lock service.  holdfast.d.ts documents the interface.
 "use strict";
 
-const { acquire } = require("./lib/acquire");
+const { LOCK_OPTIONS, acquire } = require("./lib/acquire");
+const { adopt } = require("./lib/adopt");
 const { now } = require("./lib/clock");
-const { HoldfastError, LockBusyError, LockLostError, UnavailableError, checkOptions } = require("./lib/errors");
+const {
+  HoldfastError, LockBusyError, LockLostError, UnavailableError, checkDuration, checkOptions,
+} = require("./lib/errors");
 const { Gateways } = require("./lib/gateways");
 const { Lock, LockSet, dispose } = require("./lib/lease");
 const { readLock } = require("./lib/read");
@@ -12,6 +15,26 @@ const { Watch } = require("./lib/watch");
 /** @typedef {import("./holdfast").Client} PublicClient */
 /** @typedef {import("./holdfast").Lock} PublicLock */
 /** @typedef {import("./holdfast").LockOptions} LockOptions */
+/** @typedef {import("./holdfast").OnceOptions} OnceOptions */
+
+/**
+ * Runs `work`, and then releases `lock`.
+ * @template T
+ * @param {PublicLock} lock @param {(lock: PublicLock) => T | Promise<T>} work @returns {Promise<T>}
+ */
+async function runLocked(lock, work) {
+  let result;
+  try {
+    result = await work(lock);
+  } catch (error) {
+    // Node.js functions reject with an AbortError whose cause is the signal's reason.
+    const reason = lock.signal.reason;
+    await lock.release().catch(() => {});
+    throw reason && Object(error).cause === reason ? reason : error;
+  }
+  await dispose(lock);
+  return result;
+}
 
 /** @implements {PublicClient} */
 class Client {
@@ -34,24 +57,56 @@ class Client {
   }
 
   /**
+   * @param {readonly string[]} names @param {LockOptions & {count?: number}} options
+   * @returns {Promise<any>} holdfast.d.ts declares the overloads.
+   */
+  async lockAny(names, options = {}) {
+    if (!Array.isArray(names) || !names.length) {
+      throw new TypeError("invalid lock names: expected a non-empty array of strings");
+    }
+    checkOptions(options, [...LOCK_OPTIONS, "count"]);
+    const { count = 1, ...rest } = options, Held = options.count === undefined ? Lock : LockSet;
+    if (!(Number.isInteger(count) && count >= 1 && count <= names.length)) {
+      throw new RangeError(`invalid count ${count}: expected an integer from 1 to the pool's size, ${names.length}`);
+    }
+    return new Held(this._gateways, await acquire(this._gateways, { lock_ids: [...names], count }, rest));
+  }
+
+  /**
    * @template T
    * @param {string} name @param {LockOptions} options @param {(lock: PublicLock) => T | Promise<T>} work
    * @returns {Promise<T>}
    */
   async withLock(name, options, work) {
     if (typeof work !== "function") throw new TypeError("invalid arguments: expected withLock(name, options, work)");
-    const lock = await this.lock(name, options);
-    let result;
+    return runLocked(await this.lock(name, options), work);
+  }
+
+  /** @param {string} name @param {OnceOptions} options @param {(lock: PublicLock) => unknown} work */
+  async runOnce(name, options, work) {
+    if (typeof work !== "function") throw new TypeError("invalid arguments: expected runOnce(name, options, work)");
+    checkOptions(options, ["atLeast", "ttl", "note", "signal"]);
+    const { atLeast, ttl = 30, note, signal } = options, failed = `cannot acquire "${name}"`;
+    checkDuration(failed, "atLeast", atLeast);
+    checkDuration(failed, "ttl", ttl);
+    let grant;
     try {
-      result = await work(lock);
+      // The first lease covers the period, so a crash cannot free the lock early.
+      grant = await acquire(this._gateways, { lock_id: name }, { ttl: atLeast, note, signal });
     } catch (error) {
-      // Node.js functions reject with an AbortError whose cause is the signal's reason.
-      const reason = lock.signal.reason;
-      await lock.release().catch(() => {});
-      throw reason && Object(error).cause === reason ? reason : error;
+      if (error instanceof LockBusyError) return false;
+      throw error;
     }
-    await dispose(lock);
-    return result;
+    await runLocked(new Lock(this._gateways, { ...grant, ttl, atLeast }), work);
+    return true;
+  }
+
+  /**
+   * @param {string} name @param {string} owner @param {number} token @param {import("./holdfast").AdoptOptions} options
+   * @returns {Promise<PublicLock>}
+   */
+  async adopt(name, owner, token, options = {}) {
+    return new Lock(this._gateways, await adopt(this._gateways, { lock_id: name, owner_id: owner, token }, options));
   }
 
   /** @param {string} name @param {{signal?: AbortSignal}} options */

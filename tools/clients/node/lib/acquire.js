@@ -1,4 +1,4 @@
-// Acquisition of one lock or of a set.
+// Acquisition of one lock, a set, or members of a pool.
 "use strict";
 
 const { randomUUID } = require("node:crypto");
@@ -8,6 +8,10 @@ const { HoldfastError, LockBusyError, UnavailableError, checkOptions } = require
 const { CLEANUP, detailOf, lacksWaitLeases } = require("./gateways");
 const { expiryOf, quote } = require("./lease");
 const { Waiter } = require("./wait");
+
+/** @typedef {{lock_id: string} | {lock_ids: string[], count?: number}} Target A list with a count is a pool. */
+
+const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "signal"];
 
 /**
  * Removes a failed acquisition from the queue, and releases what it may have been granted.  Ignores failures.
@@ -26,22 +30,38 @@ function abandon(gateways, names, owner_id, waiter) {
 }
 
 /**
- * @param {import("./gateways").Gateways} gateways @param {{lock_id: string} | {lock_ids: string[]}} target
+ * Returns the holds of a grant, or undefined unless the response has exactly the requested locks.
+ * @param {import("./gateways").Fields} body @param {string[]} names @param {number | undefined} count
+ * @param {string} owner_id @returns {import("./lease").Hold[] | undefined}
+ */
+function holdsOf(body, names, count, owner_id) {
+  const granted = Array.isArray(body.locks) ? body.locks.map(Object) : [body];
+  const holds = granted.map(({ lock_id, token }, i) => ({ lock_id: count ? lock_id : names[i], owner_id, token }));
+  const valid = holds.every((hold) => Number.isSafeInteger(hold.token) && names.includes(hold.lock_id));
+  const distinct = !count || new Set(holds.map((hold) => hold.lock_id)).size === count;
+  return valid && distinct && holds.length === (count || names.length) ? holds : undefined;
+}
+
+/**
+ * @param {import("./gateways").Gateways} gateways @param {Target} target
  * @param {import("../holdfast").LockOptions} options @returns {Promise<import("./lease").Grant>}
  */
 async function acquire(gateways, target, options) {
-  checkOptions(options, ["ttl", "wait", "shared", "limit", "note", "signal"]);
+  checkOptions(options, LOCK_OPTIONS);
   const { ttl = 30, wait = 0, shared = false, limit, note, signal } = options;
   const names = "lock_ids" in target ? target.lock_ids : [target.lock_id];
-  const path = "lock_ids" in target ? "/locks/acquire-all" : "/locks/acquire";
-  const failed = `cannot acquire ${quote(names)}`;
+  const count = "count" in target ? target.count : undefined;
+  const path = count ? "/locks/acquire-any" : "lock_ids" in target ? "/locks/acquire-all" : "/locks/acquire";
+  const failed = `cannot acquire ${count ? `${count} of ` : ""}${quote(names)}`;
   if (!(Number.isFinite(ttl) && ttl >= 0.1 && typeof wait === "number" && wait >= 0)) {
     throw new RangeError(`${failed}: ttl must be at least 0.1 seconds and wait at least 0`);
   }
   if (signal) signal.throwIfAborted();
   // The owner is never reused, so a delayed request cannot affect a later lock.
   const owner_id = `${os.hostname().slice(0, 24)}-${process.pid}-${randomUUID()}`;
+  /** @type {import("./gateways").Fields} */
   const request = { ...target, owner_id, ttl, mode: shared ? "shared" : "exclusive", limit, note };
+  if (count === 1) delete request.count; // An older gateway rejects the field.
   const waitEnd = now() + wait, end = waitEnd + gateways.timeout;
   /** @type {Waiter | undefined} */
   let waiter;
@@ -57,9 +77,8 @@ async function acquire(gateways, target, options) {
         reply = await gateways.request(failed, path, request, end, signal, { kind: confirm ? "confirm" : "acquire" });
       }
       const expiry = expiryOf(reply, "lock_acquired");
-      const granted = Array.isArray(reply.body.locks) ? reply.body.locks : [reply.body];
-      const holds = names.map((lock_id, index) => ({ lock_id, owner_id, token: Object(granted[index]).token }));
-      if (expiry !== undefined && holds.every((hold) => Number.isSafeInteger(hold.token))) {
+      const holds = holdsOf(reply.body, names, count, owner_id);
+      if (expiry !== undefined && holds) {
         if (expiry - now() >= ttl / 2) return { holds, ttl, expiry };
         queue = false; // A long wait or a slow response used up the lease.  Acquiring again renews it.
         confirm = true;
@@ -88,4 +107,4 @@ async function acquire(gateways, target, options) {
   }
 }
 
-module.exports = { acquire };
+module.exports = { LOCK_OPTIONS, acquire };

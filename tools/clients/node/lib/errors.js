@@ -29,4 +29,16 @@ function checkOptions(options, known) {
   if (name !== undefined) throw new TypeError(`unknown option "${name}": expected one of ${known.join(", ")}`);
 }
 
-module.exports = { HoldfastError, LockBusyError, LockLostError, UnavailableError, checkOptions, messageOf };
+/**
+ * Throws unless `seconds` is a valid length of a lease.
+ * @param {string} failed @param {string} option @param {number} seconds
+ */
+function checkDuration(failed, option, seconds) {
+  if (!(typeof seconds === "number" && seconds >= 0.1 && seconds <= 30 * 86400)) {
+    throw new RangeError(`${failed}: ${option} must be a number of seconds between 0.1 and 30 days`);
+  }
+}
+
+module.exports = {
+  HoldfastError, LockBusyError, LockLostError, UnavailableError, checkDuration, checkOptions, messageOf,
+};

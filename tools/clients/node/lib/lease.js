@@ -1,14 +1,14 @@
-// Held locks: renewal, loss, notes and release.
+// Held locks: renewal, loss, notes, hand-over and release.
 "use strict";
 
 const { TICK, now } = require("./clock");
-const { HoldfastError, LockLostError, messageOf } = require("./errors");
+const { HoldfastError, LockLostError, checkDuration, checkOptions, messageOf } = require("./errors");
 const { CLEANUP, detailOf } = require("./gateways");
 
 /** @typedef {import("./gateways").Gateways} Gateways */
 /** @typedef {{lock_id: string, owner_id: string, token: number}} Hold */
-/** @typedef {{holds: Hold[], ttl: number, expiry: number}} Grant */
-/** @typedef {LockLostError | "released"} Outcome */
+/** @typedef {{holds: Hold[], ttl: number, expiry: number, atLeast?: number}} Grant */
+/** @typedef {LockLostError | "released" | "detached"} Outcome */
 
 const RENEWAL = 10; // Longest interval between renewals, which bounds the time to notice a break.
 
@@ -55,14 +55,19 @@ async function dispose(lock) {
 /** One or more locks that are renewed, lost and released together. */
 class Lease {
   /** @param {Gateways} gateways @param {Grant} grant */
-  constructor(gateways, { holds, ttl, expiry }) {
+  constructor(gateways, { holds, ttl, expiry, atLeast }) {
     this.owner = holds[0].owner_id;
     this._gateways = gateways;
     Object.defineProperty(this, "_gateways", { enumerable: false }); // Logging a lock must not print credentials.
     this._holds = holds;
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
-    this._deadlines = holds.map(() => expiry - ttl / 10);
+    // With `atLeast`, the grant covers that whole period.  A lease cannot be shortened, so the renewals within the
+    // period use a short TTL: they detect a break, and extend the lease only near the end.
+    this._periodEnd = atLeast ? now() + atLeast : -Infinity;
+    this._periodTtl = atLeast ? Math.min(ttl, atLeast, Math.max(1, atLeast / 5)) : ttl;
+    this._renewedTtl = this._periodTtl; // The TTL of the latest automatic renewal.
+    this._deadlines = holds.map(() => expiry - this._renewedTtl / 10);
     /** @type {Outcome | undefined} Why the lock is no longer held. */
     this._outcome = undefined;
     /** @type {AbortController | undefined} Created on demand, because a signal and its reason are expensive. */
@@ -95,8 +100,7 @@ class Lease {
     const failed = `cannot set the note of ${this._label}`;
     if (typeof note !== "string") throw new TypeError(`${failed}: expected a string`);
     await this._serialize(async () => {
-      // A failing request must leave time for an automatic renewal.
-      const end = now() + Math.min(this._remaining() / 2, this._gateways.timeout);
+      const end = this._callEnd();
       await finishAll(this._holds.map(async (_, index) => {
         const reply = await this._renew(failed, index, note, end);
         if (reply.renewed ? reply.body.note === undefined : detailOf(reply).includes("is not a known field")) {
@@ -108,13 +112,41 @@ class Lease {
     });
   }
 
+  /** @param {{ttl?: number}} options */
+  async detach(options = {}) {
+    checkOptions(options, ["ttl"]);
+    const { ttl = this._ttl } = options, failed = `cannot detach ${this._label}`;
+    checkDuration(failed, "ttl", ttl);
+    await this._serialize(async () => {
+      if (this._outcome === "detached") return;
+      const end = this._callEnd();
+      await finishAll(this._holds.map(async (_, index) => {
+        const reply = await this._renew(failed, index, undefined, end, ttl);
+        if (!reply.renewed) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+      })).finally(() => this.check());
+      this._released = true;
+      this._stop("detached");
+    });
+  }
+
   async release() {
     if (this._released) return;
     this._released = true;
     const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this._gateways.timeout));
-    const loss = this._outcome;
+    const loss = this._outcome, early = this._periodEnd - now();
     this._stop("released");
-    await finishAll(this._holds.map(async (hold) => {
+    if (early <= 0) {
+      await this._releaseHolds(end).catch((error) => Promise.reject(loss || error));
+    } else if (early < this._periodTtl) {
+      // A renewal may have extended the lease beyond the period.  If this release fails, the lease expires.
+      setTimeout(() => this._releaseHolds(now() + CLEANUP).catch(() => {}), Math.ceil(early * 1000)).unref();
+    }
+    if (loss) throw loss;
+  }
+
+  /** @param {number} end */
+  _releaseHolds(end) {
+    return finishAll(this._holds.map(async (hold) => {
       const failed = `cannot release "${hold.lock_id}"`;
       const reply = await this._gateways.request(failed, "/locks/release", hold, end, undefined, { kind: "release" });
       if (reply.body.released === true) return;
@@ -122,12 +154,20 @@ class Lease {
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
       }
       if (!reply.retried) throw new LockLostError(`lost lock "${hold.lock_id}": ${detailOf(reply)}`);
-    })).catch((error) => Promise.reject(loss || error));
-    if (loss) throw loss;
+    }));
   }
 
   [Symbol.asyncDispose]() {
     return dispose(this);
+  }
+
+  /** Returns the time limit of a renewal that the caller requests.  A failure must leave time for an automatic one. */
+  _callEnd() {
+    return now() + Math.min(this._remaining() / 2, this._gateways.timeout);
+  }
+
+  _renewalTtl() {
+    return now() < this._periodEnd ? this._periodTtl : this._ttl;
   }
 
   /** Returns the time until the deadline, or 0 if the lock is not held.  A passed deadline is final. */
@@ -166,8 +206,8 @@ class Lease {
    * Renews one member, and records its new deadline or its loss.
    * @param {string} failed @param {number} index @param {string | undefined} note @param {number} end
    */
-  async _renew(failed, index, note, end) {
-    const ttl = this._ttl, body = { ...this._holds[index], ttl, note };
+  async _renew(failed, index, note, end, ttl = this._renewalTtl()) {
+    const body = { ...this._holds[index], ttl, note };
     const reply = await this._gateways.request(failed, "/locks/renew", body, end, this.signal, renewalOptions(ttl));
     this.check();
     if (reply.status === 409) this._stop(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
@@ -178,9 +218,9 @@ class Lease {
 
   /** Sets the time of the next automatic renewal. */
   _schedule() {
-    const ttl = this._ttl;
+    const ttl = this._renewedTtl;
     const due = ttl * 0.9 - ttl / 3; // Time remaining at which a renewal is due.
-    this._renewAt = now() + Math.min(RENEWAL, Math.max(this._remaining() - due, Math.min(ttl / 20, 1)));
+    this._renewAt = now() + Math.min(RENEWAL, this._ttl / 3, Math.max(this._remaining() - due, Math.min(ttl / 20, 1)));
     this._tick();
   }
 
@@ -197,6 +237,7 @@ class Lease {
   }
 
   async _keepAlive() {
+    const ttl = this._renewalTtl();
     try {
       await finishAll(this._holds.map(async (hold, index) => {
         const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
@@ -205,6 +246,7 @@ class Lease {
         if (reply.status === 400 && this._note !== undefined) reply = await this._renew(failed, index, undefined, end);
         if (!reply.renewed) throw new Error(detailOf(reply));
       }));
+      this._renewedTtl = ttl;
       this._renewalError = "no response";
     } catch (error) {
       // The lease outlives an error such as 401, so the renewals continue.
@@ -231,4 +273,4 @@ class LockSet extends Lease {
   }
 }
 
-module.exports = { Lock, LockSet, dispose, expiryOf, quote };
+module.exports = { Lock, LockSet, dispose, expiryOf, quote, renewalOptions };

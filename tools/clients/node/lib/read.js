@@ -40,14 +40,25 @@ function ignoreRefusal(error) {
 /** @param {string} prefix @param {number} limit */
 const listPath = (prefix, limit) => `/locks?prefix=${encodeURIComponent(prefix)}&limit=${limit}`;
 
+/**
+ * Returns the smallest semaphore limit as a property, or no property if there is no limit.
+ * @param {import("./gateways").Fields[]} holds
+ */
+function limitOf(holds) {
+  const limit = holds.reduce((least, hold) => Math.min(least, Number(hold.limit) || Infinity), Infinity);
+  return limit < Infinity ? { limit } : {};
+}
+
 /** @param {import("./gateways").Fields} lock @returns {LockInfo} */
 function infoOf(lock) {
-  const holders = (Array.isArray(lock.holds) ? lock.holds : [lock]).map((hold) =>
-    Object.freeze({ owner: hold.owner_id || "", token: hold.version, shared: hold.mode === "shared", note: hold.note })
-  );
+  const holds = Array.isArray(lock.holds) ? lock.holds : [lock];
+  const holders = Object.freeze(holds.map((hold) => Object.freeze({
+    owner: hold.owner_id || "", token: hold.version, shared: hold.mode === "shared", note: hold.note,
+    ...limitOf([hold]),
+  })));
   const { owner, token, note } = holders[0];
   // Successive states of a watch share these objects.
-  return Object.freeze({ name: String(lock.lock_id), owner, token, note, holders: Object.freeze(holders) });
+  return Object.freeze({ name: String(lock.lock_id), owner, token, note, ...limitOf([lock, ...holds]), holders });
 }
 
 /** @param {Get} get @param {string} name */
