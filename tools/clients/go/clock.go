@@ -13,6 +13,19 @@ type suspendClock struct {
 	offset    time.Duration
 	skew      time.Duration // The wall clock minus the monotonic clock, at the previous reading.
 	hasUptime bool
+
+	sampled, sampledSkew time.Duration // The monotonic clock and the skew when needsUptime last returned true.
+}
+
+// needsUptime reports whether to read the uptime, which is slow. A suspend changes the skew. Periodic
+// readings cover a failed read, and a step of the wall clock that cancels the change.
+func (c *suspendClock) needsUptime(monotonic, wall time.Duration) bool {
+	skew := wall - monotonic
+	if c.sampled > 0 && monotonic-c.sampled < 50*time.Millisecond && (skew-c.sampledSkew).Abs() < time.Millisecond {
+		return false
+	}
+	c.sampled, c.sampledSkew = monotonic, skew
+	return true
 }
 
 // read returns the corrected time. It prefers the uptime, which is 0 if unavailable, as on macOS.
@@ -38,12 +51,15 @@ var (
 
 // now reads a monotonic clock that includes the time spent in suspend.
 func now() time.Duration {
-	text, _ := os.ReadFile("/proc/uptime")
-	seconds, _, _ := strings.Cut(string(text), " ")
-	uptime, _ := time.ParseDuration(seconds + "s") // 0 on other systems.
 	clockMu.Lock()
 	defer clockMu.Unlock()
-	t := time.Now()
+	t, uptime := time.Now(), time.Duration(0)
+	if clock.needsUptime(t.Sub(clockStart), t.Round(0).Sub(clockStart)) {
+		text, _ := os.ReadFile("/proc/uptime")
+		seconds, _, _ := strings.Cut(string(text), " ")
+		uptime, _ = time.ParseDuration(seconds + "s") // 0 on other systems.
+		t = time.Now()
+	}
 	return clock.read(t.Sub(clockStart), t.Round(0).Sub(clockStart), uptime)
 }
 

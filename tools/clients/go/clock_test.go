@@ -21,3 +21,15 @@ func TestClockIncludesSuspend(t *testing.T) {
 		}
 	}
 }
+
+func TestUptimeIsReadAfterSuspendAndPeriodically(t *testing.T) {
+	var c suspendClock
+	for i, r := range []struct {
+		monotonicMs, wallMs time.Duration
+		expected            bool
+	}{{1, 1, true}, {2, 2, false}, {3, 5003, true}, {4, 5004, false}, {5, 5, true}, {100, 100, true}} {
+		if got := c.needsUptime(r.monotonicMs*time.Millisecond, r.wallMs*time.Millisecond); got != r.expected {
+			t.Errorf("reading %d: needsUptime returned %v", i, got)
+		}
+	}
+}

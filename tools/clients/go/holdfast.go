@@ -16,7 +16,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -82,7 +81,7 @@ type Config struct {
 type Client struct {
 	urls          []string
 	caFile        string
-	transport     atomic.Pointer[http.Transport]
+	trust         atomic.Pointer[trustStore]
 	timeout       time.Duration
 	tokenFunc     func(context.Context) (string, error)
 	authorization atomic.Value // The header as a string; empty if tokenFunc must be called.
@@ -93,7 +92,7 @@ type Client struct {
 
 	limits     [kindCount]chan struct{} // A semaphore for each kind of call.
 	waitMu     sync.Mutex
-	waitLeases map[time.Duration]*waitLease // The wait leases that have waiters, by TTL.
+	waitLeases map[time.Duration]*waitLease // By TTL.
 }
 
 // New validates config and returns a Client. It makes no connection.
@@ -102,7 +101,7 @@ func New(config Config) (*Client, error) {
 	for kind := kindAcquire; kind < kindCount; kind++ {
 		c.limits[kind] = make(chan struct{}, callsMax)
 	}
-	c.transport.Store(&http.Transport{DisableKeepAlives: true})
+	c.trust.Store(&trustStore{})
 	c.waitMax.Store(int64(time.Hour))
 	c.authorization.Store("")
 	if config.URL == "" {
@@ -137,11 +136,11 @@ func New(config Config) (*Client, error) {
 	}
 	if config.CAFile != "" {
 		var err error
-		if c.caFile, err = filepath.Abs(config.CAFile); err != nil {
-			return nil, fmt.Errorf("cannot read CAFile: %w", err)
+		if c.caFile, err = filepath.Abs(config.CAFile); err == nil {
+			err = c.loadCAs()
 		}
-		if err = c.loadCAs(); err != nil {
-			return nil, err
+		if err != nil {
+			return nil, fmt.Errorf("cannot read CAFile: %w", err)
 		}
 	}
 	return c, nil

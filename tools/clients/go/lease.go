@@ -147,6 +147,9 @@ func (l *lease) SetNote(ctx context.Context, note string) error {
 
 // each calls f for all members concurrently and waits. A loss takes precedence over other errors.
 func (l *lease) each(f func(*member) error) (result error) {
+	if len(l.members) == 1 {
+		return f(l.members[0])
+	}
 	results := make(chan error)
 	for _, m := range l.members {
 		go func(m *member) { results <- f(m) }(m)
@@ -196,7 +199,7 @@ func (l *lease) watchDeadline() {
 func (l *lease) renew(ctx context.Context, m *member, note *string, end time.Duration) (*response, error) {
 	body := m.hold
 	body.TTL, body.Note = l.ttl.Seconds(), note
-	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{})
+	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{kind: renewalKind(l.ttl)})
 	switch {
 	case err != nil:
 	case r.Renewed && r.hasLease() && r.Token == body.Token:
@@ -212,7 +215,9 @@ func (l *lease) renew(ctx context.Context, m *member, note *string, end time.Dur
 func (l *lease) keepAlive() {
 	due := l.ttl - l.ttl/10 - l.ttl/3 // Time remaining at which a renewal is due.
 	for left, err := l.update(nil); err == nil; {
-		sleep(l.ctx, clamp(left-due, clamp(l.ttl/20, 0, time.Second), renewalMax))
+		if !sleep(l.ctx, clamp(left-due, clamp(l.ttl/20, 0, time.Second), renewalMax)) {
+			return
+		}
 		l.turn <- struct{}{}
 		left, _ = l.update(nil)
 		end := now() + left

@@ -27,7 +27,9 @@ type LockInfo struct {
 
 // Get reads the holders of the lock name. It returns nil if the lock is free.
 func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
-	get := func(path string) (*response, error) { return c.call(ctx, path, nil, now()+c.timeout, callOptions{}) }
+	get := func(path string) (*response, error) {
+		return c.call(ctx, path, nil, now()+c.timeout, callOptions{kind: kindRead})
+	}
 	info, err := readLock(get, name)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %q: %w", name, err)

@@ -1,39 +1,16 @@
 package holdfast
 
 import (
-	"bytes"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
-	"strconv"
 	"strings"
 	"time"
 )
 
-// loadCAs reads the CA file. After an error, the previous CAs remain in use.
-func (c *Client) loadCAs() error {
-	pem, err := os.ReadFile(c.caFile)
-	if err != nil {
-		return fmt.Errorf("cannot read CAFile: %w", err)
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("invalid CAFile %q: expected PEM certificates", c.caFile)
-	}
-	c.transport.Store(&http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}})
-	return nil
-}
-
-// isUntrusted reports whether certificate verification failed. Go 1.19 has no common type for these errors.
-func isUntrusted(err error) bool { return err != nil && strings.Contains(err.Error(), "x509: ") }
-
-// Each kind of call has its own concurrency limit, so a burst delays no other kind.
+// Each kind of call has its own concurrency limit, so a burst delays no other kind. The limits also
+// bound the number of connections.
 type callKind int
 
 const (
@@ -42,8 +19,23 @@ const (
 	kindConfirm
 	kindRelease
 	kindAbandon
+	kindRead
+	kindRenewShort
+	kindRenewMedium
+	kindRenewLong
 	kindCount
 )
+
+// renewalKind separates renewals by TTL, because a slow attempt for a long lease can outlast a short lease.
+func renewalKind(ttl time.Duration) callKind {
+	switch {
+	case ttl < 4*time.Second:
+		return kindRenewShort
+	case ttl < 16*time.Second:
+		return kindRenewMedium
+	}
+	return kindRenewLong
+}
 
 const callsMax = 32 // Most concurrent calls of one kind.
 
@@ -68,14 +60,23 @@ func (c *Client) call(
 		// Many waiters can be cancelled together. All leave their queues, unless the gateways stop responding.
 		return clamp(time.Duration(c.responded.Load())+cleanupTime, end, forever)
 	}
-	limit, timer := c.limits[options.kind], time.NewTimer(forever)
+	limit := c.limits[options.kind]
+	proceed := func() (*response, error) {
+		defer func() { <-limit }()
+		return c.retry(ctx, path, body, deadline(), options)
+	}
+	select {
+	case limit <- struct{}{}: // The usual case needs no timer.
+		return proceed()
+	default:
+	}
+	timer := time.NewTimer(forever)
 	defer timer.Stop()
 	for left := deadline() - now(); left > 0; left = deadline() - now() {
 		timer.Reset(left)
 		select {
 		case limit <- struct{}{}:
-			defer func() { <-limit }()
-			return c.retry(ctx, path, body, deadline(), options)
+			return proceed()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-timer.C:
@@ -92,7 +93,7 @@ func (c *Client) retry(
 		attempt, pauseMax = clamp(2*time.Duration(c.latency.Load()), options.attempt, attemptMax), options.attempt
 	}
 	first, count := int(c.first.Load()), len(c.urls)
-	cause, failures, untrusted, refreshed := "timed out", 0, 0, false
+	cause, failures, untrusted, refreshed, resent := "timed out", 0, 0, false, false
 	for ctx.Err() == nil {
 		left := end - now()
 		if left <= 0 {
@@ -113,6 +114,7 @@ func (c *Client) retry(
 		began := now()
 		r, err := c.send(ctx, c.urls[index], path, authorization, body, timeout)
 		elapsed := now() - began
+		resent = resent || err == nil && r.retried
 		switch {
 		case err != nil:
 			cause = fmt.Sprintf("%s: %v", c.urls[index], err)
@@ -137,7 +139,7 @@ func (c *Client) retry(
 			if elapsed >= wait {
 				c.latency.Store(int64(elapsed - wait))
 			}
-			r.retried = failures > 0
+			r.retried = resent || failures > 0
 			return r, nil
 		default:
 			cause, pause = fmt.Sprintf("%s: %v", c.urls[index], r.err()), pause+r.retryAfter
@@ -180,50 +182,7 @@ func (c *Client) send(
 	if body != nil && body.Wait > 0 && body.WaitID == "" {
 		go c.probe(ctx, base, cancel)
 	}
-	return c.exchange(ctx, base+path, authorization, body)
-}
-
-// exchange makes one request without a timeout. An event stream stays open until ctx is done.
-func (c *Client) exchange(ctx context.Context, target, authorization string, body *request) (*response, error) {
-	method, data := http.MethodGet, new(bytes.Buffer)
-	if body != nil {
-		method = http.MethodPost
-		if err := json.NewEncoder(data).Encode(body); err != nil {
-			return nil, err
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, target, data)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	if authorization != "" {
-		req.Header.Set("Authorization", authorization)
-	}
-	r := &response{sent: now()}
-	res, err := c.transport.Load().RoundTrip(req)
-	if isUntrusted(err) && c.caFile != "" && c.loadCAs() == nil { // The CA may have been rotated.
-		res, err = c.transport.Load().RoundTrip(req) // The failed handshake has not consumed the body.
-	}
-	if err != nil {
-		return nil, err
-	}
-	if res.StatusCode == http.StatusOK && strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
-		r.status, r.events = res.StatusCode, res.Body
-		return r, nil
-	}
-	defer res.Body.Close()
-	content, err := io.ReadAll(io.LimitReader(res.Body, 16<<20))
-	if err != nil {
-		return nil, err
-	}
-	_ = json.Unmarshal(content, r) // A proxy's error page is not JSON.
-	if strings.HasSuffix(target, pollPath) {
-		_ = json.Unmarshal(content, &r.poll)
-	}
-	seconds, _ := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 16)
-	r.status, r.retryAfter = res.StatusCode, time.Duration(seconds)*time.Second
-	return r, nil
+	return c.exchange(ctx, base, path, authorization, body)
 }
 
 // probe calls cancel when the gateway has failed two readiness probes in a row. An acquire that

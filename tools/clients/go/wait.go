@@ -29,6 +29,7 @@ type waitLease struct {
 	// Guarded by Client.waitMu.
 	lastTicket int64
 	polling    bool
+	retirement *time.Timer
 	waiters    map[int64]*waiter
 	sleeping   map[string]*list.List // By the generation of the wait lease in which the waiters are queued.
 	abandoned  map[int64]*waiter     // By ticket modulo abandonedMax.
@@ -66,6 +67,7 @@ func (c *Client) newWaiter(ctx context.Context, lockTTL time.Duration) (*waiter,
 		// The timeout leaves time for several attempts before the lease expires.
 		l.attempt = clamp(l.interval/2, time.Second/4, forever)
 		l.ctx, l.stop = context.WithCancel(detached{ctx}) // TokenFunc may need the values.
+		l.retirement = time.AfterFunc(forever, l.retire)
 		c.waitLeases[ttl] = l
 	}
 	l.lastTicket++
@@ -144,6 +146,16 @@ func (w *waiter) remove() {
 	c.waitMu.Lock()
 	defer c.waitMu.Unlock()
 	if delete(l.waiters, w.ticket); len(l.waiters) == 0 {
+		l.retirement.Reset(l.interval + l.attempt) // Cancelling the poll in flight would close its connection.
+	}
+}
+
+// retire discards the wait lease, unless it has new waiters.
+func (l *waitLease) retire() {
+	c := l.client
+	c.waitMu.Lock()
+	defer c.waitMu.Unlock()
+	if len(l.waiters) == 0 && c.waitLeases[l.ttl] == l {
 		delete(c.waitLeases, l.ttl)
 		l.stop()
 	}
@@ -157,7 +169,7 @@ func (w *waiter) abandon(release func()) {
 	w.release, w.lease.abandoned[w.ticket%abandonedMax] = release, w
 }
 
-// run polls until the wait lease no longer exists or cannot be renewed, and then wakes all waiters.
+// run polls until the wait lease is unused, no longer exists or cannot be renewed, and then wakes all waiters.
 func (l *waitLease) run() {
 	err := l.poll()
 	if err != nil {
@@ -190,7 +202,7 @@ func (l *waitLease) poll() error {
 			sleep(l.ctx, l.interval/time.Duration(missesMax))
 		default:
 			body.Cursor, misses = r.poll.Cursor, 0
-			if l.deliver(r); r.Generation == "" {
+			if !l.deliver(r) || r.Generation == "" {
 				return nil
 			}
 		}
@@ -198,7 +210,8 @@ func (l *waitLease) poll() error {
 	return nil
 }
 
-func (l *waitLease) deliver(r *response) {
+// deliver wakes the waiters that a poll has reported, and reports whether the wait lease has any waiters.
+func (l *waitLease) deliver(r *response) bool {
 	l.client.waitMu.Lock()
 	defer l.client.waitMu.Unlock()
 	for _, ticket := range r.poll.Ready {
@@ -214,6 +227,7 @@ func (l *waitLease) deliver(r *response) {
 			l.wakeGeneration(generation, nil)
 		}
 	}
+	return len(l.waiters) > 0
 }
 
 // wakeGeneration requires Client.waitMu.

@@ -133,13 +133,13 @@ func (w *Watch) run() {
 }
 
 // request makes a GET request, and retries it once with a new token if necessary.
-func (w *Watch) request(ctx context.Context, target string) (*response, error) {
+func (w *Watch) request(ctx context.Context, base, path string) (*response, error) {
 	for refreshed := false; ; refreshed = true {
 		authorization, err := w.client.credentials(ctx, w.client.timeout)
 		if err != nil {
 			return nil, err
 		}
-		r, err := w.client.exchange(ctx, target, authorization, nil)
+		r, err := w.client.exchange(ctx, base, path, authorization, nil)
 		if err != nil || r.status == http.StatusOK || r.Type == free {
 			return r, err
 		}
@@ -168,7 +168,7 @@ func (w *Watch) follow(base string) (published bool, err error) {
 	}
 	failure := make(chan error, 1)
 	go func() {
-		r, err := w.request(ctx, base+path)
+		r, err := w.request(ctx, base, path)
 		if err == nil {
 			err = s.receive(r)
 		}
@@ -189,7 +189,7 @@ func (w *Watch) follow(base string) (published bool, err error) {
 	get := func(path string) (*response, error) {
 		ctx, cancel := context.WithTimeout(ctx, readTimeout)
 		defer cancel()
-		r, err := w.request(ctx, base+path)
+		r, err := w.request(ctx, base, path)
 		if cause := checkContact(); cause != nil {
 			return nil, cause
 		}
