@@ -10,7 +10,9 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"holdfast.invalid/holdfast"
@@ -18,18 +20,19 @@ import (
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-func run() error {
-	var job struct {
-		Names                                                        []string
-		Op, Name, Note, Token, TokenFile, Username, Password, CAFile string
-		TTL, Wait, Timeout                                           float64
-		Waits                                                        []float64
-		Shared, Prefix                                               bool
-		Limit                                                        int
-	}
-	if err := json.Unmarshal([]byte(os.Args[1]), &job); err != nil {
-		return err
-	}
+type jobFields struct {
+	Names                                                        []string
+	Op, Name, Note, Token, TokenFile, Username, Password, CAFile string
+	Owner, Guard                                                 string
+	Fence                                                        int64
+	Count                                                        *int
+	TTL, Wait, Timeout, AtLeast                                  float64
+	Waits                                                        []float64
+	Shared, Prefix, Fail                                         bool
+	Limit                                                        int
+}
+
+func connect(job jobFields) (*holdfast.Client, error) {
 	config := holdfast.Config{
 		Token: job.Token, Username: job.Username, Password: job.Password, CAFile: job.CAFile, Timeout: seconds(job.Timeout),
 	}
@@ -39,7 +42,15 @@ func run() error {
 			return string(token), err
 		}
 	}
-	client, err := holdfast.New(config)
+	return holdfast.New(config)
+}
+
+func run() error {
+	var job jobFields
+	if err := json.Unmarshal([]byte(os.Args[1]), &job); err != nil {
+		return err
+	}
+	client, err := connect(job)
 	if err != nil {
 		return err
 	}
@@ -56,54 +67,97 @@ func run() error {
 		} else if info == nil {
 			return printJSON("info", nil)
 		}
-		return printJSON("info", object{"name": info.Name, "holders": holders(info)})
+		return printJSON("info", object{"name": info.Name, "limit": info.Limit, "holders": holders(info)})
 	case "watch":
 		return follow(client.Watch(ctx, job.Name, holdfast.WatchOptions{Prefix: job.Prefix}))
 	case "contend":
-		results := make(chan error)
-		for _, wait := range job.Waits {
-			options.Wait = seconds(wait)
-			go func(options holdfast.Options) {
-				lock, err := client.Lock(ctx, job.Name, options)
-				if err == nil {
-					err = lock.Release()
-				}
-				results <- err
-			}(options)
+		return contend(ctx, client, job, options)
+	case "cycles":
+		for i := 0; i < *job.Count && err == nil; i++ {
+			if err = cycle(ctx, client, job.Name, options); err == nil {
+				_, err = client.Get(ctx, job.Name)
+			}
 		}
-		for range job.Waits {
-			report(<-results, "released")
-		}
-		_, err := io.ReadAll(os.Stdin)
-		return err
+		report(err, "released")
+		return nil
+	case "run_once":
+		once := holdfast.OnceOptions{AtLeast: seconds(job.AtLeast), TTL: options.TTL, Note: job.Note}
+		ran, err := client.RunOnce(ctx, job.Name, once, func(lock *holdfast.Lock) error {
+			if serve(lock, fmt.Sprint(lock.Token())); job.Fail {
+				return holdfast.ErrBusy
+			}
+			return nil
+		})
+		report(err, map[bool]string{true: "released", false: "skipped"}[ran])
+		return nil
+	case "adopt":
+		return hold(client.Adopt(ctx, job.Name, job.Owner, job.Fence, options.TTL))
+	case "lock_any":
+		return lockAny(ctx, client, job, options)
 	case "lock_all":
 		set, err := client.LockAll(ctx, job.Names, options)
-		if err != nil {
-			return err
-		}
-		var tokens []string
-		for _, name := range job.Names {
-			tokens = append(tokens, fmt.Sprint(set.Tokens()[name]))
-		}
-		return hold(set, strings.Join(tokens, ","))
+		return holdSet(set, job.Names, err)
 	}
-	lock, err := client.Lock(ctx, job.Name, options)
+	return hold(client.Lock(ctx, job.Name, options))
+}
+
+func cycle(ctx context.Context, client *holdfast.Client, name string, options holdfast.Options) error {
+	lock, err := client.Lock(ctx, name, options)
 	if err != nil {
 		return err
 	}
-	return hold(lock, fmt.Sprint(lock.Token()))
+	return lock.Release()
+}
+
+func contend(ctx context.Context, client *holdfast.Client, job jobFields, options holdfast.Options) (err error) {
+	var guard *holdfast.Lock
+	if job.Guard != "" {
+		if guard, err = client.Lock(ctx, job.Guard, holdfast.Options{TTL: options.TTL}); err != nil {
+			return err
+		}
+	}
+	var waiters sync.WaitGroup
+	defer waiters.Wait()
+	for _, wait := range job.Waits {
+		options.Wait = seconds(wait)
+		waiters.Add(1)
+		go func(options holdfast.Options) {
+			defer waiters.Done()
+			report(cycle(ctx, client, job.Name, options), "released")
+		}(options)
+	}
+	if guard != nil {
+		return hold(guard, nil)
+	}
+	_, err = io.ReadAll(os.Stdin)
+	return err
+}
+
+func lockAny(ctx context.Context, client *holdfast.Client, job jobFields, options holdfast.Options) error {
+	if job.Count == nil {
+		lock, err := client.LockAny(ctx, job.Names, options)
+		if err == nil {
+			err = printJSON("granted", object{lock.Name(): lock.Token()})
+		}
+		return hold(lock, err)
+	}
+	set, err := client.LockAnyN(ctx, job.Names, *job.Count, options)
+	if err == nil {
+		err = printJSON("granted", set.Tokens())
+	}
+	return holdSet(set, job.Names, err)
 }
 
 type object = map[string]any
 
-func printJSON(word string, value object) error {
+func printJSON(word string, value any) error {
 	fmt.Print(word, " ")
 	return json.NewEncoder(os.Stdout).Encode(value)
 }
 
 func holders(info *holdfast.LockInfo) (list []object) {
 	for _, h := range info.Holders {
-		list = append(list, object{"owner": h.Owner, "token": h.Token, "shared": h.Shared, "note": h.Note})
+		list = append(list, object{"owner": h.Owner, "token": h.Token, "shared": h.Shared, "note": h.Note, "limit": h.Limit})
 	}
 	return list
 }
@@ -133,10 +187,36 @@ type lease interface {
 	Context() context.Context
 	Err() error
 	SetNote(context.Context, string) error
+	Detach(context.Context, time.Duration) error
 	Release() error
 }
 
-func hold(lock lease, tokens string) error {
+func hold(lock *holdfast.Lock, err error) error {
+	if err != nil {
+		return err
+	}
+	serve(lock, fmt.Sprint(lock.Token()))
+	report(lock.Release(), "released")
+	return nil
+}
+
+func holdSet(set *holdfast.LockSet, names []string, err error) error {
+	if err != nil {
+		return err
+	}
+	var tokens []string
+	for _, name := range names {
+		if token, granted := set.Tokens()[name]; granted {
+			tokens = append(tokens, fmt.Sprint(token))
+		}
+	}
+	serve(set, strings.Join(tokens, ","))
+	report(set.Release(), "released")
+	return nil
+}
+
+// serve executes the commands on the standard input.
+func serve(lock lease, tokens string) {
 	fmt.Println("held", tokens, lock.Owner())
 	go func() {
 		<-lock.Context().Done()
@@ -147,10 +227,11 @@ func hold(lock lease, tokens string) error {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		if command, text, _ := strings.Cut(lines.Text(), " "); command == "note" {
 			report(lock.SetNote(context.Background(), text), "noted")
+		} else if command == "detach" {
+			ttl, _ := strconv.ParseFloat(text, 64)
+			report(lock.Detach(context.Background(), seconds(ttl)), "detached")
 		}
 	}
-	report(lock.Release(), "released")
-	return nil
 }
 
 func main() {

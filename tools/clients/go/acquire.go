@@ -31,7 +31,7 @@ type Options struct {
 // acquisition, but does not release a lock that is held. The error wraps ErrBusy, ErrUnavailable, a
 // *StatusError or the error of ctx, if one of them applies.
 func (c *Client) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
-	l, err := c.acquire(ctx, "/locks/acquire", request{LockID: name}, []string{name}, options)
+	l, err := c.acquire(ctx, acquirePath, request{LockID: name}, []string{name}, options)
 	if err != nil {
 		return nil, fmt.Errorf("cannot acquire %q: %w", name, err)
 	}
@@ -44,6 +44,33 @@ func (c *Client) LockAll(ctx context.Context, names []string, options Options) (
 	l, err := c.acquire(ctx, "/locks/acquire-all", request{LockIDs: names}, names, options)
 	if err != nil {
 		return nil, fmt.Errorf("cannot acquire %q: %w", names, err)
+	}
+	return &LockSet{l}, nil
+}
+
+// LockAny acquires one free lock of a pool of up to 64. Lock.Name tells which. In other respects it
+// is like Lock.
+func (c *Client) LockAny(ctx context.Context, names []string, options Options) (*Lock, error) {
+	set, err := c.LockAnyN(ctx, names, 1, options)
+	if err != nil {
+		return nil, err
+	}
+	return &Lock{set.lease}, nil
+}
+
+// LockAnyN acquires count locks (at most 16) of a pool, all or none. It holds none while it waits, so
+// callers cannot deadlock. A count above 1 needs gateways and a cluster of version 0.5 or later.
+func (c *Client) LockAnyN(ctx context.Context, names []string, count int, options Options) (*LockSet, error) {
+	if count < 1 || count > len(names) {
+		return nil, fmt.Errorf("cannot acquire %d of %q: the count must be from 1 to the number of names", count, names)
+	}
+	body := request{LockIDs: names}
+	if count > 1 { // An older gateway rejects the field.
+		body.Count = count
+	}
+	l, err := c.acquire(ctx, anyPath, body, names, options)
+	if err != nil {
+		return nil, fmt.Errorf("cannot acquire %d of %q: %w", count, names, err)
 	}
 	return &LockSet{l}, nil
 }
@@ -65,26 +92,59 @@ func randomID() (string, error) {
 func (c *Client) acquire(
 	ctx context.Context, path string, body request, names []string, options Options,
 ) (*lease, error) {
-	if options.TTL == 0 {
-		options.TTL = 30 * time.Second
+	l, err := c.newLease(names, "", options.TTL)
+	if err != nil {
+		return nil, err
 	}
-	if options.TTL < 100*time.Millisecond || options.Wait < 0 {
-		return nil, errors.New("TTL must be at least 100ms and Wait at least 0")
+	options.TTL = l.ttl
+	grant, err := l.acquire(ctx, path, body, options)
+	if err != nil {
+		return nil, err
+	}
+	return l.start(ctx, grant), nil
+}
+
+// checkTTL validates a TTL, and replaces 0 with the default.
+func checkTTL(ttl, defaultTTL time.Duration) (time.Duration, error) {
+	if ttl == 0 {
+		return defaultTTL, nil
+	}
+	if ttl < ttlMin {
+		return 0, fmt.Errorf("TTL must be at least %v", ttlMin)
+	}
+	return ttl, nil
+}
+
+// newLease returns a lease that is not held yet. If owner is empty, the lease gets a new one.
+func (c *Client) newLease(names []string, owner string, ttl time.Duration) (*lease, error) {
+	ttl, err := checkTTL(ttl, 30*time.Second)
+	if err != nil {
+		return nil, err
 	}
 	if !utf8.ValidString(strings.Join(names, " ")) { // JSON encoding would substitute another name.
 		return nil, errors.New("the name must be valid UTF-8")
 	}
-	// The owner is never reused, so a delayed request cannot affect a later lock.
-	id, err := randomID()
-	if err != nil {
-		return nil, err
+	if owner == "" { // The owner is never reused, so a delayed request cannot affect a later lock.
+		id, err := randomID()
+		if err != nil {
+			return nil, err
+		}
+		host, _ := os.Hostname()
+		owner = fmt.Sprintf("%.24s-%d-%s", host, os.Getpid(), id)
 	}
-	host, _ := os.Hostname()
-	body.OwnerID = fmt.Sprintf("%.24s-%d-%s", host, os.Getpid(), id)
-	l := &lease{client: c, ttl: options.TTL, turn: make(chan struct{}, 1)}
+	l := &lease{client: c, owner: owner, ttl: ttl, turn: make(chan struct{}, 1)}
 	for _, name := range names {
-		l.members = append(l.members, &member{hold: request{LockID: name, OwnerID: body.OwnerID}})
+		l.members = append(l.members, &member{hold: request{LockID: name, OwnerID: owner}})
 	}
+	return l, nil
+}
+
+// acquire obtains a grant and records its tokens. Of a pool, only the granted members remain.
+func (l *lease) acquire(ctx context.Context, path string, body request, options Options) (*response, error) {
+	if options.Wait < 0 {
+		return nil, errors.New("Wait must be at least 0")
+	}
+	body.OwnerID = l.owner
 	grant, err := l.awaitGrant(ctx, path, body, options)
 	if err != nil {
 		return nil, err
@@ -92,16 +152,25 @@ func (c *Client) acquire(
 	if grant.Locks == nil {
 		grant.Locks = []lockFields{grant.lockFields}
 	}
-	for i, m := range l.members {
-		if i >= len(grant.Locks) || grant.Locks[i].Token <= 0 {
-			return nil, grant.err()
+	count := len(l.members)
+	if path == anyPath {
+		if count = body.Count; count == 0 {
+			count = 1
 		}
-		m.hold.Token, m.deadline = grant.Locks[i].Token, grant.expiry()-l.ttl/10
 	}
-	l.ctx, l.cancel = context.WithCancel(detached{ctx})
-	go l.watchDeadline()
-	go l.keepAlive()
-	return l, nil
+	var granted []*member
+	for _, m := range l.members { // The response has the order of the request.
+		if i := len(granted); i < len(grant.Locks) && grant.Locks[i].Token > 0 &&
+			(path != anyPath || grant.Locks[i].LockID == m.hold.LockID) {
+			m.hold.Token, granted = grant.Locks[i].Token, append(granted, m)
+		}
+	}
+	if len(granted) != count {
+		l.abandon(ctx, nil)
+		return nil, grant.err()
+	}
+	l.members = granted
+	return grant, nil
 }
 
 // abandon removes the waiter w, if any, from the queue, and releases what a failed acquisition may
@@ -113,7 +182,7 @@ func (l *lease) abandon(ctx context.Context, w *waiter) {
 	}
 	_ = l.each(func(m *member) error {
 		body := m.hold
-		if w != nil {
+		if w != nil { // Any of these requests can arrive first, and no grant may follow it.
 			body.WaitID, body.Ticket = w.lease.id, w.ticket
 		}
 		r, err := send(body)
@@ -177,5 +246,5 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 			return nil, ErrBusy
 		}
 	}
-	return nil, fmt.Errorf("%w: each grant arrived with under half of its lease left: use a longer TTL", ErrUnavailable)
+	return nil, errSlowGrants
 }

@@ -31,6 +31,7 @@ const (
 	cleanupTime   = time.Second            // Time allowed for releasing a lock that is probably not held.
 	renewalMax    = 10 * time.Second       // Longest interval between renewals; bounds the time to notice a break.
 	tick          = 250 * time.Millisecond // Timers stop during suspend, so the deadline is checked this often.
+	ttlMin        = 100 * time.Millisecond
 	pauseMin      = 50 * time.Millisecond
 	forever       = 50 * 365 * 24 * time.Hour // Cap on durations, so that their sums cannot overflow.
 )
@@ -43,11 +44,14 @@ var (
 	ErrClosed = errors.New("watch has been closed")
 	// ErrLost means that the lock was broken or could not be renewed in time.
 	ErrLost = errors.New("lost lock")
-	// ErrReleased means that Release has been called.
+	// ErrReleased means that Release or Detach has been called.
 	ErrReleased = errors.New("lock has been released")
 	// ErrUnavailable means that no gateway completed the request in time.
 	ErrUnavailable = errors.New("no gateway completed the request in time")
 )
+
+var errSlowGrants = fmt.Errorf(
+	"%w: each grant arrived with under half of its lease left: use a longer TTL", ErrUnavailable)
 
 // StatusError is a gateway's rejection of a request, such as 400, 401 or 403.
 type StatusError struct {

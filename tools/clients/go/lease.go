@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,9 @@ import (
 
 // Lock is a held lock. It is safe for concurrent use, and is renewed until it is released or lost.
 type Lock struct{ *lease }
+
+// Name returns the name of the lock.
+func (l *Lock) Name() string { return l.members[0].hold.LockID }
 
 // Token returns the fencing token, which increases with every grant.
 func (l *Lock) Token() int64 { return l.members[0].hold.Token }
@@ -33,11 +35,16 @@ func (s *LockSet) Tokens() map[string]int64 {
 // lease is one or more locks that are renewed, lost and released together.
 type lease struct {
 	client   *Client
+	owner    string
 	members  []*member
 	ttl      time.Duration
 	ctx      context.Context
 	cancel   context.CancelFunc
+	starter  *time.Timer // Starts the renewals.
 	released atomic.Bool
+
+	// RunOnce sets these. Before the time keepUntil, the lease is not released, and is renewed for earlyTTL.
+	keepUntil, earlyTTL time.Duration
 
 	turn chan struct{} // Serializes renewals, so that an automatic one cannot overwrite a newer note.
 	note *string       // The last note that SetNote has set. Guarded by turn.
@@ -57,7 +64,7 @@ func (m *member) loss(cause error) error {
 }
 
 // Owner returns the unique owner ID, as shown to other clients.
-func (l *lease) Owner() string { return l.members[0].hold.OwnerID }
+func (l *lease) Owner() string { return l.owner }
 
 // Context returns a context that is cancelled when the lock is lost or released. If renewals fail,
 // that is a tenth of the TTL before the lease can expire. A break is noticed at the next renewal:
@@ -77,7 +84,20 @@ func (l *lease) Release() error {
 	if l.released.Swap(true) {
 		return nil
 	}
+	l.starter.Stop()
 	left, state := l.update(func() { l.err = ErrReleased })
+	if state == errDetached {
+		return nil
+	}
+	if rest := l.keepUntil - now(); rest > 0 {
+		if rest < l.earlyTTL { // A renewal may have extended the lease beyond the minimum hold time.
+			time.AfterFunc(rest, func() { _ = l.releaseMembers(detached{l.ctx}, now()+cleanupTime) })
+		}
+		if state == ErrReleased {
+			return nil
+		}
+		return state
+	}
 	if state != ErrReleased {
 		_ = l.releaseMembers(detached{l.ctx}, now()+cleanupTime)
 		return state
@@ -105,44 +125,13 @@ func (l *lease) releaseMembers(ctx context.Context, end time.Duration) error {
 // SetNote replaces the note (at most 256 bytes); "" clears it. It needs a gateway of version 0.4
 // or later. After ErrUnavailable or an error of ctx, the note may or may not have changed.
 func (l *lease) SetNote(ctx context.Context, note string) error {
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-	case <-ctx.Done():
-		return fmt.Errorf("cannot set the note of %q: %w", l.members[0].hold.LockID, ctx.Err())
-	}
-	left, err := l.update(nil)
-	if err != nil {
-		return err
-	}
-	// The request renews the lock, so its retries must stop when the lock is released or lost.
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		select {
-		case <-l.ctx.Done():
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	end := now() + clamp(left/2, 0, l.client.timeout) // A failing request must leave time for an automatic renewal.
-	err = l.each(func(m *member) error {
-		r, err := l.renew(ctx, m, &note, end)
+	return l.renewNow(ctx, "set the note of", func(ctx context.Context, m *member, end time.Duration) error {
+		r, err := l.renew(ctx, m, l.renewalTTL(), &note, end)
 		if err == nil && r.Note == nil || r != nil && strings.Contains(r.Detail, "is not a known field") {
-			err = errors.New("the gateway cannot change notes: upgrade the gateway")
+			return errors.New("the gateway cannot change notes: upgrade the gateway")
 		}
-		if err != nil {
-			return fmt.Errorf("cannot set the note of %q: %w", m.hold.LockID, err)
-		}
-		return nil
-	})
-	if state := l.Err(); state != nil {
-		return state
-	}
-	if err == nil {
-		l.note = &note
-	}
-	return err
+		return err
+	}, func() { l.note = &note })
 }
 
 // each calls f for all members concurrently and waits. A loss takes precedence over other errors.
@@ -187,50 +176,4 @@ func (l *lease) update(change func()) (time.Duration, error) {
 		l.cancel()
 	}
 	return left, l.err
-}
-
-func (l *lease) watchDeadline() {
-	for left, err := l.update(nil); err == nil; left, err = l.update(nil) {
-		sleep(l.ctx, clamp(left, 0, tick))
-	}
-}
-
-// renew renews one member, and records its new deadline or its loss.
-func (l *lease) renew(ctx context.Context, m *member, note *string, end time.Duration) (*response, error) {
-	body := m.hold
-	body.TTL, body.Note = l.ttl.Seconds(), note
-	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{kind: renewalKind(l.ttl)})
-	switch {
-	case err != nil:
-	case r.Renewed && r.hasLease() && r.Token == body.Token:
-		_, err = l.update(func() { m.deadline = clamp(r.expiry()-l.ttl/10, m.deadline, 2*forever) })
-	case r.status == http.StatusConflict:
-		_, err = l.update(func() { l.err = m.loss(r.err()) })
-	default:
-		err = r.err()
-	}
-	return r, err
-}
-
-func (l *lease) keepAlive() {
-	due := l.ttl - l.ttl/10 - l.ttl/3 // Time remaining at which a renewal is due.
-	for left, err := l.update(nil); err == nil; {
-		if !sleep(l.ctx, clamp(left-due, clamp(l.ttl/20, 0, time.Second), renewalMax)) {
-			return
-		}
-		l.turn <- struct{}{}
-		left, _ = l.update(nil)
-		end := now() + left
-		failure := l.each(func(m *member) error {
-			// Repeating the note corrects the effect of a delayed request. An older gateway rejects the field.
-			r, err := l.renew(l.ctx, m, l.note, end)
-			if r != nil && r.status == http.StatusBadRequest && l.note != nil {
-				_, err = l.renew(l.ctx, m, nil, end)
-			}
-			return err
-		})
-		<-l.turn
-		// The lease outlives an error such as 401, so the loop keeps trying.
-		left, err = l.update(func() { l.renewalErr = failure })
-	}
 }

@@ -11,7 +11,9 @@ const (
 	notHeld = "urn:holdfast:problem:not-held"
 	free    = "urn:holdfast:problem:free"
 
-	pollPath = "/locks/wait"
+	acquirePath = "/locks/acquire"
+	anyPath     = "/locks/acquire-any"
+	pollPath    = "/locks/wait"
 )
 
 type request struct {
@@ -23,6 +25,7 @@ type request struct {
 	Wait    float64  `json:"wait,omitempty"`
 	Mode    string   `json:"mode,omitempty"`
 	Limit   int      `json:"limit,omitempty"`
+	Count   int      `json:"count,omitempty"`
 	Note    *string  `json:"note,omitempty"`
 
 	// An older gateway names the first unknown field, so WaitID comes first.
@@ -39,6 +42,7 @@ type lockFields struct {
 	HoldCount      int    `json:"n_holds"`
 	Token, Version int64
 	Mode           string
+	Limit          int
 	Note           *string
 	Holds          []lockFields
 }
@@ -70,6 +74,8 @@ type response struct {
 func (r *response) hasLease() bool {
 	return r.status == http.StatusOK && r.ExpiresMs > 0
 }
+
+func (r *response) renews(token int64) bool { return r.Renewed && r.hasLease() && r.Token == token }
 
 // lacksWaitLeases reports whether the gateway or the cluster is too old for a request with a WaitID.
 func (r *response) lacksWaitLeases() bool {

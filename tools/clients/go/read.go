@@ -14,6 +14,8 @@ type Holder struct {
 	Token  int64
 	Shared bool
 	Note   string
+	// Limit is the number of semaphore slots that the holder requested, or 0.
+	Limit int
 }
 
 // LockInfo describes a lock with at least one holder. Owner, Token and Note are those of the first.
@@ -23,6 +25,8 @@ type LockInfo struct {
 	Token   int64
 	Note    string
 	Holders []Holder
+	// Limit is the number of slots of a semaphore, or 0. If the holders disagree, the smallest applies.
+	Limit int
 }
 
 // Get reads the holders of the lock name. It returns nil if the lock is free.
@@ -52,12 +56,12 @@ func (f lockFields) info() *LockInfo {
 	}
 	holders := make([]Holder, len(f.Holds))
 	for i, hold := range f.Holds {
-		holders[i] = Holder{Owner: hold.OwnerID, Token: hold.Version, Shared: hold.Mode == "shared"}
+		holders[i] = Holder{Owner: hold.OwnerID, Token: hold.Version, Shared: hold.Mode == "shared", Limit: hold.Limit}
 		if hold.Note != nil {
 			holders[i].Note = *hold.Note
 		}
 	}
-	return &LockInfo{f.LockID, holders[0].Owner, holders[0].Token, holders[0].Note, holders}
+	return &LockInfo{f.LockID, holders[0].Owner, holders[0].Token, holders[0].Note, holders, f.Limit}
 }
 
 func readLock(get getter, name string) (*LockInfo, error) {

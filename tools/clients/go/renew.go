@@ -1,0 +1,127 @@
+package holdfast
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+)
+
+// start begins to renew a lease that has been granted or adopted.
+func (l *lease) start(ctx context.Context, grant *response) *lease {
+	ttl := l.renewalTTL()
+	for _, m := range l.members {
+		m.deadline = grant.expiry() - ttl/10
+	}
+	l.ctx, l.cancel = context.WithCancel(detached{ctx})
+	// Many locks are released so soon that they need no goroutines.
+	delay := clamp(ttl/20, 0, tick)
+	l.starter = time.AfterFunc(delay, func() {
+		go l.watchDeadline()
+		l.keepAlive(ttl, delay)
+	})
+	return l
+}
+
+func (l *lease) renewalTTL() time.Duration {
+	if now() < l.keepUntil {
+		return l.earlyTTL
+	}
+	return l.ttl
+}
+
+func (l *lease) watchDeadline() {
+	for left, err := l.update(nil); err == nil; left, err = l.update(nil) {
+		sleep(l.ctx, clamp(left, 0, tick))
+	}
+}
+
+// keepAlive renews the lease until it is no longer held. ttl is that of the latest renewal, and
+// elapsed is the time since then.
+func (l *lease) keepAlive(ttl, elapsed time.Duration) {
+	for left, err := l.update(nil); err == nil; elapsed = 0 {
+		due := ttl - ttl/10 - ttl/3 // Time remaining at which a renewal is due.
+		if !sleep(l.ctx, clamp(left-due, clamp(ttl/20, 0, time.Second)-elapsed, clamp(l.ttl/3, 0, renewalMax)-elapsed)) {
+			return
+		}
+		l.turn <- struct{}{}
+		left, _ = l.update(nil)
+		end, next := now()+left, l.renewalTTL()
+		failure := l.each(func(m *member) error { return l.renewWithNote(l.ctx, m, next, end) })
+		<-l.turn
+		if failure == nil {
+			ttl = next
+		}
+		// The lease outlives an error such as 401, so the loop keeps trying.
+		left, err = l.update(func() { l.renewalErr = failure })
+	}
+}
+
+// renewNow calls renew for all members between two automatic renewals. If they all succeed and the
+// lease is still held, it calls commit with lease.mu locked. action is the verb for error messages.
+func (l *lease) renewNow(
+	ctx context.Context, action string, renew func(context.Context, *member, time.Duration) error, commit func(),
+) error {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-ctx.Done():
+		return fmt.Errorf("cannot %s %q: %w", action, l.members[0].hold.LockID, ctx.Err())
+	}
+	left, err := l.update(nil)
+	if err != nil {
+		return err
+	}
+	// The request renews the lock, so its retries must stop when the lock is released or lost.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-l.ctx.Done():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	end := now() + clamp(left/2, 0, l.client.timeout) // A failing request must leave time for an automatic renewal.
+	err = l.each(func(m *member) error {
+		if err := renew(ctx, m, end); err != nil {
+			return fmt.Errorf("cannot %s %q: %w", action, m.hold.LockID, err)
+		}
+		return nil
+	})
+	if err != nil {
+		commit = nil
+	}
+	if _, state := l.update(commit); state != nil {
+		return state
+	}
+	return err
+}
+
+// renewWithNote repeats the note, which corrects the effect of a delayed request. It requires lease.turn.
+func (l *lease) renewWithNote(ctx context.Context, m *member, ttl, end time.Duration) error {
+	r, err := l.renew(ctx, m, ttl, l.note, end)
+	if r != nil && r.status == http.StatusBadRequest && l.note != nil { // An older gateway rejects the field.
+		_, err = l.renew(ctx, m, ttl, nil, end)
+	}
+	return err
+}
+
+// renew renews one member, and records its new deadline or its loss.
+func (l *lease) renew(
+	ctx context.Context, m *member, ttl time.Duration, note *string, end time.Duration,
+) (*response, error) {
+	body := m.hold
+	body.TTL, body.Note = ttl.Seconds(), note
+	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{kind: renewalKind(l.renewalTTL())})
+	switch {
+	case err != nil:
+	case r.renews(body.Token):
+		_, err = l.update(func() { m.deadline = clamp(r.expiry()-ttl/10, m.deadline, 2*forever) })
+	case r.status == http.StatusConflict:
+		_, err = l.update(func() { l.err = m.loss(r.err()) })
+	default:
+		err = r.err()
+	}
+	return r, err
+}
