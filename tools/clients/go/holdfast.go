@@ -17,7 +17,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -61,7 +60,9 @@ type StatusError struct {
 
 func (e *StatusError) Error() string { return e.Detail }
 
-// Config configures a Client. Set at most one of Token, TokenFunc and Username.
+// Config configures a Client. Set at most one of Token, TokenFunc and Username. If none is set, the
+// credentials come from one of $HOLDFAST_BASIC_AUTH (NAME:PASSWORD), $HOLDFAST_ACCESS_TOKEN and
+// $HOLDFAST_ACCESS_TOKEN_FILE, which is read again when a gateway rejects the token.
 type Config struct {
 	// URL is a gateway URL, or several separated by commas. The default is $HOLDFAST_URL.
 	URL string
@@ -73,7 +74,7 @@ type Config struct {
 	// Username and Password select basic authentication.
 	Username, Password string
 	// CAFile is a PEM file with the CAs to trust instead of the system's. It is reloaded if
-	// verification fails.
+	// verification fails. The default is $HOLDFAST_CA_FILE.
 	CAFile string
 	// Timeout is how long to retry a request (an acquire: after its Wait) while the service is
 	// unavailable. The default is 15 seconds.
@@ -101,6 +102,9 @@ type Client struct {
 
 // New validates config and returns a Client. It makes no connection.
 func New(config Config) (*Client, error) {
+	if err := config.readEnvironment(); err != nil {
+		return nil, err
+	}
 	c := &Client{timeout: config.Timeout, tokenFunc: config.TokenFunc, waitLeases: map[time.Duration]*waitLease{}}
 	for kind := kindAcquire; kind < kindCount; kind++ {
 		c.limits[kind] = make(chan struct{}, callsMax)
@@ -108,9 +112,6 @@ func New(config Config) (*Client, error) {
 	c.trust.Store(&trustStore{})
 	c.waitMax.Store(int64(time.Hour))
 	c.authorization.Store("")
-	if config.URL == "" {
-		config.URL = os.Getenv("HOLDFAST_URL")
-	}
 	basic := config.Username != "" || config.Password != ""
 	switch {
 	case config.URL == "":
@@ -144,7 +145,7 @@ func New(config Config) (*Client, error) {
 			err = c.loadCAs()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot read CAFile: %w", err)
+			return nil, fmt.Errorf("cannot read the CA file: %w: check CAFile or HOLDFAST_CA_FILE", err)
 		}
 	}
 	return c, nil

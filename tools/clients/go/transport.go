@@ -121,7 +121,7 @@ func (c *Client) retry(
 			if untrusted++; !isUntrusted(err) {
 				untrusted = 0
 			} else if untrusted == count {
-				return nil, fmt.Errorf("%s: %w: check the URL and CAFile", c.urls[index], err)
+				return nil, fmt.Errorf("%s: %w: check the URL, and CAFile or HOLDFAST_CA_FILE", c.urls[index], err)
 			}
 		case r.status == http.StatusUnauthorized && c.tokenFunc != nil && !refreshed:
 			c.authorization.Store("")
