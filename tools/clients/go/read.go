@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // Holder is one holder of a lock.
@@ -44,7 +45,17 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 // getter makes a GET request.
 type getter func(path string) (*response, error)
 
-func lockPath(name string) string { return "/locks/" + url.PathEscape(name) }
+// lockPath leaves the slashes of a name unencoded, because some proxies reject %2F.
+func lockPath(name string) string {
+	segments := strings.Split(name, "/")
+	for i, segment := range segments {
+		if segment == "" || segment == "." || segment == ".." { // A proxy would normalize the path to another lock's.
+			return "/locks/" + url.PathEscape(name)
+		}
+		segments[i] = url.PathEscape(segment)
+	}
+	return "/locks/" + strings.Join(segments, "/")
+}
 
 func listPath(prefix string, limit int) string {
 	return fmt.Sprintf("/locks?prefix=%s&limit=%d", url.QueryEscape(prefix), limit)
@@ -68,7 +79,11 @@ func readLock(get getter, name string) (*LockInfo, error) {
 	if name == "" { // The path would be that of the listing.
 		return nil, errors.New("the name must not be empty")
 	}
-	r, err := get(lockPath(name))
+	path := lockPath(name)
+	if name != "events" && strings.HasSuffix(path, "/events") { // The path would be that of an event stream.
+		path = strings.TrimSuffix(path, "/events") + "%2Fevents"
+	}
+	r, err := get(path)
 	if err != nil || r.Type == free {
 		return nil, err
 	}

@@ -50,9 +50,9 @@ func (s *stream) receive(r *response) error {
 func (s *stream) record(kind, data string) {
 	var event lockFields
 	switch kind {
-	case "renewed", "queued", "refused", "delay_over", "written", "cluster":
+	case "renewed", "queued", "refused", "delay_over", "cluster":
 		return
-	case "granted", "converted", "ended", "noted", "removed":
+	case "granted", "converted", "ended", "noted", "written", "removed":
 		_ = json.Unmarshal([]byte(data), &event) // Without a name, everything is read again.
 	}
 	// A name with "%" may be the escaped form of invalid UTF-8, which only a listing finds.

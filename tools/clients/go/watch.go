@@ -65,7 +65,8 @@ func (c *Client) Watch(ctx context.Context, name string, options WatchOptions) *
 // newest state; short-lived states can be skipped. About 5 seconds after losing the cluster at the
 // latest, Next returns a state that is not Current, and the watch tries all gateways until one
 // responds. An error is final: ErrClosed, the context's error, or one that wraps a *StatusError with
-// status 400, 401 or 403.
+// status 400, 401 or 403. The first call also fails if the URL is not that of a gateway, no gateway
+// has a trusted certificate, or TokenFunc fails.
 func (w *Watch) Next() (State, error) {
 	for w.ctx.Err() == nil {
 		select {
@@ -107,20 +108,42 @@ func (w *Watch) publish(state State) {
 	w.latest <- state
 }
 
+// tokenError is a failure to obtain the access token.
+type tokenError struct{ error }
+
+func (e tokenError) Unwrap() error { return e.error }
+
+// statusOf returns the HTTP status that caused err, or 0.
+func statusOf(err error) int {
+	rejection := new(StatusError)
+	errors.As(err, &rejection)
+	return rejection.Status
+}
+
 // run follows each gateway in turn, until the watch is stopped or a gateway rejects it.
 func (w *Watch) run() {
 	urls, first, backoff := w.client.urls, int(w.client.first.Load()), pauseMin
+	started, untrusted := false, 0
 	for attempt := 1; ; attempt++ {
 		base, began := urls[(first+attempt-1)%len(urls)], now()
 		published, err := w.follow(base)
-		if e := new(StatusError); errors.As(err, &e) && (e.Status == 400 || e.Status == 401 || e.Status == 403) {
-			w.stop(fmt.Errorf("cannot watch %q: %w", w.name, err))
-		}
 		if w.ctx.Err() != nil {
+			return
+		}
+		if isUntrusted(err) {
+			untrusted++
+		}
+		status := statusOf(err)
+		// After the first state, such errors can be temporary, for example while a proxy is reconfigured.
+		misconfigured := !started && !published && (untrusted == len(urls) || errors.As(err, new(tokenError)) ||
+			status > 0 && status < 500 && status != http.StatusTooManyRequests)
+		if misconfigured || status == 400 || status == 401 || status == 403 {
+			w.stop(fmt.Errorf("cannot watch %q: %w", w.name, err))
 			return
 		}
 		if published || attempt >= len(urls) { // A new watch tries every gateway before it reports an outage.
 			w.publish(w.outage(fmt.Errorf("%s: %w", base, err)))
+			started = true
 		}
 		if published && now()-began > confirmInterval {
 			backoff = pauseMin
@@ -137,7 +160,7 @@ func (w *Watch) request(ctx context.Context, base, path string) (*response, erro
 	for refreshed := false; ; refreshed = true {
 		authorization, err := w.client.credentials(ctx, w.client.timeout)
 		if err != nil {
-			return nil, err
+			return nil, tokenError{err}
 		}
 		r, err := w.client.exchange(ctx, base, path, authorization, nil)
 		if err != nil || r.status == http.StatusOK || r.Type == free {
@@ -235,6 +258,9 @@ func (w *Watch) refresh(get getter, locks map[string]*LockInfo, c changes) (map[
 	locks = cloneLocks(locks)
 	for name := range c.names {
 		info, err := readLock(get, name)
+		if status := statusOf(err); w.prefix && (status == 400 || status == 403) {
+			return readPrefix(get, w.name) // One name that cannot be read must not stop the watch of a prefix.
+		}
 		if err != nil {
 			return nil, err
 		}
