@@ -3,12 +3,15 @@ package main
 
 import (
 	"context"
+	"encoding/pem"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,6 +82,48 @@ func TestFailedReleaseStopsSetNote(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("SetNote still retries")
 	}
+}
+
+func TestOnlyClientsWithTheSameCAsShareConnections(t *testing.T) {
+	var accepted atomic.Int32
+	gateway := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, `{"version": 1}`)
+	}))
+	gateway.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			accepted.Add(1)
+		}
+	}
+	gateway.StartTLS()
+	defer gateway.Close()
+	ctx, config := context.Background(), holdfast.Config{URL: gateway.URL, CAFile: t.TempDir() + "/ca.crt"}
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: gateway.Certificate().Raw})
+	must(0, os.WriteFile(config.CAFile, certificate, 0o600))
+	for i := 0; i < 50; i++ {
+		must(must(holdfast.New(config)).Get(ctx, "job"))
+	}
+	before, client := accepted.Load(), must(holdfast.New(config))
+	client.Close()
+	if must(client.Get(ctx, "job")); before > 5 || accepted.Load() == before {
+		t.Errorf("%d connections before Close, and %d after the next request", before, accepted.Load())
+	}
+	if _, err := must(holdfast.New(holdfast.Config{URL: gateway.URL})).Get(ctx, "job"); err == nil {
+		t.Error("a client used a connection to a gateway that it does not trust")
+	}
+}
+
+func TestPanicStopsRenewalsOfRunOnce(t *testing.T) {
+	var held *holdfast.Lock
+	defer func() {
+		if cause := recover(); cause != "failed" || !errors.Is(held.Err(), holdfast.ErrReleased) {
+			t.Errorf("recovered %v, and the lock's error is %v", cause, held.Err())
+		}
+	}()
+	options := holdfast.OnceOptions{AtLeast: time.Hour}
+	must(newClient("HOLDFAST_URL").RunOnce(context.Background(), "once", options, func(lock *holdfast.Lock) error {
+		held = lock
+		panic("failed")
+	}))
 }
 
 func TestContextStopsWatch(t *testing.T) {
