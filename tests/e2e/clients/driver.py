@@ -6,6 +6,7 @@ import json
 import signal
 import sys
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -35,6 +36,10 @@ def report_json(kind: str, value: object) -> None:
     report(f"{kind} {json.dumps(value, default=dataclasses.asdict)}")
 
 
+def report_info(info: holdfast.LockInfo | None) -> None:
+    report_json("info", info and {**dataclasses.asdict(info), "limit": info.limit})
+
+
 def report_state(state: holdfast.State) -> None:
     report_json("state", {"current": state.current, "locks": {k: v.holders for k, v in state.locks.items()}})
 
@@ -50,17 +55,35 @@ def close_at_eof(watch: holdfast.Watch) -> None:
     watch.close()
 
 
-def hold(lock: holdfast.Lock | holdfast.LockSet) -> None:
-    with lock:
-        tokens = [lock.token] if isinstance(lock, holdfast.Lock) else list(lock.tokens.values())
-        report(f"held {','.join(map(str, tokens))} {lock.owner}")
-        threading.Thread(target=report_loss, args=(lock.lost,), daemon=True).start()
-        for line in sys.stdin:
-            try:
-                lock.set_note(line.rstrip("\n").partition(" ")[2])
+def report_held(lock: holdfast.Lock | holdfast.LockSet | holdfast.AsyncLock | holdfast.AsyncLockSet) -> None:
+    tokens = {lock.name: lock.token} if isinstance(lock, (holdfast.Lock, holdfast.AsyncLock)) else lock.tokens
+    if JOB.get("op") == "lock_any":
+        report_json("granted", tokens)
+    report(f"held {','.join(map(str, tokens.values()))} {lock.owner}")
+
+
+def serve(lock: holdfast.Lock | holdfast.LockSet, start: Callable[[], None] = lambda: None) -> None:
+    threading.Thread(target=report_loss, args=(lock.lost,), daemon=True).start()
+    report_held(lock)
+    start()
+    for line in sys.stdin:
+        command, _, argument = line.rstrip("\n").partition(" ")
+        try:
+            if command == "detach":
+                lock.detach(ttl=float(argument) if argument else None)
+                report("detached")
+            else:
+                lock.set_note(argument)
                 report("noted")
-            except holdfast.Error as error:
-                report_error(error)
+        except (holdfast.Error, ValueError) as error:
+            report_error(error)
+    if JOB.get("fail"):
+        raise holdfast.LockBusy("the work failed")
+
+
+def hold(lock: holdfast.Lock | holdfast.LockSet, start: Callable[[], None] = lambda: None) -> None:
+    with lock:
+        serve(lock, start)
     report("released")
 
 
@@ -73,20 +96,36 @@ def contend(client: holdfast.Client, wait: float) -> None:
 
 
 def main() -> None:
+    def start_contenders() -> None:
+        for wait in JOB["waits"]:
+            threading.Thread(target=contend, args=(client, wait), daemon=True).start()
+
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
     client, operation = holdfast.Client(**CONFIG), JOB.get("op")
     if operation == "get":
-        report_json("info", client.get(JOB["name"]))
+        report_info(client.get(JOB["name"]))
     elif operation == "watch":
         with client.watch(JOB["name"], prefix=JOB.get("prefix", False)) as watch:
             threading.Thread(target=close_at_eof, args=(watch,), daemon=True).start()
             for state in watch:
                 report_state(state)
         report("closed")
+    elif "guard" in JOB:
+        hold(client.lock(JOB["guard"], ttl=JOB["ttl"]), start_contenders)
     elif operation == "contend":
-        for wait in JOB["waits"]:
-            threading.Thread(target=contend, args=(client, wait), daemon=True).start()
+        start_contenders()
         sys.stdin.read()
+    elif operation == "cycles":
+        for _ in range(JOB["count"]):
+            client.lock(JOB["name"], **OPTIONS).release()
+            client.get(JOB["name"])
+        report("released")
+    elif operation == "run_once":
+        report("released" if client.run_once(JOB["name"], serve, at_least=JOB["atLeast"], **OPTIONS) else "skipped")
+    elif operation == "adopt":
+        hold(client.adopt(JOB["name"], JOB.get("owner"), JOB.get("fence"), ttl=JOB["ttl"]))
+    elif operation == "lock_any":
+        hold(client.lock_any(JOB["names"], count=JOB.get("count"), **OPTIONS))
     elif operation == "lock_all":
         hold(client.lock_all(JOB["names"], **OPTIONS))
     else:

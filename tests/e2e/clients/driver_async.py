@@ -4,9 +4,10 @@ from __future__ import annotations
 import asyncio
 import signal
 import sys
+from contextlib import AbstractAsyncContextManager
 
 import holdfast
-from driver import CONFIG, JOB, OPTIONS, report, report_error, report_json, report_state
+from driver import CONFIG, JOB, OPTIONS, report, report_error, report_held, report_info, report_state
 
 
 async def open_stdin() -> asyncio.StreamReader:
@@ -25,16 +26,29 @@ async def close_at_eof(watch: holdfast.AsyncWatch) -> None:
     await watch.aclose()
 
 
-async def hold(lock: holdfast.AsyncLock | holdfast.AsyncLockSet, *tokens: int) -> None:
-    report(f"held {','.join(map(str, tokens))} {lock.owner}")
+async def serve(lock: holdfast.AsyncLock | holdfast.AsyncLockSet) -> None:
+    report_held(lock)
     reporter = asyncio.create_task(report_loss(lock.lost))
     async for line in await open_stdin():
+        command, _, argument = line.decode().rstrip("\n").partition(" ")
         try:
-            await lock.set_note(line.decode().rstrip("\n").partition(" ")[2])
-            report("noted")
-        except holdfast.Error as error:
+            if command == "detach":
+                await lock.detach(ttl=float(argument) if argument else None)
+                report("detached")
+            else:
+                await lock.set_note(argument)
+                report("noted")
+        except (holdfast.Error, ValueError) as error:
             report_error(error)
     reporter.cancel()
+    if JOB.get("fail"):
+        raise holdfast.LockBusy("the work failed")
+
+
+async def hold(acquisition: AbstractAsyncContextManager[holdfast.AsyncLock | holdfast.AsyncLockSet]) -> None:
+    async with acquisition as lock:
+        await serve(lock)
+    report("released")
 
 
 async def contend(client: holdfast.AsyncClient, wait: float) -> None:
@@ -48,7 +62,7 @@ async def contend(client: holdfast.AsyncClient, wait: float) -> None:
 async def run_job() -> None:
     client, operation = holdfast.AsyncClient(**CONFIG), JOB.get("op")
     if operation == "get":
-        report_json("info", await client.get(JOB["name"]))
+        report_info(await client.get(JOB["name"]))
     elif operation == "watch":
         async with client.watch(JOB["name"], prefix=JOB.get("prefix", False)) as watch:
             closer = asyncio.create_task(close_at_eof(watch))
@@ -56,17 +70,31 @@ async def run_job() -> None:
                 report_state(state)
             await closer
         report("closed")
+    elif "guard" in JOB:
+        guard = await client.lock(JOB["guard"], ttl=JOB["ttl"])
+        contenders = [asyncio.create_task(contend(client, wait)) for wait in JOB["waits"]]
+        await hold(guard)
+        for contender in contenders:
+            contender.cancel()
     elif operation == "contend":
         await asyncio.gather(*(contend(client, wait) for wait in JOB["waits"]))
         await (await open_stdin()).read()
+    elif operation == "cycles":
+        for _ in range(JOB["count"]):
+            await (await client.lock(JOB["name"], **OPTIONS)).release()
+            await client.get(JOB["name"])
+        report("released")
+    elif operation == "run_once":
+        ran = await client.run_once(JOB["name"], serve, at_least=JOB["atLeast"], **OPTIONS)
+        report("released" if ran else "skipped")
+    elif operation == "adopt":
+        await hold(client.adopt(JOB["name"], JOB.get("owner"), JOB.get("fence"), ttl=JOB["ttl"]))
+    elif operation == "lock_any":
+        await hold(client.lock_any(JOB["names"], count=JOB.get("count"), **OPTIONS))
     elif operation == "lock_all":
-        async with client.lock_all(JOB["names"], **OPTIONS) as locks:
-            await hold(locks, *locks.tokens.values())
-        report("released")
+        await hold(client.lock_all(JOB["names"], **OPTIONS))
     else:
-        async with client.lock(JOB["name"], **OPTIONS) as lock:
-            await hold(lock, lock.token)
-        report("released")
+        await hold(client.lock(JOB["name"], **OPTIONS))
 
 
 async def main() -> None:

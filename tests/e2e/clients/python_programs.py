@@ -6,6 +6,7 @@ import http.server
 import inspect
 import json
 import os
+import resource
 import signal
 import subprocess
 import sys
@@ -231,6 +232,112 @@ async def unreferenced_watch_stops():
         break
     while len(asyncio.all_tasks()) > 1:
         await asyncio.sleep(0.05)
+
+
+def free_lock_needs_no_other_thread():
+    async def block():
+        blocked.set()
+        done.wait()
+
+    blocked, done = threading.Event(), threading.Event()
+    client.get(NAME)
+    holdfast._scheduler.submit(block())
+    blocked.wait()
+    with client.lock(NAME, ttl=LONG):
+        raises(holdfast.LockBusy, client.lock, NAME)
+    done.set()
+
+
+def first_renewals_use_each_locks_ttl():
+    with client.lock(NAME + "/long", ttl=LONG), client.lock(NAME + "/short", ttl=9) as lock:
+        assert not lock.lost.wait(9)
+
+
+def forked_child_opens_its_own_connections():
+    with client.lock(NAME, ttl=LONG) as lock:
+        lock.set_note("the scheduler thread also has a connection")
+        sockets = [connection._socket for connection in holdfast._registry.Registry.of_scheduler().pool._idle]
+        if os.fork() == 0:
+            opened = []
+            sys.addaudithook(lambda event, _: event == "socket.connect" and opened.append(event))
+            client.lock(NAME + "-child", ttl=LONG).set_note("child")
+            assert len(opened) >= 2
+            sys.exit()
+        assert os.wait()[1] == 0 and sockets
+        for sock in sockets:  # The child's exit has not shut them down.
+            raises(BlockingIOError, sock.recv, 1)
+
+
+async def short_lived_clients_leave_few_connections():
+    for i in range(100):
+        url = f"{os.environ['HOLDFAST_URL']}/{i}"  # Different URLs cannot share a connection.
+        with raises(holdfast.Error):
+            holdfast.Client(url).get(NAME)
+        with raises(holdfast.Error):
+            await holdfast.AsyncClient(url).get(NAME)
+        assert len(os.listdir("/proc/self/fd")) < 2 * 64 + 20  # This loop and the scheduler each have a pool.
+
+
+def lock_is_kept_without_free_descriptors():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+    lock = client.lock(NAME, ttl=LONG)
+    with raises(OSError):
+        while True:
+            os.dup(0)
+    lock.set_note("renewed")
+    lock.release()
+
+
+def interrupted_request_leaves_no_lock():
+    def interrupt(frame, event, _):
+        if event == "call" and frame.f_code.co_name == "receive":
+            raise KeyboardInterrupt
+
+    sys.setprofile(interrupt)
+    raises(KeyboardInterrupt, client.lock, NAME, ttl=LONG)
+    lock = client.lock(NAME, ttl=LONG, wait=60)
+    sys.setprofile(interrupt)
+    raises(KeyboardInterrupt, lock.release)
+    client.lock(NAME, ttl=LONG, wait=60).release()
+
+
+async def fragmented_responses_keep_the_connection():
+    async def serve(reader, writer):
+        server.close()  # A second connection fails.
+        for response in responses:
+            await reader.readuntil(b"\r\n\r\n")
+            for byte in response:
+                writer.write(bytes([byte]))
+                await asyncio.sleep(0.001)
+        writer.close()
+
+    head, body = b"HTTP/1.1 404 Not Found\r\n", b'{"type": "urn:holdfast:problem:free"}'
+    chunks = b"".join(b"%x;x=y\r\n%s\r\n" % (len(part), part) for part in (body[:9], body[9:]))
+    responses = (b"HTTP/1.1 100 Continue\r\n\r\n" + head + b"content-LENGTH:%d\r\n\r\n" % len(body) + body,
+                 head + b"Transfer-Encoding: chunked\r\n\r\n" + chunks + b"0\r\nTrailer: x\r\n\r\n",
+                 head + b"\r\n" + body)
+    for kind in holdfast.Client, holdfast.AsyncClient:
+        server = await asyncio.start_server(serve, "127.0.0.1", 0)
+        get = kind(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}").get
+        for _ in responses:
+            assert await (asyncio.to_thread(get, NAME) if kind is holdfast.Client else get(NAME)) is None
+
+
+async def token_function_can_return_any_awaitable():
+    async def fetch():
+        await asyncio.sleep(0.01)
+        return "unused"
+
+    for token in fetch, lambda: fetch(), lambda: asyncio.get_running_loop().create_task(fetch()):
+        shared = holdfast.AsyncClient(token=token, timeout=60)
+        assert await asyncio.gather(*(shared.get(NAME) for _ in range(5))) == [None] * 5
+
+
+def blocking_client_rejects_asynchronous_work():
+    async def work(lock):
+        pass
+
+    raises(TypeError, client.run_once, NAME, work, at_least=LONG)
 
 
 if inspect.iscoroutine(result := globals()[NAME]()):

@@ -3,23 +3,25 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import os
 import weakref
 from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
-from typing import Any, Coroutine, TypeVar
+from typing import Any, Coroutine, TypeVar, overload
 
+from ._acquire import Acquisition, Adoption
 from ._gateways import Gateways
-from ._lease import Lease, leaving_block, name_list, one_name
+from ._lease import Lease, report_release_error
 from ._registry import Registry, abandon
 from ._tasks import TICK, bounded, uninterrupted
-from ._types import LockInfo, State
+from ._types import Error, LockBusy, LockInfo, State
 from ._watch import Watcher, read
 
 H = TypeVar("H", bound="_Held")
 
 
 class AsyncClient:
-    """The asyncio version of Client, with the same arguments.  `token` can also be an `async def` function.
+    """The asyncio version of Client, with the same arguments.  A `token` function can also return an awaitable.
 
     Renewals run on the loop that acquired the lock, so blocking that loop for over half of `ttl` can lose the lock.
     Locks that are still held are released by aclose(), after `async with client`, and when asyncio.run() returns.
@@ -39,12 +41,44 @@ class AsyncClient:
         A task that is cancelled during the acquisition, the block or the release does not leave the lock held.
         Without `async with`, call release() in a `finally` clause, because the lock can outlive its task.
         """
-        return _Acquisition(AsyncLock, Lease(self._gateways, one_name(name), ttl, wait, shared, limit, note))
+        return _Acquisition(AsyncLock, Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note))
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
                  limit: int | None = None, note: str = "") -> _Acquisition[AsyncLockSet]:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
-        return _Acquisition(AsyncLockSet, Lease(self._gateways, name_list(names), ttl, wait, shared, limit, note))
+        return _Acquisition(AsyncLockSet, Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note))
+
+    @overload
+    def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,
+                 shared: bool = False, limit: int | None = None, note: str = "") -> _Acquisition[AsyncLock]:
+        ...
+
+    @overload
+    def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0,
+                 shared: bool = False, limit: int | None = None, note: str = "") -> _Acquisition[AsyncLockSet]:
+        ...
+
+    def lock_any(self, names: Iterable[str], *, count: int | None = None, ttl: float = 30, wait: float = 0,
+                 shared: bool = False, limit: int | None = None, note: str = "") -> _Acquisition[Any]:
+        """Acquire one lock of a pool, or `count` of them, like Client.lock_any().  Use the result as with lock()."""
+        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note)
+        return _Acquisition(AsyncLock if count is None else AsyncLockSet, acquisition)
+
+    def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30) -> _Acquisition[AsyncLock]:
+        """Take over a detached lock like Client.adopt().  Use the result as with lock()."""
+        return _Acquisition(AsyncLock, Adoption(self._gateways, name, owner, token, ttl))
+
+    async def run_once(self, name: str, work: Callable[[AsyncLock], object], *, at_least: float, ttl: float = 30,
+                       note: str = "") -> bool:
+        """Call work(lock) like Client.run_once(), and await its result if that is awaitable."""
+        try:
+            lock = await Acquisition.once(self._gateways, name, work, at_least, ttl, note).run(AsyncLock)
+        except LockBusy:
+            return False
+        async with lock:
+            if inspect.isawaitable(result := work(lock)):
+                await result
+        return True
 
     async def get(self, name: str) -> LockInfo | None:
         """Return the holders of the lock `name`, or None if it is free."""
@@ -60,8 +94,11 @@ class AsyncClient:
         """Close the client's watches, cancel its acquisitions, and release its locks, which then count as lost."""
         for watcher in self._watchers:
             watcher.close()
-        leases = [lease for lease in (await Registry.current()).leases if lease.gateways is self._gateways]
+        registry = Registry.current()
+        leases = [lease for lease in registry.leases if lease.gateways is self._gateways]
         await uninterrupted(lambda: abandon(leases))
+        for endpoint in self._gateways.endpoints:
+            registry.pool.close(endpoint.url)
 
     async def __aenter__(self) -> AsyncClient:
         return self
@@ -73,12 +110,8 @@ class AsyncClient:
 class _Acquisition(Coroutine[Any, Any, H]):
     """A coroutine, as asyncio.create_task() requires, that is also an asynchronous context manager."""
 
-    def __init__(self, kind: type[H], lease: Lease) -> None:
-        async def acquire() -> H:
-            await lease.acquire()
-            return kind(lease)
-
-        self._coroutine = acquire()
+    def __init__(self, kind: type[H], acquisition: Acquisition) -> None:
+        self._coroutine = acquisition.run(kind)
 
     def send(self, value: Any) -> Any:
         return self._coroutine.send(value)
@@ -137,6 +170,10 @@ class _Held:
         """Replace the text that other clients see with the lock.  After Unavailable, they may see either text."""
         await self._lease.set_note(note)
 
+    async def detach(self, *, ttl: float | None = None) -> None:
+        """Stop renewing the lock without releasing it, like Lock.detach()."""
+        await self._lease.detach(ttl)
+
     async def release(self) -> None:
         """Release the lock like Lock.release().  A cancellation takes effect after the release."""
         await self._lease.release()
@@ -146,8 +183,10 @@ class _Held:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        with leaving_block(kind):
+        try:
             await self.release()
+        except Error as error:
+            report_release_error(error, kind)
 
 
 class AsyncLock(_Held):

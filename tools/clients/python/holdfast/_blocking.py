@@ -1,21 +1,23 @@
-"""The blocking client, which runs the asynchronous implementation on the scheduler thread."""
+"""The blocking client.  The calling thread acquires, releases and reads; the scheduler thread does the rest."""
 from __future__ import annotations
 
 import contextlib
+import inspect
 import math
 import os
 import sys
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, TypeVar, overload
 
 from . import _scheduler
+from ._acquire import Acquisition, Adoption
 from ._gateways import Gateways
-from ._lease import Lease, leaving_block, name_list, one_name
+from ._lease import Lease, report_release_error
 from ._misuse import async_error, reject_async_caller
 from ._tasks import TICK, loop_hidden, now
-from ._types import Error, LockInfo, State
-from ._watch import Watcher, read
+from ._types import Error, LockBusy, LockInfo, State
+from ._watch import Watcher, read_blocking
 
 H = TypeVar("H", bound="_Held")
 
@@ -28,7 +30,13 @@ class Client:
                 before the first request and whenever a gateway rejects the token.
     basic_auth: A user name and password, instead of a token.
     ca_file:    A PEM file with the CAs to trust instead of the system's.  It is reloaded if verification fails.
+                The default is $HOLDFAST_CA_FILE.
     timeout:    How long to retry a request (an acquire after its `wait`) while the service is unavailable.
+
+    Without `token` and `basic_auth`, the credentials come from one of $HOLDFAST_BASIC_AUTH (NAME:PASSWORD),
+    $HOLDFAST_ACCESS_TOKEN and $HOLDFAST_ACCESS_TOKEN_FILE.  The file is read again if a gateway rejects its token.
+
+    A client need not be closed: all blocking clients share at most 64 idle connections, each kept for 30 seconds.
     """
 
     def __init__(self, url: str | Sequence[str] | None = None, *, token: str | Callable[[], str] | None = None,
@@ -49,30 +57,70 @@ class Client:
         Raises LockBusy, Unavailable, or Error if the gateway rejects the request.
         """
         reject_async_caller(name)
-        return _acquire(Lock, Lease(self._gateways, one_name(name), ttl, wait, shared, limit, note))
+        return Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note).run_blocking(Lock)
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
                  limit: int | None = None, note: str = "") -> LockSet:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
         reject_async_caller(names)
-        return _acquire(LockSet, Lease(self._gateways, name_list(names), ttl, wait, shared, limit, note))
+        return Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note).run_blocking(LockSet)
+
+    @overload
+    def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,
+                 shared: bool = False, limit: int | None = None, note: str = "") -> Lock:
+        ...
+
+    @overload
+    def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0,
+                 shared: bool = False, limit: int | None = None, note: str = "") -> LockSet:
+        ...
+
+    def lock_any(self, names: Iterable[str], *, count: int | None = None, ttl: float = 30, wait: float = 0,
+                 shared: bool = False, limit: int | None = None, note: str = "") -> Lock | LockSet:
+        """Acquire one free lock of a pool of up to 64.  The options and errors are those of lock().
+
+        With `count` (at most 16), acquire that many locks, all or none, and return a LockSet.
+        """
+        reject_async_caller(names)
+        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note)
+        return acquisition.run_blocking(Lock) if count is None else acquisition.run_blocking(LockSet)
+
+    def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30) -> Lock:
+        """Take over a lock that a process with the same gateway user has detached.  The token stays the same.
+
+        Raises LockLost if that grant no longer exists.  A failed call does not release the lock.
+        """
+        reject_async_caller(name)
+        return Adoption(self._gateways, name, owner, token, ttl).run_blocking(Lock)
+
+    def run_once(self, name: str, work: Callable[[Lock], object], *, at_least: float, ttl: float = 30,
+                 note: str = "") -> bool:
+        """Call work(lock) and return True, or return False if the lock `name` is busy.
+
+        The lock stays held for `at_least` seconds, even if `work` fails or the process exits, so other hosts skip the
+        same scheduled run.  If `work` takes longer, the lock is renewed with `ttl` until it returns.
+        """
+        reject_async_caller(name)
+        misuse = f"cannot run {name!r}: holdfast.Client does not await the work: use holdfast.AsyncClient"
+        if inspect.iscoroutinefunction(work):
+            raise TypeError(misuse)
+        try:
+            lock = Acquisition.once(self._gateways, name, work, at_least, ttl, note).run_blocking(Lock)
+        except LockBusy:
+            return False
+        with lock:
+            if inspect.iscoroutine(result := work(lock)):
+                result.close()
+                raise TypeError(misuse)
+        return True
 
     def get(self, name: str) -> LockInfo | None:
         """Return the holders of the lock `name`, or None if it is free."""
-        return _scheduler.run(read(self._gateways, name))
+        return read_blocking(self._gateways, name)
 
     def watch(self, name: str, prefix: bool = False) -> Watch:
         """Watch the lock `name`, or with `prefix` all locks whose names start with `name`."""
         return Watch(Watcher(self._gateways, name, prefix))
-
-
-def _acquire(kind: type[H], lease: Lease) -> H:
-    try:
-        _scheduler.run(lease.acquire())
-        return kind(lease)
-    except BaseException:
-        _scheduler.run(lease.abandon())  # An exception from a signal handler leaves the acquisition running.
-        raise
 
 
 class _Lost(threading.Event):
@@ -98,8 +146,13 @@ class _Lost(threading.Event):
 class _Held:
     def __init__(self, lease: Lease) -> None:
         self.owner = lease.owner
-        self.lost: threading.Event = _Lost(lease)
         self._lease = lease
+
+    @property
+    def lost(self) -> threading.Event:
+        """The event that reports a loss.  It is created on demand, because most locks never use it."""
+        event: threading.Event = vars(self).get("lost") or vars(self).setdefault("lost", _Lost(self._lease))
+        return event
 
     def check(self) -> None:
         """Raise LockLost if the lock is lost, or Error if it has been released."""
@@ -109,18 +162,26 @@ class _Held:
         """Replace the text that other clients see with the lock.  After Unavailable, they may see either text."""
         _scheduler.run(self._lease.set_note(note))
 
+    def detach(self, *, ttl: float | None = None) -> None:
+        """Stop renewing the lock without releasing it, so that another process can call Client.adopt().
+
+        The lock stays held for at least `ttl`, by default its own.  Afterwards, release() does nothing.
+        Raises LockLost if the lock is lost.  After any other Error, the lock is still renewed.
+        """
+        _scheduler.run(self._lease.detach(ttl))
+
     def release(self) -> None:
         """Release the lock.  Further calls, and calls in a forked child, do nothing.
 
         Raises LockLost if the lock was lost earlier.  After any other Error, the lease expires within `ttl`.
         """
         # A finalizer can call this method on the scheduler thread, or after that thread has stopped.
-        if sys.is_finalizing() or self._lease.is_inherited():
+        if sys.is_finalizing():
             return
         if _scheduler.is_current():
             _scheduler.submit(self._lease.release())
         else:
-            _scheduler.run(self._lease.release())
+            self._lease.release_blocking()
 
     def __enter__(self: H) -> H:
         self.check()
@@ -128,8 +189,10 @@ class _Held:
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         """Release the lock.  Raise LockLost if it was lost, unless the block raised; only log other failures."""
-        with leaving_block(kind):
+        try:
             self.release()
+        except Error as error:
+            report_release_error(error, kind)
 
     if not TYPE_CHECKING:  # Type checkers must still reject `async with`.
         def __aenter__(self, *_):
@@ -157,8 +220,9 @@ class Lock(_Held):
 
 
 class LockSet(_Held):
-    """The locks of Client.lock_all(), used like one Lock.  Losing one of them loses the set.
+    """The locks of Client.lock_all() or lock_any(count=...), used like one Lock.  Losing one of them loses the set.
 
+    names:  The names of the held locks.
     tokens: The fencing token of each name.
     """
 

@@ -2,45 +2,42 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 import contextlib
-import inspect
 import json
 import math
 import os
 import random
-import re
 import ssl
-import urllib.parse
-import weakref
-from collections.abc import Callable, Hashable, Sequence
+import time
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
+from . import _scheduler
+from ._credentials import Credentials
+from ._endpoint import Endpoint
 from ._http import Connection
-from ._tasks import bounded, in_thread, now, spawn, uninterrupted
+from ._registry import Registry
+from ._sockets import INHERITED, BlockingConnection, LoopConnection
+from ._tasks import now, run_inline, spawn, uninterrupted
 from ._types import Error, Unavailable
 
 ATTEMPT = 5.0  # Longest time that one gateway may take to respond, in addition to a wait.
 CLEANUP = 1.0  # Longest time that a caller waits for the release of a lock that is probably not held.
 _PROBE = 2.0  # Interval and timeout of the readiness probes during a wait without a wait lease.
-_CONNECTIONS = 64  # Most concurrent renewals at one gateway, and most other requests of one kind.
-_CALLS = 32  # Most concurrent calls of one kind by one client.
+_BLOCKING_CALLS = 32  # Most threads that send their own requests.  The scheduler thread queues any further requests.
 
-_slots: weakref.WeakValueDictionary[Hashable, asyncio.Semaphore] = weakref.WeakValueDictionary()
-
-Pool = dict[Hashable, list[Connection]]  # Idle connections of one event loop, by URL and TLS context.
+_encode = json.JSONEncoder(check_circular=False).encode
+_decode = json.JSONDecoder().raw_decode
 
 
 class Request(NamedTuple):
     path: str
     body: dict[str, Any] | None = None
-    wait_end: float = 0  # The time until which the gateway may hold an acquire or a poll.
-    pool: Pool | None = None
-    stream: bool = False  # If the status is 200, the caller reads and closes the connection.
-    # "acquire", "confirm", "release" or "abandon".  Each kind has its own limit, so a burst delays no other kind.
-    kind: str = ""
-    attempt: float = 0  # A short initial timeout for each attempt, if a wait lease depends on the request.
+    kind: str = ""  # Each kind, such as "acquire" or "release", has its own limit, so a burst delays no other kind.
     check: Callable[[], None] | None = None  # Raises Error if the request must no longer be sent.
+    wait_end: float = 0  # The time until which the gateway may hold an acquire or a poll.
+    stream: bool = False  # If the status is 200, the caller reads and closes the connection.
+    attempt: float = 0  # A short initial timeout for each attempt, if a wait lease depends on the request.
 
 
 class Response(NamedTuple):
@@ -49,7 +46,8 @@ class Response(NamedTuple):
     sent: float
     gateway: int
     connection: Connection
-    retried: bool = False  # An earlier attempt may have taken effect.
+    headers: dict[str, str]
+    retried: bool  # An earlier attempt may have taken effect.
 
     def detail(self) -> str:
         return str(self.body.get("detail") or f"unexpected response (HTTP {self.status}): check the gateway URL")
@@ -57,33 +55,33 @@ class Response(NamedTuple):
     def error(self, failed: str) -> Error:
         return Error(f"{failed}: {self.detail()}", self.status)
 
+    def expiry(self, flag: str) -> float | None:
+        """Return the end of the lease, or None unless the response is a valid grant or renewal."""
+        ms = self.body.get("expires_from_request_ms")
+        valid = self.status == 200 and self.body.get(flag) is True
+        return self.sent + ms / 1000 if valid and isinstance(ms, int) else None
+
     def lacks_wait_leases(self) -> bool:
         """Return whether the gateway or the cluster is too old for a request with a wait_id."""
         return self.status == 400 and self.body.get("field") == "wait_id"
 
 
-def slots(*key: Hashable, count: int = _CONNECTIONS) -> asyncio.Semaphore:
-    """Return the semaphore that limits the running loop's concurrent requests with this key."""
-    key = id(asyncio.get_running_loop()), key
-    return _slots.get(key) or _slots.setdefault(key, asyncio.Semaphore(count))
-
-
 def parse_object(data: bytes) -> dict[str, Any]:
     """Return a JSON object, or an empty one for other data such as a proxy's error page."""
     try:
-        document = json.loads(data)
+        document = _decode(data.decode().lstrip())[0]
     except ValueError:
         return {}
     return document if isinstance(document, dict) else {}
 
 
-def _parse_url(text: str) -> urllib.parse.SplitResult:
-    if "@" in text:
-        raise ValueError("invalid gateway URL: pass credentials as token or basic_auth, not in the URL")
-    url = urllib.parse.urlsplit(text.strip().rstrip("/"))
-    if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or re.search(r"[\s?#]", text.strip()):
-        raise ValueError(f"invalid gateway URL {text!r}: expected http://HOST:PORT or https://HOST:PORT")
-    return url
+def _unavailable(failed: str, cause: str) -> Unavailable:
+    return Unavailable(f"{failed}: no gateway completed the request in time (last error: {cause})")
+
+
+async def _await_response(connection: Connection) -> None:
+    with contextlib.suppress(OSError, Error):
+        await connection.receive()
 
 
 class Gateways:
@@ -94,19 +92,20 @@ class Gateways:
         url = os.environ.get("HOLDFAST_URL") if url is None else url
         if not url:
             raise ValueError("no gateway URL: pass one to Client or set HOLDFAST_URL")
-        if token is not None and basic_auth is not None:
-            raise ValueError("conflicting credentials: pass either token or basic_auth")
         if not 0 < timeout < math.inf:
             raise ValueError(f"invalid timeout {timeout!r}: expected a positive number of seconds")
-        self._urls = [_parse_url(u) for u in (url.split(",") if isinstance(url, str) else url)]
-        self._ca_file = None if ca_file is None else os.path.abspath(ca_file)
+        self._credentials = Credentials(token, basic_auth)
+        self.endpoints = [Endpoint(text) for text in (url.split(",") if isinstance(url, str) else url)]
+        path = os.environ.get("HOLDFAST_CA_FILE") or None if ca_file is None else ca_file
+        self._ca_file = None if path is None else os.path.abspath(path)
         self._tls = None
-        if ca_file is not None or any(u.scheme == "https" for u in self._urls):
-            self._tls = ssl.create_default_context(cafile=self._ca_file)
-        self._token = token
-        self._authorization = ""
-        if basic_auth is not None:
-            self._authorization = "Basic " + base64.b64encode(":".join(basic_auth).encode()).decode()
+        if path is not None or any(endpoint.secure for endpoint in self.endpoints):
+            try:
+                self._tls = ssl.create_default_context(cafile=self._ca_file)
+            except OSError as error:
+                if ca_file is not None or path is None:
+                    raise
+                raise ValueError(f"invalid HOLDFAST_CA_FILE {path!r}: {error}: expected a PEM file") from error
         self.timeout = timeout
         self.preferred = 0  # Index of the gateway to try first.
         self._wait_max = 3600.0  # Longest wait of one request; lowered if a gateway's --wait-max is smaller.
@@ -115,7 +114,7 @@ class Gateways:
 
     def order(self) -> list[int]:
         """Return the indexes of all gateways, starting with the preferred one."""
-        first, count = self.preferred, len(self._urls)
+        first, count = self.preferred, len(self.endpoints)
         return [(first + i) % count for i in range(count)]
 
     async def call(self, failed: str, request: Request, end: float, once: Sequence[int] = ()) -> Response:
@@ -128,36 +127,46 @@ class Gateways:
             # Many waiters can be cancelled together.  All leave their queues, unless the gateways stop responding.
             return max(end, self._responded + CLEANUP) if request.kind == "abandon" else end
 
+        registry, key = Registry.current(), (self, request.kind)
         if not request.kind:
-            return await self._retry(failed, request, end, once)
-        limit = slots(self, request.kind, count=_CALLS)
-        if not limit.locked():
-            async with limit:
-                return await self._retry(failed, request, deadline(), once)
-        turn = spawn(limit.acquire())
+            return await self._retry(registry, failed, request, end, once)
+        if not (registry.calls.take(key) or await registry.calls.wait(key, deadline)):
+            raise _unavailable(failed, "timed out")
         try:
-            while not turn.done() and (left := deadline() - now()) > 0:
-                await asyncio.wait([turn], timeout=min(left, 3600))
-            return await self._retry(failed, request, deadline() if turn.done() else 0, once)
+            return await self._retry(registry, failed, request, deadline(), once)
         finally:
-            if not turn.cancel() and not turn.cancelled():
-                limit.release()
+            registry.calls.release(key)
 
-    async def _retry(self, failed: str, request: Request, end: float, once: Sequence[int]) -> Response:
-        order, cause = once or self.order(), "timed out"
+    def call_blocking(self, registry: Registry, failed: str, request: Request, end: float) -> Response | None:
+        """Run call() on this thread.  Return None without sending anything if too many threads are doing so."""
+        try:
+            registry.blocking_calls.add(id(request))
+            if len(registry.blocking_calls) > _BLOCKING_CALLS:
+                return None
+            response: Response = run_inline(self._retry(registry, failed, request, end, (), True))
+            return response
+        finally:
+            registry.blocking_calls.discard(id(request))
+
+    async def _retry(self, registry: Registry, failed: str, request: Request, end: float, once: Sequence[int],
+                     blocking: bool = False) -> Response:
+        first, count, cause = self.preferred, len(once or self.endpoints), "timed out"
         attempt = max(request.attempt, 2 * self._latency) if request.attempt else ATTEMPT
         failures = untrusted = 0
-        refreshed = reloaded = False
-        while (left := end - now()) > 0:
-            index, tls = order[failures % len(order)], self._tls
-            url, pause = self._urls[index].geturl(), random.uniform(0.05, 0.25)
-            wait = max(0, min(request.wait_end - now(), self._wait_max))
+        refreshed = reloaded = retried = False
+        while (began := now()) < end:
+            index, tls = once[failures] if once else (first + failures) % count, self._tls
+            url, delay = self.endpoints[index].url, ""
+            wait = min(request.wait_end - began, self._wait_max) if request.wait_end > began else 0
             # One unresponsive gateway must leave time for the others.
-            timeout = wait + min(ATTEMPT, attempt, max(0.05, (left - wait) / max(1 if once else 2, len(order))))
+            share = (end - began - wait) / (count if once or count > 1 else 2)
+            timeout = wait + min(ATTEMPT, attempt, share if share > 0.05 else 0.05)
             current = request._replace(body={**(request.body or {}), "wait": wait}) if wait else request
-            send, began = self._send_probed if wait and not request.attempt else self._send, now()
             try:
-                response = await send(index, current, timeout)
+                if wait and not request.attempt:
+                    response = await self._send_probed(registry, index, current, began + timeout)
+                else:
+                    response = await self._send(registry, index, current, began + timeout, blocking)
             except Error as error:
                 raise Error(f"{failed}: {error}") from error.__cause__
             except OSError as error:
@@ -169,11 +178,12 @@ class Gateways:
                             self._tls = ssl.create_default_context(cafile=self._ca_file)
                     continue
                 untrusted = untrusted + 1 if isinstance(error, ssl.SSLCertVerificationError) else 0
-                if untrusted == len(self._urls):
-                    raise Error(f"{failed}: {cause}: check the URL and ca_file") from error
+                if untrusted == len(self.endpoints):
+                    raise Error(f"{failed}: {cause}: check the URL, and ca_file or HOLDFAST_CA_FILE") from error
             else:
-                if response.status == 401 and callable(self._token) and not refreshed:
-                    self._authorization, refreshed = "", True
+                retried = retried or response.retried
+                if response.status == 401 and self._credentials.refreshable and not refreshed:
+                    self._credentials.header, refreshed = None, True
                     continue
                 if response.status == 400 and response.body.get("field") == "wait" and wait > 0.1:
                     self._wait_max = wait / 2
@@ -184,38 +194,28 @@ class Gateways:
                     self._responded = now()
                     if self._responded >= began + wait:
                         self._latency = self._responded - began - wait
-                    return response._replace(retried=failures > 0)
-                delay = response.connection.headers.get("retry-after", "")
-                cause, pause = f"{url}: {response.detail()}", pause + (float(delay) if delay.isdecimal() else 0)
+                    return response._replace(retried=True) if retried or failures else response
+                cause, delay = f"{url}: {response.detail()}", response.headers.get("retry-after", "")
             failures, refreshed, reloaded = failures + 1, False, False
             if failures == len(once):
                 break
             if request.attempt and now() - began >= timeout * 0.9:
                 attempt *= 1.5  # The gateway may be slow rather than frozen.
-            elif failures % len(order) == 0:
-                await asyncio.sleep(min(pause, request.attempt or pause, max(0.05, (end - now()) / 2)))
-        raise Unavailable(f"{failed}: no gateway completed the request in time (last error: {cause})")
-
-    async def _credentials(self) -> dict[str, str]:
-        authorization, source = self._authorization, self._token
-        if not authorization and source is not None:
-            try:
-                if callable(source):
-                    token = (await (source() if inspect.iscoroutinefunction(source)
-                                    else in_thread(self, source))).strip()
+            elif failures % count == 0:
+                pause = random.uniform(0.05, 0.25) + (float(delay) if delay.isdecimal() else 0)
+                pause = min(pause, request.attempt or pause, max(0.05, (end - now()) / 2))
+                if blocking:
+                    time.sleep(pause)
+                    if registry is not Registry.of_scheduler():
+                        raise Error(f"{failed}: {INHERITED}")
                 else:
-                    token = source.strip()
-            except Exception as error:
-                raise Error(f"the token function failed: {error!r}") from error
-            if not re.fullmatch("[!-~]+", token):
-                raise Error("invalid access token: expected printable ASCII without spaces")
-            authorization = self._authorization = "Bearer " + token
-        return {"Authorization": authorization} if authorization else {}
+                    await asyncio.sleep(pause)
+        raise _unavailable(failed, cause)
 
-    async def _send_probed(self, index: int, request: Request, timeout: float) -> Response:
+    async def _send_probed(self, registry: Registry, index: int, request: Request, end: float) -> Response:
         """Send an acquire that waits without a wait lease.  It is silent, so probes detect a frozen gateway."""
-        task = spawn(self._send(index, request, timeout))
-        probes = spawn(self._probe(index))
+        task = spawn(self._send(registry, index, request, end))
+        probes = spawn(self._probe(registry, index))
         try:
             await asyncio.wait([task, probes], return_when=asyncio.FIRST_COMPLETED)
             if not task.done():
@@ -225,52 +225,85 @@ class Gateways:
             task.cancel()
             probes.cancel()
 
-    async def _probe(self, index: int) -> Any:
+    async def _probe(self, registry: Registry, index: int) -> Any:
         """Return when the gateway has failed two consecutive readiness probes."""
         missed = 0
         while missed < 2:
             await asyncio.sleep(_PROBE)
             missed += 1
             with contextlib.suppress(OSError):
-                if (await self._send(index, Request("/readyz"), _PROBE)).status < 500:
+                if (await self._send(registry, index, Request("/readyz"), now() + _PROBE)).status < 500:
                     missed = 0
 
-    async def _send(self, index: int, request: Request, timeout: float) -> Response:
-        """Make one attempt.  Closing the connection cancels a wait that has no wait lease."""
-        url, tls, pool = self._urls[index], self._tls, request.pool
-        connection, keep = Connection(url, tls), False
-        waits = "wait" in (request.body or {})
-
-        async def exchange() -> Response:
-            nonlocal connection
-            headers = {} if request.path == "/readyz" else await self._credentials()
-            if pool is None:
-                headers["Connection"] = "close"
-            unlimited = waits or request.path == "/locks/wait"
-            async with asyncio.Semaphore() if unlimited else slots(url, pool is None, request.kind):
-                if request.check:
-                    request.check()
-                if pool and pool.get((url, tls)) and pool[url, tls][-1].is_reusable():
-                    connection = pool[url, tls].pop()
-                data = json.dumps(request.body).encode() if request.body else b""
-                status = await connection.request(request.path, headers, data)
-                body = {} if request.stream and status == 200 else parse_object(await connection.read_body())
-                response = Response(status, body, connection.sent, index, connection)
-                if pool is not None and status == 200 and connection.is_reusable():
-                    pool.setdefault((url, tls), []).append(connection)
-                    connection = Connection(url, tls)  # The pool now owns the open connection.
-                return response
-
+    async def _send(self, registry: Registry, index: int, request: Request, end: float,
+                    blocking: bool = False) -> Response:
+        """Make one attempt, which ends at the time `end`."""
+        endpoint = self.endpoints[index]
+        header = "" if request.path == "/readyz" else self._credentials.header
+        if header is None:
+            if request.check:
+                request.check()
+            fetch = self._credentials.fetch(end)
+            header = _scheduler.run(fetch) if blocking else await fetch
+        data = endpoint.encode(request.path, header, _encode(request.body) if request.body else "")
+        if blocking or request.wait_end or request.path == "/locks/wait":
+            return await self._exchange(registry, index, request, data, end, blocking)
+        key = endpoint.url, request.kind
+        if not (registry.connections.take(key) or await registry.connections.wait(key, lambda: end)):
+            raise TimeoutError("timed out")
         try:
-            response = await bounded(exchange(), timeout)
-            keep = request.stream and response.status == 200
+            return await self._exchange(registry, index, request, data, end, False)
+        finally:
+            registry.connections.release(key)
+
+    async def _exchange(self, registry: Registry, index: int, request: Request, data: bytes, end: float,
+                        blocking: bool) -> Response:
+        """Send a request on an idle or new connection.  Closing the connection cancels a wait without a wait lease."""
+        if request.check:
+            request.check()
+        endpoint, pool = self.endpoints[index], registry.pool
+        tls = self._tls if endpoint.secure else None
+        kind: Callable[..., Connection] = BlockingConnection if blocking else LoopConnection
+        connection = pool.take((endpoint.url, tls, kind)) or kind(endpoint, tls)
+        status, resent, healthy, keep = 408, False, True, False
+        try:
+            if connection.reusable:
+                connection.end = end
+                try:
+                    status = await connection.request(data)
+                except OSError as error:
+                    if isinstance(error, TimeoutError) or not connection.awaiting:
+                        raise
+                if status == 408:  # The server has closed the idle connection, and probably the older ones too.
+                    connection.close()
+                    pool.close(endpoint.url)
+                    connection, resent = kind(endpoint, tls), True
+            if status == 408:
+                connection.end = end
+                await connection.open()
+                status = await connection.request(data)
+            streaming = request.stream and status == 200
+            body = {} if streaming else parse_object(await connection.read_body())
+            response = Response(status, body, connection.sent, index, connection, connection.headers, resent)
+            healthy = status < 500 and not (status in (404, 405) and request.path == "/locks/wait")
+            keep = streaming or (healthy and connection.reusable)
+            if keep and not streaming:
+                pool.put(connection)
             return response
-        except asyncio.CancelledError:
-            if request.path.startswith("/locks/acquire") and request.body and not waits:
-                end = now() + CLEANUP  # The release that follows must not overtake this request.
-                with contextlib.suppress(OSError):
-                    await uninterrupted(lambda: bounded(connection.wait_response(), end - now()))
+        except OSError:
+            healthy = False
+            raise
+        except GeneratorExit:
+            raise
+        except BaseException:
+            if connection.awaiting and request.path.startswith("/locks/acquire") and not request.wait_end:
+                connection.end = now() + CLEANUP  # The release that follows must not overtake this request.
+                await (_await_response(connection) if blocking else uninterrupted(lambda: _await_response(connection)))
             raise
         finally:
             if not keep:
                 connection.close()
+            if not healthy:  # Behind a TCP load balancer or a DNS name, a new connection can reach another gateway.
+                pool.close(endpoint.url)
+                if connection.address:
+                    endpoint.failures[connection.address] = now()

@@ -1,143 +1,138 @@
-"""HTTP/1.1 connections for asyncio, which has no HTTP client."""
+"""The HTTP/1.1 protocol.  asyncio has no HTTP client, and http.client needs several times as much CPU time."""
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import ipaddress
+import abc
+import functools
 import os
 import re
-import socket
 import ssl
-from urllib.parse import SplitResult
 
-from ._tasks import in_thread, now
+from ._endpoint import Address, Endpoint
+from ._tasks import now
 
-_BODY_MAX = 32 << 20
-_HEADERS_MAX = 100
-_IDLE = 5.0  # Longest idle time before reuse, because a firewall can silently drop an idle connection.
-
-
-async def _resolve(host: str) -> list[str]:
-    with contextlib.suppress(ValueError):
-        return [str(ipaddress.ip_address(host))]
-    entries = await in_thread(host, lambda: socket.getaddrinfo(host, None, type=socket.SOCK_STREAM))
-    return [str(entry[4][0]) for entry in entries]
+BODY_MAX = 32 << 20
+_HEAD_MAX = 64 << 10
+_HEAD_END, _LINE_END = re.compile(rb"\n\r?\n"), re.compile(rb"\r?\n")
+_STATUS = re.compile(r"http/1\.([01]) (\d{3})\b")
+_HEADER = re.compile(r"\n(connection|content-length|content-type|retry-after|transfer-encoding):[ \t]*(.*\S)")
+_CHUNK = re.compile(rb"([0-9a-fA-F]+)\s*(;.*)?")
+_INVALID = "invalid HTTP response"
 
 
-class Connection:
-    """A connection that opens with its first request.  All failures raise OSError; the caller sets the timeouts."""
+@functools.lru_cache(maxsize=32)  # Most responses within one second have the same headers.
+def _parse_head(head: bytes) -> tuple[int, dict[str, str], int | None, bool, bool]:
+    """Return the status, the headers, the body's length, whether it is chunked, and whether the connection persists."""
+    text = head.decode("latin-1").lower()
+    if not (start := _STATUS.match(text)):
+        raise ConnectionError(_INVALID)
+    status, headers = int(start[2]), dict(_HEADER.findall(text))
+    chunked, declared = "chunked" in headers.get("transfer-encoding", ""), headers.get("content-length", "")
+    length = 0 if chunked or status in (204, 304) else int(declared[:20]) if declared.isdecimal() else None
+    persistent = start[1] == "1" and length is not None and "close" not in headers.get("connection", "")
+    return status, headers, length, chunked, persistent
 
-    def __init__(self, url: SplitResult, tls: ssl.SSLContext | None) -> None:
+
+class Connection(abc.ABC):
+    """A connection that carries one request at a time.  All failures raise OSError."""
+
+    def __init__(self, endpoint: Endpoint, tls: ssl.SSLContext | None) -> None:
+        self.key = endpoint.url, tls, type(self)  # Connections with equal keys are interchangeable.
+        self.address: Address | None = None  # Set when the TCP connection is established.
+        self.end = 0.0  # The time at which operations raise TimeoutError.
         self.headers: dict[str, str] = {}  # Of the latest response, in lower case.
         self.sent = 0.0  # The time just before the latest request was sent.
-        self._url = url
-        self._tls = tls if url.scheme == "https" else None
+        self.awaiting = False  # No byte of the latest request's response has been read.
+        self.reusable = False  # The latest response is complete, and the server keeps the connection open.
+        self._endpoint, self._tls = endpoint, tls
         self._pid = os.getpid()
-        self._writer: asyncio.StreamWriter | None = None
         self._left: int | None = None  # Unread bytes of the body or chunk; None if the body ends at EOF.
         self._chunked = self._persistent = False
-        self._buffer = b""
+        self._input = self._line = b""
 
-    async def _open(self) -> asyncio.StreamWriter:
-        host, failure = self._url.hostname or "", OSError("the host name has no address")
-        for address in await _resolve(host):
-            try:
-                self._reader, writer = await asyncio.open_connection(
-                    address, self._url.port or (443 if self._tls else 80), ssl=self._tls,
-                    server_hostname=host if self._tls else None)
-                self._socket = writer.get_extra_info("socket")
-                return writer
-            except ssl.SSLError:
-                raise
-            except OSError as error:
-                failure = error
-        raise failure
+    @abc.abstractmethod
+    async def open(self) -> None:
+        """Connect, and complete the TLS handshake."""
 
-    async def request(self, path: str, headers: dict[str, str], body: bytes) -> int:
-        """Send a POST request, or GET if `body` is empty.  Read the response's headers and return its status."""
-        self._writer = self._writer or await self._open()
-        headers = {"Host": self._url.netloc.encode("idna").decode(), "Accept-Encoding": "identity", **headers}
-        if body:
-            headers.update({"Content-Type": "application/json", "Content-Length": str(len(body))})
-        lines = [f"{'POST' if body else 'GET'} {self._url.path}{path} HTTP/1.1", *map(": ".join, headers.items())]
-        self.sent = now()
-        self._writer.write("\r\n".join(lines).encode() + b"\r\n\r\n" + body)
-        status = 100
+    @abc.abstractmethod
+    def write(self, data: bytes) -> None:
+        """Send all of `data`."""
+
+    @abc.abstractmethod
+    async def receive(self) -> bytes:
+        """Return at least one byte, or nothing at EOF."""
+
+    @abc.abstractmethod
+    def is_stale(self) -> bool:
+        """Return whether the server is known to have closed this idle connection or written to it."""
+
+    @abc.abstractmethod
+    def close(self) -> None:
+        """Close the connection, unless it belongs to the parent process.  Any thread can call this method."""
+
+    async def request(self, data: bytes) -> int:
+        """Send a request, read the response's headers and return its status."""
+        self.sent, self.awaiting, self.reusable = now(), True, False
+        self.write(data)
+        self._input = await self.receive()
+        if not self._input:
+            raise ConnectionError("the connection was closed")
+        self.awaiting, status = False, 100
+        if not b"HTTP/".startswith(self._input[:5]):
+            raise ConnectionError(_INVALID)
         while status < 200:
-            start = await self._expect(r"HTTP/1\.([01]) (\d{3})( .*)?")
-            status, self.headers = int(start[2]), await self._read_headers()
-        length = self.headers.get("content-length", "")
-        self._persistent = start[1] == "1" and "close" not in self.headers.get("connection", "")
-        self._chunked = "chunked" in self.headers.get("transfer-encoding", "")
-        self._left = 0 if self._chunked else int(length) if length.isdecimal() else None
+            head = await self._read_until(_HEAD_END)
+            status, self.headers, self._left, self._chunked, self._persistent = _parse_head(head)
         return status
 
-    async def _expect(self, pattern: str) -> re.Match[str]:
-        try:
-            match = re.fullmatch(pattern, (await self._reader.readuntil()).decode("latin-1").strip())
-        except asyncio.IncompleteReadError:
-            raise ConnectionError("the connection was closed") from None
-        except asyncio.LimitOverrunError:
-            match = None
-        if not match:
-            raise ConnectionError("invalid HTTP response")
-        return match
-
-    async def _read_headers(self) -> dict[str, str]:
-        headers: dict[str, str] = {}
-        for _ in range(_HEADERS_MAX):
-            name, _colon, value = (await self._expect(".*"))[0].lower().partition(":")
-            if not name:
-                return headers
-            headers[name] = value.strip()
-        raise ConnectionError("the response has too many headers")
-
-    async def _fill(self) -> bool:
-        """Append more of the body to the buffer.  Return False at the end of the body."""
-        if self._chunked and not self._left:
-            self._left = int((await self._expect(r"([0-9a-fA-F]+)\s*(;.*)?"))[1], 16)
-            if not self._left:
-                await self._read_headers()
-                self._chunked = False
-        if self._left == 0:
-            return False
-        data = await self._reader.read(self._left or _BODY_MAX)
-        self._buffer += data
-        if len(self._buffer) > _BODY_MAX:
-            raise ConnectionError("the response is too large")
-        if self._left is not None:
-            if not data:
+    async def _read_until(self, delimiter: re.Pattern[bytes]) -> bytes:
+        while not (match := delimiter.search(self._input)):
+            if len(self._input) > _HEAD_MAX:
+                raise ConnectionError(_INVALID)
+            if not (data := await self.receive()):
                 raise ConnectionError("the connection was closed")
-            self._left -= len(data)
-            if self._chunked and not self._left:
-                await self._expect("")
-        return bool(data)
+            self._input += data
+        data, self._input = self._input[:match.start()], self._input[match.end():]
+        return data
+
+    async def _read_part(self) -> bytes:
+        """Return more of the body, or nothing at its end."""
+        if self._chunked and not self._left:
+            if not (size := _CHUNK.fullmatch(await self._read_until(_LINE_END))):
+                raise ConnectionError(_INVALID)
+            self._left = int(size[1], 16)
+            while self._chunked and not self._left:  # The trailers end with an empty line.
+                self._chunked = bool(await self._read_until(_LINE_END))
+        if self._left == 0:
+            return b""
+        data = self._input or await self.receive()
+        part = data[:self._left]
+        self._input = data[len(part):]
+        if self._left is not None:
+            if not part:
+                raise ConnectionError("the connection was closed")
+            self._left -= len(part)
+            if self._chunked and not self._left and await self._read_until(_LINE_END):
+                raise ConnectionError(_INVALID)
+        return part
 
     async def read_body(self) -> bytes:
-        while await self._fill():
-            pass
-        body, self._buffer = self._buffer, b""
-        return body
+        if self._left == len(self._input) and not self._chunked:  # The body has arrived with the headers.
+            whole, self._input, self.reusable = self._input, b"", self._persistent
+            return whole
+        body = bytearray()
+        while part := await self._read_part():
+            body += part
+            if len(body) > BODY_MAX:
+                raise ConnectionError("the response is too large")
+        self.reusable = self._persistent and not self._input
+        return bytes(body)
 
-    async def read_lines(self) -> list[bytes]:
+    async def read_lines(self, timeout: float) -> list[bytes]:
         """Wait for more of an event stream, and return the lines that are complete."""
-        if not await self._fill():
+        self.end = now() + timeout
+        if not (part := await self._read_part()):
             raise ConnectionError("the event stream was closed")
-        *lines, self._buffer = self._buffer.split(b"\n")
+        *lines, self._line = (self._line + part).split(b"\n")
+        if len(self._line) > BODY_MAX:
+            raise ConnectionError("the response is too large")
         return lines
-
-    async def wait_response(self) -> None:
-        """Wait until the server has responded to a first request that was cancelled."""
-        if self._writer and not self.headers:
-            await self._reader.read(1)
-
-    def is_reusable(self) -> bool:
-        return self._persistent and now() - self.sent < _IDLE and not self._reader.at_eof()
-
-    def close(self) -> None:
-        writer, self._writer = self._writer, None
-        if writer and os.getpid() == self._pid and not writer.is_closing():
-            with contextlib.suppress(OSError, TypeError):  # The sockets of uvloop reject shutdown().
-                self._socket.shutdown(socket.SHUT_RDWR)  # A forked child may have a copy of the descriptor.
-            with contextlib.suppress(RuntimeError):  # The loop may be closed.
-                writer.transport.abort()

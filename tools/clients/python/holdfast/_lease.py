@@ -1,213 +1,188 @@
-"""Acquire, renew and release the locks of one owner.  Both clients use this implementation."""
+"""Renew and release the locks of one owner.  Both clients use this implementation."""
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
+import itertools
 import logging
 import math
 import os
-import socket
-import uuid
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from . import _scheduler
-from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response, slots
+from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response
 from ._registry import Registry
 from ._tasks import now, spawn, uninterrupted
-from ._types import Error, LockBusy, LockLost, Unavailable
+from ._types import Error, LockLost, Unavailable
 from ._wait import Waiter
 
 _RENEWAL = 10.0  # Longest interval between renewals, which bounds the time to notice a break.
 _NO_NOTES = "the gateway cannot change notes: upgrade the gateway"
 
 
-def one_name(name: str) -> str:
-    if not isinstance(name, str):
-        raise TypeError(f"cannot acquire {name!r}: lock() takes a string: use lock_all() for several names")
-    return name
+def report_release_error(error: Error, raised: type[BaseException] | None) -> None:
+    """Handle a failed release after a `with` block: raise LockLost unless the block raised, and log other errors."""
+    if raised is None and isinstance(error, LockLost):
+        raise error
+    if raised is not LockLost:
+        logging.getLogger("holdfast").warning("%s", error)
 
 
-def name_list(names: Iterable[str]) -> list[str]:
-    if isinstance(names, (str, bytes)):
-        raise TypeError(f"cannot acquire {names!r}: lock_all() takes a list of names: use lock() for one name")
-    return list(names)
+def _check_ttl(failed: str, ttl: float) -> None:
+    if not 0.1 <= ttl < math.inf:
+        raise ValueError(f"{failed}: ttl must be a finite number of at least 0.1 seconds")
 
 
-@contextlib.contextmanager
-def leaving_block(raised: type[BaseException] | None) -> Iterator[None]:
-    """Filter the errors of a release after a `with` block: raise LockLost unless the block raised, and log others."""
-    try:
-        yield
-    except Error as error:
-        if raised is None and isinstance(error, LockLost):
-            raise
-        if raised is not LockLost:
-            logging.getLogger("holdfast").warning("%s", error)
-
-
-def _expiry(response: Response, flag: str) -> float | None:
-    """Return the end of the lease, or None unless the response is a valid grant or renewal."""
-    ms = response.body.get("expires_from_request_ms")
-    valid = response.status == 200 and response.body.get(flag) is True
-    return response.sent + ms / 1000 if valid and isinstance(ms, int) else None
+async def _each(names: list[str], operation: Callable[[str], Coroutine[Any, Any, object]]) -> None:
+    """Run an operation on all names concurrently, and then raise the first error."""
+    if len(names) == 1:
+        await operation(names[0])
+        return
+    for result in await asyncio.gather(*map(operation, names), return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
 
 
 class Lease:
     """One lock, or a list of locks that are held and lost together.
 
-    Any thread can call the synchronous methods.  They only record a loss, which is final, so they need no mutex.
-    A mutex would deadlock a signal handler that interrupts check() and calls release().
+    Any thread can check or release a lease.  A loss and a release are final, so they need no mutex.  A mutex would
+    deadlock a signal handler that interrupts check() and calls release().
     """
 
-    def __init__(self, gateways: Gateways, target: str | list[str], ttl: float, wait: float, shared: bool,
-                 limit: int | None, note: str) -> None:
-        if not (0.1 <= ttl < math.inf and wait >= 0):
-            raise ValueError(f"cannot acquire {target!r}: ttl must be at least 0.1 seconds and wait at least 0")
-        self.gateways = gateways
+    registry: Registry
+    on_loss: Callable[[], object] | None = None
+    at_least = 0.0  # The minimum hold time of run_once().
+    period_end = 0.0  # The end of the minimum hold time.
+    task: asyncio.Task[None] | None = None  # The wait or the latest renewal.
+    waiter: Waiter | None = None
+    _registered = _detached = False
+    _note: str | None = None  # Renewals repeat the latest note, in case a delayed request replaces it.
+    _renewal_error = "no response"
+    _timer: asyncio.TimerHandle | None = None
+    _renewal_queue: asyncio.Lock | None = None
+
+    def __init__(self, failed: str, gateways: Gateways, target: str | list[str], owner: str, ttl: float) -> None:
+        _check_ttl(failed, ttl)
+        self.gateways, self.owner, self.ttl = gateways, owner, ttl
         self.names = target if isinstance(target, list) else [target]
-        # The owner is never reused, so a delayed request cannot affect a later lock.
-        self.owner = f"{socket.gethostname()[:24]}-{os.getpid()}-{uuid.uuid4().hex}"
         self.tokens: dict[str, int] = {}
-        self.on_loss: Callable[[], object] = lambda: None
-        self._target, self._ttl, self._wait = target, ttl, wait
-        self._options = {"owner_id": self.owner, "ttl": ttl, "mode": "shared" if shared else "exclusive", "note": note}
-        if limit is not None:
-            self._options["limit"] = limit
+        self.acquiring = True  # The caller's task or thread is sending the first request.
+        self.needs_release = False  # The cluster may have a grant or a waiter of this owner.
+        self.released = False
+        self._target = target
         self._pid = os.getpid()
+        self._context = contextvars.copy_context()  # Renewals can call the application's token function.
+        self._term = ttl  # The TTL of the latest renewal.
         self._deadlines: dict[str, float] = {}
-        self._released = False
+        self._stops = itertools.count()  # next() is atomic, so only one of several threads sends the release.
         self._loss = ""
-        self._note: str | None = None  # Renewals repeat the latest note, in case a delayed request replaces it.
-        self._renewal_error = "no response"
-        self._task: asyncio.Task[None] | None = None  # The latest acquisition or renewal.
-        self._timer: asyncio.TimerHandle | None = None
-        self._waiter: Waiter | None = None
-        self._registry: Registry
+
+    def register(self, registry: Registry) -> None:
+        self.registry, self._registered = registry, True
+        registry.leases.add(self)
+
+    def forget(self) -> None:
+        self.needs_release = False
+        if self._registered:
+            self.registry.leases.discard(self)
+            self.registry.unscheduled.pop(self, None)
 
     def is_inherited(self) -> bool:
         return os.getpid() != self._pid
 
     def remaining(self) -> float:
         """Return the time until the deadline, or 0 if the lock is not held.  A passed deadline is final."""
-        if self.is_inherited() and not (self._released or self._loss):
+        if os.getpid() != self._pid and not (self.released or self._loss):
             # on_loss is not called, because another thread may have held its mutex during the fork.
             self._loss = f"lost lock {self._target!r}: it belongs to the parent process: acquire it after the fork"
-        if self._released or self._loss or not self._deadlines:
+        if self.released or self._loss or not self._deadlines:
             return 0
         left = min(self._deadlines.values()) - now()
         if left <= 0:
             self._lose(f"the lease was not renewed in time: {self._renewal_error}")
-        return max(0, left)
+            return 0
+        return left
 
     def is_lost(self) -> bool:
         self.remaining()
         return bool(self._loss)
 
     def check(self) -> None:
-        if self.is_lost():
+        self.remaining()
+        if self._loss:
             raise LockLost(self._loss)
-        if self._released:
-            raise Error(f"lock {self._target!r} has been released: acquire it again")
+        if self.released:
+            state = "detached: adopt it" if self._detached else "released: acquire it again"
+            raise Error(f"lock {self._target!r} has been {state}")
 
     def _lose(self, cause: str) -> None:
         if not self._loss:
             self._loss = f"lost lock {self._target!r}: {cause}"
-            self.on_loss()
-
-    async def _each(self, operation: Callable[[str], Coroutine[Any, Any, None]]) -> None:
-        """Run an operation on all names concurrently, and then raise the first error."""
-        if len(self.names) == 1:
-            return await operation(self.names[0])
-        for result in await asyncio.gather(*map(operation, self.names), return_exceptions=True):
-            if result is not None:
-                raise result
+            if self.on_loss:
+                self.on_loss()
 
     def _hold(self, name: str) -> dict[str, Any]:
-        return {"lock_id": name, "owner_id": self.owner, **({"token": self.tokens[name]} if self.tokens else {})}
+        hold: dict[str, Any] = {"lock_id": name, "owner_id": self.owner}
+        if self.tokens:
+            hold["token"] = self.tokens[name]
+        return hold
 
-    async def acquire(self) -> None:
-        self._registry = await Registry.current()
-        self._registry.leases.add(self)
-        self._renewing = asyncio.Lock()
-        self._uncertain = True  # A request without a response may have been granted.
-        self._task = spawn(self._acquire())
-        try:
-            await asyncio.wait([self._task])
-            if self._released:
-                raise asyncio.CancelledError
-            self._task.result()
-        except (Exception, asyncio.CancelledError):
-            if self._waiter and self._waiter.uncertain:
-                self._uncertain = True
-                self._waiter.abandon(lambda: self._send_releases(now() + CLEANUP, True))
-            if self._uncertain:
-                await self.abandon()
-            self._released = True
-            self._registry.leases.discard(self)
-            raise
-        self._schedule()
+    def before_acquire(self) -> None:
+        if not self.released:
+            self.needs_release = True  # A request without a response may have been granted.
+        self.check()
 
-    async def _acquire(self) -> None:
-        failed, several = f"cannot acquire {self._target!r}", isinstance(self._target, list)
-        path = "/locks/acquire-all" if several else "/locks/acquire"
-        body: dict[str, Any] = {"lock_ids" if several else "lock_id": self._target, **self._options}
-        request = Request(path, body, kind="acquire", check=self.check)
-        wait_end = now() + self._wait
-        end = wait_end + self.gateways.timeout
-        queue = False  # The first request does not wait, because a free lock needs no wait lease.
-        maybe_granted = False
-        while now() < end:
-            response = await (self._queue(failed, request, wait_end, end) if queue
-                              else self.gateways.call(failed, request, end))
-            expiry, tokens = _expiry(response, "lock_acquired"), self._parse_tokens(response)
-            maybe_granted = maybe_granted or response.retried or expiry is not None
-            if expiry is not None and tokens:
-                if expiry - now() >= self._ttl / 2:
-                    self.tokens, self._deadlines = tokens, dict.fromkeys(tokens, expiry - self._ttl / 10)
-                    self._waiter = None
-                    return
-                queue = False  # A long wait or a slow response used up the lease.  Acquiring again renews it.
-            elif response.status != 409 or now() >= wait_end:
-                self._uncertain = maybe_granted
-                if response.status != 409:
-                    raise response.error(failed)
-                holder = response.body.get("owner_id") or "another client"
-                raise LockBusy(f"{failed}: {response.body.get('detail') or f'held by {holder}'}", 409)
-            else:
-                if queue:  # Some conflicts, such as a directory of that name, are reported without waiting.
-                    await asyncio.sleep(min(0.5, wait_end - now()))
-                queue = True
-        raise Unavailable(f"{failed}: each grant arrived with less than half of its lease left: use a longer ttl")
+    def grant(self, tokens: dict[str, int], expiry: float) -> bool:
+        """Record a grant.  Return False if a wait or a slow response has used up half of the lease."""
+        if expiry - now() < (self.at_least or self.ttl) / 2:
+            return False
+        if self.at_least:
+            # A renewal cannot shorten a lease.  During the period, a short TTL keeps renewals from extending it much.
+            self._term = min(self.ttl, self.at_least, max(1, self.at_least / 5))
+        if len(tokens) < len(self.names):
+            self._target = self.names = list(tokens)
+        self.tokens, self.waiter = tokens, None
+        self._deadlines = dict.fromkeys(tokens, expiry - self._term / 10)
+        return True
 
-    async def _queue(self, failed: str, request: Request, wait_end: float, end: float) -> Response:
-        self._waiter = Waiter(self._registry.wait_leases, self.gateways, self._ttl)
-        response = await self._waiter.wait(failed, request, wait_end, end)
-        if response.lacks_wait_leases():
-            return await self.gateways.call(failed, request._replace(wait_end=wait_end, kind=""), end)
-        return response
+    def start_renewals(self) -> None:
+        """Complete the acquisition, unless the client was closed during it."""
+        if self.released:
+            self.check()
+        self.needs_release = True
+        if self.at_least:
+            self.period_end = now() + self.at_least
+        self.registry.schedule(self, self._pause(self.remaining()))
 
-    def _parse_tokens(self, response: Response) -> dict[str, int]:
-        """Return the token of every name, or nothing if the response is not a complete grant."""
-        with contextlib.suppress(KeyError, TypeError):
-            tokens = ({grant["lock_id"]: grant["token"] for grant in response.body["locks"]}
-                      if isinstance(self._target, list) else {self._target: response.body["token"]})
-            if all(isinstance(tokens[name], int) for name in self.names):
-                return {name: tokens[name] for name in self.names}
-        return {}
+    def _pause(self, left: float) -> float:
+        due = self._term * 0.9 - self._term / 3  # Time remaining at which a renewal is due.
+        return min(_RENEWAL, self.ttl / 3, max(left - due, min(self._term / 20, 1)))
 
-    def _schedule(self, _finished: object = None) -> None:
-        """Schedule the next renewal.  Unlike a sleeping task, a timer survives code that cancels all tasks."""
+    def renew_after(self, delay: float) -> None:
+        """Schedule a renewal on the lease's loop.  Unlike a task, a timer survives code that cancels all tasks."""
         def start() -> None:
-            self._task = spawn(self._renew_all())
-            self._task.add_done_callback(self._schedule)
+            if not self.released:
+                self.task = spawn(self._renew_all())
+                self.task.add_done_callback(finished)
 
-        loop = self._registry.loop
-        if left := self.remaining():
-            due = self._ttl * 0.9 - self._ttl / 3  # Time remaining at which a renewal is due.
-            self._timer = loop.call_later(min(_RENEWAL, max(left - due, min(self._ttl / 20, 1))), start)
-        elif not self._released:  # The other members of a lost set need a release at exit until they expire.
-            self._timer = loop.call_later(self._ttl, self._registry.leases.discard, self)
+        def finished(_: object) -> None:
+            if left := self.remaining():
+                self.renew_after(self._pause(left))
+            elif not self.released:  # The other members of a lost set need a release at exit until they expire.
+                self._timer = self.registry.loop.call_later(self.ttl, self.registry.leases.discard, self)
+
+        self._timer = self.registry.loop.call_later(delay, start, context=self._context)
+
+    def renewal_kind(self) -> str:
+        """Return the kind of renewal requests.  Slow attempts for long leases must not delay short leases."""
+        return "renew short" if self._term < 4 else "renew medium" if self._term < 16 else "renew long"
+
+    def _renewing(self) -> asyncio.Lock:
+        self._renewal_queue = self._renewal_queue or asyncio.Lock()  # Python 3.9 must create it on the loop.
+        return self._renewal_queue
 
     async def _renew_all(self) -> None:
         async def renew(name: str) -> None:
@@ -218,20 +193,19 @@ class Lease:
                     raise
                 await self._renew(f"cannot renew {name!r}", name, None, math.inf)  # An older gateway rejects notes.
 
-        async with self._renewing:
+        async with self._renewing():
             try:
-                await self._each(renew)
+                await _each(self.names, renew)
                 self._renewal_error = "no response"
             except Error as error:  # The lease outlives an error such as 401, so renewals continue.
                 self._renewal_error = str(error)
 
-    async def _renew(self, failed: str, name: str, note: str | None, timeout: float) -> Response:
-        body: dict[str, Any] = {**self._hold(name), "ttl": self._ttl, **({} if note is None else {"note": note})}
-        request = Request("/locks/renew", body, pool=self._registry.pool, check=self.check)
-        # A backlog of renewals queues here, where it causes no timeouts and retries that would add to the load.
-        async with slots(self.gateways, self._ttl, timeout):
-            response = await self.gateways.call(failed, request, now() + min(timeout, self.remaining()))
-        expiry = _expiry(response, "renewed")
+    async def _renew(self, failed: str, name: str, note: str | None, timeout: float, ttl: float = 0) -> Response:
+        term = self._term if now() < self.period_end else self.ttl
+        body: dict[str, Any] = {**self._hold(name), "ttl": ttl or term, **({} if note is None else {"note": note})}
+        request = Request("/locks/renew", body, self.renewal_kind(), self.check)
+        response = await self.gateways.call(failed, request, now() + min(timeout, self.remaining()))
+        expiry = response.expiry("renewed")
         if self.remaining() and response.status == 409:
             self._lose(response.detail())
         self.check()
@@ -239,7 +213,7 @@ class Lease:
             raise Error(f"{failed}: {_NO_NOTES}", 400)
         if expiry is None or response.body.get("token") != self.tokens[name]:
             raise response.error(failed)
-        self._deadlines[name] = max(self._deadlines[name], expiry - self._ttl / 10)
+        self._term, self._deadlines[name] = term, max(self._deadlines[name], expiry - term / 10)
         return response
 
     async def set_note(self, note: str) -> None:
@@ -251,79 +225,152 @@ class Lease:
         if not isinstance(note, str):
             raise TypeError(f"cannot set the note of {self._target!r}: expected a string, got {note!r}")
         self.check()
-        async with self._renewing:
+        async with self._renewing():
             try:
-                await self._each(send)
+                await _each(self.names, send)
             except Error:
                 self.check()
                 raise
             self._note = note
 
+    async def detach(self, ttl: float | None) -> None:
+        failed, term = f"cannot detach {self._target!r}", self.ttl if ttl is None else ttl
+        _check_ttl(failed, term)
+        if self.is_inherited():
+            self.check()
+        async with self._renewing():
+            if self._detached:
+                return
+            try:
+                await _each(self.names, lambda name: self._renew(failed, name, None, self.gateways.timeout, term))
+            except Error:
+                self.check()
+                raise
+            self.check()
+            if next(self._stops):
+                raise Error(f"{failed}: another thread has released the lock")
+            self._detached = self.released = True
+            self.forget()
+
+    def _stop(self, timeout: float, loss: str = "") -> float:
+        """Stop using and renewing the locks.  Return how long to try to release them."""
+        left = self.remaining()
+        if left and loss:
+            self._lose(loss)
+        self.released = True
+        if self.period_end and (rest := self.period_end - now()) > 0:
+            loop = self.registry.loop
+            if self.needs_release and rest < self._term and not loop.is_closed():  # A renewal may outlast the period.
+                loop.call_soon_threadsafe(loop.call_later, rest,
+                                          lambda: spawn(self.send_releases(now() + self._term, True)))
+            self.forget()
+        return max(CLEANUP, min(left, timeout))
+
     async def release(self) -> None:
-        if self.is_inherited() or self._released:  # A child must not release its parent's lock.
+        if self.is_inherited() or next(self._stops) > 0:  # A child must not release its parent's lock.
             return
+        end = now() + self._stop(self.gateways.timeout)
+        self._cancel()
         try:
-            await self._release(self.gateways.timeout)
+            if self.needs_release:
+                await self.send_releases(end, False)
+        except asyncio.CancelledError:
+            with contextlib.suppress(Error):
+                await uninterrupted(lambda: self.send_releases(end, True))
+            raise
         except Error:
             if not self._loss:
                 raise
+        finally:
+            self.forget()
         if self._loss:
             raise LockLost(self._loss)
 
+    def release_blocking(self) -> None:
+        try:
+            if self.is_inherited() or next(self._stops) > 0:
+                return
+            end = now() + self._stop(self.gateways.timeout)
+            if self.needs_release:
+                failed, response = f"cannot release {self.names[0]!r}", None
+                if len(self.names) == 1:  # The scheduler thread releases the members of a set concurrently.
+                    request = Request("/locks/release", self._hold(self.names[0]))
+                    response = self.gateways.call_blocking(self.registry, failed, request, end)
+                if response is None:
+                    _scheduler.run(self.send_releases(end, False))
+                else:
+                    self._check_release(failed, response, False)
+        except Error:
+            if not self._loss:
+                self.forget()
+                raise
+        except BaseException:  # After an exception from a signal handler, the release continues in the background.
+            self.released = True
+            _scheduler.submit(self.abandon())
+            raise
+        self.forget()
+        if self._loss:
+            raise LockLost(self._loss)
+
+    def _cancel(self) -> asyncio.Task[None] | None:
+        """Cancel the wait or the renewal, and return its task."""
+        if self.registry.loop is not asyncio.get_running_loop():  # At exit, the lease's loop may have stopped.
+            return None
+        if self._timer:
+            self._timer.cancel()
+        return self.task if self.task and self.task.cancel() else None
+
     async def abandon(self) -> None:
         """Stop an acquisition or release the lock on the holder's behalf, and ignore failures."""
-        if self._task is None or self not in self._registry.leases:
-            return
-        try:
-            await self._release(min(ATTEMPT, self.gateways.timeout), "the client was closed")
-        except Unavailable:
-            # The caller's loop may be about to close, so the scheduler thread continues to retry.
-            retry = self._send_releases(now() + min(self._ttl, self.gateways.timeout), True)
-            try:
-                _scheduler.submit(retry)
-            except RuntimeError:  # Python 3.12 starts no threads during exit.
-                retry.close()
-        except Error:
-            pass
-
-    async def _release(self, timeout: float, loss: str = "") -> None:
-        left, retried = self.remaining(), self._released
-        if left and loss:
-            self._lose(loss)
-        self._released = True
-        # At exit, this method can run on another loop than the one that owns the task.
-        task = self._task if self._registry.loop is asyncio.get_running_loop() else None
-        if task:
-            task.cancel()
-            if self._timer:
-                self._timer.cancel()
         end = 0.0
 
         async def finish() -> None:
             nonlocal end
             if task:
                 await asyncio.wait([task])
-            restarted, end = end > 0, end or now() + max(CLEANUP, min(left, timeout))
-            await self._send_releases(end, retried or restarted)
+            if needed:
+                while self.acquiring and now() < patience:  # The release must not overtake the acquire.
+                    await asyncio.sleep(0.01)
+                end = end or now() + timeout
+                await self.send_releases(end, True)
 
+        if self.is_inherited():
+            return
+        next(self._stops)
+        timeout = self._stop(min(ATTEMPT, self.gateways.timeout), "the client was closed")
+        task, needed, patience = self._cancel(), self.needs_release, now() + CLEANUP
         try:
             await uninterrupted(finish)
+        except Unavailable:
+            # The caller's loop may be about to close, so the scheduler thread continues to retry.
+            retry = self.send_releases(now() + min(self.at_least or self.ttl, self.gateways.timeout), True)
+            try:
+                _scheduler.submit(retry)
+            except RuntimeError:  # Python 3.12 starts no threads during exit.
+                retry.close()
+        except Error:
+            pass
         finally:
-            self._registry.leases.discard(self)
+            self.forget()
 
-    async def _send_releases(self, end: float, retried: bool) -> None:
+    async def send_releases(self, end: float, retried: bool) -> None:
         async def send(name: str) -> None:
             failed = f"cannot release {name!r}"
-            request = Request("/locks/release", {**self._hold(name), **waiter},
-                              kind="release" if self.tokens else "abandon")
+            request = Request("/locks/release", {**self._hold(name), **waiter}, "release" if self.tokens else "abandon")
             response = await self.gateways.call(failed, request, end)
-            if response.lacks_wait_leases():
+            if waiter and response.lacks_wait_leases():
                 response = await self.gateways.call(failed, request._replace(body=self._hold(name)), end)
-            if response.body.get("released") is not True:
-                if response.body.get("type") != "urn:holdfast:problem:not-held":
-                    raise response.error(failed)
-                if not (retried or response.retried):
-                    self._lose(response.detail())
+            self._check_release(failed, response, retried)
 
-        waiter = self._waiter.fields if self._waiter and self._waiter.uncertain else {}
-        await self._each(send)
+        waiter = self.waiter.fields if self.waiter and self.waiter.uncertain else {}
+        if waiter or len(self.names) == 1:  # Until the waiter has left, it can be granted any of the names.
+            await send(self.names[0])
+        if len(self.names) > 1:
+            await _each(self.names[1:] if waiter else self.names, send)
+
+    def _check_release(self, failed: str, response: Response, retried: bool) -> None:
+        if response.body.get("released") is not True:
+            if response.body.get("type") != "urn:holdfast:problem:not-held":
+                raise response.error(failed)
+            if not (retried or response.retried):
+                self._lose(response.detail())

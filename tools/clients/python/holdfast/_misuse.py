@@ -9,6 +9,7 @@ from __future__ import annotations
 import dis
 import functools
 import inspect
+import sys
 from types import CodeType
 
 
@@ -28,9 +29,7 @@ def _awaits_result(code: CodeType, offset: int) -> bool:
 
 def reject_async_caller(target: object) -> None:
     """Raise TypeError if the result of the calling method is about to be used asynchronously."""
-    frame = inspect.currentframe()
-    for _ in range(2):
-        frame = frame.f_back if frame else None
+    frame = sys._getframe(1).f_back
     if (frame and frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR)
             and _awaits_result(frame.f_code, frame.f_lasti)):
         raise async_error(target)

@@ -1,46 +1,86 @@
-"""The leases of each event loop, which are released when the loop shuts down or the program exits."""
+"""The leases and connections of each event loop, which are released when the loop shuts down or the program exits."""
 from __future__ import annotations
 
 import asyncio
 import atexit
+import contextlib
+import math
 import os
 import sys
+import time
 from collections.abc import AsyncGenerator, Iterable
 from typing import TYPE_CHECKING
 
 from . import _scheduler
-from ._gateways import Pool
-from ._wait import WaitLeases
+from ._pool import Pool, Slots
+from ._tasks import run_inline
 
 if TYPE_CHECKING:
     from ._lease import Lease
+    from ._wait import WaitLeases
 
 _SWEEP = 5.0  # Interval at which idle connections are checked.
+_CALLS = 32  # Most concurrent calls of one kind by one client.
+_CONNECTIONS = 64  # Most concurrent requests of one kind at one gateway, by all clients.
 
 _registries: dict[tuple[int, asyncio.AbstractEventLoop], Registry] = {}  # By process ID and loop.
+_schedulers: dict[int, Registry] = {}  # By process ID.
 
 
 class Registry:
-    """One loop's leases and wait leases, and the connections that renewals reuse."""
+    """One loop's leases, wait leases and connections.  A forked child never uses its parent's registries."""
 
     def __init__(self) -> None:
         self.loop = asyncio.get_running_loop()
         self.leases: set[Lease] = set()
         self.wait_leases: WaitLeases = {}
-        self.pool: Pool = {}
+        self.pool = Pool()
+        self.calls, self.connections = Slots(_CALLS), Slots(_CONNECTIONS)
+        self.blocking_calls: set[int] = set()  # The requests that other threads are sending, by id().
+        self.unscheduled: dict[Lease, float] = {}  # The time.monotonic() at which each first renewal is due.
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_due = math.inf
         self._shutdown = self._until_shutdown()
+        run_inline(self._shutdown.asend(None))
         self._sweep()
 
     @staticmethod
-    async def current() -> Registry:
+    def current() -> Registry:
         key = os.getpid(), asyncio.get_running_loop()
-        if key not in _registries:
-            for other, registry in list(_registries.items()):
-                if registry.loop.is_closed() and not registry.leases:  # The loop was closed without a shutdown.
-                    _registries.pop(other, None)
-            _registries[key] = Registry()
-            await _registries[key]._shutdown.asend(None)
-        return _registries[key]
+        if registry := _registries.get(key):
+            return registry
+        for other, registry in list(_registries.items()):
+            if registry.loop.is_closed() and not registry.leases:  # The loop was closed without a shutdown.
+                _registries.pop(other, None)
+                registry.pool.close()
+        return _registries.setdefault(key, Registry())
+
+    @staticmethod
+    def of_scheduler() -> Registry:
+        pid = os.getpid()
+        return _schedulers.get(pid) or _schedulers.setdefault(pid, _scheduler.run(_current()))
+
+    def schedule(self, lease: Lease, delay: float) -> None:
+        """Schedule a lease's first renewal, from any thread.
+
+        Most locks are released before that renewal.  They share one timer, so that each need not wake the loop.
+        """
+        due = self.unscheduled[lease] = time.monotonic() + delay
+        if due < self._timer_due:
+            self.loop.call_soon_threadsafe(self._set_timer, due)
+
+    def _set_timer(self, due: float) -> None:
+        if due < self._timer_due:
+            if self._timer:
+                self._timer.cancel()
+            self._timer, self._timer_due = self.loop.call_later(due - time.monotonic(), self._on_timer), due
+
+    def _on_timer(self) -> None:
+        self._timer_due = math.inf
+        with contextlib.suppress(KeyError):  # Another thread can remove the last lease.
+            while self.unscheduled:
+                lease, due = self.unscheduled.popitem()
+                lease.renew_after(due - time.monotonic())
 
     async def _until_shutdown(self) -> AsyncGenerator[None, None]:
         """asyncio.run() closes generators after all tasks have finished, so a task's cleanup still has its locks."""
@@ -50,20 +90,16 @@ class Registry:
         finally:
             if os.getpid() == pid:
                 await abandon(self.leases)
-                self._close_idle()
-                del _registries[pid, self.loop]
+                self.pool.close()
+                _registries.pop((pid, self.loop), None)
 
     def _sweep(self) -> None:
-        self._close_idle()
+        self.pool.expire()
         self.loop.call_later(_SWEEP, self._sweep)
 
-    def _close_idle(self) -> None:
-        for key in list(self.pool):
-            for connection in self.pool.pop(key):
-                if self.leases and connection.is_reusable():
-                    self.pool.setdefault(key, []).append(connection)
-                else:
-                    connection.close()
+
+async def _current() -> Registry:
+    return Registry.current()
 
 
 async def abandon(leases: Iterable[Lease]) -> None:
@@ -77,6 +113,8 @@ def _release_at_exit() -> None:
         _scheduler.run(abandon(leases))
     elif leases:
         asyncio.run(abandon(leases))
+    if registry := _schedulers.get(os.getpid()):
+        registry.pool.close()
 
 
 class _LastExitHandler:

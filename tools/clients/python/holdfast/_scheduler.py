@@ -1,14 +1,13 @@
-"""The scheduler thread, whose event loop runs the requests and renewals of all blocking clients in a process."""
+"""The scheduler thread, whose event loop runs the renewals, waits and watches of all blocking clients in a process."""
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
-import queue
 import selectors
+import sys
 import threading
 import time
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from ._tasks import T, loop_hidden, spawn
@@ -31,11 +30,13 @@ def is_current() -> bool:
 
 
 def _new_loop(pid: int) -> asyncio.AbstractEventLoop:
-    if not hasattr(selectors, "PollSelector"):
+    if sys.platform == "win32":
         return asyncio.new_event_loop()
 
     # A forked child would share an epoll instance, and could unregister its parent's sockets.
-    class Selector(selectors.PollSelector):
+    base: Any = getattr(selectors, "PollSelector", selectors.SelectSelector)  # eventlet removes poll().
+
+    class Selector(base):  # type: ignore[misc]
         def select(self, timeout: float | None = None) -> Any:
             with loop_hidden():
                 events = super().select(timeout)
@@ -46,8 +47,17 @@ def _new_loop(pid: int) -> asyncio.AbstractEventLoop:
     return asyncio.SelectorEventLoop(Selector())
 
 
-def submit(work: Coroutine[Any, Any, T]) -> queue.SimpleQueue[asyncio.Task[T]]:
-    """Start `work` on the scheduler thread, in the order of submission.  The queue receives the finished task."""
+def submit(work: Coroutine[Any, Any, T], done: Callable[[asyncio.Future[T]], None] = lambda _: None) -> None:
+    """Start `work` on the scheduler thread, in the order of submission.  That thread passes the outcome to `done`."""
+    def start() -> None:
+        outcome: asyncio.Future[T]
+        try:
+            outcome = spawn(work)
+        except RuntimeError as error:
+            outcome = _loops[pid].create_future()
+            outcome.set_exception(error)
+        outcome.add_done_callback(done)
+
     pid = os.getpid()
     with _mutexes.setdefault(pid, threading.RLock()):
         if pid not in _loops:
@@ -57,18 +67,24 @@ def submit(work: Coroutine[Any, Any, T]) -> queue.SimpleQueue[asyncio.Task[T]]:
             with loop_hidden():
                 _Thread(target=loop.run_forever, name="holdfast-scheduler", daemon=True).start()
             _loops[pid] = loop
-    # A future has a mutex, which could block the scheduler while a signal handler waits for a release.
-    finished: queue.SimpleQueue[asyncio.Task[T]] = queue.SimpleQueue()
-    _loops[pid].call_soon_threadsafe(lambda: spawn(work).add_done_callback(loop_hidden()(finished.put)))
-    return finished
+    _loops[pid].call_soon_threadsafe(start)
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
     """Return the result of `work`.  If a signal handler raises an exception, `work` continues in the background."""
-    finished, result = submit(work), None
-    while result is None:
-        with contextlib.suppress(queue.Empty):
-            result = finished.get(timeout=1)  # On Windows, a signal does not interrupt the wait.
+    def done(outcome: asyncio.Future[T]) -> None:
+        outcomes.append(outcome)
+        with loop_hidden():
+            finished.release()
+
+    outcomes: list[asyncio.Future[T]] = []
+    # An event has a mutex, which could block the scheduler while a signal handler waits for a release.
+    finished = threading.Lock()
+    finished.acquire()
+    submit(work, done)
+    while not outcomes:
+        finished.acquire(timeout=1)  # On Windows, a signal does not interrupt the wait.
+    result = outcomes.pop()
     if result.cancelled():  # The program is exiting, so the calling daemon thread stops without a traceback.
         raise SystemExit
     return result.result()

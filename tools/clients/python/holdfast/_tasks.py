@@ -3,6 +3,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
+import math
 import os
 import sys
 import threading
@@ -14,18 +16,25 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 TICK = 0.25  # Timers stop during suspend, so a wait for a deadline reads the clock at least this often.
-_STALLED = 2.0  # Age at which a blocking call is no longer shared with new callers.
+STALLED = 2.0  # Age at which a blocking call is no longer shared with new callers.
 
 _tasks: set[asyncio.Task[Any]] = set()  # An event loop keeps only weak references to its tasks.
 _calls: dict[Hashable, tuple[float, futures.Future[Any]]] = {}
 _displaced = threading.local()  # `state` is what loop_hidden() restores for the other greenlets.
 
+# A monotonic clock that includes suspend, unlike time.monotonic() on Linux and macOS.
+now: Callable[[], float] = time.monotonic
+if sys.platform != "win32":
+    now = functools.partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
-def now() -> float:
-    """Read a monotonic clock that includes suspend, unlike time.monotonic() on Linux and macOS."""
-    if sys.platform == "win32":
-        return time.monotonic()
-    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+def run_inline(work: Any) -> Any:
+    """Return the result of a coroutine that never suspends, without an event loop."""
+    try:
+        work.send(None)
+    except StopIteration as stop:
+        return stop.value
+    raise AssertionError("a blocking call tried to wait on an event loop")
 
 
 def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -53,6 +62,26 @@ async def bounded(work: Coroutine[Any, Any, T], timeout: float) -> T:
         task.cancel()
 
 
+async def wait_until(future: asyncio.Future[T], deadline: Callable[[], float], default: T) -> T:
+    """Await a future, which gets the result `default` at the deadline.  The deadline can move forward."""
+    timer: asyncio.TimerHandle | None = None
+
+    def check() -> None:
+        nonlocal timer
+        if (left := deadline() - now()) > 0:
+            timer = future.get_loop().call_later(min(left, 3600), check)
+        elif not future.done():
+            future.set_result(default)
+
+    if deadline() < math.inf:
+        check()
+    try:
+        return await future
+    finally:
+        if timer:
+            timer.cancel()
+
+
 async def uninterrupted(start: Callable[[], Coroutine[Any, Any, None]]) -> None:
     """Run start() to completion, and only then deliver a cancellation.
 
@@ -75,8 +104,8 @@ async def uninterrupted(start: Callable[[], Coroutine[Any, Any, None]]) -> None:
 def loop_hidden() -> Iterator[None]:
     """Hide the running loop during a call that blocks or wakes a thread.  Also usable as a decorator.
 
-    With gevent, all threads are greenlets that share asyncio's state.  If the application's greenlets see the
-    scheduler's loop, asyncio.run() and Django's database calls fail.
+    With gevent or eventlet, all threads are greenlets that share asyncio's state.  If the application's greenlets see
+    the scheduler's loop, asyncio.run() and Django's database calls fail.
     """
     def swap(loop: asyncio.AbstractEventLoop | None, hooks: Any) -> Any:
         previous = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
@@ -109,7 +138,7 @@ async def in_thread(key: Hashable, function: Callable[[], T]) -> T:
     key = os.getpid(), key
     shared = _calls.get(key)
     result: futures.Future[T]
-    if shared and now() - shared[0] < _STALLED:
+    if shared and now() - shared[0] < STALLED:
         result = shared[1]
     else:
         result = futures.Future()

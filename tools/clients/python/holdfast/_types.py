@@ -26,12 +26,13 @@ class Unavailable(Error):
 
 @dataclass(frozen=True)
 class Holder:
-    """One holder of a lock, with its fencing token."""
+    """One holder of a lock, with its fencing token.  `limit` is None unless it holds a semaphore slot."""
 
     owner: str
     token: int
     shared: bool
     note: str
+    limit: int | None = None
 
 
 @dataclass(frozen=True)
@@ -52,6 +53,11 @@ class LockInfo:
     @property
     def note(self) -> str:
         return self.holders[0].note
+
+    @property
+    def limit(self) -> int | None:
+        """The number of slots of a semaphore, or None for another lock.  The holders' smallest limit applies."""
+        return min((holder.limit for holder in self.holders if holder.limit), default=None)
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from ._gateways import Gateways, Request, Response
-from ._tasks import now, spawn
+from ._tasks import now, spawn, wait_until
 from ._types import Error
 
 _TTL_MAX = 30
@@ -38,6 +38,7 @@ class WaitLease:
         # The sleeping waiters in order of arrival, by the generation of the wait lease in which they are queued.
         self._sleeping: dict[str, dict[int, Waiter]] = {}
         self._task: asyncio.Task[None] | None = None
+        self._resume: asyncio.Future[None] | None = None
 
     async def sleep(self, waiter: Waiter, generation: str, end: float) -> None:
         """Return when a queued waiter must repeat its acquire, or at the time `end`."""
@@ -45,9 +46,10 @@ class WaitLease:
         group[waiter.ticket] = waiter
         if self._task is None or self._task.done():
             self._task = spawn(self._poll())
+        elif self._resume and not self._resume.done():
+            self._resume.set_result(None)
         try:
-            while not waiter.woken.done() and (left := end - now()) > 0:
-                await asyncio.wait([waiter.woken], timeout=min(left, 3600))
+            await wait_until(waiter.woken, lambda: end, None)
         finally:
             del group[waiter.ticket]
 
@@ -63,7 +65,7 @@ class WaitLease:
         try:
             while misses < misses_max:
                 request = Request("/locks/wait", {"wait_id": self.id, "cursor": cursor},
-                                  0 if misses else now() + self._interval, attempt=self.attempt)
+                                  wait_end=0 if misses else now() + self._interval, attempt=self.attempt)
                 response = await self._gateways.call(failed, request, math.inf)
                 body = response.body
                 if response.status in (401, 403):
@@ -78,6 +80,10 @@ class WaitLease:
                 if not body.get("generation"):
                     break
                 self._wake_except(body["generation"])
+                if all(waiter.ready for waiter in reversed(self.waiters.values())):
+                    # The wait lease is about to stop, and cancelling another poll would close its connection.
+                    self._resume, end = asyncio.get_running_loop().create_future(), now() + self._interval
+                    await wait_until(self._resume, lambda: end, None)
         except Error as error:
             failure = error
         self._wake_except(None, failure)
@@ -132,7 +138,7 @@ class Waiter:
                     return response
                 queued = True
                 await lease.sleep(self, str(response.body.get("generation")), wait_end)
-                if self.woken.done() and (error := self.woken.result()):
+                if error := self.woken.result():
                     raise Error(f"{failed}: {error}", error.status) from error.__cause__
         finally:
             del lease.waiters[self.ticket]

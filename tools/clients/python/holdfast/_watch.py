@@ -10,7 +10,9 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote
 
+from . import _scheduler
 from ._gateways import ATTEMPT, Gateways, Request, Response, parse_object
+from ._registry import Registry
 from ._tasks import TICK, bounded, now, spawn
 from ._types import Error, Holder, LockInfo, State, Unavailable
 
@@ -23,15 +25,19 @@ _UNCHANGED = (b"renewed", b"queued", b"refused", b"delay_over", b"cluster")
 _ONE_NAME = (b"granted", b"converted", b"ended", b"noted", b"written", b"removed")
 
 
-def _path(name: str) -> str:
+def _path(name: str, suffix: str = "") -> str:
     if not name:
         raise Error("cannot read a lock with an empty name: pass a name such as 'jobs/nightly'", 400)
-    return "/locks/" + quote(name, safe="").replace(".", "%2E")
+    if {"", ".", ".."}.intersection(name.split("/")):  # A proxy would normalize this invalid name to a valid one.
+        return "/locks/" + quote(name, safe="").replace(".", "%2E") + suffix
+    if name.endswith("/events") and not suffix:  # With a slash, this is the path of another lock's event stream.
+        return f"/locks/{quote(name.removesuffix('/events'))}%2Fevents"
+    return "/locks/" + quote(name) + suffix
 
 
 def _parse_lock(entry: dict[str, Any]) -> LockInfo:
     return LockInfo(entry["lock_id"], tuple(
-        Holder(hold["owner_id"] or "", hold["version"], hold["mode"] == "shared", hold["note"])
+        Holder(hold["owner_id"] or "", hold["version"], hold["mode"] == "shared", hold["note"], hold.get("limit"))
         for hold in entry.get("holds") or [entry]))
 
 
@@ -45,8 +51,14 @@ def _parse_read(failed: str, response: Response) -> LockInfo | None:
 
 
 async def read(gateways: Gateways, name: str) -> LockInfo | None:
-    failed = f"cannot read {name!r}"
-    return _parse_read(failed, await gateways.call(failed, Request(_path(name)), now() + gateways.timeout))
+    failed, request = f"cannot read {name!r}", Request(_path(name), kind="read")
+    return _parse_read(failed, await gateways.call(failed, request, now() + gateways.timeout))
+
+
+def read_blocking(gateways: Gateways, name: str) -> LockInfo | None:
+    failed, request = f"cannot read {name!r}", Request(_path(name))
+    response = gateways.call_blocking(Registry.of_scheduler(), failed, request, now() + gateways.timeout)
+    return _parse_read(failed, response) if response else _scheduler.run(read(gateways, name))
 
 
 class _Subscription:
@@ -75,7 +87,7 @@ class _Subscription:
     async def _read_events(self) -> None:
         kind = b""
         while True:
-            for line in await bounded(self._stream.connection.read_lines(), _SILENCE):
+            for line in await self._stream.connection.read_lines(_SILENCE):
                 field, _, value = line.partition(b":")
                 if field == b"event":
                     kind = value.strip()
@@ -211,13 +223,16 @@ class Watcher:
 
     async def _run(self) -> None:
         gateways, pause = self._gateways, 0.1
-        path = "/events?prefix=" + quote(self._name, safe="") if self._prefix else _path(self._name) + "/events"
+        path = "/events?prefix=" + quote(self._name, safe="") if self._prefix else _path(self._name, "/events")
         order = gateways.order()
         while not self.closed:
             began = now()
             try:
                 stream = await gateways.call(self._failed, Request(path, stream=True), math.inf, order)
                 if stream.status != 200:
+                    raise stream.error(self._failed)
+                if not stream.headers.get("content-type", "").startswith("text/event-stream"):
+                    stream.connection.close()
                     raise stream.error(self._failed)
                 order.sort(key=lambda index: index == stream.gateway)  # After a failure, try the others first.
                 await _Subscription(gateways, self._failed, self._name, self._prefix, stream).run(self._publish)
