@@ -25,7 +25,7 @@ static bool tree_path_valid(const struct lock_table *t, const struct lock_comman
 
 static bool paths_valid(const struct lock_table *t, const struct lock_command *c)
 {
-    if (c->n_paths < 1 || c->n_paths > LOCK_PATHS_MAX)
+    if (c->n_paths < 1 || c->n_paths > (c->count != 0 ? LOCK_POOL_MAX : LOCK_PATHS_MAX))
         return false;
     for (unsigned i = 0; i < c->n_paths; i++) {
         bool is_removed = c->file_id != 0 && removed_path_id(c->paths[i]) != 0;
@@ -41,8 +41,8 @@ static bool paths_valid(const struct lock_table *t, const struct lock_command *c
 
 static bool acquire_valid(const struct lock_table *t, const struct lock_command *c)
 {
-    return c->count == 0 && paths_valid(t, c) && owner_valid(c->owner) && mode_valid(c->mode) &&
-           (unsigned)c->kind <= LOCK_KIND_DIRECTORY &&
+    return (c->count == 0 || command_is_pool(c)) && paths_valid(t, c) && owner_valid(c->owner) &&
+           mode_valid(c->mode) && (unsigned)c->kind <= LOCK_KIND_DIRECTORY &&
            (c->file_id == 0 || (kind_is_advisory(c->kind) && c->ttl_ms == 0)) &&
            c->start <= c->end && limit_valid(c->limit, c->mode, c->kind, c->start, c->end) &&
            (c->ttl_ms == 0 || ttl_valid(c->ttl_ms)) && c->lock_delay_ms <= LOCK_TTL_MS_MAX &&
@@ -74,9 +74,18 @@ static struct acquisition request_of(const struct op *o)
         .lock_delay_ms = c->ttl_ms == 0 ? 0 : (uint32_t)c->lock_delay_ms,
         .flags = request_file_flags(c) | (command_is_lease_set(o->t, c) ? WAITER_F_LEASE_SET : 0),
         .n_paths = c->n_paths,
-        .no_less = (c->flags & LOCK_F_NO_LESS) != 0,
+        .count = c->count,
+        .no_less = (c->flags & LOCK_F_NO_LESS) != 0 || c->count != 0,
         .kind = c->kind,
     };
+}
+
+/* Return `code`, and report which lock of a pool it refers to. */
+static enum lock_code fail_at(const struct op *o, unsigned i, enum lock_code code)
+{
+    if (o->c->count != 0)
+        o->r->path_index = i;
+    return code;
 }
 
 /* Look up all paths of a command and return the first error.  For a directory, the result is the
@@ -88,10 +97,10 @@ find_places(const struct op *o, struct place *places, struct path_node **nodes)
         bool parents = (o->c->flags & LOCK_F_PARENTS) != 0;
         enum lock_code code = place_find(o->t, o->c->paths[i], parents, &places[i]);
         if (code != LOCK_OK)
-            return code;
+            return fail_at(o, i, code);
         nodes[i] = node_lock(places[i].node);
         if (nodes[i] == NULL && places[i].node != NULL)
-            return LOCK_IS_DIR;
+            return fail_at(o, i, LOCK_IS_DIR);
         places[i].node = nodes[i];
         if (kind_makes(o->c->kind) && nodes[i] == NULL && place_is_abandoned(&places[i]))
             return LOCK_NO_PARENT;
@@ -367,6 +376,57 @@ static enum lock_code lock_made_file(struct op *o,
     return LOCK_OK;
 }
 
+/* Grant the paths in the bit mask `chosen` as a lease set.  Overwrites `places` and `nodes`. */
+static enum lock_code grant_chosen(struct op *o,
+                                   struct acquisition *r,
+                                   uint64_t chosen,
+                                   struct place *places,
+                                   struct path_node **nodes)
+{
+    r->n_paths = 0;
+    for (unsigned i = 0; i < o->c->n_paths; i++) {
+        if ((chosen >> i & 1) != 0) {
+            places[r->n_paths] = places[i];
+            nodes[r->n_paths++] = nodes[i];
+        }
+    }
+    if (lease_set_own(r, nodes) == OWN_LEASE_COVERS)
+        grant(o->t, r, nodes, false, o->r); /* A retry succeeds even if the quota is used up. */
+    else if (grant_now(o, r, places, nodes) != LOCK_OK)
+        return LOCK_LIMIT;
+    for (unsigned i = o->c->n_paths, n = r->n_paths; i-- > 0;)
+        o->t->set_tokens[i] = (chosen >> i & 1) != 0 ? o->t->set_tokens[--n] : 0;
+    o->r->n_tokens = o->c->n_paths;
+    return LOCK_OK;
+}
+
+/* Acquire `count` locks of a pool, or wait for them in every queue. */
+static enum lock_code
+acquire_several(struct op *o, struct acquisition *r, struct place *places, struct path_node **nodes)
+{
+    uint64_t available = 0, conflicting = 0, chosen;
+    struct acquisition one = *r;
+    one.flags |= priority_flags(o, r, places);
+    one.n_paths = 1;
+    for (unsigned i = 0; i < r->n_paths; i++) {
+        enum lock_code code = check_grantable(o->t, &one, &places[i]);
+        available |= (uint64_t)(code == LOCK_OK) << i;
+        conflicting |= (uint64_t)(code == LOCK_CONFLICT) << i;
+    }
+    enum lock_code code = pool_choose(r, nodes, available, &chosen);
+    if (code == LOCK_OK)
+        return grant_chosen(o, r, chosen, places, nodes);
+    if (code == LOCK_EXISTS)
+        return fail_at(o, pool_first(chosen), code);
+    if (o->c->wait_ms != 0)
+        return acquire_enqueue(o, WAITER_F_ANY);
+    if (conflicting == 0)
+        return fail_at(o, pool_first(~available), LOCK_DELAYED);
+    o->r->path_index = pool_first(conflicting);
+    pool_show_conflict(o);
+    return LOCK_CONFLICT;
+}
+
 static enum lock_code acquire(struct op *o);
 
 /* Resolve the command's paths again and retry the ACQUIRE. Ending an expired session can unlink
@@ -381,8 +441,8 @@ static enum lock_code resolve_and_acquire(const struct op *o)
 
 static enum lock_code acquire(struct op *o)
 {
-    struct place places[LOCK_PATHS_MAX];
-    struct path_node *nodes[LOCK_PATHS_MAX];
+    struct place places[LOCK_POOL_MAX];
+    struct path_node *nodes[LOCK_POOL_MAX];
     if (!acquire_valid(o->t, o->c))
         return LOCK_INVALID;
     if (lapsed_evict(o->t, o->c))
@@ -400,8 +460,10 @@ static enum lock_code acquire(struct op *o)
         return code;
     for (unsigned i = 0; i < r.n_paths; i++) {
         if (owner_is_other_user(o->t, &places[i], &r))
-            return LOCK_NOT_OWNER;
+            return fail_at(o, i, LOCK_NOT_OWNER);
     }
+    if (r.count != 0)
+        return acquire_several(o, &r, places, nodes);
     struct hold *lease = lease_that_leaves(o, nodes[0]);
     if (lease != NULL)
         return lock_made_file(o, &r, lease, nodes);
@@ -442,7 +504,7 @@ enum lock_code acquire_enqueue(struct op *o, uint32_t waiter_flags)
     struct acquisition r = request_of(o);
     enum lock_code code = find_places(o, places, nodes);
     assert(code == LOCK_OK);
-    r.flags &= ~WAITER_F_LEASE_SET; /* A waiter for a pool gets only one lock. */
+    r.flags &= ~WAITER_F_LEASE_SET; /* A waiter for a pool never upgrades a lease. */
     r.flags |= waiter_flags | priority_flags(o, &r, places);
     return queue_up(o, &r, 0, places);
 }

@@ -137,7 +137,8 @@ void digest_waiter(struct lock_table *t, const struct waiter *w, bool add)
     mix_pair(&m, w->convert_token, w->session->id);
     mix_pair(&m, w->agent == NULL ? 0 : w->agent->number, two(w->ttl_ms, w->lock_delay_ms));
     mix_pair(&m, two(w->flags, w->pid), two(w->uid, w->gid));
-    mix_pair(&m, two(w->perm, w->n_paths), two(w->exclusive | w->limit << 1, (uint32_t)w->kind));
+    mix_pair(&m, two(w->perm, w->n_paths | w->count << 16),
+             two(w->exclusive | w->limit << 1, (uint32_t)w->kind));
     for (unsigned i = 0; i < w->n_paths; i++)
         mix_place(&m, w->links[i].node);
     mix_bytes(&m, waiter_owner(w));

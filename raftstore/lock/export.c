@@ -142,6 +142,7 @@ static int out_waiter(struct out *o, const struct waiter *w)
     for (unsigned i = 0; i < w->n_paths; i++)
         row.waiter.paths[i] = row_path(w->links[i].node, paths[i]);
     row.waiter.n_paths = w->n_paths;
+    row.waiter.count = w->count;
     row.waiter.owner = waiter_owner(w);
     row.waiter.note = waiter_note(w);
     row.waiter.holder = waiter_holder(w);

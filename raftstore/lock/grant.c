@@ -427,7 +427,7 @@ void grant(struct lock_table *t,
            struct lock_result *ret)
 {
     struct hold *h = NULL;
-    if ((r->flags & WAITER_F_LEASE_SET) != 0) {
+    if ((r->flags & WAITER_F_LEASE_SET) != 0 || r->count != 0) {
         lease_set_grant(t, r, nodes, waited, ret);
         return;
     }

@@ -12,7 +12,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-bool link_grantable(const struct lock_table *t, const struct link *l)
+static bool link_grantable(const struct lock_table *t, const struct link *l)
 {
     const struct waiter *w = l->waiter;
     const struct path_node *n = l->node;
@@ -26,16 +26,37 @@ bool link_grantable(const struct lock_table *t, const struct link *l)
     return around_check(&x, &c, w->flags, w->queue_number) == LOCK_OK;
 }
 
-/* Can the waiter be granted now: on all its paths, or on one of them if it needs only one
- * (WAITER_F_ANY)? */
+static unsigned n_paths_needed(const struct waiter *w)
+{
+    if ((w->flags & WAITER_F_ANY) == 0)
+        return w->n_paths;
+    return w->count != 0 ? w->count : 1;
+}
+
+/* Return a bit mask of the first grantable paths, as many as the waiter needs, or 0 if there are too
+ * few. */
+static uint64_t grantable_paths(const struct lock_table *t, const struct waiter *w)
+{
+    struct claim c = waiter_claim(w);
+    unsigned n_missing = n_paths_needed(w), n_unheld = 0;
+    /* Check the holds first, because the queue of a free lock can have many waiters that yield. */
+    for (unsigned i = 0; i < w->n_paths && n_unheld < w->count; i++)
+        n_unheld += !node_holds_conflict(w->links[i].node, &c);
+    if (n_unheld < w->count)
+        return 0;
+    uint64_t paths = 0;
+    for (unsigned i = 0; n_missing > 0 && i + n_missing <= w->n_paths; i++) {
+        if (link_grantable(t, &w->links[i])) {
+            paths |= UINT64_C(1) << i;
+            n_missing--;
+        }
+    }
+    return n_missing == 0 ? paths : 0;
+}
+
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w)
 {
-    bool is_pool = (w->flags & WAITER_F_ANY) != 0;
-    for (unsigned i = 0; i < w->n_paths; i++) {
-        if (link_grantable(t, &w->links[i]) == is_pool)
-            return is_pool;
-    }
-    return !is_pool;
+    return grantable_paths(t, w) != 0;
 }
 
 /* Return the hold that a queued CONVERT upgrades. */
@@ -72,12 +93,12 @@ static bool path_was_created(const struct waiter *w)
     return any;
 }
 
-/* Report that a waiter for any one of several locks leaves the queues of all but the chosen one.
+/* Report that a waiter for a pool leaves the queues of the paths outside the bit mask `chosen`.
  * The effects carry no sequence number, so that the client does not mistake them for the result. */
-static void leave_other_queues(struct lock_table *t, const struct waiter *w, unsigned chosen)
+static void leave_other_queues(struct lock_table *t, const struct waiter *w, uint64_t chosen)
 {
     for (unsigned i = 0; i < w->n_paths; i++) {
-        if (i == chosen)
+        if ((chosen >> i & 1) != 0)
             continue;
         struct lock_effect *e = effect_waiter(t, LOCK_EFFECT_REFUSED, w, w->links[i].node);
         e->code = LOCK_CANCELED;
@@ -98,15 +119,18 @@ static uint32_t granted_ttl_ms(const struct lock_table *t, const struct waiter *
     return (uint32_t)(left_ms > LOCK_TTL_MS_MIN ? left_ms : LOCK_TTL_MS_MIN);
 }
 
-/* Grant `n` of the waiter's paths, beginning with `first`. */
-static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first, unsigned n)
+/* Grant the waiter's paths that are in the bit mask `chosen`. */
+static void grant_waiter(struct lock_table *t, struct waiter *w, uint64_t chosen)
 {
     struct path_node *nodes[LOCK_PATHS_MAX] = {NULL};
-    assert(!w->session->lapsed && n <= LOCK_PATHS_MAX);
-    for (unsigned i = 0; i < n; i++)
-        nodes[i] = w->links[first + i].node;
+    unsigned n = 0;
+    for (unsigned i = 0; i < w->n_paths; i++) {
+        if ((chosen >> i & 1) != 0)
+            nodes[n++] = w->links[i].node;
+    }
+    assert(!w->session->lapsed && n == n_paths_needed(w));
     if (n < w->n_paths)
-        leave_other_queues(t, w, first);
+        leave_other_queues(t, w, chosen);
     digest_waiter(t, w, false);
     struct acquisition r = waiter_request(w);
     r.ttl_ms = granted_ttl_ms(t, w);
@@ -140,18 +164,22 @@ static void grant_waiter(struct lock_table *t, struct waiter *w, unsigned first,
 /* Grant a grantable waiter, or refuse it if a precondition now fails.  Return: true if granted. */
 static bool take_turn(struct lock_table *t, struct waiter *w)
 {
-    bool is_pool = (w->flags & WAITER_F_ANY) != 0;
-    unsigned first = 0, n = is_pool ? 1 : w->n_paths;
-    enum lock_code code = is_pool ? pool_choose(t, w, &first) : LOCK_OK;
+    struct acquisition r = waiter_request(w);
+    struct path_node *locks[LOCK_POOL_MAX];
+    for (unsigned i = 0; i < w->n_paths; i++)
+        locks[i] = w->links[i].node;
+    uint64_t chosen = UINT64_MAX;
+    enum lock_code code = LOCK_OK;
+    if ((w->flags & WAITER_F_ANY) != 0)
+        code = pool_choose(&r, locks, grantable_paths(t, w), &chosen);
     if (has_incompatible_lease(w) || path_was_created(w))
         code = LOCK_EXISTS;
-    struct acquisition r = waiter_request(w);
-    for (unsigned i = first; i < first + n; i++) {
-        if (owner_is_other_user(t, &(struct place){.node = w->links[i].node}, &r))
+    for (unsigned i = 0; i < w->n_paths; i++) {
+        if ((chosen >> i & 1) != 0 && owner_is_other_user(t, &(struct place){.node = locks[i]}, &r))
             code = LOCK_NOT_OWNER;
     }
     if (code == LOCK_OK)
-        grant_waiter(t, w, first, n);
+        grant_waiter(t, w, chosen);
     else
         waiter_refuse(t, w, code);
     return code == LOCK_OK;
@@ -178,7 +206,7 @@ scan_list(struct lock_table *t, struct contention *c, bool front, uint64_t start
         bool covers = w->exclusive && w->start <= start && w->end >= end && !waiter_yields(w);
         /* For a waiter that needs any one of several locks, check only this lock. The others are
          * scanned when they change. */
-        if ((w->flags & WAITER_F_ANY) != 0 ? link_grantable(t, l) : waiter_grantable(t, w)) {
+        if (n_paths_needed(w) == 1 ? link_grantable(t, l) : waiter_grantable(t, w)) {
             covers = covers && w->limit == 0; /* A semaphore may have more free slots. */
             uint64_t n_changes = t->n_changes;
             if (!take_turn(t, w) || t->n_changes != n_changes)

@@ -240,6 +240,8 @@ static bool waiter_row_valid(const struct lock_table *t, const struct lock_row *
     if (t->level >= LOCK_LEVEL_LEASE_SETS && !is_pool && row->waiter.n_paths > 1 &&
         row->waiter.ttl_ms != 0 && !kind_is_posix(row->waiter.kind))
         flags |= WAITER_F_LEASE_SET;
+    if (!pool_count_valid(t, row->waiter.count, is_pool ? row->waiter.n_paths : 0))
+        return false;
     if (is_pool && (row->waiter.kind != LOCK_KIND_API || row->waiter.convert_token != 0))
         return false;
     if (s != NULL && session_is_wait_lease(s) && row->waiter.ttl_ms == 0 &&
@@ -304,6 +306,7 @@ static int in_waiter(struct lock_table *t, const struct lock_row *row)
         .lock_delay_ms = (uint32_t)row->waiter.lock_delay_ms,
         .flags = row->waiter.flags,
         .n_paths = row->waiter.n_paths,
+        .count = row->waiter.count,
         .kind = row->waiter.kind,
     };
     struct waiter *w = waiter_new(&r, row->waiter.convert_token, row->waiter.deadline_ns);

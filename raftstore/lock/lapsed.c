@@ -151,10 +151,10 @@ static bool evict_named_hold(struct lock_table *t, const struct lock_command *c)
 /* A command that needs its directory to exist must not find a ghost there. */
 static bool evict_parents(struct lock_table *t, const struct lock_command *c)
 {
-    if (t->n_ghost_directories == 0 || command_is_pool(c) ||
+    if (t->n_ghost_directories == 0 || command_is_one_of_pool(c) ||
         ((c->flags & LOCK_F_PARENTS) != 0 && c->parent_id == 0))
         return false;
-    for (unsigned i = 0; i < c->n_paths && i < LOCK_PATHS_MAX; i++) {
+    for (unsigned i = 0; i < c->n_paths && i < LOCK_POOL_MAX; i++) {
         bool found = false;
         const struct path_node *n = path_valid(t, c->paths[i]) && removed_path_id(c->paths[i]) == 0
                                         ? find_nearest(t, c->paths[i], &found)
@@ -176,7 +176,7 @@ static bool evict_some(struct lock_table *t, const struct lock_command *c)
         /* A pool prefers a lock that its owner holds, and then runs an ACQUIRE for each path. */
         for (unsigned i = 0; i < c->n_paths && i < LOCK_POOL_MAX; i++)
             any |= removed_path_id(c->paths[i]) == 0 &&
-                   (command_is_pool(c) ? evict_own(t, c, i) : evict_for_acquire(t, c, i));
+                   (command_is_one_of_pool(c) ? evict_own(t, c, i) : evict_for_acquire(t, c, i));
         return any;
     case LOCK_OP_RENEW:
     case LOCK_OP_RELEASE:

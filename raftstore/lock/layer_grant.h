@@ -67,9 +67,18 @@ bool lease_set_find_grant(const struct op *o, const struct kept *k);
 
 /* pool_grant.c */
 
-/* Choose the path to grant to a waiter that needs any one of its paths and can now be granted.
- * Return: LOCK_OK, or LOCK_EXISTS if its owner already has a weaker hold on one of them. */
-enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index);
+bool pool_count_valid(const struct lock_table *t, uint32_t count, unsigned n_paths);
+/* Return the index of the first path in a bit mask, which must not be 0. */
+unsigned pool_first(uint64_t mask);
+
+/* Choose the paths to grant: first those that the owner holds, oldest first, and then those in the
+ * bit mask `available`, in order.
+ * Return: LOCK_OK; LOCK_CONFLICT if there are too few; or LOCK_EXISTS if the owner has a weaker hold
+ * on one, which is then the only path in *ret_chosen. */
+enum lock_code pool_choose(const struct acquisition *r,
+                           struct path_node *const *locks,
+                           uint64_t available,
+                           uint64_t *ret_chosen);
 
 /* Return: the index of the lock on which the owner has its oldest hold; `n` if there is none. */
 unsigned pool_find_owned(struct path_node *const *locks, unsigned n, struct bytes owner);
@@ -122,7 +131,6 @@ void settle(struct lock_table *t);
 /* Grant a waiter that nothing blocks any more, or refuse it if one of its preconditions now
  * fails. */
 void settle_waiter(struct lock_table *t, struct waiter *w);
-bool link_grantable(const struct lock_table *t, const struct link *l);
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w);
 bool hold_is_wanted(const struct hold *h, const struct waiter *except);
 

@@ -166,6 +166,7 @@ struct waiter *waiter_new(const struct acquisition *r, uint64_t convert_token, u
     w->gid = r->holder.gid;
     w->perm = r->holder.perm;
     w->n_paths = r->n_paths;
+    w->count = r->count;
     w->kind = r->kind;
     w->owner_size = (uint8_t)r->claim.owner.size;
     w->note_size = (uint16_t)r->note.size;

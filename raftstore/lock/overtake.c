@@ -20,9 +20,14 @@
  * yield therefore has a minimum duration, which grows with the patience. Such holders then run for
  * about half of the time, instead of one step in each period.
  *
+ * A waiter for k of n locks is stuck only while n - k + 1 of them stay held. It yields until any of
+ * those holds ends, so a permanent holder of one lock does not let others starve it of the rest.
+ *
  * All waiters are reviewed together, REVIEW_MS after a change and when a patience expires. An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
 #include "raftstore/lock/layer_grant.h"
+
+#include <stdlib.h>
 
 #define REVIEW_MS     500u
 #define PATIENCE_MS   UINT64_C(1500)
@@ -77,17 +82,18 @@ static bool keep_oldest_in_tree(void *arg, const struct path_node *lock)
     return s->token == 0 || ++s->n_candidates < CANDIDATES_MAX;
 }
 
-/* Find a hold that blocks the waiter. If ages count, prefer the oldest: among jobs of equal length
- * it ends first, so the fewest requests overtake.
+/* Find a hold that blocks one of the waiter's paths `first` to `end` - 1. If ages count, prefer the
+ * oldest: among jobs of equal length it ends first, so the fewest requests overtake.
  * Return: the hold's token; BLOCKER_UNKNOWN if there is one but the search did not find it; 0 if no
  * other request could be granted by overtaking the waiter. */
-static uint64_t find_blocker(const struct lock_table *t, const struct waiter *w)
+static uint64_t
+find_blocker_among(const struct lock_table *t, const struct waiter *w, unsigned first, unsigned end)
 {
     struct blocker_search s = {.claim = waiter_claim(w)};
-    bool needs_all = w->n_paths > 1 && (w->flags & WAITER_F_ANY) == 0;
-    for (unsigned i = 0; i < w->n_paths; i++) {
+    bool needs_several = w->count != 0 || (w->n_paths > 1 && (w->flags & WAITER_F_ANY) == 0);
+    for (unsigned i = first; i < end; i++) {
         const struct path_node *n = w->links[i].node;
-        if (!needs_all && node_is_saturated(n))
+        if (!needs_several && node_is_saturated(n))
             continue;
         struct around x = node_around(n);
         keep_oldest(&s, node_first_conflict(n, &s.claim));
@@ -104,6 +110,42 @@ static uint64_t find_blocker(const struct lock_table *t, const struct waiter *w)
         }
     }
     return s.token;
+}
+
+/* Return the token of the hold that made one lock of the waiter's pool unavailable, or 0. For a
+ * semaphore this is the hold that took the last slot, because the oldest alone blocks nothing. */
+static uint64_t find_member_blocker(const struct lock_table *t, const struct waiter *w, unsigned i)
+{
+    const struct path_node *n = w->links[i].node;
+    struct claim claim = waiter_claim(w);
+    if (w->limit == 0 || n->contention->n_semaphores == 0 || !node_holds_conflict(n, &claim))
+        return find_blocker_among(t, w, i, i + 1);
+    const struct hold *h = n->holds->prev;
+    for (size_t slot = n->contention->n_holds; slot > w->limit; slot--)
+        h = h->prev;
+    return h->token;
+}
+
+static int compare_tokens(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Return the result of find_blocker_among() for all paths or, for k of n locks, the token of the
+ * hold that left fewer than k. */
+static uint64_t find_blocker(const struct lock_table *t, const struct waiter *w)
+{
+    if (w->count == 0)
+        return find_blocker_among(t, w, 0, w->n_paths);
+    uint64_t tokens[LOCK_POOL_MAX];
+    unsigned n_blocked = 0, n_spare = w->n_paths - w->count;
+    for (unsigned i = 0; i < w->n_paths; i++) {
+        tokens[n_blocked] = find_member_blocker(t, w, i);
+        n_blocked += tokens[n_blocked] != 0;
+    }
+    qsort(tokens, n_blocked, sizeof tokens[0], compare_tokens);
+    return n_blocked > n_spare ? tokens[n_spare] : 0;
 }
 
 static bool hold_blocks(const struct lock_table *t, const struct hold *h, const struct waiter *w)
@@ -124,6 +166,8 @@ static bool hold_blocks(const struct lock_table *t, const struct hold *h, const 
  * shrunk, downgraded or moved. */
 static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
 {
+    if (w->count != 0)
+        return w->blocker != 0 && find_blocker(t, w) == w->blocker;
     if (w->blocker == BLOCKER_UNKNOWN)
         return (w->flags & WAITER_F_YIELDS) == 0 && find_blocker(t, w) == BLOCKER_UNKNOWN;
     const struct hold *h = w->blocker != 0 ? tokens_find(&t->tokens, w->blocker) : NULL;

@@ -1,6 +1,9 @@
-/* ACQUIRE with LOCK_F_ANY: one lock out of a pool.
+/* ACQUIRE with LOCK_F_ANY: one lock, or `count` locks, out of a pool.
  *
- * An owner gets at most one lock of the pool.  If it already holds one, the request is for that
+ * A request with a count gets all its locks in one step, as a lease set, so it holds none while it
+ * waits.  Its place in every queue keeps later requests off the locks that are already free.
+ *
+ * Without a count, an owner gets at most one lock.  If it already holds one, the request is for that
  * lock.  Otherwise the locks are tried in order, and then a single waiter queues on all of them.
  * The waiter repeats the check for an existing hold when its turn comes, because a retry of the
  * same request may have been granted in the meantime.  That check covers only the waiter's own
@@ -11,7 +14,8 @@ static bool pool_valid(const struct lock_table *t, const struct lock_command *c)
 {
     if (!table_is_fair(t) || c->n_paths < 1 || c->n_paths > LOCK_POOL_MAX ||
         !owner_valid(c->owner) || c->kind != LOCK_KIND_API || c->agent != 0 || c->parent_id != 0 ||
-        c->start != 0 || c->end != LOCK_RANGE_END || (c->flags & LOCK_F_LEAVE) != 0)
+        c->start != 0 || c->end != LOCK_RANGE_END || (c->flags & LOCK_F_LEAVE) != 0 ||
+        !pool_count_valid(t, c->count, c->n_paths))
         return false;
     for (unsigned i = 0; i < c->n_paths; i++) {
         if (!path_valid(t, c->paths[i]) || ((const char *)c->paths[i].data)[0] == '/' ||
@@ -100,6 +104,8 @@ enum lock_code op_acquire_any(struct op *o)
     const struct lock_command *c = o->c;
     if (!pool_valid(o->t, c))
         return LOCK_INVALID;
+    if (c->count != 0)
+        return op_acquire(o);
     for (unsigned i = 0; i < c->n_paths; i++)
         locks[i] = lock_at(o, i);
     unsigned owned = pool_find_owned(locks, c->n_paths, c->owner);

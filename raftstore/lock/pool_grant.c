@@ -1,4 +1,4 @@
-/* Choose the lock to grant to a request for one lock out of a pool (pool.c). */
+/* Choose the locks to grant to a request for a pool (pool.c). */
 #include "raftstore/lock/layer_grant.h"
 
 unsigned pool_find_owned(struct path_node *const *locks, unsigned n, struct bytes owner)
@@ -19,25 +19,49 @@ unsigned pool_find_owned(struct path_node *const *locks, unsigned n, struct byte
     return index;
 }
 
-enum lock_code pool_choose(const struct lock_table *t, const struct waiter *w, unsigned *ret_index)
+bool pool_count_valid(const struct lock_table *t, uint32_t count, unsigned n_paths)
 {
-    struct path_node *locks[LOCK_POOL_MAX];
-    for (unsigned i = 0; i < w->n_paths; i++)
-        locks[i] = w->links[i].node;
-    unsigned i = pool_find_owned(locks, w->n_paths, waiter_owner(w));
-    bool is_owned = i < w->n_paths;
-    if (!is_owned) {
-        i = 0;
-        while (i + 1 < w->n_paths && !link_grantable(t, &w->links[i]))
-            i++;
-    }
-    *ret_index = i;
-    struct acquisition r = waiter_request(w);
+    return count == 0 || (t->level >= LOCK_LEVEL_LIVENESS && count >= 2 && count <= n_paths &&
+                          count <= LOCK_PATHS_MAX);
+}
+
+unsigned pool_first(uint64_t mask)
+{
+    return (unsigned)__builtin_ctzll(mask);
+}
+
+/* Does the owner's existing hold satisfy the request?  An upgrade would have to wait again. */
+static bool own_hold_suffices(struct acquisition r, struct path_node *lock)
+{
     struct hold *lease;
     r.n_paths = 1;
-    /* Fail if the owner's existing hold is weaker than the request: an upgrade would wait again. */
-    return !is_owned || own_all_exact(&r, &locks[i]) ||
-                   own_lease(locks[i], &r, &lease) == OWN_LEASE_COVERS
-               ? LOCK_OK
-               : LOCK_EXISTS;
+    if (r.count != 0)
+        return lease_set_own(&r, &lock) == OWN_LEASE_COVERS;
+    return own_all_exact(&r, &lock) || own_lease(lock, &r, &lease) == OWN_LEASE_COVERS;
+}
+
+enum lock_code pool_choose(const struct acquisition *r,
+                           struct path_node *const *locks,
+                           uint64_t available,
+                           uint64_t *ret_chosen)
+{
+    struct path_node *rest[LOCK_POOL_MAX];
+    memcpy(rest, locks, r->n_paths * sizeof(struct path_node *));
+    *ret_chosen = 0;
+    for (unsigned n = r->count != 0 ? r->count : 1; n > 0; n--) {
+        unsigned i = pool_find_owned(rest, r->n_paths, r->claim.owner);
+        bool is_owned = i < r->n_paths;
+        if (is_owned && !own_hold_suffices(*r, locks[i])) {
+            *ret_chosen = UINT64_C(1) << i;
+            return LOCK_EXISTS;
+        }
+        if (!is_owned && available == 0)
+            return LOCK_CONFLICT;
+        if (!is_owned)
+            i = pool_first(available);
+        rest[i] = NULL;
+        *ret_chosen |= UINT64_C(1) << i;
+        available &= ~*ret_chosen;
+    }
+    return LOCK_OK;
 }

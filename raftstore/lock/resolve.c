@@ -228,7 +228,7 @@ static enum lock_code resolve_link(struct resolver *r, unsigned i)
     const struct path_node *n = node_find(r->t, c->paths[i]);
     if (node_linked_file(r->t, n) == NULL)
         return LOCK_OK;
-    for (unsigned j = 0; j < i && !command_is_pool(c); j++) {
+    for (unsigned j = 0; j < i && !command_is_one_of_pool(c); j++) {
         if (node_linked_file(r->t, node_find(r->t, c->paths[j])) == node_linked_file(r->t, n))
             return LOCK_INVALID; /* Two paths of the command are hard links of the same file. */
     }

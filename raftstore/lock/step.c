@@ -124,7 +124,7 @@ static void acquire_on_open(const struct op *open)
 static enum lock_code open_session(struct op *o)
 {
     bool acquires = o->t->level >= LOCK_LEVEL_SHORT_SESSIONS && o->c->n_paths > 0 &&
-                    o->c->session_number == o->t->next_session_id;
+                    o->c->count == 0 && o->c->session_number == o->t->next_session_id;
     enum lock_code code = op_session_open(o);
     if (code == LOCK_OK && acquires)
         acquire_on_open(o);
@@ -199,7 +199,7 @@ static enum lock_code run(struct op *o)
     if (code != LOCK_OK)
         return code;
     /* acquire() evicts by itself, because a pool runs it only for the locks that it tries. */
-    if ((o->c->op != LOCK_OP_ACQUIRE || command_is_pool(o->c)) && lapsed_evict(o->t, o->c))
+    if ((o->c->op != LOCK_OP_ACQUIRE || command_is_one_of_pool(o->c)) && lapsed_evict(o->t, o->c))
         return resolve_and_run(o);
     o->t->payer = account_of_command(o);
     if (o->c->wait_id.size > 0)
@@ -306,7 +306,7 @@ static enum lock_grant cached_grant(const struct op *o, const struct kept *k)
 static void repeat(struct op *o, const struct kept *k)
 {
     uint32_t path_index = 0;
-    bool is_pool_grant = command_is_pool(o->c) && k->code == LOCK_OK;
+    bool is_pool_grant = command_is_one_of_pool(o->c) && k->code == LOCK_OK;
     bool is_set_grant = command_is_lease_set(o->t, o->c) && k->code == LOCK_OK;
     bool is_valid = is_pool_grant  ? pool_find_grant(o, k->token, &path_index)
                     : is_set_grant ? lease_set_find_grant(o, k)

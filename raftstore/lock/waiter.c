@@ -25,6 +25,7 @@ struct acquisition waiter_request(const struct waiter *w)
         .lock_delay_ms = w->lock_delay_ms,
         .flags = w->flags,
         .n_paths = w->n_paths,
+        .count = w->count,
         /* Never weaken a lease that the owner acquired while this request waited. */
         .no_less = true,
         .kind = w->kind,

@@ -361,6 +361,8 @@ static void row_waiter(struct snapshot_cursor *c, struct lock_row *r)
         u32(c, "n_yields", &r->waiter.n_yields);
     }
     holder_optional(c, &r->waiter.holder);
+    if (c->version >= 10)
+        u32(c, "pool_count", &r->waiter.count);
 }
 
 static void row_delay(struct snapshot_cursor *c, struct lock_row *r)

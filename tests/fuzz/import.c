@@ -130,12 +130,25 @@ static const struct number numbers_hold[] = {
     U32(hold.limit),         {0, 0},
 };
 static const struct number numbers_waiter[] = {
-    U64(waiter.session_id),  U64(waiter.seq),           U64(waiter.since_ns),
-    U64(waiter.deadline_ns), U64(waiter.queue_number),  U64(waiter.ttl_ms),
-    U64(waiter.start),       U64(waiter.end),           U64(waiter.lock_delay_ms),
-    U64(waiter.agent),       U64(waiter.convert_token), U32(waiter.mode),
-    U32(waiter.kind),        U32(waiter.flags),         U32(waiter.holder.pid),
-    U32(waiter.holder.perm), U32(waiter.limit),         {0, 0},
+    U64(waiter.session_id),
+    U64(waiter.seq),
+    U64(waiter.since_ns),
+    U64(waiter.deadline_ns),
+    U64(waiter.queue_number),
+    U64(waiter.ttl_ms),
+    U64(waiter.start),
+    U64(waiter.end),
+    U64(waiter.lock_delay_ms),
+    U64(waiter.agent),
+    U64(waiter.convert_token),
+    U32(waiter.mode),
+    U32(waiter.kind),
+    U32(waiter.flags),
+    U32(waiter.holder.pid),
+    U32(waiter.holder.perm),
+    U32(waiter.limit),
+    U32(waiter.count),
+    {0, 0},
 };
 static const struct number numbers_delay[] = {U64(delay.until_ns), {0, 0}};
 static const struct number numbers_node[] = {U64(node.node_id), {0, 0}};

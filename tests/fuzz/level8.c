@@ -49,5 +49,7 @@ struct lock_command level8_vary(const struct lock_command *original)
         c.flags |= LOCK_F_CONFIRM;
     else if (dice >= 12)
         add_fences(&c, &random);
+    if ((c.flags & LOCK_F_ANY) != 0)
+        c.count = (uint32_t)random_below(&random, c.n_paths + 1);
     return c;
 }

@@ -198,6 +198,8 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         c->perm = (uint32_t)number(value);
     else if (strcmp(name, "level") == 0)
         c->level = (uint32_t)number(value);
+    else if (strcmp(name, "count") == 0)
+        c->count = (uint32_t)number(value);
     else if (strcmp(name, "limit") == 0)
         c->limit = (uint32_t)number(value);
     else
@@ -337,10 +339,12 @@ static void put_effect(struct buf *b, const struct lock_effect *e)
         buf_printf(b, " (%s)", e->audience == LOCK_FOR_HOLDER ? "holder" : "others");
 }
 
-static char *answer(const struct lock_effects *e)
+static char *answer(const struct lock_command *c, const struct lock_effects *e)
 {
     struct buf b = BUF_INIT;
     put_result(&b, &e->result);
+    for (unsigned i = 0; c->count != 0 && i < e->result.n_tokens; i++)
+        buf_printf(&b, "%s%" PRIu64, i == 0 ? " tokens=" : ",", e->result.tokens[i]);
     for (size_t i = 0; i < e->n; i++) {
         buf_printf(&b, "%s", i == 0 ? " | " : "; ");
         put_effect(&b, &e->list[i]);
@@ -436,7 +440,7 @@ static char *run_step(struct runner *r, const char *line)
     struct lock_effects e;
     parse(r, line, &c);
     lock_step(r->t, ++r->index, &c, &e);
-    return answer(&e);
+    return answer(&c, &e);
 }
 
 static void run_line(struct runner *r, const struct script_line *line)

@@ -13,7 +13,7 @@
  * File identity: in= (parent_id) | into= (parent2_id) | fd= (file_id) | replaced= | or_name |
  * removed | create | same_time.  The output shows a reissued token as "#first^newest".
  *
- * Pools and quotas: any | subject= | files= bytes= (limits).
+ * Pools and quotas: any | count= | subject= | files= bytes= (limits).
  *
  * Wait leases: wait_id= | ticket= | wait_ttl= | cursor= | confirm.
  *

@@ -109,6 +109,144 @@ static void test_owner_with_holds_of_two_users(void **state)
            {"s1 acquire a by=o X uid=2 pid=20", "not_owner"});
 }
 
+static void test_count_grants_all_or_none(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire b by=h X", "ok #1 | granted b h X#1"},
+           {"s1 acquire a,b,c,d by=o1 X ttl=500 any count=2",
+            "ok #3 d500 tokens=2,0,3,0 | granted a o1 X#2; granted c o1 X#3"},
+           {"s1 acquire d,c,b by=o2 X any count=2", "conflict holder=o1 index=1"},
+           {"see d", "nothing"}, {"s1 release b by=h", "ok | ended b h X#1 released"},
+           {"s1 acquire a,b,c,d by=o1 X ttl=500 any count=2 seq=2",
+            "ok #3 d500 again@0 tokens=2,0,3,0"},
+           {"s1 release a by=o1", "ok | ended a o1 X#2 released"},
+           {"s1 acquire a,b,c,d by=o1 X ttl=500 any count=2 seq=2", "session_ended again@0"});
+}
+
+static void test_count_includes_the_owners_holds(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire c by=o X ttl=900", "ok #1 d900 | granted c o X#1"},
+           {"s1 acquire a,b,c by=o X ttl=500 any count=2",
+            "ok #2 d500 tokens=2,0,1 | granted a o X#2; renewed c o X#1"},
+           {"s1 acquire b,c,a by=o X ttl=700 any count=2",
+            "ok #2 d700 tokens=0,1,2 | renewed c o X#1; renewed a o X#2"},
+           {"s1 acquire d by=o S ttl=900", "ok #3 d900 | granted d o S#3"},
+           {"s1 acquire b,d,e by=o X ttl=500 any count=2", "exists index=1"},
+           {"s1 acquire b,c by=o X any count=2", "exists index=1"});
+}
+
+static void test_count_waiter_keeps_later_requests_off_free_locks(void **state)
+{
+    (void)state;
+    SCRIPT(
+        {"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+        {"s1 acquire a,b,c by=o1 X any count=2",
+         "ok #2 tokens=1,2,0 | granted a o1 X#1; granted b o1 X#2"},
+        {"s1 acquire a,b,c by=o2 X any count=2 wait=inf",
+         "queued | queued a o2 X; queued b o2 X; queued c o2 X; wanted a o1 X#1; wanted b o1 X#2"},
+        {"s1 acquire c by=o3 X", "conflict"},
+        {"s1 release b by=o1", "ok | ended b o1 X#2 released; refused a o2 X canceled; granted b "
+                               "o2 X#3 s1/2; granted c o2 X#4 s1/2"},
+        {"s1 acquire a,b,c by=o2 X any count=2 wait=inf seq=2", "ok #4 again@0 tokens=0,3,4"});
+}
+
+static void test_count_takes_one_slot_of_each_semaphore(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire a,b,c by=o1 X limit=2 any count=2",
+            "ok #2 tokens=1,2,0 | granted a o1 K2#1; granted b o1 K2#2"},
+           {"s1 acquire b,c by=o2 X limit=2 any count=2",
+            "ok #4 tokens=3,4 | granted b o2 K2#3; granted c o2 K2#4"},
+           {"s1 acquire a,b,c by=o3 X limit=2 any count=2",
+            "ok #6 tokens=5,0,6 | granted a o3 K2#5; granted c o3 K2#6"});
+}
+
+static void test_dead_count_waiter_holds_nothing_beyond_its_wait_lease(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire a by=h X", "ok #1 | granted a h X#1"},
+           {"s1 acquire a,b by=o X ttl=9000 any count=2 wait_id=w ticket=1 wait_ttl=400",
+            "waiting s2 | queued a o X; queued b o X; wanted a h X#1"},
+           {"s1 release a by=h",
+            "ok | ended a h X#1 released; granted a o X#2 s2/1; granted b o X#3 s2/1"},
+           {"@400 tick", "ok | ended a o X#2 expired; ended b o X#3 expired; s-ended s2"});
+}
+
+static void test_invalid_count_is_refused(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire a,b by=o X any count=3", "invalid"},
+           {"s1 acquire a,b by=o X any count=1", "invalid"},
+           {"s1 acquire a,b by=o X count=2", "invalid"},
+           {"s1 acquire a,a,b by=o X any count=2", "invalid"},
+           {"s1 acquire d/.holdfast,d/a by=o X any count=2 parents", "invalid"},
+           {"s1 acquire a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q by=o X any count=17", "invalid"},
+           {"s1 mkdir d", "ok | mkdir d"},
+           {"s1 acquire a,b,d by=o X any count=2", "is_dir index=2"});
+}
+
+static void test_count_is_refused_below_level_8(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=7", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire a,b by=o X any count=2", "invalid"});
+}
+
+static void test_older_permanent_hold_does_not_starve_a_count_waiter(void **state)
+{
+    (void)state;
+    SCRIPT(
+        {"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+        {"s1 acquire a,b by=h X", "ok #1 | granted a h X#1; granted b h X#2"},
+        {"s1 acquire a,b,c by=two X any count=2 wait=inf",
+         "queued | queued a two X; queued b two X; queued c two X; wanted a h X#1; wanted b h X#2"},
+        {"@500 tick", "ok"},
+        {"@2000 s1 acquire c by=one X", "ok #3 | granted c one X#3; wanted c one X#3"},
+        {"@9000 s1 release b by=h", "ok | ended b h X#2 released"}, {"@9500 tick", "ok"},
+        {"@20000 s1 acquire b by=next X", "conflict"},
+        {"s1 release c by=one", "ok | ended c one X#3 released; refused a two X canceled; granted "
+                                "b two X#4 s1/2; granted c two X#5 s1/2"});
+}
+
+static void test_newer_permanent_hold_does_not_starve_a_count_waiter(void **state)
+{
+    (void)state;
+    SCRIPT(
+        {"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+        {"s1 acquire a,b by=h X", "ok #1 | granted a h X#1; granted b h X#2"},
+        {"s1 acquire a,b,c by=two X any count=2 wait=inf",
+         "queued | queued a two X; queued b two X; queued c two X; wanted a h X#1; wanted b h X#2"},
+        {"@500 tick", "ok"},
+        {"@2000 s1 acquire c by=one X", "ok #3 | granted c one X#3; wanted c one X#3"},
+        {"@9000 s1 release a by=h", "ok | ended a h X#1 released"}, {"@9500 tick", "ok"},
+        {"@20000 s1 acquire a by=next X", "conflict"},
+        {"s1 release c by=one", "ok | ended c one X#3 released; refused b two X canceled; granted "
+                                "a two X#4 s1/2; granted c two X#5 s1/2"});
+}
+
+static void test_permanent_slots_do_not_starve_a_count_waiter(void **state)
+{
+    (void)state;
+    SCRIPT({"@0 level level=8", "ok"}, {"open ttl=900000 host=a", "ok s1 d900000"},
+           {"s1 acquire a,b by=h X limit=2", "ok #1 | granted a h K2#1; granted b h K2#2"},
+           {"s1 acquire a by=o1 X limit=2", "ok #3 | granted a o1 K2#3"},
+           {"s1 acquire a,b by=two X limit=2 any count=2 wait=inf",
+            "queued | queued a two K2; queued b two K2; wanted a h K2#1; wanted a o1 K2#3; wanted "
+            "b h K2#2"},
+           {"@500 tick", "ok"},
+           {"@2000 s1 acquire b by=o2 X limit=2", "ok #4 | granted b o2 K2#4; wanted b o2 K2#4"},
+           {"s1 release b by=o2", "ok | ended b o2 K2#4 released"},
+           {"s1 acquire b by=o3 X limit=2", "ok #5 | granted b o3 K2#5; wanted b o3 K2#5"},
+           {"s1 release a by=o1", "ok | ended a o1 K2#3 released"},
+           {"s1 acquire a by=o4 X limit=2", "conflict"});
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +257,16 @@ int main(void)
         cmocka_unit_test(test_same_owner_two_users),
         cmocka_unit_test(test_owner_with_holds_of_two_users),
         cmocka_unit_test(test_retry_with_an_extra_path_waits_for_the_same_lock),
+        cmocka_unit_test(test_count_grants_all_or_none),
+        cmocka_unit_test(test_count_includes_the_owners_holds),
+        cmocka_unit_test(test_count_waiter_keeps_later_requests_off_free_locks),
+        cmocka_unit_test(test_count_takes_one_slot_of_each_semaphore),
+        cmocka_unit_test(test_dead_count_waiter_holds_nothing_beyond_its_wait_lease),
+        cmocka_unit_test(test_invalid_count_is_refused),
+        cmocka_unit_test(test_count_is_refused_below_level_8),
+        cmocka_unit_test(test_older_permanent_hold_does_not_starve_a_count_waiter),
+        cmocka_unit_test(test_newer_permanent_hold_does_not_starve_a_count_waiter),
+        cmocka_unit_test(test_permanent_slots_do_not_starve_a_count_waiter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -547,6 +547,7 @@ static struct lock_table *table_with_fairness(uint32_t level)
         struct lock_command k = steps[i];
         struct lock_effects e;
         k.n_paths = k.flags == any ? LOCK_POOL_MAX : 1;
+        k.count = k.flags == any && level >= LOCK_LEVEL_LIVENESS ? LOCK_PATHS_MAX : 0;
         for (unsigned j = 0; j < k.n_paths && k.op != LOCK_OP_WRITE; j++) {
             (void)snprintf(names[j], sizeof names[j], "d/%u", j % LOCK_POOL_MAX);
             k.paths[j] = bytes_str(k.flags == any ? names[j] : "d/.holdfast");
@@ -580,6 +581,13 @@ static void test_format_7_stores_quotas_and_fairness_state(void **state)
     assert_int_equal(query_number("SELECT blocker FROM waiter WHERE user = 'http/alice'"), 2);
     assert_int_equal(query_number("SELECT n_yields FROM waiter"), 1);
     assert_int_equal(query_number("SELECT yield_ns FROM waiter"), 5500000000);
+}
+
+static void test_format_10_stores_the_count_of_a_pool(void **state)
+{
+    (void)state;
+    write_and_compare(table_with_fairness(LOCK_LEVEL_LIVENESS));
+    assert_int_equal(query_number("SELECT pool_count FROM waiter"), LOCK_PATHS_MAX);
 }
 
 static void test_format_8_stores_user_and_program_names(void **state)
@@ -623,6 +631,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_older_feature_level_writes_format_5, setup, teardown),
         cmocka_unit_test_setup_teardown(test_format_7_stores_quotas_and_fairness_state, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_format_10_stores_the_count_of_a_pool, setup, teardown),
         cmocka_unit_test_setup_teardown(test_format_8_stores_user_and_program_names, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_write_error_names_the_file, setup, teardown),

@@ -129,6 +129,23 @@ struct job job_against_stream(struct random *random, enum stream stream, uint64_
     return single(random, r, hold_ms);
 }
 
+struct job job_of_pool(struct random *random, unsigned count, uint64_t hold_ms)
+{
+    struct request r = whole(locks[0], LOCK_EXCLUSIVE);
+    (void)add_paths(&r, 0, LOCKS_PER_TREE);
+    r.is_pool = true;
+    r.count = count;
+    return single(random, r, hold_ms);
+}
+
+void job_add_counts(struct random *random, struct job *job)
+{
+    for (struct request *r = job->requests; r < job->requests + job->depth; r++) {
+        if (r->is_pool && r->n_paths > 1 && chance(random, 80))
+            r->count = chance(random, 80) ? 2 : r->n_paths;
+    }
+}
+
 struct job job_nested_reader(struct random *random, uint64_t work_ms)
 {
     struct job job = {.depth = 2};

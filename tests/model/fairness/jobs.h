@@ -20,6 +20,7 @@ struct request {
     uint32_t limit;
     uint64_t start, end;
     bool is_pool;
+    unsigned count;   /* As in lock_command. */
     bool is_retried;  /* A pool request that is sent again through another session. */
     bool polls;       /* The process repeats a non-blocking request instead of waiting. */
     uint64_t work_ms; /* From the grant to the next request or to the first release. */
@@ -47,6 +48,12 @@ enum stream {
 /* A job of one request that holds its lock for at most `hold_ms`. */
 struct job job_of_stream(struct random *random, enum stream stream, uint64_t hold_ms);
 struct job job_against_stream(struct random *random, enum stream stream, uint64_t hold_ms);
+
+/* A job that holds `count` of three locks, or one if `count` is 0, for at most `hold_ms`. */
+struct job job_of_pool(struct random *random, unsigned count, uint64_t hold_ms);
+
+/* Let most of the job's pool requests need several locks. */
+void job_add_counts(struct random *random, struct job *job);
 
 /* A shared lock inside a shared lock on the path of STREAM_READERS.  Each takes up to `work_ms`. */
 struct job job_nested_reader(struct random *random, uint64_t work_ms);

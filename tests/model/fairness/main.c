@@ -8,7 +8,8 @@
  * must not take much longer than without the writer.  Every command is checked by the oracle
  * (oracle.h) and on three replicas.  A run of a single seed prints every effect.
  *
- * Every third seed runs at LOCK_LEVEL_FAIRNESS, and the others at LOCK_LEVEL_PRECONDITIONS. */
+ * Every third seed runs at LOCK_LEVEL_FAIRNESS, and the others at LOCK_LEVEL_PRECONDITIONS.  Every
+ * fifth runs at LOCK_LEVEL_LIVENESS instead, with requests for several locks of a pool. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,7 +52,7 @@ struct run {
     struct fairness *oracle;
     struct process processes[PROCESSES_MAX];
     unsigned n_processes, n_running; /* The latter excludes the stream. */
-    bool has_stream, has_nested_readers, trace;
+    bool has_stream, has_nested_readers, has_counts, trace;
     enum stream stream;
     uint64_t work_ms, now_ns, index, n_owners;
     const char *failure;
@@ -67,7 +68,7 @@ static void receive_token(const struct run *r, struct process *p, uint64_t token
     const struct request *q = &p->job.requests[p->n_acquired];
     struct owner *o = &p->owners[p->n_acquired];
     o->tokens[o->n_tokens++] = token;
-    if (o->n_tokens < (q->is_pool ? 1 : q->n_paths))
+    if (o->n_tokens < (q->count != 0 ? q->count : q->is_pool ? 1 : q->n_paths))
         return;
     p->n_sent = 0;
     p->is_releasing = ++p->n_acquired == p->job.depth;
@@ -130,6 +131,7 @@ static void acquire(struct run *r, struct process *p)
         .op = LOCK_OP_ACQUIRE,
         .flags = LOCK_F_PARENTS | (q->is_pool ? LOCK_F_ANY : 0),
         .n_paths = q->n_paths,
+        .count = q->count,
         .owner = bytes_str(o->name),
         .mode = q->mode,
         .kind = q->kind,
@@ -147,7 +149,11 @@ static void acquire(struct run *r, struct process *p)
     struct lock_result result = submit(r, &p->sessions[is_retry], &c);
     if (result.code != LOCK_OK || is_retry != q->is_retried)
         return;
-    for (unsigned i = 0; i < (q->is_pool ? 1 : q->n_paths); i++)
+    for (unsigned i = 0; i < result.n_tokens; i++) {
+        if (result.tokens[i] != 0)
+            receive_token(r, p, result.tokens[i]);
+    }
+    for (unsigned i = 0; q->count == 0 && i < (q->is_pool ? 1 : q->n_paths); i++)
         receive_token(r, p, result.token + i);
 }
 
@@ -158,10 +164,14 @@ static void begin_job(struct run *r, struct process *p)
         p->job = job_nested_reader(&r->random, r->work_ms);
     else if (r->has_nested_readers)
         p->job = job_against_stream(&r->random, STREAM_READERS, r->work_ms);
+    else if (r->has_stream && r->has_counts)
+        p->job = job_of_pool(&r->random, p->is_in_stream ? 0 : 2, r->work_ms);
     else
         p->job = !r->has_stream    ? job_random(&r->random, r->work_ms)
                  : p->is_in_stream ? job_of_stream(&r->random, r->stream, r->work_ms)
                                    : job_against_stream(&r->random, r->stream, r->work_ms);
+    if (r->has_counts && !r->has_stream)
+        job_add_counts(&r->random, &p->job);
     sleep_ms(r, p, random_below(&r->random, p->is_in_stream ? r->work_ms / 8 : r->work_ms));
 }
 
@@ -229,6 +239,9 @@ static void start(struct run *r, uint64_t seed)
     r->n_processes = PROCESSES_MAX - (unsigned)random_below(&r->random, 4);
     r->n_running = r->has_stream ? 1 + (unsigned)random_below(&r->random, 2) : r->n_processes;
     uint32_t level = seed % 3 == 0 ? LOCK_LEVEL_FAIRNESS : LOCK_LEVEL_PRECONDITIONS;
+    r->has_counts = seed % 5 == 0;
+    if (r->has_counts)
+        level = LOCK_LEVEL_LIVENESS;
     (void)submit(r, NULL, &(struct lock_command){.op = LOCK_OP_LEVEL, .level = level});
     for (unsigned i = 0; i < r->n_processes; i++) {
         struct process *p = &r->processes[i];

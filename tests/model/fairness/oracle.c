@@ -22,9 +22,9 @@ struct claim {
     uint64_t token;           /* Holds only. */
     uint64_t session_id, seq; /* Waiters only, like the following fields. */
     uint64_t arrival;         /* The same for all claims of a request. */
-    bool is_pool;
-    unsigned n_yields;     /* A lower bound: a yield is visible only if a request overtakes. */
-    uint64_t last_token;   /* The newest token when the latest yield became visible. */
+    unsigned count;      /* How many locks of a pool the request needs; 0 if it needs all paths. */
+    unsigned n_yields;   /* A lower bound: a yield is visible only if a request overtakes. */
+    uint64_t last_token; /* The newest token when the latest yield became visible. */
     uint64_t yield_end_ns; /* A yield to a hold that has ended may last until then. */
     bool uses_age;         /* The request arrived at LOCK_LEVEL_PRECONDITIONS or later. */
     /* The shortest life of the ended holds to which the waiter may have yielded; 0 if none. */
@@ -81,6 +81,11 @@ static struct claim claim_of(const struct fairness *f, const struct lock_effect 
     };
     set_names(&c, e->path, e->owner);
     return c;
+}
+
+static unsigned count_of(const struct lock_command *c)
+{
+    return c->count != 0 ? c->count : (c->flags & LOCK_F_ANY) != 0;
 }
 
 static void claims_add(struct claims *claims, const struct claim *c)
@@ -205,7 +210,7 @@ static void remove_waiter(struct fairness *f, const struct lock_effect *e)
     }
 }
 
-static void on_granted(struct fairness *f, const struct lock_effect *e, bool is_pool_command)
+static void on_granted(struct fairness *f, const struct lock_effect *e, unsigned count)
 {
     struct claim c = claim_of(f, e);
     if (e->waited)
@@ -214,10 +219,11 @@ static void on_granted(struct fairness *f, const struct lock_effect *e, bool is_
         return; /* A retry received the hold that its owner already has. */
     if (conflicts_with_holder(f, &c))
         fail(f, "a lock was granted although it conflicts with a holder", &c);
+    unsigned n_held = 0, n_wanted = e->waited ? f->granted.count : count;
     FOR_EACH(h, &f->holds)
     {
-        if ((e->waited ? f->granted.is_pool : is_pool_command) && strcmp(h->owner, c.owner) == 0)
-            fail(f, "an owner holds two locks of a pool", &c);
+        if (strcmp(h->owner, c.owner) == 0 && ++n_held == n_wanted)
+            fail(f, "an owner holds too many locks of a pool", &c);
     }
     FOR_EACH(w, &f->waiters)
     {
@@ -252,7 +258,7 @@ static void check_blocked_by_holder(struct fairness *f, const struct claim *clai
     size_t n_blocked = 0;
     for (size_t i = 0; i < n; i++)
         n_blocked += conflicts_with_holder(f, &claims[i]);
-    if (n_blocked < (claims->is_pool ? n : 1))
+    if (n_blocked < (claims->count != 0 ? n - claims->count + 1 : 1))
         fail(f, "a request that conflicts with no holder is stuck behind waiters", claims);
 }
 
@@ -266,7 +272,7 @@ static void check_refusal(struct fairness *f, const struct lock_command *c)
             .since_ns = f->now_ns,
             .limit = c->limit,
             .exclusive = c->mode == LOCK_EXCLUSIVE,
-            .is_pool = (c->flags & LOCK_F_ANY) != 0,
+            .count = count_of(c),
         };
         set_names(&claims[i], c->paths[i], c->owner);
     }
@@ -330,17 +336,18 @@ static void note_change(struct fairness *f)
     f->reviewed_ns = 0;
 }
 
-static void apply(struct fairness *f, const struct lock_effect *e, bool is_pool_command)
+static void apply(struct fairness *f, const struct lock_effect *e, unsigned count)
 {
     if (e->type == LOCK_EFFECT_GRANTED) {
-        on_granted(f, e, is_pool_command);
+        on_granted(f, e, count);
     } else if (e->type == LOCK_EFFECT_ENDED) {
         on_ended(f, e);
     } else if (e->type == LOCK_EFFECT_REFUSED) {
         remove_waiter(f, e);
     } else if (e->type == LOCK_EFFECT_QUEUED) {
         struct claim c = claim_of(f, e);
-        c.is_pool = is_pool_command;
+        c.count = count;
+        c.uses_age &= count < 2;
         claims_add(&f->waiters, &c);
     } else {
         return;
@@ -362,7 +369,7 @@ const char *fairness_check(struct fairness *f,
     if (f->holds.n > 0 && f->now_ns - f->holds.list[0].since_ns > f->longest_hold_ns)
         f->longest_hold_ns = f->now_ns - f->holds.list[0].since_ns;
     for (size_t i = 0; i < effects->n; i++)
-        apply(f, &effects->list[i], (command->flags & LOCK_F_ANY) != 0);
+        apply(f, &effects->list[i], count_of(command));
     if (f->waiters.n > 0) {
         check_progress(f, command, &effects->result);
         check_starvation(f);

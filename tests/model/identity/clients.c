@@ -317,6 +317,8 @@ static void acquire_from_pool(struct clients *g)
     g->command.agent = 0;
     while (g->command.n_paths < POOL_PATHS && chance(g, 70))
         add_path(g, chance(g, 80) ? any_name(g) : chance(g, 50) ? any_directory(g) : "d/.holdfast");
+    if (s->level >= LOCK_LEVEL_LIVENESS && g->command.n_paths > 1 && chance(g, 50))
+        g->command.count = 2;
     const struct request *r = i < s->n_holds ? &s->holds[i] : &s->waiters[i - s->n_holds];
     if (i < n && r->kind == LOCK_KIND_API && chance(g, 50)) {
         memcpy(g->owner, r->owner, sizeof g->owner);
