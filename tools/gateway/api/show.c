@@ -35,7 +35,7 @@ static void add_origin(struct buf *o, struct wire_origin origin)
         json_add_bytes(o, "via", origin.host);
 }
 
-void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
+static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h, uint32_t limit)
 {
     add_identity(o, pack_bytes(h->owner), pack_bytes(h->user), pack_bytes(h->program));
     add_expiry(o, gw, hold_deadline_ns(h));
@@ -48,16 +48,21 @@ void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
         json_add_seconds(o, "ttl", h->ttl_ms);
     json_add_instant(o, "since", h->since_wall_ms);
     add_origin(o, wire_hold_origin(h));
-    if (h->limit != 0)
-        json_add_u64(o, "limit", h->limit);
+    if (limit != 0)
+        json_add_u64(o, "limit", limit);
     if (h->pid != 0)
         json_add_u64(o, "pid", h->pid);
     json_add_bytes(o, "note", pack_bytes(h->note));
 }
 
+void show_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h)
+{
+    add_hold(o, gw, h, h->limit);
+}
+
 void show_lock(struct buf *o, const struct gateway *gw, const Hf__Node *n, bool all_holds)
 {
-    show_hold(o, gw, n->holds[0]);
+    add_hold(o, gw, n->holds[0], wire_node_limit(n));
     json_add_u64(o, "waiters", n->waiters_total);
     json_add_u64(o, "n_holds", n->holds_total);
     if (!all_holds)
@@ -152,6 +157,8 @@ static void add_waiter(struct buf *o, const Hf__Waiter *w)
     json_add_text(o, "kind", lock_kind_name(w->kind));
     json_add_instant(o, "since", w->since_wall_ms);
     add_origin(o, wire_waiter_origin(w));
+    if (w->limit != 0)
+        json_add_u64(o, "limit", w->limit);
     if (w->pid != 0)
         json_add_u64(o, "pid", w->pid);
     json_close(o, '}');
