@@ -234,6 +234,12 @@ def route_works_below_level_5(t):
     first_free_lock_is_granted(g, g)
     retry_returns_the_same_lock(g, g)
     retry_shares_the_waiting_request(g, g)
+    names = ["count/a", "count/b"]
+    for more in {}, {"wait_id": "w", "ticket": 1, "wait_ttl": 60}:
+        refusal = problem(take(g, names, "me", count=2, **more), 400, "bad-request", "a count below level 8")
+        equal((refusal["field"], holders(g, names)), ("count", {}), "the refused member and the holders")
+    grant = take(g, names, "me", count=1).json
+    equal(grant["locks"], [{"lock_id": names[0], "token": grant["token"]}], "a count of 1")
 
 
 def main(t):

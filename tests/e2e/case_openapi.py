@@ -10,6 +10,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import case_http  # noqa: E402
 import case_http_all  # noqa: E402
+import case_http_count  # noqa: E402
 import case_http_trees  # noqa: E402
 import npm  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
@@ -58,6 +59,8 @@ def main(t):
     case_http_all.already_held(g, g)
     case_http_all.repeated(g, g)
     case_http_all.invalid(g)
+    case_http_count.grants_all_or_none(g, g)
+    case_http_count.reads_show_the_limit_in_force(g)
     of_others(g)
     g.post("acquire", b"x" * 70000)
     g.acquire("o/d", "me", ttl=600)

@@ -151,7 +151,7 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData packed = pack_binary(path);
-    /* A grant without a fencing token is an invalid result, and no release could identify it. */
+    /* Without a fencing token there is no grant that a release could identify. */
     if (token == 0)
         return;
     c.op = LOCK_OP_RELEASE;
@@ -165,20 +165,18 @@ void acquire_undo(struct gateway *gw, struct bytes path, uint64_t token)
         gw->n_commands++;
 }
 
-/* Return the token of paths[i] in the grant of an acquire-all request, or 0 if it is missing. */
-static uint64_t set_token(const struct acquire *a, const Hf__Result *result, unsigned i)
+/* Return the token of paths[i] in a grant, or 0 if that lock was not granted. */
+static uint64_t token_of(const struct acquire *a, const Hf__Result *result, unsigned i)
 {
-    if (a->n_paths == 1)
-        return result->token;
-    return result->n_tokens == a->n_paths ? result->tokens[i] : 0;
+    if (result->n_tokens == a->n_paths)
+        return result->tokens[i];
+    return i == a->chosen ? result->token : 0;
 }
 
 static void undo(const struct acquire *a, const Hf__Result *result)
 {
-    if (!a->is_set)
-        acquire_undo(a->gw, path_of(a), result->token);
-    for (unsigned i = 0; a->is_set && i < a->n_paths; i++)
-        acquire_undo(a->gw, buf_bytes(&a->paths[i]), set_token(a, result, i));
+    for (unsigned i = 0; i < a->n_paths; i++)
+        acquire_undo(a->gw, buf_bytes(&a->paths[i]), token_of(a, result, i));
 }
 
 /* ---- Sending commands -------------------------------------------------------------------- */
@@ -208,6 +206,7 @@ int acquire_send(const struct http_request *request,
         c.flags |= LOCK_F_ANY;
     c.paths = packed;
     c.n_paths = n_paths;
+    c.count = params->count > 1 ? params->count : 0;
     c.subject = pack_binary(buf_bytes(&subject));
     c.owner = pack_binary(owner);
     c.note = pack_binary(params->note);
@@ -264,8 +263,8 @@ static int send_command(struct acquire *a)
 
 struct acquire_params acquire_params_of(const struct request_body *f, struct bytes note)
 {
-    return (struct acquire_params){f->ttl_ms, f->lock_delay_ms, f->mode,   f->limit,
-                                   note,      f->wait_id,       f->ticket, f->wait_ttl_ms};
+    return (struct acquire_params){f->ttl_ms,  f->lock_delay_ms, f->mode,        f->limit, note,
+                                   f->wait_id, f->ticket,        f->wait_ttl_ms, f->count};
 }
 
 static bool names_tree(const struct request_body *f)
@@ -309,9 +308,13 @@ bool acquire_authorize_list(struct http_request *request, const struct request_b
 static void fail(struct acquire *a, int status)
 {
     struct http_request *request = detach_request(a);
-    if (a->wait_id.size > 0 && status == -EOPNOTSUPP)
+    if (a->params.count > 1 && status == -EOPNOTSUPP)
+        request_body_refuse(
+            request, bytes_str("count"),
+            "needs feature level 8 for more than one lock: upgrade all nodes first");
+    else if (a->wait_id.size > 0 && status == -EOPNOTSUPP)
         wait_respond_unsupported(request);
-    else if (a->is_pool && a->n_paths > 1 && a->wait_id.size == 0 &&
+    else if (a->is_pool && a->n_paths > 1 && a->params.count <= 1 && a->wait_id.size == 0 &&
              (status == -EOPNOTSUPP || status == -EMSGSIZE))
         acquire_any_fallback(request, a->paths, a->n_paths, buf_bytes(&a->owner), &a->params,
                              a->wait_end_ns);
@@ -413,31 +416,37 @@ void acquire_add_repeated(struct buf *o, Hf__Grant grant)
         json_add_bool(o, "repeated", grant == HF__GRANT__GRANT_REPEATED);
 }
 
-/* Add the "locks" member of an acquire-all response. */
+void acquire_add_lock(struct buf *o, struct bytes lock_id, uint64_t token)
+{
+    json_open_object(o, NULL);
+    (void)json_add_bytes(o, "lock_id", lock_id);
+    json_add_u64(o, "token", token);
+    json_close(o, '}');
+}
+
 static void add_locks(struct buf *o, const struct acquire *a, const Hf__Result *result)
 {
     json_open_list(o, "locks");
     for (unsigned i = 0; i < a->n_paths; i++) {
-        json_open_object(o, NULL);
-        (void)json_add_bytes(o, "lock_id", buf_bytes(&a->paths[i]));
-        json_add_u64(o, "token", set_token(a, result, i));
-        json_close(o, '}');
+        if (token_of(a, result, i) != 0)
+            acquire_add_lock(o, buf_bytes(&a->paths[i]), token_of(a, result, i));
     }
     json_close(o, ']');
 }
 
 static void cache_grants(const struct acquire *a, const Hf__Result *result)
 {
-    struct bytes owner = buf_bytes(&a->owner);
-    if (!a->is_set)
-        grant_cache_add(&a->gw->grants, path_of(a), owner, result->token);
-    for (unsigned i = 0; a->is_set && i < a->n_paths; i++)
-        grant_cache_add(&a->gw->grants, buf_bytes(&a->paths[i]), owner, set_token(a, result, i));
+    for (unsigned i = 0; i < a->n_paths; i++) {
+        uint64_t token = token_of(a, result, i);
+        if (token != 0)
+            grant_cache_add(&a->gw->grants, buf_bytes(&a->paths[i]), buf_bytes(&a->owner), token);
+    }
 }
 
 static void respond_granted(struct acquire *a, const struct client_result *r)
 {
-    if (a->is_set && set_token(a, r->result, 0) == 0) {
+    bool is_single = !a->is_set && a->params.count <= 1;
+    if (!is_single && a->n_paths > 1 && r->result->n_tokens != a->n_paths) {
         problem_respond(
             detach_request(a), &PROBLEM_INTERNAL,
             "the cluster granted the locks without a token for each: upgrade all nodes");
@@ -445,12 +454,12 @@ static void respond_granted(struct acquire *a, const struct client_result *r)
     }
     struct buf o = json_begin();
     json_add_bool(&o, "lock_acquired", true);
-    if (a->is_pool)
+    if (is_single && a->is_pool)
         (void)json_add_bytes(&o, "lock_id", path_of(a));
-    if (a->is_set)
-        add_locks(&o, a, r->result);
-    else
+    if (is_single)
         json_add_u64(&o, "token", r->result->token);
+    if (a->is_set || a->params.count != 0)
+        add_locks(&o, a, r->result);
     if (add_validity(&o, a->request, r->deadline_boot_ns)) {
         acquire_add_repeated(&o, a->renews ? HF__GRANT__GRANT_REPEATED
                                            : acquire_grant_of(r->result, a->lost_result));
@@ -542,7 +551,7 @@ static const char *refusal_message(uint32_t code)
     case LOCK_NOT_DIR:
         return "cannot lock this name because a parent component is a lock, not a directory";
     case LOCK_EXISTS:
-        return "this owner already holds the lock with another limit: release it first";
+        return "this owner already holds the lock with another limit or mode: release it first";
     case LOCK_NOT_OWNER:
         return "a local user holds the lock under the same owner name: choose another owner_id";
     case LOCK_DEADLOCK:

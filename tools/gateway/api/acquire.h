@@ -26,6 +26,7 @@ struct acquire_params {
     /* The wait lease in which to wait, or empty.  Not copied either. */
     struct bytes wait_id;
     uint64_t ticket, wait_ttl_ms;
+    uint32_t count; /* How many locks of a pool to acquire; 0 if the request does not say. */
 };
 
 /* Build the hold parameters from a request body.  `note` is the body's note or a copy of it. */
@@ -34,6 +35,10 @@ struct acquire_params acquire_params_of(const struct request_body *f, struct byt
 /* Validate an acquire request: reject invalid parameter combinations, and reject a request to wait
  * if the gateway is shutting down.  Returns false after sending an error response. */
 bool acquire_check(struct http_request *request, const struct request_body *f);
+
+/* Reject locks that one command cannot acquire together.  Returns false after sending an error
+ * response. */
+bool acquire_check_overlap(struct http_request *request, const struct request_body *f);
 
 /* Authorize the request for every lock in `f->lock_ids`, and charge the rate limits once per lock.
  * Returns false after sending an error response. */
@@ -46,6 +51,9 @@ Hf__Grant acquire_grant_of(const Hf__Result *result, bool is_retry);
 
 /* Add "repeated" to a response, unless `grant` is unknown. */
 void acquire_add_repeated(struct buf *o, Hf__Grant grant);
+
+/* Add one entry to the open "locks" list of a response. */
+void acquire_add_lock(struct buf *o, struct bytes lock_id, uint64_t token);
 
 /* Callback that sends the Terraform or FleetLock error response when a lock cannot be acquired.
  *
@@ -66,7 +74,7 @@ void acquire_begin(struct http_request *request,
                    acquire_error_cb refuse);
 
 /* Acquire the locks in `f->lock_ids` and send the HTTP response: all of them for an acquire-all
- * request, otherwise any one.  The caller must have authorized the request. */
+ * request, otherwise `count` or one.  The caller must have authorized the request. */
 void acquire_list_begin(struct http_request *request, const struct request_body *f);
 
 /* Acquire any one of the `n` locks in `pool` with a separate command per lock, for clusters below
@@ -81,7 +89,7 @@ void acquire_any_fallback(struct http_request *request,
                           uint64_t wait_end_ns);
 
 /* Send the cluster a command to acquire one lock or several: all of them for an acquire-all
- * request, otherwise any one.  `cb` receives the result.  Returns 0 or a negative errno. */
+ * request, otherwise `count` or one.  `cb` receives the result.  Returns 0 or a negative errno. */
 int acquire_send(const struct http_request *request,
                  const struct buf *paths,
                  unsigned n_paths,

@@ -18,9 +18,7 @@ static bool contains(struct bytes outer, struct bytes inner)
            memcmp(inner.data, top.data, top.size) == 0;
 }
 
-/* Reject locks that one command cannot acquire together.  Returns false after sending an error
- * response. */
-static bool check_overlap(struct http_request *request, const struct request_body *f)
+bool acquire_check_overlap(struct http_request *request, const struct request_body *f)
 {
     for (unsigned i = 0; i < f->n_lock_ids; i++) {
         for (unsigned k = 0; k < f->n_lock_ids; k++) {
@@ -62,7 +60,7 @@ void handle_acquire_all(struct http_request *request)
     struct request_body f;
     if (!request_body_parse(request, ACQUIRE_LIST_FIELDS, ACQUIRE_FIELDS, &f))
         return;
-    if (check_overlap(request, &f) && acquire_check(request, &f) &&
+    if (acquire_check_overlap(request, &f) && acquire_check(request, &f) &&
         acquire_authorize_list(request, &f) && check_level(request))
         acquire_list_begin(request, &f);
     request_body_deinit(&f);

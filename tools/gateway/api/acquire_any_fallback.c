@@ -186,6 +186,11 @@ static void respond_granted(struct acquire_any *a)
     json_add_bool(&o, "lock_acquired", true);
     (void)json_add_bytes(&o, "lock_id", lock_id);
     json_add_u64(&o, "token", a->token);
+    if (a->params.count != 0) {
+        json_open_list(&o, "locks");
+        acquire_add_lock(&o, lock_id, a->token);
+        json_close(&o, ']');
+    }
     if (add_validity(&o, a->request, a->deadline_boot_ns)) {
         acquire_add_repeated(&o, a->grant);
         grant_cache_add(&a->gw->grants, lock_id, buf_bytes(&a->owner), a->token);

@@ -19,7 +19,7 @@ static const char *const names[FIELDS] = {
     [FIELD_TOKEN] = "token",       [FIELD_REASON] = "reason",
     [FIELD_LOCK_IDS] = "lock_ids", [FIELD_WAIT_ID] = "wait_id",
     [FIELD_TICKET] = "ticket",     [FIELD_WAIT_TTL] = "wait_ttl",
-    [FIELD_CURSOR] = "cursor",
+    [FIELD_CURSOR] = "cursor",     [FIELD_COUNT] = "count",
 };
 
 /* Parse a string of `size_min` to `size_max` bytes.  Returns NULL or an error message. */
@@ -177,6 +177,10 @@ static const char *parse_value(struct request_body *f,
         return parse_seconds(v, 0, LOCK_TTL_MS_MAX, &f->lock_delay_ms, error_buf, n);
     case FIELD_TOKEN:
         return parse_count(v, 1, INT64_MAX, &f->token, error_buf, n);
+    case FIELD_COUNT:
+        error = parse_count(v, 1, LOCK_PATHS_MAX, &count, error_buf, n);
+        f->count = (uint32_t)count;
+        return error;
     case FIELD_LIMIT:
         error = parse_count(v, 1, LOCK_SEMAPHORE_MAX, &count, error_buf, n);
         f->limit = (uint32_t)count;
@@ -186,7 +190,7 @@ static const char *parse_value(struct request_body *f,
     }
 }
 
-static void refuse(struct http_request *request, struct bytes field, const char *error)
+void request_body_refuse(struct http_request *request, struct bytes field, const char *error)
 {
     struct buf o = problem_begin(&PROBLEM_BAD_REQUEST, "%.*s %s", (int)field.size,
                                  (const char *)field.data, error);
@@ -215,7 +219,7 @@ static bool parse_member(struct http_request *request,
             ? "is not a known field of this request: check the spelling against /openapi.json"
             : parse_value(f, (enum field)i, m, request, error_buf, sizeof error_buf);
     if (error != NULL) {
-        refuse(request, m->name, error);
+        request_body_refuse(request, m->name, error);
         return false;
     }
     f->present |= FIELD_BIT(i);
@@ -281,7 +285,7 @@ static bool parse_body(struct http_request *request,
             return false;
     for (unsigned i = 0; i < FIELDS; i++) {
         if ((required & ~f->present & FIELD_BIT(i)) != 0) {
-            refuse(request, bytes_str(names[i]), "is missing");
+            request_body_refuse(request, bytes_str(names[i]), "is missing");
             return false;
         }
     }

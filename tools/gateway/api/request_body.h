@@ -21,6 +21,7 @@ enum field {
     FIELD_TICKET,
     FIELD_WAIT_TTL,
     FIELD_CURSOR,
+    FIELD_COUNT,
     FIELDS,
 };
 #define FIELD_BIT(field)   (1u << (field))
@@ -34,6 +35,7 @@ struct request_body {
     struct bytes lock_ids[FIELD_LOCK_IDS_MAX]; /* Validated, distinct lock names. */
     /* Number of entries in `lock_ids`; 0 if the body has no such member. */
     unsigned n_lock_ids;
+    uint32_t count; /* How many of `lock_ids` to acquire; 0 if absent. */
     /* The client's identifier for the holder, 1 to REQUEST_OWNER_BYTES_MAX bytes. */
     struct bytes owner_id;
     struct bytes note;
@@ -61,5 +63,9 @@ bool request_body_parse(struct http_request *request,
                         unsigned optional,
                         struct request_body *ret);
 void request_body_deinit(struct request_body *f);
+
+/* Respond with 400 for one member of the body.  `error` continues a sentence that starts with the
+ * member's name. */
+void request_body_refuse(struct http_request *request, struct bytes field, const char *error);
 
 #endif
