@@ -1,33 +1,37 @@
 #!/usr/bin/python3
-"""The blocking Python client works with gevent, which turns its scheduler thread into a greenlet."""
-# seconds: 5
+"""The blocking Python client works with gevent and eventlet, which turn its scheduler thread into a greenlet."""
+# seconds: 10
 # sanitized: no
 import importlib.util
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [os.path.join(E2E, "lib"), E2E]
+from case_http_tls import TlsGateway, make_certificate  # noqa: E402
 from client_drivers import ROOT, run  # noqa: E402
 from client_scenarios import start_gateway  # noqa: E402
 from cluster import Missing, run_case  # noqa: E402
+from gateway import PATIENT  # noqa: E402
 
+PATCHES = {"gevent": "import gevent as green, gevent.monkey; green.monkey.patch_all(); join = green.Greenlet.get",
+           "eventlet": "import eventlet as green; green.monkey_patch(); join = green.greenthread.GreenThread.wait"}
 PROGRAM = """
-from gevent import monkey
-monkey.patch_all()
 import asyncio, os, sys
-import gevent, holdfast
+import holdfast
 
 client = holdfast.Client(timeout=60)
 
 def work():
     with client.lock("job", ttl=600, wait=600) as lock:
         assert client.get("job").token == lock.token
+        lock.set_note("renewed")
 
-workers = [gevent.spawn(work) for _ in range(5)]
-while any(workers):
+workers = [green.spawn(work) for _ in range(5)]
+while not all(worker.dead for worker in workers):
     assert not asyncio._get_running_loop(), "the application sees the scheduler's loop"
-    gevent.sleep(0)
-gevent.joinall(workers, raise_error=True)
+    green.sleep(0)
+list(map(join, workers))
 
 async def acquire():
     lock = client.lock("parent", ttl=600)
@@ -41,7 +45,7 @@ with asyncio.run(acquire()):
     client.get("parent")
     if (child := os.fork()) == 0:
         work()
-        gevent.sleep(1)
+        green.sleep(1)
         assert os.getpid() not in callers, "the parent's scheduler runs in the child"
         sys.exit()
     assert os.waitpid(child, 0)[1] == 0
@@ -49,11 +53,19 @@ with asyncio.run(acquire()):
 
 
 def main(t):
-    if not importlib.util.find_spec("gevent"):
-        raise Missing("python3-gevent", "interop")
-    gateway = start_gateway(t.cluster(1).start(), "plain")
-    run([sys.executable, "-c", PROGRAM], t.directory, PYTHONPATH=str(ROOT / "tools/clients/python"),
-        HOLDFAST_URL=f"http://localhost:{gateway.port}")
+    for library in PATCHES:
+        if not importlib.util.find_spec(library):
+            raise Missing(f"python3-{library}", "interop")
+    cluster = t.cluster(1).start()
+    plain = start_gateway(cluster, "plain")
+    cert, key = make_certificate(t.directory, "gateway")
+    secure = TlsGateway(cluster, "tls", (*PATIENT, "--tls-cert", cert, "--tls-key", key))
+    secure.ca = cert
+    secure.wait_ready()
+    for patch in PATCHES.values():
+        for url in f"http://localhost:{plain.port}", f"https://localhost:{secure.port}":
+            run([sys.executable, "-c", patch + PROGRAM], t.directory, PYTHONPATH=str(ROOT / "tools/clients/python"),
+                HOLDFAST_URL=url, HOLDFAST_CA_FILE=cert)
 
 
 if __name__ == "__main__":
