@@ -11,6 +11,7 @@ const { Waiter } = require("./wait");
 
 /** @typedef {{lock_id: string} | {lock_ids: string[], count?: number}} Target A list with a count is a pool. */
 
+const PROCESS = `${os.hostname().slice(0, 24)}-${process.pid}`;
 const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "signal"];
 
 /**
@@ -58,9 +59,9 @@ async function acquire(gateways, target, options) {
   }
   if (signal) signal.throwIfAborted();
   // The owner is never reused, so a delayed request cannot affect a later lock.
-  const owner_id = `${os.hostname().slice(0, 24)}-${process.pid}-${randomUUID()}`;
+  const owner_id = `${PROCESS}-${randomUUID()}`;
   /** @type {import("./gateways").Fields} */
-  const request = { ...target, owner_id, ttl, mode: shared ? "shared" : "exclusive", limit, note };
+  const request = { owner_id, ttl, mode: shared ? "shared" : "exclusive", limit, note, ...target };
   if (count === 1) delete request.count; // An older gateway rejects the field.
   const waitEnd = now() + wait, end = waitEnd + gateways.timeout;
   /** @type {Waiter | undefined} */

@@ -115,7 +115,8 @@ class Exchange {
     /** @type {Record<string, string>} */
     const headers = data ? { "Content-Type": "application/json" } : {};
     if (authorization) headers.Authorization = authorization;
-    const options = { host, port, agent, method, path, headers, exchange: this };
+    // The pool sets the TLS server name.  An empty one saves the agent from deriving it for each request.
+    const options = { host, port, agent, method, path, headers, servername: "", exchange: this };
     const request = (this.request = pool.module.request(options));
     let mayResend = request.reusedSocket && !retried;
     // The peer can close an idle connection at any time.  All requests of the client are safe to repeat.

@@ -57,8 +57,9 @@ class Lease {
   /** @param {Gateways} gateways @param {Grant} grant */
   constructor(gateways, { holds, ttl, expiry, atLeast }) {
     this.owner = holds[0].owner_id;
+    // These are not enumerable: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
+    for (const key of ["_gateways", "_timer"]) Object.defineProperty(this, key, { writable: true });
     this._gateways = gateways;
-    Object.defineProperty(this, "_gateways", { enumerable: false }); // Logging a lock must not print credentials.
     this._holds = holds;
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
@@ -80,7 +81,6 @@ class Lease {
     this._renewAt = Infinity;
     /** @type {ReturnType<typeof setTimeout> | undefined} */
     this._timer = undefined;
-    Object.defineProperty(this, "_timer", { enumerable: false }); // JSON.stringify() fails on a timer.
     this._schedule();
   }
 
