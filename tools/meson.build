@@ -24,7 +24,7 @@ cli_top_files = files('cli/top/model.c', 'cli/term/keys.c', 'cli/top/render.c', 
 cli_joining_files = files('cli/setup/admission.c', 'cli/setup/invitation.c', 'cli/setup/join_token.c')
 cli_name_files = files('cli/core/connect.c', 'cli/core/errors.c', 'cli/core/lock_name.c', 'cli/core/wait.c')
 cli_run_files = [cli_name_files, files('cli/run/child.c', 'cli/run/descendants.c', 'cli/run/pgoptions.c', 'cli/run/mount_path.c')]
-cli_acquire_files = files('cli/run/acquire.c')
+cli_acquire_files = files('cli/core/grant.c', 'cli/run/acquire.c')
 holdfast = executable(
   'holdfast',
   files(
@@ -78,6 +78,7 @@ holdfast = executable(
     'cli/status/feature_level.c',
     'cli/locks/lock_json.c',
     'cli/locks/break_host.c',
+    'cli/locks/hold_commands.c',
     'cli/locks/locks.c',
     'cli/setup/host.c',
     'cli/setup/host_data.c',
@@ -90,6 +91,7 @@ holdfast = executable(
     'cli/term/async_stdout.c',
     'cli/core/preflight.c',
     'cli/admin/policy.c',
+    'cli/core/lock_list.c',
     'cli/core/request.c',
     'cli/run/run.c',
     'cli/run/arguments.c',

@@ -127,6 +127,8 @@ def main(t):
     ask("break", "break", "jobs/a", "--token", held["token"])
     with c.wait_leader().connect() as idle:
         ask("break --session", "break", "--session", idle.open_session()["session_id"])
+    for command in ("acquire", "renew", "release"):
+        ask(command, command, "--any", "pool/a", "pool/b", "--owner", "job")
     ask("snapshot save", "snapshot", "save", t.directory + "/image.db")
     ask("member list", "member", "list")
     ask("leader transfer", "leader", "transfer", c.followers()[0].id)

@@ -80,6 +80,7 @@ LINES = {
     "holdfast --cluster a:7100,b:7100 sta": ["status"],
     "holdfast acquire x --tt": ["--ttl"],
     "holdfast acquire x --ttl ": [],
+    "holdfast acquire --any x y --cou": ["--count"],
     "holdfast status --ch": ["--check"],
     "holdfast show one": ["one-file", "one-folder"],
     "holdfast run one": ["one-file", "one-folder"],

@@ -122,7 +122,8 @@ static void tokens_become_postgresql_options(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        char *options = pgoptions_new(cases[i].before, places, cases[i].n, 17);
+        const struct cli_grant grant = {cases[i].n, {0, 1}, {17, 18}};
+        char *options = pgoptions_new(cases[i].before, places, &grant);
         assert_string_equal(options, cases[i].options);
         free(options);
     }

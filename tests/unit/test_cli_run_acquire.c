@@ -217,18 +217,18 @@ int run_hold_begin(struct run *r)
     return fake.holds_fail > 0 && fake.holds_fail-- > 0 ? -ESTALE : 0;
 }
 
-void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token)
+void run_release_grant(struct run *r, const struct cli_grant *grant)
 {
     (void)r;
-    assert_true(token > 0 && n == 1);
-    say("-%u ", first);
-    fake.taken[first] = false;
+    assert_true(grant->token[0] > 0 && grant->n == 1);
+    say("-%u ", grant->index[0]);
+    fake.taken[grant->index[0]] = false;
 }
 
 void run_release(struct run *r)
 {
-    for (unsigned i = 0; i < r->n; i++)
-        fake.taken[r->first + i] = false;
+    for (unsigned i = 0; i < r->grant.n; i++)
+        fake.taken[r->grant.index[i]] = false;
     say("release ", 0);
 }
 
@@ -238,6 +238,7 @@ struct trial {
     const char *taken; /* "110": the first two locks are held. */
     enum event events[4];
     bool all, no_wait, leases, has_pools;
+    unsigned count;
     int holds_fail;
     int code;
     int first; /* The lock that is acquired; -1 = none. */
@@ -249,8 +250,9 @@ static int busy_status = EXIT_TIMED_OUT;
 static void check_trial(const struct trial *c)
 {
     static char *words[] = {"a", "b", "c"}, *command[] = {"true", NULL};
-    const struct cli_lock_options lock = {.wait_given = c->no_wait};
-    const struct cli_run_options opt = {.any = !c->all, .quiet = true, .busy_status = busy_status};
+    const struct cli_lock_options lock = {
+        .wait_given = c->no_wait, .any = !c->all, .count = c->count};
+    const struct cli_run_options opt = {.quiet = true, .busy_status = busy_status};
     struct cli cli = {.session_ttl_ms = 10000};
     struct run r = {.cli = &cli,
                     .lock = &lock,
@@ -258,7 +260,6 @@ static void check_trial(const struct trial *c)
                     .command = command,
                     .words = words,
                     .n_words = LOCKS,
-                    .n = LOCKS,
                     .stop_signal = 2};
     char paths[LOCKS][2] = {"0", "1", "2"};
     memset(&fake, 0, sizeof fake);
@@ -281,9 +282,9 @@ static void check_trial(const struct trial *c)
         fail_msg("%s: status %d, %s", c->said, code, fake.said);
     assert_int_equal(r.held, c->first >= 0);
     if (c->first >= 0) {
-        assert_int_equal(r.first, c->first);
-        assert_int_equal(r.n, c->all ? LOCKS : 1);
-        assert_int_not_equal(r.token, 0);
+        assert_int_equal(r.grant.index[0], c->first);
+        assert_int_equal(r.grant.n, c->all ? LOCKS : 1);
+        assert_int_not_equal(r.grant.token[0], 0);
     }
     for (unsigned i = 0; i < fake.n; i++) /* All remaining waits are canceled. */
         assert_true(fake.requests[i].canceled);
@@ -332,6 +333,15 @@ static void command_never_runs_without_a_lock(void **state)
     busy_status = EXIT_TIMED_OUT;
 }
 
+static void count_never_falls_back_to_fewer_locks(void **state)
+{
+    (void)state;
+    check_trial(&(struct trial){"000", .count = 2, .code = EOPNOTSUPP, .first = -1, .said = ""});
+    /* The fake cluster ignores the count and grants one lock. */
+    check_trial(&(struct trial){"000", .has_pools = true, .count = 2, .code = EPROTO, .first = -1,
+                                .said = "w0 "});
+}
+
 static void all_mode_acquires_every_lock(void **state)
 {
     static const struct trial trials[] = {
@@ -365,6 +375,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(any_mode_acquires_one_lock),
         cmocka_unit_test(command_never_runs_without_a_lock),
+        cmocka_unit_test(count_never_falls_back_to_fewer_locks),
         cmocka_unit_test(all_mode_acquires_every_lock),
         cmocka_unit_test(only_leases_keep_their_owner_in_a_new_session),
     };

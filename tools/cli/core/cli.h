@@ -166,11 +166,60 @@ bool cli_mount_given(const struct cli *cli);
 /* Return true if `path` is a valid lock name. */
 bool cli_path_valid(const char *path);
 
+/* Return true if the lock name `lock` is inside `directory`, at any depth. */
+bool lock_is_below(struct bytes lock, struct bytes directory);
+
+/* Return true if `tree` is the tree lock of a directory that contains `lock`. */
+bool lock_covers(struct bytes tree, struct bytes lock);
+
 /* Report that `argument` is not a valid lock name.  Return: EXIT_USAGE. */
 int cli_fail_name(const char *argument);
 
 /* Strip trailing slashes, which shell completion adds to directories, in place.  Return: `word`. */
 char *cli_without_slash(char *word);
+
+/* ---- lock_list.c ----------------------------------------------------------------------------- */
+
+/* The checks below return EXIT_DONE, or another exit code after printing an error. */
+
+/* Check --any and --count against the `n` path arguments of the subcommand `what`. */
+int cli_check_pool(const struct cli_lock_options *opt, const char *what, int n, char **words);
+
+/* Reject argument `i` if its lock name in `paths` repeats that of an earlier argument or, if the
+ * locks can be held `together`, overlaps it.
+ *
+ * @rejects_nested: also reject a lock below another, which would have to be a directory. */
+int cli_check_overlap(
+    char **words, char *const *paths, unsigned i, bool together, bool rejects_nested);
+
+/* Reject a member of a pool that is a glob pattern, which the shell has left unexpanded. */
+int cli_check_pattern(const char *word, bool is_name);
+
+/* ---- grant.c --------------------------------------------------------------------------------- */
+
+/* The locks that one request was granted, in the order of its paths. */
+struct cli_grant {
+    unsigned n;
+    unsigned index[LOCK_PATHS_MAX]; /* Position of each lock among the paths. */
+    uint64_t token[LOCK_PATHS_MAX];
+};
+
+/* Return the locks that `r` grants to an acquire of `n_paths` paths; none if the acquire failed. */
+struct cli_grant cli_grant_of(const struct client_result *r, unsigned n_paths, bool is_pool);
+
+/* Return how many of `n_paths` locks the options request. */
+unsigned cli_n_needed(const struct cli_lock_options *opt, unsigned n_paths);
+
+/* Return the arguments as "a, b, c" for a message: the granted ones, or all `n` if `grant` is
+ * empty.  The caller frees the string. */
+char *cli_grant_names(const struct cli_grant *grant, char *const *words, unsigned n);
+
+/* Return true if an acquire failed because a lock is held, or is still withheld after its holder
+ * expired (lock-delay).  @code: an enum lock_code. */
+bool cli_is_busy(uint32_t code);
+
+/* Report that fewer than `count` locks of the pool `names` are free.  Return: `exit_code`. */
+int cli_fail_pool(int exit_code, const char *names, unsigned count, bool waited);
 
 /* ---- request.c ------------------------------------------------------------------------------- */
 
@@ -189,9 +238,11 @@ struct cli_result {
     uint32_t code;
     uint64_t token;
     uint64_t ttl_ms;
-    uint64_t remaining_ms; /* Time until the granted lock's local deadline; 0 = none. */
-    char holder[1280];     /* For LOCK_CONFLICT: printable description of the holder. */
-    char text[300];        /* Error message from the cluster, or "". */
+    uint64_t deadline_boot_ns; /* The granted lock's local deadline; 0 = none. */
+    uint32_t path_index;       /* The member of a pool that caused an error. */
+    struct cli_grant grant;    /* Set by cli_command() for an acquire. */
+    char holder[1280];         /* For LOCK_CONFLICT: printable description of the holder. */
+    char text[300];            /* Error message from the cluster, or "". */
 };
 void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result *ret_result);
 
@@ -204,9 +255,9 @@ void cli_add_holder(struct buf *out, struct bytes owner, struct bytes path);
 /* Convert the result that a client callback received to a struct cli_result. */
 void cli_result_set(struct cli_result *ret, const struct client_result *r);
 
-/* Release a lease that was granted but will not be reported to the user, unless its owner already
- * held it before the request. */
-void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token);
+/* Release leases that were granted but will not be reported to the user, except those that their
+ * owner already held before the request.  @paths: the lock names of the request. */
+void cli_release_unreported(struct cli *cli, char *const *paths, const struct cli_grant *grant);
 
 /* Wait a few seconds at most for in-flight requests, so that an unwanted grant is released and a
  * waiter leaves the queue before the process exits.  Call this after cli_release_unreported() or an

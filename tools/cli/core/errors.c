@@ -47,6 +47,9 @@ int cli_fail_status(struct cli *cli, int status, const char *what, const char *t
     case -EOPNOTSUPP:
         return cli_fail(EXIT_REFUSED, "%s: %s (holdfast status shows each node's version)", what,
                         text);
+    case -EMSGSIZE:
+        return cli_fail(EXIT_REFUSED, "%s: the request is too large; use fewer or shorter names",
+                        what);
     case -ECONNRESET:
         return cli_fail(EXIT_TIMED_OUT, "%s: %s", what, text);
     default:

@@ -17,6 +17,18 @@ bool cli_path_valid(const char *path)
            (lock_name_is_tree(name) && lock_name_tree(name).size > 0);
 }
 
+bool lock_is_below(struct bytes lock, struct bytes directory)
+{
+    return lock.size > directory.size && ((const char *)lock.data)[directory.size] == '/' &&
+           memcmp(lock.data, directory.data, directory.size) == 0;
+}
+
+bool lock_covers(struct bytes tree, struct bytes lock)
+{
+    return lock_name_is_tree(tree) && !bytes_equal(tree, lock) &&
+           lock_is_below(lock, lock_name_tree(tree));
+}
+
 char *cli_without_slash(char *word)
 {
     for (size_t n = strlen(word); n > 1 && word[n - 1] == '/'; n--)

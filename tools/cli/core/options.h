@@ -21,6 +21,8 @@ struct cli_lock_options {
     bool shared;
     /* --limit: maximum number of holders of a semaphore; 0 = not a semaphore. */
     uint64_t limit;
+    bool any;       /* The paths are a pool, of which only some locks are needed. */
+    unsigned count; /* --count: number of locks of the pool. */
     uint64_t token;
     const char *owner;
     const char *note;
@@ -37,7 +39,6 @@ struct cli_run_options {
     bool command_only; /* Do not wait for the command's descendants. */
     bool tree;         /* Lock the given directories and everything in them (tree locks). */
     bool pgoptions;    /* Also pass the fencing tokens in $PGOPTIONS. */
-    bool any;          /* Acquire any one of the locks. */
     /* Hold the locks at least this long, even if the command exits earlier. */
     uint64_t at_least_ms;
     bool quiet;      /* Print no message if the locks are busy. */

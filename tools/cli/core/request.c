@@ -43,9 +43,11 @@ struct call {
     struct cli *cli;
     bool done;
     bool abandoned;
-    uint64_t handle; /* Identifies a command for client_cancel(). */
-    /* For an acquire that was abandoned: the lock to release if it is granted anyway. */
-    struct buf lease;
+    uint64_t handle;  /* Identifies a command for client_cancel(). */
+    unsigned n_paths; /* For an acquire: the number of paths. */
+    bool is_pool;
+    /* Owned: the paths of an abandoned acquire, to release them if they are granted anyway. */
+    char *leases[LOCK_POOL_MAX];
     int status;
     struct cli_result *result;
     cli_reply_fn fn;
@@ -56,7 +58,8 @@ struct call {
 static void end_call(struct call *call)
 {
     call->done = true;
-    buf_deinit(&call->lease);
+    for (unsigned i = 0; i < call->n_paths; i++)
+        free(call->leases[i]);
     if (call->abandoned)
         free(call);
 }
@@ -95,7 +98,6 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r)
         return;
     }
     struct buf holder = BUF_INIT;
-    uint64_t now = clock_boot_ns(clock_system());
     cli_add_holder(&holder, pack_bytes(r->result->holder), pack_bytes(r->result->holder_path));
     /* The only canceled requests whose result is reported are those that outlasted --wait. */
     ret->code = r->result->code == LOCK_CANCELED ? LOCK_TIMEOUT : r->result->code;
@@ -103,7 +105,8 @@ void cli_result_set(struct cli_result *ret, const struct client_result *r)
         quota_message(r->result, ret->text);
     ret->token = r->result->token;
     ret->ttl_ms = r->result->ttl_ms;
-    ret->remaining_ms = r->deadline_boot_ns > now ? (r->deadline_boot_ns - now) / NS_PER_MS : 0;
+    ret->deadline_boot_ns = r->deadline_boot_ns;
+    ret->path_index = r->result->path_index;
     (void)snprintf(ret->holder, sizeof ret->holder, "%.*s", (int)holder.size,
                    holder.data != NULL ? (const char *)holder.data : "");
     buf_deinit(&holder);
@@ -113,11 +116,13 @@ static void on_result(void *arg, const struct client_result *r)
 {
     struct call *call = arg;
     call->status = r->status;
-    if (call->lease.size > 0 && r->status == 0 && r->result->code == LOCK_OK)
-        cli_release_unreported(call->cli, bytes_of(call->lease.data, call->lease.size),
-                               r->result->token);
-    if (!call->abandoned)
+    struct cli_grant grant = cli_grant_of(r, call->n_paths, call->is_pool);
+    if (call->leases[0] != NULL)
+        cli_release_unreported(call->cli, call->leases, &grant);
+    if (!call->abandoned) {
         cli_result_set(call->result, r);
+        call->result->grant = grant;
+    }
     end_call(call);
 }
 
@@ -133,6 +138,8 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
     *ret_result = (struct cli_result){0};
     call->cli = cli;
     call->result = ret_result;
+    call->n_paths = command->op == LOCK_OP_ACQUIRE ? (unsigned)command->n_paths : 0;
+    call->is_pool = (command->flags & LOCK_F_ANY) != 0;
     int rc = client_command(cli->client, command, cli_left_ms(cli), on_result, call, &call->handle);
     if (rc < 0) {
         free(call);
@@ -143,23 +150,27 @@ void cli_command(struct cli *cli, const Hf__Command *command, struct cli_result 
     /* Cancel an abandoned request for a lease, and release the lease if it is granted anyway.
      * Unlike a lock bound to the session, it would stay held after this process exits. */
     if (!done && command->op == LOCK_OP_ACQUIRE && command->ttl_ms != 0) {
-        buf_add(&call->lease, command->paths[0].data, command->paths[0].len);
+        for (unsigned i = 0; i < call->n_paths; i++)
+            call->leases[i] =
+                xasprintf("%.*s", (int)command->paths[i].len, (const char *)command->paths[i].data);
         cancel_call(call);
     }
     ret_result->status = finish_call(cli, call, NULL, 0);
 }
 
-void cli_release_unreported(struct cli *cli, struct bytes path, uint64_t token)
+void cli_release_unreported(struct cli *cli, char *const *paths, const struct cli_grant *grant)
 {
-    Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData packed = pack_binary(path);
-    command.op = LOCK_OP_RELEASE;
-    command.flags = LOCK_F_UNTOUCHED;
-    command.paths = &packed;
-    command.n_paths = 1;
-    command.token = token;
-    /* This fails only while the client is closing, after cli_settle() has returned. */
-    (void)client_command(cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
+    for (unsigned i = 0; i < grant->n; i++) {
+        Hf__Command command = HF__COMMAND__INIT;
+        ProtobufCBinaryData packed = pack_binary(bytes_str(paths[grant->index[i]]));
+        command.op = LOCK_OP_RELEASE;
+        command.flags = LOCK_F_UNTOUCHED;
+        command.paths = &packed;
+        command.n_paths = 1;
+        command.token = grant->token[i];
+        /* This fails only while the client is closing, after cli_settle() has returned. */
+        (void)client_command(cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
+    }
 }
 
 bool cli_settle(struct cli *cli)

@@ -31,8 +31,8 @@ static void assign(struct buf *script, const char *name, const char *value)
 char *environment_apply(const char *cluster, const char *url, const char *mount_point)
 {
     /* Credentials and locks of another cluster.  Other HOLDFAST_* names may be the user's own. */
-    static const char *const foreign[] = {"HOLDFAST_TLS", "HOLDFAST_LOCK", "HOLDFAST_TOKEN",
-                                          "HOLDFAST_TOKENS", "HOLDFAST_HELD"};
+    static const char *const foreign[] = {"HOLDFAST_TLS",   "HOLDFAST_LOCK",   "HOLDFAST_LOCKS",
+                                          "HOLDFAST_TOKEN", "HOLDFAST_TOKENS", "HOLDFAST_HELD"};
     struct buf script = BUF_INIT;
     assign(&script, "HOLDFAST_CLUSTER", cluster);
     assign(&script, "HOLDFAST_URL", url);

@@ -86,6 +86,9 @@ const struct command_row commands[] = {
         .summary = "acquire a lease and print its fencing token",
         .text = "Acquire a lease and print its fencing token.  The lease outlives this program: it "
                 "is held until it is released, or until its TTL expires without a renewal.\n"
+                "With --any, PATH is repeated to list a pool of up to 64 locks.  'acquire' takes "
+                "the first that is free, or --count of them atomically, and prints one line for "
+                "each: its token, a space, and its PATH.\n"
                 "After a timeout or a signal, 'acquire' spends up to five more seconds releasing a "
                 "lock that may have been granted.  A second signal aborts that.  If it cannot "
                 "confirm that nothing is held, it prints how to release the lock, which may stay "
@@ -99,7 +102,9 @@ const struct command_row commands[] = {
         .group = LOCKS,
         .arguments = "PATH --token N|--owner ID",
         .summary = "extend a lease",
-        .text = "Extend a lease, counting from now, and print its fencing token.",
+        .text = "Extend a lease, counting from now, and print its fencing token.\n"
+                "With --any, pass the same pool, --count and --owner as to 'acquire'.  The locks "
+                "that the owner holds are renewed, and the exit status is 1 if any has been lost.",
         .instead = " extend refresh prolong keepalive touch heartbeat ",
         .options = renew_options,
     },
@@ -109,7 +114,9 @@ const struct command_row commands[] = {
         .group = LOCKS,
         .arguments = "PATH --token N|--owner ID",
         .summary = "release a lock",
-        .text = "Release a hold, selected by its fencing token or its owner.",
+        .text = "Release a hold, selected by its fencing token or its owner.\n"
+                "With --any, pass the same pool, --count and --owner as to 'acquire'.  All locks "
+                "of the pool that the owner holds are released, even if one has been lost.",
         .instead = " unlock free drop rm remove delete del end ",
         .options = release_options,
     },
@@ -150,14 +157,16 @@ const struct command_row commands[] = {
             "A relative PATH that leads to a mount is the file there, unless --mount or --cluster "
             "is given.  A PATH that starts with '/' or './' is rejected outside a mount.  No mount "
             "is needed with --cluster or 'HOLDFAST_CLUSTER'.\n"
-            "With --any, one of up to 64 locks is enough.  With --at-least, the locks stay held "
-            "for that long after they are granted, even if CMD fails or 'run' or its host dies.\n"
+            "With --any, one of up to 64 locks is enough, or --count of them.  With --at-least, "
+            "the locks stay held for that long after they are granted, even if CMD fails or 'run' "
+            "or its host dies.\n"
             "If the locks are lost, CMD and its descendants receive SIGTERM, and SIGKILL when the "
             "grace period ends.  The cluster grants an expired lock only after that, so a failover "
             "takes --ttl plus --grace.  '--grace 0' disables the delay and the SIGKILL.\n"
             "'HOLDFAST_LOCK' in the environment of CMD is the PATH of the lock, and "
             "'HOLDFAST_TOKEN' its fencing token.  With several locks, these describe the first; "
-            "'HOLDFAST_TOKENS' has the tokens of all, in the order given.",
+            "'HOLDFAST_LOCKS' has the paths of all, one per line, and 'HOLDFAST_TOKENS' their "
+            "tokens, in the order given.",
         .instead = " lock exec with flock do wrap command ",
         .options = run_options,
         .refused = NO_JSON,

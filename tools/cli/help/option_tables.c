@@ -157,6 +157,9 @@ const struct option_row acquire_options[] = {
      LOCK_TTL_MS_MAX, .set = mark_wait_given},
     {"owner", "ID", "set the owner (HOST:PID:UID:RANDOM)", OPTION_TEXT, FIELD(lock.owner)},
     {"note", "TEXT", "attach a note that other users can see", OPTION_TEXT, FIELD(lock.note)},
+    {"any", NULL, "take only the first lock that is free", OPTION_FLAG, FIELD(lock.any)},
+    {"count", "K", "with --any: take K locks, all or none (1)", OPTION_NUMBER, FIELD(lock.count), 1,
+     LOCK_PATHS_MAX},
     {0},
 };
 
@@ -165,12 +168,16 @@ const struct option_row renew_options[] = {
      UINT64_MAX, "not a token (expected a positive number)"},
     {"owner", "ID", "select the hold by its owner"},
     {"ttl", "DURATION", "expire this long from now (the previous TTL)"},
+    {"any", NULL, "select the held locks among the paths of a pool"},
+    {"count", "K", "with --any: fail unless K locks are held (1)"},
     {0},
 };
 
 const struct option_row release_options[] = {
     {"token", "N", "select the hold by its fencing token"},
     {"owner", "ID", "select the hold by its owner"},
+    {"any", NULL, "select the held locks among the paths of a pool"},
+    {"count", "K", "with --any: fail unless K locks are held (1)"},
     {0},
 };
 
@@ -185,7 +192,8 @@ const struct option_row break_options[] = {
 
 const struct option_row run_options[] = {
     {"wait", "DURATION", "wait this long; 0 fails immediately (forever)"},
-    {"any", NULL, "take only the first lock that is free", OPTION_FLAG, FIELD(run.any)},
+    {"any", NULL, "take only the first lock that is free"},
+    {"count", "K", "with --any: take K locks, all or none (1)"},
     {"at-least", "DURATION", "hold the locks this long even if CMD exits", OPTION_DURATION,
      FIELD(run.at_least_ms), LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
     {"shared", NULL, "take shared locks"},

@@ -3,6 +3,7 @@
  *     all locks:   one request, which waits in every queue and holds nothing meanwhile
  *     any lock:    one request, and the lock table chooses.  Below feature level 5 the locks are
  *                  tried in turn and then awaited with one request each; extra grants are released.
+ *     k of n:      one request.  There is no fallback, because separate requests could deadlock.
  *
  * A queued request and a session-bound hold disappear with the session, but a lease does not.  A
  * lease therefore starts with the session's TTL regardless of --at-least, or after a wait with the
@@ -23,7 +24,7 @@ struct run_request {
     uint64_t handle;
     /* The requested locks: `n` entries of run.places, starting at index `first`. */
     unsigned first, n;
-    bool is_pool;  /* Any one of the requested locks is enough (--any). */
+    bool is_pool;  /* Some of the requested locks are enough (--any). */
     bool unwanted; /* The request was canceled; release whatever it is granted. */
 };
 
@@ -34,12 +35,9 @@ static bool is_granted(const struct cli_result *outcome)
     return outcome->status == 0 && outcome->code == LOCK_OK;
 }
 
-/* Return true if the request failed because the lock is held, or is still withheld after its holder
- * expired (lock-delay). */
 static bool is_busy(const struct cli_result *outcome)
 {
-    return outcome->status == 0 && (outcome->code == LOCK_CONFLICT ||
-                                    outcome->code == LOCK_TIMEOUT || outcome->code == LOCK_DELAYED);
+    return outcome->status == 0 && cli_is_busy(outcome->code);
 }
 
 static void on_response(void *arg, const struct client_result *result)
@@ -49,21 +47,16 @@ static void on_response(void *arg, const struct client_result *result)
     struct cli_result outcome;
     cli_result_set(&outcome, result);
     TAILQ_REMOVE(&r->requests, q, entry);
-    if (q->is_pool && result->status == 0 && result->result->path_index < q->n &&
-        !is_busy(&outcome)) {
-        q->first += result->result->path_index;
-        q->n = 1;
-    }
+    outcome.grant = cli_grant_of(result, q->n, q->is_pool);
+    outcome.path_index += q->first;
+    for (unsigned i = 0; i < outcome.grant.n; i++)
+        outcome.grant.index[i] += q->first;
     if (q->unwanted || r->decided) {
         if (is_granted(&outcome))
-            run_release_grant(r, q->first, q->n, outcome.token);
+            run_release_grant(r, &outcome.grant);
     } else {
         r->outcome = outcome;
         r->decided = !is_busy(&outcome) || TAILQ_EMPTY(&r->requests);
-        if (!is_busy(&outcome)) { /* Record which locks were granted or caused the error. */
-            r->first = q->first;
-            r->n = q->n;
-        }
     }
     free(q);
 }
@@ -86,7 +79,7 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     ProtobufCBinaryData paths[LOCK_POOL_MAX];
     const char *note = run_note(r);
     size_t note_bytes = strlen(note);
-    bool is_pool = r->opt->any && n > 1;
+    bool is_pool = r->lock->any && n > 1;
     for (unsigned i = 0; i < n; i++) {
         paths[i] = pack_binary(bytes_str(r->places[first + i].path));
         command.flags |= r->places[first + i].creates_parents ? LOCK_F_PARENTS : 0;
@@ -94,6 +87,7 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     command.op = LOCK_OP_ACQUIRE;
     command.flags |= is_pool ? LOCK_F_ANY : 0;
     command.flags |= run_uses_leases(r) && wait_ms != 0 ? LOCK_F_CONFIRM : 0;
+    command.count = r->lock->count > 1 ? r->lock->count : 0;
     command.token = r->related_token;
     command.paths = paths;
     command.n_paths = n;
@@ -193,7 +187,7 @@ static void request_any(struct run *r)
 
 bool run_is_pool(const struct run *r)
 {
-    return r->opt->any && r->n_words > 1;
+    return r->lock->any && r->n_words > 1;
 }
 
 /* Report that the locks are busy, unless --quiet is set.  Return: the conflict exit code. */
@@ -202,10 +196,9 @@ static int fail_busy(const struct run *r, const char *names)
     const struct cli_result *outcome = &r->outcome;
     if (r->opt->quiet)
         return r->opt->busy_status;
-    if (run_is_pool(r) && outcome->code == LOCK_TIMEOUT)
-        return cli_fail(r->opt->busy_status, "%s: none of these locks became free in time", names);
     if (run_is_pool(r))
-        return cli_fail(r->opt->busy_status, "%s: none of these locks is free", names);
+        return cli_fail_pool(r->opt->busy_status, names, r->lock->count,
+                             outcome->code == LOCK_TIMEOUT);
     if (outcome->code == LOCK_TIMEOUT)
         return cli_fail(r->opt->busy_status, "%s: did not become free in time", names);
     if (outcome->code == LOCK_DELAYED)
@@ -218,9 +211,9 @@ static int fail_busy(const struct run *r, const char *names)
                                                : "no client, but others wait for it");
 }
 
-int run_fail_status(struct cli *cli, int status)
+int run_fail_status(struct cli *cli, int status, const char *text)
 {
-    int code = cli_fail_status(cli, status, "run", "");
+    int code = cli_fail_status(cli, status, "run", text);
     return code == EXIT_TIMED_OUT ? EXIT_UNAVAILABLE : code;
 }
 
@@ -233,7 +226,9 @@ static int fail(struct run *r)
     if (outcome->status == -EPERM)
         return cli_fail(EXIT_NOT_ALLOWED, "run: not authorized: %s", outcome->text);
     if (outcome->status != 0)
-        return run_fail_status(cli, outcome->status);
+        return run_fail_status(cli, outcome->status, outcome->text);
+    if (run_is_pool(r) && !is_busy(outcome) && outcome->path_index < r->n_words)
+        return cli_fail_code(outcome, "run", r->words[outcome->path_index]);
     char *names = run_names(r);
     int code = is_busy(outcome) ? fail_busy(r, names) : cli_fail_code(outcome, "run", names);
     free(names);
@@ -251,10 +246,10 @@ static int begin_to_hold(struct run *r, bool *ret_retry)
     run_release(r);
     if (r->timed_out && cli_wait_left_ms() > 0) {
         /* The release may still take effect, so the retry must not be granted the same hold. */
-        run_release_grant(r, r->first, r->n, r->token);
+        run_release_grant(r, &r->grant);
         cli_make_owner(r->owner);
     }
-    r->token = 0;
+    r->grant.n = 0;
     if (status == -EINTR)
         return 128 + r->stop_signal;
     *ret_retry = !r->timed_out || cli_wait_left_ms() > 0;
@@ -266,14 +261,12 @@ static int acquire_them(struct run *r)
     struct cli *cli = r->cli;
     for (;;) {
         unsigned n_ended = r->n_ended;
-        r->first = 0;
-        r->n = r->n_words;
         /* Use a new owner ID for each attempt, except with leases.  An owner that requests a lock
          * it already holds gets the same grant again.  That recovers a lease whose response was
          * lost, but would return a lock that is still bound to a lost session. */
         if (r->owner[0] == '\0' || !run_uses_leases(r))
             cli_make_owner(r->owner);
-        if (r->opt->any)
+        if (r->lock->any && r->lock->count <= 1)
             request_any(r);
         else
             request_all(r);
@@ -283,11 +276,13 @@ static int acquire_them(struct run *r)
         bool retry = ended || (r->outcome.status == -EBUSY && cli_wait_left_ms() > 0);
         if (!retry && !is_granted(&r->outcome))
             return fail(r);
+        if (!retry && r->outcome.grant.n != cli_n_needed(r->lock, r->n_words))
+            return run_fail_status(cli, -EPROTO, "the cluster granted the wrong number of locks");
         if (!retry) {
             /* The session's deadline may have passed while this process was stopped.  The cluster
              * keeps such a session's holds until another client wants them, so release them before
              * a retry, which would otherwise wait for its own lock. */
-            r->token = r->outcome.token;
+            r->grant = r->outcome.grant;
             int code = begin_to_hold(r, &retry);
             if (!retry)
                 return code;

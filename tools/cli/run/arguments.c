@@ -116,51 +116,6 @@ static int resolve_path(struct run *r, unsigned i, dev_t *first_device)
     return EXIT_DONE;
 }
 
-/* Reject argument `i` if it repeats or overlaps an earlier one. */
-static int check_overlap(const struct run *r, unsigned i)
-{
-    for (unsigned k = 0; k < i; k++) {
-        struct bytes path = bytes_str(r->places[i].path), other = bytes_str(r->places[k].path);
-        if (bytes_equal(path, other))
-            return cli_fail(EXIT_USAGE, "%s and %s are one lock; list it only once", r->words[k],
-                            r->words[i]);
-        if (!r->opt->any && (lock_covers(path, other) || lock_covers(other, path)))
-            return cli_fail(EXIT_USAGE,
-                            "%s and %s: one is in the other, so the tree lock already covers it",
-                            r->words[k], r->words[i]);
-        if (r->by_name && !r->opt->any &&
-            (lock_is_below(path, other) || lock_is_below(other, path)))
-            return cli_fail(EXIT_USAGE,
-                            "%s and %s: a name cannot be both a lock and a directory; to lock a "
-                            "directory and everything in it, use --tree",
-                            r->words[k], r->words[i]);
-    }
-    return EXIT_DONE;
-}
-
-/* With --any, reject a glob pattern that the shell left unexpanded.  Only names with wildcards are
- * checked, because each stat() takes the mount's full timeout while the cluster is unreachable. */
-static int check_pattern(const struct run *r, const char *word)
-{
-    struct stat st;
-    if (!r->opt->any || strpbrk(word, "*?") == NULL)
-        return EXIT_DONE;
-    if (r->by_name)
-        return cli_fail(EXIT_USAGE,
-                        "%s: patterns are not expanded in lock names; list each lock of the pool",
-                        word);
-    if (place_stat(word, &st) == 0)
-        return EXIT_DONE;
-    if (errno == ETIMEDOUT)
-        return cli_fail_mount(word);
-    if (errno == ENOENT)
-        return cli_fail(EXIT_USAGE,
-                        "%s: no such file, so the shell did not expand the pattern; make a file "
-                        "for each lock of the pool",
-                        word);
-    return EXIT_DONE;
-}
-
 /* Warn if a path could also be read as the name of a different lock in $HOLDFAST_CLUSTER, which is
  * how `holdfast acquire` reads it. */
 static void warn_if_ambiguous(const struct run *r)
@@ -184,15 +139,18 @@ static void warn_if_ambiguous(const struct run *r)
 int run_resolve_arguments(struct run *r)
 {
     dev_t first_device = 0;
+    char *paths[LOCK_POOL_MAX];
     int code = classify_all(r);
     for (unsigned i = 0; i < r->n_words && code == EXIT_DONE; i++) {
         code = r->by_name ? place_of_name(r->words[i], r->opt->tree, &r->places[i])
                           : resolve_path(r, i, &first_device);
+        paths[i] = r->places[i].path;
         if (code == EXIT_DONE)
-            code = check_overlap(r, i);
+            code = cli_check_overlap(r->words, paths, i, cli_n_needed(r->lock, r->n_words) > 1,
+                                     r->by_name || r->lock->any);
     }
-    for (unsigned i = 0; i < r->n_words && code == EXIT_DONE; i++)
-        code = check_pattern(r, r->words[i]);
+    for (unsigned i = 0; i < r->n_words && code == EXIT_DONE && r->lock->any; i++)
+        code = cli_check_pattern(r->words[i], r->by_name);
     r->cli->by_mount = true;
     if (code != EXIT_DONE || r->by_name)
         return code;

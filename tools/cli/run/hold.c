@@ -65,11 +65,11 @@ static void on_hold_response(void *arg, const struct client_result *result)
 static bool send_for_each(struct run *r, Hf__Command *command)
 {
     r->all_replied = r->timed_out = false;
-    for (unsigned i = 0; i < r->n; i++) {
-        ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->first + i].path));
+    for (unsigned i = 0; i < r->grant.n; i++) {
+        ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->grant.index[i]].path));
         command->paths = &path;
         command->n_paths = 1;
-        command->token = r->token + i;
+        command->token = r->grant.token[i];
         r->holds[i].run = r;
         r->holds[i].deadline_boot_ns = 0;
         if (client_command(r->cli->client, command, RESPONSE_MS, on_hold_response, &r->holds[i],
@@ -79,15 +79,15 @@ static bool send_for_each(struct run *r, Hf__Command *command)
     return (r->n_in_flight == 0 || cli_run(r->cli, &r->all_replied)) && !r->timed_out;
 }
 
-void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token)
+void run_release_grant(struct run *r, const struct cli_grant *grant)
 {
-    for (unsigned i = 0; i < n; i++) {
+    for (unsigned i = 0; i < grant->n; i++) {
         Hf__Command command = HF__COMMAND__INIT;
-        ProtobufCBinaryData path = pack_binary(bytes_str(r->places[first + i].path));
+        ProtobufCBinaryData path = pack_binary(bytes_str(r->places[grant->index[i]].path));
         command.op = LOCK_OP_RELEASE;
         command.paths = &path;
         command.n_paths = 1;
-        command.token = token + i;
+        command.token = grant->token[i];
         /* This fails only while the client is closing.  The hold then expires with the session, or
          * soon after. */
         (void)client_command(r->cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
@@ -126,12 +126,12 @@ static void keep(struct run_hold *h, unsigned i)
 {
     struct run *r = h->run;
     Hf__Command command = HF__COMMAND__INIT;
-    ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->first + i].path));
+    ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->grant.index[i]].path));
     command.op = LOCK_OP_RENEW;
     command.flags = LOCK_F_NO_LESS;
     command.paths = &path;
     command.n_paths = 1;
-    command.token = r->token + i;
+    command.token = r->grant.token[i];
     command.ttl_ms = with_grace(r, r->cli->session_ttl_ms);
     uint64_t timeout_ms = r->cli->session_ttl_ms / 3 + 1;
     h->renewing = client_command(r->cli->client, &command, timeout_ms, on_kept, h, NULL) == 0;
@@ -141,7 +141,7 @@ static void check_leases(uv_timer_t *timer)
 {
     struct run *r = timer->data;
     uint64_t soon_ns = now_boot_ns() + r->cli->session_ttl_ms * NS_PER_MS / 3 * 2;
-    for (unsigned i = 0; i < r->n; i++) {
+    for (unsigned i = 0; i < r->grant.n; i++) {
         struct run_hold *h = &r->holds[i];
         uint64_t end_ns = h->lease != NULL ? client_lease_deadline_boot_ns(h->lease) : 0;
         if (end_ns != 0 && end_ns < soon_ns && !h->auto_renewed && !h->renewing)
@@ -172,15 +172,15 @@ static int begin_leases(struct run *r)
     if (!all_replied)
         return -ETIMEDOUT;
     r->least_boot_ns = now_boot_ns() + r->opt->at_least_ms * NS_PER_MS;
-    for (unsigned i = 0; i < r->n; i++)
+    for (unsigned i = 0; i < r->grant.n; i++)
         if (deadline_before_grace(r->holds[i].deadline_boot_ns, r->cli->grace_ms) <= now_boot_ns())
             return -ESTALE;
-    for (unsigned i = 0; i < r->n; i++) {
+    for (unsigned i = 0; i < r->grant.n; i++) {
         struct run_hold *h = &r->holds[i];
         h->renewing = h->auto_renewed = false;
-        h->lease =
-            client_lease_new(r->cli->client, bytes_str(r->places[r->first + i].path), r->token + i,
-                             command.ttl_ms, h->deadline_boot_ns, false, on_lost, h);
+        h->lease = client_lease_new(r->cli->client, bytes_str(r->places[r->grant.index[i]].path),
+                                    r->grant.token[i], command.ttl_ms, h->deadline_boot_ns, false,
+                                    on_lost, h);
         client_lease_reserve_grace(h->lease);
     }
     check_ms = check_ms < CHECK_MS ? check_ms : CHECK_MS;
@@ -202,7 +202,7 @@ bool run_hold_is_live(const struct run *r)
     bool live = true;
     if (!run_uses_leases(r))
         return client_session_live(r->cli->client);
-    for (unsigned i = 0; i < r->n; i++)
+    for (unsigned i = 0; i < r->grant.n; i++)
         live = live && r->holds[i].lease != NULL &&
                client_lease_deadline_boot_ns(r->holds[i].lease) > now_boot_ns();
     return live;
@@ -213,7 +213,7 @@ uint64_t run_hold_grace_end_boot_ns(const struct run *r)
     uint64_t first_ns = UINT64_MAX;
     if (!run_uses_leases(r))
         return client_session_grace_end_boot_ns(r->cli->client);
-    for (unsigned i = 0; i < r->n; i++) {
+    for (unsigned i = 0; i < r->grant.n; i++) {
         uint64_t end_ns = client_lease_grace_end_boot_ns(r->holds[i].lease, r->cli->grace_ms);
         first_ns = end_ns < first_ns ? end_ns : first_ns;
     }

@@ -279,18 +279,6 @@ static bool is_file_of_tree(const char *path)
     return strcmp(slash != NULL ? slash + 1 : path, LOCK_COMPONENT_RESERVED) == 0;
 }
 
-bool lock_is_below(struct bytes lock, struct bytes directory)
-{
-    return lock.size > directory.size && ((const char *)lock.data)[directory.size] == '/' &&
-           memcmp(lock.data, directory.data, directory.size) == 0;
-}
-
-bool lock_covers(struct bytes tree, struct bytes lock)
-{
-    return lock_name_is_tree(tree) && !bytes_equal(tree, lock) &&
-           lock_is_below(lock, lock_name_tree(tree));
-}
-
 /* Check the lock name `path` that `argument` resolves to.  Return: an exit code. */
 static int check_name(const char *argument, const char *path, bool tree)
 {

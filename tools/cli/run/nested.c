@@ -32,7 +32,7 @@ struct rest {
 
 struct above {
     struct run *run;
-    struct rest rests[RUN_POOL_MAX]; /* Indexed like run.places. */
+    struct rest rests[LOCK_POOL_MAX]; /* Indexed like run.places. */
     /* Length of the longest directory prefix shared by an ancestor's lock and a path. */
     size_t common;
     struct buf why; /* Description of the first blocking lock, or empty. */
@@ -95,8 +95,8 @@ void run_export_held(const struct run *r)
      * without a deadlock. */
     if (r->opt->command_only)
         return;
-    for (unsigned i = 0; i < r->n; i++)
-        tokens_add(&t, r->token + i);
+    for (unsigned i = 0; i < r->grant.n; i++)
+        tokens_add(&t, r->grant.token[i]);
     for (unsigned i = 0; i < t.n; i++)
         buf_printf(&text, "%s%llu", i > 0 ? " " : "", (unsigned long long)t.list[i]);
     buf_add(&text, "", 1);
@@ -168,7 +168,7 @@ static int check_deadlock(struct above *a)
     unsigned n_none = 0;
     for (unsigned i = 0; i < r->n_words; i++)
         n_none += a->rests[i].none;
-    if (n_none == 0 || (r->opt->any && n_none < r->n_words))
+    if (r->n_words - n_none >= cli_n_needed(r->lock, r->n_words))
         return EXIT_DONE;
     /* With --wait, return the status that the timeout would produce. */
     int code = r->lock->wait_given ? r->opt->busy_status : EXIT_USAGE;
@@ -210,7 +210,7 @@ int run_check_nested(struct run *r)
     for (unsigned i = 0; i < t.n && status != -EINTR && status != -ETIMEDOUT; i++)
         status = send_request(&a, t.list[i]);
     int code = status == -EINTR       ? 128 + r->stop_signal
-               : status == -ETIMEDOUT ? run_fail_status(cli, status)
+               : status == -ETIMEDOUT ? run_fail_status(cli, status, "")
                                       : check_deadlock(&a);
     buf_deinit(&a.why);
     return code;

@@ -13,15 +13,15 @@ static void add_setting(struct buf *out, const char *lock)
     }
 }
 
-char *pgoptions_new(const char *before, const struct place *places, unsigned n, uint64_t token)
+char *pgoptions_new(const char *before, const struct place *places, const struct cli_grant *grant)
 {
     struct buf out = BUF_INIT;
     if (before != NULL && before[0] != '\0')
         buf_printf(&out, "%s ", before);
-    for (unsigned i = 0; i < n; i++) {
+    for (unsigned i = 0; i < grant->n; i++) {
         buf_printf(&out, "%s-c ", i > 0 ? " " : "");
-        add_setting(&out, places[i].path);
-        buf_printf(&out, "=%llu", (unsigned long long)token + i);
+        add_setting(&out, places[grant->index[i]].path);
+        buf_printf(&out, "=%llu", (unsigned long long)grant->token[i]);
     }
     buf_add(&out, "", 1);
     return (char *)out.data;

@@ -19,13 +19,7 @@
 
 char *run_names(const struct run *r)
 {
-    struct buf out = BUF_INIT;
-    for (unsigned i = 0; i < r->n; i++) {
-        buf_printf(&out, "%s", i > 0 ? ", " : "");
-        text_add(&out, bytes_str(r->words[r->first + i]));
-    }
-    buf_add(&out, "", 1);
-    return (char *)out.data;
+    return cli_grant_names(&r->grant, r->words, r->n_words);
 }
 
 /* ---- Loss of the locks ----------------------------------------------------------------------- */
@@ -65,11 +59,13 @@ static void begin_grace(struct run *r)
 static char *names_and_tokens(const struct run *r)
 {
     char *names = run_names(r);
-    unsigned long long first = r->token;
-    char *text = r->n == 1 ? xasprintf("%s (token %llu)", names, first)
-                           : xasprintf("%s (tokens %llu to %llu)", names, first, first + r->n - 1);
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "%s (token%s", names, r->grant.n > 1 ? "s" : "");
+    for (unsigned i = 0; i < r->grant.n; i++)
+        buf_printf(&out, "%s %llu", i > 0 ? "," : "", (unsigned long long)r->grant.token[i]);
+    buf_add(&out, ")", sizeof ")");
     free(names);
-    return text;
+    return (char *)out.data;
 }
 
 void run_lose(struct run *r, const char *why)
@@ -122,9 +118,12 @@ static void on_event(void *arg, const Hf__Event *e)
 {
     struct run *r = arg;
     struct buf why = BUF_INIT;
-    if (e->type != LOCK_EFFECT_ENDED || r->token == 0 || e->token - r->token >= r->n)
+    bool is_held = false;
+    for (unsigned i = 0; i < r->grant.n; i++)
+        is_held |= e->token == r->grant.token[i];
+    if (e->type != LOCK_EFFECT_ENDED || !is_held)
         return;
-    if (r->n > 1)
+    if (r->grant.n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
     if (e->code == LOCK_BROKEN) {
         buf_printf(&why, "broken by an operator%s", e->broken_by.len > 0 ? ", " : "");
@@ -152,10 +151,10 @@ static void on_token(void *arg, const struct client_reply *reply)
 static void on_gap(void *arg)
 {
     struct run *r = arg;
-    for (unsigned i = 0; i < r->n && relies(r); i++) {
+    for (unsigned i = 0; i < r->grant.n && relies(r); i++) {
         Hf__Query query = HF__QUERY__INIT;
         query.what = HF__QUERY__WHAT__TOKEN;
-        query.token = r->token + i;
+        query.token = r->grant.token[i];
         /* Fails only when the client is closing. */
         (void)client_query(r->cli->client, &query, CLIENT_NO_TIMEOUT, false, on_token, r);
     }
@@ -192,17 +191,32 @@ static void on_continue(void *arg)
 
 /* ---- The command ----------------------------------------------------------------------------- */
 
+static size_t pgoptions_size(const struct run *r, const struct cli_grant *grant)
+{
+    char *options = pgoptions_new(getenv("PGOPTIONS"), r->places, grant);
+    size_t size = strlen(options);
+    free(options);
+    return size;
+}
+
 static int check_pgoptions(const struct run *r)
 {
     if (!r->opt->pgoptions)
         return EXIT_DONE;
-    unsigned n = r->opt->any ? 1 : r->n_words;
-    size_t size = 0;
-    for (unsigned i = 0; i < r->n_words; i += n) {
-        char *longest = pgoptions_new(getenv("PGOPTIONS"), r->places + i, n, UINT64_MAX - n);
-        size = strlen(longest) > size ? strlen(longest) : size;
-        free(longest);
+    /* Assume that the locks with the longest settings are granted. */
+    size_t sizes[LOCK_POOL_MAX] = {0};
+    struct cli_grant worst = {0};
+    for (unsigned i = 0; i < r->n_words; i++)
+        sizes[i] = pgoptions_size(r, &(struct cli_grant){.n = 1, .index = {i}});
+    while (worst.n < cli_n_needed(r->lock, r->n_words)) {
+        unsigned longest = 0;
+        for (unsigned i = 0; i < r->n_words; i++)
+            longest = sizes[i] > sizes[longest] ? i : longest;
+        sizes[longest] = 0;
+        worst.index[worst.n] = longest;
+        worst.token[worst.n++] = UINT64_MAX;
     }
+    size_t size = pgoptions_size(r, &worst);
     if (size > PGOPTIONS_BYTES_MAX)
         return cli_fail(EXIT_USAGE,
                         "--pgoptions: PGOPTIONS would have %zu bytes, and PostgreSQL accepts at "
@@ -213,21 +227,26 @@ static int check_pgoptions(const struct run *r)
 
 static void set_environment(const struct run *r)
 {
-    struct buf all = BUF_INIT;
+    struct buf all = BUF_INIT, names = BUF_INIT;
     char first[24];
-    (void)snprintf(first, sizeof first, "%llu", (unsigned long long)r->token);
-    for (unsigned i = 0; i < r->n; i++)
-        buf_printf(&all, "%s%llu", i > 0 ? " " : "", (unsigned long long)r->token + i);
+    (void)snprintf(first, sizeof first, "%llu", (unsigned long long)r->grant.token[0]);
+    for (unsigned i = 0; i < r->grant.n; i++) {
+        buf_printf(&all, "%s%llu", i > 0 ? " " : "", (unsigned long long)r->grant.token[i]);
+        buf_printf(&names, "%s%s", i > 0 ? "\n" : "", r->words[r->grant.index[i]]);
+    }
     buf_add(&all, "", 1);
+    buf_add(&names, "", 1);
     (void)setenv("HOLDFAST_TOKEN", first, 1);
     (void)setenv("HOLDFAST_TOKENS", (const char *)all.data, 1);
-    (void)setenv("HOLDFAST_LOCK", r->words[r->first], 1);
+    (void)setenv("HOLDFAST_LOCK", r->words[r->grant.index[0]], 1);
+    (void)setenv("HOLDFAST_LOCKS", (const char *)names.data, 1);
     run_export_held(r);
     cli_tracing_environment(r->cli);
     buf_deinit(&all);
+    buf_deinit(&names);
     if (!r->opt->pgoptions)
         return;
-    char *options = pgoptions_new(getenv("PGOPTIONS"), r->places + r->first, r->n, r->token);
+    char *options = pgoptions_new(getenv("PGOPTIONS"), r->places, &r->grant);
     (void)setenv("PGOPTIONS", options, 1);
     free(options);
 }
@@ -317,7 +336,7 @@ static int hold_and_run(struct run *r)
 {
     struct span *span = cli_tracing_span(r->cli, "run");
     int code = hold_and_run_it(r);
-    span_text(span, "holdfast.lock", bytes_str(r->places[r->first].path));
+    span_text(span, "holdfast.lock", bytes_str(r->places[r->grant.index[0]].path));
     span_text(span, "process.command", bytes_str(r->command[0]));
     span_number(span, "process.exit.code", code);
     if (r->lost)
@@ -326,14 +345,12 @@ static int hold_and_run(struct run *r)
     return code;
 }
 
-static int check_usage(const struct cli_options *options, int n)
+static int check_usage(const struct cli_options *options, int n, char **words)
 {
     if (options->command == NULL || options->command[0] == NULL)
         return cli_fail(EXIT_USAGE, "run needs a command after '--': holdfast run PATH... -- CMD");
-    unsigned n_max = options->run.any ? RUN_POOL_MAX : LOCK_PATHS_MAX;
-    if (n < 1 || n > (int)n_max)
-        return cli_fail(EXIT_USAGE, "run takes 1 to %u paths%s", n_max,
-                        options->run.any ? " with --any" : "");
+    if (!options->lock.any && (n < 1 || n > (int)LOCK_PATHS_MAX))
+        return cli_fail(EXIT_USAGE, "run takes 1 to %u paths", LOCK_PATHS_MAX);
     if (options->lock.shared && options->lock.limit != 0)
         return cli_fail(EXIT_USAGE, "--shared and --limit are mutually exclusive");
     if (options->run.tree && options->lock.limit != 0)
@@ -343,12 +360,12 @@ static int check_usage(const struct cli_options *options, int n)
                                     "PostgreSQL would reject all but the newest");
     if (options->lock.note != NULL && strlen(options->lock.note) > LOCK_NOTE_BYTES_MAX)
         return cli_fail(EXIT_USAGE, "--note must not exceed %u bytes", LOCK_NOTE_BYTES_MAX);
-    return EXIT_DONE;
+    return cli_check_pool(&options->lock, "run", n, words);
 }
 
 int cli_run_command(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
-    int code = check_usage(options, n);
+    int code = check_usage(options, n, words);
     if (code != EXIT_DONE)
         return code;
     struct run r = {.cli = cli,
@@ -356,8 +373,7 @@ int cli_run_command(struct cli *cli, const struct cli_options *options, int n, c
                     .opt = &options->run,
                     .command = options->command,
                     .words = words,
-                    .n_words = (unsigned)n,
-                    .n = (unsigned)n};
+                    .n_words = (unsigned)n};
     const struct child_callbacks callbacks = {on_signal, on_continue, &r};
     TAILQ_INIT(&r.requests);
     cli_wait_begin(r.lock->wait_ms);

@@ -7,7 +7,7 @@
  *     child.c          starts the command; handles signals and job control
  *     descendants.c    tracks the command's descendants
  *     nested.c         detects locks that an enclosing run already holds
- *     acquire.c        acquires all of the locks, or any one
+ *     acquire.c        acquires all of the locks, or some of a pool
  *     wait_message.c   reports which holder the run is waiting for
  *     hold.c           renews and releases the locks
  *     run.c            main flow, and handling of lost locks */
@@ -68,12 +68,6 @@ int place_of_name(const char *name, bool tree, struct place *ret);
 /* Call stat() on a path on a mount, retrying during an outage until --wait is over. */
 int place_stat(const char *path, struct stat *ret);
 
-/* Return true if the lock name `lock` is inside `directory`, at any depth. */
-bool lock_is_below(struct bytes lock, struct bytes directory);
-
-/* Return true if `tree` is the tree lock of a directory that contains `lock`. */
-bool lock_covers(struct bytes tree, struct bytes lock);
-
 /* Join `directory` and `name`, dropping "." and empty components.  The caller frees the result.
  *
  * Return: NULL if `name` contains "..", which cannot be resolved without the file system. */
@@ -95,9 +89,8 @@ char *missing_mount_find(const char *name, const char *mount);
 /* Build a value for $PGOPTIONS that passes the locks' fencing tokens to PostgreSQL.
  *
  * @before: the existing value, which is kept as a prefix; may be NULL.
- * @token: token of the first lock; the other tokens are consecutive.
  * Return: a string that the caller frees. */
-char *pgoptions_new(const char *before, const struct place *places, unsigned n, uint64_t token);
+char *pgoptions_new(const char *before, const struct place *places, const struct cli_grant *grant);
 
 /* ---- descendants.c --------------------------------------------------------------------------- */
 
@@ -216,8 +209,6 @@ int child_exit_code(int status);
 
 /* ---- run.c ----------------------------------------------------------------------------------- */
 
-#define RUN_POOL_MAX 64u /* Maximum number of paths with --any. */
-
 struct run;
 
 /* A held lock.  With --at-least it is a lease. */
@@ -240,13 +231,10 @@ struct run {
     char **command; /* NULL-terminated command line to run. */
     char **words;   /* The paths as given on the command line. */
     unsigned n_words;
-    bool by_name;                      /* The words are lock names, not paths. */
-    struct place places[RUN_POOL_MAX]; /* The resolved paths. */
-    /* The locks that are held or requested: `n` entries of `places`, starting at index `first`.  At
-     * most LOCK_PATHS_MAX are held. */
-    unsigned first, n;
+    bool by_name;                       /* The words are lock names, not paths. */
+    struct place places[LOCK_POOL_MAX]; /* The resolved paths. */
+    struct cli_grant grant; /* The held locks, as indexes into `places`; empty until the grant. */
     struct child child;
-    uint64_t token;   /* Token of the first held lock, or 0; the other tokens are consecutive. */
     uv_timer_t retry; /* Retries the query that checks whether the locks are still held. */
     /* Delays messages about a busy lock or about processes that have not exited. */
     uv_timer_t patience;
@@ -280,7 +268,7 @@ struct run {
     uv_timer_t renew_timer; /* Periodically checks whether leases need renewal. */
 };
 
-/* Return the paths as "a, b, c" for a message.  The caller frees the string. */
+/* Return the held paths, or else all, as "a, b, c" for a message.  The caller frees the string. */
 char *run_names(const struct run *r);
 
 /* Handle the loss of the locks: signal the command if it is still running. */
@@ -309,17 +297,17 @@ void run_export_held(const struct run *r);
 
 /* ---- acquire.c ------------------------------------------------------------------------------- */
 
-/* Acquire all the locks, or one with --any.  On success, set r->held, and identify the locks in
- * r->first, r->n and r->token.
+/* Acquire all the locks, or some with --any.  On success, set r->held, and identify the locks in
+ * r->grant.
  *
  * Return: if r->held is false, the exit status, which may be 0.  Any error has been printed. */
 int run_acquire(struct run *r);
 
 /* Report a failed request and return the exit code.  The code is never EXIT_TIMED_OUT, because for
  * `run` that means that the locks are busy, which scripts may treat as harmless. */
-int run_fail_status(struct cli *cli, int status);
+int run_fail_status(struct cli *cli, int status, const char *text);
 
-/* Return true if the run needs any one of several locks. */
+/* Return true if the run chooses among several locks. */
 bool run_is_pool(const struct run *r);
 
 /* Return the note to attach to the locks: --note, or the command's name. */
@@ -347,7 +335,7 @@ bool run_hold_is_live(const struct run *r);
 uint64_t run_hold_grace_end_boot_ns(const struct run *r);
 
 /* Release the locks that a request was granted, without waiting for the response. */
-void run_release_grant(struct run *r, unsigned first, unsigned n, uint64_t token);
+void run_release_grant(struct run *r, const struct cli_grant *grant);
 
 /* Release all held locks. */
 void run_release(struct run *r);

@@ -69,7 +69,10 @@ void run_on_waiting(uv_timer_t *timer)
     struct run *r = timer->data;
     if (run_is_pool(r)) {
         char *names = run_names(r);
-        (void)cli_fail(0, "waiting for any one of %s", names);
+        if (r->lock->count > 1)
+            (void)cli_fail(0, "waiting for any %u of %s", r->lock->count, names);
+        else
+            (void)cli_fail(0, "waiting for any one of %s", names);
         free(names);
         return;
     }

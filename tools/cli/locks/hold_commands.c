@@ -1,0 +1,467 @@
+/* The subcommands that change a hold: acquire, renew, release and break.
+ *
+ * With --any, the first three take the same pool and count.  `acquire` sends one request.  `renew`
+ * and `release` try each lock of the pool, so a script need not remember which it was granted. */
+#include "raftstore/client/session_retry.h"
+#include "tools/cli/core/wait.h"
+#include "tools/cli/locks/locks.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#define TTL_MS_DEFAULT      30000
+#define WAIT_SESSION_MS_MIN 2000
+
+/* The path arguments of a subcommand. */
+struct targets {
+    char **words;
+    unsigned n;
+    char *paths[LOCK_POOL_MAX]; /* Owned: the lock name of each word. */
+};
+
+static void targets_deinit(struct targets *t)
+{
+    for (unsigned i = 0; i < t->n; i++)
+        free(t->paths[i]);
+}
+
+/* Resolve argument `i` when no cluster is specified.  cli_path() selects the cluster of a path's
+ * mount, which must not affect how the next argument is read. */
+static int resolve_on_same_mount(struct cli *cli, struct targets *t, unsigned i)
+{
+    char *previous = cli->cluster;
+    cli->cluster = NULL;
+    int code = cli_path(cli, t->words[i], &t->paths[i]);
+    bool same = previous == NULL || cli->cluster == NULL ? previous == cli->cluster
+                                                         : strcmp(previous, cli->cluster) == 0;
+    free(previous);
+    if (code == EXIT_DONE && i > 0 && !same)
+        return cli_fail(
+            EXIT_USAGE,
+            "%s and %s may be in different clusters; use only names, or only paths on one mount",
+            t->words[0], t->words[i]);
+    return code;
+}
+
+/* Resolve the arguments and connect.  Call targets_deinit() even after a failure. */
+static int targets_connect(struct cli *cli,
+                           const struct cli_lock_options *opt,
+                           const char *what,
+                           int n,
+                           char **words,
+                           struct targets *ret)
+{
+    bool has_cluster = cli->cluster != NULL;
+    int code = cli_check_pool(opt, what, n, words);
+    if (code == EXIT_DONE && !opt->any && n != 1)
+        code = cli_fail(EXIT_USAGE, "%s takes one path, or a pool with --any", what);
+    *ret = (struct targets){.words = words, .n = code == EXIT_DONE ? (unsigned)n : 0};
+    for (unsigned i = 0; i < ret->n && code == EXIT_DONE; i++) {
+        code = has_cluster ? cli_path(cli, words[i], &ret->paths[i])
+                           : resolve_on_same_mount(cli, ret, i);
+        if (code == EXIT_DONE && ret->paths[i][0] == '\0')
+            code = cli_fail(EXIT_USAGE, "the root directory cannot be locked");
+        if (code == EXIT_DONE)
+            code = cli_check_overlap(words, ret->paths, i, opt->count > 1, true);
+        bool is_name = words[i][0] != '/' && (has_cluster || cli->cluster == NULL);
+        if (code == EXIT_DONE && opt->any)
+            code = cli_check_pattern(words[i], is_name);
+    }
+    assert(code != EXIT_DONE || ret->n > 0);
+    return code == EXIT_DONE ? cli_connect(cli, true) : code;
+}
+
+static uint64_t remaining_ms(const struct cli_result *r)
+{
+    uint64_t now_ns = clock_boot_ns(clock_system());
+    return r->deadline_boot_ns > now_ns ? (r->deadline_boot_ns - now_ns) / NS_PER_MS : 0;
+}
+
+/* Return true if the grant arrived after its local deadline, so the lease may already have expired.
+ */
+static bool too_late(const struct cli_result *r)
+{
+    return r->status == 0 && r->code == LOCK_OK && remaining_ms(r) == 0;
+}
+
+/* Return true if a grant from the queue is shorter than requested.  Acquiring again confirms it. */
+static bool needs_confirmation(const Hf__Command *command, const struct cli_result *r)
+{
+    return (command->flags & LOCK_F_CONFIRM) != 0 && r->status == 0 && r->code == LOCK_OK &&
+           r->ttl_ms != 0 && r->ttl_ms < command->ttl_ms;
+}
+
+static bool should_retry(const struct cli_result *r, unsigned n_attempts)
+{
+    if (cli_wait_left_ms() == 0)
+        return r->status == 0 && client_should_retry(r->code, n_attempts);
+    return r->status == -EBUSY || too_late(r) ||
+           (r->status == 0 && client_is_session_loss(r->code));
+}
+
+/* Send a command for `n_paths` locks, and retry an acquire or renew after a transient failure.  The
+ * retry is safe: an owner that already holds the lock gets the same hold. */
+static void send_with_retry(struct cli *cli,
+                            Hf__Command command,
+                            char *const *paths,
+                            unsigned n_paths,
+                            struct cli_result *ret_result)
+{
+    ProtobufCBinaryData packed[LOCK_POOL_MAX];
+    for (unsigned i = 0; i < n_paths; i++)
+        packed[i] = pack_binary(bytes_str(paths[i]));
+    command.paths = packed;
+    command.n_paths = n_paths;
+    bool may_retry = command.op == LOCK_OP_ACQUIRE || command.op == LOCK_OP_RENEW;
+    bool may_have_run = false;
+    for (unsigned n = 1;; n++) {
+        command.wait_ms = cli_wait_request_ms();
+        cli_command(cli, &command, ret_result);
+        ret_result->in_doubt = may_have_run && ret_result->status != 0;
+        bool confirms = needs_confirmation(&command, ret_result);
+        if (!confirms && (!may_retry || !should_retry(ret_result, n)))
+            return;
+        may_have_run |= ret_result->status == 0;
+        if (!confirms)
+            cli_sleep(cli, CLI_RETRY_MS);
+        cli_restart_timeout(cli);
+    }
+}
+
+/* Return the exit code for a result, after printing its error if it has one. */
+static int
+check_result(struct cli *cli, const struct cli_result *r, const char *what, const char *path)
+{
+    if (r->status == -EPERM)
+        return cli_fail(EXIT_NOT_ALLOWED, "%s: not authorized: %s", what, r->text);
+    if (r->status != 0)
+        return cli_fail_status(cli, r->status, what, r->text);
+    return r->code == LOCK_OK ? EXIT_DONE : cli_fail_code(r, what, path);
+}
+
+static json_t *member_json(const struct targets *t, const struct cli_grant *grant, unsigned i)
+{
+    return json_pack("{s:o, s:I}", "path", text_json(bytes_str(t->paths[grant->index[i]])), "token",
+                     (json_int_t)grant->token[i]);
+}
+
+static int print_leases_json(const struct targets *t,
+                             const struct cli_result *r,
+                             const struct cli_lock_options *opt)
+{
+    json_t *o = member_json(t, &r->grant, 0);
+    (void)json_object_set_new(o, "ttl_ms", json_integer((json_int_t)r->ttl_ms));
+    (void)json_object_set_new(o, "remaining_ms", json_integer((json_int_t)remaining_ms(r)));
+    if (opt->owner != NULL)
+        (void)json_object_set_new(o, "owner", text_json(bytes_str(opt->owner)));
+    if (opt->any) {
+        json_t *locks = json_array();
+        for (unsigned i = 0; i < r->grant.n; i++)
+            (void)json_array_append_new(locks, member_json(t, &r->grant, i));
+        (void)json_object_set_new(o, "locks", locks);
+    }
+    return print_json(o);
+}
+
+static int print_leases(const struct cli *cli,
+                        const struct targets *t,
+                        const struct cli_result *r,
+                        const struct cli_lock_options *opt)
+{
+    char text[32];
+    if (cli->json)
+        return print_leases_json(t, r, opt);
+    for (unsigned i = 0; i < r->grant.n; i++) {
+        struct buf line = BUF_INIT;
+        buf_printf(&line, "%llu%s", (unsigned long long)r->grant.token[i], opt->any ? " " : "");
+        if (opt->any)
+            text_add(&line, bytes_str(t->words[r->grant.index[i]]));
+        (void)printf("%.*s\n", (int)line.size, (const char *)line.data);
+        buf_deinit(&line);
+    }
+    char *names = cli_grant_names(&r->grant, t->paths, t->n);
+    if (isatty(STDERR_FILENO))
+        (void)fprintf(stderr, "%s: held for %s; %s fencing token\n", names,
+                      text_of_duration(remaining_ms(r), text),
+                      opt->any ? "each line starts with a" : "the printed number is the");
+    free(names);
+    return EXIT_DONE;
+}
+
+static int
+print_done(const char *key, const struct targets *t, const struct cli_grant *done, bool is_pool)
+{
+    json_t *o =
+        json_pack("{s:o, s:b}", "path", text_json(bytes_str(t->paths[done->index[0]])), key, 1);
+    if (is_pool) {
+        json_t *paths = json_array();
+        for (unsigned i = 0; i < done->n; i++)
+            (void)json_array_append_new(paths, text_json(bytes_str(t->paths[done->index[i]])));
+        (void)json_object_set_new(o, "paths", paths);
+    }
+    return print_json(o);
+}
+
+static int fail_too_late(const char *what, const struct targets *t, const struct cli_grant *grant)
+{
+    char *names = cli_grant_names(grant, t->paths, t->n);
+    int code = cli_fail(EXIT_TIMED_OUT,
+                        "%s: the response arrived so late that the lease on %s may have expired; "
+                        "retry, possibly with a longer --ttl",
+                        what, names);
+    free(names);
+    return code;
+}
+
+/* Return true if the lock may be held although the acquire failed. */
+static bool is_unknown(struct cli *cli, const struct cli_result *r)
+{
+    bool unsettled =
+        (r->status == -ETIMEDOUT || r->status == -EINTR || too_late(r)) && !cli_settle(cli);
+    return unsettled || r->in_doubt || (r->status == 0 && client_is_session_loss(r->code));
+}
+
+/* Print the result of an acquire.  Return: the exit code. */
+static int report_acquire(struct cli *cli,
+                          const struct targets *t,
+                          const struct cli_result *r,
+                          const struct cli_lock_options *opt)
+{
+    if (t->n > 1 && r->status == 0 && cli_is_busy(r->code)) {
+        bool waited = r->code == LOCK_TIMEOUT;
+        char *names = cli_grant_names(&r->grant, t->words, t->n);
+        int code = cli_fail_pool(waited ? EXIT_TIMED_OUT : EXIT_REFUSED, names, opt->count, waited);
+        free(names);
+        return code;
+    }
+    const char *path = t->paths[r->path_index < t->n ? r->path_index : 0];
+    if (opt->count > 1 && r->code == LOCK_EXISTS)
+        return cli_fail(EXIT_REFUSED,
+                        "acquire: this owner holds %s in a different mode; release it first", path);
+    int code = check_result(cli, r, "acquire", path);
+    if (code != EXIT_DONE)
+        return code;
+    if (r->grant.n != cli_n_needed(opt, t->n))
+        return cli_fail_status(cli, -EPROTO, "acquire",
+                               "the cluster granted the wrong number of locks");
+    if (!too_late(r))
+        return print_leases(cli, t, r, opt);
+    cli_release_unreported(cli, t->paths, &r->grant);
+    return fail_too_late("acquire", t, &r->grant);
+}
+
+static void warn_may_be_held(const struct targets *t, const char *owner, uint64_t ttl_ms)
+{
+    char ttl[32];
+    if (t->n > 1)
+        (void)cli_fail(0,
+                       "locks of the pool may be held anyway, for at most %s: release them with "
+                       "'holdfast release --any --owner %s' and the same paths",
+                       text_of_duration(ttl_ms, ttl), owner);
+    else
+        (void)cli_fail(0,
+                       "the lock may be held anyway, for at most %s: check with 'holdfast show "
+                       "%s', and release it with 'holdfast release %s --owner %s'",
+                       text_of_duration(ttl_ms, ttl), t->paths[0], t->paths[0], owner);
+}
+
+int cli_acquire(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    const struct cli_lock_options *opt = &options->lock;
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r = {0};
+    char generated[CLI_OWNER_BYTES], program[LOCK_NAME_BYTES_MAX + 1];
+    struct targets t;
+    cli->by_mount = true;
+    cli_make_owner(generated);
+    const char *owner = opt->owner != NULL ? opt->owner : generated;
+    if (owner[0] == '\0' || strlen(owner) > LOCK_OWNER_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "--owner must be 1 to %u bytes long", LOCK_OWNER_BYTES_MAX);
+    if (opt->note != NULL && strlen(opt->note) > LOCK_NOTE_BYTES_MAX)
+        return cli_fail(EXIT_USAGE, "--note must not exceed %u bytes", LOCK_NOTE_BYTES_MAX);
+    command.op = LOCK_OP_ACQUIRE;
+    command.flags = LOCK_F_PARENTS | (n > 1 ? LOCK_F_ANY : 0);
+    command.count = opt->count > 1 ? opt->count : 0;
+    command.owner = pack_binary(bytes_str(owner));
+    if (opt->shared && opt->limit != 0)
+        return cli_fail(EXIT_USAGE, "--shared and --limit are mutually exclusive");
+    command.mode = opt->shared ? LOCK_SHARED : LOCK_EXCLUSIVE;
+    command.limit = (uint32_t)opt->limit;
+    command.ttl_ms = opt->ttl_ms != 0 ? opt->ttl_ms : TTL_MS_DEFAULT;
+    command.pid = (uint32_t)getpid();
+    command.uid = (uint32_t)getuid();
+    command.gid = (uint32_t)getgid();
+    command.perm = 0644;
+    cli_set_names(&command, cli_calling_program(program));
+    if (opt->note != NULL)
+        command.note = pack_binary(bytes_str(opt->note));
+    if (opt->wait_ms != 0) {
+        command.flags |= LOCK_F_CONFIRM;
+        /* The session bounds how long this process can delay others if it dies while it waits. */
+        cli->session_ttl_ms = MIN(MAX(command.ttl_ms, WAIT_SESSION_MS_MIN), CLI_SESSION_TTL_MS);
+    }
+    cli_wait_begin(opt->wait_ms);
+    int code = targets_connect(cli, opt, "acquire", n, words, &t);
+    if (code == EXIT_DONE) {
+        struct cli_lock_options shown = *opt;
+        shown.owner = owner;
+        send_with_retry(cli, command, t.paths, t.n, &r);
+        code = report_acquire(cli, &t, &r, &shown);
+        if (code != EXIT_DONE && is_unknown(cli, &r))
+            warn_may_be_held(&t, owner, command.ttl_ms);
+    }
+    targets_deinit(&t);
+    return code;
+}
+
+/* Check that a renew or release found `n_held` locks of the pool, as --count requires.  A renew
+ * must match exactly: with too small a count, it would not detect the loss of a lock. */
+static int
+check_n_held(const struct cli_lock_options *opt, const char *what, bool exact, unsigned n_held)
+{
+    unsigned needed = cli_n_needed(opt, 1);
+    if (n_held < needed)
+        return cli_fail(EXIT_REFUSED,
+                        "%s: that owner or token held %u of the pool's locks instead of %u; a lock "
+                        "has expired, or was released or broken",
+                        what, n_held, needed);
+    if (n_held > needed && exact)
+        return cli_fail(
+            EXIT_REFUSED,
+            "%s: that owner holds %u of the pool's locks; pass the same --count as to acquire",
+            what, n_held);
+    return EXIT_DONE;
+}
+
+/* Send a renew, release or break for each path.  In a pool, locks of other owners are skipped.
+ *
+ * @ret: lists the affected locks, and has the TTL and deadline of the one that expires first. */
+static int send_for_each(struct cli *cli,
+                         const struct cli_lock_options *opt,
+                         const char *what,
+                         const Hf__Command *command,
+                         const struct targets *t,
+                         struct cli_result *ret)
+{
+    unsigned n_held = 0;
+    *ret = (struct cli_result){.deadline_boot_ns = UINT64_MAX};
+    for (unsigned i = 0; i < t->n; i++) {
+        struct cli_result r;
+        cli_restart_timeout(cli);
+        send_with_retry(cli, *command, &t->paths[i], 1, &r);
+        if (opt->any && (r.code == LOCK_NOT_HELD || r.code == LOCK_NOT_OWNER))
+            continue;
+        int code = check_result(cli, &r, what, t->paths[i]);
+        if (code != EXIT_DONE)
+            return code;
+        if (r.deadline_boot_ns < ret->deadline_boot_ns) {
+            ret->deadline_boot_ns = r.deadline_boot_ns;
+            ret->ttl_ms = r.ttl_ms;
+        }
+        if (n_held++ >= LOCK_PATHS_MAX)
+            continue;
+        ret->grant.index[ret->grant.n] = i;
+        /* For a renamed lock, the response carries the fencing token from before the rename, so
+         * prefer the newer token that the user passed with --token. */
+        ret->grant.token[ret->grant.n++] = MAX(r.token, opt->token);
+    }
+    return check_n_held(opt, what, command->op == LOCK_OP_RENEW, n_held);
+}
+
+static int renew_or_release(
+    struct cli *cli, const struct cli_lock_options *opt, bool renews, int n, char **words)
+{
+    const char *what = renews ? "renew" : "release";
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    struct targets t;
+    cli->by_mount = true;
+    if ((opt->token != 0) == (opt->owner != NULL))
+        return cli_fail(EXIT_USAGE, "%s needs --token N or --owner ID", what);
+    if (opt->token != 0 && opt->count > 1)
+        return cli_fail(EXIT_USAGE,
+                        "%s --count needs --owner ID, because each lock has its own token", what);
+    if (opt->owner != NULL)
+        command.owner = pack_binary(bytes_str(opt->owner));
+    command.op = renews ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
+    command.token = opt->token;
+    command.ttl_ms = opt->ttl_ms;
+    int code = targets_connect(cli, opt, what, n, words, &t);
+    if (code == EXIT_DONE)
+        code = send_for_each(cli, opt, what, &command, &t, &r);
+    if (code == EXIT_DONE && renews)
+        code = too_late(&r) ? fail_too_late(what, &t, &r.grant) : print_leases(cli, &t, &r, opt);
+    else if (code == EXIT_DONE && cli->json)
+        code = print_done("released", &t, &r.grant, opt->any);
+    targets_deinit(&t);
+    return code;
+}
+
+int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    return renew_or_release(cli, &options->lock, true, n, words);
+}
+
+int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    return renew_or_release(cli, &options->lock, false, n, words);
+}
+
+static int break_session(struct cli *cli, uint64_t id)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    int code = cli_connect(cli, true);
+    if (code != EXIT_DONE)
+        return code;
+    command.op = LOCK_OP_BREAK;
+    cli_set_names(&command, "");
+    command.target_session = id;
+    cli_command(cli, &command, &r);
+    if (r.status != 0)
+        return cli_fail_status(cli, r.status == -EPERM ? -EACCES : r.status, "break", r.text);
+    if (r.code == LOCK_NOT_FOUND)
+        return cli_fail(EXIT_REFUSED,
+                        "break: session %llu does not exist; the file .holdfast/sessions of a "
+                        "mount lists the sessions",
+                        (unsigned long long)id);
+    if (r.code != LOCK_OK)
+        return cli_fail_code(&r, "break", "--session");
+    return cli->json ? print_json(json_pack("{s:b}", "broken", 1)) : EXIT_DONE;
+}
+
+int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    const struct cli_lock_options *opt = &options->lock;
+    Hf__Command command = HF__COMMAND__INIT;
+    struct cli_result r;
+    struct targets t;
+    cli->uses_reserve = true;
+    if ((opt->host != NULL) + (opt->session != 0) + (n != 0 || opt->token != 0) > 1)
+        return cli_fail(EXIT_USAGE, "break takes either --host, --session, or a path and --token");
+    if (opt->session != 0)
+        return break_session(cli, opt->session);
+    if (opt->host != NULL)
+        return cli_break_host(cli, opt);
+    if (n != 1)
+        return cli_fail(EXIT_USAGE, "break takes one path");
+    if (opt->token == 0)
+        return cli_fail(EXIT_USAGE,
+                        "break needs --token N, to avoid breaking a newer hold than the one you "
+                        "saw (holdfast show %s)",
+                        words[0]);
+    command.op = LOCK_OP_BREAK;
+    cli_set_names(&command, "");
+    command.token = opt->token;
+    int code = targets_connect(cli, opt, "break", n, words, &t);
+    if (code == EXIT_DONE)
+        code = send_for_each(cli, opt, "break", &command, &t, &r);
+    if (code == EXIT_DONE && cli->json)
+        code = print_done("broken", &t, &r.grant, false);
+    targets_deinit(&t);
+    return code;
+}
