@@ -143,6 +143,15 @@ def lease_passes_between_cli_and_http(bench):
     bench.cluster.cli("release", "stage", "--token", token)
 
 
+def semaphore_shows_its_smallest_limit(bench, mount):
+    for limit in (5, 3):
+        bench.cli("acquire", "--any", "--count", "2", "--limit", limit, "seats/a", "seats/b")
+    check("limit 3, 2 in use" in bench.cli("show", "seats/a"), "show does not print the limit")
+    equal([lock["limit"] for lock in json.loads(bench.cli("ls", "seats", "--json"))["locks"]], [3, 3], "limits in ls")
+    with open(mount.path("seats/a")) as report:
+        equal([line for line in report if line.startswith("limit=")], ["limit=5\n", "limit=3\n"], "limits of the holds")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -154,6 +163,7 @@ def main(t):
         run_stops_if_one_lock_is_lost(bench)
     nested_run_needs_enough_other_locks(bench)
     invalid_pools_are_refused(bench, mount)
+    semaphore_shows_its_smallest_limit(bench, mount)
     lease_passes_between_cli_and_http(bench)
     every_member_is_relative_to_the_working_directory(bench, mount)
 

@@ -116,6 +116,9 @@ json_t *lock_json(const Hf__Node *node, bool with_text)
         set_number(o, "gid", node->gid);
         set_number(o, "perm", node->perm);
     }
+    uint32_t limit = wire_node_limit(node);
+    if (limit != 0)
+        set_number(o, "limit", limit);
     set_number(o, "n_holds", node->holds_total);
     set_number(o, "n_waiters", node->waiters_total);
     for (size_t i = 0; i < node->n_holds; i++)

@@ -96,6 +96,10 @@ static void print_holders(const Hf__Node *node)
         print_one_hold(node->holds[i]);
     if (node->holds_total > node->n_holds)
         (void)printf("and %llu more\n", (unsigned long long)(node->holds_total - node->n_holds));
+    uint32_t limit = wire_node_limit(node);
+    if (limit != 0)
+        (void)printf("semaphore: limit %u, %llu in use\n", limit,
+                     (unsigned long long)node->holds_total);
     print_waiters(node);
 }
 

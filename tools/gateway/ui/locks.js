@@ -205,6 +205,7 @@ export class Locks {
       lock.others ??= new Set(); // Fencing tokens of the lock's other holds; the table shows only one hold.
       if (!lock.others.has(event.version)) lock.n++;
       lock.others.add(event.version);
+      if (event.limit < lock.limit) lock.limit = event.limit; // The smallest limit is in force.
       return;
     }
     if (lock.n === 0) Object.assign(lock, { n: 1, since: instant(event.at), note: "", vague: true });
@@ -219,8 +220,8 @@ export class Locks {
     this.#touch(lock);
     this.#removeParty(lock, event);
     lock.n--;
-    // If the hold that ended may be the displayed one, mark the lock to be fetched again.
-    if (!lock.others?.delete(event.version)) lock.vague = true;
+    // If the hold that ended may be the displayed one or have set the limit, fetch the lock again.
+    if (!lock.others?.delete(event.version) || lock.limit) lock.vague = true;
     if (lock.n === 0 && lock.waiters === 0) this.#drop(lock);
   }
 
