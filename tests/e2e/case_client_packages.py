@@ -2,21 +2,19 @@
 """Each client, installed offline from a built package and from a git URL, runs the examples of the guides.
 
 The examples run in another host's network, against an HTTPS gateway from `holdfast cluster invite gateway` and `join`.
-They are changed only as the guide instructs: the client gets the CA and the credentials."""
+They are unchanged, and get the URL, the CA and the password from the environment."""
 # seconds: 25
 # sanitized: no
 import json
 import os
 import re
-import shutil
 import signal
 import sys
-import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from client_drivers import GO_MODULE, GUIDE, ROOT, VERSION, Program, install, make_repository, run  # noqa: E402
+from client_drivers import GUIDE, ROOT, VERSION, Program, build_packages, install, make_repository, run  # noqa: E402
 from client_examples import EXAMPLES, Candidate, build_program  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 from gateway_join import join_gateway  # noqa: E402
@@ -24,37 +22,16 @@ from machines import Machines  # noqa: E402
 from typist import Typist  # noqa: E402
 
 ORIGINS = "package", "git"
-# For each language: the tag of its code blocks, its name in the guide, and the client without credentials.
-SYNTAX = {"python": ("python", "Python", "Client()"), "node": ("js", "Node.js", "Client()"),
-          "go": ("go", "Go", "Config{}")}
-GO_PROGRAM = """package main
-import ("context"; "fmt"; "time"; "%s")
-func work(_ context.Context, token any) { fmt.Println(token) }
-func main() {
-ctx := context.Background()
-%s
-if err != nil { panic(err) }
-}
-"""
+# The output of each of the guide's programs.  The second installation runs within the period of the first one's job.
+OUTPUTS = {"python": [r"\d+", r"\d+", "ran|skipped", "adopted", r"gpu/\d \d+\n\{'gpu/\d': \d+, 'gpu/\d': \d+\}",
+                      "1 of 5 slots in use"],
+           "node": [r"\d+"], "go": [r"\d+"]}
 
 
 def code_blocks(page, tag):
     blocks = re.findall(rf"^```{tag}\n(.*?)^```", page, re.M | re.S)
     check(blocks, f"the guide has no {tag} example")
-    return [GO_PROGRAM % (GO_MODULE, block) if tag == "go" else block for block in blocks]
-
-
-def build_packages(t):
-    """Return a directory that has the release's client packages and is also a Go module proxy."""
-    packages, source = Path(t.directory, "packages"), ROOT / "tools/clients/go"
-    run([ROOT / "packaging/release/clients", packages], t.directory)
-    versions = packages / GO_MODULE / "@v"
-    versions.mkdir(parents=True)
-    shutil.copy(source / "go.mod", versions / f"v{VERSION}.mod")
-    with zipfile.ZipFile(versions / f"v{VERSION}.zip", "w") as module:
-        for path in filter(Path.is_file, source.rglob("*")):
-            module.write(path, f"{GO_MODULE}@v{VERSION}/{path.relative_to(source)}")
-    return packages
+    return blocks
 
 
 def check_installed_files(t, origin):
@@ -72,7 +49,7 @@ def check_election_guide(build, url):
 
     def wait_line(program, wanted):
         while (line := program.expect("").strip()) != wanted:
-            check(line in ("", "none", "unknown", "10.0.0.5:8080"), f"the follower printed {line!r}")
+            check(line in ("none", "unknown", "10.0.0.5:8080"), f"the follower printed {line!r}")
 
     with Program(build("follow", follow), url, "follower") as follower:
         wait_line(follower, "none")
@@ -84,17 +61,13 @@ def check_election_guide(build, url):
 
 
 def check_examples(language, driver, gateway, host):
-    tag, title, anonymous = SYNTAX[language]
-    authenticated = re.search(rf"^- {title}: `(.*)`$", GUIDE, re.M)[1]
-    for placeholder, value in {"ca.pem": gateway.ca_file, "USER": gateway.user, "PASSWORD": gateway.password}.items():
-        authenticated = authenticated.replace(f'"{placeholder}"', json.dumps(value))
-
     def build(name, source):
-        return host.argv(build_program(driver, name, source.replace(anonymous, authenticated)))
+        return host.argv(build_program(driver, name, source))
 
-    for source in code_blocks(GUIDE, tag):
+    sources = code_blocks(GUIDE, "js" if language == "node" else language)
+    for source, pattern in zip(sources, OUTPUTS[language], strict=True):
         output = run(build("job", source), "/", HOLDFAST_URL=gateway.url)
-        check(output.strip().isdigit(), f"the {title} example printed {output!r} instead of a token")
+        check(re.fullmatch(pattern, output.strip()), f"a {language} example printed {output!r} instead of {pattern}")
     with Candidate(build("leader", EXAMPLES[language].read_text()), gateway.url, f"{language}:80") as candidate:
         candidate.wait_leader(candidate.name)
         candidate.step_down()
@@ -115,8 +88,9 @@ def main(t):
             gateway = join_gateway(typist, "a", "gw", [machines["gw"].host.address])
         ca_file = Path(t.directory, "ca.pem")
         ca_file.write_text(typist.type("gw", f"cat {gateway.ca_file}"))
+        os.environ.update(HOLDFAST_CA_FILE=str(ca_file), HOLDFAST_BASIC_AUTH=f"{gateway.user}:{gateway.password}")
         for language, driver in drivers:
-            check_examples(language, driver.result(), gateway._replace(ca_file=str(ca_file)), machines["app"].host)
+            check_examples(language, driver.result(), gateway, machines["app"].host)
     for origin in ORIGINS:
         check_installed_files(t, origin)
 

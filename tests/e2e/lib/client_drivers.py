@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import zipfile
 from pathlib import Path
 
 from cluster import Failed, Missing, equal
@@ -17,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 DRIVERS = ROOT / "tests/e2e/clients"
 LIMIT_S = 90
 VERSION = re.search(r"version: '(.*?)'", (ROOT / "meson.build").read_text())[1]
-GUIDE = (ROOT / "docs/guides/without-a-mount.md").read_text()
+GUIDE = (ROOT / "docs/guides/client-libraries.md").read_text()
 GO_MODULE = "holdfast.invalid/holdfast"
 LANGUAGES = os.environ.get("HOLDFAST_TEST_CLIENTS", "python,async,node,go").split(",")
 
@@ -40,10 +41,24 @@ def make_repository(test):
     return repository
 
 
+def build_packages(t):
+    """Return a directory that has the release's client packages and is also a Go module proxy."""
+    packages, source = Path(t.directory, "packages"), ROOT / "tools/clients/go"
+    run([ROOT / "packaging/release/clients", packages], t.directory)
+    versions = packages / GO_MODULE / "@v"
+    versions.mkdir(parents=True)
+    shutil.copy(source / "go.mod", versions / f"v{VERSION}.mod")
+    with zipfile.ZipFile(versions / f"v{VERSION}.zip", "w") as module:
+        for path in filter(Path.is_file, source.rglob("*")):
+            module.write(path, f"{GO_MODULE}@v{VERSION}/{path.relative_to(source)}")
+    return packages
+
+
 def install_python(project, source, origin):
     if subprocess.run([sys.executable, "-c", "import pip"], capture_output=True, check=False).returncode != 0:
         raise Missing("python3-pip", "e2e")
-    what = {"checkout": f"{source}/tools/clients/python", "package": f"{source}/holdfast_client-{VERSION}-py3-none-any.whl",
+    what = {"checkout": f"{source}/tools/clients/python",
+            "package": f"{source}/holdfast_client-{VERSION}-py3-none-any.whl",
             "git": f"git+file://{source}#subdirectory=tools/clients/python"}[origin]
     run([sys.executable, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--no-cache-dir",
          "--target", project, what], project)
@@ -60,7 +75,7 @@ def install_node(project, source, origin):
     what = {"checkout": f"{source}/tools/clients/node", "package": f"{source}/holdfast-{VERSION}.tgz",
             "git": f"git+file://{source}"}[origin]
     run(["npm", "install", "--offline", "--no-audit", "--no-fund", "--cache", project / "cache", what], project,
-        npm_config_update_notifier="false")
+        npm_config_update_notifier="false", npm_config_allow_git="root")
     return ["node", shutil.copy(DRIVERS / "driver.js", project)]
 
 
