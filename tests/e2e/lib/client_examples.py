@@ -20,6 +20,13 @@ def build_program(driver, name, source):
     return [*interpreter, str(program)]
 
 
+def build_examples(language, driver):
+    """Copy all examples of a language into the driver's project.  Return their commands by name."""
+    paths = (ROOT / "tools/clients" / language / "examples").rglob("*" + EXAMPLES[language].suffix)
+    sources = {path.parent.name if language == "go" else path.stem: path.read_text() for path in paths}
+    return {name: build_program(driver, name, source) for name, source in sources.items()}
+
+
 class Candidate(Program):
     """A leader election example.  `token` is set while it leads, and `leader` is the address that it follows."""
 
