@@ -33,8 +33,8 @@ static unsigned n_paths_needed(const struct waiter *w)
     return w->count != 0 ? w->count : 1;
 }
 
-/* Return a bit mask of the first grantable paths, as many as the waiter needs, or 0 if there are too
- * few. */
+/* Return a bit mask of the first grantable paths, as many as the waiter needs, or 0 if there are
+ * too few. */
 static uint64_t grantable_paths(const struct lock_table *t, const struct waiter *w)
 {
     struct claim c = waiter_claim(w);

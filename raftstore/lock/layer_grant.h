@@ -73,8 +73,8 @@ unsigned pool_first(uint64_t mask);
 
 /* Choose the paths to grant: first those that the owner holds, oldest first, and then those in the
  * bit mask `available`, in order.
- * Return: LOCK_OK; LOCK_CONFLICT if there are too few; or LOCK_EXISTS if the owner has a weaker hold
- * on one, which is then the only path in *ret_chosen. */
+ * Return: LOCK_OK; LOCK_CONFLICT if there are too few; or LOCK_EXISTS if the owner has a weaker
+ * hold on one, which is then the only path in *ret_chosen. */
 enum lock_code pool_choose(const struct acquisition *r,
                            struct path_node *const *locks,
                            uint64_t available,

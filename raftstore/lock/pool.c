@@ -3,10 +3,10 @@
  * A request with a count gets all its locks in one step, as a lease set, so it holds none while it
  * waits.  Its place in every queue keeps later requests off the locks that are already free.
  *
- * Without a count, an owner gets at most one lock.  If it already holds one, the request is for that
- * lock.  Otherwise the locks are tried in order, and then a single waiter queues on all of them.
- * The waiter repeats the check for an existing hold when its turn comes, because a retry of the
- * same request may have been granted in the meantime.  That check covers only the waiter's own
+ * Without a count, an owner gets at most one lock.  If it already holds one, the request is for
+ * that lock.  Otherwise the locks are tried in order, and then a single waiter queues on all of
+ * them. The waiter repeats the check for an existing hold when its turn comes, because a retry of
+ * the same request may have been granted in the meantime.  That check covers only the waiter's own
  * locks, so while an owner waits in the pool, its other requests are limited to those locks. */
 #include "raftstore/lock/layer_command.h"
 

@@ -26,7 +26,7 @@ struct acquire_params {
     /* The wait lease in which to wait, or empty.  Not copied either. */
     struct bytes wait_id;
     uint64_t ticket, wait_ttl_ms;
-    uint32_t count; /* How many locks of a pool to acquire; 0 if the request does not say. */
+    uint32_t count; /* How many locks of a pool to acquire; 0 if the request has no count. */
 };
 
 /* Build the hold parameters from a request body.  `note` is the body's note or a copy of it. */

@@ -1,7 +1,7 @@
 /* Implements POST /locks/acquire-any, which acquires one or `count` locks from a list (a pool).
  *
- * The lock table chooses the locks in one command and prefers those that the owner already holds, so
- * the request is safe to retry at any gateway.  acquire.c sends the command. */
+ * The lock table chooses the locks in one command and prefers those that the owner already holds,
+ * so the request is safe to retry at any gateway.  acquire.c sends the command. */
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/handlers.h"
 #include "tools/gateway/api/request_body.h"
