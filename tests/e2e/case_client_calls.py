@@ -9,11 +9,13 @@ get       Prints "info JSON".
 watch     Prints "state JSON" for each state, and "closed" at the end of its input."""
 # seconds: 60
 # sanitized: no
+import fcntl
 import itertools
 import os
 import signal
 import sys
 import time
+from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from client_drivers import LIMIT_S, install_drivers  # noqa: E402
@@ -22,7 +24,7 @@ from client_scenarios import (START, run_concurrently, run_scenario, start_gatew
 from cluster import Failed, check, equal, run_case, wait_for  # noqa: E402
 from faulty_proxy import FaultyProxy  # noqa: E402
 from gateway import LONG_TIMEOUT  # noqa: E402
-from gateway_faults import GapProxy, Partitions  # noqa: E402
+from gateway_faults import GapHandler, GapProxy, Partitions  # noqa: E402
 from signer import Signer  # noqa: E402
 
 UNKNOWN = {"current": False, "locks": {}}
@@ -36,6 +38,7 @@ class Service:
         self.cluster = t.cluster(1)
         self.network = Partitions(self.cluster)
         self.gateway = start_gateway(self.cluster, "plain")
+        self.mount = self.cluster.mount("files", options="files,ttl=10m,timeout=60s")
         self.signer = Signer(t)
         self.secured = start_gateway(self.cluster, "oauth", (*self.signer.options, *LONG_TIMEOUT))
         self.node_numbers = itertools.count(2)
@@ -115,6 +118,59 @@ def names_are_encoded(t):
         equal(get(t, name), {"name": name, "holders": holders}, "the lock")
         for watch in watches:
             watch.expect({name: holders})
+            watch.close()
+
+
+class WebServerHandler(GapHandler):
+    """Rejects an encoded slash, as Apache httpd does, and serves another application below /other."""
+
+    def do_GET(self):
+        if self.path.startswith("/other/"):
+            self.respond(200, {})
+        elif "%2F" in self.path.partition("?")[0].upper():
+            self.respond(404, {})
+        else:
+            super().do_GET()
+
+
+def start_web_server(t):
+    proxy = GapProxy(t.gateway)
+    proxy.RequestHandlerClass = WebServerHandler
+    return proxy.url
+
+
+def slashes_are_not_encoded(t):
+    url, name = start_web_server(t), f"{t.name}/events/a b"
+    holders = [hold(t, name)]
+    equal(t.start(url, name, op="get").value("info"), {"name": name, "holders": holders}, "the lock")
+    Watch(t, {name: holders}, url, name=name).close()
+
+
+def watch_reports_a_wrong_url(t):
+    for url, prefix in ((f"{url_of(t.gateway)}/wrong", False), (f"{start_web_server(t)}/other", True)):
+        # After a timeout on a busy host, a watch reports an outage instead.
+        for _ in range(3):
+            if not (line := t.start(url, op="watch", prefix=prefix).expect("")).startswith("state"):
+                break
+        check(line.startswith("error") and "error unavailable" not in line, f"a watch at {url} printed {line!r}")
+
+
+def watch_notices_a_note_from_a_mount(t):
+    def expect_note(watch, note):
+        while {name: holders[0]["note"] for name, holders in watch.next()["locks"].items()} != {t.name: note}:
+            pass
+
+    watches, path = both_watches(t, {}), Path(t.service.mount.dir, t.name)
+    Path(f"{path}-unlocked").write_text("not a lock")
+    path.write_text("one")
+    with open(path, "r+b", buffering=0) as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        for watch in watches:
+            expect_note(watch, "one")
+        file.write(b"two")
+        os.fsync(file)
+        for watch in watches:
+            expect_note(watch, "two")
             watch.close()
 
 
@@ -339,6 +395,7 @@ def unconfirmed_note_fails(t):
 
 
 SCENARIOS = (get_reports_holders, names_are_encoded, invalid_names_are_rejected, reads_send_credentials,
+             slashes_are_not_encoded, watch_reports_a_wrong_url, watch_notices_a_note_from_a_mount,
              watch_follows_one_name, watch_follows_a_prefix, watch_reads_all_pages, watch_rereads_after_a_gap,
              watch_leaves_killed_gateway, watch_leaves_frozen_gateway, watch_leaves_partitioned_gateway,
              watch_reports_frozen_gateway, watch_reports_partition, watch_reports_lost_quorum,

@@ -2,7 +2,8 @@
 """In all clients, a live waiter keeps its place in the queue and needs no connection of its own.
 
 case_clients.py describes the drivers.  The job "contend" starts one concurrent acquisition for each wait in `waits`.
-Each releases its lock immediately, and prints "released" or an error.  The driver exits at the end of its input."""
+Each releases its lock immediately, and prints "released" or an error.  The driver exits at the end of its input.
+With `guard`, the same client first acquires that lock, and holds it meanwhile."""
 # seconds: 45
 # sanitized: no
 import itertools
@@ -152,10 +153,12 @@ def wait_leases_are_used_after_an_upgrade(t):
 
 def many_waiters_need_few_descriptors(t):
     t.argv = ["prlimit", f"--nofile={DESCRIPTORS}", *t.argv]
-    driver = queue(t, position=MANY, op="contend", waits=[7200] * MANY)
+    driver = queue(t, position=MANY, op="contend", waits=[7200] * MANY, limit=10, guard=f"{t.name}-guard").held()
+    driver.set_note("renewed")
     t.gateway.release(t.name, "rival")
     for _ in range(MANY):
         driver.expect("released")
+    driver.release()
     t.check_free()
 
 

@@ -4,7 +4,7 @@
 A driver (tests/e2e/clients) takes a JSON job as its argument and the gateways from HOLDFAST_URL.  It prints
 "held TOKEN OWNER", and "lost" if the client reports a loss.  At the end of its input it releases the lock and prints
 "released".  Any failure is "error KIND MESSAGE".  SIGINT cancels an acquisition.
-case_client_calls.py and case_client_waits.py describe the other jobs.
+The files case_client_*.py describe the other jobs.
 
 The scenarios mostly wait for renewals, so they all run concurrently."""
 # seconds: 40
@@ -220,6 +220,22 @@ def tls_and_credentials(t):
     check("certificate" in t.start(url, wait=600).expect("error 0"), "the error does not mention the certificate")
 
 
+def settings_come_from_the_environment(t):
+    def start(job=None, **variables):
+        env = {f"HOLDFAST_{name}": value for name, value in {"CA_FILE": t.service.ca, **variables}.items()}
+        return t.start(f"https://localhost:{t.service.https.port}", op="get", env=env, **job or {})
+
+    token, file = t.service.signer.token("ci"), Path(t.service.cluster.test.directory, t.name + ".token")
+    file.write_text(token + "\n")
+    start(BASIC_AUTH=f"ci:{PASSWORD}", ACCESS_TOKEN="").expect("info")
+    start(ACCESS_TOKEN=token).expect("info")
+    start(ACCESS_TOKEN_FILE=str(file), TOKEN="17").expect("info")  # `holdfast run` sets the fencing token.
+    start({"token": token, "caFile": t.service.ca}, BASIC_AUTH="ci:wrong", CA_FILE=f"{file}.missing").expect("info")
+    for driver in start(BASIC_AUTH="secret"), start(BASIC_AUTH="ci:secret", ACCESS_TOKEN="secret"):
+        line = driver.expect("error 0")
+        check("HOLDFAST_BASIC_AUTH" in line and "secret" not in line, f"expected the name but no value in {line!r}")
+
+
 def rotated_ca_is_reloaded(t):
     directory = t.service.cluster.test.directory
     cert, key = make_certificate(directory, t.name)
@@ -253,7 +269,7 @@ def errors(t):
 SCENARIOS = (contention, shared_and_limit, broken_lock, broken_before_release,
              frozen_gateway_while_holding, frozen_gateway_while_waiting, loss_precedes_next_grant, killed_leader,
              lost_responses, used_up_lease, long_lease, expiring_token, tls_and_credentials, rotated_ca_is_reloaded,
-             errors)
+             settings_come_from_the_environment, errors)
 
 
 def check_python_fork(t, service):

@@ -1,20 +1,24 @@
 """An HTTP proxy in front of a gateway that records requests and injects faults."""
 import http.server
 import json
+import socketserver
 import threading
 
 
-class FaultyProxy(http.server.ThreadingHTTPServer):
+class FaultyProxy(socketserver.ThreadingTCPServer):
     """`fault(operation, n, forward)` handles the nth POST of an operation, counting from 1.  forward() returns the
     gateway's (status, document).  The fault returns such a pair, or None to disconnect without a response."""
+    # The base class is not HTTPServer, because that looks up its address in DNS.
+    daemon_threads = True
 
-    def __init__(self, gateway, fault=lambda operation, n, forward: forward()):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, gateway, fault=lambda operation, n, forward: forward(), address=("127.0.0.1", 0)):
+        super().__init__(address, Handler)
         self.gateway = gateway
         self.fault = fault
         self.requests = []  # (operation, body)
         self.statuses = []  # (operation, status) of the gateway's responses
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.server_port = self.server_address[1]
+        self.url = f"http://{address[0]}:{self.server_port}"
         threading.Thread(target=self.serve_forever, args=(60,), daemon=True).start()
 
     def bodies(self, operation):
@@ -37,7 +41,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return response.status, response.json
 
         result = proxy.fault(operation, len(proxy.bodies(operation)), forward)
-        if result is not None:
+        if result is None:
+            self.close_connection = True
+        else:
             self.respond(*result)
 
     def do_GET(self):
