@@ -33,12 +33,19 @@ class LoopConnection(Connection, asyncio.BufferedProtocol):
     _error: Exception | None = None
 
     async def open(self) -> None:
+        await bounded(self._open(), self.end - now())
+
+    async def _open(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._buffer = memoryview(bytearray(_READ))
         self._socket, self.address = await self._endpoint.connect(self.end)
         host = self._endpoint.host if self._tls else None
-        await bounded(self._loop.create_connection(lambda: self, sock=self._socket, ssl=self._tls,
-                                                   server_hostname=host), self.end - now())
+        try:
+            await self._loop.create_connection(lambda: self, sock=self._socket, ssl=self._tls, server_hostname=host)
+        except asyncio.CancelledError:
+            if not isinstance(self._loop, asyncio.BaseEventLoop):
+                self._socket.detach()  # uvloop has closed the descriptor, and the socket would close it again.
+            raise
 
     def connection_made(self, transport: Any) -> None:
         self._transport = transport
