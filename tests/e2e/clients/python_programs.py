@@ -291,14 +291,15 @@ def lock_is_kept_without_free_descriptors():
 def interrupted_request_leaves_no_lock():
     def interrupt(frame, event, _):
         if event == "call" and frame.f_code.co_name == "receive":
-            raise KeyboardInterrupt
+            raise kind
 
-    sys.setprofile(interrupt)
-    raises(KeyboardInterrupt, client.lock, NAME, ttl=LONG)
-    lock = client.lock(NAME, ttl=LONG, wait=60)
-    sys.setprofile(interrupt)
-    raises(KeyboardInterrupt, lock.release)
-    client.lock(NAME, ttl=LONG, wait=60).release()
+    for kind in KeyboardInterrupt, TimeoutError:  # The client must not retry the application's own timeout.
+        sys.setprofile(interrupt)
+        raises(kind, client.lock, NAME, ttl=LONG)
+        lock = client.lock(NAME, ttl=LONG, wait=60)
+        sys.setprofile(interrupt)
+        raises(kind, lock.release)
+        client.lock(NAME, ttl=LONG, wait=60).release()
 
 
 async def fragmented_responses_keep_the_connection():

@@ -9,6 +9,7 @@ import os
 import random
 import ssl
 import time
+import traceback
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -77,6 +78,14 @@ def parse_object(data: bytes) -> dict[str, Any]:
 
 def _unavailable(failed: str, cause: str) -> Unavailable:
     return Unavailable(f"{failed}: no gateway completed the request in time (last error: {cause})")
+
+
+def _is_interruption(error: BaseException) -> bool:
+    """Return whether an exception comes from the application.  A SIGALRM handler often raises TimeoutError."""
+    if isinstance(error, (TimeoutError, InterruptedError)) and error.errno is None:
+        *_, (frame, _line) = traceback.walk_tb(error.__traceback__)
+        return frame.f_globals.get("__package__") != __package__
+    return not isinstance(error, OSError)
 
 
 async def _await_response(connection: Connection) -> None:
@@ -170,6 +179,8 @@ class Gateways:
             except Error as error:
                 raise Error(f"{failed}: {error}") from error.__cause__
             except OSError as error:
+                if blocking and _is_interruption(error):
+                    raise
                 cause = f"{url}: {str(error) or type(error).__name__}"
                 if isinstance(error, ssl.SSLCertVerificationError) and self._ca_file and not reloaded:
                     reloaded = True  # The CA may have been rotated.
@@ -272,7 +283,7 @@ class Gateways:
                 try:
                     status = await connection.request(data)
                 except OSError as error:
-                    if isinstance(error, TimeoutError) or not connection.awaiting:
+                    if isinstance(error, (TimeoutError, InterruptedError)) or not connection.awaiting:
                         raise
                 if status == 408:  # The server has closed the idle connection, and probably the older ones too.
                     connection.close()
@@ -290,13 +301,12 @@ class Gateways:
             if keep and not streaming:
                 pool.put(connection)
             return response
-        except OSError:
-            healthy = False
-            raise
         except GeneratorExit:
             raise
-        except BaseException:
-            if connection.awaiting and request.path.startswith("/locks/acquire") and not request.wait_end:
+        except BaseException as error:
+            if not _is_interruption(error):
+                healthy = False
+            elif connection.awaiting and request.path.startswith("/locks/acquire") and not request.wait_end:
                 connection.end = now() + CLEANUP  # The release that follows must not overtake this request.
                 await (_await_response(connection) if blocking else uninterrupted(lambda: _await_response(connection)))
             raise
