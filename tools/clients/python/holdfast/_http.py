@@ -15,11 +15,12 @@ _HEAD_MAX = 64 << 10
 _HEAD_END, _LINE_END = re.compile(rb"\n\r?\n"), re.compile(rb"\r?\n")
 _STATUS = re.compile(r"http/1\.([01]) (\d{3})\b")
 _HEADER = re.compile(r"\n(connection|content-length|content-type|retry-after|transfer-encoding):[ \t]*(.*\S)")
+_TRACE = re.compile(rb"\ntraceparent:.*")
 _CHUNK = re.compile(rb"([0-9a-fA-F]+)\s*(;.*)?")
 _INVALID = "invalid HTTP response"
 
 
-@functools.lru_cache(maxsize=32)  # Most responses within one second have the same headers.
+@functools.lru_cache(maxsize=32)  # Apart from the trace ID, most responses within one second have the same headers.
 def _parse_head(head: bytes) -> tuple[int, dict[str, str], int | None, bool, bool]:
     """Return the status, the headers, the body's length, whether it is chunked, and whether the connection persists."""
     text = head.decode("latin-1").lower()
@@ -81,7 +82,7 @@ class Connection(abc.ABC):
             raise ConnectionError(_INVALID)
         while status < 200:
             head = await self._read_until(_HEAD_END)
-            status, self.headers, self._left, self._chunked, self._persistent = _parse_head(head)
+            status, self.headers, self._left, self._chunked, self._persistent = _parse_head(_TRACE.sub(b"", head))
         return status
 
     async def _read_until(self, delimiter: re.Pattern[bytes]) -> bytes:
