@@ -44,7 +44,8 @@ func (conn *connection) exchange(ctx context.Context, path, authorization string
 	}
 	conn.CloseIdleConnections() // For an event stream, this takes effect at its end.
 	if failed && ctx.Err() != context.Canceled {
-		connections.discard(conn.base) // One URL can lead to several gateways, and a retry must be able to reach another.
+		// One URL can lead to several gateways, and a retry must be able to reach another.
+		connections.discard(conn.base)
 	}
 	return r, err
 }

@@ -41,7 +41,8 @@ func (l *lease) watchDeadline() {
 func (l *lease) keepAlive(ttl, elapsed time.Duration) {
 	for left, err := l.update(nil); err == nil; elapsed = 0 {
 		due := ttl - ttl/10 - ttl/3 // Time remaining at which a renewal is due.
-		if !sleep(l.ctx, clamp(left-due, clamp(ttl/20, 0, time.Second)-elapsed, clamp(l.ttl/3, 0, renewalMax)-elapsed)) {
+		interval := clamp(elapsed+left-due, clamp(ttl/20, 0, time.Second), clamp(l.ttl/3, 0, renewalMax))
+		if !sleep(l.ctx, interval-elapsed) {
 			return
 		}
 		l.turn <- struct{}{}
