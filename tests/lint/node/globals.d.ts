@@ -28,7 +28,11 @@ declare module "node:dns" {
 }
 declare module "node:net" {
   interface Socket {
-    on(event: "connect", listener: () => void): this;
+    writable: boolean;
+    ref(): this;
+    unref(): this;
+    off(event: "data", listener: () => void): this;
+    on(event: "connect" | "data" | "free", listener: () => void): this;
     on(event: "error", listener: (error: Error) => void): this;
     destroy(): void;
   }
@@ -42,11 +46,6 @@ declare module "node:tls" {
 }
 declare module "node:http" {
   import { Socket } from "node:net";
-  class Agent {
-    constructor(options: { keepAlive: boolean; keepAliveMsecs?: number; maxFreeSockets?: number; timeout?: number });
-    freeSockets: Record<string, Socket[]>;
-    createConnection(options: object, done: (error: Error | null, socket?: Socket) => void): void;
-  }
   interface IncomingMessage extends AsyncIterable<string> {
     statusCode?: number;
     headers: Record<string, string | string[] | undefined>;
@@ -57,7 +56,6 @@ declare module "node:http" {
     destroy(): void;
   }
   interface ClientRequest {
-    reusedSocket: boolean;
     on(event: "error", listener: (error: Error) => void): this;
     on(event: "response", listener: (response: IncomingMessage) => void): this;
     end(data?: string): this;
@@ -66,7 +64,8 @@ declare module "node:http" {
   interface RequestOptions {
     host: string;
     port: number;
-    agent: Agent;
+    defaultPort: number;
+    createConnection(options: object, done: (error: Error | null, socket?: Socket) => void): Socket | undefined;
     method: string;
     path: string;
     headers: Record<string, string>;
@@ -74,7 +73,7 @@ declare module "node:http" {
   function request(options: RequestOptions): ClientRequest;
 }
 declare module "node:https" {
-  export { Agent, request } from "node:http";
+  export { request } from "node:http";
 }
 declare const Buffer: { from(text: string): { toString(encoding: "base64"): string } };
 declare const process: {

@@ -1,7 +1,8 @@
 // HTTP requests on persistent connections.
 //
 // A request takes an idle connection or opens one, and never waits for another request.  gateways.js bounds the number
-// of connections by limiting concurrent requests.
+// of connections by limiting concurrent requests.  An http.Agent is not used, because it takes a fifth of the client's
+// CPU time.
 "use strict";
 
 const http = require("node:http");
@@ -11,6 +12,7 @@ const tls = require("node:tls");
 const { now } = require("./clock");
 const { connect } = require("./connect");
 
+/** @typedef {import("node:net").Socket} Socket */
 /**
  * @typedef {object} Reply
  * @property {number} status
@@ -22,7 +24,7 @@ const { connect } = require("./connect");
  */
 
 const IDLE_MAX = 64;
-const IDLE_MS = 30000; // NAT devices and load balancers can silently drop a connection that is idle for longer.
+const IDLE = 30; // NAT devices and load balancers can silently drop a connection that is idle for longer.
 
 /** @type {Map<string, Pool>} By URL and CAs. */
 const pools = new Map();
@@ -42,26 +44,65 @@ class Pool {
   /** @param {string} url @param {string | undefined} ca */
   constructor(url, ca) {
     const { protocol, hostname, port, pathname } = new URL(url), secure = protocol === "https:";
-    const host = hostname.replace(/^\[|\]$/g, ""), servername = isIP(host) ? undefined : host;
-    const secureContext = secure && tls.createSecureContext({ ca });
-    this.host = host;
-    this.port = Number(port || (secure ? 443 : 80));
+    this.host = hostname.replace(/^\[|\]$/g, "");
+    this.defaultPort = secure ? 443 : 80;
+    this.port = Number(port || this.defaultPort);
     this.base = pathname.replace(/\/$/, "");
     this.module = secure ? https : http;
-    this.agent = new this.module.Agent({
-      keepAlive: true, keepAliveMsecs: IDLE_MS, maxFreeSockets: IDLE_MAX, timeout: IDLE_MS,
-    });
-    this.agent.createConnection = (/** @type {{exchange: Exchange}} */ { exchange }, done) => {
-      exchange.cancelConnect = connect(host, this.port, (error, socket) => {
-        done(error, socket && secureContext ? tls.connect({ socket, host, servername, secureContext }) : socket);
-      });
-    };
+    this.secureContext = secure && tls.createSecureContext({ ca });
+    /** @type {{socket: Socket, expiry: number}[]} The most recently used connection is last. */
+    this.idle = [];
+    this.sweeping = false;
   }
 
-  /** Makes the next request open a connection, which a load balancer or DNS can direct to another gateway. */
-  closeIdle() {
-    for (const socket of Object.values(this.agent.freeSockets).flat()) socket.destroy();
+  /**
+   * Opens a connection.  Returns a function that cancels.
+   * @param {(error: Error | null, socket?: Socket) => void} done
+   */
+  open(done) {
+    const { host, secureContext } = this, servername = isIP(host) ? undefined : host;
+    return connect(host, this.port, (error, plain) => {
+      if (!plain) return done(error);
+      const socket = secureContext ? tls.connect({ socket: plain, host, servername, secureContext }) : plain;
+      // node:http emits "free" after a complete response that allows reuse.  An error closes an idle socket.
+      done(null, socket.on("free", () => this.put(socket)).on("error", () => {}));
+    });
   }
+
+  /** Returns an idle connection, if there is one. */
+  take() {
+    for (let entry; (entry = this.idle.pop()); entry.socket.destroy()) {
+      if (entry.socket.writable && now() < entry.expiry) return entry.socket.off("data", discard).ref();
+    }
+    return undefined;
+  }
+
+  /** @param {Socket} socket */
+  put(socket) {
+    if (this.idle.length >= IDLE_MAX) return socket.destroy();
+    this.idle.push({ socket: socket.on("data", discard).unref(), expiry: now() + IDLE });
+    if (!this.sweeping) this.sweep();
+  }
+
+  /** Closes idle connections as they expire. */
+  sweep() {
+    while (this.idle.length && this.idle[0].expiry <= now()) this.closeIdle(1);
+    this.sweeping = this.idle.length > 0;
+    if (this.sweeping) setTimeout(() => this.sweep(), Math.max(0, this.idle[0].expiry - now()) * 1000).unref();
+  }
+
+  /** Closes the oldest idle connections.  A load balancer or DNS can direct a new one to another gateway. */
+  closeIdle(count = Infinity) {
+    for (const { socket } of this.idle.splice(0, count)) socket.destroy();
+  }
+}
+
+/**
+ * Closes an idle connection that receives data, such as a proxy's 408 response.
+ * @this {Socket}
+ */
+function discard() {
+  this.destroy();
 }
 
 /** @param {string} text @returns {Reply["body"]} */
@@ -111,14 +152,21 @@ class Exchange {
   /** @param {string} authorization */
   start(authorization, retried = false) {
     if (this.finished) return;
-    const { pool, path, data } = this, { host, port, agent } = pool, method = data ? "POST" : "GET", sent = now();
+    const { pool, path, data } = this, { host, port, defaultPort } = pool, method = data ? "POST" : "GET", sent = now();
     /** @type {Record<string, string>} */
-    const headers = data ? { "Content-Type": "application/json" } : {};
+    const headers = { Connection: "keep-alive" };
+    if (data) headers["Content-Type"] = "application/json";
     if (authorization) headers.Authorization = authorization;
-    // The pool sets the TLS server name.  An empty one saves the agent from deriving it for each request.
-    const options = { host, port, agent, method, path, headers, servername: "", exchange: this };
+    let mayResend = false;
+    /** @type {http.RequestOptions["createConnection"]} */
+    const createConnection = (_, done) => {
+      const socket = pool.take();
+      if (socket) mayResend = true;
+      else this.cancelConnect = pool.open(done);
+      return socket;
+    };
+    const options = { host, port, defaultPort, method, path, headers, createConnection };
     const request = (this.request = pool.module.request(options));
-    let mayResend = request.reusedSocket && !retried;
     // The peer can close an idle connection at any time.  All requests of the client are safe to repeat.
     const resend = () => {
       request.destroy();
