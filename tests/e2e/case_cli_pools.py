@@ -8,9 +8,9 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from case_run import SECONDS  # noqa: E402
+from case_run import SECONDS, state  # noqa: E402
 from case_run_names import NOBODY, NameBench  # noqa: E402
-from cluster import check, equal, run_case  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from jobs import as_user  # noqa: E402
 
@@ -107,6 +107,23 @@ def run_stops_if_one_lock_is_lost(bench):
     bench.cli("release", B, "--owner", "other")
 
 
+def run_detects_a_break_that_arrives_with_the_grant(bench, locks):
+    """run either acquires the locks again, or stops its command."""
+    bench.cli("acquire", *locks, "--owner", "other")
+    job = bench.start(*locks, "--", "sh", "-c", "echo $HOLDFAST_TOKENS; exec cat")
+    bench.wait_waiters(A, 1)
+    job.send_signal(signal.SIGSTOP)
+    wait_for("run to stop", SECONDS, lambda: state(job.pid) == "T")
+    bench.cli("release", *locks, "--owner", "other")
+    bench.break_lock(A)
+    job.send_signal(signal.SIGCONT)
+    tokens = job.stdout.readline().split()
+    if tokens and tokens == [str(hold["token"]) for hold in bench.holds().values()]:
+        finish(job)
+    else:
+        equal(job.wait(SECONDS), 79, "exit status after the loss")
+
+
 def nested_run_needs_enough_other_locks(bench):
     bench.code(0, A, "--", bench.program, "run", *TWO, "--", "true")
     done = bench.code(2, *TWO, "--", bench.program, "run", *TWO, "--", "true")
@@ -161,6 +178,8 @@ def main(t):
         acquire_takes_all_or_none(bench)
         waiters_get_full_leases(bench)
         run_stops_if_one_lock_is_lost(bench)
+    for locks in ([A], ["--any", "--count", "3", *POOL]):
+        run_detects_a_break_that_arrives_with_the_grant(bench, locks)
     nested_run_needs_enough_other_locks(bench)
     invalid_pools_are_refused(bench, mount)
     semaphore_shows_its_smallest_limit(bench, mount)

@@ -225,6 +225,12 @@ void run_release_grant(struct run *r, const struct cli_grant *grant)
     fake.taken[grant->index[0]] = false;
 }
 
+void run_abandon_owner(struct run *r)
+{
+    (void)r;
+    say("abandon ", 0);
+}
+
 void run_release(struct run *r)
 {
     for (unsigned i = 0; i < r->grant.n; i++)
@@ -348,7 +354,7 @@ static void all_mode_acquires_every_lock(void **state)
         {"000", {0}, .all = true, .first = 0, .said = "w0 "},
         {"010", {0}, .all = true, .no_wait = true, .code = 75, .first = -1, .said = "?0 "},
         {"010", {FREE_0}, .all = true, .first = 0, .said = "w0 "},
-        {"010", {SESSION_ENDS, FREE_0}, .all = true, .first = 0, .said = "w0 w0 "},
+        {"010", {SESSION_ENDS, FREE_0}, .all = true, .first = 0, .said = "w0 abandon w0 "},
     };
     (void)state;
     for (size_t i = 0; i < sizeof trials / sizeof trials[0]; i++)

@@ -273,6 +273,10 @@ static int acquire_them(struct run *r)
         /* Losing the session cancels its queued requests and releases its locks. */
         bool ended = r->outcome.status == 0 && (client_is_session_loss(r->outcome.code) ||
                                                 (!run_uses_leases(r) && n_ended != r->n_ended));
+        /* The cluster also reports a grant in this way if one of its locks has been broken since.
+         * The others are then still held, and would block the retry. */
+        if (r->outcome.code == LOCK_SESSION_ENDED && cli_n_needed(r->lock, r->n_words) > 1)
+            run_abandon_owner(r);
         bool retry = ended || (r->outcome.status == -EBUSY && cli_wait_left_ms() > 0);
         if (!retry && !is_granted(&r->outcome))
             return fail(r);

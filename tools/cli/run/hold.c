@@ -79,19 +79,33 @@ static bool send_for_each(struct run *r, Hf__Command *command)
     return (r->n_in_flight == 0 || cli_run(r->cli, &r->all_replied)) && !r->timed_out;
 }
 
+/* Release the hold on path `i` that has `token`, or that of r->owner if `token` is 0. */
+static void send_release(struct run *r, unsigned i, uint64_t token)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    ProtobufCBinaryData path = pack_binary(bytes_str(r->places[i].path));
+    command.op = LOCK_OP_RELEASE;
+    command.paths = &path;
+    command.n_paths = 1;
+    command.token = token;
+    if (token == 0)
+        command.owner = pack_binary(bytes_str(r->owner));
+    /* This fails only while the client is closing.  The hold then expires with the session, or soon
+     * after. */
+    (void)client_command(r->cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
+}
+
 void run_release_grant(struct run *r, const struct cli_grant *grant)
 {
-    for (unsigned i = 0; i < grant->n; i++) {
-        Hf__Command command = HF__COMMAND__INIT;
-        ProtobufCBinaryData path = pack_binary(bytes_str(r->places[grant->index[i]].path));
-        command.op = LOCK_OP_RELEASE;
-        command.paths = &path;
-        command.n_paths = 1;
-        command.token = grant->token[i];
-        /* This fails only while the client is closing.  The hold then expires with the session, or
-         * soon after. */
-        (void)client_command(r->cli->client, &command, CLIENT_NO_TIMEOUT, NULL, NULL, NULL);
-    }
+    for (unsigned i = 0; i < grant->n; i++)
+        send_release(r, grant->index[i], grant->token[i]);
+}
+
+void run_abandon_owner(struct run *r)
+{
+    for (unsigned i = 0; i < r->n_words; i++)
+        send_release(r, i, 0);
+    cli_make_owner(r->owner);
 }
 
 /* ---- Leases ---------------------------------------------------------------------------------- */

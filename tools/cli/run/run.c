@@ -119,6 +119,7 @@ static void on_event(void *arg, const Hf__Event *e)
     struct run *r = arg;
     struct buf why = BUF_INIT;
     bool is_held = false;
+    r->needs_check |= e->type == LOCK_EFFECT_ENDED;
     for (unsigned i = 0; i < r->grant.n; i++)
         is_held |= e->token == r->grant.token[i];
     if (e->type != LOCK_EFFECT_ENDED || !is_held)
@@ -151,6 +152,7 @@ static void on_token(void *arg, const struct client_reply *reply)
 static void on_gap(void *arg)
 {
     struct run *r = arg;
+    r->needs_check = true;
     for (unsigned i = 0; i < r->grant.n && relies(r); i++) {
         Hf__Query query = HF__QUERY__INIT;
         query.what = HF__QUERY__WHAT__TOKEN;
@@ -286,6 +288,8 @@ static int run_it(struct run *r, bool *ret_ran)
     int error = child_start(&r->child, r->command);
     if (error < 0)
         return cli_fail(EXIT_OS, "cannot start the command: %s", strerror(-error));
+    if (r->needs_check)
+        on_gap(r);
     while (!r->child.ended && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     error = child_exec_error(&r->child);

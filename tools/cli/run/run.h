@@ -242,6 +242,7 @@ struct run {
     bool held;               /* The locks were granted, so the command may run. */
     unsigned n_ended;        /* Number of sessions that the cluster has closed. */
     bool lost;               /* The locks were lost while the command was running. */
+    bool needs_check;        /* A lock may have been lost before the command started. */
     bool gave_up;            /* A signaled process did not exit: stop waiting for it. */
     int stop_signal;         /* Signal received before the command started. */
     /* Used by acquire.c. */
@@ -336,6 +337,10 @@ uint64_t run_hold_grace_end_boot_ns(const struct run *r);
 
 /* Release the locks that a request was granted, without waiting for the response. */
 void run_release_grant(struct run *r, const struct cli_grant *grant);
+
+/* Release whatever r->owner holds on the paths, without waiting for the responses.  The owner is
+ * replaced, so that a late release cannot affect the next grant. */
+void run_abandon_owner(struct run *r);
 
 /* Release all held locks. */
 void run_release(struct run *r);
