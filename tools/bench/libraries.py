@@ -7,7 +7,7 @@ Rows: `http` and `https` compare one client's cycles with a bare keep-alive loop
 and `redis` compare the blocking Python client with python-etcd3, Kazoo and redis-py.  `waiters` starts many tasks that
 wait for one semaphore, on loopback.  The client `async` is Python's AsyncClient; `python` has no `waiters` row.
 
-Prints Markdown tables of medians, in which a result that misses its target is marked.  A whole run takes about three
+Prints Markdown tables of medians, in which a result that misses its target is marked.  A whole run takes a few
 minutes and needs root and `tools/deps peers`.  BUILDDIR must contain the built programs.
 
 Exit: 0 done, even if a target is missed; 1 a measurement failed; 2 usage error.
