@@ -22,6 +22,7 @@ base_lib = static_library(
     'clock.c',
     'config_file.c',
     'digits.c',
+    'durable_file.c',
     'duration.c',
     'fields.c',
     'lock_name.c',

@@ -2,6 +2,7 @@
 
 #include "raftstore/base/buf.h"
 #include "raftstore/base/clock.h"
+#include "raftstore/base/durable_file.h"
 #include "raftstore/base/random.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/certificate.h"
@@ -104,6 +105,8 @@ static int file_write(struct work *w, const char *dir, const char *name, mode_t 
         error = -errno;
     if (fd >= 0 && close(fd) < 0 && error == 0)
         error = -errno;
+    if (error == 0)
+        error = durable_file_sync_parent(path);
     if (error < 0)
         (void)fail(w, error, path, NULL);
     free(path);
@@ -125,9 +128,8 @@ static int file_read(struct work *w, const char *dir, const char *name, enum pem
 
 static int make_dir(struct work *w, const char *dir)
 {
-    if (mkdir(dir, 0755) == 0 || errno == EEXIST)
-        return 0;
-    return fail(w, -errno, dir, NULL);
+    int rv = mkdir(dir, 0755) == 0 ? durable_file_sync_parent(dir) : -errno;
+    return rv == 0 || rv == -EEXIST ? 0 : fail(w, rv, dir, NULL);
 }
 
 static int make_key(struct work *w, gnutls_x509_privkey_t *ret)
@@ -522,12 +524,14 @@ static int issue_for(struct work *w,
         rv = make_dir(w, out);
     if (rv == 0)
         rv = put_crt(w, w->crt);
-    if (rv == 0 && names != NULL) {
-        char *old = join(out, "tls.crt");
-        (void)unlink(old); /* On failure, file_write() reports the conflict. */
-        free(old);
-    }
-    return rv == 0 ? file_write(w, out, "tls.crt", 0644) : rv;
+    if (rv < 0)
+        return rv;
+    char *path = join(out, "tls.crt");
+    rv = durable_file_replace(path, bytes_of(w->text.data, w->text.size), 0644, NULL);
+    if (rv < 0)
+        (void)fail(w, rv, path, NULL);
+    free(path);
+    return rv;
 }
 
 int ca_sign(const char *dir,

@@ -1,6 +1,7 @@
 /* Reads and replaces this host's certificate files and the node's copy of the CA. */
 #include "tools/cli/setup/cert.h"
 
+#include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/ca.h"
 
@@ -52,25 +53,6 @@ json_int_t cert_integer(const json_t *o, const char *name)
     return json_integer_value(json_object_get(o, name));
 }
 
-/* Replace a file atomically, with the owner and mode in `st`.  Return: 0 or a negative errno. */
-static int replace(const char *path, const char *text, const struct stat *st)
-{
-    char *temporary = xasprintf("%s.XXXXXX", path);
-    size_t size = strlen(text);
-    int fd = mkostemp(temporary, O_CLOEXEC), rv = 0;
-    errno = fd < 0 ? errno : ENOSPC; /* A short write sets no errno. */
-    if (fd < 0 || write(fd, text, size) != (ssize_t)size ||
-        fchown(fd, st->st_uid, st->st_gid) < 0 || fchmod(fd, st->st_mode & 0777) < 0 ||
-        fsync(fd) < 0 || rename(temporary, path) < 0)
-        rv = -errno;
-    if (fd >= 0)
-        (void)close(fd); /* fsync() has reported any write error. */
-    if (fd >= 0 && rv < 0)
-        (void)unlink(temporary);
-    free(temporary);
-    return rv;
-}
-
 static int fail_write(const char *path, int error)
 {
     return cli_fail(EXIT_CANT_WRITE, "cannot write %s: %s", path, strerror(-error));
@@ -78,16 +60,11 @@ static int fail_write(const char *path, int error)
 
 int cert_write(const char *dir, const char *name, const char *text, mode_t mode)
 {
-    struct stat st;
     char *old = cert_read(dir, name), *path = xasprintf("%s/%s", dir, name);
-    char *target = realpath(path, NULL);
     int rv = 0;
-    if (stat(path, &st) < 0)
-        st = (struct stat){.st_uid = geteuid(), .st_gid = getegid(), .st_mode = mode};
     if (old == NULL || strcmp(old, text) != 0)
-        rv = replace(target != NULL ? target : path, text, &st);
+        rv = durable_file_replace(path, bytes_str(text), mode, NULL);
     int code = rv == 0 ? EXIT_DONE : fail_write(path, rv);
-    free(target);
     free(path);
     free(old);
     return code;
@@ -198,13 +175,13 @@ int cert_authority_write(const json_t *authority)
     if (user == NULL)
         return host_need_user(HOST_NODE_USER);
     /* The directory's group includes the gateway, so only the owner may read the file. */
-    const struct stat st = {.st_uid = user->pw_uid, .st_gid = 0, .st_mode = 0400};
+    const struct durable_file_owner owner = {.uid = user->pw_uid, .gid = 0};
     /* The node's file comes last, so that an interrupted update is repeated. */
     int code = write_ca_dir(authority);
     if (code != EXIT_DONE)
         return code;
     char *text = json_dumps(authority, JSON_COMPACT);
-    int rv = replace(CERT_AUTHORITY, text, &st);
+    int rv = durable_file_replace(CERT_AUTHORITY, bytes_str(text), 0400, &owner);
     explicit_bzero(text, strlen(text));
     free(text);
     return rv == 0 ? EXIT_DONE : fail_write(CERT_AUTHORITY, rv);

@@ -3,11 +3,11 @@
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/setup/advice.h"
 
+#include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/ca.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -28,30 +28,6 @@ int host_need_root(const char *what)
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-static int write_all(const char *path, const char *text, size_t size, mode_t mode)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode);
-    if (fd < 0)
-        return -errno;
-    ssize_t n = write(fd, text, size); /* For a small file, a short write means a full disk. */
-    int rv = n < 0 ? -errno : (size_t)n < size ? -ENOSPC : fsync(fd) < 0 ? -errno : 0;
-    if (close(fd) < 0 && rv == 0)
-        rv = -errno;
-    return rv;
-}
-
-static int write_atomically(const char *path, struct bytes text, mode_t mode)
-{
-    char *new = xasprintf("%s.new", path);
-    int rv = write_all(new, text.data, text.size, mode);
-    if (rv == 0 && rename(new, path) < 0)
-        rv = -errno;
-    if (rv < 0)
-        (void)unlink(new);
-    free(new);
-    return rv;
-}
-
 int host_write_file(const char *path, const char *text, size_t size, mode_t mode)
 {
     struct buf old = BUF_INIT;
@@ -62,20 +38,16 @@ int host_write_file(const char *path, const char *text, size_t size, mode_t mode
         return EXIT_DONE;
     if (rv != -ENOENT)
         return cli_fail(EXIT_REFUSED, "%s already exists and was not overwritten", path);
-    rv = write_atomically(path, bytes_of(text, size), mode);
+    rv = durable_file_replace(path, bytes_of(text, size), mode, NULL);
     return rv == 0 ? EXIT_DONE
                    : cli_fail(EXIT_CANT_WRITE, "cannot write %s: %s", path, strerror(-rv));
 }
 
-int host_replace_file(const char *path, struct bytes text)
+static int make_dir(const char *path, mode_t mode)
 {
-    struct stat st;
-    char *target = realpath(path, NULL); /* A symbolic link stays a link. */
-    int rv = target != NULL && stat(target, &st) == 0
-                 ? write_atomically(target, text, st.st_mode & 0777)
-                 : -errno;
-    free(target);
-    return rv;
+    if (mkdir(path, mode) < 0)
+        return errno == EEXIST ? 0 : -errno;
+    return durable_file_sync_parent(path);
 }
 
 int host_make_dir(const char *path, mode_t mode)
@@ -85,11 +57,11 @@ int host_make_dir(const char *path, mode_t mode)
     for (char *slash = strchr(copy + 1, '/'); slash != NULL && rv == 0;
          slash = strchr(slash, '/')) {
         *slash = '\0';
-        rv = mkdir(copy, 0755) < 0 && errno != EEXIST ? -errno : 0;
+        rv = make_dir(copy, 0755);
         *slash++ = '/';
     }
-    if (rv == 0 && mkdir(path, mode) < 0 && errno != EEXIST)
-        rv = -errno;
+    if (rv == 0)
+        rv = make_dir(path, mode);
     free(copy);
     return rv == 0 ? EXIT_DONE
                    : cli_fail(EXIT_CANT_WRITE, "cannot create %s: %s", path, strerror(-rv));

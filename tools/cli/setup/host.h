@@ -28,9 +28,6 @@ int host_need_root(const char *what);
  * Return: EXIT_REFUSED if it exists with other contents; EXIT_CANT_WRITE if the write fails. */
 int host_write_file(const char *path, const char *text, size_t size, mode_t mode);
 
-/* Replace an existing file atomically, keeping its mode.  Return: 0 or a negative errno. */
-int host_replace_file(const char *path, struct bytes text);
-
 /* Create a directory and any missing parents. */
 int host_make_dir(const char *path, mode_t mode);
 

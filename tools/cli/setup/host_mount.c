@@ -4,6 +4,7 @@
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/advice.h"
 
+#include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
 
 #include <errno.h>
@@ -150,9 +151,11 @@ int host_mount(const char *source)
 static void write_source(const char *source)
 {
     char *text = xasprintf(HEAD "%s" TAIL, source);
-    (void)unlink(HOST_MOUNT_CONF ".learned");
-    if (host_write_file(HOST_MOUNT_CONF ".learned", text, strlen(text), 0644) == EXIT_DONE)
-        (void)rename(HOST_MOUNT_CONF ".learned", HOST_MOUNT_CONF);
+    int rv = durable_file_replace(HOST_MOUNT_CONF, bytes_str(text), 0644, NULL);
+    if (rv < 0)
+        (void)cli_fail(EXIT_DONE,
+                       "warning: cannot write " HOST_MOUNT_CONF ": %s.  Set its source to %s",
+                       strerror(-rv), source);
     free(text);
 }
 

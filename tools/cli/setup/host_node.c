@@ -7,6 +7,7 @@
 
 #include "raftstore/base/address.h"
 #include "raftstore/base/config_file.h"
+#include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
 
 #include <arpa/inet.h>
@@ -156,10 +157,10 @@ int host_set_members(const char *const *members, bool standby)
             add_members(&text, members, standby);
         added |= ours;
     }
-    (void)unlink(HOST_NODE_CONF ".changed");
-    int code = host_write_file(HOST_NODE_CONF ".changed", (const char *)text.data, text.size, 0644);
-    if (code == EXIT_DONE && rename(HOST_NODE_CONF ".changed", HOST_NODE_CONF) < 0)
-        code = cli_fail(EXIT_CANT_WRITE, HOST_NODE_CONF ": %s", strerror(errno));
+    int rv = durable_file_replace(HOST_NODE_CONF, bytes_of(text.data, text.size), 0644, NULL);
+    int code =
+        rv == 0 ? EXIT_DONE
+                : cli_fail(EXIT_CANT_WRITE, "cannot write " HOST_NODE_CONF ": %s", strerror(-rv));
     buf_deinit(&text);
     buf_deinit(&old);
     return code;

@@ -1,5 +1,7 @@
 #include "tools/cli/setup/invitation.h"
 
+#include "raftstore/base/durable_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -34,16 +36,15 @@ void invitation_set_name(struct invitation *invitation, const uint8_t secret[JOI
 /* Write an invitation, and free `hosts`. */
 static int save(const char *dir, const struct invitation *invitation, json_t *hosts)
 {
-    char *path = xasprintf("%s/%s.json", dir, invitation->name), *new = xasprintf("%s.new", path);
+    char *path = xasprintf("%s/%s.json", dir, invitation->name);
     json_t *o = json_pack("{s:s, s:I, s:I, s:o, s:s}", "kind", identity_kind_name(invitation->kind),
                           "ends_s", (json_int_t)invitation->ends_s, "uses_left",
                           (json_int_t)invitation->uses_left, "hosts", hosts, "names",
                           invitation->https_names);
-    int rv = json_dump_file(o, new, JSON_COMPACT) < 0 || rename(new, path) < 0 ? -errno : 0;
-    if (rv < 0)
-        (void)unlink(new);
+    char *text = json_dumps(o, JSON_COMPACT);
+    int rv = text != NULL ? durable_file_replace(path, bytes_str(text), 0600, NULL) : -EINVAL;
     json_decref(o);
-    free(new);
+    free(text);
     free(path);
     return rv;
 }
@@ -106,7 +107,8 @@ int invitation_find(const char *dir,
 void invitation_remove(const char *dir, const struct invitation *invitation)
 {
     char *path = xasprintf("%s/%s.json", dir, invitation->name);
-    (void)unlink(path); /* The file may already be gone. */
+    if (unlink(path) == 0) /* A revoked join token must not return after a power failure. */
+        (void)durable_file_sync_parent(path);
     free(path);
 }
 

@@ -5,6 +5,7 @@
 #include "tools/cli/setup/host.h"
 
 #include "raftstore/base/config_file.h"
+#include "raftstore/base/durable_file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -138,7 +139,7 @@ static int remove_from_fstab(void)
     const char *const reload[] = {"systemctl", "daemon-reload", NULL};
     struct buf text = BUF_INIT;
     int n = read_fstab(&text);
-    int rv = n > 0 ? host_replace_file(FSTAB, bytes_of(text.data, text.size)) : n;
+    int rv = n > 0 ? durable_file_replace(FSTAB, bytes_of(text.data, text.size), 0644, NULL) : n;
     buf_deinit(&text);
     if (rv < 0)
         return cli_fail(EXIT_CANT_WRITE,
