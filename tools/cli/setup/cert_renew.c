@@ -39,8 +39,35 @@ static int fail_job(const struct renewal_job *j, int code, const char *why)
                     j->crt.identity.name, j->client.dir, why);
 }
 
+/* Report a certificate that cannot renew itself.  The remedy gives the host no additional role. */
+static int fail_locked_out(const struct renewal_job *j, int code, const char *cause)
+{
+    const char *dirs[CERT_DIRS_MAX], *kind = identity_kind_name(j->crt.identity.kind);
+    bool is_joined = false, is_node = access(HOST_NODE_CONF, F_OK) == 0;
+    char *why;
+    for (unsigned i = 0, n = cert_dirs(&(struct cli){0}, dirs); i < n; i++)
+        is_joined |= strcmp(dirs[i], j->client.dir) == 0;
+    if (is_joined && (is_node || j->crt.identity.kind == IDENTITY_MOUNT ||
+                      j->crt.identity.kind == IDENTITY_GATEWAY))
+        why = xasprintf("%s: run 'holdfast cluster invite %s' on a running node, and the command "
+                        "that it prints on this host.  If the certificates of all nodes have "
+                        "expired, first run 'holdfast cert renew --force' on each node",
+                        cause, is_node ? "node" : kind);
+    else
+        why =
+            xasprintf("%s: if it is still needed, issue a new one with 'holdfast cert " HOST_CA_DIR
+                      " %s/%s' on a node, and copy it here",
+                      cause, kind, j->crt.identity.name);
+    code = fail_job(j, code, why);
+    free(why);
+    return code;
+}
+
 static int fail_request(const struct renewal_job *j)
 {
+    /* This host has missed a CA rotation, or the cluster was restored from before one. */
+    if (strstr(j->client.error, "issuer is unknown") != NULL)
+        return fail_locked_out(j, j->client.code, j->client.error);
     return fail_job(j, j->client.code, j->client.error);
 }
 
@@ -157,10 +184,7 @@ static int update_from(struct renewal_job *j, const char *address, const json_t 
 static int renew_remotely(struct renewal_job *j)
 {
     if (j->crt.expires_s < cert_now_s())
-        return fail_job(j, EXIT_REFUSED,
-                        "the certificate has expired: run 'holdfast cluster invite' on a running "
-                        "node, and the command that it prints on this host.  If no node is "
-                        "running, run 'holdfast cert renew --force' on each node");
+        return fail_locked_out(j, EXIT_REFUSED, "the certificate has expired");
     size_t n_known = json_object_size(j->client.nodes);
     json_t *responses = cert_request(&j->client, NULL, "check", j->generation);
     if (json_object_size(j->client.nodes) > n_known) { /* The responses named other members. */
