@@ -121,12 +121,12 @@ static void on_status(void *arg, const struct client_reply *reply)
             node->id = node->status->node_id;
             learn_members(node, reply->query);
         }
-    } else {
+    } else if (!node->refused) {
         (void)snprintf(node->error, sizeof node->error, "%s",
                        reply->text[0] != '\0' ? skip_address(reply->text, node->address)
                                               : "no response");
     }
-    node->report->done = --node->report->n_open == 0;
+    node->report->n_open--;
 }
 
 /* The response can come from another node if the leader has changed. */
@@ -145,7 +145,7 @@ static void on_admin_reply(void *arg, const struct client_reply *reply)
     struct node_report *node = arg;
     node->admin_status = reply->status;
     (void)snprintf(node->error, sizeof node->error, "%s", reply->text);
-    node->report->done = --node->report->n_open == 0;
+    node->report->n_open--;
 }
 
 static void on_closed(void *arg)
@@ -177,11 +177,28 @@ static void send_request(struct cli *cli, struct node_report *node, const Hf__Ad
         node->report->n_open++;
 }
 
+/* Record the refused handshakes, whose requests can only time out.  Return: their number. */
+static unsigned note_refusals(struct nodes_report *s)
+{
+    unsigned n = 0;
+    for (struct node_report *node = s->nodes; node < s->nodes + s->n; node++) {
+        if (node->client == NULL || node->status != NULL)
+            continue;
+        struct client_info info = client_info(node->client);
+        node->refused = info.refused_by_all;
+        if (node->refused)
+            (void)snprintf(node->error, sizeof node->error, "%.*s", (int)sizeof node->error - 1,
+                           skip_address(info.error, node->address));
+        n += node->refused;
+    }
+    return n;
+}
+
 /* Wait for all responses, then close the per-node clients. */
 static void finish(struct cli *cli, struct nodes_report *s)
 {
-    s->done = s->n_open == 0;
-    (void)cli_run(cli, &s->done);
+    while (s->n_open > note_refusals(s) && !cli->interrupted)
+        (void)uv_run(&cli->loop, UV_RUN_ONCE);
     s->closed = s->n_clients == 0;
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].client != NULL)

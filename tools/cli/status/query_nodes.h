@@ -20,6 +20,7 @@ struct node_report {
     Hf__Status *status;     /* Points into `reply`; NULL = no response. */
     char error[300];        /* Error message of the last failed request. */
     char forwarded_by[300]; /* If the node responds only through another one: that one's address. */
+    bool refused;           /* The node is running, but it or this client rejected the handshake. */
     bool votes;             /* The node reports that it is a voter. */
     bool cut_off;           /* The leader reports no connection to this node. */
     uint64_t silent_ms;     /* Time since the leader last heard from this node. */
@@ -31,7 +32,6 @@ struct nodes_report {
     unsigned n;
     unsigned n_open; /* Requests in flight. */
     unsigned n_clients;
-    bool done;
     bool closed;
     bool majority;     /* The query for the member list succeeded, so the cluster has a quorum. */
     unsigned n_voters; /* Number of voters that the nodes report; 0 = unknown. */
