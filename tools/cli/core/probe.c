@@ -177,6 +177,25 @@ enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno)
     return resolved ? result_of(error) : PROBE_NO_NAME;
 }
 
+char *probe_listeners(const char *addresses)
+{
+    struct probe *probes[LOCK_MEMBERS_MAX];
+    char *list = xstrdup(addresses), *rest = list, *words[LOCK_MEMBERS_MAX];
+    struct buf found = BUF_INIT;
+    while (rest != NULL) {
+        unsigned n = 0;
+        for (; n < LOCK_MEMBERS_MAX && (words[n] = strsep(&rest, ",")) != NULL; n++)
+            probes[n] = probe_address(words[n]);
+        for (unsigned i = 0; i < n; i++)
+            if (probe_finish(probes[i], NULL, NULL) == PROBE_FINE)
+                buf_printf(&found, "%s%s", found.size > 0 ? "," : "", words[i]);
+    }
+    if (found.size > 0)
+        buf_add(&found, "", 1);
+    free(list);
+    return (char *)found.data;
+}
+
 /* Return true if `text` has a field with the value `address`. */
 static bool has_field(const char *text, const char *address)
 {

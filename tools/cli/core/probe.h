@@ -28,6 +28,11 @@ struct probe *probe_file(const char *path);
  * @ret_errno: receives the error for PROBE_FAILED; may be NULL. */
 enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno);
 
+/* Probe the comma-separated `addresses` concurrently.
+ *
+ * Return: those that accept connections, comma-separated, which the caller frees; NULL if none. */
+char *probe_listeners(const char *addresses);
+
 /* Return true if a member of the cluster that is mounted on `dir` has one of the comma-separated
  * client `addresses`; false if none has, or if the mount does not respond. */
 bool probe_mount_has_node(const char *dir, const char *addresses);

@@ -8,23 +8,27 @@
  * resumes (see host_data.c). */
 #include "tools/cli/core/probe.h"
 #include "tools/cli/setup/advice.h"
+#include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/join.h"
 #include "tools/cli/setup/setup.h"
 #include "tools/cli/status/query_nodes.h"
+
+#include "raftstore/base/config_file.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#define OFF "off"
+#define OFF     "off"
+#define REMOVED "this host's node was removed from its cluster, so its data is out of date"
 
 struct take_over {
     struct cli *cli;
     const struct cli_setup_options *opt;
     struct host_node node;
     struct nodes_report *report; /* Owned. */
-    char *others; /* Owned: comma-separated client addresses of the other members; NULL = none. */
+    json_t *ports; /* Maps both addresses of each other member to its client address. */
 };
 
 /* ---- Safety checks --------------------------------------------------------------------------- */
@@ -75,9 +79,7 @@ static int check_safe(const struct take_over *t)
     if (own == NULL)
         return cli_fail(EXIT_UNAVAILABLE, "this host's node has stopped responding");
     if (!is_member(own->reply, t->node.id))
-        return cli_fail(
-            EXIT_REFUSED,
-            "this host's node was removed from its cluster, so its data is out of date");
+        return cli_fail(EXIT_REFUSED, REMOVED);
     for (unsigned i = 0; i < s->n; i++)
         if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
             return fail_voter(&s->nodes[i], own->status);
@@ -149,26 +151,6 @@ static int confirm(const struct take_over *t)
 
 /* ---- Take-over ------------------------------------------------------------------------------- */
 
-/* Return the comma-separated addresses that accept connections, or NULL.  The caller frees them. */
-static char *find_listeners(const char *addresses)
-{
-    struct probe *probes[QUERY_NODES_MAX];
-    char *list = xstrdup(addresses), *rest = list, *words[QUERY_NODES_MAX];
-    struct buf found = BUF_INIT;
-    unsigned n = 0;
-    while (n < QUERY_NODES_MAX && (words[n] = strsep(&rest, ",")) != NULL) {
-        probes[n] = probe_address(words[n]);
-        n++;
-    }
-    for (unsigned i = 0; i < n; i++)
-        if (probe_finish(probes[i], NULL, NULL) == PROBE_FINE)
-            buf_printf(&found, "%s%s", found.size > 0 ? "," : "", words[i]);
-    if (found.size > 0)
-        buf_add(&found, "", 1);
-    free(list);
-    return (char *)found.data;
-}
-
 /* Fail if another standby has stopped responding since the first query.  It may be taking over too,
  * because a take-over begins by stopping the node, and only one standby may take over. */
 static int need_standbys(const struct take_over *t, const struct nodes_report *now)
@@ -176,7 +158,7 @@ static int need_standbys(const struct take_over *t, const struct nodes_report *n
     for (unsigned i = 0; t->report != NULL && i < t->report->n; i++) {
         const struct node_report *before = &t->report->nodes[i];
         if (before->status != NULL && before->id != t->node.id &&
-            (now == NULL || query_nodes_find(now, before->id) == NULL))
+            query_nodes_find(now, before->id) == NULL)
             return cli_fail(
                 EXIT_REFUSED,
                 "node %" PRIu64
@@ -186,42 +168,104 @@ static int need_standbys(const struct take_over *t, const struct nodes_report *n
     return EXIT_DONE;
 }
 
-/* Fail if a voter responds: either an old voter is back, or another standby has taken over. */
-static int need_no_voters(const struct take_over *t)
+/* Return true if `address` is a port of a node that reports in `s` that it is not a voter. */
+static bool
+is_harmless(const struct take_over *t, const struct nodes_report *s, const char *address)
 {
-    char *listeners = t->others != NULL ? find_listeners(t->others) : NULL;
-    struct nodes_report *s = listeners != NULL ? query_nodes_at(t->cli, listeners) : NULL;
+    const char *client = json_string_value(json_object_get(t->ports, address));
+    for (const struct node_report *n = s->nodes; n < s->nodes + s->n; n++)
+        if (strcmp(n->address, client) == 0)
+            return n->status != NULL && !n->votes;
+    return false;
+}
+
+/* Return the ports that accept connections, as probe_listeners() does. */
+static char *find_open_ports(const struct take_over *t, bool only_clients)
+{
+    struct buf list = BUF_INIT;
+    const char *address;
+    json_t *client;
+    json_object_foreach(t->ports, address, client)
+    {
+        if (!only_clients || strcmp(address, json_string_value(client)) == 0)
+            buf_printf(&list, "%s%s", list.size > 0 ? "," : "", address);
+    }
+    buf_add(&list, "", 1);
+    char *open = probe_listeners((char *)list.data);
+    buf_deinit(&list);
+    return open;
+}
+
+/* Fail if another member accepts a connection, unless it reports in `s` that it is not a voter.  A
+ * node that rejects the handshake or stalls can still grant locks, and this node's record of its
+ * role may be out of date. */
+static int need_closed_ports(const struct take_over *t, const struct nodes_report *s)
+{
+    char *open = find_open_ports(t, false), *rest = open, *address;
     int code = EXIT_DONE;
-    for (unsigned i = 0; s != NULL && i < s->n && code == EXIT_DONE; i++)
-        if (s->nodes[i].status != NULL && s->nodes[i].votes && s->nodes[i].id != t->node.id)
+    while (code == EXIT_DONE && (address = strsep(&rest, ",")) != NULL)
+        if (!is_harmless(t, s, address))
             code = cli_fail(EXIT_REFUSED,
-                            "node %" PRIu64
-                            " at %s is a voter and is responding, so a take-over is not safe",
-                            s->nodes[i].id, s->nodes[i].address);
-    if (code == EXIT_DONE)
-        code = need_standbys(t, s);
-    if (s != NULL)
-        query_nodes_free(s);
-    free(listeners);
+                            "cannot take over: the node at %s accepts connections and may be a "
+                            "voter, so two clusters could grant the same locks.  Run 'holdfast "
+                            "doctor' here for the cause.  If the quorum is really lost, stop that "
+                            "node (%s) and any proxy in front of it, and retry",
+                            address, advice_stop_other_node());
+    free(open);
     return code;
 }
 
-/* Append the other voters, or the other non-voters, up to HOST_MEMBERS_MAX.
- *
- * @members: receives owned ID=RAFT,CLIENT strings.
- * @others: receives the comma-separated client addresses. */
-static void
-add_others(const struct take_over *t, bool votes, char **members, unsigned *n, struct buf *others)
+/* Fail if an old voter is back, or if another standby has taken over. */
+static int need_no_voters(const struct take_over *t)
+{
+    char *open = find_open_ports(t, true);
+    struct nodes_report *s = query_nodes_at(t->cli, open != NULL ? open : "");
+    int code = need_closed_ports(t, s);
+    if (code == EXIT_DONE)
+        code = need_standbys(t, s);
+    query_nodes_free(s);
+    free(open);
+    return code;
+}
+
+static void add_ports(struct take_over *t, const char *raft, const char *client)
+{
+    if (strcmp(client, t->node.client) == 0)
+        return;
+    (void)json_object_set_new(t->ports, client, json_string(client));
+    (void)json_object_set_new(t->ports, raft, json_string(client));
+}
+
+static int check_other_members(struct take_over *t)
 {
     const Hf__QueryReply *own = query_nodes_find(t->report, t->node.id)->reply;
-    for (size_t i = 0; i < own->n_members && *n < HOST_MEMBERS_MAX; i++) {
-        const Hf__Member *m = own->members[i];
-        if (m->node_id == t->node.id || (m->role == HF__MEMBER__ROLE__VOTER) != votes)
-            continue;
-        members[(*n)++] =
-            xasprintf("%" PRIu64 "=%s,%s", m->node_id, m->raft_address, m->client_address);
-        buf_printf(others, "%s%s", others->size > 0 ? "," : "", m->client_address);
-    }
+    for (size_t i = 0; i < own->n_members; i++)
+        if (own->members[i]->node_id != t->node.id)
+            add_ports(t, own->members[i]->raft_address, own->members[i]->client_address);
+    int code = need_closed_ports(t, t->report);
+    if (code != EXIT_DONE)
+        return code;
+    /* The mount of a removed node keeps working, so it knows the members that joined later. */
+    char *known = identities_known_addresses(HOST_MOUNT_TLS), *open = probe_listeners(known);
+    if (open != NULL && join_is_barred(IDENTITY_NODE, open))
+        code = cli_fail(EXIT_REFUSED, REMOVED);
+    free(open);
+    free(known);
+    return code;
+}
+
+/* Add the ports of the members that note_members() has saved. */
+static void add_saved_ports(struct take_over *t)
+{
+    struct config_file file;
+    char *message = NULL, raft[300], client[300];
+    (void)config_file_read(HOST_NODE_CONF, &file, &message); /* check_machine() has read it. */
+    for (unsigned i = 0; i < file.n_lines; i++)
+        if (strcmp(file.lines[i].name, "member") == 0 && file.lines[i].value != NULL &&
+            sscanf(file.lines[i].value, "%*[^=]=%299[^,],%299s", raft, client) == 2)
+            add_ports(t, raft, client);
+    config_file_deinit(&file);
+    free(message);
 }
 
 /* Save the current members in node.conf, because a later attempt may have no running node to query.
@@ -229,14 +273,15 @@ add_others(const struct take_over *t, bool votes, char **members, unsigned *n, s
 static int note_members(struct take_over *t)
 {
     char *members[HOST_MEMBERS_MAX + 1] = {NULL};
-    struct buf others = BUF_INIT;
+    const Hf__QueryReply *own = query_nodes_find(t->report, t->node.id)->reply;
     unsigned n = 0;
     members[n++] = xasprintf("%" PRIu64 "=%s,%s", t->node.id, t->node.raft, t->node.client);
-    add_others(t, true, members, &n, &others);
-    add_others(t, false, members, &n, &others);
-    if (others.size > 0)
-        buf_add(&others, "", 1);
-    t->others = (char *)others.data;
+    for (size_t i = 0; i < own->n_members && n < HOST_MEMBERS_MAX; i++) {
+        const Hf__Member *m = own->members[i];
+        if (m->node_id != t->node.id)
+            members[n++] =
+                xasprintf("%" PRIu64 "=%s,%s", m->node_id, m->raft_address, m->client_address);
+    }
     int code = host_set_members((const char *const *)members, t->node.standby);
     while (n > 0)
         free(members[--n]);
@@ -255,6 +300,8 @@ static int prepare(struct take_over *t)
         code = t->report != NULL
                    ? check_safe(t)
                    : cli_fail(EXIT_REFUSED, "this host's node is not a member of any cluster yet");
+    if (code == EXIT_DONE)
+        code = check_other_members(t);
     if (code == EXIT_DONE)
         code = confirm(t);
     if (code == EXIT_DONE)
@@ -286,7 +333,7 @@ static int resume(struct take_over *t)
 {
     if (host_data_swap_done() && join_node_runs(&t->node))
         return EXIT_DONE;
-    t->others = t->node.others != NULL ? xstrdup(t->node.others) : NULL;
+    add_saved_ports(t);
     int code = need_no_voters(t);
     if (code == EXIT_DONE)
         return host_stop_node(&t->node);
@@ -354,6 +401,7 @@ int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, in
     (void)words;
     if (n != 1)
         return cli_fail(EXIT_USAGE, "cluster take-over takes no arguments");
+    t.ports = json_object();
     int code = check_machine(&t.node);
     if (code == EXIT_DONE) {
         cli->tls_dir = t.node.tls;
@@ -366,7 +414,7 @@ int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, in
     if (t.report != NULL)
         query_nodes_free(t.report);
     cli->tls_dir = NULL; /* Borrowed from t.node, which is freed next. */
-    free(t.others);
+    json_decref(t.ports);
     host_node_deinit(&t.node);
     return code;
 }
