@@ -9,8 +9,14 @@ int cli_cluster_invite(struct cli *cli, const struct cli_options *options, int n
 int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_cluster_take_over(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_backup_save(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_backup_check(struct cli *cli, const struct cli_options *options, int n, char **words);
+int cli_backup_restore(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_member(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_leader(struct cli *cli, const struct cli_options *options, int n, char **words);
+
+/* Ask the user to confirm that the old voters are off, unless --yes does.  Return: an exit code. */
+int take_over_confirm(const struct cli_setup_options *opt);
 
 #endif

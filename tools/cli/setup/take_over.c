@@ -122,7 +122,6 @@ static void print_age(const struct take_over *t)
 
 static int confirm(const struct take_over *t)
 {
-    char answer[16] = "";
     (void)print_silent(t, HF__MEMBER__ROLE__VOTER, "Unreachable voters: ");
     if (print_silent(t, HF__MEMBER__ROLE__STANDBY, "Unreachable standbys: ") > 0)
         (void)printf("If one of these standbys may have a newer log, start it first.  If one has "
@@ -130,12 +129,19 @@ static int confirm(const struct take_over *t)
     (void)printf("\nA new cluster will start here from the data of node %" PRIu64 ".\n",
                  t->node.id);
     print_age(t);
-    (void)printf("  - The old cluster's most recent changes may be lost.\n"
-                 "  - Locks of flock, fcntl and 'holdfast run' are released.  Leases are kept.\n"
-                 "  - The old cluster's nodes stop permanently when they learn of the new one.\n\n"
-                 "If a quorum of the old voters is still running in a partition, it can grant the "
+    (void)printf(
+        "  - The old cluster's most recent changes may be lost.\n"
+        "  - Locks of flock, fcntl and 'holdfast run' are released.  Leases are kept.\n"
+        "  - The old cluster's nodes stop permanently when they learn of the new one.\n\n");
+    return take_over_confirm(t->opt);
+}
+
+int take_over_confirm(const struct cli_setup_options *opt)
+{
+    char answer[16] = "";
+    (void)printf("If a quorum of the old voters is still running in a partition, it can grant the "
                  "same locks to other clients.\n");
-    if (t->opt->yes)
+    if (opt->yes)
         return EXIT_DONE;
     (void)printf("If the old voters are off and will stay off, type '" OFF "': ");
     (void)fflush(stdout);
