@@ -240,6 +240,15 @@ enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c
     }
 }
 
+enum lock_code registry_merge(struct lock_table *t, struct registry_record r)
+{
+    if (!is_valid(t, r) || r.state == REGISTRY_UNKNOWN)
+        return LOCK_INVALID;
+    enum registry_state state = registry_state(t, r.name, r.key);
+    bool is_new = find(t, r.name, r.key) == NULL && (state < REGISTRY_REMOVED || r.state == state);
+    return is_new || r.state > state ? put(t, r, (enum registry_state)r.state) : LOCK_OK;
+}
+
 void registry_unbind_nodes(struct lock_table *t)
 {
     for (struct registry_entry *e = first(t), *following; e != NULL; e = following) {

@@ -61,6 +61,10 @@ bool registry_has_key(const struct lock_table *t, struct bytes name, enum regist
 /* Return true if REGISTRY_IMPORT would record this key.  The key of a node must be a member's. */
 bool registry_may_import(const struct lock_table *t, struct bytes name, struct bytes key);
 
+/* Add a record from another copy of the registry to a table that is being restored.  The stricter
+ * state wins. */
+enum lock_code registry_merge(struct lock_table *t, struct registry_record r);
+
 /* For the rest of the lock table. */
 struct lock_row;
 enum lock_code registry_apply(struct lock_table *t, const struct lock_command *c);

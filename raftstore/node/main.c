@@ -177,9 +177,12 @@ int main(int argc, char **argv)
         check_node(&config, &telemetry);
         return option_check_end(OPTIONS_EXIT_USAGE);
     }
-    if (restore.source != NULL) {
-        int error =
-            node_restore(&config, restore.source, restore.wait_ms, restore.take_over, &message);
+    if (restore.inspect != NULL) {
+        int error = node_inspect(restore.inspect, config.policy, &message);
+        return error == 0 ? OPTIONS_EXIT_OK : failed("cannot inspect the data", error, message);
+    }
+    if (restore.node.source != NULL) {
+        int error = node_restore(&config, &restore.node, &message);
         return error == 0 ? OPTIONS_EXIT_OK : failed("cannot restore the cluster", error, message);
     }
     (void)signal(SIGPIPE, SIG_IGN); /* libuv reports EPIPE instead. */

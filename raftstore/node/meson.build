@@ -38,6 +38,8 @@ node_lib = static_library(
     'node_take_over.c',
     'node_tls.c',
     'node_trust.c',
+    'restore_source.c',
+    'restore_trust.c',
     'stall.c',
     'status.c',
   ),

@@ -137,14 +137,31 @@ static const char *field(const json_t *request, const char *name)
     return text != NULL ? text : "";
 }
 
+static const char *const state_names[] = {"", "recorded", "excluded", "removed", "revoked"};
+
+json_t *node_record_json(const struct registry_record *r)
+{
+    return json_pack("{s:s%, s:s%, s:s%, s:I, s:s}", "name", r->name.data, r->name.size, "key",
+                     r->key.data, r->key.size, "certificate", r->certificate.data,
+                     r->certificate.size, "node", (json_int_t)r->node_id, "state",
+                     state_names[r->state]);
+}
+
+struct registry_record node_record_parse(const json_t *o)
+{
+    struct registry_record r = {
+        bytes_str(field(o, "name")), bytes_str(field(o, "key")), bytes_str(field(o, "certificate")),
+        (uint64_t)json_integer_value(json_object_get(o, "node")), REGISTRY_REVOKED};
+    while (r.state != REGISTRY_UNKNOWN && strcmp(field(o, "state"), state_names[r.state]) != 0)
+        r.state--;
+    return r;
+}
+
 static json_t *record_json(const struct node *n, const struct registry_record *r)
 {
-    static const char *const states[] = {"", "recorded", "excluded", "removed", "revoked"};
     char *pem = certificate_of(r);
-    json_t *o =
-        json_pack("{s:s%, s:s%, s:s, s:I, s:s, s:b}", "name", r->name.data, r->name.size, "key",
-                  r->key.data, r->key.size, "certificate", pem, "node", (json_int_t)r->node_id,
-                  "state", states[r->state], "crl", (int)certificate_is_revoked(pem, n->hub.tls));
+    json_t *o = node_record_json(r);
+    (void)json_object_set_new(o, "crl", json_boolean(certificate_is_revoked(pem, n->hub.tls)));
     free(pem);
     return o;
 }

@@ -5,14 +5,17 @@
 #include "raftstore/lock/restore.h"
 #include "raftstore/node/checksum.h"
 #include "raftstore/node/node_internal.h"
-#include "raftstore/replica/apply.h"
+#include "raftstore/node/restore_source.h"
+#include "raftstore/node/restore_trust.h"
 #include "raftstore/store/snapshot_file.h"
 #include "raftstore/store/store_files.h"
+#include "raftstore/tls/certificate.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <time.h>
 
 /* The Raft log of a restored cluster continues this many indexes above the last entry of the
@@ -20,116 +23,12 @@
  * missed events. */
 #define INDEX_GAP UINT64_C(1000000000000)
 
-/* State read from the backup or data directory of the cluster that is being restored. */
+/* The state from which the new cluster starts. */
 struct recovered {
-    struct lock_table *table; /* Owned; NULL = not read yet. */
-    uint64_t index;
-    uint64_t term;
-    uint64_t gap; /* Added to `index` for the first index of the new cluster. */
+    struct restore_source source;
+    uint64_t index;  /* First index of the new cluster. */
+    uint64_t ttl_ms; /* Longest known TTL of the old cluster. */
 };
-
-static void ignore_persisted(void *arg, uint64_t ticket)
-{
-    (void)arg;
-    (void)ticket;
-}
-
-static void ignore_failure(void *arg, const char *message)
-{
-    (void)arg; /* The next call on the store returns the error. */
-    (void)message;
-}
-
-static int open_store(uv_loop_t *loop,
-                      const char *directory,
-                      struct store **ret_store,
-                      const struct store_loaded **ret_loaded,
-                      char **ret_message)
-{
-    struct store_config config = {.loop = loop,
-                                  .directory = directory,
-                                  .on_persisted = ignore_persisted,
-                                  .on_failed = ignore_failure};
-    return store_open(&config, ret_store, ret_loaded, ret_message);
-}
-
-static int read_image(const char *path, struct recovered *r, char **ret_message)
-{
-    struct replica_snapshot_info image;
-    int rv = snapshot_file_read(path, &r->table, &image, ret_message);
-    if (rv < 0)
-        return rv;
-    r->index = image.index;
-    r->term = image.term;
-    free((void *)(uintptr_t)image.conf.data);
-    return 0;
-}
-
-/* Apply the snapshot and the entire log. The commit index is unknown here. Applying an uncommitted
- * entry is safe: it executes a request whose client received no response. */
-static int
-replay(const char *directory, const struct store_loaded *l, struct recovered *r, char **ret_message)
-{
-    int rv = 0;
-    if (l->snapshot_path != NULL)
-        rv = read_image(l->snapshot_path, r, ret_message);
-    else
-        r->table = lock_table_new();
-    struct arena arena;
-    arena_init(&arena);
-    for (unsigned i = 0; i < l->n_entries && rv == 0; i++) {
-        const struct replica_entry *e = &l->entries[i];
-        if (e->index <= r->index)
-            continue;
-        r->index = e->index;
-        r->term = e->term;
-        if (e->type == RAFT_COMMAND)
-            rv = apply_log_entry(r->table, &arena, e->index, e->data, NULL, NULL);
-        if (rv < 0)
-            *ret_message =
-                xasprintf("%s: log entry %" PRIu64
-                          " cannot be applied: use a newer version of Holdfast or another backup",
-                          directory, e->index);
-    }
-    arena_deinit(&arena);
-    return rv;
-}
-
-static int
-read_directory(uv_loop_t *loop, const char *directory, struct recovered *r, char **ret_message)
-{
-    const struct store_loaded *loaded;
-    struct store *s;
-    char *meta = files_path(directory, "meta.db");
-    bool is_one = files_exist(meta); /* Check first, because store_open() would create it. */
-    free(meta);
-    int rv = is_one ? open_store(loop, directory, &s, &loaded, ret_message) : 0;
-    if (rv < 0)
-        return rv;
-    if (!is_one || loaded->fresh) {
-        *ret_message = xasprintf("%s is not the data directory of a node", directory);
-        rv = -EBADMSG;
-    } else {
-        rv = replay(directory, loaded, r, ret_message);
-    }
-    if (is_one) {
-        store_loaded_free(s);
-        store_close(s);
-    }
-    return rv;
-}
-
-static int read_source(uv_loop_t *loop, const char *source, struct recovered *r, char **ret_message)
-{
-    struct stat st;
-    if (stat(source, &st) != 0) {
-        int error = errno;
-        *ret_message = xasprintf("%s: %s", source, strerror(error));
-        return -error;
-    }
-    return S_ISDIR(st.st_mode) ? read_directory(loop, source, r, ret_message)
-                               : read_image(source, r, ret_message);
-}
 
 static int visit_ttl(void *arg, const struct lock_row *row)
 {
@@ -143,6 +42,72 @@ static int visit_ttl(void *arg, const struct lock_row *row)
     return 0;
 }
 
+/* Learn from an old data directory what has happened since the backup. */
+static void merge_directory(uv_loop_t *loop, const char *path, struct recovered *r)
+{
+    struct restore_source old;
+    char *message = NULL;
+    if (restore_source_peek(loop, path, &old, &message) < 0) {
+        LOG_WARN("cannot read revocations from the old data", "why=%s",
+                 log_quote(bytes_str(message)));
+    } else if (restore_trust_is_related(r->source.table, old.table)) {
+        bool is_newer = old.index > r->source.index;
+        json_t *records =
+            restore_trust_records(old.table, is_newer ? REGISTRY_RECORDED : REGISTRY_REMOVED);
+        restore_trust_merge(r->source.table, records, path);
+        json_decref(records);
+        if (is_newer)
+            (void)lock_export(old.table, visit_ttl, &r->ttl_ms);
+        if (old.index >= r->index) /* Clients reject a cluster of an earlier era. */
+            r->index = old.index + INDEX_GAP;
+    }
+    restore_source_deinit(&old);
+    free(message);
+}
+
+/* Merge the directories to which old data is usually moved, the newest first. */
+static void
+merge_old_data(uv_loop_t *loop, const char *data, const char *old_data, struct recovered *r)
+{
+    glob_t found = {0};
+    char *pattern = xasprintf("%s{/left-*,.*,}/meta.db", old_data != NULL ? old_data : data);
+    (void)glob(pattern, GLOB_BRACE, NULL, &found);
+    for (size_t i = found.gl_pathc; i-- > 0;) {
+        const char *path = dirname(found.gl_pathv[i]);
+        if (strcmp(path, data) != 0)
+            merge_directory(loop, path, r);
+    }
+    globfree(&found);
+    free(pattern);
+}
+
+static void merge_revoked_file(const char *tls, struct recovered *r)
+{
+    char *path = files_path(tls, CERTIFICATE_REVOKED_FILE);
+    json_t *records = json_load_file(path, 0, NULL);
+    if (!json_is_array(records) && files_exist(path))
+        LOG_WARN("cannot read revocations: the file is unreadable or corrupt", "file=%s",
+                 log_quote(bytes_str(path)));
+    restore_trust_merge(r->source.table, records, path);
+    json_decref(records);
+    free(path);
+}
+
+static void report_trust(const struct node_config *config, const struct recovered *r)
+{
+    struct buf list = BUF_INIT;
+    json_t *names = restore_trust_administrators(r->source.table, config->policy);
+    for (size_t i = 0; i < json_array_size(names); i++)
+        buf_printf(&list, "%s%s", i > 0 ? " " : "", json_string_value(json_array_get(names, i)));
+    buf_add(&list, "", 1);
+    LOG_WARN("later revocations and removals are undone, unless a surviving file records them",
+             "remedy=\"check 'holdfast cert list', and repeat them with 'holdfast cert revoke'\"");
+    LOG_WARN("the new cluster trusts these administrators, and unrecorded certificates of its CA",
+             "administrators=\"%s\"", (const char *)list.data);
+    buf_deinit(&list);
+    json_decref(names);
+}
+
 /* Sleep on CLOCK_BOOTTIME, because client leases also expire while this host is suspended. */
 static void wait_until(uint64_t boot_ns)
 {
@@ -152,13 +117,10 @@ static void wait_until(uint64_t boot_ns)
         ;
 }
 
-static void wait_for_clients(const struct recovered *r, uint64_t wait_ms)
+static void wait_for_clients(const struct recovered *r, const struct node_restore_options *opt)
 {
     uint64_t now_ns = clock_boot_ns(clock_system());
-    if (wait_ms == NODE_RESTORE_WAIT_AUTO) {
-        wait_ms = NODE_RESTORE_WAIT_MS_MIN;
-        (void)lock_export(r->table, visit_ttl, &wait_ms);
-    }
+    uint64_t wait_ms = opt->wait_ms == NODE_RESTORE_WAIT_AUTO ? r->ttl_ms : opt->wait_ms;
     if (wait_ms == 0)
         return;
     if (wait_ms > LOCK_TTL_MS_MAX) /* No lease or session lasts longer. */
@@ -171,8 +133,7 @@ static void wait_for_clients(const struct recovered *r, uint64_t wait_ms)
     LOG_INFO("waiting for locks granted after the backup to expire",
              "seconds=%" PRIu64 " until=%s remedy=\"if the old cluster has already been down for "
              "this long, skip the wait with %s 0\"",
-             (wait_ms + 999) / 1000, until,
-             r->gap == REPLICA_ERA_GAP ? "--wait" : "--restore-wait");
+             (wait_ms + 999) / 1000, until, opt->take_over ? "--wait" : "--restore-wait");
     wait_until(now_ns + wait_ms * NS_PER_MS);
 }
 
@@ -196,15 +157,15 @@ static int bootstrap(const struct node_config *config,
     char path[PATH_MAX];
     struct lock_effects effects;
     struct lock_command command = {.op = LOCK_OP_EPOCH};
-    uint64_t index = r->index + r->gap;
+    uint64_t index = r->index;
     struct replica_snapshot_info image = {
-        .index = index, .term = r->term, .conf_index = index, .conf = conf};
-    lock_step(r->table, index, &command, &effects);
+        .index = index, .term = r->source.term, .conf_index = index, .conf = conf};
+    lock_step(r->source.table, index, &command, &effects);
     store_snapshot_temp_path(s, index, false, path, sizeof path);
     int64_t wall_offset_ns =
         (int64_t)clock_wall_ns(clock_system()) - (int64_t)effects.result.stamp_ns;
-    uint64_t id = cluster_id(r->table, conf);
-    int rv = snapshot_file_write(path, r->table, &image, wall_offset_ns, ret_message);
+    uint64_t id = cluster_id(r->source.table, conf);
+    int rv = snapshot_file_write(path, r->source.table, &image, wall_offset_ns, ret_message);
     if (rv == 0)
         rv = store_bootstrap_from_snapshot(s, config->id, id, &image, path, ret_message);
     if (rv == 0)
@@ -213,19 +174,19 @@ static int bootstrap(const struct node_config *config,
     return rv;
 }
 
-/* Create the new data directory from the recovered state, waiting `wait_ms` for old leases to
+/* Create the new data directory from the recovered state, waiting for old leases to
  * expire. The directory is locked before the wait, so that no other process bootstraps a cluster in
  * it. */
 static int restore(uv_loop_t *loop,
                    const struct node_config *config,
-                   const struct recovered *r,
-                   uint64_t wait_ms,
+                   struct recovered *r,
+                   const struct node_restore_options *opt,
                    struct bytes conf,
                    char **ret_message)
 {
     const struct store_loaded *loaded;
     struct store *s;
-    int rv = open_store(loop, config->data, &s, &loaded, ret_message);
+    int rv = restore_open_store(loop, config->data, &s, &loaded, ret_message);
     if (rv < 0)
         return rv;
     if (!loaded->fresh) {
@@ -234,7 +195,14 @@ static int restore(uv_loop_t *loop,
                                  config->data, loaded->node_id);
         rv = -EEXIST;
     } else {
-        wait_for_clients(r, wait_ms);
+        /* Several members must compute the same state, but their hosts have different files. */
+        if (config->tls != NULL && config->n_members == 1) {
+            merge_old_data(loop, config->data, opt->old_data, r);
+            merge_revoked_file(config->tls, r);
+        }
+        if (config->tls != NULL)
+            report_trust(config, r);
+        wait_for_clients(r, opt);
         rv = bootstrap(config, s, r, conf, ret_message);
     }
     store_loaded_free(s);
@@ -242,28 +210,68 @@ static int restore(uv_loop_t *loop,
     return rv;
 }
 
+static void close_loop(uv_loop_t *loop)
+{
+    (void)uv_run(loop, UV_RUN_DEFAULT); /* Finish closing the handles of the stores. */
+    (void)uv_loop_close(loop);          /* All handles are closed. */
+}
+
 int node_restore(const struct node_config *config,
-                 const char *source,
-                 uint64_t wait_ms,
-                 bool take_over,
+                 const struct node_restore_options *opt,
                  char **ret_message)
 {
-    struct recovered r = {.gap = take_over ? REPLICA_ERA_GAP : INDEX_GAP};
+    struct recovered r = {.ttl_ms = NODE_RESTORE_WAIT_MS_MIN};
     struct bytes conf = {0};
     uv_loop_t loop;
     int rv = uv_loop_init(&loop);
-    if (rv < 0) {
-        *ret_message = xstrdup(uv_strerror(rv));
+    if (rv < 0)
         return rv;
-    }
     rv = node_first_members(config, &conf, ret_message);
     if (rv == 0)
-        rv = read_source(&loop, source, &r, ret_message);
-    if (rv == 0)
-        rv = restore(&loop, config, &r, wait_ms, conf, ret_message);
-    lock_table_free(r.table);
+        rv = restore_source_read(&loop, opt->source, &r.source, ret_message);
+    if (rv == 0) {
+        r.index = r.source.index + (opt->take_over ? REPLICA_ERA_GAP : INDEX_GAP);
+        (void)lock_export(r.source.table, visit_ttl, &r.ttl_ms);
+        rv = restore(&loop, config, &r, opt, conf, ret_message);
+    }
+    restore_source_deinit(&r.source);
     free((void *)(uintptr_t)conf.data);
-    (void)uv_run(&loop, UV_RUN_DEFAULT); /* Finish closing the handles of the stores. */
-    (void)uv_loop_close(&loop);          /* All handles are closed. */
+    close_loop(&loop);
+    return rv;
+}
+
+static json_t *members_of(const struct restore_source *source)
+{
+    struct raft_configuration c;
+    json_t *members = json_array();
+    if (codec_configuration_decode(bytes_of(source->members.data, source->members.size), &c) != 0)
+        return members;
+    for (unsigned i = 0; i < c.n; i++)
+        (void)json_array_append_new(members,
+                                    json_pack("{s:I, s:s}", "id", (json_int_t)c.servers[i].id,
+                                              "client", node_client_address(c.servers[i].address)));
+    raft_configuration_close(&c);
+    return members;
+}
+
+int node_inspect(const char *path, const char *policy, char **ret_message)
+{
+    struct restore_source s;
+    uv_loop_t loop;
+    int rv = uv_loop_init(&loop);
+    if (rv < 0)
+        return rv;
+    rv = restore_source_peek(&loop, path, &s, ret_message);
+    if (rv == 0) {
+        json_t *o = json_pack("{s:I, s:i, s:o, s:o, s:o}", "index", (json_int_t)s.index, "level",
+                              (int)lock_level(s.table), "members", members_of(&s), "administrators",
+                              restore_trust_administrators(s.table, policy), "identities",
+                              restore_trust_records(s.table, REGISTRY_RECORDED));
+        if (json_dumpf(o, stdout, 0) < 0 || putchar('\n') == EOF || fflush(stdout) != 0)
+            rv = -EIO;
+        json_decref(o);
+    }
+    restore_source_deinit(&s);
+    close_loop(&loop);
     return rv;
 }

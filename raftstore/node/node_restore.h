@@ -19,23 +19,31 @@
 /* Minimum wait with NODE_RESTORE_WAIT_AUTO: the default TTL of a mount's leases. */
 #define NODE_RESTORE_WAIT_MS_MIN 30000u
 
+struct node_restore_options {
+    const char *source;   /* A snapshot file, or a data directory that no process has open. */
+    const char *old_data; /* The node's previous data directory; NULL = search near the new one. */
+    uint64_t wait_ms;     /* Delay before the new cluster may start, or NODE_RESTORE_WAIT_AUTO. */
+    /* The old cluster is unreachable and may return. The new cluster increments its takeover count
+     * (replica_era()): its fencing tokens exceed the old cluster's, and old nodes stop when they
+     * learn of it. */
+    bool take_over;
+};
+
 /* Create the data directory for an initial member of a restored cluster. Blocks until the directory
- * is written, which includes waiting `wait_ms`.
+ * is written, which includes the wait. A sole member also keeps the revocations in its old data and
+ * in CERTIFICATE_REVOKED_FILE.
  *
- * @config: only id, data and members are used.
- * @source: a snapshot file, or a data directory that no process has open.
- * @wait_ms: delay before the new cluster may start, or NODE_RESTORE_WAIT_AUTO.
- * @take_over: the old cluster is unreachable and may return. The new cluster increments its
- * takeover count (replica_era()): its fencing tokens exceed the old cluster's, and old nodes stop
- * when they learn of it.
- * @ret_message: malloc()ed on failure. The directory then contains no new cluster.
+ * @config: only id, data, members, tls and policy are used.
+ * @ret_message: may be malloc()ed on failure. The directory then contains no new cluster.
  *
  * Return: 0; -EINVAL invalid members; -EBUSY a directory is in use; -EEXIST the target already
  * belongs to a cluster; -EBADMSG or -ENOTSUP unusable source; another negative errno. */
 int node_restore(const struct node_config *config,
-                 const char *source,
-                 uint64_t wait_ms,
-                 bool take_over,
+                 const struct node_restore_options *opt,
                  char **ret_message);
+
+/* Verify a snapshot file or data directory without changing it, and print a JSON summary.
+ * @policy: the policy file, or NULL. Return: as node_restore(). */
+int node_inspect(const char *path, const char *policy, char **ret_message);
 
 #endif

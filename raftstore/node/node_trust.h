@@ -37,6 +37,11 @@ void node_trust_enforce(struct node *n);
 
 /* ---- node_identities.c: changes ---- */
 
+/* Convert a record to {name, key, certificate, node, state}, which the caller frees, and back.  The
+ * parsed record borrows the strings of `o`. */
+json_t *node_record_json(const struct registry_record *r);
+struct registry_record node_record_parse(const json_t *o);
+
 /* Start an Admin.IDENTITIES request, like admin_begin(). */
 enum replica_status
 node_identities(struct node *n, uint64_t request_id, struct bytes json, const char **ret_text);

@@ -8,8 +8,10 @@
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define LEVEL_WAIT_MS_MAX (UINT64_C(30) * 86400 * 1000)
 
@@ -147,12 +149,16 @@ static const struct option_row rows[] = {
     {"standby", NULL, "stay a non-voter in 'holdfast cluster join'", OPTION_FLAG,
      FIELD(config.standby)},
     {"restore", "SOURCE", "restore a backup as a new cluster and exit", OPTION_TEXT,
-     FIELD(restore.source), .use = OPTION_COMMAND_LINE_ONLY},
+     FIELD(restore.node.source), .use = OPTION_COMMAND_LINE_ONLY},
     {"restore-wait", "DURATION", "wait this long for the old locks to expire", OPTION_DURATION,
-     FIELD(restore.wait_ms), 0, UINT64_MAX, "must be a duration such as 90s",
+     FIELD(restore.node.wait_ms), 0, UINT64_MAX, "must be a duration such as 90s",
      .use = OPTION_COMMAND_LINE_ONLY},
     {"take-over", NULL, "with --restore: supersede an unreachable cluster", OPTION_FLAG,
-     FIELD(restore.take_over), .use = OPTION_COMMAND_LINE_ONLY},
+     FIELD(restore.node.take_over), .use = OPTION_COMMAND_LINE_ONLY},
+    {"old-data", "DIR", "with --restore: keep the revocations in DIR", OPTION_TEXT,
+     FIELD(restore.node.old_data), .use = OPTION_COMMAND_LINE_ONLY},
+    {"inspect", "SOURCE", "verify a snapshot, describe it in JSON and exit", OPTION_TEXT,
+     FIELD(restore.inspect), .use = OPTION_COMMAND_LINE_ONLY},
     {"tls", "DIR", "use TLS 1.3 with the certificates in DIR", OPTION_TEXT, FIELD(config.tls)},
     {"policy", "FILE", "authorize clients, see holdfast-policy(5)", OPTION_TEXT,
      FIELD(config.policy)},
@@ -212,10 +218,18 @@ static int rule_telemetry(const struct parsed *p)
 
 static int rule_restore(const struct parsed *p)
 {
-    if (p->restore.source == NULL && p->restore.wait_ms != NODE_RESTORE_WAIT_AUTO)
+    if (p->restore.node.source == NULL && p->restore.node.wait_ms != NODE_RESTORE_WAIT_AUTO)
         return option_refuse("--restore-wait requires --restore");
-    if (p->restore.source == NULL && p->restore.take_over)
+    if (p->restore.node.source == NULL && p->restore.node.take_over)
         return option_refuse("--take-over requires --restore");
+    if (p->restore.node.old_data != NULL &&
+        (p->restore.node.source == NULL || p->config.tls == NULL || p->config.n_members != 1))
+        return option_refuse("--old-data requires --restore, --tls and exactly one --member");
+    if (p->restore.node.old_data != NULL && access(p->restore.node.old_data, R_OK) < 0)
+        return option_refuse("--old-data %s: %s", p->restore.node.old_data, strerror(errno));
+    if (p->restore.inspect != NULL &&
+        (p->restore.node.source != NULL || option_reader_given("check")))
+        return option_refuse("--inspect cannot be used with --restore or --check");
     return -1;
 }
 
@@ -318,11 +332,13 @@ int options_parse(int argc,
     struct parsed parsed = {
         .config.level_wait_ms = NODE_LEVEL_WAIT_MS,
         .telemetry.trace_ratio = OTLP_RATIO_NONE,
-        .restore.wait_ms = NODE_RESTORE_WAIT_AUTO,
+        .restore.node.wait_ms = NODE_RESTORE_WAIT_AUTO,
     };
     int rv = option_reader_parse(rows, argc, argv, &parsed);
     *ret_config = parsed.config;
     *ret_telemetry = parsed.telemetry;
     *ret_restore = parsed.restore;
-    return rv >= 0 ? rv : check_rules(&parsed);
+    return rv >= 0                          ? rv
+           : parsed.restore.inspect != NULL ? rule_restore(&parsed)
+                                            : check_rules(&parsed);
 }

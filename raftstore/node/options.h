@@ -3,7 +3,7 @@
 #define HOLDFAST_NODE_OPTIONS_H
 
 #include "raftstore/base/option_table.h"
-#include "raftstore/node/node.h"
+#include "raftstore/node/node_restore.h"
 
 /* Exit codes of holdfastd. */
 enum options_exit {
@@ -25,12 +25,8 @@ struct options_telemetry {
 
 /* Options for restoring a cluster from a backup (node_restore.h). The process exits afterwards. */
 struct options_restore {
-    const char *source; /* Snapshot or data directory; NULL = do not restore. */
-    /* --restore-wait: time to wait for the old cluster's locks to expire; NODE_RESTORE_WAIT_AUTO if
-     * not given. */
-    uint64_t wait_ms;
-    /* --take-over: supersede an old cluster that is unreachable but may come back. */
-    bool take_over;
+    struct node_restore_options node; /* Its source is NULL without --restore. */
+    const char *inspect;              /* The argument of --inspect, or NULL. */
 };
 
 /* Parse the options, printing help, the version or an error as needed.

@@ -206,6 +206,9 @@ void replica_free(struct replica *r);
  * Return: 0, or -EINVAL for duplicate ids or addresses, or unless there are 1, 3, 5 or 7 voters. */
 int replica_bootstrap(const struct raft_configuration *members, struct bytes *ret_data);
 
+/* Decode a stored configuration, which the caller closes. Return: 0 or -EINVAL. */
+int codec_configuration_decode(struct bytes encoded, struct raft_configuration *ret);
+
 /* Inputs. ---------------------------------------------------------------------------------- */
 
 /* Deliver a frame from a peer (except ImageChunk). Malformed or out-of-range frames are logged and

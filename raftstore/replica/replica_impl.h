@@ -417,7 +417,6 @@ uint64_t write_complete(struct replica *r, uint64_t ticket);
 void write_free(struct replica *r);
 
 /* replica_codec.c */
-int codec_configuration_decode(struct bytes encoded, struct raft_configuration *ret);
 /* Return true if the configuration decodes. An invalid one causes a double free in libraft. */
 bool codec_configuration_valid(struct bytes encoded);
 /* Return a member's address, or "?" for a non-member. The copy is valid until the next call. */

@@ -15,6 +15,8 @@
  *   next_key    the private key of the second CA, until that CA begins to sign
  *   lifetime_s  the lifetime of certificates for joining hosts; optional */
 #define CERTIFICATE_AUTHORITY_FILE "authority.json"
+/* Name of the file in that directory with a copy of the cluster's revocations and removals. */
+#define CERTIFICATE_REVOKED_FILE "revoked.json"
 
 #define CERTIFICATE_SKEW_S  3600 /* Certificates are backdated by this much, for clock skew. */
 #define CERTIFICATE_CA_NAME "Holdfast private authority" /* Prefix of a private CA's name. */

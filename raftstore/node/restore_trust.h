@@ -1,0 +1,25 @@
+/* Carries the registry of identities from surviving files into a restored cluster.
+ *
+ * Records are exchanged as a JSON array of {name, key, certificate, node, state}, which is also the
+ * format of CERTIFICATE_REVOKED_FILE. The caller frees returned JSON values. */
+#ifndef HOLDFAST_NODE_RESTORE_TRUST_H
+#define HOLDFAST_NODE_RESTORE_TRUST_H
+
+#include "raftstore/lock/registry.h"
+
+#include <jansson.h>
+
+/* Return the records whose state is `least` or stricter. */
+json_t *restore_trust_records(const struct lock_table *t, enum registry_state least);
+
+/* Return true if two tables have a key in common, and thus come from the same cluster. */
+bool restore_trust_is_related(const struct lock_table *a, const struct lock_table *b);
+
+/* Add records to a table. No refused key becomes accepted. @origin: a file name, for the log. */
+void restore_trust_merge(struct lock_table *t, const json_t *records, const char *origin);
+
+/* Return an array of the names that have an accepted key and the admin right.
+ * @policy_file: may be NULL. */
+json_t *restore_trust_administrators(const struct lock_table *t, const char *policy_file);
+
+#endif
