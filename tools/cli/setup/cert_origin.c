@@ -168,6 +168,15 @@ json_t *cert_origin_select(struct cert_client *c, json_t *responses)
     return selected;
 }
 
+bool cert_origin_is_successor(const char *dir, const json_t *response)
+{
+    json_t *state = cert_read_json(dir, CERT_STATE_FILE);
+    bool is_new =
+        has_cluster_id(state) && has_cluster_id(response) && !has_same(state, response, "cluster");
+    json_decref(state);
+    return is_new && json_object_get(response, UNCONFIRMED) == NULL;
+}
+
 int cert_origin_save(const char *dir, const json_t *response, json_int_t generation)
 {
     if (json_object_get(response, UNCONFIRMED) != NULL)

@@ -17,6 +17,10 @@
  * nodes.  If the vote is undecided, the result is empty and c->error has advice. */
 json_t *cert_origin_select(struct cert_client *c, json_t *responses);
 
+/* Return true if a selected response comes from a confirmed restore or take-over of the cluster
+ * that `dir` knows. */
+bool cert_origin_is_successor(const char *dir, const json_t *response);
+
 /* Update CERT_STATE_FILE in `dir` from a response that cert_origin_select() has returned. */
 int cert_origin_save(const char *dir, const json_t *response, json_int_t generation);
 

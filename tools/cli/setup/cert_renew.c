@@ -168,6 +168,8 @@ static int update_from(struct renewal_job *j, const char *address, const json_t 
                           : fail_job(j, EXIT_REFUSED,
                                      "no node has the CA key: run 'holdfast cert renew' on the "
                                      "node that has " HOST_CA_DIR);
+    if (generation < j->generation && cert_origin_is_successor(j->client.dir, response))
+        j->generation = 0; /* A restore has undone a step of a rotation. */
     if (generation < j->generation)
         return fail_job(j, EXIT_UNAVAILABLE, "no reachable node has the current CA: retry later");
     if (issuer < 0)
