@@ -30,6 +30,9 @@ holdfast = executable(
   files(
     'cli/setup/cert_issue.c',
     'cli/setup/advice.c',
+    'cli/setup/backup.c',
+    'cli/setup/backup_restore.c',
+    'cli/setup/revocations.c',
     'cli/setup/cert_command.c',
     'cli/setup/cert_files.c',
     'cli/setup/cert_inventory.c',

@@ -32,14 +32,13 @@ def main(t):
     with Machines(t, ["a", "b", "c", "web1"]) as machines:
         reader, typist = Reader(machines), Typist(t, machines)
         reader.run(SETUP)
-        reader.run(block("snapshot save"))
+        reader.run(block("backup save"))
         for host in ("a", "c"):
             typist.type(host, REINSTALL)
         reader.run(block("disable --now"))
-        typist.type("a", "tar -C / -xzf config.tar.gz")
-        reader.run(block("--restore"))
+        typist.type("a", block("backup restore").text.strip() + " --wait 0")  # The page's own test waits.
         typist.type("b", "holdfast cluster join a:7100")
-        typist.type("a", "rm -r /etc/holdfast/ca/mount-c")
+        typist.type("a", "holdfast cert revoke mount/c")
         typist.type("c", commands(typist.type("a", "holdfast cluster invite node"))[0])
         reader.run(block("member list"))
         for host in ("a", "b", "c"):

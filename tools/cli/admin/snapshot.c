@@ -1,9 +1,10 @@
 /* `holdfast snapshot save`: atomically writes the cluster's state to a SQLite database. */
 #include "tools/cli/admin/admin.h"
 
+#include "raftstore/base/durable_file.h"
+
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,36 +49,34 @@ static void on_chunk(void *arg, const struct client_reply *reply)
     s->whole = chunk->last && (chunk->size == 0 || chunk->size == s->size);
 }
 
-/* fsync() the file's directory to make the rename durable. */
-static int sync_directory(const char *file)
+int snapshot_commit(int fd, const char *temporary, const char *file)
 {
-    char copy[PATH_MAX];
-    (void)snprintf(copy, sizeof copy, "%s", file);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    int rc = fsync(fd) < 0 ? -errno : 0;
-    (void)close(fd);
-    return rc;
+    int rv = fsync(fd) < 0 ? -errno : 0;
+    if (close(fd) < 0 && rv == 0)
+        rv = -errno;
+    if (rv == 0 && rename(temporary, file) < 0)
+        rv = -errno;
+    return rv == 0 ? durable_file_sync_parent(file) : rv;
 }
 
 static int finish(struct saving *s, const char *temporary, const char *file)
 {
     if (s->error == 0 && !s->whole)
         s->error = -EPROTO;
-    if (s->error == 0 && fsync(s->fd) < 0)
-        s->error = -errno;
-    if (close(s->fd) < 0 && s->error == 0)
-        s->error = -errno;
-    if (s->error == 0 && rename(temporary, file) < 0)
-        s->error = -errno;
     if (s->error == 0)
-        s->error = sync_directory(file);
+        s->error = snapshot_commit(s->fd, temporary, file);
+    else
+        (void)close(s->fd);
     return s->error;
 }
 
-static int save(struct cli *cli, const char *file)
+int snapshot_save(struct cli *cli, const char *what, const char *file, bool prints)
 {
+    int code = cli_connect(cli, false);
+    if (code == EXIT_DONE)
+        code = cli_need_quorum(cli, what);
+    if (code != EXIT_DONE)
+        return code;
     Hf__Admin admin = HF__ADMIN__INIT;
     struct saving s = {0};
     char temporary[PATH_MAX], text[300] = "";
@@ -92,7 +91,7 @@ static int save(struct cli *cli, const char *file)
     if (status != 0) {
         (void)close(s.fd);
         (void)unlink(temporary);
-        return cli_fail_status(cli, status, "snapshot save", text);
+        return cli_fail_status(cli, status, what, text);
     }
     if (finish(&s, temporary, file) < 0) {
         (void)unlink(temporary); /* Already renamed if only the directory sync failed. */
@@ -100,6 +99,8 @@ static int save(struct cli *cli, const char *file)
                         s.error == -EPROTO ? "the snapshot is incomplete; try again"
                                            : strerror(-s.error));
     }
+    if (!prints)
+        return EXIT_DONE;
     if (cli->json)
         return print_json(json_pack("{s:s, s:I, s:I}", "file", file, "bytes", (json_int_t)s.size,
                                     "index", (json_int_t)s.index));
@@ -113,8 +114,5 @@ int cli_snapshot(struct cli *cli, const struct cli_options *options, int n, char
     (void)options;
     if (n != 2 || strcmp(words[0], "save") != 0 || words[1][0] == '\0')
         return cli_fail(EXIT_USAGE, "usage: holdfast snapshot save FILE");
-    int code = cli_connect(cli, false);
-    if (code == EXIT_DONE)
-        code = cli_need_quorum(cli, "snapshot save");
-    return code == EXIT_DONE ? save(cli, words[1]) : code;
+    return snapshot_save(cli, "snapshot save", words[1], true);
 }

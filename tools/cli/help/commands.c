@@ -337,6 +337,56 @@ const struct command_row commands[] = {
         .options = cluster_options,
     },
     {
+        .name = "backup",
+        .verb = "save",
+        .run = cli_backup_save,
+        .group = CLUSTER,
+        .arguments = "FILE",
+        .summary = "back up the locks, the configuration and the CA",
+        .text = "Write a snapshot of the running cluster and this host's /etc/holdfast to FILE, a "
+                "gzip-compressed tar archive.  FILE is replaced only after the new archive has "
+                "been checked.  It contains private keys, so only root can read it.  Run the "
+                "command as root on any node.",
+        .instead = " create make ",
+        .options = no_options,
+        .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),
+    },
+    {
+        .name = "backup",
+        .verb = "check",
+        .run = cli_backup_check,
+        .group = CLUSTER,
+        .arguments = "FILE",
+        .summary = "verify a backup without restoring it",
+        .text =
+            "Verify a file from 'backup save' or 'snapshot save', and print its date, feature "
+            "level and administrators.  The command needs the program holdfastd, but no cluster.",
+        .instead = " verify inspect ",
+        .options = no_options,
+        .refused = NO_CLUSTER,
+        .is_offline = true,
+    },
+    {
+        .name = "backup",
+        .verb = "restore",
+        .run = cli_backup_restore,
+        .group = CLUSTER,
+        .arguments = "FILE",
+        .summary = "start a new cluster from a backup",
+        .text = "Start a one-node cluster from a file of 'backup save' or 'snapshot save', and "
+                "print the command for the other nodes.  Stop all nodes first: the command refuses "
+                "if one accepts a connection, and asks you to confirm that they are off.  It then "
+                "lists the administrators that the new cluster trusts, and waits until any lock "
+                "unknown to the backup has expired.\n"
+                "A former node keeps its configuration, its CA and the revocations that it knows, "
+                "and its old data is moved aside.  Any other host gets the configuration in the "
+                "backup, and needs that node's address.\n"
+                "Requires root.  If it is interrupted, run it again.",
+        .instead = " load import ",
+        .options = take_over_options,
+        .refused = NO_CLUSTER | NO_JSON,
+    },
+    {
         .name = "snapshot",
         .verb = "save",
         .run = cli_snapshot,
@@ -345,7 +395,7 @@ const struct command_row commands[] = {
         .summary = "back up the state to a SQLite database",
         .text = "Atomically write the current state to a SQLite database.  'holdfastd --restore' "
                 "creates a cluster from this backup.",
-        .instead = " backup dump export create make ",
+        .instead = " dump export create make ",
         .options = no_options,
     },
     {
@@ -606,6 +656,10 @@ const struct exit_row command_exits[] = {
     {"1", "member list", "The cluster refused the request."},
     {"1", "cluster take-over",
      "The old cluster still responds, another node has a newer log, or you did not confirm."},
+    {"1", "backup save", "This host is not a node."},
+    {"1", "backup check", "A required program is not installed."},
+    {"1", "backup restore",
+     "An old node still runs, this host has a conflicting setup, or you did not confirm."},
     {"1", "cluster invite", "The join token does not exist, or this host cannot create tokens."},
     {"1", "cluster serve", "The join port cannot be opened."},
     {"1", "status",
@@ -620,6 +674,10 @@ const struct exit_row command_exits[] = {
     {"2", "dev", "Invalid arguments."},
     {"2", "run", "Invalid arguments, or an enclosing 'run' already holds the locks."},
     {"65", "policy check", "The policy file is invalid."},
+    {"65", "backup check", "The backup is truncated, corrupt or too new."},
+    {"65", "backup restore", "The backup is truncated, corrupt or too new."},
+    {"66", "backup check", "The file cannot be read."},
+    {"66", "backup restore", "The file cannot be read."},
     {"66", "break", "With --host: the host holds no lock."},
     {"66", "show", "The lock has no holders or waiters."},
     {"66", "policy check", "The file cannot be read."},
@@ -635,6 +693,7 @@ const struct exit_row command_exits[] = {
     {"71", "cluster create", "A service failed to start."},
     {"71", "cluster join", "A service failed to start."},
     {"71", "cluster take-over", "A service failed to start."},
+    {"71", "backup restore", "A service failed to start."},
     {"73", EXIT_OF_ALL, "A file or the output cannot be written."},
     {"73", "dev", "The temporary directory or the output cannot be written."},
     {"75", EXIT_OF_ONLINE, "--wait or --timeout expired, or the cluster is too busy."},

@@ -1,6 +1,7 @@
 /* `holdfast cert`: checks the arguments of its subcommands. */
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/cert_revoke.h"
+#include "tools/cli/setup/revocations.h"
 #include "tools/cli/setup/setup.h"
 
 #include <stdlib.h>
@@ -44,8 +45,13 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
     int code = cli->tls_dir == NULL ? host_need_root("cert") : EXIT_DONE;
     if (code != EXIT_DONE)
         return code;
-    return is_revoke                   ? cert_revoke(cli, opt->force, n - 1, words + 1)
-           : is_rotate                 ? cert_rotate(cli, opt)
+    if (is_revoke) {
+        code = cert_revoke(cli, opt->force, n - 1, words + 1);
+        if (code == EXIT_DONE)
+            revocations_sync(NULL);
+        return code;
+    }
+    return is_rotate                   ? cert_rotate(cli, opt)
            : strcmp(verb, "list") == 0 ? cert_list(cli)
                                        : cert_renew(cli, opt);
 }

@@ -1,6 +1,7 @@
 #include "tools/cli/setup/cert_import.h"
 
 #include "tools/cli/setup/identities.h"
+#include "tools/cli/setup/revocations.h"
 
 #include <errno.h>
 #include <glob.h>
@@ -45,6 +46,8 @@ static int read_rows(struct cert_import *m)
         (void)json_object_set(m->rows, id, row);
         free(id);
     }
+    if (rv == 0)
+        revocations_reconcile(m->registry, list);
     json_decref(list);
     return rv;
 }

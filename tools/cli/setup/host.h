@@ -78,11 +78,13 @@ struct host_node {
     char *others;
     bool standby;      /* The node stays a standby until an operator promotes it. */
     bool is_elsewhere; /* The data directory is not HOST_NODE_DATA. */
+    bool has_listen;   /* The node binds other addresses than it advertises. */
 };
 
 /* Read node.conf.  Return: 0, -ENOENT if it is missing, or -EINVAL if it is invalid or incomplete.
  */
 int host_read_node(struct host_node *ret);
+int host_read_node_file(const char *path, struct host_node *ret);
 void host_node_deinit(struct host_node *node); /* Accepts a zeroed struct. */
 
 /* Choose the node's Raft and client addresses.
@@ -151,6 +153,10 @@ int host_data_move_aside(char **ret_aside);
 int host_data_make(const struct host_node *node, const char *wait);
 int host_data_swap(void);
 int host_data_remove_old(void);
+
+/* The corresponding steps of `backup restore`, which reads a snapshot and moves the old data aside. */
+int host_data_restore(const struct host_node *node, const char *snapshot, const char *wait);
+int host_data_swap_keeping_old(void);
 
 /* Abort `cluster take-over` by removing the data that was created for the new cluster. */
 int host_data_abort(void);

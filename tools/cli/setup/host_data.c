@@ -13,12 +13,15 @@
  */
 #include "tools/cli/setup/host.h"
 
+#include "tools/cli/core/subprocess.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -68,10 +71,20 @@ static int remove_all(const char *path)
     return host_run(argv) == 0 ? EXIT_DONE : cli_fail(EXIT_CANT_WRITE, "cannot remove %s", path);
 }
 
+/* Return an unused path for old data.  The caller frees it. */
+static char *aside_path(void)
+{
+    for (unsigned long long s = clock_wall_ns(clock_system()) / NS_PER_S;; s++) {
+        char *path = xasprintf(HOST_NODE_DATA "/left-%llu", s);
+        if (access(path, F_OK) < 0)
+            return path;
+        free(path);
+    }
+}
+
 int host_data_move_aside(char **ret_aside)
 {
-    char *aside = xasprintf(HOST_NODE_DATA "/left-%llu",
-                            (unsigned long long)(clock_wall_ns(clock_system()) / NS_PER_S));
+    char *aside = aside_path();
     int code = host_make_dir(aside, 0700);
     if (code == EXIT_DONE)
         code = move_files(HOST_NODE_DATA, aside);
@@ -131,6 +144,35 @@ int host_data_make(const struct host_node *node, const char *wait)
     return code;
 }
 
+/* Exit with the parent, so that this child is not still running when the user retries. */
+static int exec_until_parent_exits(const void *argv)
+{
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    host_exec(argv);
+}
+
+int host_data_restore(const struct host_node *node, const char *snapshot, const char *wait)
+{
+    static const char target[] = NEW, owner[] = HOST_NODE_USER ":";
+    char *member = xasprintf("%llu=%s,%s", (unsigned long long)node->id, node->raft, node->client);
+    const char *const argv[] = {"holdfastd",    "--config",
+                                HOST_NODE_CONF, "--log-level=info",
+                                "--restore",    snapshot,
+                                "--take-over",  "--old-data",
+                                HOST_NODE_DATA, "--data",
+                                target,         "--member",
+                                member,         wait != NULL ? "--restore-wait" : NULL,
+                                wait,           NULL};
+    int code = make_new();
+    /* Only root can read the backup and the data that was moved aside. */
+    if (code == EXIT_DONE &&
+        (subprocess_run(exec_until_parent_exits, argv) != 0 ||
+         host_run((const char *const[]){"chown", "-R", owner, target, NULL}) != 0))
+        code = cli_fail(EXIT_REFUSED, "cannot create the new cluster; the old data is unchanged");
+    free(member);
+    return code;
+}
+
 int host_data_swap(void)
 {
     int code = EXIT_DONE;
@@ -150,6 +192,20 @@ int host_data_swap(void)
     code = move_files(COMING, HOST_NODE_DATA);
     if (code == EXIT_DONE && rmdir(COMING) < 0)
         code = fail(COMING);
+    return code;
+}
+
+int host_data_swap_keeping_old(void)
+{
+    char *aside = aside_path();
+    int code = host_data_swap();
+    if (code == EXIT_DONE && rmdir(OLD) < 0) {
+        code = rename(OLD, aside) == 0 ? sync_data() : fail(OLD);
+        if (code == EXIT_DONE)
+            (void)printf(
+                "The old cluster's data is in %s: remove it when it is no longer needed.\n", aside);
+    }
+    free(aside);
     return code;
 }
 

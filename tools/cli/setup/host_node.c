@@ -65,10 +65,15 @@ static void take_member(struct host_node *node, uint64_t own_id, const char *val
 
 int host_read_node(struct host_node *ret)
 {
+    return host_read_node_file(HOST_NODE_CONF, ret);
+}
+
+int host_read_node_file(const char *path, struct host_node *ret)
+{
     struct config_file file;
     char *message = NULL;
     *ret = (struct host_node){0};
-    int rv = config_file_read(HOST_NODE_CONF, &file, &message);
+    int rv = config_file_read(path, &file, &message);
     free(message);
     for (unsigned i = 0; i < file.n_lines; i++) {
         const struct config_line *line = &file.lines[i];
@@ -78,6 +83,7 @@ int host_read_node(struct host_node *ret)
             ret->tls = xstrdup(line->value);
         if (strcmp(line->name, "data") == 0 && line->value != NULL)
             ret->is_elsewhere = strcmp(line->value, HOST_NODE_DATA) != 0;
+        ret->has_listen |= strcmp(line->name, "listen") == 0;
         ret->standby |= strcmp(line->name, "standby") == 0;
         if (strcmp(line->name, "policy") == 0 && line->value != NULL && ret->policy == NULL)
             ret->policy = xstrdup(line->value);

@@ -4,7 +4,9 @@
  * leader changes, the member list shows whether the change took effect; if not, it is retried until
  * --timeout. */
 #include "tools/cli/setup/members.h"
+#include "tools/cli/core/wait.h"
 #include "tools/cli/setup/cert_revoke.h"
+#include "tools/cli/setup/revocations.h"
 #include "tools/cli/setup/setup.h"
 #include "tools/cli/status/query_nodes.h"
 
@@ -482,6 +484,11 @@ static int retire_node(struct cli *cli, uint64_t id, const struct member *fresh)
     int code = fresh != NULL ? replace_node(cli, id, fresh) : remove_node(cli, id);
     if (code == EXIT_DONE && advice != NULL)
         (void)fputs(advice, cli->json ? stderr : stdout);
+    if (code == EXIT_DONE) {
+        revocations_sync(NULL);
+        uv_update_time(&cli->loop);
+        cli_restart_timeout(cli);
+    }
     free(advice);
     return code;
 }

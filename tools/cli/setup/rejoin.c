@@ -6,6 +6,7 @@
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/join.h"
+#include "tools/cli/setup/revocations.h"
 #include "tools/cli/status/query_nodes.h"
 
 #include <errno.h>
@@ -135,6 +136,12 @@ static int change(struct cli *cli,
     int code = need_no_quorum(cli, node);
     if (code == EXIT_DONE)
         code = host_stop_node(node);
+    if (code == EXIT_DONE) { /* The old data can know later revocations, even of this node. */
+        revocations_recover(HOST_NODE_DATA);
+        revocations_sync(there->address);
+        if (join_is_barred(IDENTITY_NODE, there->address))
+            code = join_fail_barred(IDENTITY_NODE);
+    }
     /* Change the options before moving the data aside, so that the empty node cannot bootstrap a
      * new cluster. */
     if (code == EXIT_DONE)

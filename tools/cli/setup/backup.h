@@ -1,0 +1,29 @@
+/* Reads the files of `holdfast backup`.
+ *
+ * A backup is a tar archive with a snapshot, named locks.db, and the configuration of one node's
+ * host under its usual paths.  It is compressed with gzip, whose checksum covers all members. */
+#ifndef HOLDFAST_TOOLS_CLI_SETUP_BACKUP_H
+#define HOLDFAST_TOOLS_CLI_SETUP_BACKUP_H
+
+#include "tools/cli/setup/host.h"
+
+#define BACKUP_CONFIG_DIR "/etc/holdfast"
+
+struct backup {
+    char *dir;             /* Private temporary directory with the unpacked archive. */
+    char *snapshot;        /* Path of the snapshot. */
+    struct host_node node; /* Its id is 0 for a file of `snapshot save`, which has only locks. */
+    json_t *state;         /* Output of `holdfastd --inspect`. */
+};
+
+/* Unpack and verify a backup or a snapshot.  The caller always calls backup_close().
+ *
+ * Return: EXIT_DONE, or another exit code after printing an error. */
+int backup_open(const char *file, struct backup *ret);
+void backup_close(struct backup *b);
+
+/* Return the output of `holdfastd --inspect` for a data directory, which the caller frees, or NULL
+ * if the directory has no readable data. */
+json_t *backup_inspect_data(const char *dir);
+
+#endif
