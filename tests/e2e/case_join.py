@@ -31,7 +31,7 @@ def three_commands(typist):
     typist.type("c", f"""python3 -c "{TAKE_PORT}" >taken & echo $! >pid; until [ -s taken ]; do sleep 0.1; done""")
     typist.refused("c", for_nodes, 71, "journalctl -u holdfastd")
     typist.type("c", "kill $(cat pid); while kill -0 $(cat pid); do sleep 0.1; done")
-    typist.type("c", for_nodes)  # The second run resumes the join.
+    typist.type("c", for_nodes)
     equal(roles(typist, "c"), {1: "voter", 2: "voter", 3: "voter"}, "three machines")
     typist.type("web1", for_mounts)
     return for_nodes, for_mounts

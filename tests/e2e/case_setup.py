@@ -64,12 +64,14 @@ def join_refuses_a_mount_of_another_cluster(typist, for_nodes):
                      "until grep -q ' version=' log; do sleep 0.1; done")
     typist.type("b", "mkdir -p /locks && mount.holdfast 127.0.0.1:9100 /locks")
     typist.refused("b", for_nodes, 1, "another cluster", "127.0.0.1:9100")
-    check("mount-cluster" in findings(typist, "b"), "doctor accepts a mount of another cluster")
+    typist.type("b", "test ! -e /etc/holdfast/node.conf")
     typist.type("b", "umount /locks; echo '127.0.0.1:9100 /locks holdfast defaults 0 0' >/etc/fstab")
     typist.refused("b", for_nodes, 1, "/etc/fstab", "next boot")
     typist.type("b", ": >/etc/fstab")
     typist.type("b", for_nodes)
     typist.refused("b", "set -C; echo b >/locks/job", 1, "cannot overwrite")
+    typist.type("b", "systemctl stop holdfast-mount@locks; mount.holdfast 127.0.0.1:9100 /locks")
+    check("mount-cluster" in findings(typist, "b"), "doctor accepts a mount of another cluster")
 
 
 def gateway_joins_with_one_command(typist):

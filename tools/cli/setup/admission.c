@@ -27,6 +27,7 @@ struct join_request {
     const char *request; /* Certificate signing request, in PEM. */
     const char *host;
     const char *raft, *client; /* Node addresses; NULL unless the host joins as a node. */
+    bool listens;              /* The host accepts connections at `raft` during this request. */
     enum identity_kind kind;
     json_int_t clock_s;
     /* The remaining fields are filled in while the request is checked. */
@@ -82,6 +83,7 @@ static char *parse_request(json_t *o, struct join_request *ret)
                     "client", &ret->client) < 0 ||
         !admission_read_secret(secret, ret->secret) || (ret->raft == NULL) != (ret->client == NULL))
         return refuse("invalid join request: a field is missing");
+    ret->listens = ret->raft != NULL && json_is_true(json_object_get(o, "listens"));
     bool is_gateway = json_is_true(json_object_get(o, "gateway"));
     ret->kind = ret->raft != NULL ? IDENTITY_NODE : is_gateway ? IDENTITY_GATEWAY : IDENTITY_MOUNT;
     return NULL;
@@ -463,8 +465,7 @@ static char *admit(const struct admission *a, const struct join_request *q, json
     char *dir = admission_invitations(a->dir);
     int rv = invitation_use(dir, &invitation, q->name, q->key);
     free(dir);
-    return rv == 0 ? NULL
-                   : refuse("the inviting host cannot update the invitation: %s", strerror(-rv));
+    return rv == 0 ? NULL : refuse(ADMISSION_NO_UPDATE ": %s", strerror(-rv));
 }
 
 /* Run admit() with the current registry, and again if it fails and the registry has changed: a
@@ -507,6 +508,11 @@ static char *check_request(const struct admission *a, struct join_request *q)
         why = check_address(a, q->raft);
     if (why == NULL && q->raft != NULL)
         why = check_address(a, q->client);
+    if (why == NULL && q->listens && a->reaches != NULL && !a->reaches(q->raft))
+        why = refuse(
+            ADMISSION_NO_ROUTE
+            " %s: check that the name is right and that no firewall blocks the port, and retry",
+            q->raft);
     return why;
 }
 

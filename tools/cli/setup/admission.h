@@ -21,6 +21,11 @@
 #define ADMISSION_NEW_KEY    ", so this host needs a new key"
 #define ADMISSION_KEY_BARRED "the key is revoked or belongs to a removed node" ADMISSION_NEW_KEY
 
+/* The joining host also recognizes these.  After the first two, its key may have been recorded. */
+#define ADMISSION_NO_RECORD "the inviting host cannot record this host in the cluster"
+#define ADMISSION_NO_UPDATE "the inviting host cannot update the invitation"
+#define ADMISSION_NO_ROUTE  "the inviting host cannot connect to"
+
 struct admission {
     /* CA directory (raftstore/tls/ca.h), which also holds the invitations. */
     const char *dir;
@@ -33,6 +38,8 @@ struct admission {
     json_t *(*shared)(void *arg, char **ret_message);
     /* Returns true if `host` resolves on the inviting host. */
     bool (*resolves)(void *arg, const char *host);
+    /* Returns true if the inviting host can connect to `address`.  Optional. */
+    bool (*reaches)(const char *address);
     /* Returns the rows of identities_list(), owned by the caller; NULL if the cluster has no
      * registry; or NULL with *ret_message set.  This callback and the next are optional. */
     json_t *(*rows)(void *arg, char **ret_message);

@@ -29,6 +29,8 @@ static const struct service_unit {
                          "HOLDFAST_GATEWAY_OPTIONS", HOST_GATEWAY_CONF},
     [SERVICE_JOINS] = {"holdfast-invitations", "holdfast", "cluster serve", NULL, NULL, NULL},
     [SERVICE_RENEWAL] = {"holdfast-renew", "holdfast", "cert renew --watch", NULL, NULL, NULL},
+    [SERVICE_MOUNT] = {"holdfast-mount@locks", "mount.holdfast", HOST_MOUNT_POINT " --config", NULL,
+                       NULL, HOST_MOUNT_CONF},
 };
 
 static char *finish(struct buf *text)
@@ -92,6 +94,12 @@ pid_t service_pid(enum host_service service)
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
+
+bool service_control(enum host_service service, const char *verb, const char *option)
+{
+    const char *const argv[] = {"systemctl", "--quiet", verb, units[service].name, option, NULL};
+    return host_has_systemd() && host_run(argv) == 0;
+}
 
 char *advice_quote(const char *word)
 {

@@ -12,10 +12,14 @@
 #define ADVICE_RUN  "\n        "
 #define ADVICE_TEXT "\n    "
 
-enum host_service { SERVICE_NODE, SERVICE_GATEWAY, SERVICE_JOINS, SERVICE_RENEWAL };
+enum host_service { SERVICE_NODE, SERVICE_GATEWAY, SERVICE_JOINS, SERVICE_RENEWAL, SERVICE_MOUNT };
 
 /* Return the process that runs a service, or 0 if there is none or this user cannot inspect it. */
 pid_t service_pid(enum host_service service);
+
+/* Run `systemctl VERB` for a service.  @option: may be NULL.
+ * Return: false if the command fails or systemd does not run. */
+bool service_control(enum host_service service, const char *verb, const char *option);
 
 /* Return `word`, quoted for the shell if necessary. */
 char *advice_quote(const char *word);

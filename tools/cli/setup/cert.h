@@ -13,9 +13,11 @@
 
 #include "raftstore/tls/certificate.h"
 
-#define CERT_AUTHORITY  HOST_NODE_TLS "/" CERTIFICATE_AUTHORITY_FILE
-#define CERT_DIRS_MAX   4u
-#define CERT_INTERVAL_S 300 /* Longest time between two checks of the renewal service. */
+#define CERT_AUTHORITY     HOST_NODE_TLS "/" CERTIFICATE_AUTHORITY_FILE
+#define CERT_AUTHORITY_OLD CERT_AUTHORITY ".old" /* The CA of a cluster that the node has left. */
+#define CERT_LOCK_FILE     "/etc/holdfast/.renew.lock"
+#define CERT_DIRS_MAX      4u
+#define CERT_INTERVAL_S    300 /* Longest time between two checks of the renewal service. */
 
 /* ---- cert_files.c ---------------------------------------------------------------------------- */
 
@@ -37,7 +39,8 @@ int cert_write(const char *dir, const char *name, const char *text, mode_t mode)
  * Return: their number. */
 unsigned cert_dirs(const struct cli *cli, const char *ret[CERT_DIRS_MAX]);
 
-/* Lock this host's certificates, blocking if needed.  Return: a descriptor for cert_unlock(). */
+/* Lock this host's certificates, blocking if needed.  Calls may be nested.
+ * Return: a descriptor for cert_unlock(). */
 int cert_lock(void);
 void cert_unlock(int fd);
 
@@ -114,7 +117,8 @@ bool cert_has_expired(const struct cli *cli);
 /* Return this host's certificates, for the field "certificates" of a join request. */
 json_t *cert_rejoin_request(const struct cli *cli);
 
-/* Respond to a join request that has the field "certificates", by renewing them.
+/* Respond to a join request that has the field "certificates", by renewing them.  The field
+ * "moves" of the response is true if the host's node has to move to this cluster.
  *
  * @members: the cluster's members; NULL if the cluster is unreachable.
  * @rows: the result of identities_list(); NULL if the cluster has no registry.
@@ -124,7 +128,8 @@ json_t *cert_rejoin_respond(const json_t *request,
                             const json_t *rows,
                             char **ret_log);
 
-/* Install the certificates of a response from cert_rejoin_respond(). */
+/* Install the certificates of a response from cert_rejoin_respond().  The caller holds
+ * cert_lock(). */
 int cert_rejoin_install(const json_t *response);
 
 /* ---- cert_command.c -------------------------------------------------------------------------- */

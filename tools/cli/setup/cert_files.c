@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #define FILE_BYTES_MAX (1024u * 1024u)
-#define LOCK_FILE      "/etc/holdfast/.renew.lock"
 
 int64_t cert_now_s(void)
 {
@@ -92,18 +91,25 @@ unsigned cert_dirs(const struct cli *cli, const char *ret[CERT_DIRS_MAX])
     return n;
 }
 
+static int held_lock_fd = -1;
+
 int cert_lock(void)
 {
+    if (held_lock_fd >= 0)
+        return -1;
     /* Other users cannot open the file, so they cannot block renewal.  They renew their own
      * directories without the lock. */
-    int fd = open(LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    int fd = open(CERT_LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd >= 0)
         (void)flock(fd, LOCK_EX);
+    held_lock_fd = fd;
     return fd;
 }
 
 void cert_unlock(int fd)
 {
+    if (fd == held_lock_fd)
+        held_lock_fd = -1;
     if (fd >= 0)
         (void)close(fd);
 }

@@ -7,8 +7,10 @@
 
 #include "raftstore/base/config_file.h"
 
-#define HOST_GATEWAY_LISTEN "127.0.0.1:8080"
-#define JOIN_STATE_FILE     "join.json" /* The invitation and the names of a completed HTTPS setup. */
+#define HOST_GATEWAY_LISTEN    "127.0.0.1:8080"
+#define HOST_GATEWAY_PASSWORDS "/etc/holdfast/passwords"
+#define HOST_GATEWAY_POLICY    "/etc/holdfast/gateway-policy.json"
+#define JOIN_STATE_FILE        "join.json" /* The invitation and the names of a completed HTTPS setup. */
 
 /* ---- host_gateway.c -------------------------------------------------------------------------- */
 

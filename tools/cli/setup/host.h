@@ -1,7 +1,7 @@
 /* Host setup for `holdfast cluster create` and `join`: files, node, mount and systemd services.
  *
- * Files written by the administrator are not overwritten.  Every step is idempotent, so a failed
- * setup resumes where it stopped.  Unless noted otherwise, functions return EXIT_DONE, or another
+ * Files written by the administrator are not overwritten.  Every step is idempotent, so an
+ * interrupted setup resumes where it stopped.  Unless noted otherwise, functions return EXIT_DONE, or another
  * exit code after printing an error. */
 #ifndef HOLDFAST_TOOLS_CLI_SETUP_HOST_H
 #define HOLDFAST_TOOLS_CLI_SETUP_HOST_H
@@ -172,6 +172,9 @@ bool host_data_swap_done(void);
  *
  * @source: comma-separated client addresses of the nodes. */
 int host_mount(const char *source);
+
+/* Fail if the administrator's own mount on /locks belongs, or may belong, to another cluster. */
+int host_mount_check(const char *source);
 
 /* Test whether the cluster at `source` lets a mount with the certificate directory `tls` start.
  *

@@ -109,8 +109,8 @@ static int write_https(struct config_file *config,
     add_default(&out, config, "tls-cert", CRT_FILE);
     add_default(&out, config, "tls-key", KEY_FILE);
     if (config_file_value(config, "issuer") == NULL)
-        add_default(&out, config, "passwords", "/etc/holdfast/passwords");
-    add_default(&out, config, "policy", "/etc/holdfast/gateway-policy.json");
+        add_default(&out, config, "passwords", HOST_GATEWAY_PASSWORDS);
+    add_default(&out, config, "policy", HOST_GATEWAY_POLICY);
     buf_add(&out, "", 1);
     *ret_changed = old == NULL || strcmp(old, (const char *)out.data) != 0;
     int code = cert_write("/etc/holdfast", "gateway.conf", (const char *)out.data, 0644);
@@ -143,8 +143,7 @@ static int start_https(bool needs_restart)
         free(restart);
         return EXIT_DONE;
     }
-    if (host_has_systemd() && needs_restart &&
-        host_run((const char *const[]){"systemctl", "restart", "holdfast-gateway", NULL}) != 0)
+    if (host_has_systemd() && needs_restart && !service_control(SERVICE_GATEWAY, "restart", NULL))
         return cli_fail(EXIT_OS, "cannot start holdfast-gateway: see 'journalctl -u "
                                  "holdfast-gateway', fix the problem and retry");
     return host_start_gateway();

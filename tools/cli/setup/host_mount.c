@@ -44,7 +44,8 @@ static bool is_in_fstab(void)
     bool found = false;
     FILE *f = setmntent("/etc/fstab", "re");
     for (const struct mntent *m; f != NULL && !found && (m = getmntent(f)) != NULL;)
-        found = (strcmp(m->mnt_dir, HOST_MOUNT_POINT) == 0 ||
+        found = strcmp(m->mnt_fsname, "local") != 0 &&
+                (strcmp(m->mnt_dir, HOST_MOUNT_POINT) == 0 ||
                  strcmp(m->mnt_dir, HOST_MOUNT_POINT "/") == 0) &&
                 (strcmp(m->mnt_type, "holdfast") == 0 || strcmp(m->mnt_type, "fuse.holdfast") == 0);
     if (f != NULL)
@@ -52,19 +53,20 @@ static bool is_in_fstab(void)
     return found;
 }
 
-/* Fail if the administrator's own mount on /locks belongs, or may belong, to another cluster. */
-static int need_no_other_cluster(const char *source)
+int host_mount_check(const char *source)
 {
     char *generated = read_source(), *mounted = cli_cluster_of(HOST_MOUNT_POINT);
     int code = EXIT_DONE;
-    if (generated == NULL && mounted != NULL && !probe_mount_has_node(HOST_MOUNT_POINT, source))
+    /* host_mount() replaces a local mount. */
+    bool is_remote = mounted != NULL && strncmp(mounted, "unix:", strlen("unix:")) != 0;
+    if (generated == NULL && is_remote && !probe_mount_has_node(HOST_MOUNT_POINT, source))
         code = cli_fail(
             EXIT_REFUSED,
             HOST_MOUNT_POINT
             " is a mount of another cluster (%s), or does not respond.  Stop the programs "
             "that use it, unmount it, remove it from /etc/fstab or " HOST_MOUNT_CONF ", and retry",
             mounted);
-    else if (generated == NULL && mounted == NULL && is_in_fstab())
+    else if (generated == NULL && !is_remote && is_in_fstab())
         code = cli_fail(EXIT_REFUSED,
                         "/etc/fstab has a line for " HOST_MOUNT_POINT
                         ", which could mount another cluster at the next boot.  "
@@ -130,7 +132,7 @@ int host_mount(const char *source)
 {
     int code = local_mount_retire();
     if (code == EXIT_DONE && source != NULL)
-        code = need_no_other_cluster(source);
+        code = host_mount_check(source);
     if (code == EXIT_DONE)
         code = host_make_dir("/etc/holdfast/mounts", 0755);
     if (code == EXIT_DONE && access(HOST_MOUNT_CONF, F_OK) < 0) {

@@ -1,11 +1,14 @@
-/* `holdfast cluster join TOKEN`: sets up this host as a node, a mount-only client or a gateway. */
+/* `holdfast cluster join TOKEN`: sets up this host as a node, a mount-only client or a gateway.
+ *
+ * The command checks the host (join_check.c), obtains certificates, writes the files and starts the
+ * services.  If a step fails, join_rollback.h undoes the earlier ones. */
 #include "tools/cli/setup/join.h"
 #include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/gateway.h"
 #include "tools/cli/setup/host.h"
-#include "tools/cli/setup/identities.h"
+#include "tools/cli/setup/join_rollback.h"
 #include "tools/cli/setup/setup.h"
 
 #include "raftstore/base/text_file.h"
@@ -33,8 +36,9 @@ struct join {
     struct cli *cli;
     const struct cli_setup_options *opt;
     struct join_token token;
-    char *inviter; /* Owned: HOST:PORT of the join server. */
-    bool renews;   /* The host has joined before, and only requests renewed certificates. */
+    char *inviter;   /* Owned: HOST:PORT of the join server. */
+    bool renews;     /* The current request is only for renewed certificates. */
+    json_t *renewal; /* Owned: the response to that request; NULL if none was needed. */
 };
 
 /* ---- Connecting ------------------------------------------------------------------------------ */
@@ -57,8 +61,8 @@ static int fail_dial(const struct join *j, int status)
         return cli_fail(
             EXIT_UNAVAILABLE,
             "connection to %s refused: the join token has expired, or 'holdfast cluster serve' is "
-            "not running there.  Create a new token with 'holdfast cluster invite' on %s",
-            j->inviter, host);
+            "not running there.  Create a new token with 'holdfast cluster invite %s' on %s",
+            j->inviter, identity_kind_name(j->token.kind), host);
     if (status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH || status == UV_ENETUNREACH)
         return cli_fail(
             EXIT_UNAVAILABLE,
@@ -95,53 +99,6 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
     return EXIT_DONE;
 }
 
-/* ---- Revoked and removed hosts --------------------------------------------------------------- */
-
-static const char *tls_dir(enum identity_kind kind)
-{
-    return kind == IDENTITY_NODE    ? HOST_NODE_TLS
-           : kind == IDENTITY_MOUNT ? HOST_MOUNT_TLS
-                                    : HOST_GATEWAY_TLS;
-}
-
-/* Only the text of a node's refusal tells its cause; see node_trust_refusal(). */
-static bool is_barred_by(const struct node_report *node)
-{
-    const char *refusal = strstr(node->error, "refused: the certificate ");
-    return refusal != NULL && (strstr(refusal, " is revoked") != NULL ||
-                               strstr(refusal, " was removed from the cluster") != NULL);
-}
-
-bool join_is_barred(enum identity_kind kind, const char *addresses)
-{
-    struct cli cli = {.timeout_ms = CONNECT_MS};
-    char *message = NULL, *known = identities_known_addresses(tls_dir(kind));
-    bool is_barred = false;
-    if (tls_context_load(tls_dir(kind), &cli.tls, &message) == 0 && uv_loop_init(&cli.loop) == 0) {
-        struct nodes_report *s = query_nodes_at(&cli, addresses != NULL ? addresses : known);
-        for (unsigned i = 0; i < s->n; i++)
-            is_barred |= is_barred_by(&s->nodes[i]);
-        query_nodes_free(s);
-        (void)uv_run(&cli.loop, UV_RUN_NOWAIT);
-        (void)uv_loop_close(&cli.loop);
-    }
-    tls_context_unref(cli.tls);
-    free(known);
-    free(message);
-    return is_barred;
-}
-
-int join_fail_barred(enum identity_kind kind)
-{
-    char *advice = advice_new_key(kind);
-    int code = cli_fail(
-        EXIT_REFUSED,
-        "cannot join: this host's %s was %s, and its key cannot be reused:" ADVICE_TEXT "%s",
-        identity_kind_name(kind), kind == IDENTITY_NODE ? "removed or revoked" : "revoked", advice);
-    free(advice);
-    return code;
-}
-
 /* ---- Join request ---------------------------------------------------------------------------- */
 
 static json_t *make_join_request(const struct join *j,
@@ -172,6 +129,7 @@ static json_t *make_join_request(const struct join *j,
 static int fail_refused(const struct join *j, const char *error)
 {
     char *advice = NULL;
+    int code = strstr(error, ADMISSION_NO_ROUTE) != NULL ? EXIT_UNAVAILABLE : EXIT_REFUSED;
     if (j->renews && strstr(error, "another cluster") != NULL) {
         advice = advice_leave();
         (void)cli_fail(EXIT_REFUSED,
@@ -183,10 +141,27 @@ static int fail_refused(const struct join *j, const char *error)
         (void)cli_fail(EXIT_REFUSED, "cannot join through %s: %s:" ADVICE_TEXT "%s", j->inviter,
                        error, advice);
     } else {
-        (void)cli_fail(EXIT_REFUSED, "%s: %s", j->inviter, error);
+        (void)cli_fail(code, "%s: %s", j->inviter, error);
     }
     free(advice);
-    return EXIT_REFUSED;
+    return code;
+}
+
+/* Return the directory of the key that a retry needs.  A node has the key of its host's mount. */
+static const char *key_dir(const struct join *j)
+{
+    return j->token.kind == IDENTITY_GATEWAY ? HOST_GATEWAY_TLS : HOST_MOUNT_TLS;
+}
+
+/* Return false if the response shows that the cluster has not recorded this host's key. */
+static bool may_be_recorded(const struct buf *response)
+{
+    json_t *o = json_loadb((const char *)response->data, response->size, 0, NULL);
+    const char *error = cert_string(o, "error");
+    bool may = error[0] == '\0' || strstr(error, ADMISSION_NO_RECORD) != NULL ||
+               strstr(error, ADMISSION_NO_UPDATE) != NULL;
+    json_decref(o);
+    return may;
 }
 
 static int parse_response(const struct join *j, struct buf *response, json_t **ret)
@@ -206,7 +181,7 @@ static int parse_response(const struct join *j, struct buf *response, json_t **r
 
 /* Copy the private key between two certificate directories.  A host's node and mount share one key,
  * which is safe because a node has all the rights of a mount.  A key in `to` that has no
- * certificate is left over from a rejected join and is replaced. */
+ * certificate is left over from an interrupted join and is replaced. */
 static int share_key(const char *from, const char *to)
 {
     struct buf key = BUF_INIT;
@@ -228,13 +203,15 @@ static int share_key(const char *from, const char *to)
     return code;
 }
 
-/* Create the certificate signing request.  A new node reuses the key of an existing mount. */
+/* Create the certificate signing request, and a key if the host has none. */
 static int make_request(const struct join *j, struct buf *ret_request)
 {
-    int code = EXIT_DONE;
-    if (j->token.kind == IDENTITY_NODE && access(HOST_MOUNT_TLS "/tls.key", F_OK) == 0)
-        code = share_key(HOST_MOUNT_TLS, HOST_NODE_TLS);
-    return code == EXIT_DONE ? host_make_csr(tls_dir(j->token.kind), ret_request) : code;
+    if (j->token.kind != IDENTITY_NODE || j->renews ||
+        (access(HOST_NODE_TLS "/tls.key", F_OK) == 0 &&
+         access(HOST_MOUNT_TLS "/tls.key", F_OK) < 0))
+        return host_make_csr(join_tls_dir(j->token.kind), ret_request);
+    int code = host_make_csr(HOST_MOUNT_TLS, ret_request);
+    return code == EXIT_DONE ? share_key(HOST_MOUNT_TLS, HOST_NODE_TLS) : code;
 }
 
 /* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
@@ -247,15 +224,19 @@ static int request_join(const struct join *j,
 {
     struct buf request = BUF_INIT, response = BUF_INIT;
     char *near = NULL, *message = NULL;
-    int fd = -1, code = dial(j, &fd, &near);
     unsigned port = j->opt->port != 0 ? j->opt->port : HOST_PORT;
-    if (code == EXIT_DONE && j->token.kind == IDENTITY_NODE && !j->renews)
+    bool is_new_node = j->token.kind == IDENTITY_NODE && !j->renews;
+    int fd = -1, listener = -1;
+    int code = is_new_node ? join_reserve_ports(j->opt->name, port, &listener) : EXIT_DONE;
+    if (code == EXIT_DONE)
+        code = dial(j, &fd, &near);
+    if (code == EXIT_DONE && is_new_node)
         code = host_addresses(j->opt->name, near, port, ret_raft, ret_client);
     if (code == EXIT_DONE)
-        code =
-            j->renews ? host_make_csr(tls_dir(j->token.kind), &request) : make_request(j, &request);
+        code = make_request(j, &request);
     if (code == EXIT_DONE) {
         json_t *o = make_join_request(j, &request, *ret_raft, *ret_client);
+        (void)json_object_set_new(o, "listens", json_boolean(listener >= 0));
         char *text = json_dumps(o, JSON_COMPACT);
         if (exchange_request(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
                              ret_authority, &message) < 0)
@@ -269,6 +250,13 @@ static int request_join(const struct join *j,
     }
     if (fd >= 0)
         (void)close(fd);
+    if (listener >= 0)
+        (void)close(listener);
+    /* The request is sent only after the server has presented its CA. */
+    if (ret_authority->size > 0 && may_be_recorded(&response))
+        join_keep_key(key_dir(j));
+    if (code == EXIT_DONE && j->cli->interrupted)
+        code = cli_fail(EXIT_SIGNAL, "interrupted");
     if (code == EXIT_DONE)
         code = parse_response(j, &response, ret_response);
     if (code == EXIT_DONE && cert_string(*ret_response, "trust")[0] != '\0') {
@@ -284,18 +272,6 @@ static int request_join(const struct join *j,
 
 /* ---- Applying the response ------------------------------------------------------------------- */
 
-/* Return true if the CA certificate in `dir` matches the join token's fingerprint. */
-static bool is_same_cluster(const struct join *j, const char *dir)
-{
-    uint8_t fingerprint[FINGERPRINT_BYTES];
-    char *path = xasprintf("%s/ca.crt", dir), *message = NULL;
-    bool same = exchange_fingerprint(path, fingerprint, &message) == 0 &&
-                memcmp(fingerprint, j->token.fingerprint, sizeof fingerprint) == 0;
-    free(message);
-    free(path);
-    return same;
-}
-
 static int write_certificate(const json_t *response,
                              const char *kind,
                              const char *dir,
@@ -304,7 +280,28 @@ static int write_certificate(const json_t *response,
     const char *crt = json_string_value(json_object_get(response, kind));
     if (crt == NULL)
         return cli_fail(EXIT_UNAVAILABLE, "the join response has no certificate for a %s", kind);
-    return host_write_tls(dir, bytes_str(crt), bytes_of(authority->data, authority->size));
+    struct certificate old, new;
+    char *pem = cert_read(dir, "tls.crt"),
+         *trust = xasprintf("%.*s", (int)authority->size, (const char *)authority->data);
+    int code = EXIT_DONE;
+    /* Only this cluster's certificate for the same role is replaced. */
+    if (certificate_parse(pem, &old) == 0 && certificate_parse(crt, &new) == 0 &&
+        old.identity.kind == new.identity.kind && certificate_issuer(pem, trust) >= 0) {
+        /* The inviting host's copy can predate this host's last renewal. */
+        if (old.expires_s > new.expires_s && strcmp(old.identity.name, new.identity.name) == 0 &&
+            strcmp(old.key, new.key) == 0 && json_object_get(response, "names") == NULL)
+            crt = pem;
+        code = cert_write_trust(dir, trust);
+        if (code == EXIT_DONE)
+            code = cert_write(dir, "tls.crt", crt, 0644);
+        free(trust);
+        trust = cert_read(dir, "ca.crt"); /* It may also contain external CAs. */
+    }
+    if (code == EXIT_DONE)
+        code = host_write_tls(dir, bytes_str(crt), bytes_str(trust != NULL ? trust : ""));
+    free(trust);
+    free(pem);
+    return code;
 }
 
 /* Return the members in a join response as a NULL-terminated array of "ID=RAFT,CLIENT" strings.
@@ -390,15 +387,53 @@ static int write_node(const json_t *response,
 
 /* ---- Joining as a node, a mount or a gateway ------------------------------------------------- */
 
+/* Start the node and the mount before the node becomes a member, while a failure can be undone. */
+static int start_new_node(const struct join *j)
+{
+    struct host_node node;
+    if (!host_has_systemd()) {
+        join_commit(); /* The administrator needs the files to start the node. */
+        return EXIT_DONE;
+    }
+    if (host_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
+    int code = host_start_node(&node);
+    if (code == EXIT_DONE)
+        code = host_mount(node.clients);
+    host_node_deinit(&node);
+    return code == EXIT_DONE && j->cli->interrupted ? cli_fail(EXIT_SIGNAL, "interrupted") : code;
+}
+
+/* Bring back a node whose certificates were renewed.  After a restore, it is not a member. */
+static int return_as_node(const struct join *j)
+{
+    struct host_node node;
+    if (!json_is_true(json_object_get(j->renewal, "moves"))) {
+        join_commit(); /* A running member already uses the new certificates. */
+        return join_restart_node(j->cli, j->opt);
+    }
+    (void)host_read_node(&node); /* rejoin_cluster() reports an invalid file. */
+    const struct cli_setup_options opt = {.standby = j->opt->standby || node.standby};
+    char *address = join_inviting_node(&j->token);
+    int code = rejoin_cluster(j->cli, &opt, address);
+    free(address);
+    host_node_deinit(&node);
+    return code;
+}
+
 /* Join as a node.  @is_there: the host is already admitted, so only the remaining steps are run. */
 static int join_as_node(struct join *j, bool is_there)
 {
+    if (j->renewal != NULL)
+        return return_as_node(j);
     struct buf authority = BUF_INIT;
     json_t *response = NULL;
     char *raft = NULL, *client = NULL;
     int code = is_there ? EXIT_DONE : request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE && !is_there)
         code = write_node(response, &authority, raft, client, j->opt->standby);
+    if (code == EXIT_DONE && !is_there)
+        code = start_new_node(j);
     if (code == EXIT_DONE)
         code = join_start_node(j->cli, j->opt);
     json_decref(response);
@@ -419,7 +454,7 @@ static int join_as_client(struct join *j, char **ret_clients)
     int code = request_join(j, &response, &authority, &raft, &client);
     if (code == EXIT_DONE)
         code = write_certificate(response, identity_kind_name(j->token.kind),
-                                 tls_dir(j->token.kind), &authority);
+                                 join_tls_dir(j->token.kind), &authority);
     if (code == EXIT_DONE)
         free_members(members_of(response, NULL, 0, ret_clients), NULL);
     json_decref(response);
@@ -468,7 +503,6 @@ static int request_names(struct join *j, bool is_there, json_t *state, char **re
     struct buf authority = BUF_INIT;
     json_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    j->renews = false;
     int code = request_join(j, &response, &authority, &raft, &client);
     const char *crt = cert_string(response, "gateway"), *names = cert_string(response, "names");
     if (code == EXIT_DONE && (crt[0] == '\0' || names[0] == '\0'))
@@ -476,12 +510,10 @@ static int request_names(struct join *j, bool is_there, json_t *state, char **re
                         "cannot join through %s: an older version of 'holdfast cluster serve' runs "
                         "there.  Restart it, and create a new join token",
                         j->inviter);
-    int fd = cert_lock();
-    if (code == EXIT_DONE && (is_there || is_same_cluster(j, HOST_GATEWAY_TLS)))
+    if (code == EXIT_DONE && is_there)
         code = cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644);
     if (code == EXIT_DONE && !is_there)
         code = write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority);
-    cert_unlock(fd);
     free_members(members_of(response, NULL, 0, ret_clients), NULL);
     (void)json_object_set_new(state, "names", json_string(names));
     json_decref(response);
@@ -513,39 +545,49 @@ static int join_as_https_gateway(struct join *j, bool is_there)
     return code;
 }
 
-/* Renew the certificates of a host that has joined before, if they have expired or the token names
- * another CA, as it does after a CA rotation. */
+/* ---- Returning hosts ------------------------------------------------------------------------- */
+
+static bool is_renewed(const struct join *j, const char *dir)
+{
+    return json_object_get(json_object_get(j->renewal, "certificates"), dir) != NULL;
+}
+
+/* Make a running service load its renewed certificate without waiting for its next poll. */
+static void reload(const struct join *j, const char *dir, enum host_service service)
+{
+    pid_t pid = is_renewed(j, dir) ? service_pid(service) : 0;
+    if (pid != 0)
+        (void)kill(pid, SIGHUP);
+}
+
+/* Start an enabled service that could not start with its old certificate.  systemctl prints any
+ * error, which does not affect the role that the join token is for. */
+static void resume(const struct join *j, const char *dir, enum host_service service)
+{
+    if (is_renewed(j, dir) && service_pid(service) == 0 &&
+        service_control(service, "is-enabled", NULL))
+        (void)service_control(service, "start", NULL);
+}
+
 static int renew_certificates(struct join *j)
 {
     struct buf authority = BUF_INIT;
-    json_t *response = NULL;
     char *raft = NULL, *client = NULL;
-    if (is_same_cluster(j, tls_dir(j->token.kind)) && !cert_has_expired(&(struct cli){0}))
-        return EXIT_DONE;
     j->renews = true;
-    int code = request_join(j, &response, &authority, &raft, &client);
+    int code = request_join(j, &j->renewal, &authority, &raft, &client);
+    j->renews = false;
     if (code == EXIT_DONE)
-        code = cert_rejoin_install(response);
-    json_decref(response);
+        code = cert_rejoin_install(j->renewal);
+    if (code == EXIT_DONE) {
+        reload(j, HOST_NODE_TLS, SERVICE_NODE);
+        reload(j, HOST_MOUNT_TLS, SERVICE_MOUNT);
+        reload(j, HOST_GATEWAY_TLS, SERVICE_GATEWAY);
+    }
     buf_deinit(&authority);
     return code;
 }
 
-static int check_machine(enum identity_kind kind)
-{
-    int code = host_need_root("cluster join");
-    if (code == EXIT_DONE && kind == IDENTITY_GATEWAY) {
-        code = host_need_program("holdfast-gateway");
-        return code == EXIT_DONE ? host_need_user(HOST_GATEWAY_USER) : code;
-    }
-    if (code == EXIT_DONE)
-        code = local_mount_need_idle();
-    if (code == EXIT_DONE)
-        code = host_need_program("mount.holdfast");
-    if (code == EXIT_DONE && kind == IDENTITY_NODE)
-        code = host_need_program("holdfastd");
-    return code == EXIT_DONE && kind == IDENTITY_NODE ? host_need_user(HOST_NODE_USER) : code;
-}
+/* ---- The command ----------------------------------------------------------------------------- */
 
 /* Read a join token from a file, or from standard input if `path` is "-". */
 static int read_token(const char *path, struct join_token *ret)
@@ -588,6 +630,30 @@ static int get_token(const char *word, struct join_token *ret)
     return cli_fail(EXIT_USAGE, "invalid join token: %s", why);
 }
 
+static int join_with_token(struct join *j)
+{
+    enum identity_kind kind = j->token.kind;
+    bool is_node = kind == IDENTITY_NODE, is_mount = kind == IDENTITY_MOUNT;
+    const char *conf = is_node ? HOST_NODE_CONF : is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
+    bool is_there = access(conf, F_OK) == 0;
+    int code = EXIT_DONE;
+    if (is_there && kind == IDENTITY_GATEWAY && access(HOST_GATEWAY_TLS "/tls.crt", F_OK) < 0)
+        code = cli_fail(EXIT_REFUSED,
+                        "a gateway is already configured in %s: to replace it, stop "
+                        "it, move that file away and retry",
+                        conf);
+    else if (join_needs_renewal(&j->token, is_there))
+        code = renew_certificates(j);
+    else if (is_there && join_is_barred(kind, NULL))
+        code = join_fail_barred(kind);
+    if (code != EXIT_DONE)
+        return code;
+    return is_node             ? join_as_node(j, is_there)
+           : is_mount          ? join_as_mount(j, is_there)
+           : j->token.is_https ? join_as_https_gateway(j, is_there)
+                               : join_as_gateway(j, is_there);
+}
+
 int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words)
 {
     const struct cli_setup_options *opt = &options->setup;
@@ -596,41 +662,33 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
     if (n != 2)
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast cluster join TOKEN|FILE|- (create a token with "
-                        "'holdfast cluster invite' on a node)");
+                        "'holdfast cluster invite node|mount|gateway' on a node)");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
         return rejoin_cluster(cli, opt, words[1]);
     int code = get_token(words[1], &j.token);
     if (code != EXIT_DONE)
         return code;
-    bool is_node = j.token.kind == IDENTITY_NODE, is_mount = j.token.kind == IDENTITY_MOUNT;
-    if (!is_node && opt->standby)
+    if (j.token.kind != IDENTITY_NODE && opt->standby)
         return cli_fail(EXIT_USAGE,
                         "--standby applies only to nodes, but this join token is for a %s",
                         identity_kind_name(j.token.kind));
-    code = check_machine(j.token.kind);
+    code = join_check_host(&j.token);
+    if (code == EXIT_DONE)
+        code = join_begin(cli);
     if (code != EXIT_DONE)
         return code;
     (void)umask(022); /* The services run as other users, and must read the new files. */
     j.inviter = xstrdup(address_format(&j.token.address, text, sizeof text));
-    const char *conf = is_node ? HOST_NODE_CONF : is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
-    bool is_there = access(conf, F_OK) == 0;
-    if (is_there && j.token.kind == IDENTITY_GATEWAY &&
-        access(HOST_GATEWAY_TLS "/tls.crt", F_OK) < 0)
-        code = cli_fail(EXIT_REFUSED,
-                        "a gateway is already configured in %s: to replace it, stop "
-                        "it, move that file away and retry",
-                        conf);
-    else if (is_there)
-        code = renew_certificates(&j);
-    if (code == EXIT_DONE && is_there && !j.renews && join_is_barred(j.token.kind, NULL))
-        code = join_fail_barred(j.token.kind);
-    if (code == EXIT_DONE)
-        code = is_node            ? join_as_node(&j, is_there)
-               : is_mount         ? join_as_mount(&j, is_there)
-               : j.token.is_https ? join_as_https_gateway(&j, is_there)
-                                  : join_as_gateway(&j, is_there);
-    if (code == EXIT_DONE)
+    code = join_with_token(&j);
+    if (code == EXIT_DONE) {
+        join_commit();
+        resume(&j, HOST_MOUNT_TLS, SERVICE_MOUNT);
+        resume(&j, HOST_GATEWAY_TLS, SERVICE_GATEWAY);
         code = cert_enable_renewal(cli);
+    } else {
+        join_rollback();
+    }
+    json_decref(j.renewal);
     free(j.inviter);
     return code;
 }

@@ -4,6 +4,7 @@
 #define HOLDFAST_TOOLS_CLI_SETUP_JOIN_H
 
 #include "tools/cli/setup/host.h"
+#include "tools/cli/setup/join_token.h"
 #include "tools/cli/status/query_nodes.h"
 
 /* Start the node in node.conf, add it to the cluster, promote it if appropriate, and mount /locks.
@@ -12,10 +13,36 @@
  * Return: EXIT_DONE, or another exit code after printing an error. */
 int join_start_node(struct cli *cli, const struct cli_setup_options *opt);
 
+/* Like join_start_node(), but promote no standby, so that a returning member keeps its role. */
+int join_restart_node(struct cli *cli, const struct cli_setup_options *opt);
+
 /* Move this host's node to another cluster.
  *
  * @address: client address (HOST:PORT) of a node in that cluster. */
 int rejoin_cluster(struct cli *cli, const struct cli_setup_options *opt, const char *address);
+
+/* Return the certificate directory of this host's node, mount or gateway. */
+const char *join_tls_dir(enum identity_kind kind);
+
+/* Return the client address of the node that created a join token.  The caller frees it. */
+char *join_inviting_node(const struct join_token *token);
+
+/* Check that this host can take the token's role.
+ * Return: EXIT_DONE, or another exit code after printing an error. */
+int join_check_host(const struct join_token *token);
+
+/* Check that a new node's ports are free.  Return: as join_check_host().
+ *
+ * @ret_listener: may receive a socket on the Raft port, which the caller closes.  It lets the join
+ * server detect a firewall before the node becomes a member. */
+int join_reserve_ports(const char *name, unsigned port, int *ret_listener);
+
+/* Return true if this host has the token's role, and needs the token to renew its certificates.
+ * @is_configured: the configuration file of that role exists. */
+bool join_needs_renewal(const struct join_token *token, bool is_configured);
+
+/* Listen on a port of all local addresses.  Return: a descriptor, or a negative errno. */
+int join_listen(uint16_t port);
 
 /* Return true if a node refuses the certificate of this host's node, mount or gateway as revoked or
  * removed.  @addresses: the nodes to query; NULL = those that this host knows. */

@@ -3,6 +3,7 @@
 #include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/host.h"
 #include "tools/cli/setup/join.h"
+#include "tools/cli/setup/join_rollback.h"
 #include "tools/cli/setup/members.h"
 #include "tools/cli/status/query_nodes.h"
 
@@ -141,7 +142,8 @@ static int need_new_node(struct cli *cli, const struct host_node *node)
     return code;
 }
 
-static int become_member(struct cli *cli, const struct host_node *node, bool *ret_votes)
+static int
+become_member(struct cli *cli, const struct host_node *node, bool promotes, bool *ret_votes)
 {
     struct member own;
     free(cli->cluster);
@@ -154,8 +156,12 @@ static int become_member(struct cli *cli, const struct host_node *node, bool *re
         code = cli_need_quorum(cli, "cluster join");
     if (code == EXIT_DONE)
         code = find_own(cli, node, &own);
+    if (code == EXIT_DONE && own.role == -1)
+        code = need_new_node(cli, node);
     if (code == EXIT_DONE)
-        code = own.role == -1 ? need_new_node(cli, node) : wait_until_applied(cli, node);
+        join_commit(); /* The cluster may count on the node from here on, even after an error. */
+    if (code == EXIT_DONE && own.role != -1)
+        code = wait_until_applied(cli, node);
     if (code == EXIT_DONE && own.role == -1) {
         code = members_add(cli, &own);
         if (code == EXIT_NOT_ALLOWED)
@@ -163,7 +169,7 @@ static int become_member(struct cli *cli, const struct host_node *node, bool *re
     }
     if (code == EXIT_DONE)
         code = members_wait(cli, node->id);
-    if (code == EXIT_DONE && !node->standby)
+    if (code == EXIT_DONE && promotes && !node->standby)
         code = promote_standbys(cli, node->id);
     if (code == EXIT_NOT_ALLOWED)
         /* The policy denied the promotion.  That was reported, and the node works as a standby. */
@@ -184,7 +190,7 @@ static void print_node(const struct host_node *node, bool votes)
                  node->id, what);
 }
 
-int join_start_node(struct cli *cli, const struct cli_setup_options *opt)
+static int start_node(struct cli *cli, const struct cli_setup_options *opt, bool promotes)
 {
     struct host_node node;
     bool votes = false;
@@ -200,7 +206,7 @@ int join_start_node(struct cli *cli, const struct cli_setup_options *opt)
     if (code == EXIT_DONE)
         code = host_start_node(&node);
     if (code == EXIT_DONE)
-        code = become_member(cli, &node, &votes);
+        code = become_member(cli, &node, promotes, &votes);
     if (code == EXIT_DONE)
         code = host_mount(node.clients);
     if (code == EXIT_DONE && !cli->json)
@@ -211,4 +217,14 @@ int join_start_node(struct cli *cli, const struct cli_setup_options *opt)
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     host_node_deinit(&node);
     return code;
+}
+
+int join_start_node(struct cli *cli, const struct cli_setup_options *opt)
+{
+    return start_node(cli, opt, true);
+}
+
+int join_restart_node(struct cli *cli, const struct cli_setup_options *opt)
+{
+    return start_node(cli, opt, false);
 }

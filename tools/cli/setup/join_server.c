@@ -3,9 +3,11 @@
  * Each connection gets a short-lived child process, so a slow or malicious client cannot stall or
  * crash the server.  At most CHILDREN_MAX run concurrently; further connections wait in the listen
  * backlog. */
+#include "tools/cli/core/probe.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/invite.h"
+#include "tools/cli/setup/join.h"
 #include "tools/cli/setup/join_request.h"
 #include "tools/cli/setup/members.h"
 #include "tools/cli/setup/setup.h"
@@ -32,6 +34,7 @@
 #define RESPONSE_MS  5000
 #define V4_IN_V6     "::ffff:"
 #define MEMBERS_MS   10000
+#define PROBES_MAX   2u
 #define ALL_S        60 /* Hard time limit for a child process. */
 #define REFUSED_S    1  /* Delay before a rejection, to limit guessing and log flooding. */
 
@@ -98,8 +101,8 @@ static json_t *query_members(void *arg, char **ret_message)
 
 static char *fail_registry(const struct identities *registry)
 {
-    return xasprintf("the inviting host cannot record this host in the cluster: %s.  Check "
-                     "'holdfast status' there, then retry",
+    return xasprintf(ADMISSION_NO_RECORD ": %s.  Check "
+                                         "'holdfast status' there, then retry",
                      registry->error);
 }
 
@@ -135,6 +138,14 @@ static bool resolves(void *arg, const char *host)
     return rv == 0;
 }
 
+static bool reaches(const char *address)
+{
+    for (unsigned i = 0; i < PROBES_MAX; i++)
+        if (probe_finish(probe_address(address), NULL, NULL) == PROBE_FINE)
+            return true;
+    return false;
+}
+
 static void handle_join(int fd, const char *from)
 {
     struct host_node node; /* Reread for each join, because a policy may have been added. */
@@ -145,6 +156,7 @@ static void handle_join(int fd, const char *from)
                                   .members = query_members,
                                   .shared = read_shared,
                                   .resolves = resolves,
+                                  .reaches = reaches,
                                   .rows = query_rows,
                                   .record = record,
                                   .arg = &node};
@@ -175,7 +187,7 @@ static void handle_join(int fd, const char *from)
 /* ---- Accepting connections ------------------------------------------------------------------- */
 
 /* Listen on all addresses, because the server cannot know which one the joining hosts use. */
-static int listen_at(uint16_t port)
+int join_listen(uint16_t port)
 {
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
     struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
@@ -273,7 +285,7 @@ int cli_cluster_serve(struct cli *cli, const struct cli_options *options, int n,
     if (host_read_node(&node) < 0)
         return cli_fail(EXIT_REFUSED, "this host has no node with certificates in " HOST_NODE_CONF);
     code = invite_address(&node, &address);
-    int listener = code == EXIT_DONE ? listen_at(address.port) : -1;
+    int listener = code == EXIT_DONE ? join_listen(address.port) : -1;
     if (code == EXIT_DONE && listener < 0)
         code = cli_fail(EXIT_REFUSED, "cannot listen on port %u: %s", address.port,
                         strerror(-listener));

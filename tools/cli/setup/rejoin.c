@@ -6,6 +6,7 @@
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/identities.h"
 #include "tools/cli/setup/join.h"
+#include "tools/cli/setup/join_rollback.h"
 #include "tools/cli/setup/revocations.h"
 #include "tools/cli/status/query_nodes.h"
 
@@ -71,7 +72,7 @@ static int find_place(struct cli *cli,
             return cli_fail(EXIT_REFUSED,
                             "the target cluster already has another node %" PRIu64
                             ", at %s: this host needs a join token and a new id ('holdfast cluster "
-                            "invite' there)",
+                            "invite node' there)",
                             node->id, m->raft_address);
         *ret_is_there = true;
     }
@@ -134,8 +135,10 @@ static int change(struct cli *cli,
 {
     char *aside = NULL, *clients = NULL;
     int code = need_no_quorum(cli, node);
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE) {
+        join_commit();
         code = host_stop_node(node);
+    }
     if (code == EXIT_DONE) { /* The old data can know later revocations, even of this node. */
         revocations_recover(HOST_NODE_DATA);
         revocations_sync(there->address);
@@ -169,7 +172,7 @@ static int check_machine(const struct cli_setup_options *opt, struct host_node *
         code = cli_fail(
             EXIT_REFUSED,
             "this host has no node with certificates in " HOST_NODE_CONF
-            ".  A new node needs a join token: run 'holdfast cluster invite' in that cluster");
+            ".  A new node needs a join token: run 'holdfast cluster invite node' in that cluster");
     if (code == EXIT_DONE)
         code = host_need_standard_setup(ret_node);
     return code;
