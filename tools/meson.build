@@ -68,6 +68,8 @@ holdfast = executable(
     'cli/dev/supervisor.c',
     'cli/dev/workspace.c',
     'cli/doctor/doctor.c',
+    'cli/doctor/check_access.c',
+    'cli/doctor/check_addresses.c',
     'cli/doctor/check_cluster.c',
     'cli/doctor/check_host.c',
     'cli/doctor/check_gateway.c',

@@ -146,9 +146,10 @@ def closed_port_and_missing_binding_are_named(op):
         op.type(host, f"echo policy {POLICY} >>/etc/holdfast/node.conf; chmod 600 {POLICY}")
         kill(op, host, "holdfastd")
         op.repair(host, "policy-closed", "away")
+    join = op.invite("node")
+    op.refused("d", join, 1, "Start the node")
     op.type("d", "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; "
                  "add rule ip t c tcp dport 7000 drop'")
-    join = op.invite("node")
     op.set_up("d", join, 69)
     for host in "ad":
         check("d:7000" in op.expect(host, "unheard")["unheard"], "the remedy does not name the port")

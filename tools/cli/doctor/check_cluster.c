@@ -1,5 +1,6 @@
 /* Cluster checks of `holdfast doctor`: node health, connectivity and clocks. */
 #include "tools/cli/doctor/doctor.h"
+#include "tools/cli/setup/join.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -107,11 +108,6 @@ static const struct node_report *find_node(const struct nodes_report *s, uint64_
 static char *remedy_of(const char *word, const char *host)
 {
     static const char *const remedies[][2] = {
-        {"majority",
-         "start the unreachable nodes; if they are permanently lost, keep them off, and" ADVICE_TEXT
-         "recover on a surviving node (%s), whose data is newer than any backup:" ADVICE_RUN
-         "holdfast cluster take-over" ADVICE_TEXT
-         "see docs/operations/disaster-recovery.md#recover-from-a-surviving-node"},
         {"leader", "open the Raft ports between the nodes, as listed in the findings below"},
         {"digests", "replace the node that differs: docs/operations/cluster.md#replace-a-node"},
         {"old", "upgrade %s to the other nodes' version, and restart its holdfastd"},
@@ -135,6 +131,23 @@ static char *remedy_of(const char *word, const char *host)
                            : xstrdup(text);
     }
     return xstrdup("see holdfast status");
+}
+
+/* Return the remedy for a lost quorum.  Only a node that responds, and that no other node refuses, is
+ * advised to take over: a refusal proves that the other node runs, possibly with a quorum. */
+static char *
+remedy_for_quorum(const struct nodes_report *s, const struct doctor_node *node, const char *host)
+{
+    for (unsigned i = 0; i < s->n; i++)
+        if (s->nodes[i].refused)
+            return xasprintf("the node at %s is running and may have a quorum: repair the "
+                             "connection to it first",
+                             s->nodes[i].address);
+    return xasprintf(
+        "start the unreachable nodes; if they are permanently lost, keep them off, and" ADVICE_TEXT
+        "recover on a surviving node (%s), whose data is newer than any backup:%s" ADVICE_TEXT
+        "see docs/operations/disaster-recovery.md#recover-from-a-surviving-node",
+        host, query_nodes_find(s, node->id) != NULL ? ADVICE_RUN "holdfast cluster take-over" : "");
 }
 
 /* Find the node that a problem refers to.  Without a quorum, an unreachable node may be known only
@@ -180,10 +193,18 @@ static void take_problems(struct doctor *d,
             (is_retired && strcmp(word, "away") == 0 && about != NULL && about->id == node->id))
             continue;
         char *host = host_of(about != NULL ? about->address : health_best_node(s)->address);
-        doctor_report(d, word, xasprintf("In the cluster: %s", text),
-                      strcmp(word, "away") == 0 && about != NULL
-                          ? remedy_for_address(d, about->address, is_self(node, about->address))
-                          : remedy_of(word, host));
+        char *remedy;
+        if (strcmp(word, "majority") == 0)
+            remedy = remedy_for_quorum(s, node, host);
+        else if (about != NULL && about->refused)
+            remedy = xasprintf(
+                "the node is running, but the handshake fails: run 'holdfast doctor' as root on %s",
+                host);
+        else if (about != NULL && strcmp(word, "away") == 0)
+            remedy = remedy_for_address(d, about->address, is_self(node, about->address));
+        else
+            remedy = remedy_of(word, host);
+        doctor_report(d, word, xasprintf("In the cluster: %s", text), remedy);
         free(host);
     }
     json_decref(problems);
@@ -325,14 +346,33 @@ report_unreachable(struct doctor *d, const char *message, const struct doctor_no
 {
     const char *why = strstr(message, ": ");
     bool wants_tls = strstr(message, "certificate") != NULL;
-    doctor_report(d, "cluster",
-                  xasprintf("The cluster does not respond: %s", why != NULL ? why + 2 : message),
-                  xstrdup(wants_tls ? "pass a certificate directory that you can read: holdfast "
-                                      "doctor --tls DIR" ADVICE_TEXT
-                                      "if the nodes reject a valid certificate, their CA or CRL "
-                                      "may have expired: run 'holdfast doctor' as root on a node"
-                                    : "see the findings about the cluster's nodes"));
+    doctor_report(
+        d, "cluster",
+        xasprintf("The cluster does not respond: %s", why != NULL ? why + 2 : message),
+        xstrdup(wants_tls
+                    ? "pass a certificate directory that you can read: holdfast "
+                      "doctor --tls DIR" ADVICE_TEXT
+                      "if the nodes reject a valid certificate, their CA or CRL "
+                      "may have expired: run 'holdfast doctor' as root on a node"
+                    : "see the findings about the cluster's nodes; if they have moved or were "
+                      "replaced, use the addresses that 'holdfast member list' prints on a node"));
     check_addresses(d, d->cli->cluster, node);
+}
+
+/* Query all nodes.  A removed node redirects no client, but its status can lead to the leader. */
+static int query_cluster(struct cli *cli, struct nodes_report **ret)
+{
+    int code = query_nodes_all(cli, "doctor", ret);
+    if (code != EXIT_DONE || (*ret)->majority)
+        return code;
+    const struct node_report *top = health_best_node(*ret);
+    if (strcmp(top->status->state, "leader") != 0 || cli->socket != NULL)
+        return code;
+    cli_disconnect(cli);
+    free(cli->cluster);
+    cli->cluster = xstrdup(top->address);
+    query_nodes_free(*ret);
+    return query_nodes_all(cli, "doctor", ret);
 }
 
 void doctor_cluster(struct doctor *d, const struct doctor_node *node)
@@ -340,7 +380,7 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
     struct nodes_report *s;
     int64_t begin_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
     free(cli_fail_quietly(true));
-    int code = query_nodes_all(d->cli, "doctor", &s);
+    int code = query_cluster(d->cli, &s);
     char *message = cli_fail_quietly(false);
     if (code == EXIT_DONE) {
         int64_t end_ms = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_MS);
@@ -351,6 +391,8 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node)
         check_clocks(d, s, begin_ms, end_ms);
         if (s->majority) /* Without a quorum the member list is unknown. */
             doctor_next_start(d, s);
+        if (s->majority && !d->is_named && !doctor_has_finding(d, "no-member"))
+            doctor_renewals(d, s);
         doctor_voters(d, s);
         query_nodes_free(s);
     } else {

@@ -31,6 +31,8 @@ void doctor_gateway(struct doctor *d, struct doctor_route *route)
         doctor_checked(d, xstrdup("the gateway"));
         check_listening(d, listen);
     }
+    if (cluster != NULL)
+        doctor_add_start(d, "gateway-nodes", xstrdup("The gateway"), HOST_GATEWAY_CONF, cluster);
     bool tls_works = tls != NULL && doctor_certificate(d, tls, "gateway");
     if (cluster != NULL && route->mount == NULL && route->source == NULL)
         *route = (struct doctor_route){.source = xstrdup(cluster),

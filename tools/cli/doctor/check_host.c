@@ -108,24 +108,21 @@ static char *try_handshake(struct tls_context *context)
     return why;
 }
 
-/* Return true if `cluster create` or `join` set up `dir`.  Both also create HOST_MOUNT_TLS, except
- * on a gateway's host. */
-static bool is_renewed_automatically(const char *dir)
+bool doctor_is_managed(const char *dir)
 {
+    /* Both commands create HOST_MOUNT_TLS, except on a gateway's host. */
     return strcmp(dir, HOST_GATEWAY_TLS) == 0 ||
            (strncmp(dir, HOST_NODE_TLS, strlen(HOST_NODE_TLS)) == 0 &&
             access(HOST_MOUNT_TLS, F_OK) == 0);
 }
 
-/* Return instructions for renewing the certificate in `dir`.  The caller frees them. */
-static char *renewal(const char *dir, const char *name)
+char *doctor_renewal_remedy(const char *dir, const char *name)
 {
-    if (is_renewed_automatically(dir))
-        return xstrdup(
-            "renew the certificate, and check the service holdfast-renew:\n"
-            "        holdfast cert renew\n"
-            "    If it has expired, run 'holdfast cluster invite' on a running node, and "
-            "the command that it prints on this host");
+    if (doctor_is_managed(dir))
+        return xstrdup("renew the certificate, and check the service holdfast-renew:" ADVICE_RUN
+                       "holdfast cert renew");
+    if (strncmp(name, "client/", strlen("client/")) == 0)
+        return doctor_reissue_remedy(dir);
     char *file = xstrdup(name), *slash = strchr(file, '/');
     if (slash != NULL)
         *slash = '-';
@@ -146,19 +143,20 @@ check_times(struct doctor *d, const char *dir, const struct tls_context *context
 {
     int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
     struct tls_validity validity = tls_context_validity(context);
-    if (!is_renewed_automatically(dir))
+    if (!doctor_is_managed(dir))
         validity.begins_s = 0; /* A manual renewal needs the full notice, whatever the lifetime. */
     int64_t left_s = validity.expires_s - now_s;
     char left[32], *message = NULL;
     bool good = tls_context_check_time(context, now_s, &message) == 0;
     if (!good)
         doctor_report(d, "certificate-time", xasprintf("%s/tls.crt: %s", dir, message),
-                      renewal(dir, name));
+                      left_s < 0 && doctor_is_managed(dir) ? doctor_expiry_remedy(dir)
+                                                           : doctor_renewal_remedy(dir, name));
     else if (tls_expiry_at(validity, now_s) == TLS_EXPIRY_SOON)
         doctor_report(d, "certificate-ends",
                       xasprintf("%s/tls.crt expires in %s", dir,
                                 text_of_duration((uint64_t)left_s * 1000, left)),
-                      renewal(dir, name));
+                      doctor_renewal_remedy(dir, name));
     free(message);
     return good;
 }
@@ -171,9 +169,9 @@ static char *replacement(const char *dir, enum tls_part part, bool expired)
                          "hosts that have one." ADVICE_TEXT
                          "Revocations with 'holdfast cert revoke' need no CRL and never expire",
                          dir);
-    if (is_renewed_automatically(dir) && expired) /* A rotation needs working connections. */
+    if (doctor_is_managed(dir) && expired) /* A rotation needs working connections. */
         return xstrdup("follow 'Recovering from an expired CA' in holdfast-policy(5)");
-    if (is_renewed_automatically(dir))
+    if (doctor_is_managed(dir))
         return xstrdup("rotate the CA: run this on a node, and follow its instructions:" ADVICE_RUN
                        "holdfast cert rotate" ADVICE_TEXT
                        "see docs/operations/security.md#rotate-the-ca");
@@ -210,10 +208,10 @@ static void check_identity(struct doctor *d, const char *dir, const char *who, c
         return;
     doctor_report(d, "certificate-identity",
                   xasprintf("%s/tls.crt is for %s, and must be for %s", dir, who, name),
-                  renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
+                  doctor_renewal_remedy(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
 }
 
-bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
+static bool check_certificate(struct doctor *d, const char *dir, const char *name)
 {
     struct tls_context *context = NULL;
     char *message = NULL, uri[IDENTITY_URI_BYTES_MAX + 1];
@@ -222,14 +220,16 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
         doctor_checked(d, xasprintf("the certificates in %s", dir));
     if (rv < 0 && (rv != -EACCES || geteuid() == 0)) /* Only root can diagnose an unreadable key. */
         doctor_report(d, "certificate", xasprintf("Cannot load the certificates: %s", message),
-                      strstr(message, "/ca.crl") != NULL
-                          ? replacement(dir, TLS_PART_CRL, true)
-                          : renewal(dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
+                      strstr(message, "/ca.crl") != NULL ? replacement(dir, TLS_PART_CRL, true)
+                      : name == NULL ? xasprintf("put ca.crt, tls.crt and tls.key in %s", dir)
+                                     : doctor_renewal_remedy(
+                                           dir, strchr(name, '/') != NULL ? name : "mount/HOST"));
     free(message);
     if (rv < 0)
         return false;
     const char *who = strchr(identity_format(tls_context_identity(context), uri), ':') + 1;
-    check_identity(d, dir, who, name);
+    if (name != NULL)
+        check_identity(d, dir, who, name);
     bool good = check_times(d, dir, context, who);
     good &= check_part(d, dir, context, TLS_PART_CA);
     good &= check_part(d, dir, context, TLS_PART_CRL);
@@ -244,6 +244,15 @@ bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
     good = good && why == NULL;
     free(why);
     tls_context_unref(context);
+    return good;
+}
+
+bool doctor_certificate(struct doctor *d, const char *dir, const char *name)
+{
+    const json_t *known = json_object_get(d->certificates, dir);
+    bool good =
+        name == NULL && known != NULL ? json_is_true(known) : check_certificate(d, dir, name);
+    (void)json_object_set_new(d->certificates, dir, json_boolean(good));
     return good;
 }
 

@@ -6,39 +6,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define NEW_ID "start it with a new id, an empty data directory and --join; see holdfastd(8)"
-
-static bool report_if_revoked(struct doctor *d, enum identity_kind kind)
-{
-    if (!join_is_barred(kind, NULL))
-        return false;
-    doctor_report(
-        d, "revoked",
-        xasprintf("The certificate of this host's %s is revoked", identity_kind_name(kind)),
-        advice_new_key(kind));
-    return true;
-}
-
-bool doctor_revocations(struct doctor *d)
-{
-    const char *dir = d->cli->tls_dir != NULL ? d->cli->tls_dir : "";
-    bool has_mount = access(HOST_MOUNT_TLS, F_OK) == 0;
-    if (strcmp(dir, HOST_NODE_TLS) == 0 && join_is_barred(IDENTITY_NODE, NULL)) {
-        if (has_mount && !join_is_barred(IDENTITY_MOUNT, NULL)) {
-            d->cli->tls_dir = HOST_MOUNT_TLS; /* doctor_membership() reports the removal. */
-            return true;
-        }
-        doctor_report(d, "no-member", xstrdup("This host's node was removed from the cluster"),
-                      has_mount ? advice_join_again()
-                                : xstrdup("keep the node stopped, or " NEW_ID));
-        return false;
-    }
-    bool is_mount_revoked = report_if_revoked(d, IDENTITY_MOUNT);
-    bool is_gateway_revoked = report_if_revoked(d, IDENTITY_GATEWAY);
-    return !(is_mount_revoked && strcmp(dir, HOST_MOUNT_TLS) == 0) &&
-           !(is_gateway_revoked && strcmp(dir, HOST_GATEWAY_TLS) == 0);
-}
-
 void doctor_voters(struct doctor *d, const struct nodes_report *s)
 {
     char *remedy;
@@ -113,7 +80,7 @@ static char *remedy_for_absence(const struct doctor *d,
         return doctor_remedy("add it, unless an earlier node had the same id",
                              member_command(d, "add", doctor_node_self(node)));
     if (!has_joined(node))
-        return xstrdup("keep the node stopped, or " NEW_ID);
+        return xstrdup("keep the node stopped, or " DOCTOR_NEW_ID);
     struct buf out = BUF_INIT;
     char *address = advice_quote(top->address), *again = advice_join_again();
     const char *maybe = why == ABSENCE_UNKNOWN ? "if " : "";
@@ -136,7 +103,7 @@ static char *remedy_for_absence(const struct doctor *d,
 static void report_loss(struct doctor *d, const struct doctor_node *node)
 {
     char *removal = doctor_admin_command(d, xasprintf("member remove %" PRIu64, node->id));
-    char *next = has_joined(node) ? advice_join_again() : xstrdup(NEW_ID);
+    char *next = has_joined(node) ? advice_join_again() : xstrdup(DOCTOR_NEW_ID);
     doctor_report(
         d, "data-lost",
         xasprintf("The cluster has this host's node %" PRIu64
@@ -158,6 +125,8 @@ bool doctor_membership(struct doctor *d,
     const Hf__Member *known = health_member(top, node->id);
     if (self == NULL)
         return false;
+    if (doctor_has_finding(d, "no-member")) /* doctor_access() has reported the removal. */
+        return true;
     if (known == NULL) {
         doctor_report(
             d, "no-member",

@@ -356,84 +356,6 @@ static void check_same_cluster(struct doctor *d,
     free(clients);
 }
 
-/* ---- Configuration for the next start -------------------------------------------------------- */
-
-/* Return true if `address` is a member's client address. */
-static bool is_member(const struct nodes_report *s, const char *address)
-{
-    for (unsigned i = 0; i < s->n; i++)
-        if (strcasecmp(s->nodes[i].address, address) == 0)
-            return true;
-    return false;
-}
-
-/* Count the cluster members that a mount would find through `source`, its comma-separated list of
- * addresses.  A reachable address that matches no member may be an alias for all nodes, so it
- * counts as all. */
-static unsigned count_found(const struct nodes_report *s, const char *source)
-{
-    char *list = xstrdup(source), *rest = list, *address;
-    unsigned n = 0;
-    while ((address = strsep(&rest, ",")) != NULL)
-        n += is_member(s, address)                                            ? 1
-             : probe_finish(probe_address(address), NULL, NULL) == PROBE_FINE ? s->n
-                                                                              : 0;
-    free(list);
-    return n;
-}
-
-/* Return a command that replaces the address list `old` in a file.  The caller frees it. */
-static char *replace_command(const char *file, const char *old, const char *new)
-{
-    struct buf script = BUF_INIT;
-    buf_printf(&script, "s/(^|[[:space:]=\"])");
-    for (; *old != '\0'; old++)
-        buf_printf(&script, "%s%c", strchr("./[", *old) != NULL ? "\\" : "", *old);
-    buf_printf(&script, "([[:space:]\"]|$)/\\1%s\\2/", new);
-    buf_add(&script, "", 1);
-    char *quoted = advice_quote((char *)script.data), *path = advice_quote(file);
-    char *command = xasprintf("sed -i -E %s %s", quoted, path);
-    free(path);
-    free(quoted);
-    buf_deinit(&script);
-    return command;
-}
-
-void doctor_next_start(struct doctor *d, const struct nodes_report *s)
-{
-    struct buf all = BUF_INIT;
-    size_t i;
-    json_t *m;
-    bool is_theirs =
-        /* Assume that a mount belongs to this cluster only if it is the only one configured and the
-         * user named no cluster or mount. */
-        !d->is_named && json_array_size(d->starts) == 1;
-    for (unsigned k = 0; k < s->n; k++)
-        buf_printf(&all, "%s%s", k > 0 ? "," : "", s->nodes[k].address);
-    buf_add(&all, "", 1);
-    json_array_foreach(d->starts, i, m)
-    {
-        const char *dir = "", *file = "", *source = "";
-        (void)json_unpack(m, "{s:s, s:s, s:s}", "dir", &dir, "file", &file, "source", &source);
-        unsigned n = count_found(s, source);
-        if (n > 1 || (n == 1 && s->n_voters < 3) || (n == 0 && !is_theirs))
-            /* One address is enough if the cluster cannot survive a node failure anyway. */
-            continue;
-        char *text = xasprintf("list the nodes %s (no restart is needed)", (char *)all.data);
-        char *remedy = doctor_remedy(text, replace_command(file, source, (char *)all.data));
-        doctor_report(d, "mount-nodes",
-                      n == 0 ? xasprintf("The mount %s will not find the cluster when it starts "
-                                         "again: no node is at %s any more",
-                                         dir, source)
-                             : xasprintf("The mount %s depends on one node when it starts: its "
-                                         "options list only that node (%s)",
-                                         dir, source),
-                      remedy);
-        free(text);
-    }
-    buf_deinit(&all);
-}
-
 /* ---- Running the checks ---------------------------------------------------------------------- */
 
 void doctor_route_deinit(struct doctor_route *route)
@@ -478,9 +400,8 @@ void doctor_mounts(struct doctor *d, const struct doctor_node *node, struct doct
         update_route(ret_route, m, works, m->tls != NULL && doctor_certificate(d, m->tls, "mount"));
         if (m->next_source != NULL && strchr(m->next_source, ':') != NULL) {
             char *file = file_of(m);
-            (void)json_array_append_new(d->starts,
-                                        json_pack("{s:s, s:s, s:s}", "dir", m->dir, "file", file,
-                                                  "source", m->next_source));
+            doctor_add_start(d, "mount-nodes", xasprintf("The mount %s", m->dir), file,
+                             m->next_source);
             free(file);
         }
         free(m->dir);

@@ -4,13 +4,46 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+static const char *type_at(const struct doctor *d, size_t i)
+{
+    return json_string_value(json_object_get(json_array_get(d->findings, i), "finding"));
+}
+
+/* Return the position of a finding in the output.  The first remedy must be the one to try first, so
+ * problems of identity lead, and the findings that are often symptoms come last. */
+static int rank_of(const char *word)
+{
+    static const struct {
+        const char *word;
+        int rank;
+    } ranks[] = {{"no-member", -1},      {"other-ca", -1},    {"revoked", -1},
+                 {"member-address", -1}, {"majority", 1},     {"cluster", 1},
+                 {"not-mounted", 2},     {"gateway-down", 2}, {"mount-away", 3}};
+    for (unsigned i = 0; i < sizeof ranks / sizeof ranks[0]; i++)
+        if (strcmp(ranks[i].word, word) == 0)
+            return ranks[i].rank;
+    return 0;
+}
+
 void doctor_report(struct doctor *d, const char *word, char *text, char *remedy)
 {
-    (void)json_array_append_new(d->findings, json_pack("{s:s, s:o, s:o}", "finding", word, "text",
-                                                       text_json(bytes_str(text)), "remedy",
-                                                       text_json(bytes_str(remedy))));
+    size_t at = json_array_size(d->findings);
+    while (at > 0 && rank_of(type_at(d, at - 1)) > rank_of(word))
+        at--;
+    (void)json_array_insert_new(d->findings, at,
+                                json_pack("{s:s, s:o, s:o}", "finding", word, "text",
+                                          text_json(bytes_str(text)), "remedy",
+                                          text_json(bytes_str(remedy))));
     free(text);
     free(remedy);
+}
+
+bool doctor_has_finding(const struct doctor *d, const char *word)
+{
+    for (size_t i = 0; i < json_array_size(d->findings); i++)
+        if (strcmp(type_at(d, i), word) == 0)
+            return true;
+    return false;
 }
 
 char *doctor_remedy(const char *text, char *command)
@@ -139,7 +172,7 @@ static void report_no_cluster(struct doctor *d,
 {
     if (json_array_size(d->findings) > 0)
         return; /* The existing findings explain why. */
-    if (node->n_members > 0 || route->source != NULL)
+    if (node->n_members > 0 || route->source != NULL || d->is_named)
         doctor_report(
             d, "not-asked",
             xstrdup("Skipped the cluster checks: this user cannot read the host's certificates"),
@@ -158,6 +191,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
                        .looked_at = json_array(),
                        .skipped = json_array(),
                        .starts = json_array(),
+                       .certificates = json_object(),
                        .is_named = cli->cluster != NULL || cli->mount != NULL};
     struct doctor_node node;
     struct doctor_route route;
@@ -170,10 +204,12 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
         doctor_host(&d, &node);
     doctor_mounts(&d, &node, &route);
     doctor_gateway(&d, &route);
+    if (cli->cluster != NULL)
+        doctor_add_start(&d, "cluster-nodes", xstrdup("This command"), NULL, cli->cluster);
     choose_route(cli, &node, &route);
     d.has_default_route = route.mount != NULL && strcmp(route.mount, HOST_MOUNT_POINT) == 0;
     cli->by_mount = true;
-    if ((d.is_named || doctor_revocations(&d)) && (cli->cluster != NULL || cli->mount != NULL))
+    if (doctor_access(&d, &route) && (cli->cluster != NULL || cli->mount != NULL))
         doctor_cluster(&d, &node);
     else
         report_no_cluster(&d, &node, &route);
@@ -188,6 +224,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     json_decref(d.looked_at);
     json_decref(d.skipped);
     json_decref(d.starts);
+    json_decref(d.certificates);
     doctor_node_deinit(&node);
     doctor_route_deinit(&route);
     return well ? EXIT_DONE : EXIT_REFUSED;

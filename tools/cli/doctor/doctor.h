@@ -6,6 +6,8 @@
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
  *     check_gateway.c   the gateway that is configured on this host
+ *     check_access.c    whether the cluster accepts and renews this host's certificates
+ *     check_addresses.c the node addresses with which clients start
  *     check_cluster.c   node status, connectivity and clocks
  *     check_members.c   the number of voters, and the membership of this host's node */
 #ifndef HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
@@ -21,18 +23,19 @@ struct doctor {
     bool is_named;          /* The user specified a cluster or mount. */
     bool has_default_route; /* Commands find the cluster without options, through /locks. */
     json_t *findings;
-    json_t *looked_at; /* Descriptions of the things checked. */
-    json_t *skipped;   /* A message for each check that this user lacks the permission to run. */
-    /* One object for each mount configured in /etc/fstab or as a service: its mount point ("dir"),
-     * configuration file ("file") and node addresses ("source"). */
-    json_t *starts;
+    json_t *looked_at;    /* Descriptions of the things checked. */
+    json_t *skipped;      /* A message for each check that this user lacks the permission to run. */
+    json_t *starts;       /* The address lists from doctor_add_start(). */
+    json_t *certificates; /* Maps each checked certificate directory to whether it is usable. */
 };
 
-/* Record a finding.  Takes ownership of `text` and `remedy`.
+/* Record a finding, before those that it may have caused.  Takes ownership of `text` and `remedy`.
  *
  * @word: machine-readable type of the finding.
  * @remedy: instructions that fix the problem, with commands as described in setup/advice.h. */
 void doctor_report(struct doctor *d, const char *word, char *text, char *remedy);
+
+bool doctor_has_finding(const struct doctor *d, const char *word);
 
 /* Return a remedy that consists of `text` and a command.  Takes ownership of `command`. */
 char *doctor_remedy(const char *text, char *command);
@@ -86,9 +89,16 @@ void doctor_host(struct doctor *d, struct doctor_node *node);
 /* Return true if the node's data directory is known to be empty or missing. */
 bool doctor_data_is_empty(const struct doctor_node *node);
 
+/* Return true if `cluster create` or `join` has set up `dir`, so that it is renewed automatically. */
+bool doctor_is_managed(const char *dir);
+
+/* Return instructions for renewing the certificate `name` in `dir`.  The caller frees them. */
+char *doctor_renewal_remedy(const char *dir, const char *name);
+
 /* Check that a certificate directory is complete, consistent and not about to expire.
  *
- * @name: the required identity, such as "node/1", or only its kind, such as "mount".
+ * @name: the required identity, such as "node/1", or only its kind, such as "mount"; NULL = any,
+ * and an earlier result for `dir` is reused.
  * Return: true if the certificate is usable. */
 bool doctor_certificate(struct doctor *d, const char *dir, const char *name);
 
@@ -107,9 +117,33 @@ void doctor_mounts(struct doctor *d,
                    struct doctor_route *ret_route);
 void doctor_route_deinit(struct doctor_route *route);
 
-/* Check that each configured mount can find the cluster after a restart.  A running mount discovers
- * new nodes, but its configuration may be outdated. */
+/* ---- check_addresses.c ----------------------------------------------------------------------- */
+
+/* Record the node addresses `source`, with which a client starts.  Takes ownership of `subject`.
+ *
+ * @word, @subject: the type and the first words of a finding about the addresses.
+ * @file: the configuration file; NULL = the command line or the environment. */
+void doctor_add_start(
+    struct doctor *d, const char *word, char *subject, const char *file, const char *source);
+
+/* Compare the recorded addresses with the cluster's members. */
 void doctor_next_start(struct doctor *d, const struct nodes_report *s);
+
+/* ---- check_access.c -------------------------------------------------------------------------- */
+
+/* Report the certificates of this host and of --tls that the cluster refuses.  A refused certificate
+ * of this host in d->cli is replaced by the mount's.
+ *
+ * Return: false if no certificate is left for querying the cluster. */
+bool doctor_access(struct doctor *d, const struct doctor_route *route);
+
+/* Check that this host's certificates can be renewed by the cluster, which has a quorum. */
+void doctor_renewals(struct doctor *d, const struct nodes_report *s);
+
+/* Return the remedy for an expired certificate in a managed directory, and the remedy that replaces
+ * an administrator's certificate.  The caller frees them. */
+char *doctor_expiry_remedy(const char *dir);
+char *doctor_reissue_remedy(const char *dir);
 
 /* ---- check_gateway.c ------------------------------------------------------------------------- */
 
@@ -123,11 +157,7 @@ void doctor_cluster(struct doctor *d, const struct doctor_node *node);
 
 /* ---- check_members.c ------------------------------------------------------------------------- */
 
-/* Report the certificates of this host that the cluster refuses as revoked or removed.  A removed
- * node's certificate in d->cli is replaced by the mount's.
- *
- * Return: false if no certificate is left for querying the cluster. */
-bool doctor_revocations(struct doctor *d);
+#define DOCTOR_NEW_ID "start it with a new id, an empty data directory and --join; see holdfastd(8)"
 
 void doctor_voters(struct doctor *d, const struct nodes_report *s);
 
