@@ -81,6 +81,21 @@ def added_users_can_log_in(op):
         equal([acquire(op, login, lock) for lock in (f"jobs/{user['user']}", "other")], [200, 403], arguments)
 
 
+def role_option_replaces_the_roles(op):
+    add = "holdfast gateway add-user"
+    login = op.type("gw", f"{add} bob").strip()
+    op.refused("gw", f"{add} bob --role typo", 1, "no role 'typo'")
+    equal(acquire(op, login, "before"), 200, "status after a refused change")
+    equal(op.type("gw", f"{add} bob --role jobs").strip(), login, "credentials")
+    equal([acquire(op, login, lock) for lock in ("jobs/bob", "other")], [200, 403], "statuses of an existing user")
+    for arguments in ("u1 --role jobs", "bob"):
+        login = op.type("gw", f"sed -i /^{arguments.split()[0]}:/d {PASSWORDS}; {add} {arguments}").strip()
+        equal(acquire(op, login, "other"), 403, f"status with a new password for {arguments}")
+    check("'ci-*'" in op.type("gw", f"{add} ci-1 --role user"), "no warning about the pattern")
+    op.type("gw", f"echo hashed:$(openssl passwd -6 secret) >>{PASSWORDS}")
+    equal(op.type("gw", f"{add} hashed --role jobs"), "", "output for a hashed password")
+
+
 def new_names_keep_the_configuration(op):
     state = f"cat {CONF} {PASSWORDS} {POLICY} {TLS}/tls.key"
     before = op.type("gw", state)
@@ -135,6 +150,7 @@ def main(t):
         invalid_names_are_refused(op)
         new_gateway_has_only_the_invited_names(op)
         added_users_can_log_in(op)
+        role_option_replaces_the_roles(op)
         new_names_keep_the_configuration(op)
         revoked_gateway_returns_with_its_names(op)
         rotation_keeps_the_names(op)

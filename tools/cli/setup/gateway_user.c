@@ -1,4 +1,4 @@
-/* `holdfast gateway add-user`: adds a user to the gateway's password file and policy.
+/* `holdfast gateway add-user`: adds a user to the gateway, or replaces a user's roles.
  *
  * Passwords are stored in plaintext.  They are random, so they are valid nowhere else, and a
  * process that can read the file can also read the gateway's key, which grants as much. */
@@ -72,12 +72,27 @@ static bool is_bound(const json_t *policy, const char *name)
     return false;
 }
 
+/* Remove the user's own bindings.  A pattern also applies to other users, so it stays. */
+static void remove_bindings(json_t *bindings, const char *path, const char *name)
+{
+    for (size_t i = json_array_size(bindings); i-- > 0;) {
+        const char *subject = cert_string(json_array_get(bindings, i), "subject");
+        if (strcmp(subject, name) == 0)
+            (void)json_array_remove(bindings, i);
+        else if (fnmatch(subject, name, 0) == 0)
+            cli_report("warning: the user '%s' also has the roles of the subject '%s'.  To "
+                       "restrict the user, change that binding in %s",
+                       name, subject, path);
+    }
+}
+
 static int
-add_binding(json_t *policy, const char *path, const char *name, const struct cli_admin_options *opt)
+set_binding(json_t *policy, const char *path, const char *name, const struct cli_admin_options *opt)
 {
     json_t *roles = json_array();
     if (json_object_get(policy, "bindings") == NULL)
         (void)json_object_set_new(policy, "bindings", json_array());
+    remove_bindings(json_object_get(policy, "bindings"), path, name);
     (void)json_array_append_new(json_object_get(policy, "bindings"),
                                 json_pack("{s:s, s:o}", "subject", name, "roles", roles));
     for (unsigned i = 0; i == 0 || i < opt->n_roles; i++) {
@@ -111,7 +126,7 @@ static int update_policy(const char *path, const char *name, const struct cli_ad
                          : NULL;
     int code = policy != NULL ? EXIT_DONE : fail_file(name, path, why);
     if (code == EXIT_DONE && (opt->n_roles > 0 || !is_bound(policy, name)))
-        code = add_binding(policy, path, name, opt);
+        code = set_binding(policy, path, name, opt);
     json_decref(policy);
     policy_free(parsed);
     free(why);
@@ -156,14 +171,15 @@ int gateway_add_user(const struct config_file *config,
     int fd = cert_lock(), code;
     char *why = NULL, *old = gateway_password(config, name),
          *text = with_user(passwords, name, &why);
-    if (old != NULL)
+    if (old != NULL && opt->n_roles == 0)
         code = cli_fail(EXIT_REFUSED,
-                        "cannot add the user '%s': it already exists.  For a new password, delete "
+                        "cannot add the user '%s': it already exists.  To replace its roles, use "
+                        "--role.  For a new password, delete "
                         "its line from %s and retry",
                         name, passwords);
     else
         code = text != NULL ? update_policy(policy, name, opt) : fail_file(name, passwords, why);
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE && old == NULL)
         code = write_file(passwords, text);
     cert_unlock(fd);
     free(text);
@@ -223,9 +239,11 @@ int cli_gateway_add_user(struct cli *cli, const struct cli_options *options, int
         cert_unlock(fd);
         if (password == NULL)
             code = fail_file(name, config_file_value(&config, "passwords"), NULL);
+        else if (cli->json && password[0] == '$') /* '$' starts a hash. */
+            code = print_json(json_pack("{s:s}", "user", name));
         else if (cli->json)
             code = print_json(json_pack("{s:s, s:s}", "user", name, "password", password));
-        else
+        else if (password[0] != '$')
             (void)printf("%s:%s\n", name, password);
         free(password);
     }
