@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define ADVICE_TIMEOUT_MS 2000 /* The node that is being removed is often down. */
 
@@ -39,13 +40,11 @@ static int check_name(const struct cert_inventory *v, const char *name, bool for
         name);
 }
 
+/* Revocation is by name, so another name for the caller's key does not affect the caller. */
 static bool is_caller(const struct cert_inventory *v, const char *name)
 {
-    for (size_t i = 0; i < v->n; i++)
-        if (strcmp(v->entries[i].name, name) == 0 &&
-            strcmp(v->entries[i].crt.key, tls_context_key(v->tls)) == 0)
-            return true;
-    return false;
+    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    return strcmp(identity_name(tls_context_identity(v->tls), uri), name) == 0;
 }
 
 static int revoke_name(const struct cli *cli, const struct cert_inventory *v, const char *name)
@@ -61,6 +60,7 @@ static int revoke_name(const struct cli *cli, const struct cert_inventory *v, co
         return cert_inventory_fail(v, rv, "revoke", name);
     if (!cli->json)
         (void)printf("revoked %s\n", name);
+    (void)fflush(stdout);
     return EXIT_DONE;
 }
 
@@ -84,8 +84,10 @@ int cert_revoke(struct cli *cli, bool force, int n, char **names)
     for (int i = 0; i < n && code == EXIT_DONE; i++)
         code = check_name(&v, names[i], force);
     json_t *revoked = json_array();
+    bool has_host = false;
     for (int i = 0; i < n && code == EXIT_DONE; i++) {
         (void)json_array_append_new(revoked, json_string(names[i]));
+        has_host |= strncmp(names[i], "client/", strlen("client/")) != 0;
         if (is_caller(&v, names[i]))
             own = names[i]; /* It comes last, because its revocation closes the connection. */
         else
@@ -95,6 +97,10 @@ int cert_revoke(struct cli *cli, bool force, int n, char **names)
         code = revoke_name(cli, &v, own);
     if (code == EXIT_DONE && cli->json)
         code = print_json(json_pack("{s:O}", "revoked", revoked));
+    else if (code == EXIT_DONE && has_host && access(HOST_CA_DIR, F_OK) == 0)
+        cli_report(
+            "a host that has a valid join token can join again with a new key.  On each node, "
+            "check 'holdfast cluster invite --list', and end such tokens with --revoke ID");
     json_decref(revoked);
     cert_inventory_deinit(&v);
     return code;
