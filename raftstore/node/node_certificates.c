@@ -1,5 +1,7 @@
 /* Serve Admin.CERTIFICATES requests, which `holdfast cert` sends. Any node serves them from its own
- * state, so certificates are renewed even without a quorum.
+ * state, so certificates are renewed even without a quorum. The exception is a node that has not
+ * applied its log since it started: it may not know a revocation or the feature level, so it renews
+ * nothing and marks its responses as `stale`.
  *
  * Request and response are JSON objects. A request has an `action` and the `generation` of the CA
  * that the client has installed. Every response has this node's `generation` (0 = it has no CA),
@@ -11,6 +13,8 @@
  *   authority  a member's certificate    `authority`: the CA with its key, if the client's is older
  *   list       a member or administrator `certificates`: those checked since this node started
  *                                        `unrecorded`: other clients that the registry lacks
+ *
+ * If a list has more pages, the response has `next`, which the following request sends as `from`.
  *
  * The CA is read from CERTIFICATE_AUTHORITY_FILE for each request, because the renewal service
  * replaces that file. */
@@ -26,16 +30,18 @@
 
 #define AUTHORITY_BYTES_MAX 65536u
 #define REQUEST_BYTES_MAX   1024u
-#define RECORDS_MAX         2048u
-#define RECORD_BYTES_MAX    1800u /* All records must fit in one response frame. */
-#define LAG_ENTRIES_MAX     64u   /* A busy follower is always a few entries behind. */
-#define REQUESTS_PER_SECOND 100u  /* A request takes about a millisecond of the event loop. */
+#define RECORDS_MAX         (REGISTRY_RECORDS_MAX + 10000u) /* Unrecorded keys also report. */
+#define PAGE_RECORDS        2048u
+#define PAGE_PEM_BYTES      (2u * 1024u * 1024u) /* A page must fit in one response frame. */
+#define LAG_ENTRIES_MAX     64u  /* A busy follower is always a few entries behind. */
+#define REQUESTS_PER_SECOND 100u /* A request takes about a millisecond of the event loop. */
 
 struct certificate_call {
     struct node *node;
     const struct listener_certificates *request;
     struct certificate peer;
     json_int_t generation; /* The client's. */
+    const char *from;      /* The first record to list. */
     json_t *authority;     /* NULL if this node has no CA. */
     json_t *response;
 };
@@ -124,19 +130,20 @@ static const char *check_issuer(const struct certificate_call *c)
     return NULL;
 }
 
-/* Record the client's certificate. When the table is full, the oldest record is dropped. */
+/* Record the client's certificate. When the table is full, the oldest record is dropped. An updated
+ * record keeps its position, so that a list in several pages misses none. */
 static void record(const struct certificate_call *c)
 {
     struct node *n = c->node;
     char uri[IDENTITY_URI_BYTES_MAX + 1];
     char id[sizeof uri + TLS_KEY_BYTES];
-    if (strlen(c->request->certificate) > RECORD_BYTES_MAX)
+    if (strlen(c->request->certificate) > REGISTRY_CERTIFICATE_BYTES_MAX)
         return;
     if (n->certificates == NULL)
         n->certificates = json_object();
     (void)snprintf(id, sizeof id, "%s %s", identity_name(&c->peer.identity, uri), c->peer.key);
-    (void)json_object_del(n->certificates, id);
-    if (json_object_size(n->certificates) == RECORDS_MAX)
+    if (json_object_size(n->certificates) == RECORDS_MAX &&
+        json_object_get(n->certificates, id) == NULL)
         (void)json_object_del(n->certificates,
                               json_object_iter_key(json_object_iter(n->certificates)));
     (void)json_object_set_new(n->certificates, id,
@@ -190,9 +197,20 @@ static const char *list(const struct certificate_call *c)
 {
     if (!is_member(c) && !c->request->is_admin)
         return "listing certificates requires the admin right";
-    if (c->node->certificates != NULL)
-        (void)json_object_set(c->response, "certificates", c->node->certificates);
-    if (c->node->trust.unrecorded != NULL)
+    json_t *all = c->node->certificates, *page = json_object();
+    void *at = json_object_iter_at(all, c->from);
+    if (at == NULL) /* If that record was dropped, so were all records before it. */
+        at = json_object_iter(all);
+    for (size_t bytes = 0;
+         at != NULL && bytes < PAGE_PEM_BYTES && json_object_size(page) < PAGE_RECORDS;
+         at = json_object_iter_next(all, at)) {
+        bytes += json_string_length(json_object_get(json_object_iter_value(at), "certificate"));
+        (void)json_object_set(page, json_object_iter_key(at), json_object_iter_value(at));
+    }
+    (void)json_object_set_new(c->response, "certificates", page);
+    if (at != NULL)
+        (void)json_object_set_new(c->response, "next", json_string(json_object_iter_key(at)));
+    if (c->node->trust.unrecorded != NULL && c->from[0] == '\0')
         (void)json_object_set(c->response, "unrecorded", c->node->trust.unrecorded);
     return NULL;
 }
@@ -242,16 +260,19 @@ static json_t *begin_response(const struct certificate_call *c)
         (void)json_array_append_new(
             addresses, json_pack("{s:I, s:s}", "id", (json_int_t)members->servers[i].id, "client",
                                  node_client_address(members->servers[i].address)));
-    return json_pack("{s:I, s:s, s:o, s:I, s:o, s:I, s:i}", "generation", own_generation(c),
-                     "trust", authority_field(c, "trust"), "members", addresses, "id",
-                     (json_int_t)c->node->config.id, "cluster",
-                     json_sprintf("%016llx", (unsigned long long)c->node->cluster_id), "era",
-                     (json_int_t)replica_era(replica_view(c->node->replica).last_index), "level",
-                     (int)lock_level(replica_table(c->node->replica)));
+    return json_pack(
+        "{s:I, s:s, s:o, s:I, s:o, s:I, s:i, s:b}", "generation", own_generation(c), "trust",
+        authority_field(c, "trust"), "members", addresses, "id", (json_int_t)c->node->config.id,
+        "cluster", json_sprintf("%016llx", (unsigned long long)c->node->cluster_id), "era",
+        (json_int_t)replica_era(replica_view(c->node->replica).last_index), "level",
+        (int)lock_level(replica_table(c->node->replica)), "stale", (int)!c->node->trust.is_loaded);
 }
 
-static bool is_over_limit(struct node *n)
+/* Members are exempt, so that the reports of many hosts cannot delay a rotation's own requests. */
+static bool is_over_limit(struct node *n, const struct identity *caller)
 {
+    if (caller != NULL && node_is_member(n, caller->node_id))
+        return false;
     uint64_t second = uv_now(n->config.loop) / 1000;
     if (second != n->certificates_second)
         n->n_certificate_requests = 0;
@@ -264,11 +285,11 @@ enum replica_status node_certificates(void *arg,
                                       char **ret_response,
                                       const char **ret_text)
 {
-    struct certificate_call c = {.node = arg, .request = request};
+    struct certificate_call c = {.node = arg, .request = request, .from = ""};
     const char *action = NULL;
     if (!node_is_alive(c.node))
         return REPLICA_STOPPED;
-    if (is_over_limit(c.node))
+    if (is_over_limit(c.node, stream_identity(request->stream)))
         return REPLICA_BUSY;
     if (c.node->hub.tls == NULL || certificate_parse(request->certificate, &c.peer) < 0) {
         *ret_text = "certificate requests require a TLS connection";
@@ -277,9 +298,16 @@ enum replica_status node_certificates(void *arg,
     json_t *o = request->json.size <= REQUEST_BYTES_MAX
                     ? json_loadb(request->json.data, request->json.size, 0, NULL)
                     : NULL;
-    if (json_unpack(o, "{s:s, s:I}", "action", &action, "generation", &c.generation) < 0) {
+    if (json_unpack(o, "{s:s, s:I, s?s}", "action", &action, "generation", &c.generation, "from",
+                    &c.from) < 0) {
         json_decref(o);
         return REPLICA_BAD;
+    }
+    if (!c.node->trust.is_loaded && strcmp(action, "renew") == 0) {
+        json_decref(o);
+        *ret_text = "the node has had no quorum since it started, so it cannot check for a "
+                    "revocation: start the other nodes";
+        return REPLICA_BUSY; /* The client retries, because a restart usually takes only a moment. */
     }
     c.authority = read_authority(c.node);
     c.response = begin_response(&c);

@@ -5,23 +5,44 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Return the position of a key, or the position at which to insert it. */
-static size_t
-search(const struct cert_inventory *v, const char *name, const char *key, bool *ret_found)
+/* Return the entry with the id "NAME KEY", or NULL. */
+static struct cert_entry *find(const struct cert_inventory *v, const char *id)
 {
-    size_t low = 0, high = v->n;
-    *ret_found = false;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        int order = strverscmp(v->entries[middle].name, name);
-        order = order != 0 ? order : strcmp(v->entries[middle].crt.key, key);
-        *ret_found |= order == 0;
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    const json_t *position = json_object_get(v->positions, id);
+    return position != NULL ? &v->entries[json_integer_value(position)] : NULL;
+}
+
+static void index_entry(struct cert_inventory *v, size_t i)
+{
+    char *id = xasprintf("%s %s", v->entries[i].name, v->entries[i].crt.key);
+    (void)json_object_set_new(v->positions, id, json_integer((json_int_t)i));
+    free(id);
+}
+
+static int compare_entries(const void *left, const void *right)
+{
+    const struct cert_entry *a = left, *b = right;
+    int order = strverscmp(a->name, b->name);
+    return order != 0 ? order : strcmp(a->crt.key, b->crt.key);
+}
+
+static void sort_entries(struct cert_inventory *v)
+{
+    if (v->n > 0)
+        qsort(v->entries, v->n, sizeof *v->entries, compare_entries);
+    for (size_t i = 0; i < v->n; i++)
+        index_entry(v, i);
+}
+
+int cert_issuer_of(const struct cert_inventory *v, const struct cert_entry *e, const char *bundle)
+{
+    if (strcmp(bundle, v->trust) != 0)
+        return certificate_issuer(e->pem, bundle);
+    struct cert_entry *cached = &v->entries[e - v->entries];
+    if (!cached->has_issuer)
+        cached->issuer = certificate_issuer(e->pem, bundle);
+    cached->has_issuer = true;
+    return cached->issuer;
 }
 
 /* The signing CA decides first, because times of issue have a resolution of one second. */
@@ -31,7 +52,7 @@ static bool is_newer(const struct cert_inventory *v,
                      const struct cert_entry *old)
 {
     bool has_signing_ca = certificate_issuer(pem, v->trust) == 0;
-    if (has_signing_ca != (certificate_issuer(old->pem, v->trust) == 0))
+    if (has_signing_ca != (cert_issuer_of(v, old, v->trust) == 0))
         return has_signing_ca;
     return crt->expires_s - crt->lifetime_s > old->crt.expires_s - old->crt.lifetime_s;
 }
@@ -39,19 +60,23 @@ static bool is_newer(const struct cert_inventory *v,
 /* @directory: where this host uses the certificate, which then takes precedence; or NULL. */
 static struct cert_entry *add(struct cert_inventory *v, const char *pem, const char *directory)
 {
-    char uri[IDENTITY_URI_BYTES_MAX + 1];
+    char uri[IDENTITY_URI_BYTES_MAX + 1], id[sizeof uri + TLS_KEY_BYTES];
     struct certificate crt;
-    bool found;
     if (pem == NULL || certificate_parse(pem, &crt) < 0 || crt.identity.kind == IDENTITY_NONE)
         return NULL;
     const char *name = identity_name(&crt.identity, uri);
-    size_t i = search(v, name, crt.key, &found);
+    (void)snprintf(id, sizeof id, "%s %s", name, crt.key);
+    struct cert_entry *e = find(v, id);
+    bool found = e != NULL;
     if (!found) {
-        v->entries = xrealloc(v->entries, (v->n + 1) * sizeof *v->entries);
-        memmove(&v->entries[i + 1], &v->entries[i], (v->n++ - i) * sizeof *v->entries);
-        v->entries[i] = (struct cert_entry){.name = xstrdup(name)};
+        if (v->n == v->n_allocated) {
+            v->n_allocated = 2 * v->n + 16;
+            v->entries = xrealloc(v->entries, v->n_allocated * sizeof *v->entries);
+        }
+        e = &v->entries[v->n];
+        *e = (struct cert_entry){.name = xstrdup(name), .crt = crt};
+        index_entry(v, v->n++);
     }
-    struct cert_entry *e = &v->entries[i];
     if (directory != NULL)
         e->directory = directory;
     if (found && strcmp(e->pem, pem) == 0)
@@ -61,6 +86,7 @@ static struct cert_entry *add(struct cert_inventory *v, const char *pem, const c
         free(e->pem);
         e->pem = xstrdup(pem);
         e->crt = crt;
+        e->has_issuer = false;
     }
     return e;
 }
@@ -76,7 +102,9 @@ static void add_seen(struct cert_inventory *v, json_t *reports)
     json_t *report;
     json_object_foreach(reports, id, report)
     {
-        struct cert_entry *e = add(v, cert_string(report, "certificate"), NULL);
+        struct cert_entry *e = find(v, id);
+        if (e == NULL || strcmp(e->pem, cert_string(report, "certificate")) != 0)
+            e = add(v, cert_string(report, "certificate"), NULL);
         if (e != NULL && cert_integer(report, "seen_s") > e->seen_s)
             e->seen_s = cert_integer(report, "seen_s");
         if (e != NULL && cert_integer(report, "generation") > e->generation)
@@ -123,7 +151,9 @@ static void read_registry(struct cert_inventory *v, const struct cert_client *cl
     json_object_foreach(v->responses, address, response)
     {
         buf_printf(&addresses, "%s%s", addresses.size > 0 ? "," : "", address);
-        exists |= cert_integer(response, "level") >= LOCK_LEVEL_REGISTRY;
+        /* A stale node does not know the feature level. */
+        exists |= cert_integer(response, "level") >= LOCK_LEVEL_REGISTRY ||
+                  json_is_true(json_object_get(response, "stale"));
     }
     buf_add(&addresses, "", 1);
     v->registry = identities_open(client->dir, (char *)addresses.data, client->cli->timeout_ms);
@@ -147,7 +177,7 @@ void cert_inventory_init(struct cert_inventory *v, struct cli *cli, const char *
     json_t *unreachable = json_object(), *response;
     const char *address;
     char *message = NULL;
-    *v = (struct cert_inventory){.closed_names = json_object()};
+    *v = (struct cert_inventory){.positions = json_object(), .closed_names = json_object()};
     (void)tls_context_load(dir, &v->tls, &message); /* The request reports the same failure. */
     free(message);
     cert_client_init(&client, cli, dir, unreachable);
@@ -174,6 +204,7 @@ void cert_inventory_init(struct cert_inventory *v, struct cli *cli, const char *
             add_seen(v, json_object_get(response, "unrecorded"));
     }
     add_files(v, cli);
+    sort_entries(v);
     cert_client_deinit(&client);
     json_decref(unreachable);
 }
@@ -186,6 +217,7 @@ void cert_inventory_deinit(struct cert_inventory *v)
     }
     free(v->entries);
     free(v->trust);
+    json_decref(v->positions);
     json_decref(v->responses);
     json_decref(v->records);
     json_decref(v->closed_names);
@@ -221,7 +253,7 @@ enum cert_state cert_state_of(const struct cert_inventory *v, const struct cert_
     if (e->crt.expires_s < cert_now_s())
         return CERT_EXPIRED;
     /* An external CA can sign through intermediate CAs, which are not in the bundle. */
-    if (e->crt.is_private && certificate_issuer(e->pem, v->trust) < 0)
+    if (e->crt.is_private && cert_issuer_of(v, e, v->trust) < 0)
         return CERT_UNTRUSTED;
     if (v->status != 0 || strcmp(recorded, "recorded") == 0)
         return CERT_CURRENT;

@@ -28,11 +28,14 @@ struct cert_entry {
     json_int_t seen_s;     /* Unix time of the last contact with a node; 0 = unknown. */
     json_int_t generation; /* Of the CA bundle that its host has reported. */
     bool is_in_crl;
+    bool has_issuer; /* cert_issuer_of() has cached its result in `issuer`. */
+    int issuer;
 };
 
 struct cert_inventory {
-    struct cert_entry *entries; /* In order of name and key. */
-    size_t n;
+    struct cert_entry *entries; /* In order of name and key, until cert_inventory_add(). */
+    size_t n, n_allocated;
+    json_t *positions;           /* Maps "NAME KEY" to an index in `entries`. */
     json_t *responses;           /* To a "list" request, by node address. */
     const json_t *members;       /* Array of {id, client}; NULL if no node responded. */
     struct identities *registry; /* Its `error` explains `status`. */
@@ -59,6 +62,9 @@ int cert_inventory_fail(const struct cert_inventory *v,
                         int status,
                         const char *verb,
                         const char *object);
+
+/* Like certificate_issuer(), but verify each signature only once for the cluster's bundle. */
+int cert_issuer_of(const struct cert_inventory *v, const struct cert_entry *e, const char *bundle);
 
 enum cert_state cert_state_of(const struct cert_inventory *v, const struct cert_entry *e);
 const char *cert_state_name(enum cert_state state);

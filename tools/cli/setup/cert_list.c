@@ -28,19 +28,23 @@ static int record_one(const char *pem)
 
 int cert_record(json_t *responses)
 {
-    json_t *response, *entry;
+    json_t *response, *entry, *done = json_object(); /* Most hosts report to every node. */
     const char *address, *id;
     int code = EXIT_DONE;
     json_object_foreach(responses, address, response)
     {
         json_object_foreach(json_object_get(response, "certificates"), id, entry)
         {
+            json_t *pem = json_object_get(entry, "certificate");
             /* The administrator may have removed the record of a host that is gone. */
-            if (code == EXIT_DONE &&
-                cert_integer(entry, "seen_s") > cert_now_s() - 2 * CERT_INTERVAL_S)
-                code = record_one(cert_string(entry, "certificate"));
+            if (code != EXIT_DONE || json_equal(json_object_get(done, id), pem) ||
+                cert_integer(entry, "seen_s") <= cert_now_s() - 2 * CERT_INTERVAL_S)
+                continue;
+            code = record_one(json_string_value(pem));
+            (void)json_object_set(done, id, pem);
         }
     }
+    json_decref(done);
     admission_note_certificates(HOST_CA_DIR);
     return code;
 }

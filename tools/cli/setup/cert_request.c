@@ -12,6 +12,7 @@
 
 #define REQUEST_MS 4000
 #define NODES_MAX  48u
+#define PAGES_MAX  1000u /* Twice what a full list of the largest certificates needs. */
 
 struct cert_call {
     struct cert_client *owner;
@@ -19,6 +20,7 @@ struct cert_call {
     struct client *client;
     json_t *responses;
     unsigned *n_pending;
+    unsigned n_pages;
 };
 
 static void add_address(struct cert_client *c, const char *text)
@@ -112,18 +114,53 @@ static void note_failure(struct cert_call *call, const struct client_reply *repl
                                             : strerror(-reply->status));
 }
 
+static void on_reply(void *arg, const struct client_reply *reply);
+
+static bool send_request(struct cert_call *call, const char *request)
+{
+    const struct cli *cli = call->owner->cli;
+    Hf__Admin admin = HF__ADMIN__INIT;
+    admin.what = HF__ADMIN__WHAT__CERTIFICATES;
+    admin.request = pack_binary(bytes_str(request));
+    int rv = client_admin(call->client, &admin, cli->timeout_given ? cli->timeout_ms : REQUEST_MS,
+                          on_reply, call);
+    *call->n_pending += rv == 0;
+    return rv == 0;
+}
+
+/* Store a response, and request the next page of a list.  Return: false on failure. */
+static bool add_page(struct cert_call *call, json_t *page)
+{
+    const json_t *first = json_object_get(call->responses, call->address);
+    if (first == NULL)
+        (void)json_object_set(call->responses, call->address, page);
+    else
+        (void)json_object_update(json_object_get(first, "certificates"),
+                                 json_object_get(page, "certificates"));
+    if (json_object_get(page, "next") == NULL)
+        return true;
+    json_t *request = json_pack("{s:s, s:i, s:s}", "action", "list", "generation", 0, "from",
+                                cert_string(page, "next"));
+    char *text = json_dumps(request, JSON_COMPACT);
+    bool is_sent = ++call->n_pages < PAGES_MAX && send_request(call, text);
+    free(text);
+    json_decref(request);
+    return is_sent;
+}
+
 static void on_reply(void *arg, const struct client_reply *reply)
 {
     struct cert_call *call = arg;
+    json_t *page = NULL;
     --*call->n_pending;
-    if (reply->status != 0) {
+    if (reply->status == 0)
+        page = json_loadb((const char *)reply->admin->response.data, reply->admin->response.len, 0,
+                          NULL);
+    else
         note_failure(call, reply);
-        return;
-    }
-    const ProtobufCBinaryData *data = &reply->admin->response;
-    json_t *response = json_loadb((const char *)data->data, data->len, 0, NULL);
-    if (response != NULL)
-        (void)json_object_set_new(call->responses, call->address, response);
+    if (page == NULL || !add_page(call, page))
+        (void)json_object_del(call->responses, call->address);
+    json_decref(page);
 }
 
 static void on_closed(void *arg)
@@ -135,19 +172,15 @@ static void start(struct cert_call *call, struct tls_context *tls, const char *r
 {
     struct cli *cli = call->owner->cli;
     char agent[VERSION_AGENT_BYTES];
-    Hf__Admin admin = HF__ADMIN__INIT;
     const struct client_config config = {.loop = &cli->loop,
                                          .tls = tls,
                                          .addresses = call->address,
                                          .agent = version_agent("holdfast", agent),
                                          .pinned = true};
-    admin.what = HF__ADMIN__WHAT__CERTIFICATES;
-    admin.request = pack_binary(bytes_str(request));
     if (client_new(&config, &call->client) < 0)
         call->client = NULL;
-    else if (client_admin(call->client, &admin, cli->timeout_given ? cli->timeout_ms : REQUEST_MS,
-                          on_reply, call) == 0)
-        ++*call->n_pending;
+    else
+        (void)send_request(call, request);
 }
 
 static void run_until_done(struct cli *cli, const unsigned *n_pending)
@@ -197,7 +230,7 @@ cert_request(struct cert_client *c, const char *only, const char *action, json_i
         if ((only != NULL && strcmp(only, address) != 0) ||
             json_object_get(c->unreachable, address) != NULL)
             continue;
-        calls[n] = (struct cert_call){c, address, NULL, responses, &n_pending};
+        calls[n] = (struct cert_call){c, address, NULL, responses, &n_pending, 0};
         start(&calls[n++], tls, request);
     }
     run_until_done(c->cli, &n_pending);
@@ -228,10 +261,14 @@ const char *cert_newest(json_t *responses)
     const char *address, *newest = NULL;
     json_t *response;
     json_int_t highest = -1;
+    bool is_stale = false;
     json_object_foreach(responses, address, response)
     {
-        if (cert_integer(response, "generation") > highest) {
-            highest = cert_integer(response, "generation");
+        json_int_t generation = cert_integer(response, "generation");
+        /* A stale node renews nothing, so any other node with the same CA is a better choice. */
+        if (generation > highest || (generation == highest && is_stale)) {
+            highest = generation;
+            is_stale = json_is_true(json_object_get(response, "stale"));
             newest = address;
         }
     }

@@ -80,6 +80,10 @@ static void on_reply(void *arg, const struct client_reply *reply)
                                               : reply->status;
     if (reply->status == 0)
         call->response = json_loads(reply->admin->text, 0, NULL);
+    else if (reply->status == -ETIMEDOUT && !client_info(call->owner->client).refused_by_all)
+        (void)snprintf(call->owner->error, sizeof call->owner->error,
+                       "no leader responded, so the cluster may have no quorum: check 'holdfast "
+                       "status', and start the nodes that are down");
     else
         (void)snprintf(call->owner->error, sizeof call->owner->error, "%s",
                        call->status == -ENOTSUP
