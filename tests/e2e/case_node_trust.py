@@ -131,4 +131,5 @@ def main(t):
     raft_messages_of_a_removed_node_are_ignored(c, leader)
 
 
-run_case(main)
+if __name__ == "__main__":
+    run_case(main)
