@@ -214,7 +214,8 @@ static int verify_server(gnutls_session_t gnutls)
     unsigned n = 0;
     const gnutls_datum_t *list = gnutls_certificate_get_peers(gnutls, &n);
     if (n < 2 || !matches_fingerprint(&list[n - 1], x->fingerprint)) {
-        x->refusal = "the server belongs to another cluster";
+        x->refusal =
+            "the server belongs to another cluster, or a CA rotation has ended the join token";
         return -1;
     }
     if (!is_node_of(&list[0], &list[n - 1])) {

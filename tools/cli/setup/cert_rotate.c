@@ -11,6 +11,8 @@
  *
  * Step 1 stores the names of the former nodes in the field `former_nodes` of the CA.  A node that is
  * removed later has the new CA's key. */
+#include "tools/cli/setup/admission.h"
+#include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/cert_inventory.h"
 
 #include "raftstore/tls/ca.h"
@@ -35,6 +37,12 @@ static int next_step(const json_t *authority)
 }
 
 /* ---- What moves to the new CA ---------------------------------------------------------------- */
+
+/* Return true if the nodes never renew this certificate, because it was issued with --days. */
+static bool is_short_lived(const struct cert_entry *e)
+{
+    return admission_check_lifetime(HOST_CA_DIR, e->crt.lifetime_s) != NULL;
+}
 
 /* Find the key that the argument of --keep denotes.  Return: NULL, or the reason for a refusal. */
 static const char *
@@ -62,7 +70,11 @@ find_kept(struct cert_inventory *v, const char *word, const struct cert_entry **
         return "it is neither a name from 'holdfast cert list' nor the path of a certificate";
     if (cert_state_of(v, *ret) > CERT_UNRECORDED)
         return "the certificate is revoked, removed, expired or untrusted: issue a new one";
-    return (*ret)->crt.is_private ? NULL : "a rotation does not affect an external CA: omit it";
+    if (!(*ret)->crt.is_private)
+        return "a rotation does not affect an external CA: omit it";
+    if ((*ret)->crt.identity.kind != IDENTITY_NODE && is_short_lived(*ret))
+        return "a short-lived certificate (--days) is not renewed: issue a new one after step 2";
+    return NULL;
 }
 
 static int keep_keys(struct cert_inventory *v, const struct cli_admin_options *opt)
@@ -101,23 +113,27 @@ static int carry_crl(const struct cert_inventory *v)
     return EXIT_DONE;
 }
 
+/* A member moves even with a short-lived certificate, which its host can sign again. */
 static bool moves(const struct cert_inventory *v, const struct cert_entry *e)
 {
     return e->crt.is_private && cert_state_of(v, e) == CERT_CURRENT &&
-           (e->crt.identity.kind != IDENTITY_NODE ||
-            cert_inventory_has_member(v, e->crt.identity.node_id));
+           (e->crt.identity.kind == IDENTITY_NODE
+                ? cert_inventory_has_member(v, e->crt.identity.node_id)
+                : !is_short_lived(e));
 }
 
 /* Return {moved, left, gateways}, as holdfast-json(5) describes them. */
-static json_t *plan_of(const struct cert_inventory *v, const json_t *authority)
+static json_t *plan_of(const struct cert_inventory *v, const json_t *authority, int step)
 {
     json_t *moved = json_array(), *left = json_array(), *gateways = json_array();
     for (size_t i = 0; i < v->n; i++) {
         const struct cert_entry *e = &v->entries[i];
-        if (certificate_issuer(e->pem, cert_string(authority, "trust")) < 0)
+        int issuer = cert_issuer_of(v, e, cert_string(authority, "trust"));
+        if (issuer < 0)
             continue;
         enum cert_state state = cert_state_of(v, e);
-        (void)json_array_append_new(moves(v, e) ? moved : left,
+        bool has_new_ca = step == 3 && issuer == 0 && state == CERT_CURRENT;
+        (void)json_array_append_new(has_new_ca || moves(v, e) ? moved : left,
                                     json_pack("{s:s, s:s, s:s}", "name", e->name, "key", e->crt.key,
                                               "state", cert_state_name(state)));
         if (e->crt.identity.kind == IDENTITY_GATEWAY && state <= CERT_UNRECORDED)
@@ -145,13 +161,14 @@ static bool
 is_behind(const struct cert_inventory *v, const struct cert_entry *e, const json_t *authority)
 {
     /* Without a registry, only the newest key of a name counts. */
-    for (size_t i = 0; i < v->n && v->status != 0; i++) {
-        const struct cert_entry *other = &v->entries[i];
-        if (strcmp(other->name, e->name) == 0 &&
-            other->crt.expires_s - other->crt.lifetime_s > e->crt.expires_s - e->crt.lifetime_s)
+    const struct cert_entry *other = e, *end = v->entries + v->n;
+    while (v->status != 0 && other > v->entries && strcmp(other[-1].name, e->name) == 0)
+        other--;
+    for (; v->status != 0 && other < end && strcmp(other->name, e->name) == 0; other++) {
+        if (other->crt.expires_s - other->crt.lifetime_s > e->crt.expires_s - e->crt.lifetime_s)
             return false;
     }
-    return moves(v, e) && (certificate_issuer(e->pem, cert_string(authority, "trust")) > 0 ||
+    return moves(v, e) && (cert_issuer_of(v, e, cert_string(authority, "trust")) > 0 ||
                            e->generation != cert_integer(authority, "generation"));
 }
 
@@ -165,6 +182,38 @@ static bool keeps_member(const struct cert_inventory *v, uint64_t id)
     return false;
 }
 
+/* Add the command with which the holder of a certificate completes a step. */
+static void add_remedy(struct buf *text, const struct cert_entry *e)
+{
+    struct certificate issued;
+    const struct identity *id = &e->crt.identity;
+    char *dir = cert_record_dir(id), *key = xasprintf("%s/tls.key", dir);
+    char *pem = access(key, F_OK) == 0 ? cert_read(dir, "tls.crt") : NULL;
+    bool is_here = certificate_parse(pem, &issued) == 0 && strcmp(issued.key, e->crt.key) == 0;
+    long long node_id = cert_integer(e->record, "node");
+    if (is_short_lived(e))
+        buf_printf(text,
+                   ADVICE_RUN
+                   "holdfast cert renew || holdfast cert renew --force  # on the host of %s",
+                   e->name);
+    else if (e->directory != NULL || id->kind == IDENTITY_NODE ||
+             (!is_here &&
+              (id->kind != IDENTITY_CLIENT || strncmp(id->name, "root@", strlen("root@")) == 0)))
+        buf_printf(text, ADVICE_RUN "holdfast cert renew  # on the host of %s", e->name);
+    else if (is_here)
+        buf_printf(text, ADVICE_RUN "holdfast --tls %s cert renew  # %s, on this host", dir,
+                   e->name);
+    else if (node_id != 0)
+        buf_printf(text, ADVICE_RUN "holdfast --tls %s cert renew  # %s, on node %lld", dir,
+                   e->name, node_id);
+    else
+        buf_printf(text, ADVICE_RUN "holdfast --tls DIR cert renew  # DIR has the key of %s",
+                   e->name);
+    free(pem);
+    free(key);
+    free(dir);
+}
+
 static int check_hosts(const struct cert_inventory *v, const json_t *authority)
 {
     struct buf behind = BUF_INIT;
@@ -174,21 +223,29 @@ static int check_hosts(const struct cert_inventory *v, const json_t *authority)
         if (keeps_member(v, (uint64_t)id))
             continue;
         if (v->status == 0)
-            return cli_fail(EXIT_REFUSED,
-                            "cannot continue the CA rotation: the member node/%lld has no current, "
-                            "recorded key.  Name it with --keep, or remove the member",
-                            id);
-        buf_printf(&behind, " node/%lld", id);
+            return cli_fail(
+                EXIT_REFUSED,
+                "cannot continue the CA rotation: the member node/%lld has no current, "
+                "recorded key.  If 'holdfast cert list' shows it as unrecorded or excluded, run "
+                "'holdfast cert rotate --keep node/%lld'.  Otherwise join its host again with a "
+                "token from 'holdfast cluster invite node', or run 'holdfast member remove %lld'",
+                id, id, id);
+        buf_printf(&behind, ADVICE_RUN "holdfast cert renew  # on the host of node/%lld", id);
     }
     for (size_t i = 0; i < v->n; i++)
         if (is_behind(v, &v->entries[i], authority))
-            buf_printf(&behind, " %s", v->entries[i].name);
+            add_remedy(&behind, &v->entries[i]);
     if (behind.size > 0)
-        code = cli_fail(EXIT_REFUSED,
-                        "cannot continue the CA rotation: these certificates have not completed "
-                        "the previous step:%.*s.  Wait five minutes, or run 'holdfast cert renew' "
-                        "on their hosts.  --force continues and locks them out",
-                        (int)behind.size, (const char *)behind.data);
+        code = cli_fail(
+            EXIT_REFUSED,
+            "cannot continue the CA rotation: some certificates have not completed "
+            "the previous step.  Run these commands, and retry:%.*s" ADVICE_TEXT
+            "Running hosts that have joined do this automatically within five minutes." ADVICE_TEXT
+            "Each copy of a certificate from 'holdfast cert' needs 'holdfast --tls DIR cert "
+            "renew'." ADVICE_TEXT "For a host that is gone, run 'holdfast cert revoke NAME' or "
+            "'holdfast member remove ID'." ADVICE_TEXT
+            "--force continues and locks these certificates out.",
+            (int)behind.size, (const char *)behind.data);
     buf_deinit(&behind);
     return code;
 }
@@ -285,9 +342,16 @@ static void print_step(int step, const json_t *gateways)
         "the new CA signs, and hosts renew their certificates",
         "hosts stop trusting the old CA",
     };
+    static const char *const notes[] = {
+        "Step 2 ends all join tokens that exist by then.",
+        "This step ends all earlier join tokens.  Create new ones with 'holdfast cluster invite "
+        "KIND'.",
+        "Earlier backups have the old CA.  Take a new backup with 'holdfast backup save FILE'.",
+    };
     (void)printf("Step %d of 3: %s.  %s\n", step, texts[step - 1],
                  step < 3 ? "Run 'holdfast cert rotate' again in five minutes."
                           : "The rotation completes within five minutes.");
+    (void)puts(notes[step - 1]);
     if (json_array_size(gateways) == 0)
         return;
     (void)fputs("These gateways may serve HTTPS with their cluster certificate:", stdout);
@@ -309,10 +373,11 @@ static int take_step(struct cli *cli, const struct cert_inventory *v, json_t *au
         code = check_hosts(v, authority);
     if (code != EXIT_DONE)
         return code;
-    json_t *plan = plan_of(v, authority);
+    json_t *plan = plan_of(v, authority, step);
     if (!cli->json) {
         print_keys("Moving to the new CA:", json_object_get(plan, "moved"));
-        print_keys("Left behind (--keep NAME moves an unrecorded or excluded key):",
+        print_keys("Left behind (--keep NAME moves an unrecorded or excluded key; issue a --days "
+                   "certificate again after step 2):",
                    json_object_get(plan, "left"));
     }
     if (step > 1)

@@ -130,3 +130,14 @@ unsigned invitation_list(const char *dir, int64_t now_s, struct invitation *ret)
     globfree(&found);
     return n;
 }
+
+void invitation_remove_all(const char *dir, int64_t now_s)
+{
+    struct invitation all[INVITATIONS_MAX];
+    int fd = invitation_lock(dir);
+    if (fd < 0)
+        return;
+    for (unsigned i = 0, n = invitation_list(dir, now_s, all); i < n; i++)
+        invitation_remove(dir, &all[i]);
+    (void)close(fd);
+}

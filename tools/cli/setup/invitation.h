@@ -57,6 +57,9 @@ int invitation_find(const char *dir,
 
 void invitation_remove(const char *dir, const struct invitation *invitation);
 
+/* Remove all unexpired invitations.  This function takes invitation_lock() itself. */
+void invitation_remove_all(const char *dir, int64_t now_s);
+
 /* List the unexpired invitations in name order, and delete those that expired over a day ago.
  *
  * @ret: array of INVITATIONS_MAX entries.
