@@ -578,10 +578,12 @@ const struct command_row commands[] = {
         .group = POLICY,
         .arguments = "NAME",
         .summary = "add a user to this host's gateway",
-        .text = "Add a user with a generated password, reload the gateway, and print "
-                "NAME:PASSWORD.  Requires root.\n"
-                "Without --role, a name that no binding of the gateway's policy matches gets the "
-                "role 'user', which initially may read and acquire all locks.",
+        .text =
+            "Add a user with a generated password, reload the gateway, and print "
+            "NAME:PASSWORD.  Requires root.\n"
+            "Without --role, a name that no binding of the gateway's policy matches gets the "
+            "role 'user', which initially may read and acquire all locks.  With --role, the given "
+            "roles replace the user's earlier ones, and an existing user keeps its password.",
         .instead = " user adduser useradd passwd ",
         .options = add_user_options,
         .refused = NO_CLUSTER,
@@ -642,7 +644,8 @@ const struct exit_row command_exits[] = {
      "owner."},
     {"1", "policy check", "The policy denies the request."},
     {"1", "gateway add-user",
-     "The user exists, a role is unknown, or the gateway has no password file."},
+     "The user exists and --role is missing, a role is unknown, or the gateway has no password "
+     "file."},
     {"1", "member check", "Stopping the node would cost the cluster its quorum."},
     {"1", "cert", "The certificate already exists, or a new CA was refused."},
     {"1", "cert list", "This host has no certificates."},
