@@ -308,7 +308,7 @@ static void choose_any(struct proxy_connection *l,
 
 /* Make the node with address `member` the only one that this connection tries. The address may come
  * from the cluster's member list or from the addresses that the mount was started with. The mount's
- * own address for that node is preferred. */
+ * own address for that node is tried first, but is obsolete if the node has moved. */
 static void
 choose(struct proxy_connection *l, const char *member, const struct client_node *known, unsigned n)
 {
@@ -324,9 +324,10 @@ choose(struct proxy_connection *l, const char *member, const struct client_node 
     for (unsigned i = 0; i < n && id != 0 && address == NULL; i++)
         if (known[i].node_id == id)
             address = known[i].address;
-    if (address != NULL || id != 0)
-        (void)snprintf(l->nodes[l->n_nodes++].address, sizeof l->nodes[0].address, "%s",
-                       address != NULL ? address : member);
+    if (address != NULL)
+        (void)snprintf(l->nodes[l->n_nodes++].address, sizeof l->nodes[0].address, "%s", address);
+    if (id != 0 && (address == NULL || strcmp(address, member) != 0))
+        (void)snprintf(l->nodes[l->n_nodes++].address, sizeof l->nodes[0].address, "%s", member);
 }
 
 static void find_node(struct proxy_connection *l, const char *member, bool needs_leader)

@@ -5,6 +5,7 @@ with a remedy, and a node that cannot work or has a wrong clock logs a remedy to
 import os
 import re
 import struct
+import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
@@ -49,6 +50,13 @@ def wrong_clock(c, ahead_s):
 
 def address_can_be_changed(c):
     c.wait_digests_equal()  # The follower must have recorded its address.
+    mount = c.mount("a")
+    status = [c.test.program("holdfast"), "status", "--check", "--mount", mount.dir]
+
+    def wait_until_healthy_through_the_mount():
+        wait_for("a healthy status through the mount", 60, lambda: subprocess.run(status).returncode == 0, 0.3)
+
+    wait_until_healthy_through_the_mount()
     node, other = c.followers()
     node.kill()
     old_address = node.raft_address
@@ -65,6 +73,8 @@ def address_can_be_changed(c):
     in_log(node, "why=", old_address, command)
     c.cli(*command.split()[1:], cluster=other.client_address)
     c.wait_digests_equal()
+    wait_until_healthy_through_the_mount()
+    mount.process.end()
     # The others still have the old address among their options.
     other.kill()
     right = node.member
