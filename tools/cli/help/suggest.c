@@ -91,6 +91,14 @@ int suggest_verb(const char *name, const char *typed)
         suggest_offer(&s, row->verb, row->verb);
         buf_printf(&verbs, "%s%s", verbs.size > 0 ? ", " : "", row->verb);
     }
+    /* A synonym of another command's verb is a better guess than a similar spelling. */
+    bool has_close_verb = s.n > 0 && s.distance <= 1;
+    for (const struct command_row *row = commands; row->name != NULL && !has_close_verb; row++) {
+        char *other = command_name(row);
+        if (row->verb != NULL)
+            suggest_offer_words(&s, row->instead, other);
+        free(other);
+    }
     char *text = suggest_text(&s);
     if (verbs.size == 0)
         code = cli_fail(EXIT_USAGE, "%s takes no subcommand '%s' (see holdfast %s --help)", name,
