@@ -234,10 +234,7 @@ const struct command_row commands[] = {
             "Create a cluster with this host as its first node: a private CA in /etc/holdfast/ca, "
             "certificates, /etc/holdfast/node.conf, the service 'holdfastd', and a mount on "
             "/locks.  Then print the commands to run on the other hosts.  Requires root.\n"
-            "A gateway's token sets up an HTTP gateway.  If the token has names, the gateway "
-            "serves HTTPS on port 8443 or --port, and the command prints the password of its first "
-            "user.  This also converts a gateway that has joined before; see holdfast-gateway(8).\n"
-            "No other file is overwritten.  After a failure, run the same command again to resume.",
+            "No file is overwritten.  After a failure, run the same command again to resume.",
         .instead = " new init bootstrap start setup found make ",
         .options = create_options,
         .refused = NO_CLUSTER,
@@ -250,19 +247,27 @@ const struct command_row commands[] = {
         .group = CLUSTER,
         .arguments = "TOKEN|FILE|-|HOST:PORT",
         .summary = "join a cluster as a node, mount or gateway",
-        .text = "Join the cluster that issued the join token TOKEN.  Depending on the token, this "
-                "host becomes a node with a mount on /locks, or gets only the mount.  The command "
-                "creates a private key that never leaves the host, obtains certificates from the "
-                "host named in TOKEN, and starts the services.  Requires root.\n"
-                "To hide the token from 'ps', pass a FILE that contains it, or '-' to read it from "
-                "standard input.\n"
-                "Nodes are promoted so that the number of voters stays odd: the second node is a "
-                "standby until a third joins.  With --standby, the node stays a standby until "
-                "'holdfast member promote' is run.\n"
-                "After a take-over, a node of the old cluster needs no token.  Pass the client "
-                "address of a node in the new cluster instead.  The node keeps its certificates "
-                "and its id, and its old data is moved aside.\n"
-                "No file is overwritten.  After a failure, run the same command again to resume.",
+        .text =
+            "Join the cluster that issued the join token TOKEN.  Depending on the token, this "
+            "host becomes a node with a mount on /locks, a host with only the mount, or a gateway. "
+            " The command "
+            "creates a private key that never leaves the host, obtains certificates from the "
+            "host named in TOKEN, and starts the services.  Requires root.\n"
+            "To hide the token from 'ps', pass a FILE that contains it, or '-' to read it from "
+            "standard input.\n"
+            "Nodes are promoted so that the number of voters stays odd: the second node is a "
+            "standby until a third joins.  With --standby, the node stays a standby until "
+            "'holdfast member promote' is run.\n"
+            "A gateway's token sets up an HTTP gateway.  If the token has names, the gateway "
+            "serves HTTPS on port 8443 or --port, and the command prints the password of its first "
+            "user.  This also converts a gateway that has joined before; see holdfast-gateway(8).\n"
+            "After a take-over, a node of the old cluster needs no token.  Pass the client "
+            "address of a node in the new cluster instead.  The node keeps its certificates "
+            "and its id, and its old data is moved aside.\n"
+            "A host whose certificates have expired, or that has missed a CA rotation, returns "
+            "with a token of its own kind.  It gets no other role until it has returned.\n"
+            "A join that fails restores this host's files and services, unless the node may "
+            "already be a member.  In either case, fix the cause and run the same command again.",
         .instead = " join enter connect add ",
         .options = join_options,
         .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),
