@@ -138,11 +138,13 @@ static void wait_for_clients(const struct recovered *r, const struct node_restor
 }
 
 /* Derive a new cluster id, so that old nodes reject the new cluster even if it has the same
- * members. */
-static uint64_t cluster_id(const struct lock_table *t, struct bytes conf)
+ * members. Several members must agree on the id. A sole member adds the time, so that the nodes of
+ * an earlier restore of the same backup reject it too. */
+static uint64_t cluster_id(const struct lock_table *t, struct bytes conf, unsigned n_members)
 {
     struct lock_digest d = lock_digest(t);
-    uint64_t id = checksum_add(0, conf.data, conf.size);
+    uint64_t id =
+        checksum_add(n_members == 1 ? clock_wall_ns(clock_system()) : 0, conf.data, conf.size);
     id = checksum_add(id, &d.lo, sizeof d.lo);
     id = checksum_add(id, &d.hi, sizeof d.hi);
     return id != 0 ? id : 1;
@@ -164,7 +166,7 @@ static int bootstrap(const struct node_config *config,
     store_snapshot_temp_path(s, index, false, path, sizeof path);
     int64_t wall_offset_ns =
         (int64_t)clock_wall_ns(clock_system()) - (int64_t)effects.result.stamp_ns;
-    uint64_t id = cluster_id(r->source.table, conf);
+    uint64_t id = cluster_id(r->source.table, conf, config->n_members);
     int rv = snapshot_file_write(path, r->source.table, &image, wall_offset_ns, ret_message);
     if (rv == 0)
         rv = store_bootstrap_from_snapshot(s, config->id, id, &image, path, ret_message);
