@@ -7,6 +7,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from advice import scripts  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from machines import Machines  # noqa: E402
 from typist import Typist, commands, roles  # noqa: E402
@@ -139,21 +140,35 @@ def ca_rotation_keeps_locks(typist):
         for host in ("a", "b", "web1"):
             typist.type(host, "holdfast cert renew")
 
+    def tokens(host):
+        return typist.ask("cluster invite", host, "holdfast cluster invite --list")["invitations"]
+
     old = typist.type("a", f"cat {CA}/ca.crt")
     typist.type("web1", "cp -a /etc/holdfast/tls-mount before-rotation")
     typist.type("web1", "flock /locks/held sleep infinity >/dev/null 2>&1 &")
     typist.type("a", "until holdfast show held; do sleep 0.1; done")
     token = json.loads(typist.type("a", "holdfast show held --json"))["holds"][0]["token"]
-    equal(typist.ask("cert rotate", "b", "holdfast cert rotate")["step"], 1, "step")
+    typist.type("b", f"holdfast cert {CA} client/brief --days 7")
+    typist.refused("b", "holdfast cert rotate --keep client/brief", 1, "--days")
+    plan = typist.ask("cert rotate", "b", "holdfast cert rotate")
+    equal(plan["step"], 1, "step")
+    check("client/brief" in [key["name"] for key in plan["left"]], "a short-lived certificate is not left behind")
     typist.refused("b", "holdfast cert rotate", 1, "mount/web1")
     catch_up()
     said = typist.refused("b", "holdfast cert rotate", 1, "client/ann")
     check("client/bob" not in said and "mount/web1" not in said, said)
-    typist.type("b", f"holdfast --tls {CA}/client-ann cert renew")
-    equal(typist.ask("cert rotate", "a", "holdfast cert rotate")["step"], 2, "step")
-    typist.type("web2", invite(typist, "a", "mount"))
+    typist.type("b", scripts(said)[0])
+    earlier = invite(typist, "a", "mount")
+    check(tokens("b"), "step 1 has ended the join tokens")
+    output = typist.type("a", "holdfast cert rotate")
+    check("Step 2" in output and "join tokens" in output, output)
+    later = invite(typist, "a", "mount")
+    typist.refused("web2", earlier, 69, "rotation")
+    typist.type("web2", later)
     catch_up()
-    typist.refused("a", "holdfast cert rotate", 1, "client/ann")
+    equal([len(tokens(host)) for host in "ab"], [1, 0], "join tokens after step 2")
+    said = typist.refused("a", "holdfast cert rotate", 1, f"--tls {CA}/client-ann", "client/ann, on node 2")
+    check("client/brief" not in said, said)
     check(typist.ask("cert rotate", "a", "holdfast cert rotate --force")["done"], "the rotation is not done")
     catch_up()
     for host, directory in (("a", "tls"), ("b", "tls"), ("b", "ca"), ("web1", "tls-mount")):

@@ -1,4 +1,5 @@
 /* Reads and replaces this host's certificate files and the node's copy of the CA. */
+#include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/cert.h"
 
 #include "raftstore/base/durable_file.h"
@@ -161,6 +162,11 @@ static int write_ca_dir(const json_t *authority)
         code = cert_write(HOST_CA_DIR, "previous.key", old_key, 0600);
     if (code == EXIT_DONE && replaces)
         code = cert_write(HOST_CA_DIR, "previous.crt", old_crt, 0644);
+    if (code == EXIT_DONE && replaces) { /* A join token pins the CA that signs. */
+        char *dir = admission_invitations(HOST_CA_DIR);
+        invitation_remove_all(dir, cert_now_s());
+        free(dir);
+    }
     if (code == EXIT_DONE)
         code = cert_write(HOST_CA_DIR, "ca.key", key, 0600);
     if (code == EXIT_DONE)
