@@ -69,7 +69,7 @@ static int make_directory(struct backup *b)
     if (mkdtemp(dir) == NULL)
         return cli_fail(EXIT_CANT_WRITE, "cannot create a directory in /tmp: %s", strerror(errno));
     b->dir = xstrdup(dir);
-    b->snapshot = xasprintf("%s/" SNAPSHOT, dir);
+    (void)snprintf(b->snapshot, sizeof b->snapshot, "%s/" SNAPSHOT, dir);
     return EXIT_DONE;
 }
 
@@ -116,7 +116,7 @@ int backup_open(const char *file, struct backup *ret)
     if (fd >= 0)
         (void)close(fd);
     if (strcmp(magic, SQLITE_MAGIC) == 0)
-        ret->snapshot = xstrdup(file);
+        (void)snprintf(ret->snapshot, sizeof ret->snapshot, "%s", file);
     else if (code == EXIT_DONE)
         code = unpack(file, ret);
     if (code != EXIT_DONE)
@@ -134,7 +134,6 @@ void backup_close(struct backup *b)
     if (b->dir != NULL)
         (void)host_run((const char *const[]){"rm", "-rf", "--", b->dir, NULL});
     free(b->dir);
-    free(b->snapshot);
     host_node_deinit(&b->node);
     json_decref(b->state);
 }

@@ -7,13 +7,15 @@
 
 #include "tools/cli/setup/host.h"
 
+#include <limits.h>
+
 #define BACKUP_CONFIG_DIR "/etc/holdfast"
 
 struct backup {
-    char *dir;             /* Private temporary directory with the unpacked archive. */
-    char *snapshot;        /* Path of the snapshot. */
-    struct host_node node; /* Its id is 0 for a file of `snapshot save`, which has only locks. */
-    json_t *state;         /* Output of `holdfastd --inspect`. */
+    char *dir;               /* Private temporary directory with the unpacked archive. */
+    char snapshot[PATH_MAX]; /* Path of the snapshot. */
+    struct host_node node;   /* Its id is 0 for a file of `snapshot save`, which has only locks. */
+    json_t *state;           /* Output of `holdfastd --inspect`. */
 };
 
 /* Unpack and verify a backup or a snapshot.  The caller always calls backup_close().
