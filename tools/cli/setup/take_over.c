@@ -302,10 +302,10 @@ static int prepare(struct take_over *t)
     int code = join_node_runs(&t->node) ? EXIT_DONE : host_start_node(&t->node);
     if (code == EXIT_DONE)
         code = join_query_members(t->cli, &t->node, &t->report);
+    if (code == EXIT_DONE && t->report == NULL)
+        return cli_fail(EXIT_REFUSED, "this host's node is not a member of any cluster yet");
     if (code == EXIT_DONE)
-        code = t->report != NULL
-                   ? check_safe(t)
-                   : cli_fail(EXIT_REFUSED, "this host's node is not a member of any cluster yet");
+        code = check_safe(t);
     if (code == EXIT_DONE)
         code = check_other_members(t);
     if (code == EXIT_DONE)
