@@ -4,13 +4,13 @@
  * therefore run only with a certificate that is accepted. */
 #include "tools/cli/doctor/doctor.h"
 #include "tools/cli/setup/cert.h"
+#include "tools/cli/setup/cert_origin.h"
 #include "tools/cli/setup/identities.h"
 
 #include "raftstore/tls/ca.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #define DAY_S 86400
 
@@ -62,13 +62,13 @@ static char *token_remedy(const char *dir, const char *otherwise)
 {
     /* Only a host that has a node's certificate may get a node's token, which yields the CA key. */
     bool is_node = read_certificate(HOST_NODE_TLS).identity.kind == IDENTITY_NODE;
-    return xasprintf("run this on a node that has a quorum, and the command that it prints on this "
-                     "host:" ADVICE_RUN "holdfast cluster invite %s" ADVICE_TEXT
-                     "if no node has a quorum, %s",
-                     is_node                              ? "node"
-                     : strcmp(dir, HOST_GATEWAY_TLS) == 0 ? "gateway"
-                                                          : "mount",
-                     otherwise);
+    const char *kind = strcmp(dir, HOST_GATEWAY_TLS) == 0 ? "gateway" : "mount";
+    return xasprintf(
+        "run this on a node that has a quorum, and the command that it prints on this "
+        "host:" ADVICE_RUN "holdfast cluster invite %s%s" ADVICE_TEXT "if no node has a quorum, %s",
+        is_node ? "node" : kind,
+        is_node ? ADVICE_TEXT "if this host's node was removed, invite a mount instead" : "",
+        otherwise);
 }
 
 char *doctor_expiry_remedy(const char *dir)
@@ -246,7 +246,8 @@ static bool check_renewal(struct doctor *d, const struct nodes_report *s, const 
     json_t *responses = cert_request(&client, NULL, "check", own);
     const json_t *response = json_object_get(responses, cert_newest(responses));
     json_int_t generation = cert_integer(response, "generation");
-    bool is_ahead = generation > 0 && generation < own && json_object_size(responses) == s->n;
+    bool is_ahead = generation > 0 && generation < own && json_object_size(responses) == s->n &&
+                    !cert_origin_is_successor(dir, response);
     bool is_unconfirmed = response != NULL ? json_object_get(response, "unconfirmed") != NULL
                                            : strstr(client.error, "do not confirm") != NULL;
     char *leader = advice_quote(health_best_node(s)->address);
