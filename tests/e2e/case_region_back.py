@@ -21,6 +21,11 @@ def take_over(regions):
     """Take over, and return the command to run on the first region's machines when they return."""
     regions.kill_nodes(["a", "b"])
     regions.refused("w1", TAKE_OVER, 1, "c:7100", "systemctl stop holdfastd")
+    # A voter is alive even if it is paused and only its Raft port is reachable.
+    regions.type("c", "kill -STOP $(cat /run/holdfastd.pid); nft 'add table ip t; add chain ip t c "
+                      "{ type filter hook input priority 0; }; add rule ip t c tcp dport 7100 drop'")
+    regions.refused("w1", TAKE_OVER, 1, "c:7000 accepts connections")
+    regions.type("c", "nft delete table ip t")
     regions.kill_nodes(["c"])
     regions.links(drop=1)
     return commands(regions.type("w1", TAKE_OVER))[1]

@@ -16,19 +16,28 @@ class Operator(Typist):
     def paste(self, host, script):
         return self.type(host, "sh -ec " + shlex.quote(script))
 
-    def expect(self, host, *types):
-        """Wait until doctor reports exactly these types of finding.  Return the remedy of each type."""
+    def wait_for_findings(self, host, description, condition):
+        """Run doctor until the list of its finding types meets the condition.  Return the findings."""
         found = []
 
         def matches():
             report = json.loads(self.type(host, "holdfast doctor --json || true"))
             found[:] = [f for f in report["findings"] if f["finding"] != "disk"]  # The disk is the test host's.
-            return sorted(f["finding"] for f in found) == sorted(types)
+            return condition([f["finding"] for f in found])
 
         try:
-            wait_for(f"the findings {types} on {host}", 60, matches, 0.3)
+            wait_for(f"{description} on {host}", 60, matches, 0.3)
         except Failed as error:
             raise Failed(f"{error}: {json.dumps(found, indent=1)}") from None
+        return found
+
+    def expect_first(self, host, name):
+        """Wait until doctor's first finding has this type.  Return all findings."""
+        return self.wait_for_findings(host, f"the first finding {name}", lambda names: names[:1] == [name])
+
+    def expect(self, host, *types):
+        """Wait until doctor reports exactly these types of finding.  Return the remedy of each type."""
+        found = self.wait_for_findings(host, f"the findings {types}", lambda names: sorted(names) == sorted(types))
         return {f["finding"]: f["remedy"] for f in found}
 
     def repair(self, host, *types):

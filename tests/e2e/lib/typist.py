@@ -1,7 +1,7 @@
 """Types commands on machines (lib/machines.py), as users do."""
 import json
-import os
 import re
+import tempfile
 
 from case_json import judge_object
 from cluster import Failed, check
@@ -13,11 +13,11 @@ class Typist:
     """Types commands on machines, and reads what they print."""
 
     def __init__(self, t, machines):
-        self.path = os.path.join(t.directory, "typed")
+        self.directory = t.directory
         self.machines = machines
 
     def type(self, host, text, status=0):
-        with open(self.path, "w+") as output:
+        with tempfile.TemporaryFile("w+", dir=self.directory) as output:
             code = self.machines[host].run(text, output).wait(LIMIT_S)
             output.seek(0)
             said = output.read()
