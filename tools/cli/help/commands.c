@@ -301,7 +301,8 @@ const struct command_row commands[] = {
         .summary = "recover from this node after losing the quorum",
         .text = "Create a new cluster from this host's node, with all the locks that it knows, "
                 "after the old cluster has lost its quorum permanently or for a long time.  The "
-                "command refuses if a voter responds, or if a reachable standby has a newer log.  "
+                "command refuses if a voter accepts connections, even if it then rejects them, or "
+                "if a reachable standby has a newer log.  "
                 "It explains what may be lost and asks you to confirm that the other nodes are "
                 "off, which it cannot verify.  It then waits until any lock unknown to this node "
                 "has expired, starts the node, and prints the commands to run on the other hosts.\n"
