@@ -89,6 +89,7 @@ def host_of_a_removed_node_gets_back_only_its_mount(op):
     old = op.type("b", f"cat {ETC}/tls/tls.crt")
     check_unchanged(op, "b", op.invite("node"), 1, "new key")
     op.type("b", op.invite("mount") + f" && holdfast --tls {ETC}/tls-mount cert renew")
+    op.type("b", op.invite("gateway"))
     equal(op.type("b", f"cat {ETC}/tls/tls.crt"), old, "the removed node's certificate")
 
 

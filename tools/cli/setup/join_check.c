@@ -158,7 +158,9 @@ static int check_new_role(const struct join_token *token)
     unsigned i = 0, n = sizeof kinds / sizeof kinds[0];
     while (i < n && !has_role(kinds[i]))
         i++;
-    if (i == n)
+    /* The host of a removed node can have a working mount and an outdated node certificate. */
+    bool has_mount = has_role(IDENTITY_MOUNT) && !is_outdated(token, HOST_MOUNT_TLS);
+    if (i == n || (has_mount && token->kind == IDENTITY_GATEWAY))
         return EXIT_DONE;
     const char *dir = join_tls_dir(kinds[i]), *role = identity_kind_name(kinds[i]);
     if (is_outdated(token, dir) && query_generation(token, dir) < 0)
@@ -229,7 +231,7 @@ int join_reserve_ports(const char *name, unsigned port, int *ret_listener)
         if (*ret_listener >= 0)
             return EXIT_DONE;
     }
-    /* A program that listens only at another address of this host is no conflict. */
+    /* A program that listens only at another address of this host does not conflict. */
     int code = host_addresses(name, NULL, port, &raft, &client);
     if (code == EXIT_DONE)
         code = need_free_port(raft);
