@@ -78,6 +78,15 @@ def joined_node_is_restored_from_its_own_backup(typist):
     typist.type("b", f"{REINSTALL}; {RESTORE} backup && holdfast member list && holdfast cert renew")
 
 
+def restore_without_systemd_resumes_when_the_node_runs(typist):
+    output = typist.refused("b", f"{REINSTALL}; mv /run/systemd/system /run/systemd/off; {RESTORE} backup", 1,
+                            "Start the node")
+    typist.type("b", output.splitlines()[-1])
+    typist.type("b", "until holdfast --cluster b:7100 --tls /etc/holdfast/tls ls; do sleep 0.1; done")
+    typist.type("b", f"{RESTORE} backup && flock /locks/job true")
+    typist.refused("b", RESTORE + "backup", 1, "still runs")
+
+
 def main(t):
     with Machines(t, ["a", "b", "c"]) as machines:
         typist = Typist(t, machines)
@@ -93,6 +102,7 @@ def main(t):
         reinstalled_host_gets_its_policy_and_valid_certificates(typist)
         backup_of_another_cluster_is_refused(typist)
         joined_node_is_restored_from_its_own_backup(typist)
+        restore_without_systemd_resumes_when_the_node_runs(typist)
 
 
 if __name__ == "__main__":
