@@ -1,4 +1,5 @@
 /* `holdfast cert renew`: renews this host's certificates now, or with --watch when they are due. */
+#include "tools/cli/setup/admission.h"
 #include "tools/cli/setup/advice.h"
 #include "tools/cli/setup/cert.h"
 #include "tools/cli/setup/cert_import.h"
@@ -158,6 +159,15 @@ static int adopt(struct renewal_job *j, const json_t *response)
     return code == EXIT_DONE ? cert_origin_save(j->client.dir, response, j->generation) : code;
 }
 
+/* A stale node renews nothing.  A node's host has the CA key, so it then signs its own certificates,
+ * which would otherwise expire during a long loss of the quorum. */
+static bool must_sign_here(const struct renewal_job *j, const json_t *response)
+{
+    return json_is_true(json_object_get(response, "stale")) && j->pass->cli->tls_dir == NULL &&
+           access(CERT_AUTHORITY, R_OK) == 0 &&
+           admission_check_lifetime(HOST_CA_DIR, j->crt.lifetime_s) == NULL;
+}
+
 /* Bring the directory up to date with the node at `address`, which has the newest CA. */
 static int update_from(struct renewal_job *j, const char *address, const json_t *response)
 {
@@ -179,7 +189,7 @@ static int update_from(struct renewal_job *j, const char *address, const json_t 
     if (code == EXIT_DONE)
         code = adopt(j, response);
     if (code == EXIT_DONE && (is_due(j) || issuer > 0))
-        code = renew_at(j, address);
+        code = issuer == 0 && must_sign_here(j, response) ? renew_locally(j) : renew_at(j, address);
     return code;
 }
 
