@@ -103,7 +103,7 @@ def waiters_row(load: Load, tasks: list[int], samples: Samples) -> list[str]:
 def tables(options: argparse.Namespace, results: dict[str, Samples]) -> str:
     text = ""
     if rows := comparisons(options):
-        text += f"\nOne client; medians of {options.rounds} rounds of {options.seconds:g} s, with their ratio:\n\n"
+        text += f"\nOne client; medians of {options.rounds} rounds of {options.seconds:g} s, and of their ratios:\n\n"
         text += markdown(["library / baseline", *(f"cycles/s, {NETWORKS[name]}" for name in results),
                           "client CPU per cycle, us", "target ratio"],
                          [cycles_row(row, options.seconds, list(results.values())) for row in rows])
