@@ -7,9 +7,9 @@ import sys
 
 E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
-from case_backup import CA, REINSTALL, RESTORE, STOP, use  # noqa: E402
 from cluster import check, equal, run_case  # noqa: E402
 from machines import Machines  # noqa: E402
+from recovery.case_backup import CA, REINSTALL, RESTORE, STOP, use  # noqa: E402
 from typist import Typist, commands  # noqa: E402
 
 HOSTS = ["a", "b", "web1"]

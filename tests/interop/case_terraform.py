@@ -16,9 +16,9 @@ E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 import pages  # noqa: E402
 import programs  # noqa: E402
-from case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
 from cluster import Skip, check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
+from http_api.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
 
 GUIDE = "docs/guides/terraform-fleetlock.md"
 LOCKING = """

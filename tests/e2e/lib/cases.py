@@ -49,11 +49,19 @@ def variants(path: str) -> dict[str, list[str]]:
     return {name: []}
 
 
+def scripts(tier: str) -> list[str]:
+    return sorted(glob.glob(os.path.join(TESTS, tier, "**", "case_*.py"), recursive=True), key=os.path.basename)
+
+
 def all_cases() -> list[Case]:
     listed = listed_tiers()
     cases = [Case(name, path, arguments, listed.pop(name, [tier]))
-             for tier in TIERS for path in sorted(glob.glob(os.path.join(TESTS, tier, "case_*.py")))
+             for tier in TIERS for path in scripts(tier)
              for name, arguments in variants(path).items()]
+    paths: dict[str, str] = {}
+    for case in cases:
+        if paths.setdefault(case.name, case.path) != case.path:
+            sys.exit(f"{paths[case.name]} and {case.path} both define the case {case.name}; rename one of them")
     if listed:
         sys.exit(f"tests/tiers: no such case: {', '.join(listed)}")
     if unknown := {tier for case in cases for tier in case.tiers} - set(TIERS):

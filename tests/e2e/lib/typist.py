@@ -3,8 +3,8 @@ import json
 import re
 import tempfile
 
-from case_json import judge_object
 from cluster import Failed, check
+from commands.case_json import judge_object
 
 LIMIT_S = 120
 

@@ -1,0 +1,1 @@
+"""TLS, and the renewal, revocation and rotation of certificates."""

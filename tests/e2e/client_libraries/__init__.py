@@ -1,0 +1,1 @@
+"""The Python, Node.js, Go and C clients."""

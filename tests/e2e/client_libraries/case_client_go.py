@@ -1,0 +1,24 @@
+#!/usr/bin/python3
+"""The Go client keeps the caller's context values, stops a watch with its context and notices a suspend."""
+# seconds: 20
+# sanitized: no
+import os
+import shutil
+import sys
+from pathlib import Path
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from client_checks import start_service  # noqa: E402
+from client_drivers import DRIVERS, install, make_repository, run_go  # noqa: E402
+from cluster import run_case  # noqa: E402
+
+
+def main(t):
+    project = Path(install(t, "go", make_repository(t))[-1]).parent
+    shutil.copy(DRIVERS / "checks_test.go", project)
+    run_go(["test", "-count=1", "-vet=off", ".", "holdfast.invalid/holdfast"], project, **start_service(t))
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,240 @@
+#!/usr/bin/python3
+"""All clients run a job once per period, hand a lock over, and take locks from a pool in the same way.
+
+case_clients.py describes the drivers.  The input line "detach [TTL]" detaches the lock, and prints "detached" or an
+error.  The field `op` of a job selects the call:
+
+run_once  Holds the lock for `atLeast`, or prints "skipped".  The work returns at the end of the input.  With `fail`, it
+          fails with the client's error for a busy lock.
+adopt     Adopts the lock of `owner` with the fencing token `fence`.
+lock_any  Acquires one of `names`, or `count` of them, and first prints "granted JSON" with the token of each name."""
+# seconds: 18
+# sanitized: no
+import os
+import signal
+import sys
+import time
+from datetime import datetime
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from client_drivers import LIMIT_S, install_drivers  # noqa: E402
+from client_scenarios import run_concurrently, run_scenario, start_gateway, wait_renewal, wait_waiters  # noqa: E402
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from faulty_proxy import FaultyProxy  # noqa: E402
+from gateway import SHORT_TTL  # noqa: E402
+
+HOUR = 3600
+
+
+class Service:
+    """The daemons that the scenarios share."""
+
+    def __init__(self, t):
+        self.cluster = t.cluster(1).start()
+        self.gateway = start_gateway(self.cluster, "plain")
+
+
+def check_hour_left(t, name):
+    response = t.gateway.get(f"/locks/{name}")
+    equal(response.status, 200, f"status of {name}")
+    left = datetime.fromisoformat(response.json["expires_at"]).timestamp() - time.time()
+    check(HOUR / 2 < left < HOUR * 1.1, f"the lease of {name} has {left} s left, expected about {HOUR} s")
+
+
+def tokens(t):
+    """Return the token of each held lock of the pool."""
+    return {lock["lock_id"]: lock["version"] for lock in t.gateway.get(f"/locks?prefix={t.name}/").json["locks"]}
+
+
+def pool(t):
+    """The names are not sorted, so that a client cannot match tokens to names by chance."""
+    return [f"{t.name}/{member}" for member in "cab"]
+
+
+def granted(driver):
+    result = driver.value("granted")
+    driver.held()
+    return result
+
+
+def short_job_keeps_its_lock(t):
+    """A renewal with the longer TTL would make every host skip the next run."""
+    job = t.start(op="run_once", atLeast=HOUR, ttl=5 * HOUR).held()
+    check_hour_left(t, t.name)  # A crash would leave this lease.
+    job.set_note("renewed")
+    job.release()
+    t.start(op="run_once", atLeast=HOUR).expect("skipped")
+    check_hour_left(t, t.name)
+
+
+def failed_job_keeps_its_lock(t):
+    t.start(op="run_once", atLeast=HOUR, fail=True).held().release("error busy")
+    check_hour_left(t, t.name)
+
+
+def long_job_is_renewed_and_released(t):
+    """The proxy lengthens each lease, so that a busy host cannot lose the lock."""
+    def lengthen(operation, n, forward):
+        if operation != "release":
+            proxy.bodies(operation)[n - 1]["ttl"] += HOUR
+        return forward()
+
+    proxy = FaultyProxy(t.gateway, lengthen)
+    job = t.start(proxy.url, op="run_once", atLeast=1, ttl=6).held()
+    wait_for("a renewal with the TTL", LIMIT_S, lambda: HOUR + 6 in [body["ttl"] for body in proxy.bodies("renew")])
+    job.release()
+    t.check_free()
+
+
+def job_notices_a_break(t):
+    job = t.start(op="run_once", atLeast=HOUR, ttl=3).held()
+    t.break_lock()
+    job.expect("lost")
+    job.release("error lost")
+
+
+def only_a_busy_lock_skips_the_job(t):
+    unavailable = FaultyProxy(t.gateway, lambda *_: (503, {}))
+    t.start(unavailable.url, op="run_once", atLeast=HOUR, timeout=0.3).expect("error unavailable")
+    t.start(op="run_once", atLeast=0).expect("error 0")
+
+
+def detached_lock_is_adopted(t):
+    first, proxy = t.start(note="stage 1").held(), FaultyProxy(t.gateway)
+    first.detach(HOUR)
+    first.set_note("late", "error 0")
+    first.release()
+    check_hour_left(t, t.name)
+    second = t.start(proxy.url, op="adopt", owner=first.owner, fence=first.token, ttl=20).held()
+    equal((second.owner, second.token), (first.owner, first.token), "the adopted owner and token")
+    wait_renewal(proxy)
+    equal(t.show().json["holds"][0]["note"], "stage 1", "the note")
+    second.release()
+    t.check_free()
+
+
+def detached_set_stays_held(t):
+    holder = t.start(op="lock_all", names=pool(t)).held()
+    holder.detach(HOUR)
+    holder.release()
+    for name in pool(t):
+        check_hour_left(t, name)
+
+
+def failed_detach_keeps_the_lock(t):
+    proxy = FaultyProxy(t.gateway, lambda operation, n, forward: (403, {}) if operation == "renew" else forward())
+    holder = t.start(proxy.url).held()
+    holder.detach(outcome="error 403")
+    holder.release()
+    t.check_free()
+
+
+def lost_lock_is_not_detached(t):
+    holder = t.start().held()
+    t.break_lock()
+    holder.detach(outcome="error lost")
+    holder.release("error lost")
+
+
+def adoption_needs_owner_and_token(t):
+    token = t.gateway.acquire(t.name, "stage").json["token"]
+    for owner, fence, error in (("stage", token + 1, "lost"), ("other", token, "lost"), ("stage", 0, "0")):
+        t.start(op="adopt", owner=owner, fence=fence).expect(f"error {error}")
+    equal(t.show().json.get("version"), token, "the token after the failed adoptions")
+
+
+def expired_lease_is_not_adopted(t):
+    token = wait_for("a short lease", LIMIT_S, lambda: t.gateway.acquire(t.name, "stage", SHORT_TTL).json.get("token"))
+    wait_for("the expiry", LIMIT_S, lambda: t.show().status == 404)
+    t.start(op="adopt", owner="stage", fence=token).expect("error lost")
+    t.check_free()
+
+
+def pool_grants_a_free_lock(t):
+    names, proxy = pool(t), FaultyProxy(t.gateway)
+    for name in names[0], names[2]:
+        t.gateway.acquire(name, "rival")
+    holder = t.start(proxy.url, op="lock_any", names=names)
+    equal(granted(holder), {names[1]: tokens(t).get(names[1])}, "the first grant")
+    waiter = t.start(proxy.url, op="lock_any", names=names, count=1, wait=600)
+    wait_waiters(t.gateway, names[2], 1)
+    t.gateway.release(names[2], "rival")
+    equal(granted(waiter), {names[2]: tokens(t).get(names[2])}, "the second grant")
+    holder.release()
+    waiter.release()
+    equal(list(tokens(t)), names[:1], "the remaining locks")
+    check(not any("count" in body for _, body in proxy.requests), "an older gateway would reject a count of 1")
+
+
+def count_is_all_or_none(t):
+    job = {"op": "lock_any", "names": pool(t), "count": 2}
+    first = t.start(**job)
+    held = granted(first)
+    t.start(**job).expect("error busy")
+    second = t.start(**job, wait=600)
+    wait_waiters(t.gateway, min(held), 1)
+    equal((len(held), tokens(t)), (2, held), "the locks while the second job waits")
+    first.release()
+    held = granted(second)
+    second.set_note("renewed")
+    equal((len(held), tokens(t)), (2, held), "the locks of the second job")
+    second.release()
+    equal(tokens(t), {}, "the locks after both jobs")
+
+
+def retried_count_takes_no_more_locks(t):
+    proxy = FaultyProxy(t.gateway, lambda operation, n, forward: forward() if n > 1 else forward() and None)
+    holder = t.start(proxy.url, op="lock_any", names=pool(t), count=2)
+    equal(granted(holder), tokens(t), "the locks")
+    holder.release()
+    equal(tokens(t), {}, "the locks after the release")
+
+
+def wrong_count_is_an_error(t):
+    def ignore_count(operation, n, forward):
+        proxy.bodies(operation)[n - 1].pop("count", None)
+        return forward()
+
+    proxy = FaultyProxy(t.gateway, ignore_count)
+    for count, error in ((0, "error 0"), (4, "error 0"), (2, "error")):
+        t.start(proxy.url, op="lock_any", names=pool(t), count=count).expect(error)
+
+
+def cancelled_pool_request_releases_its_grant(t):
+    proxy = FaultyProxy(t.gateway, lambda operation, n, forward: (
+        forward() if operation == "release" else forward() and None if n == 1 else None))
+    t.gateway.acquire(pool(t)[0], "rival")
+    driver = t.start(proxy.url, op="lock_any", names=pool(t), count=2)
+    wait_for("a grant", LIMIT_S, lambda: ("acquire-any", 200) in proxy.statuses)
+    driver.process.send_signal(signal.SIGINT)
+    driver.expect("error aborted")
+    wait_for("the releases", LIMIT_S, lambda: list(tokens(t)) == pool(t)[:1])
+
+
+def semaphore_shows_its_limit(t):
+    for limit in (5, 3):
+        t.gateway.acquire(t.name, f"owner-{limit}", limit=limit)
+    info = t.start(op="get").value("info")
+    equal([fields.get("limit") for fields in (info, *info["holders"])], [3, 5, 3], "the limits of lock and holders")
+
+
+SCENARIOS = (detached_lock_is_adopted, expired_lease_is_not_adopted, short_job_keeps_its_lock,
+             failed_job_keeps_its_lock, long_job_is_renewed_and_released, job_notices_a_break,
+             only_a_busy_lock_skips_the_job, detached_set_stays_held, failed_detach_keeps_the_lock,
+             lost_lock_is_not_detached, adoption_needs_owner_and_token, pool_grants_a_free_lock, count_is_all_or_none,
+             retried_count_takes_no_more_locks, wrong_count_is_an_error, semaphore_shows_its_limit)
+
+
+def main(t):
+    commands = install_drivers(t)
+    service = Service(t)
+    failures = run_concurrently(service, commands, SCENARIOS)
+    # A client spends only a second on these releases, so the scenario does not compete with the others for the CPU.
+    failures += [run_scenario(service, argv, language, cancelled_pool_request_releases_its_grant)
+                 for language, argv in commands.items()]
+    check(not any(failures), "\n".join(filter(None, failures)))
+
+
+if __name__ == "__main__":
+    run_case(main)

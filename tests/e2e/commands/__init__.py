@@ -1,0 +1,1 @@
+"""The commands of `holdfast` that take locks or inspect a cluster."""

@@ -1,0 +1,167 @@
+#!/usr/bin/python3
+"""The output of `holdfast --json` has exactly the fields that holdfast-json(5) describes."""
+# seconds: 12
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from cluster import check, equal, run_case, wait_for  # noqa: E402
+from doctor import Host  # noqa: E402
+from leader import STABLE_LEADER, LeaderClient  # noqa: E402
+
+PAGE = os.path.join(E2E, "..", "..", "packaging", "man", "holdfast-json.5")
+PLAIN = {"integer": int, "string": str, "boolean": bool, "time": str}
+
+
+def read_page():
+    """{shape: {field: type}}; "member list, add" are two shapes."""
+    shapes, names = {}, []
+    with open(PAGE, encoding="utf-8") as f:
+        lines = f.read().split(".SH COMMANDS")[1].replace("\\-", "-").splitlines()
+    for before, line in zip(lines, lines[1:]):
+        if line.startswith(".SS "):
+            first, *others = line[4:].split(", ")
+            group = first.rsplit(" ", 1)[0] + " " if " " in first else ""
+            names = [first, *(group + other for other in others)]
+            shapes.update({name: {} for name in names})
+        elif before == ".TP":
+            fields, kind = shlex.split(line)[1:]
+            for name in names:
+                shapes[name].update(dict.fromkeys(fields.strip().split(", "), kind))
+    return shapes
+
+
+SHAPES = read_page()
+# case_backup.py, case_join.py, case_cert_renewal.py and case_cert_revoke.py check these.
+MACHINES = ["gateway add-user", "backup save", "backup check",
+            "cluster create", "cluster join", "cluster invite", "invitation", "cert renew", "cert list", "cert rotate",
+            "cert revoke", "known certificate", "rotation key", "break --host", "broken hold"]
+SEEN = set()
+
+
+def judge(value, kind, where):
+    """Check a value against its documented type."""
+    if kind.endswith(" or null"):
+        if value is None:
+            return
+        kind = kind[:-len(" or null")]
+    if kind.startswith("array of "):
+        check(isinstance(value, list), f"{where}: {value!r} is not an array")
+        for i, item in enumerate(value):
+            judge(item, kind[len("array of "):], f"{where}[{i}]")
+    elif kind.startswith("object of "):
+        for name, item in value.items():
+            judge(item, kind[len("object of "):], f"{where}.{name}")
+    elif kind in PLAIN:
+        check(type(value) is PLAIN[kind], f"{where}: {value!r} is no {kind}")
+        if kind == "time":
+            check(re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|-", value), f"{where}: {value!r} is not a timestamp")
+    else:
+        judge_object(value, kind, where)
+
+
+def judge_object(value, shape, where):
+    check(isinstance(value, dict), f"{where}: {value!r} is not an object")
+    for name, kind in SHAPES[shape].items():
+        if name in value:
+            judge(value[name], kind.removeprefix("optional "), f"{where}.{name}")
+            SEEN.add((shape, name))
+        else:
+            check(kind.startswith("optional "), f"{where} has no {name}")
+    unknown = sorted(value.keys() - SHAPES[shape].keys() - {"format"})
+    equal(unknown, [], f"{where}: fields that {os.path.basename(PAGE)} does not describe")
+
+
+def check_events(events, m):
+    """Check the lines of `events`, up to the event for a renamed lock."""
+    os.close(m.acquire("moved"))
+    os.rename(m.path("moved"), m.path("moved2"))
+    for line in events.stdout:
+        value = json.loads(line)
+        equal(value["format"], 1, "format of events")
+        judge_object(value, "events", line)
+        if "path2" in value:
+            break
+    events.terminate()
+    equal(events.wait(60), 130, "exit status of events")
+
+
+def main(t):
+    t.need_root()
+    t.need_fuse()
+    c = t.cluster(3, options=STABLE_LEADER).start()
+
+    def ask(shape, *words, ok=True):
+        value = json.loads(c.cli(*words, "--json", ok=ok).stdout)
+        equal(value["format"], 1, f"format of {shape}")
+        judge_object(value, shape, " ".join(map(str, words)))
+        return value
+
+    c.wait_files()
+    # pylint: disable-next=consider-using-with
+    events = subprocess.Popen([t.program("holdfast"), "events", "--json", "--cluster", c.addresses()],
+                              stdout=subprocess.PIPE, text=True)
+    first = json.loads(events.stdout.readline())
+    equal(first["event"], "following", "the first event")
+    judge_object(first, "events", "the first event")
+    taken = ask("acquire", "acquire", "jobs/a", "--note", "x", "--ttl", "10m")
+    waiting = subprocess.Popen([t.program("holdfast"), "acquire", "jobs/a", "--limit", "2", "--wait", "10m",
+                                "--ttl", "10m", "--cluster", c.addresses()], stdout=subprocess.DEVNULL)
+    wait_for("the waiter to be queued", 60, lambda: ask("lock", "show", "jobs/a")["waiters"], 0.1)
+    with LeaderClient(c) as client:
+        client.open_session()
+        client.write_file(b"jobs/notes", b"text\n")
+    shown = ask("lock", "show", "jobs/notes", ok=False)
+    equal(shown["file"]["text"], "text\n", "text of a file")
+    ask("lock", "show", "jobs")
+    ask("ls", "ls")
+    ask("renew", "renew", "jobs/a", "--owner", taken["owner"])
+    ask("release", "release", "jobs/a", "--token", taken["token"])
+    equal(waiting.wait(60), 0, "exit status of the waiter")
+    held = ask("lock", "show", "jobs/a")["holds"][0]
+    equal(held["session_id"], str(held["session"]), "a session's number")
+    ask("break", "break", "jobs/a", "--token", held["token"])
+    with c.wait_leader().connect() as idle:
+        ask("break --session", "break", "--session", idle.open_session()["session_id"])
+    for command in ("acquire", "renew", "release"):
+        ask(command, command, "--any", "pool/a", "pool/b", "--owner", "job")
+    ask("snapshot save", "snapshot", "save", t.directory + "/image.db")
+    ask("member list", "member", "list")
+    ask("leader transfer", "leader", "transfer", c.followers()[0].id)
+    ask("cluster level", "cluster", "level")
+    policy = t.directory + "/policy.json"
+    with open(policy, "w", encoding="utf-8") as f:
+        f.write('{"version": 1, "roles": {}, "bindings": []}')
+    for extra in ([], ["--certificate"]):
+        ask("policy check", "policy", "check", policy, "mount/x", "read", "a", *extra, ok=False)
+    m = c.mount("a")
+    check_events(events, m)
+    judge_object(json.loads(subprocess.run([t.program("holdfast"), "status", "--json", "--mount", m.dir], check=True,
+                                           timeout=60, stdout=subprocess.PIPE).stdout), "status", "status of a mount")
+    c.nodes[3].kill()
+    judge_object(Host(t).ask("--cluster", c.addresses()), "doctor", "doctor")
+    ask("status", "status", ok=False)
+    judge(json.loads(subprocess.run([t.program("holdfast"), "help", "--json"], check=True, timeout=60,
+                                    stdout=subprocess.PIPE).stdout), "help", "help")
+    made = c.cli("cert", t.directory + "/certs", "client/me", "--json").stdout
+    judge(json.loads(made), "array of string", "cert")
+    failed = c.cli("show", "free", "--errors", ok=False)
+    judge(json.loads(failed.stdout), "error", "error")
+    equal(json.loads(failed.stdout)["exit_status"], 66, "exit status in an error")
+    # A documented field that appears in no output is misspelled or obsolete.
+    never = {(shape, name) for shape, fields in SHAPES.items() for name in fields} - SEEN
+    never.discard(("node", "reason"))  # Only for nodes that cannot serve.
+    never.discard(("events", "bytes"))  # Only for a gap.
+    never -= {("hold", "via"), ("waiter", "via")}  # These need a gateway: case_holder_hosts.py checks them.
+    never -= {(shape, name) for shape in SHAPES if shape.startswith("member ") for name in SHAPES[shape]}
+    never -= {(shape, name) for shape in MACHINES for name in SHAPES[shape]}
+    equal(sorted(never), [], "fields that were never seen")
+
+
+if __name__ == "__main__":
+    run_case(main)

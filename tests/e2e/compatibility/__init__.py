@@ -1,0 +1,1 @@
+"""Earlier releases, upgrades and feature levels."""

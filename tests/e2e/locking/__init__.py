@@ -1,0 +1,1 @@
+"""Locks, files and events across the mounts of a cluster."""

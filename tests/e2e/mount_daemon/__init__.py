@@ -1,0 +1,1 @@
+"""Startup, crashes and restarts of a mount's daemon."""

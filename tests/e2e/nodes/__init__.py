@@ -1,0 +1,1 @@
+"""Membership, replication, and network and disk faults."""

@@ -1,0 +1,1 @@
+"""Backups, power loss and regional failover."""

@@ -1,0 +1,48 @@
+#!/usr/bin/python3
+"""Follow docs/operations/disaster-recovery.md after two hosts, including the one with the CA, were reinstalled.
+
+The page's own test keeps all hosts intact, so it does not run the steps for lost hosts."""
+# seconds: 60
+# sanitized: no
+import os
+import sys
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import pages  # noqa: E402
+from cluster import equal, run_case  # noqa: E402
+from machines import Machines  # noqa: E402
+from manual.case_pages import ROOT, SETUP, Reader  # noqa: E402
+from typist import Typist, commands  # noqa: E402
+
+PAGE = "docs/operations/disaster-recovery.md"
+REINSTALL = """systemctl stop holdfast-mount@locks holdfastd holdfast-invitations
+rm -rf /etc/holdfast /var/lib/holdfast"""
+
+
+def main(t):
+    with open(os.path.join(ROOT, PAGE), encoding="utf-8") as f:
+        blocks = pages.blocks(PAGE, f.read())
+
+    def block(keyword):
+        found = [b for b in blocks if keyword in b.text]
+        equal(len(found), 1, f"examples with '{keyword}' in {PAGE}")
+        return found[0]
+
+    with Machines(t, ["a", "b", "c", "web1"]) as machines:
+        reader, typist = Reader(machines), Typist(t, machines)
+        reader.run(SETUP)
+        reader.run(block("backup save"))
+        for host in ("a", "c"):
+            typist.type(host, REINSTALL)
+        reader.run(block("disable --now"))
+        typist.type("a", block("backup restore").text.strip() + " --wait 0")  # The page's own test waits.
+        typist.type("b", "holdfast cluster join a:7100")
+        typist.type("a", "holdfast cert revoke mount/c")
+        typist.type("c", commands(typist.type("a", "holdfast cluster invite node"))[0])
+        reader.run(block("member list"))
+        for host in ("a", "b", "c"):
+            typist.type(host, "flock /locks/job test -d /locks/reports")
+
+
+run_case(main)

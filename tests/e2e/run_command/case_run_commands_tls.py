@@ -1,0 +1,70 @@
+#!/usr/bin/python3
+"""holdfast run with TLS, where the mount authorizes the acquire that opens an ordinary user's session."""
+# seconds: 5
+# sanitized: no
+import os
+import socket
+import sys
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from cluster import equal, run_case  # noqa: E402
+from run_command.case_run_commands import (  # noqa: E402
+    NOBODY, QuietBench, finished_run_emits_a_release_event, uncontended_run_costs_two_log_entries)
+from wire import Client, decode, field, one  # noqa: E402
+
+
+class SocketClient(Client):
+    """A connection of an ordinary user to the mount's socket."""
+
+    def __init__(self, mount):
+        path, key = (os.getxattr(mount.dir, f"user.holdfast.{name}") for name in ("socket", "socket_key"))
+        self.socket, self.buffer, self.extra = socket.socket(socket.AF_UNIX), b"", b""
+        self.id = self.session_id = self.seq = 0
+        os.seteuid(NOBODY["user"])
+        try:
+            self.socket.connect(path)
+        finally:
+            os.seteuid(0)
+        self.send(field(2, field(1, 1) + field(2, 1) + field(7, key)))
+        self.number = one(decode(one(self.receive(), 2)), 50)
+
+    def open_with(self, path):
+        owner = f"host:1:{NOBODY['user']}:{0:016x}"
+        return self.command("session-open", [path], f7=owner, f9=2, f13=600000, f50=self.number)
+
+
+def acquire_checks_directory_permissions(bench):
+    """The mount checks the directory's mode for an acquire that arrives with the open."""
+    for mode, granted in ((0o755, False), (0o777, True)):
+        directory = f"mode{mode:o}"
+        os.mkdir(bench.mount.path(directory))
+        os.chmod(bench.mount.path(directory), mode)
+        with SocketClient(bench.mount) as client:
+            result = client.open_with(f"{directory}/x")
+        equal((result["session_id"] != 0, result["token"] != 0), (True, granted), f"session and grant in {directory}")
+        equal(len(bench.show(f"{directory}/x")["holds"]), int(granted), f"holds in {directory}")
+
+
+def retried_open_gets_the_first_session(bench):
+    """A retry on a new connection gets the first session, and may use it."""
+    with SocketClient(bench.mount) as first, SocketClient(bench.mount) as second:
+        opened = first.open_with("retried")
+        equal(second.open_with("retried")["session_id"], opened["session_id"], "session of the retry")
+        second.session_id = opened["session_id"]
+        second.command("session-close")
+    equal(bench.show("retried")["holds"], [], "holds after the close")
+
+
+def main(t):
+    t.need_root()
+    t.need_fuse()
+    bench = QuietBench(t, tls=True)
+    for part in (uncontended_run_costs_two_log_entries, finished_run_emits_a_release_event,
+                 acquire_checks_directory_permissions,
+                 retried_open_gets_the_first_session):
+        part(bench)
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,1 @@
+"""Authentication, policies, permissions, quotas and the audit log."""
