@@ -49,8 +49,7 @@ void event_log_add(struct event_log *l, struct bytes lines)
 static struct bytes piece(const struct event_log *l, uint64_t position)
 {
     const struct event_chunk *c;
-    TAILQ_FOREACH(c, &l->chunks, link)
-    {
+    TAILQ_FOREACH(c, &l->chunks, link) {
         if (position >= c->begin && position - c->begin < c->size)
             return bytes_of(c->data + (position - c->begin),
                             c->size - (size_t)(position - c->begin));

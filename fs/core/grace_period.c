@@ -104,8 +104,7 @@ void grace_begin(struct fs *fs,
     struct pending_kill *k;
     if (fs->options->grace_ms == 0)
         return;
-    LIST_FOREACH(k, &fs->grace.kills, link)
-    {
+    LIST_FOREACH(k, &fs->grace.kills, link) {
         if (k->cause == cause && k->uid == uid && process_equal(k->process, process))
             break;
     }
@@ -115,8 +114,7 @@ void grace_begin(struct fs *fs,
 bool grace_session_pending(const struct fs *fs)
 {
     const struct pending_kill *k;
-    LIST_FOREACH(k, &fs->grace.kills, link)
-    {
+    LIST_FOREACH(k, &fs->grace.kills, link) {
         if (k->cause == GRACE_SESSION)
             return true;
     }
@@ -127,8 +125,7 @@ uint64_t grace_next_kill_boot_ns(const struct fs *fs)
 {
     uint64_t next_boot_ns = UINT64_MAX;
     const struct pending_kill *k;
-    LIST_FOREACH(k, &fs->grace.kills, link)
-    {
+    LIST_FOREACH(k, &fs->grace.kills, link) {
         if (k->end_boot_ns < next_boot_ns)
             next_boot_ns = k->end_boot_ns;
     }
@@ -138,8 +135,7 @@ uint64_t grace_next_kill_boot_ns(const struct fs *fs)
 void grace_session_cancel(struct fs *fs)
 {
     struct pending_kill *k, *next;
-    LIST_FOREACH_SAFE(k, &fs->grace.kills, link, next)
-    {
+    LIST_FOREACH_SAFE(k, &fs->grace.kills, link, next) {
         if (k->cause == GRACE_SESSION)
             kill_cancel(k);
     }
@@ -165,8 +161,7 @@ void grace_finish(struct fs *fs)
     while (!LIST_EMPTY(&fs->grace.kills)) {
         struct pending_kill *k, *next;
         uint64_t now_ns = clock_boot_ns(clock_system()), wake_ns = now_ns + FINISH_POLL_NS;
-        LIST_FOREACH_SAFE(k, &fs->grace.kills, link, next)
-        {
+        LIST_FOREACH_SAFE(k, &fs->grace.kills, link, next) {
             if (k->end_boot_ns <= now_ns)
                 kill_send(k);
             else if (process_signal(k->process, k->uid, 0) == -ESRCH)
@@ -183,8 +178,7 @@ void grace_finish(struct fs *fs)
 void grace_free(struct fs *fs)
 {
     struct pending_kill *k, *next;
-    LIST_FOREACH_SAFE(k, &fs->grace.kills, link, next)
-    {
+    LIST_FOREACH_SAFE(k, &fs->grace.kills, link, next) {
         kill_free(k);
     }
 }

@@ -98,8 +98,7 @@ struct pending_command *pending_commands_find_lock(struct fs *fs, const Hf__Comm
             : NULL;
     struct pending_command *c = NULL;
     if (p != NULL)
-        TAILQ_FOREACH(c, &p->commands, link)
-        {
+        TAILQ_FOREACH(c, &p->commands, link) {
             if (!c->claimed && same_lock(c->command, command))
                 break;
         }
@@ -124,8 +123,7 @@ pending_commands_find(struct fs *fs, uint32_t op, const char *path, const char *
         fs->pending_commands != NULL ? path_find(fs->pending_commands, bytes_str(path)) : NULL;
     struct pending_command *c = NULL;
     if (p != NULL)
-        TAILQ_FOREACH(c, &p->commands, link)
-        {
+        TAILQ_FOREACH(c, &p->commands, link) {
             if (!c->claimed && does(c->command, op, to))
                 break;
         }
@@ -146,8 +144,7 @@ void pending_commands_each_unclaimed(struct fs *fs,
     struct pending_command *c;
     HASH_ITER(hh, fs->pending_commands->paths, p, next)
     {
-        TAILQ_FOREACH(c, &p->commands, link)
-        {
+        TAILQ_FOREACH(c, &p->commands, link) {
             if (!c->claimed)
                 visit(fs, c->command);
         }

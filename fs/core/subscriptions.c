@@ -206,8 +206,7 @@ static void notify_begun(struct subscriptions *t)
     struct subscriber_list ready;
     struct subscriber *f, *next;
     LIST_INIT(&ready);
-    LIST_FOREACH_SAFE(f, &t->silent, silent, next)
-    {
+    LIST_FOREACH_SAFE(f, &t->silent, silent, next) {
         if (f->at->version == 0 || f->at->version > t->begun_version)
             continue;
         LIST_REMOVE(f, silent);

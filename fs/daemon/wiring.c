@@ -116,8 +116,7 @@ void fs_set_client(struct fs *fs, struct client *client)
 static void handle_free_all(struct fs *fs)
 {
     struct handle *h, *next;
-    LIST_FOREACH_SAFE(h, &fs->handles, link, next)
-    {
+    LIST_FOREACH_SAFE(h, &fs->handles, link, next) {
         handle_ref(h);
         lock_owners_forget(h); /* Lock owners hold references to other handles. */
         next = LIST_NEXT(h, link);

@@ -112,8 +112,7 @@ struct ownership name_access_creator(fuse_req_t req, const struct inode *inode)
     if (inode->uid == uid || inode->n_open == 0 || is_checked(inode))
         return inode_ownership(inode);
     /* The kernel does not report which descriptor fchmod(2) or futimens(2) uses. */
-    LIST_FOREACH(h, &fuse_request_fs(req)->handles, link)
-    {
+    LIST_FOREACH(h, &fuse_request_fs(req)->handles, link) {
         if (h->inode == inode && h->ownership.uid == uid)
             return h->ownership;
     }
@@ -187,8 +186,7 @@ bool name_access_excludes(const struct fs *fs, const struct inode *inode, const 
     if (node == NULL || inode->n_open == 0 || is_checked(inode) ||
         (node->file->perm & 044u) == 044u)
         return false;
-    LIST_FOREACH(h, &fs->handles, link)
-    {
+    LIST_FOREACH(h, &fs->handles, link) {
         if (h->inode == inode && !h->closed && !name_access_may_read(h, node))
             return true;
     }

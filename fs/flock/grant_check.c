@@ -34,15 +34,14 @@ void lock_request_doubt_others(const struct lock_request *r)
 {
     struct lock_request *other;
     TAILQ_FOREACH(other, &r->lock_owner->requests, link)
-    other->is_doubted |= other->sent && reduces(r, other);
+        other->is_doubted |= other->sent && reduces(r, other);
 }
 
 /* Return true if a rename or a release may have changed the grant, or may still do so. */
 static bool is_contested(const struct lock_request *r)
 {
     const struct lock_request *other;
-    TAILQ_FOREACH(other, &r->lock_owner->requests, link)
-    {
+    TAILQ_FOREACH(other, &r->lock_owner->requests, link) {
         if ((other->step == STEP_UNLOCK || other->step == STEP_DROP_SHARED) && reduces(other, r))
             return true;
     }
@@ -72,8 +71,7 @@ static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
 static bool is_shared(const struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner, *other;
-    LIST_FOREACH(other, &l->file->lock_owners, in_file)
-    {
+    LIST_FOREACH(other, &l->file->lock_owners, in_file) {
         if (lock_owner_holds(other))
             return true;
     }

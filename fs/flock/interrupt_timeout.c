@@ -104,8 +104,7 @@ static void fail_early(struct lock_request *r, int error)
 static void on_tree_deadlock(struct fs *fs, uint64_t unique)
 {
     struct lock_request *r;
-    LIST_FOREACH(r, &fs->lock_requests, in_fs)
-    {
+    LIST_FOREACH(r, &fs->lock_requests, in_fs) {
         if (fuse_request_waiting(&r->request) && r->request.unique == unique) {
             fail_early(r, EDEADLK);
             return;
@@ -168,8 +167,7 @@ struct lock_request *
 lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want, pid_t thread)
 {
     struct lock_request *r;
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
+    TAILQ_FOREACH(r, &l->requests, link) {
         if (r->in_place && r->want.mode == want->mode && r->want.start == want->start &&
             r->want.end == want->end && r->want.sleep == want->sleep &&
             r->request.caller.pid == thread)

@@ -106,13 +106,11 @@ bool lock_file_may_move(const struct lock_file *f)
     const struct lock_request *r;
     if (f == NULL || (f->file_id != 0 && !cluster_lacks_ids(f->fs)))
         return true;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (cluster_lacks_ids(f->fs) && lock_owner_holds(l))
             return false;
         /* A holder's request by name could arrive after the rename, and lock a second file. */
-        TAILQ_FOREACH(r, &l->requests, link)
-        {
+        TAILQ_FOREACH(r, &l->requests, link) {
             if (lock_owner_holds(l) || r->is_granted || cluster_lacks_ids(f->fs))
                 return false;
         }
@@ -125,10 +123,9 @@ void lock_file_begin_move(struct lock_file *f)
     struct lock_owner *l;
     struct lock_request *r;
     f->is_moving = true;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         TAILQ_FOREACH(r, &l->requests, link)
-        r->is_doubted = true;
+            r->is_doubted = true;
     }
 }
 
@@ -140,8 +137,7 @@ bool lock_owners_stay_at(const struct fs *fs,
     const struct lock_owner *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         bool is_other = f->file_id != 0 && f->file_id != file_id;
-        LIST_FOREACH(l, &f->lock_owners, in_file)
-        {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
             bool stays =
                 l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name) &&
                                strcmp(l->handle->inode->path, path) == 0);

@@ -90,8 +90,7 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     struct lock_owner *l;
     if (f == NULL)
         return NULL;
-    LIST_FOREACH(l, &f->fcntl, in_fcntl)
-    {
+    LIST_FOREACH(l, &f->fcntl, in_fcntl) {
         if (l->kernel_owner == kernel_owner &&
             (has_used(l, h) || !(h->lost || (l->lost && l->loss_reported))))
             return l;
@@ -103,8 +102,7 @@ struct lock_owner *
 lock_owner_find(const struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owner)
 {
     struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (l->kind == kind && (kind == LOCK_OWNER_FLOCK || l->kernel_owner == kernel_owner))
             return l;
     }
@@ -238,8 +236,7 @@ struct lock_owner *lock_owner_find_covering(const struct handle *h,
                                             struct process_id process)
 {
     struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (l->kind != kind && l->adopted == NULL && l->covered_by == NULL &&
             byte_ranges_all(&l->ranges) && !l->lost && process.pid != 0 &&
             process_equal(l->process, process))
@@ -408,8 +405,7 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
     struct lock_owner *l, *of_file = NULL;
     if (f == NULL)
         return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (!lock_owner_holds(l) || (l->is_of_file && of_file != NULL) ||
             (name != NULL &&
              ((l->is_of_file && !l->by_name) || l->has_moved || strcmp(l->path, name) != 0)) ||
@@ -457,8 +453,7 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
 struct lock_owner *lock_owner_of_handle(const struct handle *h)
 {
     struct lock_owner *l;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (lock_owner_holds(l))
             return l;
     }
@@ -477,8 +472,7 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
         return l;
     if (h == NULL)
         fuse_request_lineage(r, &caller);
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (lock_owner_holds(l) && !l->lost &&
             (h != NULL ? has_used(l, h) : lock_owner_authorized(l, r->caller.uid, &caller)))
             return l;
@@ -514,16 +508,14 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
     if (f == NULL)
         return;
     lock_file_ref(f);
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (moves_with_rename(l) && l->handle->inode->file_id == 0) {
             inode_bind(&fs->inodes, l->handle->inode, file->file_id);
             fs_notify_attr_changed(fs, l->handle->inode->number);
         }
     }
     /* All owners on a bound inode follow, so that a process keeps one fcntl owner per file. */
-    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
-    {
+    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
         if (l->handle->inode->file_id != file->file_id && !moves_with_rename(l))
             continue;
         l->by_name &= !moves_with_rename(l);
@@ -541,8 +533,7 @@ bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode)
     const struct lock_owner *l;
     if (f == NULL)
         return false;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (lock_owner_holds(l) && (l->handle->inode == inode || inode->file_id != 0))
             return true;
     }
@@ -580,8 +571,7 @@ bool handle_lost(const struct handle *h)
     /* The cluster has either the lease or the lock, so both must be valid. */
     if (h->is_converting && (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
         return true;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (lock_owner_holds(l) && !lock_owner_check(l))
             return true;
     }
@@ -599,8 +589,7 @@ bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)
     const struct lock_owner *l;
     if (h->lease != NULL && h->lease->token == token)
         return true;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (l->adopted == NULL && bytes_equal(bytes_str(l->text), owner))
             return true;
     }

@@ -13,8 +13,7 @@ active_owner(const struct fs *fs, const struct target *target, bool or_waiter)
     const struct lock_owner *l, *waiter = NULL;
     if (f == NULL)
         return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (lock_owner_holds(l))
             return l;
         if (or_waiter && !TAILQ_EMPTY(&l->requests))
@@ -109,8 +108,7 @@ uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node)
 static bool has_other_holder(const struct lock_owner *l)
 {
     const struct lock_owner *other;
-    LIST_FOREACH(other, &l->file->lock_owners, in_file)
-    {
+    LIST_FOREACH(other, &l->file->lock_owners, in_file) {
         if (other->handle != l->handle && lock_owner_holds(other))
             return true;
     }
@@ -180,8 +178,7 @@ void name_lock_unlink(const struct lock_owner *l)
     /* An inode with other descriptors keeps its link count, because they may lock the name. */
     bool is_alone = inode->kind == INODE_FREE && inode->n_open == 1 && TAILQ_EMPTY(&l->requests);
     if (!is_alone || !had_name) {
-        LIST_FOREACH(h, &fs->handles, link)
-        {
+        LIST_FOREACH(h, &fs->handles, link) {
             const struct inode *i = h->inode;
             if (i->file_id == 0 && (i->kind == INODE_FREE || i == inode) &&
                 i->parent == inode->parent && strcmp(i->path, inode->path) == 0)

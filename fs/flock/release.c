@@ -92,8 +92,7 @@ void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *c
 bool flock_is_unlocking(const struct lock_owner *l)
 {
     const struct lock_request *r;
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
+    TAILQ_FOREACH(r, &l->requests, link) {
         if (r->step == STEP_UNLOCK)
             return true;
     }
@@ -156,8 +155,7 @@ static void drop(struct lock_owner *l)
         flock_uncover(l);
     else if (any && l->covers == NULL) /* Keep a hold that another owner shares. */
         flock_send_release(l, 0, RANGE_END);
-    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
-    {
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next) {
         if (r->doubted_token != 0)
             lock_request_release_grant(r, r->doubted_token);
         if (!r->orphan && !r->sent)
@@ -165,8 +163,7 @@ static void drop(struct lock_owner *l)
         else if (!r->orphan)
             client_cancel(lock_request_fs(r)->client, r->command);
     }
-    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
-    {
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next) {
         if (r->orphan && r->sent)
             lock_request_cancel_orphan(r);
         else if (r->orphan && r->step != STEP_UNDO)
@@ -189,8 +186,7 @@ void flock_release_handle(struct handle *h)
 {
     struct lock_owner *l, *next;
     h->closed = true;
-    LIST_FOREACH_SAFE(l, &h->lock_owners, in_handle, next)
-    {
+    LIST_FOREACH_SAFE(l, &h->lock_owners, in_handle, next) {
         (void)lock_owner_move(l); /* Owners that use no other open handle are dropped below. */
     }
     while ((l = LIST_FIRST(&h->lock_owners)) != NULL)

@@ -41,8 +41,7 @@ struct fs *lock_request_fs(const struct lock_request *r)
 static bool waits_by_former_name(const struct lock_owner *l)
 {
     const struct lock_request *r;
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
+    TAILQ_FOREACH(r, &l->requests, link) {
         if (r->sent && r->by_name && r->want.sleep && !r->orphan && r->step == STEP_ACQUIRE)
             return l->ranges.n == 0 && l->file->file_id != 0 && !cluster_lacks_ids(l->file->fs);
     }
@@ -90,8 +89,7 @@ static void cancel_interrupted_waits(struct lock_owner *l)
 {
     struct lock_request *r;
     do {
-        TAILQ_FOREACH(r, &l->requests, link)
-        {
+        TAILQ_FOREACH(r, &l->requests, link) {
             if (r->in_place)
                 break;
         }
@@ -164,8 +162,7 @@ void flock_resume_after_rename(struct lock_file *f)
     if (f == NULL)
         return;
     lock_file_ref(f);
-    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
-    {
+    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
         flock_run_queue(l);
     }
     lock_file_unref(f);
@@ -190,8 +187,7 @@ bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const H
     if (f == NULL || cluster_lacks_ids(fs))
         return false;
     /* Waiters move together, so the oldest has moved if any has.  New owners are at the front. */
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         const struct lock_request *r = TAILQ_FIRST(&l->requests);
         if (lock_owner_holds(l) && f->is_moving && !is_shown(l, node))
             return true;
@@ -229,8 +225,7 @@ static void request_free(struct lock_request *r)
 bool flock_has_sent_command(const struct lock_owner *l)
 {
     const struct lock_request *r;
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
+    TAILQ_FOREACH(r, &l->requests, link) {
         if (r->step != STEP_WAIT_FOR_CANCEL)
             return true;
     }
@@ -249,8 +244,7 @@ void flock_run_queue(struct lock_owner *l)
         return;
     lock_owner_ref(l);
     l->visited = true;
-    TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
-    {
+    TAILQ_FOREACH_SAFE(r, &l->requests, link, next) {
         if (!flock_may_begin(l))
             break;
         if (r->step == STEP_WAIT_FOR_CANCEL)
@@ -293,12 +287,10 @@ static void visit_all(struct fs *fs, void (*visit)(struct lock_request *r))
     HASH_ITER(hh, fs->lock_files, f, next_file)
     {
         lock_file_ref(f);
-        LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next_owner)
-        {
+        LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next_owner) {
             lock_owner_ref(l);
             l->visited = true;
-            TAILQ_FOREACH_SAFE(r, &l->requests, link, next)
-            {
+            TAILQ_FOREACH_SAFE(r, &l->requests, link, next) {
                 visit(r);
             }
             l->visited = false;
@@ -345,7 +337,7 @@ uint64_t flock_n_waiting(const struct fs *fs)
     const struct lock_request *r;
     uint64_t n = 0;
     LIST_FOREACH(r, &fs->lock_requests, in_fs)
-    n += !r->orphan && r->want.sleep && r->want.mode != RANGE_NONE;
+        n += !r->orphan && r->want.sleep && r->want.mode != RANGE_NONE;
     return n;
 }
 

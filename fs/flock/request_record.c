@@ -69,13 +69,12 @@ struct saved_orphans *flock_orphans_pack(const struct lock_owner *l)
     const struct lock_request *r;
     size_t n = 0;
     TAILQ_FOREACH(r, &l->requests, link)
-    n += lock_request_outlives(r);
+        n += lock_request_outlives(r);
     if (n == 0 || l->handle == NULL)
         return NULL;
     struct saved_orphans *out = xcalloc(1, sizeof *out + n * sizeof out->all[0]);
     out->list = xcalloc(n, sizeof out->list[0]);
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
+    TAILQ_FOREACH(r, &l->requests, link) {
         if (!lock_request_outlives(r))
             continue;
         fill(r, &out->all[out->n].orphan, &out->all[out->n].want);

@@ -77,8 +77,7 @@ static void check_owner(const struct lock_owner *l)
 {
     const struct lock_request *r;
     unsigned n_orphans = 0;
-    TAILQ_FOREACH(r, &l->requests, link)
-    {
+    TAILQ_FOREACH(r, &l->requests, link) {
         assert(r->lock_owner == l);
         n_orphans += r->orphan;
     }
@@ -88,8 +87,7 @@ static void check_owner(const struct lock_owner *l)
 void flock_check_requests(const struct fs *fs)
 {
     const struct lock_request *r;
-    LIST_FOREACH(r, &fs->lock_requests, in_fs)
-    {
+    LIST_FOREACH(r, &fs->lock_requests, in_fs) {
         check_step(r);
         check_caller(r);
         check_grant(r);

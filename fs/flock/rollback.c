@@ -28,8 +28,7 @@ static enum range_mode mode_to_keep(const struct lock_request *r, uint64_t at, u
 {
     enum range_mode mode = byte_ranges_piece(&r->lock_owner->ranges, at, r->want.end, ret_end);
     struct lock_request *other;
-    TAILQ_FOREACH(other, &r->lock_owner->requests, link)
-    {
+    TAILQ_FOREACH(other, &r->lock_owner->requests, link) {
         if (!may_be_granted(other) || other->want.end < at || other->want.start > *ret_end)
             continue;
         if (other->want.start > at) {

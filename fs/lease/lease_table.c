@@ -202,8 +202,7 @@ struct lease *leases_add_again(struct lease_table *t,
 static struct lease *earlier(const struct lease *newest)
 {
     struct lease *h;
-    TAILQ_FOREACH(h, &newest->at->leases, in_path)
-    {
+    TAILQ_FOREACH(h, &newest->at->leases, in_path) {
         if (h->state != LEASE_ENDED && h->token < newest->token)
             return h;
     }
@@ -248,8 +247,7 @@ static struct lease *newest_live(const struct lease_table *t, const char *path)
     struct lease *h = NULL;
     HASH_FIND_STR(t->by_path, path, at);
     if (at != NULL)
-        TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path)
-        {
+        TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path) {
             if (h->state == LEASE_LIVE)
                 break;
         }
@@ -294,8 +292,7 @@ bool leases_remembered(struct lease_table *t,
     HASH_FIND_STR(t->by_path, path, at);
     if (at == NULL)
         return false;
-    TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path)
-    {
+    TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path) {
         if (n_checked++ == 16)
             return false;
         if (h->state == LEASE_ENDED && h->lost && leases_authorised(t, h, uid, caller))

@@ -39,8 +39,7 @@ static void freeze(struct fs *fs, struct process_id process, uint32_t uid, uint6
 static bool is_frozen(const struct fs *fs, struct process_id process)
 {
     const struct frozen *f;
-    LIST_FOREACH(f, &fs->frozen, link)
-    {
+    LIST_FOREACH(f, &fs->frozen, link) {
         if (process_equal(f->process, process))
             return true;
     }
@@ -57,8 +56,7 @@ void freeze_process(struct fs *fs, struct process_id process, uint32_t uid)
 void freeze_signal_all(struct fs *fs, int number)
 {
     const struct frozen *f;
-    LIST_FOREACH(f, &fs->frozen, link)
-    {
+    LIST_FOREACH(f, &fs->frozen, link) {
         signal_queue_send(&fs->signals, f->process, f->uid, number);
     }
     freeze_clear(fs);

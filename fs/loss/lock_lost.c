@@ -68,8 +68,7 @@ static void each(struct fs *fs, void (*visit)(struct pass *pass, struct lock_own
     HASH_ITER(hh, fs->lock_files, f, next_file)
     {
         lock_file_ref(f);
-        LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
-        {
+        LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
             if (lock_owner_holds(l))
                 visit(&pass, l);
         }
@@ -214,8 +213,7 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name)
     if (f == NULL)
         return;
     lock_file_ref(f);
-    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next)
-    {
+    LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
         if (!lock_owner_holds(l) && !flock_has_sent_command(l))
             continue;
         /* A frozen process has not been notified, so it must not continue without its lock. */
@@ -292,8 +290,7 @@ bool lock_lost_during(const struct fuse_request *r)
         return false;
     fuse_request_lineage(r, &caller);
     for (const struct lock_file *f = r->fs->lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lock_owners, in_file)
-        {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
             if (l->lost && lock_owner_authorized(l, r->caller.uid, &caller))
                 return true;
         }

@@ -52,8 +52,7 @@ static void revalidation_free(struct revalidation *d)
 void revalidate_clear(struct revalidation_queue *all)
 {
     struct revalidation *d, *next;
-    TAILQ_FOREACH_SAFE(d, &all->waiting, link, next)
-    {
+    TAILQ_FOREACH_SAFE(d, &all->waiting, link, next) {
         TAILQ_REMOVE(&all->waiting, d, link);
         revalidation_free(d);
     }

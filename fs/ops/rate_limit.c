@@ -145,8 +145,7 @@ static void queue_handle_interrupts(struct user_queue *q)
 {
     struct lock_call *c, *next;
     uint64_t now = now_ns();
-    LIST_FOREACH_SAFE(c, &q->interrupted, in_interrupted, next)
-    {
+    LIST_FOREACH_SAFE(c, &q->interrupted, in_interrupted, next) {
         if (c->req != NULL) {
             call_fail(c, c->blocking ? EINTR : EWOULDBLOCK);
             c->place_mono_ns = c->blocking ? now + FLOCK_RESTART_WAIT_MS * NS_PER_MS : now;
@@ -166,8 +165,7 @@ static void on_timer(uv_timer_t *timer)
     unsigned n_run = 0;
     rate->fs->on_wake(rate->fs->arg);
     queue_handle_interrupts(q);
-    TAILQ_FOREACH_SAFE(c, &q->calls, link, next)
-    {
+    TAILQ_FOREACH_SAFE(c, &q->calls, link, next) {
         if (c->req == NULL)
             continue;
         if (n_run++ == CALLS_PER_TURN || !take_token(rate, q->uid))
@@ -222,8 +220,7 @@ static struct user_queue *queue_get(struct user_rate *rate, uid_t uid)
 static struct lock_call *find_place(const struct user_queue *q, const struct lock_call *call)
 {
     struct lock_call *c;
-    LIST_FOREACH(c, &q->interrupted, in_interrupted)
-    {
+    LIST_FOREACH(c, &q->interrupted, in_interrupted) {
         if (c->req == NULL && call->blocking && c->thread == call->thread && c->ino == call->ino)
             return c;
     }

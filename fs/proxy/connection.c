@@ -97,7 +97,7 @@ static size_t backlog_of_all(const struct proxy *r)
     const struct proxy_connection *l;
     size_t bytes = 0;
     LIST_FOREACH(l, &r->links, entry)
-    bytes += stream_pending_bytes(l->near);
+        bytes += stream_pending_bytes(l->near);
     return bytes;
 }
 

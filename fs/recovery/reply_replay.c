@@ -9,8 +9,7 @@ static struct lock_owner *find_locker(const struct fs *fs, uint64_t number)
 {
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         struct lock_owner *l;
-        LIST_FOREACH(l, &f->lock_owners, in_file)
-        {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
             if (l->number == number)
                 return l;
         }
@@ -21,8 +20,7 @@ static struct lock_owner *find_locker(const struct fs *fs, uint64_t number)
 static struct handle *find_acquiring_handle(const struct fs *fs, uint64_t token)
 {
     struct handle *h;
-    LIST_FOREACH(h, &fs->handles, link)
-    {
+    LIST_FOREACH(h, &fs->handles, link) {
         if (h->lease != NULL && h->lease->token == token && !h->closed)
             break;
     }

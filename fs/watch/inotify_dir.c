@@ -155,8 +155,7 @@ static bool exists_locally(struct fs *fs, const char *path)
         return true;
     if (f == NULL)
         return false;
-    LIST_FOREACH(l, &f->lock_owners, in_file)
-    {
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (lock_owner_holds(l))
             return true;
     }

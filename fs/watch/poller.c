@@ -255,8 +255,7 @@ void poll_wake(struct handle *h)
 void poll_wake_lease(struct fs *fs, const struct lease *l)
 {
     struct poller *p;
-    LIST_FOREACH(p, &fs->pollers, link)
-    {
+    LIST_FOREACH(p, &fs->pollers, link) {
         if (p->handle->lease == l)
             wake(p);
     }
@@ -265,8 +264,7 @@ void poll_wake_lease(struct fs *fs, const struct lease *l)
 void poll_wake_session(struct fs *fs)
 {
     struct poller *p;
-    LIST_FOREACH(p, &fs->pollers, link)
-    {
+    LIST_FOREACH(p, &fs->pollers, link) {
         if (holds_by_session(p->handle))
             wake(p);
     }
@@ -312,8 +310,7 @@ static struct poller *poller_new(struct handle *h)
 void poll_close(struct fs *fs)
 {
     struct poller *p;
-    LIST_FOREACH(p, &fs->pollers, link)
-    {
+    LIST_FOREACH(p, &fs->pollers, link) {
         stop_timer(p);
     }
 }
@@ -334,8 +331,7 @@ static struct poller *begin(struct handle *h)
 void poll_restored(struct fs *fs)
 {
     struct handle *h;
-    LIST_FOREACH(h, &fs->handles, link)
-    {
+    LIST_FOREACH(h, &fs->handles, link) {
         if (h->poll_number == 0)
             continue;
         (void)begin(h); /* Subscribe before the first event arrives. */

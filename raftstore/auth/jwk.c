@@ -170,7 +170,9 @@ static const char *check_use(const json_t *object)
         return NULL;
     size_t i;
     const json_t *op;
-    json_array_foreach(ops, i, op) if (text_is(json_string_value(op), "verify")) return NULL;
+    json_array_foreach(ops, i, op)
+        if (text_is(json_string_value(op), "verify"))
+            return NULL;
     return "the key's key_ops field does not include verify";
 }
 

@@ -41,8 +41,7 @@ static const char *parse_keys(struct jwks *keys, const json_t *array)
     static const char *const private_names[] = {"d", "p", "q", "dp", "dq", "qi", "oth"};
     size_t i;
     const json_t *jwk;
-    json_array_foreach(array, i, jwk)
-    {
+    json_array_foreach(array, i, jwk) {
         if (!json_is_object(jwk))
             return "a key in the key set is not an object";
         for (size_t k = 0; k < sizeof private_names / sizeof private_names[0]; k++)
@@ -50,7 +49,8 @@ static const char *parse_keys(struct jwks *keys, const json_t *array)
                 return "the key set contains a private key, so any reader can sign tokens; "
                        "generate new keys";
     }
-    json_array_foreach(array, i, jwk) add_key(keys, jwk, i + 1);
+    json_array_foreach(array, i, jwk)
+        add_key(keys, jwk, i + 1);
     return NULL;
 }
 

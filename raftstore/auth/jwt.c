@@ -55,8 +55,7 @@ static bool is_for(const json_t *aud, const char *const *audiences)
     size_t i;
     const json_t *value;
     bool is = false;
-    json_array_foreach(aud, i, value)
-    {
+    json_array_foreach(aud, i, value) {
         if (!json_is_string(value))
             return false;
         is = is || is_audience(audiences, value);

@@ -41,14 +41,12 @@ static bool add_members(struct name_reader *r, const json_t *object)
 {
     const char *name;
     const json_t *grants;
-    json_object_foreach((json_t *)(uintptr_t)object, name, grants)
-    {
+    json_object_foreach((json_t *)(uintptr_t)object, name, grants) {
         const char *key;
         const json_t *domain;
         if (json_object_size(grants) == 0)
             return false;
-        json_object_foreach((json_t *)(uintptr_t)grants, key, domain)
-        {
+        json_object_foreach((json_t *)(uintptr_t)grants, key, domain) {
             if (!json_is_string(domain))
                 return false;
         }
@@ -73,8 +71,7 @@ static bool add_all(struct name_reader *r, const json_t *value)
         return add_one(r, value);
     size_t i;
     const json_t *item;
-    json_array_foreach(value, i, item)
-    {
+    json_array_foreach(value, i, item) {
         if (!add_one(r, item))
             return false;
     }
@@ -131,8 +128,7 @@ static bool has_link(const json_t *object, const char *name)
     const char *key;
     const json_t *value;
     size_t size = strlen(name);
-    json_object_foreach((json_t *)(uintptr_t)object, key, value)
-    {
+    json_object_foreach((json_t *)(uintptr_t)object, key, value) {
         if (strncmp(key, name, size) == 0 && strncmp(key + size, ":src", 4) == 0)
             return true;
     }

@@ -115,8 +115,7 @@ check_members(struct parser *p, const json_t *object, const char *where, const c
         return parse_error(p, "%s is not an object", where);
     const char *name;
     json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)object, name, value)
-    {
+    json_object_foreach((json_t *)(uintptr_t)object, name, value) {
         if (strcmp(name, "comment") == 0) {
             if (json_is_string(value))
                 continue;
@@ -160,8 +159,7 @@ static bool parse_verbs(struct parser *p, const json_t *rule, const char *where,
     size_t i;
     const json_t *value;
     enter(p, "verbs", 0);
-    json_array_foreach(verbs, i, value)
-    {
+    json_array_foreach(verbs, i, value) {
         enum policy_verb verb;
         enter(p, NULL, i);
         const char *word = need_text(p, value, where);
@@ -212,8 +210,7 @@ parse_paths(struct parser *p, const json_t *rule, const char *where, struct poli
     size_t i;
     const json_t *value;
     enter(p, "paths", 0);
-    json_array_foreach(paths, i, value)
-    {
+    json_array_foreach(paths, i, value) {
         enter(p, NULL, i);
         const char *text = need_text(p, value, where);
         if (text == NULL)
@@ -257,8 +254,7 @@ static bool parse_rules(struct parser *p,
     *ret_rules = xcalloc(json_array_size(rules) + 1, sizeof **ret_rules);
     size_t i;
     const json_t *value;
-    json_array_foreach(rules, i, value)
-    {
+    json_array_foreach(rules, i, value) {
         struct policy_rule *rule = &(*ret_rules)[(*ret_n)++];
         enter(p, NULL, i);
         if (!check_members(p, value, where, "verbs paths") ||
@@ -287,8 +283,7 @@ static bool parse_roles(struct parser *p, const json_t *roles)
     p->policy->roles = xcalloc(json_object_size(roles) + 1, sizeof *p->policy->roles);
     const char *name;
     json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)roles, name, value)
-    {
+    json_object_foreach((json_t *)(uintptr_t)roles, name, value) {
         char where[320];
         (void)snprintf(where, sizeof where, "role %s", log_quote(bytes_str(name)));
         enter(p, name, 0);
@@ -370,8 +365,7 @@ static bool parse_binding(struct parser *p, const json_t *value, struct policy_b
     size_t i;
     const json_t *item;
     enter(p, "roles", 0);
-    json_array_foreach(roles, i, item)
-    {
+    json_array_foreach(roles, i, item) {
         enter(p, NULL, i);
         const char *name = need_text(p, item, where);
         if (name == NULL)
@@ -399,8 +393,7 @@ static bool parse_bindings(struct parser *p, const json_t *bindings)
     p->policy->bindings = xcalloc(json_array_size(bindings) + 1, sizeof *p->policy->bindings);
     size_t i;
     const json_t *value;
-    json_array_foreach(bindings, i, value)
-    {
+    json_array_foreach(bindings, i, value) {
         enter(p, NULL, i);
         if (!parse_binding(p, value, &p->policy->bindings[p->policy->n_bindings++]))
             return false;

@@ -86,8 +86,7 @@ void changes_resend_early(struct client *c)
     struct command *k;
     if (!c->commands.has_early || c->route.primary == NULL)
         return; /* commands_on_primary() resends every command. */
-    TAILQ_FOREACH(k, &c->commands.assigned, link)
-    {
+    TAILQ_FOREACH(k, &c->commands.assigned, link) {
         if (k->is_early)
             command_send(c, k, now_boot(c));
         else if (k->is_change)

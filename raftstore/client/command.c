@@ -305,8 +305,7 @@ void commands_on_session_ended(struct client *c, uint64_t session_id)
     struct commands *all = &c->commands;
     struct command *k, *next;
     /* Iterate backwards and insert at the front to preserve the order. */
-    TAILQ_FOREACH_REVERSE_SAFE(k, &all->assigned, command_list, link, next)
-    {
+    TAILQ_FOREACH_REVERSE_SAFE(k, &all->assigned, command_list, link, next) {
         if (k->session_id != session_id)
             continue;
         if (!outlives_session(k) && (k->n_unresolved > 0 || k->state == COMMAND_QUEUED ||
@@ -333,8 +332,7 @@ static struct command *first_unsent(struct client *c, uint64_t end)
 {
     struct command *k;
     for (size_t i = 0; i < SEND_QUEUES; i++) {
-        TAILQ_FOREACH(k, &c->commands.queues[i], link)
-        {
+        TAILQ_FOREACH(k, &c->commands.queues[i], link) {
             if (k->id < end && !k->internal && !k->orphan)
                 return k;
         }
@@ -356,8 +354,7 @@ void commands_on_session_kept(struct client *c)
     uint64_t now = now_boot(c);
     if (c->route.primary == NULL)
         return;
-    TAILQ_FOREACH(k, &c->commands.assigned, link)
-    {
+    TAILQ_FOREACH(k, &c->commands.assigned, link) {
         if (!k->no_session)
             continue;
         k->no_session = false;

@@ -139,8 +139,7 @@ void commands_on_primary(struct client *c)
     struct command *k;
     uint64_t now = now_boot(c);
     bool burst = client_burst(&c->commands.burst_boot_ns, now);
-    TAILQ_FOREACH(k, &c->commands.assigned, link)
-    {
+    TAILQ_FOREACH(k, &c->commands.assigned, link) {
         if (!counts_on_wire(k) && !k->polling)
             continue;
         if (burst)
@@ -177,8 +176,7 @@ void commands_on_gap(struct client *c)
     uint64_t now = now_boot(c);
     while ((k = TAILQ_FIRST(&c->commands.parked)) != NULL)
         commands_resubmit(c, k);
-    TAILQ_FOREACH(k, &c->commands.assigned, link)
-    {
+    TAILQ_FOREACH(k, &c->commands.assigned, link) {
         if (k->state == COMMAND_QUEUED)
             command_poll(c, k, now);
     }

@@ -125,8 +125,7 @@ void requests_pump(struct client *c)
     struct client_peer *p;
     if (c->stopped || route_any(c) == NULL)
         return;
-    TAILQ_FOREACH_SAFE(q, &c->requests.unsent, link, next)
-    {
+    TAILQ_FOREACH_SAFE(q, &c->requests.unsent, link, next) {
         if (!q->admin && !bulkhead_has_room(&c->bulkhead, CLIENT_READ))
             break;
         if ((p = choose_peer(q)) == NULL)
@@ -188,8 +187,7 @@ void requests_on_lost(struct client *c, struct client_peer *p)
     struct client_request *q;
     uint64_t now = clock_boot_ns(c->config.clock);
     bool burst = false, first = true;
-    TAILQ_FOREACH(q, &c->requests.list, link)
-    {
+    TAILQ_FOREACH(q, &c->requests.list, link) {
         if (q->peer != p)
             continue;
         if (first)
@@ -212,10 +210,10 @@ void requests_on_silent(struct client *c, struct client_peer *p)
     struct client_request *q;
     uint64_t now = clock_boot_ns(c->config.clock);
     TAILQ_FOREACH(q, &c->requests.list, link)
-    if (q->peer == p && !q->admin && !q->on_leader)
-        /* Retry regardless of the budget. This happens only once per outage, because new queries
+        if (q->peer == p && !q->admin && !q->on_leader)
+            /* Retry regardless of the budget. This happens only once per outage, because new queries
          * avoid the unresponsive node. */
-        take_back(q, true, now);
+            take_back(q, true, now);
 }
 
 /* Return true if the request may be retried now, and charge the retry budget. */

@@ -395,8 +395,7 @@ uint64_t client_claimable_of_call(const struct client *c, uint64_t call_id, uint
     const struct command *k;
     if (c->resume.n_unclaimed == 0 || call_id == 0)
         return 0;
-    TAILQ_FOREACH(k, &c->commands.changes, change_link)
-    {
+    TAILQ_FOREACH(k, &c->commands.changes, change_link) {
         if (k->unclaimed && k->call_id == call_id && k->op == op)
             return k->id;
     }
@@ -417,8 +416,7 @@ uint64_t resume_match(struct client *c, const Hf__Command *command)
     struct buf content = BUF_INIT;
     pack_content(command, &content);
     uint64_t hash = hash_bytes(bytes_of(content.data, content.size));
-    TAILQ_FOREACH(k, &l->list, match_link)
-    {
+    TAILQ_FOREACH(k, &l->list, match_link) {
         if (k->match_hash == hash && has_content(k, &content)) {
             handle = k->id;
             break;

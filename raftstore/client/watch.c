@@ -284,8 +284,7 @@ bool watch_on_reply(struct client *c, uint64_t id, const Hf__SubscribeReply *r)
 bool watch_on_failure(struct client *c, uint64_t id)
 {
     const struct subscription *s;
-    TAILQ_FOREACH(s, &c->watch.sent, link)
-    {
+    TAILQ_FOREACH(s, &c->watch.sent, link) {
         if (s->frame_id == id) {
             /* The client subscribes again at the next keepalive, waiting command or leader
              * change. */

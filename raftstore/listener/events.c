@@ -320,12 +320,12 @@ static void publish(struct events *e,
     e->serial++;
     if (session_id != 0) {
         LIST_FOREACH(sub, bucket(e, session_id), session_link)
-        if (sub->session_id == session_id)
-            deliver_to(e, sub, index, stamp_ns, f, wall_offset_ns, &field);
+            if (sub->session_id == session_id)
+                deliver_to(e, sub, index, stamp_ns, f, wall_offset_ns, &field);
     }
     LIST_FOREACH(sub, &e->with_prefixes, prefix_link)
-    if (sub_wants_path(sub, f))
-        deliver_to(e, sub, index, stamp_ns, f, wall_offset_ns, &field);
+        if (sub_wants_path(sub, f))
+            deliver_to(e, sub, index, stamp_ns, f, wall_offset_ns, &field);
 }
 
 static void count(struct events_counts *n, const struct lock_effect *f)
@@ -442,8 +442,7 @@ bool events_can_replay(const struct events *e, uint64_t from_index)
 void events_replay(struct events *e, struct events_sub *sub, int64_t wall_offset_ns)
 {
     const struct chunk *c;
-    TAILQ_FOREACH(c, &e->chunks, link)
-    {
+    TAILQ_FOREACH(c, &e->chunks, link) {
         if (c->last_index <= sub->after_index ||
             (sub->n_prefixes == 0 && !filter_may_have(c, sub->session_id)))
             continue;

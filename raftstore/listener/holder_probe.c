@@ -151,8 +151,7 @@ probe_get(struct conn *holder, struct bytes path, const struct lock_hold_view *h
 {
     struct holder_probe *q;
     unsigned n = 0;
-    LIST_FOREACH(q, &holder->probes, of_holder)
-    {
+    LIST_FOREACH(q, &holder->probes, of_holder) {
         if (bytes_equal(q->path, path) && bytes_equal(q->hold.owner, h->owner))
             return q;
         n++;
@@ -293,8 +292,7 @@ static struct holder_probe *probe_for_response(struct conn *c, const struct lock
     struct lock_resolved storage;
     if (lock_resolve(config->state(config->arg).table, command, &storage, &command) != LOCK_OK)
         return NULL;
-    LIST_FOREACH(q, &c->probes, of_holder)
-    {
+    LIST_FOREACH(q, &c->probes, of_holder) {
         if (bytes_equal(q->path, command->paths[0]) && bytes_equal(q->hold.owner, command->owner))
             return q;
     }

@@ -647,8 +647,7 @@ static void on_ping(struct conn *c, uint64_t frame_id)
 void listener_notify_level(struct listener *l)
 {
     struct conn *c;
-    TAILQ_FOREACH(c, &l->conns, link)
-    {
+    TAILQ_FOREACH(c, &l->conns, link) {
         if (c->access.level > 0 && !c->doomed)
             on_ping(c, 0);
     }

@@ -28,8 +28,7 @@ void old_mount_note_hello(struct conn *c, const Hf__ClientHello *hello)
 static const struct conn *find_other_old_mount(const struct conn *caller)
 {
     const struct conn *c;
-    TAILQ_FOREACH(c, &caller->listener->conns, link)
-    {
+    TAILQ_FOREACH(c, &caller->listener->conns, link) {
         if (c->is_old_mount && c != caller && c->session_id != caller->session_id)
             return c;
     }

@@ -93,8 +93,7 @@ static const char *check_queue(struct tally *y, const struct path_node *n, bool 
 {
     const struct link *l;
     uint64_t last = 0;
-    TAILQ_FOREACH(l, front ? &n->contention->front : &n->contention->queue, entry)
-    {
+    TAILQ_FOREACH(l, front ? &n->contention->front : &n->contention->queue, entry) {
         const struct waiter *w = l->waiter;
         y->n_links++;
         if (l->node != n || front != ((w->flags & WAITER_F_FRONT) != 0))
@@ -113,7 +112,7 @@ static size_t list_size(const struct link_list *list)
     const struct link *l;
     size_t n = 0;
     TAILQ_FOREACH(l, list, entry)
-    n++;
+        n++;
     return n;
 }
 
@@ -239,8 +238,7 @@ static const char *check_session(const struct session *s)
                    "a waiter";
     }
     const struct waiter *w;
-    TAILQ_FOREACH(w, &s->waiters, session_entry)
-    {
+    TAILQ_FOREACH(w, &s->waiters, session_entry) {
         n_waiters++;
         reserved += waiter_need(w);
         if (w->session != s || waiter_find(s, w->seq) != w)
@@ -268,8 +266,7 @@ static const char *check_waiters(struct tally *y)
     const struct lock_table *t = y->t;
     uint64_t n = 0, links = 0, last = 0, reserved = 0;
     const struct waiter *w;
-    TAILQ_FOREACH(w, &t->waiters, all_entry)
-    {
+    TAILQ_FOREACH(w, &t->waiters, all_entry) {
         n++;
         links += w->n_paths;
         reserved += waiter_need(w);
@@ -299,8 +296,7 @@ static const char *check_agents(const struct tally *y)
     const struct lock_table *t = y->t;
     size_t n_holds = 0, n_waiters = 0;
     struct agent *a;
-    RB_FOREACH(a, agent_tree, (struct agent_tree *)(uintptr_t)&t->agents)
-    {
+    RB_FOREACH(a, agent_tree, (struct agent_tree *)(uintptr_t)&t->agents) {
         if (a->n_holds + a->n_waiters == 0)
             return "corrupt lock table: deadlock detection still tracks a client thread that has "
                    "no holds or waiters";
@@ -309,7 +305,7 @@ static const char *check_agents(const struct tally *y)
     }
     const struct waiter *w;
     TAILQ_FOREACH(w, &t->waiters, all_entry)
-    n_waiters -= w->agent != NULL;
+        n_waiters -= w->agent != NULL;
     if (n_waiters != 0 || n_holds != y->n_agent_holds)
         return "corrupt lock table: deadlock detection has a wrong count of holds or waiters for a "
                "client thread";
@@ -326,8 +322,7 @@ static const char *check(const struct lock_table *t, bool thorough)
     if (why == NULL)
         why = aliases_check(t);
     struct session *s;
-    RB_FOREACH(s, session_tree, (struct session_tree *)(uintptr_t)&t->sessions)
-    {
+    RB_FOREACH(s, session_tree, (struct session_tree *)(uintptr_t)&t->sessions) {
         n_sessions++;
         n_lapsed += s->lapsed;
         if (why == NULL)

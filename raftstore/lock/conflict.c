@@ -152,8 +152,7 @@ bool node_waiters_conflict(const struct path_node *n,
     if (n->contention == NULL || n->contention->n_links == 0)
         return false;
     const struct link *l;
-    TAILQ_FOREACH(l, &n->contention->front, entry)
-    {
+    TAILQ_FOREACH(l, &n->contention->front, entry) {
         if (l == before)
             return false;
         if (waiter_is_ahead(l, c, flags))
@@ -161,8 +160,7 @@ bool node_waiters_conflict(const struct path_node *n,
     }
     if ((flags & WAITER_F_FRONT) != 0)
         return false;
-    TAILQ_FOREACH(l, &n->contention->queue, entry)
-    {
+    TAILQ_FOREACH(l, &n->contention->queue, entry) {
         if (l == before)
             return false;
         if (waiter_is_ahead(l, c, flags))

@@ -86,8 +86,7 @@ static bool reach(struct wait_search *s, struct agent *a)
     if (a->mark == t->search || a->n_waiters == 0)
         return true;
     a->mark = t->search;
-    TAILQ_FOREACH(w, &a->waiters, agent_entry)
-    {
+    TAILQ_FOREACH(w, &a->waiters, agent_entry) {
         found_add(t, w);
     }
     return true;
@@ -113,8 +112,7 @@ static bool search_list(struct wait_search *s,
                         bool *ret_arrived)
 {
     const struct link *ahead;
-    TAILQ_FOREACH(ahead, list, entry)
-    {
+    TAILQ_FOREACH(ahead, list, entry) {
         if (ahead == l) {
             *ret_arrived = true;
             return true;
@@ -236,8 +234,7 @@ static bool link_blocks(struct wait_search *s, const struct link *l)
     for (int i = 0; i < 2 && follows_queues(s); i++) {
         const struct link *ahead;
         TAILQ_FOREACH(ahead, i == 0 ? &l->node->contention->front : &l->node->contention->queue,
-                      entry)
-        {
+                      entry) {
             if (ahead == l)
                 return false;
             s->edges++;
@@ -264,8 +261,7 @@ static bool any_blocked(struct wait_search *s, const struct waiter *w)
     const struct waiter *v;
     if (w->agent == NULL)
         return waiter_blocked(s, w);
-    TAILQ_FOREACH(v, &w->agent->waiters, agent_entry)
-    {
+    TAILQ_FOREACH(v, &w->agent->waiters, agent_entry) {
         if (waiter_blocked(s, v))
             return true;
     }
@@ -326,8 +322,7 @@ bool deadlock_closes(struct lock_table *t, const struct waiter *w, const struct 
     struct wait_search s = {.t = t, .origin = origin, .places = places};
     origin->mark = ++t->search;
     t->n_found = 0;
-    TAILQ_FOREACH(own, &origin->waiters, agent_entry)
-    {
+    TAILQ_FOREACH(own, &origin->waiters, agent_entry) {
         found_add(t, own);
     }
     bool whole = search_all(&s);
@@ -358,13 +353,11 @@ bool deadlock_on_upgrade(const struct lock_table *t, const struct waiter *w)
         struct owner_cursor own = owner_holds(l->node, waiter_owner(w));
         if (owner_next(&own) == NULL)
             continue;
-        TAILQ_FOREACH(other, &l->node->contention->front, entry)
-        {
+        TAILQ_FOREACH(other, &l->node->contention->front, entry) {
             if (block_each_other(l, other))
                 return true;
         }
-        TAILQ_FOREACH(other, &l->node->contention->queue, entry)
-        {
+        TAILQ_FOREACH(other, &l->node->contention->queue, entry) {
             if ((other->waiter->flags & sets) != 0 && block_each_other(l, other))
                 return true;
         }

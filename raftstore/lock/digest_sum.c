@@ -40,11 +40,10 @@ static void sum_files(struct lock_table *sum, const struct lock_table *t)
 {
     struct small_file *f;
     struct file_name *name;
-    RB_FOREACH(f, small_file_tree, (struct small_file_tree *)(uintptr_t)&t->files)
-    {
+    RB_FOREACH(f, small_file_tree, (struct small_file_tree *)(uintptr_t)&t->files) {
         digest_file(sum, f, true);
         RB_FOREACH(name, file_name_tree, &f->names)
-        digest_file_name(sum, name, true);
+            digest_file_name(sum, name, true);
     }
 }
 
@@ -59,7 +58,7 @@ unsigned __int128 digest_sum(const struct lock_table *t)
     sum_sessions(&sum, t);
     sum_files(&sum, t);
     TAILQ_FOREACH(w, &t->waiters, all_entry)
-    digest_waiter(&sum, w, true);
+        digest_waiter(&sum, w, true);
     for (size_t i = 0; i < t->n_infos; i++)
         digest_info(&sum, &t->infos[i], true);
     return sum.digest;

@@ -50,8 +50,7 @@ static bool linked_evict(struct lock_table *t, const struct around *x, const str
     struct file_name *name;
     bool any = false;
     if (f != NULL) {
-        RB_FOREACH(name, file_name_tree, &f->names)
-        {
+        RB_FOREACH(name, file_name_tree, &f->names) {
             any |= evict_lapsed(t, name->node, c);
             any |= around_evict(t, &(struct around){.above = name->node->parent}, c);
         }

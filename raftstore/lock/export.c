@@ -209,11 +209,9 @@ static int out_all_files(struct out *o)
 {
     int r = 0;
     struct small_file *f;
-    RB_FOREACH(f, small_file_tree, (struct small_file_tree *)(uintptr_t)&o->t->files)
-    {
+    RB_FOREACH(f, small_file_tree, (struct small_file_tree *)(uintptr_t)&o->t->files) {
         struct file_name *name;
-        RB_FOREACH(name, file_name_tree, &f->names)
-        {
+        RB_FOREACH(name, file_name_tree, &f->names) {
             r = out_file_name(o, name, name == RB_MIN(file_name_tree, &f->names));
             if (r != 0)
                 return r;
@@ -260,8 +258,7 @@ static int out_all_sessions(struct out *o, int (*each)(struct out *, const struc
 {
     int r = 0;
     struct session *s;
-    RB_FOREACH(s, session_tree, (struct session_tree *)(uintptr_t)&o->t->sessions)
-    {
+    RB_FOREACH(s, session_tree, (struct session_tree *)(uintptr_t)&o->t->sessions) {
         r = each(o, s);
         if (r != 0)
             break;
@@ -273,8 +270,7 @@ static int out_all_waiters(struct out *o)
 {
     int r = 0;
     const struct waiter *w;
-    TAILQ_FOREACH(w, &o->t->waiters, all_entry)
-    {
+    TAILQ_FOREACH(w, &o->t->waiters, all_entry) {
         r = out_waiter(o, w);
         if (r != 0)
             break;

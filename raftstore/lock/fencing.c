@@ -121,8 +121,7 @@ int aliases_export(const struct lock_table *t,
                    void *arg)
 {
     struct alias *a;
-    RB_FOREACH(a, alias_tree, by_token(t))
-    {
+    RB_FOREACH(a, alias_tree, by_token(t)) {
         struct lock_row row = {.type = LOCK_ROW_ALIAS, .alias = {a->token, a->hold_token}};
         int r = visit(arg, &row);
         if (r != 0)
@@ -150,14 +149,13 @@ void aliases_digest(struct lock_table *sum, const struct lock_table *t)
 {
     struct alias *a;
     RB_FOREACH(a, alias_tree, by_token(t))
-    digest_alias(sum, a->token, a->hold_token, true);
+        digest_alias(sum, a->token, a->hold_token, true);
 }
 
 const char *aliases_check(const struct lock_table *t)
 {
     struct alias *a;
-    RB_FOREACH(a, alias_tree, by_token(t))
-    {
+    RB_FOREACH(a, alias_tree, by_token(t)) {
         if (!alias_valid(t, a->token, a->hold_token))
             return "corrupt lock table: a reissued token belongs to no hold";
     }

@@ -10,8 +10,7 @@ static struct path_node *busiest_name(struct small_file *f, const struct path_no
 {
     struct path_node *awaited = NULL;
     struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         if (name->node == except)
             continue;
         if (name->node->holds != NULL)
@@ -212,8 +211,7 @@ void file_waiters_gather(struct lock_table *t, struct path_node *home)
     struct file_name *name;
     if (f == NULL || t->level < LOCK_LEVEL_PRECONDITIONS)
         return;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         const struct link *l = name->node->holds == NULL ? first_link(name->node) : NULL;
         for (const struct link *next; name->node != home && l != NULL; l = next) {
             struct waiter *w = l->waiter;

@@ -197,8 +197,7 @@ static bool
 scan_list(struct lock_table *t, struct contention *c, bool front, uint64_t start, uint64_t end)
 {
     struct link *l, *next;
-    TAILQ_FOREACH_SAFE(l, front ? &c->front : &c->queue, entry, next)
-    {
+    TAILQ_FOREACH_SAFE(l, front ? &c->front : &c->queue, entry, next) {
         struct waiter *w = l->waiter;
         if (w->start > end || w->end < start)
             continue;
@@ -244,8 +243,7 @@ bool hold_is_wanted(const struct hold *h, const struct waiter *except)
     if (c == NULL || c->n_links == 0)
         return false;
     for (int i = 0; i < 2; i++) {
-        TAILQ_FOREACH(l, i == 0 ? &c->front : &c->queue, entry)
-        {
+        TAILQ_FOREACH(l, i == 0 ? &c->front : &c->queue, entry) {
             struct claim wanted = waiter_claim(l->waiter);
             if (l->waiter != except && claims_conflict(&wanted, &held))
                 return true;

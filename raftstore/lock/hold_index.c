@@ -189,7 +189,7 @@ void hold_index_update(struct path_node *n)
         hold_index_add_hold(c, h);
     for (int i = 0; i < 2; i++) {
         TAILQ_FOREACH(l, i == 0 ? &c->front : &c->queue, entry)
-        hold_index_add_link(c, l);
+            hold_index_add_link(c, l);
     }
 }
 
@@ -236,8 +236,8 @@ bool owner_waits(const struct path_node *n, struct bytes owner)
     }
     for (int i = 0; i < 2; i++) {
         TAILQ_FOREACH(l, i == 0 ? &n->contention->front : &n->contention->queue, entry)
-        if (bytes_equal(waiter_owner(l->waiter), owner))
-            return true;
+            if (bytes_equal(waiter_owner(l->waiter), owner))
+                return true;
     }
     return false;
 }

@@ -447,7 +447,7 @@ int lock_import_finish(struct lock_table *t)
         return -EINVAL;
     struct session *s;
     RB_FOREACH(s, session_tree, &t->sessions)
-    sort_session_holds(s);
+        sort_session_holds(s);
     struct lock_digest d = lock_digest(t);
     if (d.lo != t->import_digest.lo || d.hi != t->import_digest.hi)
         return -EINVAL;

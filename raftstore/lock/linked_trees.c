@@ -25,8 +25,7 @@ static bool find_hold_on_file(void *arg, const struct path_node *lock)
 {
     struct linked_conflict *s = arg;
     struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &node_name_of_file(lock)->file->names)
-    {
+    RB_FOREACH(name, file_name_tree, &node_name_of_file(lock)->file->names) {
         s->found = node_first_conflict(name->node, &s->claim);
         if (s->found != NULL)
             break;
@@ -43,8 +42,7 @@ struct hold *linked_first_conflict(const struct around *x, const struct claim *c
     struct small_file *f = node_linked_file(t, x->linked);
     struct file_name *name;
     if (f != NULL) {
-        RB_FOREACH(name, file_name_tree, &f->names)
-        {
+        RB_FOREACH(name, file_name_tree, &f->names) {
             const struct path_node *n = name->node;
             bool counts = n != x->linked && !(x->skips_leases && node_is_created_lease(n));
             struct hold *h = counts ? node_first_conflict(n, c) : NULL;
@@ -97,8 +95,7 @@ static bool visit_names_once(void *arg, const struct path_node *lock)
     if (f->link_search == s->number)
         return true;
     f->link_search = s->number;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         if (!s->visit(s->arg, name->node))
             return false;
     }
@@ -136,8 +133,7 @@ void linked_recheck(struct lock_table *t, const struct path_node *lock)
 static bool is_awaited_elsewhere(struct small_file *f, const struct path_node *lock)
 {
     struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         if (name->node != lock && name->node->contention->n_links > 0)
             return true;
     }

@@ -59,9 +59,9 @@ static void digest_place(struct lock_table *t, const struct path_node *n, bool a
         return;
     assert(n->contention->name == NULL); /* A directory's path has no file. */
     TAILQ_FOREACH(l, &n->contention->front, entry)
-    digest_waiter(t, l->waiter, add);
+        digest_waiter(t, l->waiter, add);
     TAILQ_FOREACH(l, &n->contention->queue, entry)
-    digest_waiter(t, l->waiter, add);
+        digest_waiter(t, l->waiter, add);
     if (n->contention->delay_until_ns != 0)
         digest_delay(t, n, add);
 }

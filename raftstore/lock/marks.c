@@ -26,8 +26,7 @@ static unsigned link_marks(struct small_file *f)
     unsigned marks = 0;
     if (f->n_names < 2)
         return 0;
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         marks |= lock_marks(name->node);
     }
     return MARK_LINKED | MARK_ON_LINK(marks);
@@ -56,8 +55,7 @@ void marks_update_file(struct small_file *f)
 {
     struct file_name *name;
     unsigned shared = link_marks(f);
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         set_marks(name->node, lock_marks(name->node) | shared);
     }
 }

@@ -96,7 +96,7 @@ enum lock_code op_level(struct op *o)
     if (!was_hiding) {
         struct session *s, *next;
         RB_FOREACH_SAFE(s, lapsed_tree, &o->t->lapsed, next)
-        lapsed_hide(o->t, s);
+            lapsed_hide(o->t, s);
     }
     return LOCK_OK;
 }

@@ -241,8 +241,7 @@ void waiters_review(struct lock_table *t)
     struct waiter *w;
     uint64_t earliest_ns = time_after_ms(t->stamp_ns, REVIEW_MS), n_waiters = t->n_waiters;
     t->review_ns = 0;
-    TAILQ_FOREACH(w, &t->waiters, all_entry)
-    {
+    TAILQ_FOREACH(w, &t->waiters, all_entry) {
         if (!waiter_in_minimum_yield(t, w) && !blocker_persists(t, w))
             restart_patience(t, w);
         if (w->blocker != 0 && (w->flags & WAITER_F_YIELDS) == 0 && w->yield_ns <= t->stamp_ns)
@@ -264,8 +263,7 @@ bool waiter_patience_valid(const struct waiter *w)
 void waiters_adopt_overtaking(struct lock_table *t)
 {
     struct waiter *w;
-    TAILQ_FOREACH(w, &t->waiters, all_entry)
-    {
+    TAILQ_FOREACH(w, &t->waiters, all_entry) {
         digest_waiter(t, w, false);
         w->flags &= ~WAITER_F_INSIDE;
         digest_waiter(t, w, true);

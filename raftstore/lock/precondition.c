@@ -120,8 +120,7 @@ static bool is_lost_file(const struct path_node *n, struct fence_entry lost)
     if (lost.token != FENCE_LOST)
         return lost.token == (FENCE_LOST | f->id);
     const struct path_node *parent = directory_find(node_table(n), lost.span);
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         if (name->node->parent == parent &&
             bytes_hash(BYTES_HASH_BEGIN, node_name(name->node)) == lost.owner_hash)
             return true;

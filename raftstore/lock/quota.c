@@ -304,8 +304,7 @@ struct lock_quota_view lock_quota(const struct lock_table *t, enum lock_resource
         .total = quota_total(t, resource),
     };
     struct account *a;
-    RB_FOREACH(a, account_tree, accounts_of(t))
-    {
+    RB_FOREACH(a, account_tree, accounts_of(t)) {
         unsigned at = v.n_users;
         while (at > 0 && v.users[at - 1].used < a->used[resource])
             at--;
@@ -341,23 +340,19 @@ static void recount_all(struct lock_table *sum, struct lock_table *t)
     struct small_file *f;
     struct directory *d;
     struct session *s;
-    RB_FOREACH(s, session_tree, &t->sessions)
-    {
+    RB_FOREACH(s, session_tree, &t->sessions) {
         recount(sum, s->account, LOCK_RESOURCE_SESSIONS, !s->lapsed);
     }
     tokens_visit(&t->tokens, recount_hold, sum);
-    TAILQ_FOREACH(w, &t->waiters, all_entry)
-    {
+    TAILQ_FOREACH(w, &t->waiters, all_entry) {
         recount(sum, w->account, LOCK_RESOURCE_HOLDS, waiter_need(w));
         recount(sum, w->account, LOCK_RESOURCE_SESSION_HOLDS, waiter_need(w));
     }
-    RB_FOREACH(f, small_file_tree, &t->files)
-    {
+    RB_FOREACH(f, small_file_tree, &t->files) {
         recount(sum, f->account, LOCK_RESOURCE_FILES, f->n_names);
         recount(sum, f->account, LOCK_RESOURCE_FILE_BYTES, f->size);
     }
-    RB_FOREACH(d, directory_tree, &t->directories)
-    {
+    RB_FOREACH(d, directory_tree, &t->directories) {
         recount(sum, d->account, LOCK_RESOURCE_DIRECTORIES, 1);
     }
 }
@@ -368,8 +363,7 @@ const char *accounts_check(const struct lock_table *t)
     const char *why = NULL;
     struct account *a;
     recount_all(&sum, (struct lock_table *)(uintptr_t)t);
-    RB_FOREACH(a, account_tree, accounts_of(t))
-    {
+    RB_FOREACH(a, account_tree, accounts_of(t)) {
         const struct account *counted = account_find(&sum, account_name(a));
         if (counted == NULL || memcmp(counted->used, a->used, sizeof a->used) != 0)
             why = "corrupt lock table: a user's quota usage does not match the objects charged to "

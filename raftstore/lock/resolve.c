@@ -74,8 +74,7 @@ static bool owner_holds_file(const struct lock_table *t, const struct lock_targe
         const struct path_node *removed = node_at(t, removed_path(target->file_id, path));
         return removed != NULL && owner_holds_at(removed, target->owner);
     }
-    RB_FOREACH(name, file_name_tree, &f->names)
-    {
+    RB_FOREACH(name, file_name_tree, &f->names) {
         if (owner_holds_at(name->node, target->owner))
             return true;
     }
@@ -214,8 +213,7 @@ static const struct path_node *lock_of_link(const struct resolver *r, const stru
     if (owner_is_at(n, c->owner) || (c->op == LOCK_OP_ACQUIRE && kind_makes(c->kind)))
         return n;
     struct file_name *name;
-    RB_FOREACH(name, file_name_tree, &node_name_of_file(n)->file->names)
-    {
+    RB_FOREACH(name, file_name_tree, &node_name_of_file(n)->file->names) {
         if (kind_is_advisory(c->kind) && owner_is_at(name->node, c->owner))
             return name->node;
     }

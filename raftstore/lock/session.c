@@ -147,8 +147,7 @@ void session_end(struct lock_table *t, struct session *s)
 static bool list_wants(const struct link_list *list, const struct hold *h)
 {
     const struct link *l;
-    TAILQ_FOREACH(l, list, entry)
-    {
+    TAILQ_FOREACH(l, list, entry) {
         struct claim c = waiter_claim(l->waiter);
         if (claim_wants(&c, h))
             return true;

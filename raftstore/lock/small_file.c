@@ -211,12 +211,10 @@ const char *small_files_check(const struct lock_table *t)
 {
     uint64_t n_names = 0, n_bytes = 0;
     struct small_file *f;
-    RB_FOREACH(f, small_file_tree, (struct small_file_tree *)(uintptr_t)&t->files)
-    {
+    RB_FOREACH(f, small_file_tree, (struct small_file_tree *)(uintptr_t)&t->files) {
         struct file_name *name;
         uint32_t n = 0;
-        RB_FOREACH(name, file_name_tree, &f->names)
-        {
+        RB_FOREACH(name, file_name_tree, &f->names) {
             n++;
             const char *why = name->file == f ? check_name(t, name)
                                               : "corrupt lock table: a file lists a hard link that "

@@ -64,16 +64,14 @@ void lock_table_free(struct lock_table *t)
     free_tree(t->root);
     struct waiter *w, *next_waiter;
     TAILQ_FOREACH_SAFE(w, &t->waiters, all_entry, next_waiter)
-    free(w);
+        free(w);
     struct session *s, *next_session;
-    RB_FOREACH_SAFE(s, session_tree, &t->sessions, next_session)
-    {
+    RB_FOREACH_SAFE(s, session_tree, &t->sessions, next_session) {
         RB_REMOVE(session_tree, &t->sessions, s);
         session_free(s);
     }
     struct agent *a, *next_agent;
-    RB_FOREACH_SAFE(a, agent_tree, &t->agents, next_agent)
-    {
+    RB_FOREACH_SAFE(a, agent_tree, &t->agents, next_agent) {
         RB_REMOVE(agent_tree, &t->agents, a);
         free(a);
     }
@@ -83,8 +81,7 @@ void lock_table_free(struct lock_table *t)
         t->arena = next;
     }
     struct small_file *f, *next_file;
-    RB_FOREACH_SAFE(f, small_file_tree, &t->files, next_file)
-    {
+    RB_FOREACH_SAFE(f, small_file_tree, &t->files, next_file) {
         RB_REMOVE(small_file_tree, &t->files, f);
         small_file_free(f);
     }

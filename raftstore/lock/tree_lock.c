@@ -275,8 +275,7 @@ static size_t count_awaited(const struct path_node *directory, const char **ret_
 {
     const struct awaited *a;
     size_t n = 0;
-    LIST_FOREACH(a, &directory->directory->awaited_in, entry)
-    {
+    LIST_FOREACH(a, &directory->directory->awaited_in, entry) {
         const struct path_node *at = a->node;
         n++;
         if (at->is_directory ? at->parent != directory || LIST_EMPTY(&at->directory->awaited_in)

@@ -16,9 +16,8 @@ static void add_candidates_at(struct lock_table *t, const struct path_node *lock
     if (c == NULL)
         return;
     TAILQ_FOREACH(l, &c->front, entry)
-    add_candidate(t, l->waiter);
-    TAILQ_FOREACH(l, &c->queue, entry)
-    {
+        add_candidate(t, l->waiter);
+    TAILQ_FOREACH(l, &c->queue, entry) {
         const struct waiter *w = l->waiter;
         add_candidate(t, l->waiter);
         if (c->n_known == 0 && w->exclusive && w->limit == 0 && w->start == 0 &&
@@ -30,8 +29,7 @@ static void add_candidates_at(struct lock_table *t, const struct path_node *lock
 static void add_candidates_below(struct lock_table *t, const struct path_node *directory)
 {
     const struct awaited *a;
-    LIST_FOREACH(a, &directory->directory->awaited_in, entry)
-    {
+    LIST_FOREACH(a, &directory->directory->awaited_in, entry) {
         if (a->node->is_directory)
             add_candidates_below(t, a->node);
         else

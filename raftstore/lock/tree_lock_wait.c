@@ -123,8 +123,7 @@ static bool any_below_ahead(const struct path_node *directory,
                             uint64_t number)
 {
     const struct awaited *a;
-    LIST_FOREACH(a, &directory->directory->awaited_in, entry)
-    {
+    LIST_FOREACH(a, &directory->directory->awaited_in, entry) {
         if (a->node->is_directory ? any_below_ahead(a->node, c, flags, number)
                                   : any_ahead(a->node, c, flags, number, below_is_ahead))
             return true;
@@ -172,8 +171,7 @@ visit_waiters(const struct way *way,
     const struct waiter *w = way->waiter;
     const struct link *l;
     for (int i = 0; i < 2 && lock->contention != NULL && way->o->waiter != NULL; i++) {
-        TAILQ_FOREACH(l, i == 0 ? &lock->contention->front : &lock->contention->queue, entry)
-        {
+        TAILQ_FOREACH(l, i == 0 ? &lock->contention->front : &lock->contention->queue, entry) {
             if (!see(way))
                 return false;
             if (is_ahead(l, &way->claim, w->flags, w->queue_number) &&
@@ -280,8 +278,7 @@ static bool any_wants(const struct path_node *directory, const struct hold *h)
 {
     const struct awaited *a;
     const struct link *l;
-    LIST_FOREACH(a, &directory->directory->awaited_in, entry)
-    {
+    LIST_FOREACH(a, &directory->directory->awaited_in, entry) {
         if (a->node->is_directory) {
             if (any_wants(a->node, h))
                 return true;
@@ -289,8 +286,7 @@ static bool any_wants(const struct path_node *directory, const struct hold *h)
         }
         for (int i = 0; i < 2; i++) {
             TAILQ_FOREACH(l, i == 0 ? &a->node->contention->front : &a->node->contention->queue,
-                          entry)
-            {
+                          entry) {
                 struct claim c = waiter_claim(l->waiter), all = claim_on_all(&c);
                 if (claim_wants(&all, h))
                     return true;

@@ -258,8 +258,7 @@ void lock_node_waiters(const struct lock_table *t,
         return;
     for (int i = 0; i < 2; i++) {
         const struct link *l;
-        TAILQ_FOREACH(l, i == 0 ? &n->contention->front : &n->contention->queue, entry)
-        {
+        TAILQ_FOREACH(l, i == 0 ? &n->contention->front : &n->contention->queue, entry) {
             struct lock_waiter_view v = view_waiter(l->waiter);
             if (!visit(arg, &v))
                 return;

@@ -156,8 +156,7 @@ void waiters_refuse_converts(struct lock_table *t,
     if (n->contention == NULL)
         return;
     struct link *l, *next;
-    TAILQ_FOREACH_SAFE(l, &n->contention->front, entry, next)
-    {
+    TAILQ_FOREACH_SAFE(l, &n->contention->front, entry, next) {
         if (l->waiter->convert_token == token && l->waiter->start == start)
             waiter_refuse(t, l->waiter, LOCK_NOT_HELD);
     }
@@ -170,8 +169,7 @@ void waiters_follow_convert(struct lock_table *t, const struct hold *h, uint64_t
     if (n->contention == NULL)
         return;
     struct link *l;
-    TAILQ_FOREACH(l, &n->contention->front, entry)
-    {
+    TAILQ_FOREACH(l, &n->contention->front, entry) {
         if (l->waiter->convert_token != token || l->waiter->start != hold_start(h))
             continue;
         digest_waiter(t, l->waiter, false);

@@ -121,8 +121,7 @@ void resolver_set_backend(resolver_backend resolver)
 static void name_evict_one(void)
 {
     struct name *n;
-    TAILQ_FOREACH(n, &names.list, link)
-    {
+    TAILQ_FOREACH(n, &names.list, link) {
         if (n->started_mono_ns != 0) /* A lookup thread is using the entry. */
             continue;
         TAILQ_REMOVE(&names.list, n, link);
@@ -135,8 +134,7 @@ static void name_evict_one(void)
 static struct name *name_of(const char *host)
 {
     struct name *n;
-    TAILQ_FOREACH(n, &names.list, link)
-    {
+    TAILQ_FOREACH(n, &names.list, link) {
         if (strcasecmp(n->host, host) != 0)
             continue;
         TAILQ_REMOVE(&names.list, n, link);

@@ -39,8 +39,8 @@ struct outlink *peers_link(const struct peers *p, uint64_t id)
 {
     struct outlink *l;
     LIST_FOREACH(l, &p->links, entry)
-    if (l->id == id)
-        return l;
+        if (l->id == id)
+            return l;
     return NULL;
 }
 
@@ -48,8 +48,8 @@ struct inlink *peers_inlink(const struct peers *p, uint64_t id)
 {
     struct inlink *in;
     LIST_FOREACH(in, &p->inlinks, entry)
-    if (in->id == id && !in->image_stream)
-        return in;
+        if (in->id == id && !in->image_stream)
+            return in;
     return NULL;
 }
 
@@ -64,7 +64,7 @@ unsigned peers_n_nonmembers_linked(const struct peers *p)
     const struct outlink *l;
     unsigned n = 0;
     LIST_FOREACH(l, &p->links, entry)
-    n += l->member ? 0 : 1;
+        n += l->member ? 0 : 1;
     return n;
 }
 
@@ -303,8 +303,7 @@ void peers_set(struct peers *p, const struct peers_member *members, unsigned n)
     struct outlink *l, *next;
     uint64_t before[PEERS_MAX];
     unsigned n_before = 0;
-    LIST_FOREACH(l, &p->links, entry)
-    {
+    LIST_FOREACH(l, &p->links, entry) {
         if (l->member && n_before < PEERS_MAX)
             before[n_before++] = l->id;
         l->member = false;
@@ -370,8 +369,7 @@ void peers_set_level(struct peers *p, uint32_t newest, bool held)
     level.level_held = held;
     frame.body_case = HF__PEER_FRAME__BODY_LEVEL;
     frame.level = &level;
-    LIST_FOREACH(l, &p->links, entry)
-    {
+    LIST_FOREACH(l, &p->links, entry) {
         /* Peers that support only feature level 0 predate this frame and would treat it as
          * malformed. */
         if (l->level > 0)
@@ -564,8 +562,8 @@ static bool make_room(struct peers *p)
 {
     struct inlink *in, *oldest = NULL;
     LIST_FOREACH(in, &p->inlinks, entry)
-    if (in->id == 0)
-        oldest = in; /* The list is ordered newest first. */
+        if (in->id == 0)
+            oldest = in; /* The list is ordered newest first. */
     if (oldest == NULL || uv_now(p->config.hub->loop) - oldest->begin_ms < GRACE_MS)
         return false;
     inlink_free(oldest);

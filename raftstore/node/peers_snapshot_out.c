@@ -248,8 +248,8 @@ int peers_send_snapshot(struct peers *p,
     if (l == NULL || p->closing)
         return -ENOENT;
     LIST_FOREACH(o, &p->snapshots_out, entry)
-    if (o->to == to)
-        return -EBUSY;
+        if (o->to == to)
+            return -EBUSY;
     int rv = file_open(path, &fd, &size);
     if (rv < 0)
         return rv;
@@ -273,8 +273,7 @@ int peers_send_snapshot(struct peers *p,
 void peers_snapshot_out_cancel(struct peers *p, uint64_t id)
 {
     struct snapshot_out *o;
-    LIST_FOREACH(o, &p->snapshots_out, entry)
-    {
+    LIST_FOREACH(o, &p->snapshots_out, entry) {
         if (o->to == id) {
             out_end(o, "the node is no longer a member");
             return;

@@ -12,8 +12,7 @@ void stream_hub_refuse(struct stream_hub *hub,
 {
     struct stream *s;
     char name[64];
-    LIST_FOREACH(s, &hub->streams, hub_link)
-    {
+    LIST_FOREACH(s, &hub->streams, hub_link) {
         const char *why = s->closing || s->ops == NULL || s->tls == NULL ? NULL : refusal(arg, s);
         if (why == NULL)
             continue;

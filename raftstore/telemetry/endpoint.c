@@ -67,8 +67,7 @@ static void make_room(struct endpoint *e)
 {
     struct http_conn *c;
     unsigned n_shut = 0;
-    TAILQ_FOREACH(c, &e->conns, link)
-    {
+    TAILQ_FOREACH(c, &e->conns, link) {
         if (e->n_conns - n_shut < ENDPOINT_CONNECTIONS_MAX - 1)
             return;
         n_shut++;
@@ -116,8 +115,7 @@ static void on_sweep(uv_timer_t *timer)
     struct endpoint *e = timer->data;
     struct http_conn *c;
     uint64_t now = uv_now(e->config.loop);
-    TAILQ_FOREACH(c, &e->conns, link)
-    {
+    TAILQ_FOREACH(c, &e->conns, link) {
         if (now - c->since_ms < ENDPOINT_LIFE_MS)
             break;
         shut(c);
@@ -201,8 +199,7 @@ static void on_stats_job(uv_work_t *job)
 static void resume_all(struct endpoint *e)
 {
     struct http_conn *c;
-    TAILQ_FOREACH(c, &e->conns, link)
-    {
+    TAILQ_FOREACH(c, &e->conns, link) {
         if (c->state != WAITING)
             continue;
         c->state = STATS_READY;

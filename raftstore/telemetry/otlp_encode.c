@@ -121,7 +121,7 @@ char *otlp_encode(const struct pairs *resource, const struct span_list *spans)
     json_t *list = json_array();
     const struct span *s;
     TAILQ_FOREACH(s, spans, link)
-    (void)json_array_append_new(list, span_json(s));
+        (void)json_array_append_new(list, span_json(s));
     json_t *root = json_pack("{s:[{s:o, s:[{s:{s:s, s:s}, s:o}]}]}", "resourceSpans", "resource",
                              resource_json(resource), "scopeSpans", "scope", "name", "holdfast",
                              "version", version_text(), "spans", list);

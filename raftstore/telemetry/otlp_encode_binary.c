@@ -109,14 +109,14 @@ void otlp_encode_binary(const struct pairs *resource,
     const struct span *s;
     size_t n = 0;
     TAILQ_FOREACH(s, spans, link)
-    n++;
+        n++;
     Otlp__ScopeSpans *scope = NEW(Otlp__ScopeSpans, otlp__scope_spans__init);
     scope->scope = NEW(Otlp__Scope, otlp__scope__init);
     scope->scope->name = xstrdup("holdfast");
     scope->scope->version = xstrdup(version_text());
     scope->spans = xcalloc(n + 1, sizeof *scope->spans);
     TAILQ_FOREACH(s, spans, link)
-    scope->spans[scope->n_spans++] = span_message(s);
+        scope->spans[scope->n_spans++] = span_message(s);
     Otlp__ResourceSpans *all = NEW(Otlp__ResourceSpans, otlp__resource_spans__init);
     all->resource = resource_message(resource);
     all->scope_spans = xmalloc(sizeof *all->scope_spans);

@@ -483,8 +483,7 @@ static void crash(struct app *a)
 static void check_answered(struct app *a)
 {
     struct op *o;
-    LIST_FOREACH(o, &a->ops, link)
-    {
+    LIST_FOREACH(o, &a->ops, link) {
         uint64_t due_ns = o->due_ns > a->awake_ns ? o->due_ns : a->awake_ns;
         if (o->due_ns != UINT64_MAX && o->incarnation == a->incarnation &&
             now_ns(a) > due_ns + SLACK_NS)

@@ -129,8 +129,7 @@ static bool excludes(const struct kernel_call *a, const struct kernel_call *b)
 static bool must_queue(const struct kernel_call *c)
 {
     const struct kernel_call *other;
-    TAILQ_FOREACH(other, &c->kernel->calls, link)
-    {
+    TAILQ_FOREACH(other, &c->kernel->calls, link) {
         if (other->state != CALL_QUEUED && (excludes(other, c) || excludes(c, other)))
             return true;
     }
@@ -162,8 +161,7 @@ void kernel_send(struct kernel_call *c)
 static struct kernel_call *next_to_admit(const struct kernel *k)
 {
     struct kernel_call *c;
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->state == CALL_QUEUED && !must_queue(c))
             return c;
     }
@@ -183,8 +181,7 @@ static void admit_queued(struct kernel *k)
 bool kernel_is_releasing(const struct kernel *k, uint64_t lock_owner)
 {
     const struct kernel_call *c;
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->message.head.opcode == FUSE_RELEASE && c->state != CALL_ANSWERED &&
             c->message.fi.lock_owner == lock_owner)
             return true;
@@ -255,8 +252,7 @@ void kernel_kill(struct kernel_call *c)
 void kernel_hurry(struct kernel *k, uint64_t unique)
 {
     struct kernel_call *c;
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->state == CALL_LATE && c->message.head.unique <= unique)
             c->state = CALL_UNREAD;
     }
@@ -266,8 +262,7 @@ void kernel_abort(struct kernel *k)
 {
     struct kernel_call *c, *next;
     struct kernel_inode *i, *next_inode;
-    TAILQ_FOREACH_SAFE(c, &k->calls, link, next)
-    {
+    TAILQ_FOREACH_SAFE(c, &k->calls, link, next) {
         c->abandoned = true;
         if (c->state != CALL_ANSWERED)
             call_free(c);
@@ -302,13 +297,11 @@ static ssize_t device_read(struct kernel *k, void *data, size_t size)
     struct kernel_call *c;
     if (k->site->is_dead)
         return -ENODEV;
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->state == CALL_READ && c->interrupt_unread)
             return give_interrupt(c, data, size);
     }
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->state != CALL_UNREAD)
             continue;
         ssize_t n = give(data, size, &c->message);
@@ -325,8 +318,7 @@ static ssize_t device_read(struct kernel *k, void *data, size_t size)
 static struct kernel_call *find_read(const struct kernel *k, uint64_t unique)
 {
     struct kernel_call *c;
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->state == CALL_READ && c->message.head.unique == unique)
             return c;
     }

@@ -29,8 +29,7 @@ struct fuse_req {
 static void process_interrupt(struct kernel *k, uint64_t unique)
 {
     struct fuse_req *r;
-    LIST_FOREACH(r, &k->requests, link)
-    {
+    LIST_FOREACH(r, &k->requests, link) {
         if (r->unique == unique)
             break;
     }

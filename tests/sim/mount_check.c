@@ -12,8 +12,7 @@ static uint64_t n_on_their_way(const struct kernel *k, uint64_t ino)
 {
     const struct kernel_call *c;
     uint64_t n = 0;
-    TAILQ_FOREACH(c, &k->calls, link)
-    {
+    TAILQ_FOREACH(c, &k->calls, link) {
         if (c->message.head.opcode == FUSE_FORGET && c->message.head.nodeid == ino)
             n += (uint64_t)c->message.number;
     }
@@ -58,8 +57,7 @@ static bool has_locker(const struct mount *m, struct bytes text)
     const struct lock_file *f;
     const struct lock_owner *l;
     for (f = m->daemon->fs.lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lock_owners, in_file)
-        {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
             if (bytes_equal(bytes_str(l->text), text))
                 return true;
         }
@@ -188,8 +186,7 @@ void mount_check_lockers(struct mount *m)
     if (s.table == NULL || !client_session_live(m->daemon->client))
         return;
     for (f = m->daemon->fs.lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lock_owners, in_file)
-        {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
             if (lock_owner_holds(l) && !l->lost && !f->is_moving &&
                 !has_command(m, 0, bytes_str(l->text)) && !world_robbed(m->site.world, l->text))
                 check_locker(&s, l);

@@ -124,8 +124,7 @@ void process_set_fence(struct process *p, enum fence fence)
 static void claim_effect(struct mount *m, struct change *succeeded)
 {
     struct change *c;
-    LIST_FOREACH(c, &m->changes, link)
-    {
+    LIST_FOREACH(c, &m->changes, link) {
         if (c->acted_index != 0 && is_waiting_for(succeeded, &c->key)) {
             succeeded->acted_index = c->acted_index;
             c->acted_index = 0;
@@ -137,8 +136,7 @@ static void claim_effect(struct mount *m, struct change *succeeded)
 static bool reassign(struct mount *m, const struct change *failed)
 {
     struct change *c;
-    LIST_FOREACH(c, &m->changes, link)
-    {
+    LIST_FOREACH(c, &m->changes, link) {
         if (!is_waiting_for(c, &failed->key))
             continue;
         c->acted_index = failed->acted_index;
@@ -153,8 +151,7 @@ static bool reassign(struct mount *m, const struct change *failed)
 static bool may_have_acted(const struct mount *m, const struct change *unknown)
 {
     const struct change *c;
-    LIST_FOREACH(c, &m->changes, link)
-    {
+    LIST_FOREACH(c, &m->changes, link) {
         if (c->acted_index != 0 && is_waiting_for(unknown, &c->key))
             return true;
     }
@@ -165,8 +162,7 @@ static bool may_have_acted(const struct mount *m, const struct change *unknown)
 static void settle_earlier_changes(struct process *p)
 {
     struct change *c, *next;
-    LIST_FOREACH_SAFE(c, &p->mount->changes, link, next)
-    {
+    LIST_FOREACH_SAFE(c, &p->mount->changes, link, next) {
         if (c->is_unknown && c->is_ordered && c->n_calls < p->n_call &&
             !may_have_acted(p->mount, c))
             change_free(c);
@@ -233,8 +229,7 @@ void process_change_returned(struct process *p, int error)
 void mount_abandon_changes(struct mount *m)
 {
     struct change *c;
-    LIST_FOREACH(c, &m->changes, link)
-    {
+    LIST_FOREACH(c, &m->changes, link) {
         c->is_unknown = true;
         c->n_calls = UINT64_MAX;
     }
@@ -353,8 +348,7 @@ void mount_on_command(struct mount *m,
     unsigned n_candidates = 0;
     if (key.kind == CHANGE_NONE)
         return;
-    LIST_FOREACH(change, &m->changes, link)
-    {
+    LIST_FOREACH(change, &m->changes, link) {
         if (!is_waiting_for(change, &key))
             continue;
         n_candidates++;
@@ -367,8 +361,7 @@ void mount_on_command(struct mount *m,
         return;
     }
     chosen->acted_index = index;
-    LIST_FOREACH(change, &m->changes, link)
-    {
+    LIST_FOREACH(change, &m->changes, link) {
         if (is_waiting_for(change, &key))
             change->fence = FENCE_NONE; /* The effect may have been its own. */
     }

@@ -92,8 +92,7 @@ static struct site_timer *find(const uv_timer_t *t)
 {
     struct site *s = t->loop->data;
     struct site_timer *i;
-    LIST_FOREACH(i, &s->timers, link)
-    {
+    LIST_FOREACH(i, &s->timers, link) {
         if (i->timer == t)
             return i;
     }
@@ -126,8 +125,7 @@ static void on_due(struct call *c)
     struct site *s = c->arg;
     uint64_t asleep_ns = world_app_asleep_ns(s->world, s->number);
     struct site_timer *i;
-    LIST_FOREACH(i, &s->timers, link)
-    {
+    LIST_FOREACH(i, &s->timers, link) {
         if (i->order == c->order)
             break;
     }
@@ -202,8 +200,7 @@ int uv_poll_start(uv_poll_t *p, int events, uv_poll_cb cb)
     struct site *s = p->loop->data;
     struct site_poll *i;
     assert(events == UV_READABLE);
-    LIST_FOREACH(i, &s->polls, link)
-    {
+    LIST_FOREACH(i, &s->polls, link) {
         i->cb = i->poll == p ? cb : i->cb;
     }
     return 0;
@@ -228,8 +225,7 @@ static void on_readable(struct call *c)
         world_call(s->world, asleep_ns - world_now_ns(s->world), on_readable, s)->a = c->a;
         return;
     }
-    LIST_FOREACH(i, &s->polls, link)
-    {
+    LIST_FOREACH(i, &s->polls, link) {
         if (i->fd == (int)c->a)
             break;
     }

@@ -89,11 +89,11 @@ static void assert_board(struct top_model *b, const char *wanted)
         const struct top_party *p;
         buf_printf(&out, "%s%s:", i > 0 ? "; " : "", l->path);
         TAILQ_FOREACH(p, &l->holds, link)
-        buf_printf(&out, " %s", p->owner);
+            buf_printf(&out, " %s", p->owner);
         if (l->n_waiters > 0)
             buf_printf(&out, " |");
         TAILQ_FOREACH(p, &l->waiters, link)
-        buf_printf(&out, " %s", p->owner);
+            buf_printf(&out, " %s", p->owner);
     }
     buf_add(&out, "", 1);
     assert_string_equal((const char *)out.data, wanted);

@@ -162,8 +162,7 @@ static bool check_plain(const char *text, size_t size)
     json_t *object = json_loadb(text, size, JSON_REJECT_DUPLICATES, NULL);
     assert_non_null(object);
     assert_int_equal(json_object_size(object), n);
-    json_object_foreach(object, name, value)
-    {
+    json_object_foreach(object, name, value) {
         const struct json_member *m = &members[i++];
         assert_true(bytes_equal(m->name, bytes_str(name)));
         if (m->type == JSON_MEMBER_TEXT) {

@@ -345,8 +345,7 @@ static void test_tokens_of_identity_providers(void **state)
     static char got[16384], want[16384];
     (void)state;
     assert_true(json_array_size(made_providers()) > 0);
-    json_array_foreach(made_providers(), i, row)
-    {
+    json_array_foreach(made_providers(), i, row) {
         judge(row, got, sizeof got);
         const char *refused = json_string_value(json_object_get(row, "refused"));
         const json_t *roles = json_object_get(row, "roles");

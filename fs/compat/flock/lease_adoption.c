@@ -10,8 +10,7 @@ bool lock_owner_may_adopt(const struct handle *h, enum lock_owner_kind kind)
     if (handle_lease(h) == NULL || (!cluster_lacks_files(h->fs) && h->lease->n_adopters == 0) ||
         !lease_is_live(h->lease))
         return false;
-    LIST_FOREACH(l, &h->lock_owners, in_handle)
-    {
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (l->adopted != NULL && l->kind == kind)
             return false;
     }

@@ -119,8 +119,7 @@ static bool compete(const struct claim *a, const struct claim *b)
 static bool conflicts_with_holder(struct fairness *f, const struct claim *c)
 {
     uint32_t n_slots = 1, limit = c->limit;
-    FOR_EACH(h, &f->holds)
-    {
+    FOR_EACH(h, &f->holds) {
         if (!compete(h, c))
             continue;
         limit = h->limit < limit ? h->limit : limit;
@@ -135,10 +134,8 @@ static bool conflicts_with_holder(struct fairness *f, const struct claim *c)
 /* Return: the oldest hold that competes with any claim of the request, or NULL. */
 static const struct claim *oldest_blocker(struct fairness *f, uint64_t arrival)
 {
-    FOR_EACH(h, &f->holds)
-    {
-        FOR_EACH(w, &f->waiters)
-        {
+    FOR_EACH(h, &f->holds) {
+        FOR_EACH(w, &f->waiters) {
             if (w->arrival == arrival && compete(h, w))
                 return h;
         }
@@ -166,8 +163,7 @@ static uint64_t second_patience_ns(const struct claim *w)
 static void note_blocker_ended(struct fairness *f, const struct claim *h, const struct claim *w)
 {
     uint64_t ns = blocked_ns(f, h, w), age_ns = f->now_ns - h->since_ns;
-    FOR_EACH(same, &f->waiters)
-    {
+    FOR_EACH(same, &f->waiters) {
         if (same->arrival != w->arrival || ns < PATIENCE_NS)
             continue;
         if (ns >= second_patience_ns(same) && same->yield_end_ns < f->now_ns + ns - PATIENCE_NS)
@@ -220,13 +216,11 @@ static void on_granted(struct fairness *f, const struct lock_effect *e, unsigned
     if (conflicts_with_holder(f, &c))
         fail(f, "a lock was granted although it conflicts with a holder", &c);
     unsigned n_held = 0, n_wanted = e->waited ? f->granted.count : count;
-    FOR_EACH(h, &f->holds)
-    {
+    FOR_EACH(h, &f->holds) {
         if (strcmp(h->owner, c.owner) == 0 && ++n_held == n_wanted)
             fail(f, "an owner holds too many locks of a pool", &c);
     }
-    FOR_EACH(w, &f->waiters)
-    {
+    FOR_EACH(w, &f->waiters) {
         if ((!e->waited || w->arrival < f->granted.arrival) && compete(w, &c))
             check_overtaken(f, w);
     }
@@ -236,12 +230,10 @@ static void on_granted(struct fairness *f, const struct lock_effect *e, unsigned
 
 static void on_ended(struct fairness *f, const struct lock_effect *e)
 {
-    FOR_EACH(h, &f->holds)
-    {
+    FOR_EACH(h, &f->holds) {
         if (h->token != e->token)
             continue;
-        FOR_EACH(w, &f->waiters)
-        {
+        FOR_EACH(w, &f->waiters) {
             if (compete(h, w))
                 note_blocker_ended(f, h, w);
         }
@@ -290,8 +282,7 @@ check_progress(struct fairness *f, const struct lock_command *c, const struct lo
     if (f->reviewed_ns == 0 || f->level < LOCK_LEVEL_FAIRNESS)
         return;
     uint64_t patience_ns = f->reviewed_ns - f->waiters.list[0].since_ns + PATIENCE_NS;
-    FOR_EACH(w, &f->waiters)
-    {
+    FOR_EACH(w, &f->waiters) {
         uint64_t age_ns = w->shortest_ns != 0 ? f->reviewed_ns - w->first_grant_ns : 0;
         if (f->level >= LOCK_LEVEL_PRECONDITIONS && patience_ns < 4 * age_ns)
             patience_ns = 4 * age_ns;

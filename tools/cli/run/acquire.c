@@ -123,7 +123,7 @@ static void cancel_requests(void *arg)
     struct run *r = arg;
     struct run_request *q;
     TAILQ_FOREACH(q, &r->requests, entry)
-    client_cancel(r->cli->client, q->handle);
+        client_cancel(r->cli->client, q->handle);
 }
 
 /* Wait for a grant, an error, or all requests to report a busy lock.  Cancel the remaining
@@ -136,7 +136,7 @@ static void await(struct run *r)
     r->decided = true;
     cancel_requests(r);
     TAILQ_FOREACH(q, &r->requests, entry)
-    q->unwanted = true;
+        q->unwanted = true;
 }
 
 static uint64_t wait_left(const struct run *r)

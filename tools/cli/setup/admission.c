@@ -323,8 +323,7 @@ static uint64_t next_id(const struct admission *a, const struct join_request *q)
     }
     globfree(&found);
     free(pattern);
-    json_array_foreach(q->members, i, member)
-    {
+    json_array_foreach(q->members, i, member) {
         uint64_t id = (uint64_t)json_integer_value(json_object_get(member, "id"));
         last = id > last ? id : last;
     }
@@ -424,8 +423,7 @@ static char *check_address_free(const struct join_request *q, json_t *members, u
 {
     size_t i;
     json_t *member;
-    json_array_foreach(members, i, member)
-    {
+    json_array_foreach(members, i, member) {
         json_int_t id = json_integer_value(json_object_get(member, "id"));
         const char *raft = json_string_value(json_object_get(member, "raft"));
         if ((uint64_t)id != own_id && raft != NULL && strcmp(raft, q->raft) == 0)

@@ -129,8 +129,7 @@ static int need_no_old_node(const struct backup_restore *r)
     struct buf all = BUF_INIT;
     const char *address;
     json_t *value;
-    json_object_foreach(r->old_nodes, address, value)
-    {
+    json_object_foreach(r->old_nodes, address, value) {
         buf_printf(&all, "%s%s", all.size > 0 ? "," : "", address);
     }
     buf_add(&all, "", 1);

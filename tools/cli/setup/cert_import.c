@@ -23,8 +23,7 @@ static struct identities *open_registry(const struct cert_client *client)
     struct buf list = BUF_INIT;
     const char *address;
     json_t *value;
-    json_object_foreach(client->nodes, address, value)
-    {
+    json_object_foreach(client->nodes, address, value) {
         if (json_object_get(client->unreachable, address) == NULL)
             buf_printf(&list, "%s%s", list.size > 0 ? "," : "", address);
     }
@@ -109,8 +108,7 @@ static void keep_recorded(const struct cert_import *m, json_t *response)
     json_t *seen = json_object_get(response, "certificates"), *entry;
     const char *id;
     void *next;
-    json_object_foreach_safe(seen, next, id, entry)
-    {
+    json_object_foreach_safe(seen, next, id, entry) {
         if (strcmp(cert_string(json_object_get(m->rows, id), "state"), "recorded") != 0)
             (void)json_object_del(seen, id);
     }
@@ -121,8 +119,7 @@ static int copy_seen(const struct cert_import *m, struct cert_client *client, bo
 {
     json_t *responses = cert_request(client, NULL, "list", 0), *response;
     const char *address;
-    json_object_foreach(responses, address, response)
-    {
+    json_object_foreach(responses, address, response) {
         if (has_registry)
             keep_recorded(m, response);
     }

@@ -100,8 +100,7 @@ static void add_seen(struct cert_inventory *v, json_t *reports)
 {
     const char *id;
     json_t *report;
-    json_object_foreach(reports, id, report)
-    {
+    json_object_foreach(reports, id, report) {
         struct cert_entry *e = find(v, id);
         if (e == NULL || strcmp(e->pem, cert_string(report, "certificate")) != 0)
             e = add(v, cert_string(report, "certificate"), NULL);
@@ -148,8 +147,7 @@ static void read_registry(struct cert_inventory *v, const struct cert_client *cl
     const char *address;
     json_t *response;
     bool exists = false;
-    json_object_foreach(v->responses, address, response)
-    {
+    json_object_foreach(v->responses, address, response) {
         buf_printf(&addresses, "%s%s", addresses.size > 0 ? "," : "", address);
         /* A stale node does not know the feature level. */
         exists |= cert_integer(response, "level") >= LOCK_LEVEL_REGISTRY ||
@@ -197,8 +195,7 @@ void cert_inventory_init(struct cert_inventory *v, struct cli *cli, const char *
     read_registry(v, &client);
     for (size_t i = 0; i < json_array_size(v->records); i++)
         add_record(v, json_array_get(v->records, i));
-    json_object_foreach(v->responses, address, response)
-    {
+    json_object_foreach(v->responses, address, response) {
         add_seen(v, json_object_get(response, "certificates"));
         if (v->status == 0)
             add_seen(v, json_object_get(response, "unrecorded"));

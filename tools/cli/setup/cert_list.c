@@ -31,10 +31,8 @@ int cert_record(json_t *responses)
     json_t *response, *entry, *done = json_object(); /* Most hosts report to every node. */
     const char *address, *id;
     int code = EXIT_DONE;
-    json_object_foreach(responses, address, response)
-    {
-        json_object_foreach(json_object_get(response, "certificates"), id, entry)
-        {
+    json_object_foreach(responses, address, response) {
+        json_object_foreach(json_object_get(response, "certificates"), id, entry) {
             json_t *pem = json_object_get(entry, "certificate");
             /* The administrator may have removed the record of a host that is gone. */
             if (code != EXIT_DONE || json_equal(json_object_get(done, id), pem) ||
@@ -87,8 +85,7 @@ static json_t *other_revoked_names(const struct cert_inventory *v, const json_t 
     const char *name;
     for (size_t i = 0; i < json_array_size(rows); i++)
         (void)json_object_del(others, cert_string(json_array_get(rows, i), "name"));
-    json_object_foreach(others, name, record)
-    {
+    json_object_foreach(others, name, record) {
         if (strcmp(cert_string(record, "state"), "revoked") == 0)
             (void)json_array_append_new(names, json_string(name));
     }

@@ -57,8 +57,7 @@ static void find_voters(struct origin_vote *v, json_t *responses, bool by_member
     const char *address;
     json_t *response;
     v->by_members = by_members;
-    json_object_foreach(responses, address, response)
-    {
+    json_object_foreach(responses, address, response) {
         if (count_members(response) > 0 &&
             (by_members ? lists_address(v->state, address) : continues(v->state, response)))
             (void)json_object_set(v->voters, address, response);
@@ -80,8 +79,7 @@ static size_t count_votes(const struct origin_vote *v, const char *address, cons
     const char *key;
     json_t *voter;
     size_t n = 0;
-    json_object_foreach(v->voters, key, voter)
-    {
+    json_object_foreach(v->voters, key, voter) {
         n += votes_for(v, voter, address, node);
     }
     return n;
@@ -93,8 +91,7 @@ static json_t *find_winners(const struct origin_vote *v)
     json_t *winners = json_array(), *voter;
     const char *address;
     size_t best = 0;
-    json_object_foreach(v->voters, address, voter)
-    {
+    json_object_foreach(v->voters, address, voter) {
         size_t score = 2 * count_votes(v, address, voter) + has_same(v->state, voter, "cluster");
         if (score > best) {
             best = score;
@@ -122,8 +119,7 @@ static json_t *select_responses(const struct origin_vote *v, json_t *responses)
 {
     json_t *selected = json_object(), *winners = find_winners(v), *node;
     const char *address;
-    json_object_foreach(responses, address, node)
-    {
+    json_object_foreach(responses, address, node) {
         bool is_own = json_array_size(winners) > 0 && count_members(node) > 0;
         for (size_t i = 0; i < json_array_size(winners) && is_own; i++)
             is_own = votes_for(v, json_array_get(winners, i), address, node);
@@ -150,8 +146,7 @@ json_t *cert_origin_select(struct cert_client *c, json_t *responses)
         find_voters(&v, responses, false);
     json_t *selected = select_responses(&v, responses), *response;
     const char *address;
-    json_object_foreach(responses, address, response)
-    {
+    json_object_foreach(responses, address, response) {
         if (json_object_size(selected) == 0) {
             c->code = EXIT_REFUSED;
             (void)snprintf(c->error, sizeof c->error,

@@ -16,8 +16,7 @@ bool cert_has_expired(const struct cli *cli)
     json_t *own = cert_rejoin_request(cli), *pem;
     const char *dir;
     bool expired = false;
-    json_object_foreach(own, dir, pem)
-    {
+    json_object_foreach(own, dir, pem) {
         struct certificate crt;
         expired |=
             certificate_parse(json_string_value(pem), &crt) == 0 && crt.expires_s < cert_now_s();
@@ -209,8 +208,7 @@ static const char *renew_all(struct readmission *r, json_t *certificates, json_t
     json_t *value;
     if (json_object_size(certificates) == 0 || json_object_size(certificates) > CERT_DIRS_MAX)
         return "invalid join request";
-    json_object_foreach(certificates, dir, value)
-    {
+    json_object_foreach(certificates, dir, value) {
         struct certificate crt;
         const char *old = json_string_value(value);
         if (certificate_parse(old, &crt) < 0)

@@ -80,8 +80,7 @@ void cert_client_init(struct cert_client *c, struct cli *cli, const char *dir, j
     add_configured(c, HOST_MOUNT_CONF);
     add_configured(c, "/etc/holdfast/gateway.conf");
     /* Configuration files keep the addresses of removed nodes. */
-    json_object_foreach(json_object_get(state, "former"), address, value)
-    {
+    json_object_foreach(json_object_get(state, "former"), address, value) {
         (void)json_object_del(c->nodes, address);
     }
     json_decref(state);
@@ -197,8 +196,7 @@ static void skip_failed_non_members(struct cert_client *c, json_t *responses)
         json_object_get(json_object_get(responses, cert_newest(responses)), "members");
     const char *address;
     json_t *value;
-    json_object_foreach(c->nodes, address, value)
-    {
+    json_object_foreach(c->nodes, address, value) {
         bool is_needed = members == NULL || json_object_get(responses, address) != NULL;
         for (size_t i = 0; i < json_array_size(members); i++)
             is_needed |= strcmp(cert_string(json_array_get(members, i), "client"), address) == 0;
@@ -225,8 +223,7 @@ cert_request(struct cert_client *c, const char *only, const char *action, json_i
     char *request =
         xasprintf("{\"action\":\"%s\",\"generation\":%lld}", action, (long long)generation);
     uv_update_time(&c->cli->loop);
-    json_object_foreach(c->nodes, address, value)
-    {
+    json_object_foreach(c->nodes, address, value) {
         if ((only != NULL && strcmp(only, address) != 0) ||
             json_object_get(c->unreachable, address) != NULL)
             continue;
@@ -247,8 +244,7 @@ cert_request(struct cert_client *c, const char *only, const char *action, json_i
         skip_failed_non_members(c, responses);
         json_decref(all);
     }
-    json_object_foreach(responses, address, value)
-    {
+    json_object_foreach(responses, address, value) {
         add_members(c, value);
     }
     tls_context_unref(tls);
@@ -262,8 +258,7 @@ const char *cert_newest(json_t *responses)
     json_t *response;
     json_int_t highest = -1;
     bool is_stale = false;
-    json_object_foreach(responses, address, response)
-    {
+    json_object_foreach(responses, address, response) {
         json_int_t generation = cert_integer(response, "generation");
         /* A stale node renews nothing, so any other node with the same CA is a better choice. */
         if (generation > highest || (generation == highest && is_stale)) {

@@ -255,8 +255,7 @@ static json_t *former_nodes(const struct cert_inventory *v)
 {
     json_t *names = json_object(), *record;
     const char *name;
-    json_object_foreach(v->closed_names, name, record)
-    {
+    json_object_foreach(v->closed_names, name, record) {
         if (strncmp(name, "node/", strlen("node/")) == 0)
             (void)json_object_set_new(names, name, json_true());
     }

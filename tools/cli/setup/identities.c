@@ -24,8 +24,7 @@ char *identities_known_addresses(const char *tls_dir)
     const char *address;
     json_t *value;
     cert_client_init(&known, &cli, tls_dir, NULL);
-    json_object_foreach(known.nodes, address, value)
-    {
+    json_object_foreach(known.nodes, address, value) {
         buf_printf(&list, "%s%s", list.size > 0 ? "," : "", address);
     }
     buf_add(&list, "", 1);

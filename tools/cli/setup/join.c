@@ -318,8 +318,7 @@ members_of(const json_t *response, const char *own, json_int_t own_id, char **re
     json_t *member;
     struct buf clients = BUF_INIT;
     char **ret = xcalloc(json_array_size(list) + 2, sizeof *ret);
-    json_array_foreach(list, i, member)
-    {
+    json_array_foreach(list, i, member) {
         json_int_t id = 0;
         const char *raft = "", *client = "";
         if (json_unpack(member, "{s:I, s:s, s:s}", "id", &id, "raft", &raft, "client", &client) <

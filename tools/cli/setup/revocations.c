@@ -41,8 +41,7 @@ static size_t count_recorded(json_t *keys)
     const char *key;
     json_t *row;
     size_t n = 0;
-    json_object_foreach(keys, key, row)
-    {
+    json_object_foreach(keys, key, row) {
         n += has_state(row, "recorded");
     }
     return n;
@@ -59,14 +58,12 @@ static void write_copy(json_t *names)
 {
     json_t *rows = json_array(), *keys, *row;
     const char *name, *key;
-    json_object_foreach(names, name, keys)
-    {
+    json_object_foreach(names, name, keys) {
         size_t first = json_array_size(rows);
         if (count_recorded(keys) == json_object_size(keys))
             continue;
         /* As in the registry, the record of a whole name precedes its keys. */
-        json_object_foreach(keys, key, row)
-        {
+        json_object_foreach(keys, key, row) {
             (void)json_array_insert(rows, key[0] == '\0' ? first : json_array_size(rows), row);
         }
     }
@@ -85,8 +82,7 @@ static int repeat(struct identities *registry, const char *name, json_t *known, 
     json_t *row;
     int rv = 0;
     bool is_changed = false;
-    json_object_foreach(known, key, row)
-    {
+    json_object_foreach(known, key, row) {
         if (rv < 0 || key[0] == '\0' || !is_barred(row) || is_barred(json_object_get(current, key)))
             continue;
         rv = identities_record(registry, "revoke", cert_string(row, "certificate"), 0);
@@ -116,8 +112,7 @@ void revocations_reconcile(struct identities *registry, const json_t *rows)
     json_t *known = read_copy(), *current = add_rows(json_object(), rows), *keys;
     const char *name;
     bool is_available = true;
-    json_object_foreach(known, name, keys)
-    {
+    json_object_foreach(known, name, keys) {
         if (json_object_get(current, name) == NULL)
             (void)json_object_set_new(current, name, json_object());
         int rv = repeat(registry, name, keys, json_object_get(current, name));

@@ -191,8 +191,7 @@ static char *find_open_ports(const struct take_over *t, bool only_clients)
     struct buf list = BUF_INIT;
     const char *address;
     json_t *client;
-    json_object_foreach(t->ports, address, client)
-    {
+    json_object_foreach(t->ports, address, client) {
         if (!only_clients || strcmp(address, json_string_value(client)) == 0)
             buf_printf(&list, "%s%s", list.size > 0 ? "," : "", address);
     }

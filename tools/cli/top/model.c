@@ -14,8 +14,7 @@
 static struct top_party *party_find(struct top_parties *list, uint64_t a, uint64_t b)
 {
     struct top_party *p;
-    TAILQ_FOREACH(p, list, link)
-    {
+    TAILQ_FOREACH(p, list, link) {
         if (p->key[0] == a && p->key[1] == b)
             return p;
     }
@@ -217,14 +216,13 @@ static void on_noted(struct top_model *b, const Hf__Event *e)
     if (l == NULL)
         return;
     TAILQ_FOREACH(p, &l->holds, link)
-    p->is_noted = false;
+        p->is_noted = false;
 }
 
 static bool lacks_notes(const struct top_parties *list, uint64_t now_ms)
 {
     const struct top_party *p;
-    TAILQ_FOREACH(p, list, link)
-    {
+    TAILQ_FOREACH(p, list, link) {
         if (!p->is_noted && now_ms - p->updated_ms >= TOP_MODEL_NOTE_MS)
             return true;
     }

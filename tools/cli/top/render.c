@@ -95,8 +95,7 @@ static bool visit_parties(const struct top_lock *l,
     size_t known = waits ? l->n_waiters : l->n_holds, done = 0;
     size_t n = known + (waits ? l->more_waiters : l->more_holds);
     const struct top_party *p;
-    TAILQ_FOREACH(p, list, link)
-    {
+    TAILQ_FOREACH(p, list, link) {
         struct top_row r = {.lock = l};
         if (done == max && n > max + 1) /* Show the entry itself instead of "and 1 more". */
             return visit_more(l, waits, n - max, visit, arg);

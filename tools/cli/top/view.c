@@ -19,8 +19,7 @@ void top_view_deinit(struct top_view *v)
 static bool has_text(const struct top_parties *list, const char *text)
 {
     const struct top_party *p;
-    TAILQ_FOREACH(p, list, link)
-    {
+    TAILQ_FOREACH(p, list, link) {
         if (strcasestr(p->owner, text) != NULL ||
             (p->holder != NULL && strcasestr(p->holder, text) != NULL) ||
             (p->note != NULL && strcasestr(p->note, text) != NULL))

@@ -127,8 +127,7 @@ static void on_overdue(struct boot_timer *t)
 void acquire_stop_all(struct gateway *gw)
 {
     struct acquire *a;
-    TAILQ_FOREACH(a, &gw->acquires, link)
-    {
+    TAILQ_FOREACH(a, &gw->acquires, link) {
         if (a->request == NULL || a->wait_end_ns == 0)
             continue;
         problem_respond(detach_request(a), &PROBLEM_STOPPING,

@@ -166,8 +166,7 @@ static void fail(struct acquire_any *a, int status)
 void acquire_any_stop_all(struct gateway *gw)
 {
     struct acquire_any *a, *next;
-    TAILQ_FOREACH_SAFE(a, &gw->any_acquires, link, next)
-    {
+    TAILQ_FOREACH_SAFE(a, &gw->any_acquires, link, next) {
         if (a->request == NULL || a->wait_end_ns == 0 || a->granted != NULL)
             continue;
         problem_respond(detach_request(a), &PROBLEM_STOPPING,

@@ -453,8 +453,7 @@ static const struct buf *choose_text(const struct stream *s, const struct format
 static void publish_to_topic(struct topic *t, const struct formatted_event *n)
 {
     struct stream *s;
-    TAILQ_FOREACH(s, &t->list, link)
-    {
+    TAILQ_FOREACH(s, &t->list, link) {
         const struct buf *text = choose_text(s, n);
         if (text == NULL)
             continue;
@@ -525,7 +524,7 @@ static void each_stream(struct streams *ss, void (*fn)(struct stream *s))
     HASH_ITER(hh, ss->topics, t, next_topic)
     {
         TAILQ_FOREACH_SAFE(s, &t->list, link, next)
-        fn(s);
+            fn(s);
     }
 }
 
@@ -565,7 +564,7 @@ static void on_cluster(void *arg, uint64_t index, struct bytes data)
     if (t == NULL)
         return;
     TAILQ_FOREACH(s, &t->list, link)
-    send_cluster(s, index, data);
+        send_cluster(s, index, data);
 }
 
 /* Send an SSE comment as a heartbeat, so that both sides detect a dead connection. */

@@ -262,8 +262,7 @@ static bool parse_object(struct http_request *request,
         problem_respond(request, &PROBLEM_BAD_REQUEST, "the body must be a JSON object");
         return false;
     }
-    json_object_foreach(f->root, name, v)
-    {
+    json_object_foreach(f->root, name, v) {
         struct json_member m = member_of(name, v);
         if (!parse_member(request, required, allowed, &m, f))
             return false;

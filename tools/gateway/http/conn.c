@@ -68,8 +68,7 @@ static void make_room(struct conns *cs)
         return;
     static const enum phase order[] = {PHASE_FRESH, PHASE_IDLE, PHASE_BODY, PHASE_RESPONDING};
     for (unsigned i = 0; i < sizeof order / sizeof order[0]; i++) {
-        TAILQ_FOREACH(c, &cs->by_phase[order[i]], link)
-        {
+        TAILQ_FOREACH(c, &cs->by_phase[order[i]], link) {
             if (c->shut || has_unread_data(c))
                 continue;
             cs->metrics->evicted++;
@@ -181,7 +180,7 @@ void conns_drain(struct conns *cs)
     for (unsigned i = 0; i < sizeof quiet / sizeof quiet[0]; i++) {
         cs->limit_ms[quiet[i]] = DRAIN_QUIET_MS;
         TAILQ_FOREACH(c, &cs->by_phase[quiet[i]], link)
-        c->since_ms = uv_now(cs->loop);
+            c->since_ms = uv_now(cs->loop);
     }
 }
 
@@ -192,8 +191,7 @@ static void wake_old(struct conns *cs, uint64_t now)
     struct conn *c, *next;
     /* Scan the idle list from its tail, where the suspended connections are, until all are seen. */
     unsigned n = cs->n_idle_parked;
-    TAILQ_FOREACH_REVERSE_SAFE(c, &cs->by_phase[PHASE_IDLE], conn_list, link, next)
-    {
+    TAILQ_FOREACH_REVERSE_SAFE(c, &cs->by_phase[PHASE_IDLE], conn_list, link, next) {
         if (n == 0)
             return;
         n -= c->idle_parked;
@@ -208,8 +206,7 @@ void conns_sweep(struct conns *cs)
     uint64_t now = uv_now(cs->loop);
     wake_old(cs, now);
     for (unsigned i = 0; i < PHASES; i++) {
-        TAILQ_FOREACH(c, &cs->by_phase[i], link)
-        {
+        TAILQ_FOREACH(c, &cs->by_phase[i], link) {
             if (cs->limit_ms[i] == UINT64_MAX || now - c->since_ms < cs->limit_ms[i])
                 break;
             /* Skip the timeout once if unread data is waiting: a request may have just arrived. */
@@ -333,8 +330,7 @@ void conn_resume(struct conn *c)
 static void park_waiting(struct conns *cs)
 {
     struct conn *c;
-    TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_WORKING], conn_list, link)
-    {
+    TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_WORKING], conn_list, link) {
         if (cs->n_park_pending == 0)
             return;
         if (!c->park_pending)
@@ -352,8 +348,7 @@ static void park_idle(struct conns *cs)
     struct conn *c;
     bool may_park = !cs->tls && !cs->mhd_error;
     cs->mhd_error = false;
-    TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_IDLE], conn_list, link)
-    {
+    TAILQ_FOREACH_REVERSE(c, &cs->by_phase[PHASE_IDLE], conn_list, link) {
         if (!c->answered)
             return;
         c->answered = false;

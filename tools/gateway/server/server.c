@@ -426,8 +426,7 @@ void server_close(struct server *s, void (*cb)(void *arg), void *arg)
     s->arg = arg;
     for (unsigned i = 0; i < PHASES; i++) {
         struct conn *c;
-        TAILQ_FOREACH(c, &s->conns.by_phase[i], link)
-        {
+        TAILQ_FOREACH(c, &s->conns.by_phase[i], link) {
             conn_shut(c);
             if (c->idle_parked)
                 conn_wake(c);
