@@ -48,7 +48,7 @@ struct inlink *peers_inlink(const struct peers *p, uint64_t id)
 {
     struct inlink *in;
     LIST_FOREACH(in, &p->inlinks, entry)
-        if (in->id == id && !in->image_stream)
+        if (in->id == id && !in->is_auxiliary)
             return in;
     return NULL;
 }
@@ -404,13 +404,13 @@ static void inlink_free(struct inlink *in)
 {
     struct peers *p = in->peers;
     uint64_t id = in->id;
-    bool image_stream = in->image_stream;
+    bool is_auxiliary = in->is_auxiliary;
     stream_close(in->stream);
     peers_snapshot_in_ended(in);
     LIST_REMOVE(in, entry);
     p->n_inlinks--;
     free(in);
-    struct outlink *l = id != 0 && !image_stream ? peers_link(p, id) : NULL;
+    struct outlink *l = id != 0 && !is_auxiliary ? peers_link(p, id) : NULL;
     if (l != NULL)
         peers_channels_close(l);
     if (l != NULL && !l->member && peers_inlink(p, id) == NULL)
@@ -465,14 +465,14 @@ static int inlink_hello(struct inlink *in, const Hf__PeerHello *h)
     if (code != 0)
         return inlink_refuse(in, h, code, why);
     peers_hello_accept(p, h);
-    struct inlink *old = h->image_stream ? NULL : peers_inlink(p, h->node_id);
+    struct inlink *old = h->is_auxiliary ? NULL : peers_inlink(p, h->node_id);
     in->id = h->node_id;
-    in->image_stream = h->image_stream;
+    in->is_auxiliary = h->is_auxiliary;
     if (old != NULL)
         inlink_free(old); /* Data still buffered on the old connection is stale. */
     stream_set_frame_bytes_max(in->stream, FRAME_PEER_BYTES_MAX);
-    peers_hello(p, in->stream, in->id, in->image_stream);
-    if (!in->image_stream)
+    peers_hello(p, in->stream, in->id, in->is_auxiliary);
+    if (!in->is_auxiliary)
         learn_link(p, h);
     return 0;
 }
@@ -516,8 +516,8 @@ static int inlink_message(struct inlink *in, const Hf__PeerFrame *f)
     if (!peers_is_member(p, in->id) && peers_standing(p, in->stream) != PEERS_TRUSTED)
         return 0;
     if (f->body_case == HF__PEER_FRAME__BODY_IMAGE_CHUNK)
-        return in->image_stream ? peers_snapshot_chunk(in, f->image_chunk) : -EPROTO;
-    if (in->image_stream)
+        return in->is_auxiliary ? peers_snapshot_chunk(in, f->image_chunk) : -EPROTO;
+    if (in->is_auxiliary)
         return -EPROTO;
     if (f->body_case == HF__PEER_FRAME__BODY_APPEND_ENTRIES)
         member_again(p, in->id);

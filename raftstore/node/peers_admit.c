@@ -13,7 +13,7 @@
 void peers_hello_send(const struct peers *p,
                       struct stream *s,
                       uint64_t to,
-                      bool image_stream,
+                      bool is_auxiliary,
                       uint32_t refused_code,
                       const char *refused)
 {
@@ -25,7 +25,7 @@ void peers_hello_send(const struct peers *p,
     hello.node_id = p->config.id;
     hello.to_id = to;
     hello.incarnation = p->config.incarnation;
-    hello.image_stream = image_stream;
+    hello.is_auxiliary = is_auxiliary;
     /* The encoder only reads the string. */
     hello.raft_address = (char *)(uintptr_t)p->config.raft_address;
     hello.client_address = (char *)(uintptr_t)p->config.client_address;
@@ -44,9 +44,9 @@ void peers_hello_send(const struct peers *p,
     pack_add_frame(stream_out(s), &frame.base);
 }
 
-void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool image_stream)
+void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool is_auxiliary)
 {
-    peers_hello_send(p, s, to, image_stream, 0, "");
+    peers_hello_send(p, s, to, is_auxiliary, 0, "");
 }
 
 enum peers_standing peers_standing(const struct peers *p, const struct stream *s)

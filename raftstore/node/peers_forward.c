@@ -271,7 +271,7 @@ int peers_forward_accept(struct inlink *in, const Hf__Forward *forward)
     struct peers *p = in->peers;
     struct stream *s = in->stream;
     struct bytes chain[TLS_CHAIN_MAX];
-    if (!in->image_stream || in->in != NULL || forward->n_certificates > TLS_CHAIN_MAX)
+    if (!in->is_auxiliary || in->in != NULL || forward->n_certificates > TLS_CHAIN_MAX)
         return -EPROTO;
     for (size_t i = 0; i < forward->n_certificates; i++)
         chain[i] = pack_bytes(forward->certificates[i]);

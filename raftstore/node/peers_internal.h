@@ -66,7 +66,7 @@ struct inlink {
     uint64_t id;       /* Peer's node id; 0 until its hello arrives. */
     uint64_t begin_ms; /* uv_now() of the accept, or of the last snapshot chunk. */
     uint64_t heard_ms; /* uv_now() of the last message. */
-    bool image_stream;
+    bool is_auxiliary; /* Carries a snapshot or a forwarded client instead of Raft messages. */
     bool
         /* The peer was removed from the cluster. The periodic timer closes the connection, so that
          * the peer learns of its removal when it reconnects. */
@@ -122,7 +122,7 @@ unsigned peers_n_nonmembers_linked(const struct peers *p);
 void peers_hello_send(const struct peers *p,
                       struct stream *s,
                       uint64_t to,
-                      bool image_stream,
+                      bool is_auxiliary,
                       uint32_t refused_code,
                       const char *refused);
 
@@ -144,7 +144,7 @@ bool peers_logged_recently(struct peers *p, uint64_t id, uint32_t code);
 void peers_refused_by(struct peers *p, const struct stream *s, uint64_t id, const Hf__PeerHello *h);
 
 /* Append this node's hello (the handshake message) to stream `s`. */
-void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool image_stream);
+void peers_hello(const struct peers *p, struct stream *s, uint64_t to, bool is_auxiliary);
 
 /* Validate the hello response of a dialed peer, and log a rejection.
  * Return: 0, or -EACCES if either side rejects the other. */

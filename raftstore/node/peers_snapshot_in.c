@@ -230,6 +230,6 @@ void peers_snapshot_in_ended(struct inlink *in)
 
 bool peers_snapshot_in_stuck(const struct inlink *in, uint64_t now_ms)
 {
-    return in->image_stream && (in->in == NULL || !in->in->job_busy) &&
+    return in->is_auxiliary && (in->in == NULL || !in->in->job_busy) &&
            now_ms - in->begin_ms > 10000;
 }

@@ -252,7 +252,7 @@ static void say_hello(struct stream *s, struct feed *f)
     h.node_id = 2 + who % 5;
     h.to_id = how & 128 ? feed_u8(f) : 1;
     h.incarnation = how & 64 ? feed_u8(f) : 5;
-    h.image_stream = how & 1;
+    h.is_auxiliary = how & 1;
     h.stranger = how & 2;
     h.raft_address = addresses[how % 6];
     h.refused_code = how & 32 ? feed_u8(f) % 7 : 0;

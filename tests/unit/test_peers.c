@@ -445,7 +445,7 @@ static void test_joining_node_learns_the_cluster_id(void **state)
 }
 
 /* Send a hello with arbitrary node IDs. */
-static void hello_send(struct raw *r, uint64_t from, uint64_t to, bool image_stream)
+static void hello_send(struct raw *r, uint64_t from, uint64_t to, bool is_auxiliary)
 {
     Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
     Hf__PeerHello hello = HF__PEER_HELLO__INIT;
@@ -455,7 +455,7 @@ static void hello_send(struct raw *r, uint64_t from, uint64_t to, bool image_str
     hello.node_id = from;
     hello.to_id = to;
     hello.incarnation = 77;
-    hello.image_stream = image_stream;
+    hello.is_auxiliary = is_auxiliary;
     hello.raft_address = (char *)"127.0.0.1:1";
     hello.client_address = (char *)"127.0.0.1:1";
     frame.body_case = HF__PEER_FRAME__BODY_HELLO;
@@ -468,10 +468,10 @@ static const Hf__PeerFrame *receive(struct pair *p, struct raw *r)
     return (const Hf__PeerFrame *)raw_receive(&p->net, r, &hf__peer_frame__descriptor);
 }
 
-static void greet(struct pair *p, struct raw *r, bool image_stream)
+static void greet(struct pair *p, struct raw *r, bool is_auxiliary)
 {
     raw_connect(r, p->a.port);
-    hello_send(r, 5, 1, image_stream);
+    hello_send(r, 5, 1, is_auxiliary);
     const Hf__PeerFrame *f = receive(p, r);
     assert_non_null(f);
     assert_int_equal(f->body_case, HF__PEER_FRAME__BODY_HELLO);
