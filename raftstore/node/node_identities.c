@@ -15,8 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define PAGE_RECORDS   100u
-#define FORGET_AFTER_S (INT64_C(365) * 86400) /* How long an expired key stays recorded. */
+#define PAGE_RECORDS 100u
 
 static char *certificate_of(const struct registry_record *r)
 {
@@ -114,7 +113,7 @@ static void forget_next_if_expired(struct node *n)
     /* The date of the node's own certificate stays right if the wall clock jumps. */
     if (r->state < REGISTRY_REMOVED && certificate_parse(pem, &crt) == 0 &&
         crt.identity.kind != IDENTITY_NODE &&
-        crt.expires_s + FORGET_AFTER_S < tls_context_validity(n->hub.tls).begins_s)
+        crt.expires_s + IDENTITY_RETENTION_S < tls_context_validity(n->hub.tls).begins_s)
         (void)submit(n, 0, REGISTRY_FORGET, &crt, pem, 0);
     free(pem);
 }
@@ -200,7 +199,7 @@ static bool parse_subject(const json_t *request, struct certificate *ret)
 {
     if (certificate_parse(field(request, "certificate"), ret) == 0)
         return ret->identity.kind != IDENTITY_NONE;
-    char *uri = xasprintf("holdfast:%s", field(request, "name"));
+    char *uri = xasprintf(IDENTITY_SCHEME "%s", field(request, "name"));
     int rv = identity_parse(bytes_str(uri), &ret->identity);
     free(uri);
     return rv == 0;

@@ -578,7 +578,7 @@ int ca_find(const char *dir, enum identity_kind kind, struct bytes request, stru
         if (strncmp(entry->d_name, prefix, size) != 0 || entry->d_name[size] != '-')
             continue;
         char *sub = join(dir, entry->d_name);
-        char *uri = xasprintf("holdfast:%s/%s", prefix, entry->d_name + size + 1);
+        char *uri = xasprintf(IDENTITY_SCHEME "%s/%s", prefix, entry->d_name + size + 1);
         found = find_issued(&w, sub) == 1 && identity_parse(bytes_str(uri), ret) == 0;
         free(uri);
         free(sub);

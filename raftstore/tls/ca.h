@@ -15,6 +15,9 @@
 /* The default lifetime: the longest validity that common TLS clients accept. */
 #define CA_LIFETIME_S (INT64_C(825) * 86400)
 
+/* For the `days` of ca_create(): the lifetime of the CA's own certificate. */
+#define CA_ROOT_DAYS 3650
+
 /* For the `days` of ca_issue(): the value in CA_LIFETIME_FILE, or else CA_LIFETIME_S. */
 #define CA_DAYS_DEFAULT (~0u)
 

@@ -3,8 +3,6 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define SCHEME "holdfast:"
-
 static const char *const kind_names[] = {
     [IDENTITY_NONE] = "none",       [IDENTITY_NODE] = "node",     [IDENTITY_MOUNT] = "mount",
     [IDENTITY_GATEWAY] = "gateway", [IDENTITY_CLIENT] = "client",
@@ -47,9 +45,9 @@ static bool parse_id(const char *p, size_t size, uint64_t *ret)
 int identity_parse(struct bytes uri, struct identity *ret)
 {
     const char *p = uri.data;
-    size_t scheme = strlen(SCHEME);
+    size_t scheme = strlen(IDENTITY_SCHEME);
     *ret = (struct identity){IDENTITY_NONE, 0, ""};
-    if (uri.size < scheme || memcmp(p, SCHEME, scheme) != 0)
+    if (uri.size < scheme || memcmp(p, IDENTITY_SCHEME, scheme) != 0)
         return -ENOENT;
     const char *kind = p + scheme;
     const char *slash = memchr(kind, '/', uri.size - scheme);
@@ -80,12 +78,12 @@ bool identity_speaks_for(const struct identity *mount, struct bytes host)
 
 char *identity_format(const struct identity *identity, char *out)
 {
-    (void)snprintf(out, IDENTITY_URI_BYTES_MAX + 1, SCHEME "%s/%s",
+    (void)snprintf(out, IDENTITY_URI_BYTES_MAX + 1, IDENTITY_SCHEME "%s/%s",
                    identity_kind_name(identity->kind), identity->name);
     return out;
 }
 
 const char *identity_name(const struct identity *identity, char *out)
 {
-    return identity_format(identity, out) + strlen(SCHEME);
+    return identity_format(identity, out) + strlen(IDENTITY_SCHEME);
 }

@@ -15,8 +15,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define IDENTITY_SCHEME         "holdfast:"
 #define IDENTITY_NAME_BYTES_MAX 64u
 #define IDENTITY_URI_BYTES_MAX  (IDENTITY_NAME_BYTES_MAX + 32u) /* Without the NUL. */
+
+/* How long the cluster's registry keeps a key after its certificate expires. */
+#define IDENTITY_RETENTION_S (INT64_C(365) * 86400)
 
 enum identity_kind {
     IDENTITY_NONE = 0,

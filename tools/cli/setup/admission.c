@@ -388,8 +388,8 @@ static char *add_certificate(const struct admission *a,
  * impersonate another. */
 static char *host_identity(const struct join_request *q, struct identity *ret)
 {
-    char *uri =
-        xasprintf("holdfast:%s/%s", q->kind == IDENTITY_GATEWAY ? "gateway" : "mount", q->host);
+    char *uri = xasprintf(IDENTITY_SCHEME "%s/%s",
+                          q->kind == IDENTITY_GATEWAY ? "gateway" : "mount", q->host);
     int rv = identity_parse(bytes_str(uri), ret);
     free(uri);
     if (rv == 0)

@@ -8,8 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define REQUEST_MS     3000
-#define FORGET_AFTER_S (INT64_C(365) * 86400) /* The registry drops keys this long after expiry. */
+#define REQUEST_MS 3000
 
 struct cert_import {
     struct identities *registry;
@@ -65,7 +64,7 @@ find_row(const struct cert_import *m, const struct identity *identity, const cha
 static bool is_missing(const struct cert_import *m, const struct certificate *crt, bool has_key)
 {
     if (!crt->is_private || crt->identity.kind == IDENTITY_NONE ||
-        crt->identity.kind == IDENTITY_NODE || crt->expires_s + FORGET_AFTER_S < cert_now_s())
+        crt->identity.kind == IDENTITY_NODE || crt->expires_s + IDENTITY_RETENTION_S < cert_now_s())
         return false;
     const json_t *row = find_row(m, &crt->identity, crt->key);
     if (row != NULL)

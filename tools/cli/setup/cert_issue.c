@@ -10,10 +10,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#define DAYS_CA   3650
 #define RECORD_MS 4000
 #define NAMES_MAX 16
-#define SCHEME    "holdfast:"
 #define EXAMPLE                                                                                    \
     "node/ID, mount/HOST, gateway/NAME or client/NAME, optionally followed by =DNS-NAME-OR-IP,..."
 
@@ -86,7 +84,7 @@ static int parse(const char *word, struct cert_spec *ret)
         }
         ret->names[n++] = name;
     }
-    buf_printf(&uri, SCHEME "%s", ret->text);
+    buf_printf(&uri, IDENTITY_SCHEME "%s", ret->text);
     int rv = identity_parse(bytes_of(uri.data, uri.size), &ret->identity);
     buf_deinit(&uri);
     if (rv == 0)
@@ -149,7 +147,7 @@ int cli_cert(struct cli *cli, const struct cli_options *options, int n, char **w
     }
     if (code != EXIT_DONE)
         return code;
-    int rv = ca_create(words[0], DAYS_CA, &message);
+    int rv = ca_create(words[0], CA_ROOT_DAYS, &message);
     if (rv < 0) {
         code = cli_fail(EXIT_CANT_WRITE, "%s", message);
         free(message);

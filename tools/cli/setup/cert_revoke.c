@@ -15,7 +15,7 @@
 
 static int parse_name(const char *name, struct identity *ret)
 {
-    char *uri = xasprintf("holdfast:%s", name);
+    char *uri = xasprintf(IDENTITY_SCHEME "%s", name);
     int rv = identity_parse(bytes_str(uri), ret);
     free(uri);
     return rv;

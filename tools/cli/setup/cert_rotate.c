@@ -23,7 +23,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define DAYS_CA  3650
 #define NEXT_DIR HOST_CA_DIR "/next"
 /* Time for a daemon to load files that its host has just installed: two polls and a margin. */
 #define RELOAD_MS (2 * RENEWAL_POLL_MS + 1500)
@@ -292,7 +291,7 @@ static int add_new_ca(json_t *authority, const char *current)
 {
     char *message = NULL;
     remove_next_dir(); /* An interrupted run may have left it. */
-    int rv = ca_create(NEXT_DIR, DAYS_CA, &message), code = EXIT_DONE;
+    int rv = ca_create(NEXT_DIR, CA_ROOT_DAYS, &message), code = EXIT_DONE;
     char *crt = cert_read(NEXT_DIR, "ca.crt"), *key = cert_read(NEXT_DIR, "ca.key");
     remove_next_dir();
     if (rv < 0 || crt == NULL || key == NULL) {

@@ -14,8 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define DAYS    825
-#define DAYS_CA 3650
+#define DAYS 825
 
 static bool is_empty(const char *dir)
 {
@@ -55,7 +54,7 @@ static int make_authority(uint64_t lifetime_ms)
 {
     char *message = NULL;
     int code = host_make_dir(HOST_CA_DIR, 0700);
-    if (code == EXIT_DONE && ca_create(HOST_CA_DIR, DAYS_CA, &message) < 0)
+    if (code == EXIT_DONE && ca_create(HOST_CA_DIR, CA_ROOT_DAYS, &message) < 0)
         code = cli_fail(EXIT_CANT_WRITE, "%s", message);
     if (code == EXIT_DONE && lifetime_ms != 0) {
         char *text = xasprintf("%" PRIu64 "\n", lifetime_ms / 1000);
@@ -71,7 +70,7 @@ static int make_certificate(const char *kind, const char *name, const char *dir)
 {
     struct buf request = BUF_INIT, crt = BUF_INIT, authority = BUF_INIT;
     struct identity identity;
-    char *uri = xasprintf("holdfast:%s/%s", kind, name), *message = NULL;
+    char *uri = xasprintf(IDENTITY_SCHEME "%s/%s", kind, name), *message = NULL;
     int code = EXIT_DONE;
     if (identity_parse(bytes_str(uri), &identity) < 0)
         code = cli_fail(EXIT_REFUSED,
