@@ -66,8 +66,9 @@ static uint64_t remaining_ms(const struct cluster_command *c)
     return now < c->until_mono_ns ? (c->until_mono_ns - now) / NS_PER_MS + 1 : 1;
 }
 
-/* Return true if the command changes a file or directory, as opposed to a hold. */
-static bool is_change(uint32_t op)
+/* Return true if the command must fail once its caller has lost a lock.  Unlike the command table's
+ * `is_change`, this includes commands that can be undone, such as the link of a lease. */
+static bool needs_fence(uint32_t op)
 {
     return op != LOCK_OP_ACQUIRE && op != LOCK_OP_RENEW && op != LOCK_OP_RELEASE;
 }
@@ -76,7 +77,7 @@ static int send_command(struct cluster_command *c, const Hf__Command *command)
 {
     Hf__Command fenced = *command;
     struct fence_list list = {0};
-    if (is_change(c->op) && c->request != NULL) {
+    if (needs_fence(c->op) && c->request != NULL) {
         int status = c->fs->loss.fence(c->request, &fenced, &list);
         if (status != 0) /* The previous daemon may have run a replayed request. */
             return c->request->unique <= c->fs->replayed_unique ? -ETIMEDOUT : status;
