@@ -202,7 +202,7 @@ void option_reader_open(const struct option_row *rows, int argc, char **argv)
     struct option options[ROWS_MAX + 1] = {0};
     clear();
     reader.rows = rows;
-    option_table_getopt(rows, options);
+    option_table_getopt(rows, options, ROWS_MAX);
     opterr = 0; /* This module prints the errors. */
     const char *path = look_ahead(options, argc, argv);
     if (path != NULL)

@@ -6,13 +6,33 @@
 #include "raftstore/base/trace.h"
 #include "raftstore/base/url.h"
 
+#include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define HELP_COLUMN 28
+
+/* Return true if the row's field has the size that option_store() writes for its type. */
+static bool field_fits(const struct option_row *row)
+{
+    static const size_t sizes[] = {
+        [OPTION_FLAG] = sizeof(bool),
+        [OPTION_TEXT] = sizeof(char *),
+        [OPTION_NONEMPTY] = sizeof(char *),
+        [OPTION_COPY] = sizeof(char *),
+        [OPTION_NUMBER] = sizeof(uint64_t),
+        [OPTION_DURATION] = sizeof(uint64_t),
+        [OPTION_ADDRESS] = sizeof(struct address),
+        [OPTION_RATIO] = sizeof(double),
+    };
+    if (row->type == OPTION_NUMBER && row->field.size == sizeof(unsigned))
+        return row->max <= UINT_MAX;
+    return row->field.size == sizes[row->type];
+}
 
 static bool store_number(const struct option_row *row, void *field, const char *value)
 {
@@ -33,6 +53,7 @@ static bool store_duration(const struct option_row *row, uint64_t *ms, const cha
 
 bool option_store(const struct option_row *row, void *options, const char *value)
 {
+    assert(field_fits(row));
     void *field = (char *)options + row->field.offset;
     switch (row->type) {
     case OPTION_NO_FIELD:
@@ -62,14 +83,16 @@ bool option_store(const struct option_row *row, void *options, const char *value
     return false;
 }
 
-void option_table_getopt(const struct option_row *rows, struct option *out)
+void option_table_getopt(const struct option_row *rows, struct option *out, int rows_max)
 {
-    for (int i = 0; rows[i].name != NULL; i++)
+    for (int i = 0; rows[i].name != NULL; i++) {
+        assert(i < rows_max);
         out[i] = (struct option){
             .name = rows[i].name,
             .has_arg = rows[i].argument != NULL ? required_argument : no_argument,
             .val = OPTION_ID_FIRST + i,
         };
+    }
 }
 
 static int print_form(const struct option_row *row, const char *before, char between)
@@ -83,6 +106,7 @@ static int print_form(const struct option_row *row, const char *before, char bet
 void option_table_print(const struct option_row *rows, const char *before, char between)
 {
     for (; rows->name != NULL; rows++) {
+        assert(field_fits(rows)); /* The tests of --help reach rows that no other test sets. */
         int column = 0;
         if (rows->name[1] == '\0') { /* "  -n K, --n K" */
             column = printf("%.*s", (int)strspn(before, " "), before);

@@ -65,8 +65,8 @@ struct option_row {
 bool option_store(const struct option_row *row, void *options, const char *value);
 
 /* Fill a getopt_long() table.  The id of an option is OPTION_ID_FIRST plus the index of its row.
- * @out: zeroed, with room for all options plus a terminator. */
-void option_table_getopt(const struct option_row *rows, struct option *out);
+ * @out: zeroed, with room for `rows_max` options plus a terminator. */
+void option_table_getopt(const struct option_row *rows, struct option *out, int rows_max);
 
 /* Print the help line of each option on stdout, within 80 columns. A one-letter option is also
  * shown with one dash; the program must pass that letter to getopt_long().

@@ -182,7 +182,7 @@ static int run(struct cli *cli, struct cli_options *options, int argc, char **ar
 {
     struct option all[COMMAND_OPTIONS_MAX + 1] = {0};
     uint64_t given = 0;
-    option_table_getopt(command_all_options(), all);
+    option_table_getopt(command_all_options(), all, COMMAND_OPTIONS_MAX);
     options->command = find_line(argc, argv, &argc);
     int code = parse(cli, options, all, argc, argv, &given);
     if (code != EXIT_DONE)
