@@ -122,7 +122,11 @@ if get_option('b_sanitize') == 'none'
 endif
 
 # client
-client_test_support = files('client_harness.c', 'client_lives.c', 'fake_node.c')
+client_test_support = static_library(
+  'client-test-support',
+  files('client_harness.c', 'client_lives.c', 'fake_node.c'),
+  dependencies: [client_dep, cmocka_dep],
+)
 foreach name : [
   'client',
   'client_bounds',
@@ -143,7 +147,8 @@ foreach name : [
     name,
     executable(
       'test_' + name,
-      ['test_@0@.c'.format(name), client_test_support],
+      'test_@0@.c'.format(name),
+      link_whole: client_test_support,
       dependencies: [client_dep, cmocka_dep, virtual_time_dep],
     ),
     suite: 'unit',
@@ -255,6 +260,8 @@ foreach name : [
   )
 endforeach
 
+# lock table
+lock_test_support = static_library('lock-test-support', 'lock_script.c', dependencies: [base_dep, lock_dep, cmocka_dep])
 foreach name : [
   'acquire',
   'check',
@@ -285,7 +292,8 @@ foreach name : [
     'lock_' + name,
     executable(
       'test_lock_' + name,
-      files('lock_script.c', 'test_lock_' + name + '.c'),
+      'test_lock_@0@.c'.format(name),
+      link_whole: lock_test_support,
       include_directories: root_inc,
       dependencies: [base_dep, lock_dep, cmocka_dep],
     ),
@@ -309,13 +317,20 @@ executable(
 test('cli_help', find_program('test_cli_help.py'), args: [holdfast], suite: 'unit')
 
 # replica: the product's sources with rules that can be switched off
+replica_test_support = static_library(
+  'replica-test-support',
+  replica_sources,
+  'test_replica_rig.c',
+  c_args: '-DREPLICA_TEST',
+  dependencies: [replica_deps, cmocka_dep],
+)
 foreach name : ['replica', 'replica_guard', 'replica_members', 'replica_queue']
   test(
     name,
     executable(
       'test_' + name,
-      replica_sources,
-      files('test_@0@.c'.format(name), 'test_replica_rig.c'),
+      'test_@0@.c'.format(name),
+      link_whole: replica_test_support,
       c_args: '-DREPLICA_TEST',
       dependencies: [wire_dep, lock_dep, raft_dep, cmocka_dep],
     ),
