@@ -1,3 +1,4 @@
+# Without arguments, tests/run omits the tests that are also in the suite 'slow'.
 subdir('unit')
 subdir('model')
 subdir('sim')

@@ -122,7 +122,7 @@ foreach name, t : fuzz_targets
       'fuzz_' + name,
       exe,
       args: [meson.current_source_dir() / 'corpus' / name],
-      suite: 'unit',
+      suite: ['unit', 'slow'],
       timeout: 120,
     )
   endif

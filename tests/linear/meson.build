@@ -14,6 +14,6 @@ shared_library(
 )
 # These tests use no compiled code, so one build configuration is enough.
 if get_option('b_sanitize') == 'none'
-  test('linear', find_program('test_linear.py'), suite: 'unit', priority: 10, timeout: 300)
+  test('linear', find_program('test_linear.py'), suite: ['unit', 'slow'], priority: 10, timeout: 300)
   test('file_model', find_program('test_file_model.py'), suite: 'unit')
 endif

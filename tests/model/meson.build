@@ -17,11 +17,12 @@ model_exe = executable(
   include_directories: root_inc,
   dependencies: [base_dep, lock_dep],
 )
+test('model-quick', model_exe, args: ['--seeds', '501-520', '--commands', '4000'], suite: 'model')
 test(
   'model',
   model_exe,
   args: ['--seeds', '1-500', '--commands', '4000'],
-  suite: 'model',
+  suite: ['model', 'slow'],
   priority: 15,
   timeout: 300,
 )
@@ -42,7 +43,7 @@ test(
     dependencies: [base_dep, lock_dep],
   ),
   args: ['1', '330', '1000'],
-  suite: 'model',
+  suite: ['model', 'slow'],
   timeout: 300,
 )
 
@@ -55,7 +56,7 @@ test(
     dependencies: [base_dep, lock_dep],
   ),
   args: ['1', '1000'],
-  suite: 'model',
+  suite: ['model', 'slow'],
   timeout: 300,
 )
 
@@ -67,7 +68,7 @@ test(
     include_directories: root_inc,
     dependencies: [base_dep, lock_dep],
   ),
-  suite: 'model',
+  suite: ['model', 'slow'],
   timeout: 300,
 )
 
@@ -79,6 +80,6 @@ test(
     include_directories: root_inc,
     dependencies: [base_dep, lock_dep],
   ),
-  suite: 'model',
+  suite: ['model', 'slow'],
   timeout: 300,
 )

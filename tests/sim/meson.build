@@ -81,13 +81,22 @@ sim_exe = executable(
   ],
 )
 
+# A sample that takes a few seconds in an unoptimized build.
+foreach name, args : {
+  'sim-quick': ['--seeds', '101-104'],
+  'sim-quick-members': ['--seeds', '41-42', '--members'],
+  'sim-quick-mounts': ['--seeds', '33-35', '--mounts'],
+}
+  test(name, sim_exe, args: args, suite: 'sim', priority: 10, timeout: 180)
+endforeach
+
 # The seed ranges are fixed, so every machine runs the same simulations.  Together the tests of this
 # file take about 45 seconds of CPU time.  `tests/sim/run --hours` explores new seeds.
 test(
   'sim',
   sim_exe,
   args: ['--seeds', '1-100'],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   priority: 20,
   timeout: 180,
 )
@@ -96,7 +105,7 @@ test(
   'sim-members',
   sim_exe,
   args: ['--seeds', '1-40', '--members'],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   priority: 15,
   timeout: 180,
 )
@@ -105,7 +114,7 @@ test(
   'sim-reads',
   sim_exe,
   args: ['--seeds', '1-6', '--reads'],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   timeout: 180,
 )
 
@@ -114,7 +123,7 @@ test(
   'sim-mounts',
   sim_exe,
   args: ['--seeds', '1-32', '--mounts'],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   priority: 15,
   timeout: 180,
 )
@@ -122,7 +131,7 @@ test(
   'sim-single',
   sim_exe,
   args: ['--seeds', '1-20', '--nodes', '1'],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   timeout: 180,
 )
 
@@ -131,7 +140,7 @@ test(
   'sim-overlap',
   sim_exe,
   args: ['--seeds', '1-16', '--overlap', '--seconds', '90'],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   timeout: 180,
 )
 
@@ -139,7 +148,7 @@ test(
   'sim-replays',
   find_program('check_replay.sh'),
   args: [sim_exe],
-  suite: 'sim',
+  suite: ['sim', 'slow'],
   priority: 10,
   timeout: 180,
 )
@@ -150,7 +159,7 @@ foreach rule : ['vote-first', 'read-round', 'own-stamp', 'level-of-all', 'listen
     'sim-notices-' + rule,
     sim_exe,
     args: ['--seeds', '1-3000', '--rule-off', rule, '--expect-failure'],
-    suite: 'sim',
+    suite: ['sim', 'slow'],
     timeout: 300,
   )
 endforeach

@@ -151,7 +151,7 @@ foreach name : [
       link_whole: client_test_support,
       dependencies: [client_dep, cmocka_dep, virtual_time_dep],
     ),
-    suite: 'unit',
+    suite: ['unit', 'slow'],
     priority: name in long_tests ? 10 : 0,
     timeout: 120,
   )
@@ -207,7 +207,7 @@ foreach name : [
       link_with: [store_test_support, idle_threads],
       dependencies: [store_dep, cmocka_dep],
     ),
-    suite: 'unit',
+    suite: ['unit', 'slow'],
     priority: name in long_tests ? 10 : 0,
     timeout: 120,
   )
@@ -254,7 +254,7 @@ foreach name : [
       link_with: node_test_support,
       dependencies: [node_dep, cmocka_dep, virtual_time_dep],
     ),
-    suite: 'unit',
+    suite: ['unit', 'slow'],
     priority: name in long_tests ? 10 : 0,
     timeout: 300,
   )
@@ -364,7 +364,7 @@ foreach name : [
       link_with: auth_test_support,
       dependencies: [auth_fetch_dep, cmocka_dep, name == 'jwks_source' ? virtual_time_dep : []],
     ),
-    suite: 'unit',
+    suite: ['unit', 'slow'],
     env: {'MAKE_TOKENS': meson.current_source_dir() / 'make_tokens.py'},
     timeout: 120,
   )
@@ -375,7 +375,7 @@ foreach name : ['tls', 'tls_certs', 'renewal']
   test(
     name,
     executable('test_' + name, 'test_@0@.c'.format(name), dependencies: [tls_dep, cmocka_dep]),
-    suite: 'unit',
+    suite: ['unit', 'slow'],
   )
 endforeach
 
