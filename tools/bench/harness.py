@@ -1,8 +1,10 @@
 """Run peers-load, and clean up after a benchmark's servers.  Shared by peers, targets.py and libraries.py."""
 import contextlib
+import functools
 import json
 import os
 import platform
+import re
 import shutil
 import subprocess
 import sys
@@ -25,6 +27,21 @@ def machine() -> str:
     return f"{os.cpu_count()} cores{model}, Linux {platform.release().split('-')[0]}"
 
 
+def optimization(build: str) -> str:
+    """Return the compiler's effective -O option."""
+    with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as f:
+        levels: list[str] = re.findall(r"(?<= )-O\w*", json.load(f)[0]["command"])
+    return levels[-1] if levels else "-O0"
+
+
+@functools.cache
+def warn_once_if_unoptimized(build: str) -> None:
+    with contextlib.suppress(FileNotFoundError):  # A directory of copied programs has no compiler commands.
+        if optimization(build) == "-O0":
+            print(f"warning: {build} is not optimized, so the results understate Holdfast's speed; "
+                  f"run: meson configure {build} -Doptimization=2 && ninja -C {build}", file=sys.stderr)
+
+
 def load_program(build: str) -> str:
     return os.path.join(os.path.abspath(build), "tools", "bench", "peers_load", "peers-load")
 
@@ -45,6 +62,7 @@ def run_load(argv: Sequence[str], mode: str, seconds: int) -> dict[str, Any]:
 @contextlib.contextmanager
 def workspace(build: str, parent: str, problems: list[str]) -> Iterator[Any]:
     """Yield a lib.Test with a new directory.  On exit, stop its processes and append their errors to `problems`."""
+    warn_once_if_unoptimized(build)
     directory = tempfile.mkdtemp(prefix="holdfast-bench-", dir=os.path.abspath(parent))
     t = lib.Test(build, directory, [])
     try:

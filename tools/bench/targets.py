@@ -11,9 +11,7 @@ to build a release.
 Exit: 0 done; 1 a measurement failed; 2 usage error.
 """
 import argparse
-import json
 import os
-import re
 import signal
 import sys
 
@@ -25,13 +23,6 @@ import targets_trips
 NETWORKS = ["loopback", "1ms"]
 ALL_ROWS = [*targets_rates.ROWS, *targets_trips.COMMANDS]
 EXTRA_ROWS = [name for name, row in targets_rates.ROWS.items() if not row.default]
-
-
-def optimization(build: str) -> str:
-    """Return the compiler's effective -O option."""
-    with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as f:
-        levels: list[str] = re.findall(r"(?<= )-O\w*", json.load(f)[0]["command"])
-    return levels[-1] if levels else "-O0"
 
 
 def select(parser: argparse.ArgumentParser, option: str, text: str, known: list[str]) -> list[str]:
@@ -50,10 +41,10 @@ def check_builds(parser: argparse.ArgumentParser, options: argparse.Namespace) -
                            (options.build, slow_network.program)):
         if not os.path.exists(program(build)):
             parser.error(f"{program(build)} is missing: run ninja -C {build}")
-    old, new = optimization(options.baseline), optimization(options.build)
+    old, new = harness.optimization(options.baseline), harness.optimization(options.build)
     if old != new:
         parser.error(f"cannot compare {options.baseline} ({old}) with {options.build} ({new}): "
-                     "configure both with the same --buildtype")
+                     "configure both with the same -Doptimization")
 
 
 def parse_arguments() -> argparse.Namespace:
