@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import PATIENT, Events, Gateway, problem, read_answer  # noqa: E402
-from http_api.case_http_any import SECONDS, holders, send, take, wait_queued  # noqa: E402
-from http_api.case_http_wait import DAY, queued, remaining_s, ticket  # noqa: E402
+from gateways.case_http_any import SECONDS, holders, send, take, wait_queued  # noqa: E402
+from gateways.case_http_wait import DAY, queued, remaining_s, ticket  # noqa: E402
 from leader import STABLE_LEADER  # noqa: E402
 
 

@@ -18,7 +18,7 @@ import pages  # noqa: E402
 import programs  # noqa: E402
 from cluster import Skip, check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
-from http_api.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
+from gateways.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
 
 GUIDE = "docs/guides/terraform-fleetlock.md"
 LOCKING = """

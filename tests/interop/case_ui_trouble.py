@@ -11,7 +11,7 @@ sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 import balancers  # noqa: E402
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import Gateway  # noqa: E402
-from http_api.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
+from gateways.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
 from page import open_page, shows, visit, wait_healthy  # noqa: E402
 from signer import Signer  # noqa: E402
 

@@ -9,7 +9,7 @@ E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from cluster import check, equal, run_case  # noqa: E402
 from gateway import LONG_TIMEOUT, Gateway, problem  # noqa: E402
-from http_api.case_fleetlock import basic, let_in  # noqa: E402
+from gateways.case_fleetlock import basic, let_in  # noqa: E402
 
 
 def info(lock_id, **more):

@@ -11,8 +11,8 @@ E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from cluster import check, equal, run_case, wait_for  # noqa: E402
 from gateway import PATIENT, Gateway, problem, read_answer, request  # noqa: E402
-from http_api.case_fleetlock import basic, let_in  # noqa: E402
-from http_api.case_http_any import SECONDS, body, n_queued, wait_queued  # noqa: E402
+from gateways.case_fleetlock import basic, let_in  # noqa: E402
+from gateways.case_http_any import SECONDS, body, n_queued, wait_queued  # noqa: E402
 from leader import STABLE_LEADER  # noqa: E402
 
 DAY = 86400
