@@ -32,7 +32,8 @@ shared_library(
   dependencies: cc.find_library('dl', required: false),
   override_options: ['b_sanitize=none'],
 )
-# This test uses no compiled code, so one build configuration is enough.
+# These tests use no compiled code, so one build configuration is enough.
 if get_option('b_sanitize') == 'none'
+  test('catalog', find_program('test_catalog.py'), suite: 'unit')
   test('pages', find_program('test_pages.py'), suite: 'unit')
 endif

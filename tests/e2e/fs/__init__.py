@@ -1,0 +1,1 @@
+"""Mount tests: the result and errno of each file operation."""

@@ -1,0 +1,42 @@
+#!/usr/bin/python3
+"""Check that tests/cases describes and selects every end-to-end test."""
+import os
+import sys
+import unittest
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from catalog import CASE_RUNNER, E2E, MOUNT_RUNNER, UnknownName, entries, groups, select  # noqa: E402
+from released import RELEASES  # noqa: E402
+
+ENTRIES = entries()
+
+
+class Catalog(unittest.TestCase):
+    def test_every_test_has_a_summary_and_a_subject(self):
+        descriptions = groups(ENTRIES)
+        for entry in ENTRIES:
+            self.assertTrue(entry.summary, f"{entry.path} needs a docstring")
+            self.assertNotEqual(entry.group, "e2e", f"move {entry.path} into the folder of its subject")
+            self.assertTrue(descriptions[entry.group], f"tests/e2e/{entry.group}/__init__.py needs a docstring")
+            self.assertNotIn(entry.name, descriptions, f"{entry.path} has the name of a subject or tier")
+
+    def test_each_name_goes_to_its_runner(self):
+        names = ["restore", "fs_flock", "chaos", "fs_commands.test_keep", str(E2E / "locking/case_close.py")]
+        self.assertEqual(select(ENTRIES, names), {CASE_RUNNER: ["chaos", "close", "restore"],
+                                                  MOUNT_RUNNER: ["fs_commands.test_keep", "fs_flock."]})
+
+    def test_name_without_suffix_selects_all_variants(self):
+        self.assertEqual(select(ENTRIES, ["upgrade"]), {CASE_RUNNER: sorted(f"upgrade-{v}" for v in RELEASES)})
+
+    def test_subject_includes_cases_outside_its_folder(self):
+        self.assertLessEqual({"backup", "restore"}, set(select(ENTRIES, ["recovery"])[CASE_RUNNER]))
+
+    def test_wrong_name_is_rejected_with_a_suggestion(self):
+        for wrong, suggestion in (("retsore", "restore"), ("revoke", "cert_revoke"), ("smoke", "tests/run smoke"),
+                                  ("fs_commands.test_kep", "fs_commands.test_keep"), ("", "list")):
+            with self.subTest(wrong), self.assertRaisesRegex(UnknownName, suggestion):
+                select(ENTRIES, ["close", wrong])
+
+
+if __name__ == "__main__":
+    unittest.main()
