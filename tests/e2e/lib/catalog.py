@@ -65,7 +65,7 @@ def groups(tests: list[Entry]) -> dict[str, str]:
 def remedy(tests: list[Entry], name: str) -> str:
     if name in TIERS:
         return f"to run this tier, use: tests/run {name}"
-    if (Path(name) / "build.ninja").exists():
+    if name and (Path(name) / "build.ninja").exists():
         return f"to choose this build directory, use -C {name}"
     word = Path(name).name.removeprefix("case_").removesuffix(".py")
     known = sorted({alias for entry in tests for alias in entry.aliases()})
