@@ -49,7 +49,7 @@ def entries() -> list[Entry]:
     by_name = {entry.name: entry for entry in found}
     rows = re.findall(r"^(\w+) +(\S+) *(.*)", (E2E / "summaries").read_text("utf-8"), re.M)
     for name, subject, summary in rows:
-        entry = by_name.get(name) or sys.exit(f"tests/e2e/summaries: there is no test {name}; remove its line")
+        entry = by_name.get(name) or sys.exit(f"tests/e2e/summaries: unknown test {name}; remove its line")
         entry.group = entry.group if subject == "-" else subject
         entry.summary = summary or entry.summary
     return sorted(found, key=lambda entry: entry.name)
@@ -89,5 +89,5 @@ def select(tests: list[Entry], names: list[str]) -> dict[Path, list[str]]:
         elif any(name in entry.functions() for entry in tests):
             mount_tests.add(name)
         else:
-            raise UnknownName(f"there is no test '{name}'; {remedy(tests, name)}")
+            raise UnknownName(f"unknown test '{name}'; {remedy(tests, name)}")
     return {runner: sorted(chosen) for runner, chosen in ((MOUNT_RUNNER, mount_tests), (CASE_RUNNER, cases)) if chosen}
