@@ -31,7 +31,7 @@ static const struct option_row letters[] = {
     {"-f, --foreground", NULL, "stay in the foreground, log to standard error"},
     {"-v", NULL, "log more, as log_level=debug does"},
     {"-o", "OPTION,...", "set mount options, listed below"},
-    {"--config", "FILE", "read SOURCE and options from FILE, one per line"},
+    {"--config", "FILE", "read SOURCE and options from FILE"},
     {"--check", NULL, "validate the configuration and exit"},
     {"-s", NULL, "ignore unknown -o options"},
     {"-n", NULL, "ignored; accepted because mount(8) passes it"},

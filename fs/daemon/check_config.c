@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 /* Attribute the following errors to the configuration file line that sets `name` to `value`, if
@@ -54,6 +55,13 @@ static void check_values(const struct options *o, const struct config_file *conf
         const struct option_row row = row_of(&o->settings[i]);
         set_error_line(config, row.name, o->settings[i].value);
         option_value_check("", &row, o->settings[i].value);
+        const char *value = o->settings[i].value;
+        const char *comma = value != NULL ? strrchr(value, ',') : NULL;
+        /* A comma before a space is probably punctuation in a name. */
+        if (comma != NULL && comma[1] != ' ' && option_value_lint(&row, value) == NULL)
+            option_warn("%s: the text after the comma is part of the value: if it is meant as an "
+                        "option, put it on its own line",
+                        row.name);
     }
 }
 

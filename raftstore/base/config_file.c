@@ -1,5 +1,6 @@
 #include "raftstore/base/config_file.h"
 
+#include "raftstore/base/mount_commas.h"
 #include "raftstore/base/suggest.h"
 #include "raftstore/base/text_file.h"
 
@@ -14,8 +15,10 @@ static bool is_blank(char c)
     return c == ' ' || c == '\t';
 }
 
-/* Unquote the value at `at` in place. Return: NULL, or an error message. */
-static const char *take_quoted(char *at, const char **ret_value)
+/* Unquote the value at `at` in place.
+ * @ret_next: as for take_option().
+ * Return: NULL, or an error message. */
+static const char *take_quoted(char *at, const char **ret_value, char **ret_next)
 {
     char quote = *at++, *to = at;
     *ret_value = at;
@@ -27,22 +30,14 @@ static const char *take_quoted(char *at, const char **ret_value)
     if (*at == '\0')
         return "the closing quote is missing";
     at++;
-    const char *rest = at + strspn(at, BLANK);
+    char *rest = at + strspn(at, BLANK);
     bool is_over = *rest == '\0' || (*rest == '#' && rest > at);
     *to = '\0';
+    if (ret_next != NULL && *rest == ',') {
+        *ret_next = rest + 1;
+        return NULL;
+    }
     return is_over ? NULL : "unexpected text after the closing quote";
-}
-
-/* Terminate an unquoted value before a comment and trailing blanks. at[-1] is readable, because a
- * name or '=' precedes it. */
-static void take_plain(char *at)
-{
-    char *end = at;
-    while (*end != '\0' && !(*end == '#' && is_blank(end[-1])))
-        end++;
-    while (end > at && is_blank(end[-1]))
-        end--;
-    *end = '\0';
 }
 
 /* Skip blanks. No-break spaces, which text copied from a web page often has, become blanks. */
@@ -56,22 +51,45 @@ static char *skip_blanks(char *at)
     }
 }
 
-/* Parse one line. Return: false if it is empty or a comment. */
-static bool take_line(char *at, struct config_line *ret)
+/* Terminate an unquoted value before a comment or the next option, and before trailing blanks.
+ * at[-1] is readable, because a name or '=' precedes it.
+ * @ret_next: as for take_option(). */
+static void take_plain(char *at, struct bytes name, char **ret_next)
+{
+    char *end = at;
+    for (; *end != '\0' && !(*end == '#' && is_blank(end[-1])); end++) {
+        if (ret_next != NULL && *end == ',' &&
+            (end == at || mount_comma_ends_value(name, skip_blanks(end + 1)))) {
+            *ret_next = end + 1;
+            break;
+        }
+    }
+    while (end > at && is_blank(end[-1]))
+        end--;
+    *end = '\0';
+}
+
+/* Parse the first option of a line.
+ * @ret_next: NULL if commas do not separate options. Set to the rest of the line if one does.
+ * Return: false if the line is empty or a comment. */
+static bool take_option(char *at, struct config_line *ret, char **ret_next)
 {
     at = skip_blanks(at);
+    while (ret_next != NULL && *at == ',')
+        at = skip_blanks(at + 1);
     if (*at == '\0' || *at == '#')
         return false;
     ret->name = at;
     char *name_end = at;
-    while ((at = skip_blanks(name_end)) == name_end && *at != '\0' && *at != '=')
+    while ((at = skip_blanks(name_end)) == name_end && *at != '\0' && *at != '=' &&
+           (ret_next == NULL || *at != ','))
         name_end++;
     if (*at == '=')
         at = skip_blanks(at + 1);
     if (*at == '"' || *at == '\'') {
-        ret->wrong = take_quoted(at, &ret->value);
+        ret->wrong = take_quoted(at, &ret->value, ret_next);
     } else {
-        take_plain(at);
+        take_plain(at, bytes_of(ret->name, (size_t)(name_end - ret->name)), ret_next);
         ret->value = *at != '\0' ? at : NULL;
     }
     if (name_end == ret->name)
@@ -82,7 +100,18 @@ static bool take_line(char *at, struct config_line *ret)
     return true;
 }
 
-const char *config_file_parse(struct buf *text, struct config_file *ret)
+static void respell_for_mount(struct config_line *line)
+{
+    char *name = (char *)(uintptr_t)line->name; /* Points into the file's text. */
+    if (strcmp(name, "cluster") == 0)
+        line->name = "source";
+    if (strncmp(name, "x-", 2) == 0) /* The prefix of options that mounts ignore. */
+        return;
+    for (char *at = name + strspn(name, "-"); (at = strchr(at, '-')) != NULL;)
+        *at = '_';
+}
+
+const char *config_file_parse(struct buf *text, bool is_mount, struct config_file *ret)
 {
     const char *wrong = text_file_clean(text);
     unsigned n_max = 1, number = 0;
@@ -94,18 +123,26 @@ const char *config_file_parse(struct buf *text, struct config_file *ret)
     }
     buf_add(&ret->text, "", 1);
     for (size_t i = 0; i < ret->text.size; i++)
-        n_max += ret->text.data[i] == '\n';
+        n_max += ret->text.data[i] == '\n' || ret->text.data[i] == ',';
     ret->lines = xcalloc(n_max, sizeof *ret->lines);
     char *rest = (char *)ret->text.data, *line;
     while ((line = strsep(&rest, "\n")) != NULL) {
-        struct config_line *next = &ret->lines[ret->n_lines];
-        next->number = ++number;
-        ret->n_lines += take_line(line, next);
+        number++;
+        while (line != NULL) {
+            struct config_line option = {.number = number};
+            char *next = NULL;
+            if (!take_option(line, &option, is_mount ? &next : NULL))
+                break;
+            if (is_mount)
+                respell_for_mount(&option);
+            ret->lines[ret->n_lines++] = option;
+            line = next;
+        }
     }
     return NULL;
 }
 
-int config_file_read(const char *path, struct config_file *ret, char **ret_message)
+static int read_file(const char *path, bool is_mount, struct config_file *ret, char **ret_message)
 {
     struct buf text = BUF_INIT;
     bool may_be_missing = path[0] == '-';
@@ -116,7 +153,7 @@ int config_file_read(const char *path, struct config_file *ret, char **ret_messa
     if (rv == -ENOENT && may_be_missing)
         rv = 0;
     if (rv == 0) {
-        wrong = config_file_parse(&text, ret);
+        wrong = config_file_parse(&text, is_mount, ret);
         rv = wrong != NULL ? -EINVAL : 0;
     }
     if (rv < 0)
@@ -126,19 +163,14 @@ int config_file_read(const char *path, struct config_file *ret, char **ret_messa
     return rv;
 }
 
+int config_file_read(const char *path, struct config_file *ret, char **ret_message)
+{
+    return read_file(path, /* is_mount= */ false, ret, ret_message);
+}
+
 int config_file_read_mount(const char *path, struct config_file *ret, char **ret_message)
 {
-    int rv = config_file_read(path, ret, ret_message);
-    for (unsigned i = 0; i < ret->n_lines; i++) {
-        char *name = (char *)(uintptr_t)ret->lines[i].name; /* Points into ret->text. */
-        if (strcmp(name, "cluster") == 0)
-            ret->lines[i].name = "source";
-        if (strncmp(name, "x-", 2) == 0) /* The prefix of options that mounts ignore. */
-            continue;
-        for (char *at = name + strspn(name, "-"); (at = strchr(at, '-')) != NULL;)
-            *at = '_';
-    }
-    return rv;
+    return read_file(path, /* is_mount= */ true, ret, ret_message);
 }
 
 const char *config_file_value(const struct config_file *file, const char *name)

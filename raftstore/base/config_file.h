@@ -10,6 +10,8 @@
  * or to a '#' after white space, which starts a comment. A value in single or double quotes may
  * contain white space and '#'. Double quotes support the escapes \" and \\.
  *
+ * In a mount's file, commas also separate options (mount_commas.h). Each is a config_line.
+ *
  * The calling program validates the names and values. */
 #ifndef HOLDFAST_BASE_CONFIG_FILE_H
 #define HOLDFAST_BASE_CONFIG_FILE_H
@@ -34,9 +36,10 @@ struct config_file {
 
 /* Parse configuration text. Pure.
  * @text: always consumed and left empty.
+ * @is_mount: parse it as config_file_read_mount() does.
  * @ret: free it with config_file_deinit().
  * Return: NULL, or a static error message if the input is not text. */
-const char *config_file_parse(struct buf *text, struct config_file *ret);
+const char *config_file_parse(struct buf *text, bool is_mount, struct config_file *ret);
 
 /* Read and parse a configuration file. Blocks.
  * @path: as in systemd units, a leading '-' makes a missing file count as empty.

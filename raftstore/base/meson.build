@@ -29,6 +29,7 @@ base_lib = static_library(
     'log.c',
     'log_out.c',
     'memory.c',
+    'mount_commas.c',
     'notify.c',
     'option_check.c',
     'option_reader.c',

@@ -82,15 +82,15 @@ static void try_numbers(struct bytes text)
     free(s);
 }
 
-/* Parse a configuration file with one option per line. */
-static void try_config(struct bytes text)
+/* Parse a configuration file. Only a mount's file can have several options on a line. */
+static void try_config(struct bytes text, bool is_mount)
 {
     struct options o;
     struct config_file config;
     struct buf copy = BUF_INIT;
     char *sentence = NULL, *argv[] = {"mount.holdfast", "a:1,b:2", "/mnt", NULL};
     buf_add(&copy, text.data, text.size);
-    if (config_file_parse(&copy, &config) != NULL)
+    if (config_file_parse(&copy, is_mount, &config) != NULL)
         return;
     config.path = xstrdup("x.conf");
     for (unsigned i = 0; i < config.n_lines; i++) {
@@ -98,7 +98,7 @@ static void try_config(struct bytes text)
         fuzz_require(line->wrong != NULL ||
                          (line->name[0] != '\0' && strchr(line->name, '=') == NULL),
                      "the name '%s'", line->name);
-        fuzz_require(i == 0 || line->number > line[-1].number, "line %u", line->number);
+        fuzz_require(i == 0 || line->number + is_mount > line[-1].number, "line %u", line->number);
     }
     if (options_parse(3, argv, /* is_root= */ true, /* by_mount= */ false, &config, &o,
                       &sentence) == 0)
@@ -124,7 +124,8 @@ static void try_options(struct bytes text)
     }
     free(sentence);
     free(s);
-    try_config(text);
+    try_config(text, /* is_mount= */ false);
+    try_config(text, /* is_mount= */ true);
 }
 
 static void try_path(struct bytes text)

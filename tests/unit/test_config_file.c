@@ -56,6 +56,7 @@ static void test_lines_are_parsed(void **state)
         {SAVED("data \"\"\nid =\nid =  # one\n"), "1 data=\n2 id\n3 id\n"},
         {SAVED("data \"a\ndata 'b\"\nid 1\n"), "1 ! |missing|\n2 ! |missing|\n3 id=1\n"},
         {SAVED("data \"a\" b\ndata 'a'#b\n"), "1 ! |quote|\n2 ! |quote"},
+        {SAVED("tls=/a,files\n"), "1 tls=/a,files\n"},
         {SAVED("= 1\n"), "1 ! |'='"},
         {SAVED("\xef\xbb\xbfid 1\r\njoin\r\n"), "1 id=1\n2 join\n"},
         {SAVED("id 1\rjoin\r"), "1 id=1\n2 join\n"},
@@ -71,7 +72,7 @@ static void test_lines_are_parsed(void **state)
         struct buf text = BUF_INIT, lines = BUF_INIT;
         struct config_file file;
         buf_add(&text, cases[i].saved.data, cases[i].saved.size);
-        const char *wrong = config_file_parse(&text, &file);
+        const char *wrong = config_file_parse(&text, /* is_mount= */ false, &file);
         assert_null(text.data);
         print_lines(&file, &lines);
         const char *got = wrong != NULL ? wrong : (const char *)lines.data;
@@ -79,6 +80,39 @@ static void test_lines_are_parsed(void **state)
         if (has_error ? cases[i].lines[0] == '\0' || !has_keywords(got, cases[i].lines)
                       : strcmp(got, cases[i].lines) != 0)
             fail_msg("case %zu gives:\n%s", i, got);
+        config_file_deinit(&file);
+        buf_deinit(&lines);
+    }
+}
+
+static void test_commas_separate_mount_options(void **state)
+{
+    static const char *const cases[][2] = {
+        {"host=web1,files", "1 host=web1\n1 files\n"},
+        {"\nlost=TERM,grace=5s\nfiles,persist", "2 lost=TERM\n2 grace=5s\n3 files\n3 persist\n"},
+        {"log /a , log-level warn, files # b,keep", "1 log=/a\n1 log_level=warn\n1 files\n"},
+        {",files,,keep,\nhost=a, # b\n,", "1 files\n1 keep\n2 host=a\n"},
+        {"cluster a:1,b:1,tls=/t,x-y", "1 source=a:1,b:1\n1 tls=/t\n1 x-y\n"},
+        {"host='a,files',log=\"/b #1\" ,ro", "1 host=a,files\n1 log=/b #1\n1 ro\n"},
+        {"host=,files", "1 host\n1 files\n"},
+        /* A mistyped option is separated, so that the mount rejects it. */
+        {"host=a,fiels\nhost=a,b=c", "1 host=a\n1 fiels\n2 host=a\n2 b=c\n"},
+        {"ttl=1s,b", "1 ttl=1s\n1 b\n"},
+        /* These commas belong to the value. */
+        {"source a:1,files:1,x-b:1,[::1]:1", "1 source=a:1,files:1,x-b:1,[::1]:1\n"},
+        {"data=/a,b,log,files/c,", "1 data=/a,b,log,files/c,\n"},
+        {"otlp http://a/?b=1,c=2", "1 otlp=http://a/?b=1,c=2\n"},
+        {"host web1,eu,west", "1 host=web1,eu,west\n"},
+        {"comment a, keep this\nx-y=a,b", "1 comment=a, keep this\n2 x-y=a,b\n"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf text = BUF_INIT, lines = BUF_INIT;
+        struct config_file file;
+        buf_printf(&text, "%s", cases[i][0]);
+        assert_null(config_file_parse(&text, /* is_mount= */ true, &file));
+        print_lines(&file, &lines);
+        assert_string_equal((const char *)lines.data, cases[i][1]);
         config_file_deinit(&file);
         buf_deinit(&lines);
     }
@@ -244,6 +278,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_lines_are_parsed),
+        cmocka_unit_test(test_commas_separate_mount_options),
         cmocka_unit_test(test_file_and_command_line_are_merged),
         cmocka_unit_test(test_errors_do_not_reveal_secrets),
         cmocka_unit_test(test_missing_file_is_an_error_unless_optional),

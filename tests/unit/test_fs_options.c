@@ -12,8 +12,9 @@
 #include <string.h>
 
 #include "fs/config/mount_helper.h"
-#include "fs/config/options.h"
+#include "fs/config/options_internal.h"
 #include "fs/core/path.h"
+#include "raftstore/base/mount_commas.h"
 
 /* Split a command line at spaces.  Return: the number of arguments. */
 static int split(char *line, char *words[32])
@@ -302,9 +303,25 @@ static void test_flags_differ_when_invoked_by_mount(void **state)
     options_deinit(&o);
 }
 
+static void test_every_option_can_follow_a_path_in_a_file(void **state)
+{
+    struct buf names = BUF_INIT;
+    (void)state;
+    options_add_names(&names);
+    buf_add(&names, "", 1);
+    for (char *rest = (char *)names.data + 1, *name; (name = strsep(&rest, " ")) != NULL;) {
+        char *option = xasprintf("%s%s", name, options_wants_value(name) == 1 ? "=1" : "");
+        if (!mount_comma_ends_value(bytes_str("tls"), option))
+            fail_msg("add '%s' to raftstore/base/mount_commas.c", name);
+        free(option);
+    }
+    buf_deinit(&names);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_option_can_follow_a_path_in_a_file),
         cmocka_unit_test(test_invocation_by_mount_is_detected),
         cmocka_unit_test(test_flags_differ_when_invoked_by_mount),
         cmocka_unit_test(test_omitted_options_get_their_defaults),

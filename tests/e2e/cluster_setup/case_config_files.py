@@ -81,7 +81,7 @@ def policy_names_mount_point(t, directory):
 def use_mount(t, c):
     directory = os.path.join(t.directory, "locks")
     os.mkdir(directory)
-    config = save(t, "mount.conf", f"source = {c.addresses()}\ntls = {c.tls('mount/web1')}\nhost web1\nttl 1m\n"
+    config = save(t, "mount.conf", f"source = {c.addresses()}\ntls = {c.tls('mount/web1')},host=web1,ttl=1m\n"
                                    f"timeout 60s\nnoguard\nlog {t.directory}/mount.log\n")
     checked(t, "mount.holdfast", config, directory)
     mount = [t.program("mount.holdfast"), "--config", config, directory]
@@ -112,6 +112,21 @@ def mount_accepts_daemon_spellings(t):
         equal(result(text + repeated)[0], 1, f"exit status if '{repeated}' repeats an option")
 
 
+def mount_accepts_commas(t):
+    def result(text):
+        config = save(t, "commas.conf", "source local\n" + text)
+        return subprocess.run([t.program("mount.holdfast"), "--config", config, "--check"],
+                              capture_output=True, text=True, timeout=60, check=False)
+
+    text = "host=web1,files\nlost=TERM,grace=5s\n"
+    done = result(text)
+    equal((done.returncode, done.stdout), (0, result(text.replace(",", "\n")).stdout), "commas instead of lines")
+    done = result("host=web1,fiels")
+    check(done.returncode == 1 and "commas.conf:2" in done.stderr and "'files'" in done.stderr, done)
+    done = result("host web1,rack7")
+    check(done.returncode == 0 and "host web1,rack7" in done.stdout and "after the comma" in done.stderr, done)
+
+
 def mistyped_option_gets_a_suggestion(t):
     done = subprocess.run([t.program("holdfastd"), "--data-dir", "x"], capture_output=True, text=True, timeout=60,
                           check=False)
@@ -123,6 +138,7 @@ def main(t):
     t.need_fuse()
     mistyped_option_gets_a_suggestion(t)
     mount_accepts_daemon_spellings(t)
+    mount_accepts_commas(t)
     c = t.cluster(1, tls=True)
     start_node(t, c)
     use_gateway(t, c)

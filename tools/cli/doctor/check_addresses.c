@@ -80,7 +80,9 @@ static char *replace_command(const char *file, const char *old, const char *new)
     buf_printf(&script, "s/(^|[[:space:]=\"])");
     for (; *old != '\0'; old++)
         buf_printf(&script, "%s%c", strchr("./[", *old) != NULL ? "\\" : "", *old);
-    buf_printf(&script, "([[:space:]\"]|$)/\\1%s\\2/", new);
+    /* In a mount's file, a comma and another option may follow the list. */
+    const char *comma = strstr(file, "/mounts/") != NULL ? "," : "";
+    buf_printf(&script, "([[:space:]\"%s]|$)/\\1%s\\2/", comma, new);
     buf_add(&script, "", 1);
     char *quoted = advice_quote((char *)script.data), *path = advice_quote(file);
     char *command = xasprintf("sed -i -E %s %s", quoted, path);

@@ -51,9 +51,9 @@ static void add_configured(struct cert_client *c, const char *path)
 {
     struct config_file file;
     char *message = NULL;
-    (void)config_file_read(path, &file, &message); /* A missing file has no lines. */
+    (void)config_file_read_mount(path, &file, &message); /* A missing file has no lines. */
     for (unsigned i = 0; i < file.n_lines; i++)
-        if (strcmp(file.lines[i].name, "source") == 0 || strcmp(file.lines[i].name, "cluster") == 0)
+        if (strcmp(file.lines[i].name, "source") == 0) /* Or `cluster`, its other spelling. */
             add_list(c, file.lines[i].value);
     config_file_deinit(&file);
     free(message);
