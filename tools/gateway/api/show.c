@@ -229,6 +229,15 @@ static void respond_all_free(struct show *s, const Hf__QueryReply *q)
         respond_free(s, request, blocker != NULL ? pack_bytes(blocker->path) : bytes_of(NULL, 0));
 }
 
+static void add_may_break(struct buf *o, bool gateway_allows, bool nodes_allow)
+{
+    json_add_bool(o, "may_break", gateway_allows && nodes_allow);
+    if (!gateway_allows)
+        json_add_text(o, "break_denied_by", nodes_allow ? "gateway" : "both");
+    else if (!nodes_allow)
+        json_add_text(o, "break_denied_by", "nodes");
+}
+
 /* Respond to all requests that the lock is held, and free the query.
  *
  * @nodes_allow_break: false if the nodes would reject a break from this gateway. */
@@ -240,9 +249,8 @@ static void respond_all_held(struct show *s, bool nodes_allow_break)
         (void)buf_reserve(&o, s->held.size + 1);
         buf_add(&o, s->held.data, s->held.size);
         if (s->with_details)
-            json_add_bool(&o, "may_break",
-                          nodes_allow_break &&
-                              auth_permits(request, POLICY_BREAK, buf_bytes(&s->path)));
+            add_may_break(&o, auth_permits(request, POLICY_BREAK, buf_bytes(&s->path)),
+                          nodes_allow_break);
         request_respond_json(request, 200, &o);
     }
     show_free(s);
