@@ -123,6 +123,8 @@ def token_is_kept_only_in_memory(c, b):
     kept = b.run("return [location.href, document.cookie, JSON.stringify(localStorage), JSON.stringify(sessionStorage),"
                  "document.documentElement.outerHTML, document.getElementById('token').value].join()")
     check(token not in kept, "the token is in memory alone")
+    b.post("/refresh")
+    b.wait_text("#lock", "reader: worker")
     b.click("#sign-out")
     b.wait_visible("#sign-in")
     b.paste(signer.token("reader", life_s=3))

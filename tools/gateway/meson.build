@@ -15,6 +15,7 @@ embedded_c = custom_target(
     'ui/main.js',
     'ui/names.js',
     'ui/page.css',
+    'ui/reload.js',
     'ui/times.js',
   ],
   output: 'embedded.c',

@@ -1,5 +1,5 @@
-// HTTP client for the API of the gateway that serves the web UI.  The user's access token or password is kept only in
-// memory.
+// HTTP client for the API of the gateway that serves the web UI.
+import { keepForReload, takeAfterReload } from "./reload.js";
 import { setClock } from "./times.js";
 
 // An event stream that is silent for this long counts as lost.  The gateway sends a heartbeat every 15 seconds.
@@ -7,7 +7,7 @@ const SILENT_MS = 40000;
 const SLOW_MS = 3000; // A response that takes longer than this is reported to the user as slow.
 const base = new URL(".", document.baseURI); // API base URL.  It is relative because a proxy may add a path prefix.
 
-let token = ""; // Value of the Authorization header, including the scheme.
+let token = await takeAfterReload(); // Value of the Authorization header, including the scheme.
 let onSlow = () => {};
 
 // Set the credentials: an access token, or NAME:PASSWORD.  A colon distinguishes them: tokens never contain one.
@@ -15,6 +15,7 @@ export function setToken(text) {
   const secret = text.trim().replace(/^Bearer\s+/i, "");
   const base64 = () => btoa(String.fromCharCode(...new TextEncoder().encode(secret)));
   token = secret.includes(":") ? `Basic ${base64()}` : secret && `Bearer ${secret}`;
+  void keepForReload(token);
 }
 
 export const hasToken = () => token !== "";

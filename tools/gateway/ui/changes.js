@@ -15,8 +15,16 @@ const endings = {
   session_ended: ["lost by", "warn", "The holder's session ended: its host or mount stopped or lost contact."],
 };
 
+// Matches the note that `holdfast run --at-least` sets when its command has exited (tools/cli/run/hold.c).  The lease
+// is then meant to expire.  The lease of a run that crashed has no such note.
+const FINISHED = /^ended with status (\d+), kept by --at-least:/;
+
 // Return [label, severity, tooltip] for a lock event, or undefined if events of this type are not listed.
 function wordsOf(type, event) {
+  const status = event.note?.match(FINISHED)?.[1];
+  if (status && type === "noted") return [`job exited with status ${status}, run by`, "calm"];
+  if (status && type === "ended" && event.reason === "expired")
+    return ["released after --at-least by", "calm", "The job had exited, and its minimum hold time has passed."];
   if (type === "ended") return endings[event.reason] ?? [`ended (${event.reason}), was held by`, "calm"];
   return {
     granted: ["acquired by", "good"],

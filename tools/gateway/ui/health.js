@@ -11,6 +11,7 @@ const list = (texts) => (texts.length < 2 ? texts.join("") : `${texts.slice(0, -
 
 const nameOf = (node) => `node ${node.node_id}`;
 const withAddress = (node) => `${nameOf(node)} (${node.address})`;
+const withHost = (node) => (node.address ? `${nameOf(node)} (${node.address.replace(/:\d+$/, "")})` : nameOf(node));
 const capital = (text) => text[0].toUpperCase() + text.slice(1);
 
 function awayOf(cluster) {
@@ -172,7 +173,7 @@ function drawNodes(cluster, live) {
           title: [node.address, node.version].filter(Boolean).join(", "),
         },
         make("span", { class: "dot", "aria-hidden": "true" }),
-        `Node ${node.node_id} `,
+        make("span", { class: "name", text: `${capital(withHost(node))} ` }),
         make("span", { class: "soft", text: state }),
       );
     }),

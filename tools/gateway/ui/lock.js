@@ -23,6 +23,13 @@ const how = {
   directory: "as a directory",
 };
 
+// Why the user cannot break a lock, for each value of the response's `break_denied_by`.
+const breakDenials = {
+  gateway: "the gateway's policy does not let you break this lock",
+  nodes: "the nodes do not let this gateway break this lock",
+  both: "neither the gateway's policy nor the nodes allow it",
+};
+
 const other = (tag, text, properties) => {
   const element = make(tag, properties);
   writeText(element, text);
@@ -79,6 +86,7 @@ export class LockView {
     );
     find("lock-holds").replaceChildren(make("p", { class: "soft", text: "Loading…" }));
     find("lock-queue").replaceChildren();
+    find("no-break").hidden = true;
     this.draw();
     this.#ask();
   }
@@ -176,6 +184,7 @@ export class LockView {
           ? [make("p", { text: `and ${this.#told.n_holds - holds.length} more` })]
           : []),
       );
+    this.#explainNoBreak();
     find("lock-waiting").hidden = queue.length === 0;
     say(
       find("lock-waiting-title"),
@@ -201,6 +210,17 @@ export class LockView {
     say(find("lock-queue-more"), more > 0 ? `and ${more} more` : "");
   }
 
+  #explainNoBreak() {
+    const deniedBy = this.#told.break_denied_by;
+    find("no-break").hidden = !deniedBy;
+    if (!deniedBy) return;
+    say(find("no-break-why"), breakDenials[deniedBy]);
+    const token = this.#told.n_holds === 1 ? this.#told.version : "TOKEN";
+    say(find("no-break-command"), `holdfast break --token ${token} -- ${quoted(this.name)}`);
+    find("no-break-gateway").hidden = deniedBy === "nodes";
+    find("no-break-nodes").hidden = deniedBy === "gateway";
+  }
+
   #hold(hold, i) {
     const since = instant(hold.since),
       token = String(hold.version);
@@ -208,7 +228,7 @@ export class LockView {
       ["Host", other("span", hostOf(hold) || "unknown")],
       ["Acquired", make("span", {}, make("span", { "data-since": since }), ` ago, ${how[hold.kind] ?? hold.kind}`)],
       ["Expires", make("span", { id: `ends-${i}` })],
-      ["Mode", make("span", { text: hold.limit ? `one of ${hold.limit} slots` : hold.mode })],
+      ["Mode", make("span", { text: hold.limit ? `one of ${this.#told.limit} slots` : hold.mode })],
       [
         "Fencing token",
         make(

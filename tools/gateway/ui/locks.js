@@ -1,5 +1,5 @@
 // The web UI's in-memory copy of the held locks, and a filtered, sorted view of it.  The copy is built from a listing
-// (GET /locks) and the events that follow.  Events omit a hold's note, and a listing has only the first hold of each
+// (GET /locks) and the events that follow.  Events omit some fields, and a listing has only the first hold of each
 // lock.  A lock with incomplete data is marked `vague` and is fetched individually when it scrolls into view.
 // A search also needs every holder and waiter, so it fetches the locks that are `vague` or `partial`, in view or not.
 import { hostOf, whoAndHostOf, whoOf } from "./names.js";
@@ -66,19 +66,20 @@ export class Locks {
       note: told.note,
       waiters: told.waiters,
       n: told.n_holds,
-      vague: false,
+      // The notes of the other leases tell whether their expiry is expected.
+      vague: told.n_holds > 1 && !told.holds && told.kind === "api",
       others: null,
       parties: partiesOf(told),
       partial: (told.n_holds > 1 && !told.holds) || (told.waiters > 0 && !told.queue),
     });
   }
 
-  // Return the event with the user, program and host of its holder or waiter, if they are known.
+  // Return the event with the user, program, host and note of its holder or waiter, if they are known.
   identify(event) {
     const party = this.all.get(event.lock_id)?.parties.find((one) => isSameParty(one, event) && one.pid === event.pid);
     if (!party) return event;
-    const { user, program, host, via, kind } = party;
-    return { user, program, host, via, kind, ...event };
+    const { user, program, host, via, kind, note } = party;
+    return { user, program, host, via, kind, note, ...event };
   }
 
   // Remove a lock that the gateway reports as free.
@@ -252,6 +253,8 @@ export class Locks {
   #noted(event) {
     const lock = this.all.get(event.lock_id);
     if (!lock) return;
+    this.#addParty(lock, event);
+    for (const party of lock.parties) if (isSameParty(party, event)) party.note = event.note;
     lock.vague = true;
     this.#touch(lock);
   }

@@ -7,6 +7,7 @@ import { List } from "./list.js";
 import { LockView } from "./lock.js";
 import { Locks } from "./locks.js";
 import { plainText, writeText } from "./names.js";
+import { survivesReload } from "./reload.js";
 import { clockTime, forgetClock, now, standStill } from "./times.js";
 
 const DRAW_MS = 100,
@@ -321,6 +322,9 @@ function takeToken() {
   find(route.lock !== null ? "lock-name" : "count").focus();
 }
 
+if (!survivesReload)
+  say(find("sign-in-note"), "A reload signs you out, because staying signed in needs HTTPS and cookies.");
+find("sign-out").hidden = !hasToken();
 find("sign-in-go").addEventListener("click", takeToken);
 find("token").addEventListener("keydown", (event) => event.key === "Enter" && takeToken());
 find("sign-out").addEventListener("click", () => {

@@ -120,19 +120,23 @@ export function quoted(text) {
     .join("")}'`;
 }
 
+// Matches the owner string that the `holdfast` command generates: HOST:PID:UID:RANDOM.
+const CLI_OWNER = /^([^:]+):\d+:\d+:[0-9a-f]{16}$/;
+
 // Return a label for a holder or waiter, such as "alice: backup.sh (4242)".  An HTTP client is shown by its subject and
 // owner ID.  Events and older versions lack the user and program, so the PID or the owner string takes their place.
 export function whoOf({ kind, pid, user, program, subject, owner_id: owner }) {
   let what = owner ?? "unknown owner";
   if (program) what = pid ? `${program} (${pid})` : program;
-  else if (pid && kind !== "api") what = `process ${pid}`;
+  else if (pid && (kind !== "api" || CLI_OWNER.test(owner))) what = `process ${pid}`;
   return (subject ?? user) ? `${subject ?? user}: ${what}` : what;
 }
 
 // Return the host name of a holder or waiter.  Events have no host field, but the owner string of a lock acquired
-// through a mount starts with "HOST/".  For an HTTP client, only the gateway is known: "via gw1".
-export function hostOf({ kind, host, via, owner_id: owner }) {
+// through a mount or the CLI starts with the host.  For an HTTP client, only the gateway is known: "via gw1".
+export function hostOf({ kind, pid, host, via, owner_id: owner }) {
   if (via) return `via ${via}`;
+  if (!host && pid && CLI_OWNER.test(owner)) return owner.match(CLI_OWNER)[1];
   return host ?? (kind && kind !== "api" && owner?.includes("/") ? owner.slice(0, owner.indexOf("/")) : "");
 }
 

@@ -1,0 +1,144 @@
+#!/usr/bin/python3
+"""The web UI names the nodes' hosts, explains a missing Break button, survives a reload and recognizes cron jobs."""
+# seconds: 40
+# sanitized: no
+import os
+import socket
+import subprocess
+import sys
+
+E2E = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e")
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+from browser import Browser  # noqa: E402
+from cluster import check, equal, run_case  # noqa: E402
+from gateway import Gateway  # noqa: E402
+from gateways.case_fleetlock import PASSWORD, basic, let_in  # noqa: E402
+from page import shows, visit, wait_healthy  # noqa: E402
+
+FITS = "return ['html', '#health', '#lock'].map((s) => document.querySelector(s))" \
+       ".every((e) => e.scrollWidth <= e.clientWidth)"
+
+
+def sign_in(b, g, user):
+    b.open(f"http://127.0.0.1:{g.port}/ui#/")
+    b.wait_visible("#sign-in")
+    b.paste(f"{user}:{PASSWORD}")
+    b.press("Enter")
+    wait_healthy(b)
+
+
+def sign_out(b):
+    b.click("#sign-out")
+    b.wait_visible("#sign-in")
+
+
+def check_layout(b, name):
+    for width in (390, 1280):
+        b.resize(width, 844, mobile=width < 500)
+        b.picture(f"{name}-{width}")
+        check(b.run(FITS), f"the view '{name}' is wider than {width} px")
+
+
+def reload_keeps_the_user_signed_in(b, g):
+    sign_in(b, g, "ann")
+    for _ in range(2):
+        b.post("/refresh")
+        wait_healthy(b)
+        equal(b.run("return [document.cookie, sessionStorage.length, localStorage.length]"), ["", 0, 0],
+              "stored data while the page is open")
+    sign_out(b)
+    b.post("/refresh")
+    b.wait_visible("#sign-in")
+
+
+def stored_credentials_need_a_key_that_expires(b, g):
+    sign_in(b, g, "ann")
+    b.open(f"http://127.0.0.1:{g.port}/healthz")
+    stored, cookies = b.run("return Object.values(sessionStorage)"), b.devtools("Storage.getCookies")["cookies"]
+    equal((len(stored), [cookie["session"] for cookie in cookies]), (1, [False]), "stored items and cookies")
+    for secret in (PASSWORD, basic("ann")["Authorization"].split()[1]):
+        for text in (secret, secret.encode().hex()):
+            check(text not in f"{stored}{cookies}", "the password is stored in plaintext")
+    b.devtools("Storage.clearCookies")
+    b.open(f"http://127.0.0.1:{g.port}/ui")
+    b.wait_visible("#sign-in")
+
+
+def missing_break_is_explained(c, b, denied, allowed):
+    """The nodes let only the gateway `allowed` break locks, and the gateways only the user ops."""
+    equal(denied.acquire("stuck", "worker", ttl=600, headers=basic("ann")).status, 200, "acquire")
+    for g, user, policies in ((denied, "ann", ["gateway", "nodes"]), (denied, "ops", ["nodes"]),
+                              (allowed, "ann", ["gateway"]), (allowed, "ops", [])):
+        sign_in(b, g, user)
+        b.run("location.hash = '#/stuck'")
+        b.wait_visible(".hold")
+        equal((b.is_visible(".hold .danger"), b.is_visible("#no-break")), (not policies, bool(policies)),
+              "visibility of the button and the explanation")
+        if policies:
+            b.click("#no-break summary")
+            equal([name for name in ("gateway", "nodes") if b.is_visible(f"#no-break-{name}")], policies,
+                  "the policies to change")
+            check_layout(b, "no-break-" + "-".join(policies))
+            command = b.text("#no-break-command").split()
+        sign_out(b)
+    subprocess.run([c.test.program(command[0]), *command[1:]], check=True, timeout=60,
+                   env={**os.environ, "HOLDFAST_CLUSTER": c.addresses(), "HOLDFAST_TLS": c.tls("client/test")})
+    equal(denied.get("/locks/stuck", headers=basic("ann")).status, 404, "the lock after the suggested command")
+
+
+def semaphore_shows_the_limit_in_force(b, g):
+    for owner, limit in (("first", 5), ("second", 3)):
+        equal(g.acquire("seats", owner, ttl=600, limit=limit, headers=basic("ann")).status, 200, "acquire")
+    b.wait_text("#scroller", "2 of 3")
+    b.run("location.hash = '#/seats'")
+    b.wait_text(".hold", "one of 3 slots")
+    check_layout(b, "semaphore")
+
+
+def only_a_crashed_job_expires_with_a_warning(c, b, g):
+    def start(name, at_least, *command):
+        return subprocess.Popen([c.test.program("holdfast"), "run", "--cluster", c.addresses(), "--tls",
+                                 c.tls("client/test"), "--at-least", at_least, name, "--", *command])
+
+    def wait_event(name, tone, text):
+        b.wait(f"the event '{text}' of {name}",
+               "return [...document.querySelectorAll(arguments[0])]"
+               ".some((e) => arguments[1].every((text) => e.innerText.includes(text)))",
+               f'#changes-list .{tone}:has(a[title="{name}"])', [text, f"on {socket.gethostname()}"])
+
+    equal(start("listed", "20s", "true").wait(60), 0, "run")
+    visit(b, g)
+    crashed = start("crashed", "1s", "sleep", "600")
+    b.wait("the lock", shows("crashed"))
+    crashed.kill()
+    crashed.wait(60)
+    # The page fetches only the locks in view, so it knows the next job from events alone.
+    b.run("location.hash = '#/seats'")
+    equal(start("watched", "20s", "true").wait(60), 0, "run")
+    for name in ("watched", "listed"):
+        wait_event(name, "calm", "--at-least")
+    wait_event("crashed", "warn", "expired")
+    b.run("location.hash = '#/'")
+    check_layout(b, "jobs")
+
+
+def main(t):
+    c = t.cluster(3, tls=True).start()
+    users = let_in(t, {"ann": "/", "ops": "/"}, operators=["ops"])
+    denied, allowed = (Gateway(c, kind, options=(*users, "--tls", c.tls(f"{kind}/web"))).wait_ready()
+                       for kind in ("gateway", "client"))
+    b = Browser(t)
+    reload_keeps_the_user_signed_in(b, denied)
+    stored_credentials_need_a_key_that_expires(b, denied)
+    missing_break_is_explained(c, b, denied, allowed)
+    sign_in(b, denied, "ann")
+    for node in c.nodes.values():
+        b.wait_text("#nodes", f"Node {node.id} ({node.host})")
+    semaphore_shows_the_limit_in_force(b, denied)
+    only_a_crashed_job_expires_with_a_warning(c, b, denied)
+    equal(b.complaints(), [], "the browser's console")
+    b.close()
+
+
+if __name__ == "__main__":
+    run_case(main)
