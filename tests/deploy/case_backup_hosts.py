@@ -74,6 +74,13 @@ def backup_of_another_cluster_is_refused(typist):
     typist.refused("a", f"{REINSTALL}; holdfast cluster create; {STOP}; {RESTORE} backup", 1, "another cluster")
 
 
+def restore_refuses_busybox_programs_before_it_changes_the_host(typist):
+    for program, package in (("tar", "tar"), ("cp", "coreutils")):
+        typist.type("b", f"{REINSTALL}; mkdir {program} && ln -s $(command -v busybox) {program}/{program}")
+        typist.refused("b", f"PATH=$PWD/{program}:$PATH {RESTORE} backup", 1, f"Install GNU {package}")
+        typist.type("b", f"test ! -e {DATA}")
+
+
 def joined_node_is_restored_from_its_own_backup(typist):
     typist.type("b", f"{REINSTALL}; {RESTORE} backup && holdfast member list && holdfast cert renew")
 
@@ -101,6 +108,7 @@ def main(t):
         manual_restore_reads_the_moved_data(typist)
         reinstalled_host_gets_its_policy_and_valid_certificates(typist)
         backup_of_another_cluster_is_refused(typist)
+        restore_refuses_busybox_programs_before_it_changes_the_host(typist)
         joined_node_is_restored_from_its_own_backup(typist)
         restore_without_systemd_resumes_when_the_node_runs(typist)
 

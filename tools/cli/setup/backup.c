@@ -34,6 +34,19 @@ static bool run_to_file(const char *const *argv, int fd)
     return subprocess_run(exec_to_file, &(struct backup_program){argv, fd}) == 0;
 }
 
+int backup_need_gnu_option(const char *program, const char *option, const char *package)
+{
+    const char *const argv[] = {"sh",    "-c",   "\"$0\" \"$1\" --version >/dev/null 2>&1",
+                                program, option, NULL};
+    int code = host_need_program(program);
+    if (code != EXIT_DONE || host_run(argv) == 0)
+        return code;
+    return cli_fail(EXIT_REFUSED,
+                    "cannot use this host's %s for backups: it does not support %s.  "
+                    "Install GNU %s and retry",
+                    program, option, package);
+}
+
 static json_t *inspect(const char *source, const char *policy)
 {
     const char *const argv[] = {
@@ -61,7 +74,7 @@ json_t *backup_inspect_data(const char *dir)
 static int make_directory(struct backup *b)
 {
     char dir[] = "/tmp/holdfast-backup.XXXXXX";
-    int code = host_need_program("tar");
+    int code = backup_need_gnu_option("tar", "--force-local", "tar");
     if (code == EXIT_DONE)
         code = host_need_program("gzip");
     if (code != EXIT_DONE)

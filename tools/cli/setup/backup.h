@@ -28,4 +28,8 @@ void backup_close(struct backup *b);
  * if the directory has no readable data. */
 json_t *backup_inspect_data(const char *dir);
 
+/* Fail unless `program` accepts `option`, which its BusyBox version does not.  The error message
+ * recommends the GNU package `package`. */
+int backup_need_gnu_option(const char *program, const char *option, const char *package);
+
 #endif

@@ -241,6 +241,8 @@ static int replace_data(struct backup_restore *r)
 static int restore(struct backup_restore *r)
 {
     int code = check_old_nodes(r);
+    if (code == EXIT_DONE && r->own.id == 0)
+        code = backup_need_gnu_option("cp", "--backup=numbered", "coreutils");
     if (code == EXIT_DONE)
         code = confirm(r);
     if (code == EXIT_DONE)
