@@ -46,6 +46,8 @@ the command holdfast, which runs commands under locks and administers clusters.
 %package -n holdfastd
 Summary: Distributed locks as files, a node of a cluster
 Requires: %{name}%{?_isa} = %{version}-%{release}
+Requires: gzip
+Requires: tar
 %{?systemd_requires}
 
 %description -n holdfastd
