@@ -342,8 +342,8 @@ static void print_step(int step, const json_t *gateways)
     };
     static const char *const notes[] = {
         "Step 2 ends all join tokens that exist by then.",
-        "This step ends all earlier join tokens.  Create new ones with 'holdfast cluster invite "
-        "KIND'.",
+        ("This step ends all earlier join tokens.  Create new ones with 'holdfast cluster invite "
+         "KIND'."),
         "Earlier backups have the old CA.  Take a new backup with 'holdfast backup save FILE'.",
     };
     (void)printf("Step %d of 3: %s.  %s\n", step, texts[step - 1],
