@@ -19,7 +19,6 @@
     dir, dir "/tls.key", dir "/ca.crt", dir "/ca.crl", dir "/tls.crt", dir "/" CERT_STATE_FILE
 
 /* A directory precedes its entries, because the paths are restored in reverse order. */
-// NOLINTBEGIN(bugprone-suspicious-missing-comma)
 static const char *const paths[] = {
     CERT_LOCK_FILE,
     TLS_PATHS(HOST_ROOT_TLS),
@@ -28,7 +27,7 @@ static const char *const paths[] = {
     CERT_AUTHORITY_OLD,
     TLS_PATHS(HOST_MOUNT_TLS),
     TLS_PATHS(HOST_GATEWAY_TLS),
-    HOST_GATEWAY_TLS "/" JOIN_STATE_FILE,
+    (HOST_GATEWAY_TLS "/" JOIN_STATE_FILE),
     HOST_NODE_DATA,
     HOST_POLICY,
     HOST_NODE_CONF,
@@ -39,7 +38,6 @@ static const char *const paths[] = {
     HOST_GATEWAY_POLICY,
     HOST_GATEWAY_CONF,
 };
-// NOLINTEND(bugprone-suspicious-missing-comma)
 #define N_PATHS (sizeof paths / sizeof paths[0])
 
 static const struct joined_service {
