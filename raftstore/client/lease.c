@@ -1,7 +1,9 @@
 #include "raftstore/client/lease.h"
 
 #include "raftstore/client/internal.h"
+#include "raftstore/client/session_retry.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #define RENEW_RETRY_MIN_MS 20
@@ -251,6 +253,11 @@ static void on_renewed(void *arg, const struct client_result *r)
     if (l == NULL)
         return;
     l->renewal = NULL;
+    /* Both results are typical after a pause of the process, when little of the TTL remains. */
+    if (r->status == -ETIMEDOUT || (r->status == 0 && client_is_session_loss(r->result->code))) {
+        schedule_renewal(l, RENEW_RETRY_MIN_MS);
+        return;
+    }
     if (r->status != 0) {
         schedule_renewal(l, retry_ms(l));
         return;
@@ -269,7 +276,7 @@ static void on_renewed(void *arg, const struct client_result *r)
     case LOCK_INVALID:
         lose(l, r->result->code);
         break;
-    default: /* Transient, for example an ended session or a limit: retry. */
+    default: /* Transient, for example a limit: retry. */
         schedule_renewal(l, retry_ms(l));
         break;
     }

@@ -82,6 +82,19 @@ static void lease_from_a_late_response_is_renewed_before_its_deadline(void **sta
     harness_deinit(&h);
 }
 
+static void renewal_is_retried_immediately_in_a_new_session(void **state)
+{
+    struct harness h;
+    struct follower f;
+    (void)state;
+    struct client_lease *l = granted_lease(&h, 900000, false, &f);
+    h.cluster.session_ended = h.cluster.session_last;
+    client_lease_keep(l, true);
+    RUN_UNTIL(&h, fake_find(&h.cluster, LOCK_OP_RENEW, 0) != NULL);
+    client_lease_free(l);
+    harness_deinit(&h);
+}
+
 static bool
 refuse_renewals(struct fake_conn *k, const Hf__ClientFrame *frame, const Hf__Command *command)
 {
@@ -380,6 +393,7 @@ int main(void)
         cmocka_unit_test(lease_is_lost_at_its_local_deadline),
         cmocka_unit_test(kept_lease_is_renewed_every_third_of_its_ttl),
         cmocka_unit_test(lease_from_a_late_response_is_renewed_before_its_deadline),
+        cmocka_unit_test(renewal_is_retried_immediately_in_a_new_session),
         cmocka_unit_test(cluster_response_overrides_the_local_deadline),
         cmocka_unit_test(lease_can_be_freed_with_a_renewal_in_flight),
         cmocka_unit_test(stale_response_does_not_extend_the_lease),
