@@ -67,7 +67,7 @@ class Rig:
         self.host = self.network.hosts
         self.n_histories = 0
         self.open_history()
-        tls = getattr(options, "tls", False)
+        tls = self.uses_tls = getattr(options, "tls", False)
         self.c = test.cluster(0, tls=tls, options=[
             *([] if tls else ["--insecure"]), "--snapshot-log-entries",
             str(options.snapshot_entries)])
@@ -323,6 +323,9 @@ class Rig:
         self.network.link(None, None)
         for host in self.host.values():
             self.network.mtu(host, 1500)
+        for clock in self.clocks.values():
+            if self.uses_tls and abs(clock.wall_ns) > 3600 * 10**9:  # No certificate is valid at that time.
+                clock.set(0, clock.rate_ppm)
         for p in self.t.processes:
             p.cont()
         for node in self.c.nodes.values():
