@@ -184,6 +184,12 @@ static bool may_lose_fence(const struct process *p, const struct call_record *r)
              now->n_deaths != r->before.n_deaths));
 }
 
+/* A new daemon that finds the descriptor stale cannot tell whether its predecessor made the change. */
+static bool may_be_stale_after_crash(const struct process *p, const struct call_record *r)
+{
+    return p->mount->incidents.n_deaths != r->before.n_deaths && process_explains(p, r, ESTALE);
+}
+
 bool process_has_cause(const struct process *p, const struct call_record *r, int error)
 {
     const struct mount *m = p->mount;
@@ -193,7 +199,7 @@ bool process_has_cause(const struct process *p, const struct call_record *r, int
         return r->was_signaled;
     case ETIMEDOUT:
         return may_time_out(p, r) || may_lose_session(p, r) || may_lose_fence(p, r) ||
-               may_outlast_lease(p, r) || p->may_lose_response;
+               may_outlast_lease(p, r) || p->may_lose_response || may_be_stale_after_crash(p, r);
     case EOPNOTSUPP:
         return r->level < LOCK_LEVEL_IDENTITY;
     case ENOLCK:
