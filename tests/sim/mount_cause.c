@@ -310,14 +310,17 @@ static bool is_locked_through_former_file(const struct refusal *r)
     return false;
 }
 
-/* Return true if a lock call from below feature level 4 may be on its way to the cluster. */
+/* Return true if a lock call from below feature level 4 may be on its way to the cluster, or its
+ * lock has not been released.  The timeline omits such a lock while its session has lapsed. */
 static bool is_requested_by_path(const struct refusal *r)
 {
     const struct mount *m = r->process->mount;
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         const struct kernel_call *c = p->call.pending;
         uint32_t op = c != NULL ? c->message.head.opcode : 0;
-        if (p->first_level < LOCK_LEVEL_IDENTITY && (op == FUSE_SETLK || op == FUSE_SETLKW) &&
+        bool locks = op == FUSE_SETLK || op == FUSE_SETLKW || process_has_locks(p) ||
+                     (p->state == LOCKS && p->is_lost);
+        if (p->first_level < LOCK_LEVEL_IDENTITY && locks &&
             (r->object.names & NAME_OF_PATH(p->path)) != 0)
             return true;
     }
