@@ -429,6 +429,19 @@ static void lease_change_release_lock_owner(struct lease_change *a)
     lock_owner_unref(holder);
 }
 
+/* Refuse a write through a descriptor of another client's lease.  A shared lease can still exist
+ * beside the caller's lock, and the descriptor is then not stale. */
+static void on_other_lease_shown(void *arg, const struct client_reply *reply)
+{
+    struct lease_change *a = arg;
+    int error;
+    const Hf__Node *node = cluster_shown_node(reply, &error);
+    bool exists = false;
+    for (size_t i = 0; node != NULL && i < node->n_holds; i++)
+        exists |= node->holds[i]->token == a->command.only;
+    lease_change_done(a, node == NULL ? error : exists ? EPERM : ENOENT);
+}
+
 /* Apply the command to a flock or fcntl lock of this mount. The session keeps such a lock alive, so
  * a renewal does nothing. */
 static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner *l)
@@ -440,6 +453,11 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
     } else if (has_two_paths(a)) {
         /* A flock or fcntl lock cannot be renamed or linked; only a lease can. */
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
+    } else if (a->command.verb == COMMAND_NOTE && a->command.only != 0 &&
+               a->command.only != l->token) {
+        int error = cluster_show(&a->request, &a->target, on_other_lease_shown, a);
+        if (error != 0)
+            lease_change_done(a, error);
     } else if (a->command.verb == COMMAND_NOTE) {
         a->by_handle = true;
         /* The range of the latest grant may be unlocked, so the owner identifies an fcntl lock. */

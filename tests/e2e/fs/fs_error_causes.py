@@ -64,6 +64,19 @@ def test_descriptor_of_a_name_survives_a_lease_that_ends_during_its_write():
         assert b.read("data") == b"text"
 
 
+def test_descriptor_of_a_shared_lease_is_stale_only_after_that_lease_has_ended():
+    with racing() as race, race.client() as client:
+        a, _ = race.hosts()
+        client.open_session()
+        shared = {"f2": 1, "f7": "other", "f9": 1, "f13": 600000, "f23": 0o644}
+        token = client.command("acquire", [a.lock_name("data")], **shared)["token"]
+        fd = a.open("data")
+        fcntl.lockf(a.open("data"), fcntl.LOCK_SH)
+        assert attempt(os.write, fd, b"text") == "EPERM"
+        assert client.release(a.lock_name("data"), token)["code"] == "ok"
+        assert attempt(os.write, fd, b"text") == "ESTALE"
+
+
 def test_change_of_a_holder_follows_a_concurrent_rename_of_its_lock():
     with racing() as race:
         a, b = race.hosts()
