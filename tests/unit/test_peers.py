@@ -104,17 +104,27 @@ class Table(unittest.TestCase):
         self.assertIn("† The measurement failed in some rounds.", table)
 
     def test_the_second_table_shows_the_slow_network_results(self):
-        r = on_both_networks(results(holdfast_reopen={}))
-        r["slow_rows"]["holdfast-reopen"][0]["cycles_64"] = 290.0
+        r = on_both_networks(results(etcd={}))
+        r["slow_rows"]["etcd"][0]["cycles_64"] = 290.0
         table = peers_table.table(r)
-        self.assertEqual(cells(table, "Holdfast, open, `flock`, close")[1:],
-                         ["0.46 ms", "951 / 290", "1 500", "13 300", "63 us"])
+        self.assertEqual(cells(table, "etcd |")[1:], ["0.46 ms", "951 / 290", "1 500", "13 300", "63 us"])
         self.assertIn("1.07 ms per round trip, 1.03 ms per sync", table)
+
+    def test_file_operations_show_the_limits_of_the_measured_delays(self):
+        r = on_both_networks(results(holdfast_reopen={}, holdfast_excl={}, holdfast_flock={}))
+        table = peers_table.table({**r, "round_trip_ms": 2, "sync_ms": 1})
+        self.assertEqual(cells(table, "Holdfast, file kept open")[1:],
+                         ["0.46 ms (5.00)", "951 (100) / 11 900 (6 400)", "1 500 (200)", "13 300 (10 700)", "63 us"])
+        self.assertEqual(cells(table, "Holdfast, open, `flock`, close")[1:4],
+                         ["0.46 ms (9.00)", "951 (111) / 11 900 (1 500)", "1 500 (200)"])
+        self.assertEqual(cells(table, "Holdfast, `O_EXCL`")[1:4],
+                         ["0.46 ms (7.00)", "951 (83) / 11 900 (250)", "1 500 polling (100)"])
 
     def test_a_fleet_row_shows_only_cycles_and_cpu(self):
         r = results(etcd={})
         r["slow_rows"]["holdfast-fleet-excl"] = [{"cycles_64": 800.0, "cpu_us": 500.0}]
-        self.assertEqual(cells(peers_table.table(r), "Holdfast, 8 mounts")[1:], ["–", "– / 800", "–", "–", "500 us"])
+        self.assertEqual(cells(peers_table.table(r), "Holdfast, 8 mounts")[1:],
+                         ["–", "– / 800 (1 080)", "–", "–", "500 us"])
 
     def test_write_refuses_fewer_than_three_rounds(self):
         for arguments in (["--rounds", "2"], ["--results", "/dev/stdin"]):

@@ -13,12 +13,12 @@ import harness
 import peers_services as services
 import silent_failure
 import slow_network
+from peers_limits import CLIENTS, FLEET_MOUNTS
 from peers_table import CYCLES_ONLY, FAILOVER, Figures, short_seconds
 
 import cluster as lib  # type: ignore[import]  # harness sets the import path.
 
-CLIENTS, WAITING, GAP_CLIENTS = 64, 16, 9
-FLEET_MOUNTS = 8
+WAITING, GAP_CLIENTS = 16, 9
 SETTLE_S = 0.5  # Delay before measuring an idle service.
 GAP_TIMEOUT_MS = 300  # After this timeout a client tries the next server.
 GAP_LIMIT_S = 40  # The failover measurement fails if grants do not resume in this time.

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from typing import Any, Optional
 
 import slow_network
+from peers_limits import MOUNTS
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "tests", "e2e", "lib"))
@@ -69,7 +70,7 @@ def with_leader(processes: list[Any], addresses: list[str], leads: Callable[[str
                    lambda: processes[addresses.index(leader())])
 
 
-def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = NODES, directories: int = 0) -> Running:
+def holdfast(t: Any, way: str, _at_end: Endings, mounts: int = MOUNTS, directories: int = 0) -> Running:
     """With `directories`, the targets are that many directories, spread over the mounts."""
     c = t.cluster(NODES).start()
     if way == "native":

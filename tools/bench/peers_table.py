@@ -2,6 +2,8 @@
 import statistics
 from typing import NamedTuple, Optional, TypedDict
 
+import peers_limits
+
 BEGIN = "<!-- tools/bench/peers writes from here -->"
 CLIENT_BEGIN = "<!-- tools/bench/peers --client-failure writes from here -->"
 END = "<!-- to here -->"
@@ -149,10 +151,16 @@ def handed_on(rounds: list[Figures], side: str) -> str:
     return text
 
 
-def common_cells(rounds: list[Figures], side: str) -> list[str]:
-    """Return the cells that both tables have."""
-    return [cell(rounds, "acquire_ms", "ms"), f"{cell(rounds, 'cycles_1')} / {cell(rounds, 'cycles_64')}",
-            handed_on(rounds, side), cell(rounds, "reads_64"), cell(rounds, "cpu_us", "us")]
+def common_cells(rounds: list[Figures], side: str, limits: dict[str, float]) -> list[str]:
+    """Return the cells that both tables have.  A figure's limit follows it in parentheses."""
+    def limit(figure: str) -> str:
+        return f" ({number(limits[figure])})" if figure in limits and median(rounds, figure) is not None else ""
+
+    def with_limit(figure: str, unit: str = "") -> str:
+        return cell(rounds, figure, unit) + limit(figure)
+
+    return [with_limit("acquire_ms", "ms"), f"{with_limit('cycles_1')} / {with_limit('cycles_64')}",
+            handed_on(rounds, side) + limit("handovers"), with_limit("reads_64"), cell(rounds, "cpu_us", "us")]
 
 
 def failover_cell(rounds: list[Figures], side: str) -> str:
@@ -169,17 +177,18 @@ def loopback_table(r: Results) -> str:
     text = HEAD
     for side, label in LABELS.items():
         if rounds := r["rows"].get(side):
-            text += line(label.table.format(r["versions"][side]), *common_cells(rounds, side),
+            text += line(label.table.format(r["versions"][side]), *common_cells(rounds, side, {}),
                          cell(rounds, "memory_mib", "MiB"), failover_cell(rounds, side))
     entry_ms = statistics.median(r["entry_ms"])
     return text + line("disk baseline", number(entry_ms, "ms"), f"{number(500 / entry_ms)} / –", *["–"] * 5)
 
 
 def slow_table(r: Results) -> str:
-    rows = [line(label, *common_cells(r["slow_rows"][side], side))
+    delays = r["round_trip_ms"], r["sync_ms"]
+    rows = [line(label, *common_cells(r["slow_rows"][side], side, peers_limits.limits(side, *delays)))
             for side, label in SLOW_LABELS.items() if side in r["slow_rows"]]
     return (f"On the 1 ms network (measured: {r['round_trip_ms']:.2f} ms per round trip, {r['sync_ms']:.2f} ms per "
-            f"sync):\n\n{SLOW_HEAD}{''.join(rows)}")
+            f"sync), with limits in parentheses:\n\n{SLOW_HEAD}{''.join(rows)}")
 
 
 def other_work(r: Results) -> str:

@@ -1,0 +1,56 @@
+"""The best results that round trips and syncs allow for each file operation of tools/bench/peers.
+
+A query takes one round trip.  A commit takes one to the leader, one to a follower, and the follower's sync.
+docs/internals/benchmarking.md explains the counts.
+"""
+from typing import NamedTuple
+
+CLIENTS = 64
+MOUNTS, FLEET_MOUNTS = 3, 8
+
+
+class Waits(NamedTuple):
+    """The cluster requests that a step waits for, one after the other."""
+    queries: int
+    commits: int
+
+
+class Operation(NamedTuple):
+    acquire: Waits
+    cycle: Waits
+    under_directory_lock: Waits  # The part of a cycle during which the kernel locks the directory.
+    handoff: Waits
+
+
+KEPT_OPEN = Operation(acquire=Waits(0, 1), cycle=Waits(0, 2), under_directory_lock=Waits(0, 0), handoff=Waits(0, 1))
+REOPEN = Operation(acquire=Waits(2, 1), cycle=Waits(2, 1), under_directory_lock=Waits(1, 0), handoff=Waits(0, 1))
+EXCL = Operation(acquire=Waits(1, 1), cycle=Waits(1, 2), under_directory_lock=Waits(1, 2), handoff=Waits(0, 2))
+READ = Waits(3, 0)
+
+# The operation of each row, and the number of directory locks that its clients use.  Each mount has its own locks.
+ROWS = {
+    "holdfast-reopen": (REOPEN, MOUNTS),
+    "holdfast-excl": (EXCL, MOUNTS),
+    "holdfast-fleet-reopen": (REOPEN, FLEET_MOUNTS),
+    "holdfast-fleet-excl": (EXCL, FLEET_MOUNTS),
+    "holdfast-fleet-excl-dirs": (EXCL, CLIENTS),
+    "holdfast-flock": (KEPT_OPEN, MOUNTS),
+}
+
+
+def limits(side: str, round_trip_ms: float, sync_ms: float) -> dict[str, float]:
+    """Return the lowest latency and the highest rates of a row, or nothing if the row is not a mount of Holdfast."""
+    if side not in ROWS:
+        return {}
+    operation, directory_locks = ROWS[side]
+
+    def ms(waits: Waits) -> float:
+        return waits.queries * round_trip_ms + waits.commits * (2 * round_trip_ms + sync_ms)
+
+    return {
+        "acquire_ms": ms(operation.acquire),
+        "cycles_1": 1000 / ms(operation.cycle),
+        "cycles_64": 1000 / max(ms(operation.cycle) / CLIENTS, ms(operation.under_directory_lock) / directory_locks),
+        "handovers": 1000 / ms(operation.handoff),
+        "reads_64": 1000 * CLIENTS / ms(READ),
+    }
