@@ -16,10 +16,11 @@ static bool is_releasing(const struct fs *fs, const Hf__Hold *hold)
 }
 
 /* Return true if a lease that is being released is already hidden on this mount. It stays visible
- * while a caller waits for the release, because other hosts may still see it as held. */
-static bool is_gone(const struct lease *h)
+ * while a caller waits for the release, because other hosts may still see it as held.  A lease that
+ * becomes a file stays visible until that file exists, because the name is never free. */
+static bool is_gone(const struct lease *h, const Hf__Node *node)
 {
-    return h->state == LEASE_RELEASING && (!h->for_request || h->left);
+    return h->state == LEASE_RELEASING && (!h->for_request || (h->left && node->file != NULL));
 }
 
 const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node)
@@ -27,7 +28,7 @@ const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node)
     for (size_t i = 0; i < node->n_holds; i++) {
         const Hf__Hold *shown = node->holds[i];
         const struct lease *h = leases_find(&fs->leases, shown->token);
-        if (h != NULL ? !is_gone(h) : !is_releasing(fs, shown))
+        if (h != NULL ? !is_gone(h, node) : !is_releasing(fs, shown))
             return shown;
     }
     return NULL;

@@ -77,6 +77,19 @@ def test_descriptor_of_a_shared_lease_is_stale_only_after_that_lease_has_ended()
         assert attempt(os.write, fd, b"text") == "ESTALE"
 
 
+def test_name_exists_while_its_lease_becomes_a_lock():
+    for options in "", "files":
+        with racing(options) as race:
+            a, _ = race.hosts()
+            fd = a.open("data", os.O_CREAT | os.O_EXCL | os.O_RDWR)
+            lock = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
+            assert os.path.exists(a.path("data"))
+            race.gate.deliver()
+            assert outcome(lock) == "ok"
+            assert os.path.samestat(os.fstat(fd), os.stat(a.path("data")))
+            os.fsync(fd)
+
+
 def test_change_of_a_holder_follows_a_concurrent_rename_of_its_lock():
     with racing() as race:
         a, b = race.hosts()
