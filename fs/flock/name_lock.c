@@ -117,7 +117,7 @@ static bool has_other_holder(const struct lock_owner *l)
 
 static bool has_unlinked_handle(const struct fs *fs, const struct inode *inode)
 {
-    unsigned n = fs->options->files ? 0 : inode->n_open;
+    unsigned n = fs->options->files && inode->file_id != 0 ? 0 : inode->n_open;
     for (const struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0;
          h = LIST_NEXT(h, link)) {
         if (h->inode != inode || h->closed)

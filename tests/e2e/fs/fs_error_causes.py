@@ -90,6 +90,16 @@ def test_name_exists_while_its_lease_becomes_a_lock():
             os.fsync(fd)
 
 
+def test_descriptor_of_a_removed_lock_cannot_create_a_file_on_a_files_mount():
+    with racing("files", "") as race:
+        a, b = race.hosts()
+        fcntl.flock(b.open("data", os.O_CREAT | os.O_RDWR), fcntl.LOCK_SH)
+        idle = a.open("data")
+        fcntl.flock(a.open("data"), fcntl.LOCK_SH)
+        a.unlink("data")
+        assert (attempt(os.fchmod, idle, 0o600), attempt(os.write, idle, b"text")) == ("ESTALE", "ESTALE")
+
+
 def test_change_of_a_holder_follows_a_concurrent_rename_of_its_lock():
     with racing() as race:
         a, b = race.hosts()
