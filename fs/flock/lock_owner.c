@@ -1,5 +1,6 @@
 #include "fs/flock/lock_owner.h"
 
+#include "fs/compat/core/features.h"
 #include "fs/compat/flock/lease_adoption.h"
 #include "fs/core/reply.h"
 #include "fs/core/target.h"
@@ -447,7 +448,15 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
     /* These come first, because releasing any other owner can hide the inode that leads to them. */
     struct lock_owner *l =
         target->file_id == 0 ? find_authorized_former(fs, target->path, uid, caller) : NULL;
-    return l != NULL ? l : find_authorized(f, NULL, uid, caller);
+    if (l == NULL)
+        l = find_authorized(f, NULL, uid, caller);
+    /* Below level 4, a directory gets a new ID when it ceases to be a lease. */
+    for (f = cluster_lacks_ids(fs) ? fs->lock_files : NULL; f != NULL && l == NULL;
+         f = f->hh.next) {
+        if (f->file_id == 0 && target->file_id == 0)
+            l = find_authorized(f, target->path, uid, caller);
+    }
+    return l;
 }
 
 struct lock_owner *lock_owner_of_handle(const struct handle *h)
