@@ -3,8 +3,9 @@
 
 #include "tests/sim/sim.h"
 
-#define SAMPLE_NS (10 * MS)
-#define HICCUP_NS (25 * MS) /* A write to a healthy disk can block a node for this long. */
+#define SAMPLE_NS  (10 * MS)
+#define HICCUP_NS  (25 * MS)  /* A write to a healthy disk can block a node for this long. */
+#define DISK_OP_NS (150 * MS) /* A healthy disk finishes even a snapshot in this time. */
 /* The time to find a new path (docs/concepts.md, "Guarantees"). */
 #define RECOVERY_NS (3000 * MS)
 #define REQUEST_NS  (300 * MS)  /* The duration of a request with late messages. */
@@ -13,7 +14,10 @@
 static bool is_healthy(const struct node *n)
 {
     uint64_t now_ns = n->world->now_ns;
+    /* A write that began during a disk fault can outlast the fault. */
+    bool has_late_write = n->n_ops > 0 && n->ops[0].done_ns > now_ns + DISK_OP_NS;
     return n->up && now_ns >= n->disk_slow_until_ns && now_ns >= n->disk_stalls_until_ns &&
+           !has_late_write &&
            (now_ns >= n->paused_until_ns || n->paused_until_ns - n->paused_from_ns < HICCUP_NS);
 }
 
