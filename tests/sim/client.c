@@ -424,6 +424,22 @@ static void session_forget(struct client *c)
     c->requests[SLOT_KEEPALIVE].active = false;
 }
 
+/* A keepalive that waits for a stalled disk still extends the session and its holds. */
+static void session_abandon(struct world *w, struct client *c)
+{
+    uint64_t from_ns = w->now_ns;
+    for (unsigned i = 0; i < w->n_nodes; i++) {
+        if (w->nodes[i].disk_stalls_until_ns > from_ns)
+            from_ns = w->nodes[i].disk_stalls_until_ns;
+    }
+    uint64_t until_ns = from_ns + c->session_ttl_ms * MS;
+    for (unsigned i = 0; i < LOCKS && until_ns > w->abandoned_until_ns; i++) {
+        if (w->healed && c->beliefs[i].token != 0 && c->beliefs[i].session_bound)
+            w->abandoned_until_ns = until_ns;
+    }
+    session_forget(c);
+}
+
 static void beliefs_expire(const struct world *w, struct client *c)
 {
     uint64_t now_ns = client_clock_ns(w, c);
@@ -531,7 +547,7 @@ void client_think(struct world *w, struct client *c)
     }
     beliefs_expire(w, c);
     if (c->session_id != 0 && now_ns >= c->session_deadline_ns)
-        session_forget(c);
+        session_abandon(w, c);
     if (!c->requests[SLOT_READ].active && world_chance(w, 500))
         ask_read(w, c);
     if (c->session_id == 0) {

@@ -307,6 +307,8 @@ struct world {
     bool healed;
     bool stays_degraded; /* Some nodes and clients do not return when the faults end. */
     uint64_t heal_ns;
+    uint64_t
+        abandoned_until_ns;  /* The holds of a session that its client has given up end by then. */
     uint64_t leader_lost_ns; /* When the healthy cluster's leader crashed; 0 if it has one. */
     uint64_t calm_term;      /* The term after which no election is expected; 0 = not set. */
     uint64_t calm_elections; /* The number of elections up to that term. */

@@ -418,6 +418,8 @@ bool world_run(struct world *w, const struct options *o)
     if (w->stays_degraded) /* A dead waiter can get a lease of 4 s after 2.5 s. */
         end_ns += w->stretch * 2000 * MS;
     run_until(w, heal_ns, end_ns);
+    /* The waiters behind an abandoned session need time to take and release their locks. */
+    run_until(w, heal_ns, w->abandoned_until_ns + w->stretch * 2000 * MS);
     /* A nested request can wait for four times the length of an earlier hold (holdfast-files(7)). */
     uint64_t left_ns = w->failed ? 0 : long_patience_left_ns(w);
     if (left_ns > 0 && left_ns <= 4 * end_ns)
