@@ -265,8 +265,10 @@ static bool may_be_detached(const struct refusal *r)
 {
     const struct process *p = r->process;
     for (unsigned path = 0; path < ALL_PATHS && r->object.file_id == 0; path++) {
-        if ((r->object.names & NAME_OF_PATH(path)) != 0 && (r->object.ended & FACT_LOCK) != 0 &&
-            p->mount->unlinked_state[path] >= r->object.since_state)
+        size_t state = p->mount->unlinked_state[path];
+        bool is_in_progress = state == SIZE_MAX && had(r, r->object, FACT_LOCK, is_local);
+        if ((r->object.names & NAME_OF_PATH(path)) != 0 && state >= r->object.since_state &&
+            (is_in_progress || (r->object.ended & FACT_LOCK) != 0))
             return true;
     }
     return false;
@@ -335,6 +337,8 @@ static bool explains_lookup(const struct refusal *r, int error)
     switch (error) {
     case ENOENT:
         return lacked(r, r->object.names, FACT_ENTRY);
+    case ESTALE: /* After a timed-out walk, this makes a real kernel resolve the path again. */
+        return p->timed_out_until_ns != 0;
     case EEXIST:
         return had(r, r->object, FACT_ENTRY, NULL) ||
                ((!p->is_lookup_current || r->call->ends_late) && may_remember_lease(r));

@@ -1,6 +1,8 @@
 /* Simulated processes: their calls, open files, signals and exits. */
 #include "tests/sim/process.h"
 
+#include "fs/core/timed_out_walk.h"
+
 #include "tests/sim/cable.h"
 
 #include <errno.h>
@@ -65,9 +67,14 @@ static void on_done(void *arg, const struct answer *a)
     p->call.ends_late = a->error == 0 && a->entry.ino != 0 &&
                         (p->call.follows_timeout ||
                          (mount_now_ns(m) - a->sent_ns) / NS_PER_MS + 1 >= m->options.timeout_ms);
+    if (p->call.ends_late && p->call.outage_ms >= m->options.timeout_ms)
+        p->timed_out_until_ns = mount_now_ns(m) + TIMED_OUT_WALK_MS * NS_PER_MS;
     p->call.continues = a->request->head.opcode == FUSE_LOOKUP;
     process_note_origin(p, a);
+    bool restarts_walk = a->error == ESTALE && p->call.continues;
     then(p, a);
+    if (restarts_walk)
+        p->timed_out_until_ns = 0;
     p->call.ends_late = p->call.continues = false;
     if (p->killed && !process_is_in_call(p))
         process_exit(p);
@@ -162,6 +169,8 @@ static bool may_time_out(const struct process *p, const struct call_record *r)
 {
     const struct mount *m = p->mount;
     uint64_t elapsed_ms = (mount_now_ns(m) - r->began_ns) / NS_PER_MS + 1;
+    if (r->began_ns < p->timed_out_until_ns)
+        return true;
     bool is_due = elapsed_ms >= m->options.timeout_ms && (!r->is_blocking || r->was_signaled);
     return (is_due || r->follows_timeout) &&
            (mount_incidents(m).n_busy != r->before.n_busy || r->outage_ms >= m->options.timeout_ms);
@@ -349,6 +358,7 @@ static void become_idle(struct process *p)
                           .slot = p->slot,
                           .pid = p->pid,
                           .shell = p->shell,
+                          .timed_out_until_ns = p->timed_out_until_ns,
                           .killed = p->killed || p->must_exit,
                           .has_orphans = p->has_orphans || p->has_used_thread};
 }

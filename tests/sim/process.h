@@ -195,6 +195,9 @@ struct process {
     uint64_t broken_ns;      /* World time at which another client ended a hold; 0 if none has. */
     uint64_t heard_ns;       /* World time of the first response to the mount after that. */
 
+    /* The mount's clock; until then, requests fail because a lookup of the main thread timed out. */
+    uint64_t timed_out_until_ns;
+
     /* The main thread's call. */
     struct call_record call;
     uint64_t n_call; /* Its number among the calls of the mount. */
