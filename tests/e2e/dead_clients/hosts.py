@@ -51,11 +51,16 @@ ACQUIRE_SCRIPT = """token=$("$0" acquire "$@") || exit
 echo held
 while read -rt 1; [ $? -gt 128 ]; do "$0" renew "$1" --token "$token" >/dev/null; done
 exec "$0" release "$1" --token "$token" >/dev/null"""
-# `marks` tags each connection with its host, and the tags in `cut` lose their packets.
+# `marks` tags each connection with its host, and the tags in `cut` lose their packets.  Each SYN clears the tag,
+# because a connection that reuses the port of a failed one would inherit it.
 FIREWALL = """add table ip hosts {
     map marks { type gid : mark; }
     set cut { type mark; }
-    chain out { type filter hook output priority 0; ct mark set meta skgid map @marks; }
+    chain out {
+        type filter hook output priority 0;
+        tcp flags & (syn | ack) == syn ct mark set 0;
+        ct mark set meta skgid map @marks;
+    }
     chain in { type filter hook input priority 0; ct mark @cut drop; }
 }"""
 NFT_MUTEX = threading.Lock()  # nft starts again whenever the rules change, so concurrent commands starve each other.
@@ -162,7 +167,7 @@ class Host:
         for client in self.clients:
             client.process.wait(60)
         self.clients.clear()
-        if self.partitioned:  # A later connection that reuses a port would inherit the tag.
+        if self.partitioned:
             nft(f"delete element ip hosts cut {{ {self.gid} }}")
         for daemon in self.daemons:
             log = daemon.text()
