@@ -466,6 +466,14 @@ struct lock_owner *lock_owner_of_handle(const struct handle *h)
         if (lock_owner_holds(l))
             return l;
     }
+    /* A descriptor of a lease refers to the name once it has locked it, also if its fcntl owner is
+     * attached to another descriptor. */
+    struct target target = target_of_inode(h->inode);
+    const struct lock_file *f = inode_is_lease(h->inode) ? lock_file_find(h->fs, &target) : NULL;
+    for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
+        if (lock_owner_holds(l) && !l->lost && has_used(l, h))
+            return l;
+    }
     return NULL;
 }
 

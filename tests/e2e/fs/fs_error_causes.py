@@ -77,6 +77,20 @@ def test_descriptor_of_a_shared_lease_is_stale_only_after_that_lease_has_ended()
         assert attempt(os.write, fd, b"text") == "ESTALE"
 
 
+def test_holder_writes_through_each_descriptor_of_a_lease_that_has_locked_the_name():
+    with racing() as race:
+        a, b = race.hosts()
+        b.create("data")
+        first, second = a.open("data"), a.open("data")
+        b.unlink("data")
+        fcntl.lockf(first, fcntl.LOCK_EX)
+        fcntl.lockf(second, fcntl.LOCK_EX)
+        os.ftruncate(second, 0)
+        os.write(second, b"text")
+        fcntl.lockf(second, fcntl.LOCK_UN)
+        assert b.read("data") == b"text"
+
+
 def test_name_exists_while_its_lease_becomes_a_lock():
     for options in "", "files":
         with racing(options) as race:
