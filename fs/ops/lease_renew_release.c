@@ -5,6 +5,7 @@
 #include "fs/core/errno_table.h"
 #include "fs/core/pending_commands.h"
 #include "fs/file/name_access.h"
+#include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
@@ -299,7 +300,10 @@ static int refusal(struct lease_change *a, const Hf__Node *node)
 {
     if (attr_hold(a->request.fs, node) != NULL)
         return shows_lost(a, node) ? ESTALE : EPERM;
-    if (a->command.verb != COMMAND_RELEASE && !has_two_paths(a) &&
+    /* A former holder may write to the free name, so its earlier loss does not explain a refusal. */
+    bool is_write = a->command.verb == COMMAND_NOTE && !cluster_lacks_files(a->request.fs) &&
+                    !tree_lock_is_at(a->path);
+    if (a->command.verb != COMMAND_RELEASE && !has_two_paths(a) && !is_write &&
         leases_remembered(&a->request.fs->leases, a->path, a->request.caller.uid, &a->lineage))
         return ESTALE;
     return ENOENT;

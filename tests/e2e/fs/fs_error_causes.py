@@ -50,8 +50,17 @@ def test_attribute_changes_report_a_lock_that_was_lost_through_a_descriptor_of_a
 
 
 def test_descriptor_of_a_name_survives_a_lease_that_ends_during_its_write():
+    for has_lost_lease in False, True:
+        write_while_a_lease_ends(has_lost_lease)
+
+
+def write_while_a_lease_ends(has_lost_lease):
     with racing() as race:
         a, b = race.hosts()
+        if has_lost_lease:
+            lease = a.open("data", os.O_CREAT | os.O_EXCL | os.O_RDWR)
+            race.break_lock(a, "data")
+            wait_until(lambda: attempt(os.fsync, lease) == "ESTALE")
         fd = a.open("data", os.O_CREAT | os.O_RDWR)
         b.create("data")
         race.gate.hold(QUERY)
