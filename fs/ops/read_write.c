@@ -25,6 +25,7 @@ struct text_read {
     off_t off;
     struct handle *handle; /* Holds a reference: the file can close after an interrupt. */
     size_t size;
+    uint64_t file_id; /* The inode's file when the query was sent. */
 };
 
 static void reply_slice(fuse_req_t req, const struct buf *report, size_t size, off_t off)
@@ -71,12 +72,18 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
     inode->report_was_read = !is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
 }
 
+static void query_text(fuse_req_t req, struct handle *handle, size_t size, off_t off);
+
 static void on_read(void *arg, const struct client_reply *reply)
 {
     struct text_read *r = arg;
     struct handle *handle = r->handle;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
+    /* If the inode was bound during the query, as by a rename, the name may no longer find it. */
+    if (node != NULL && r->file_id == 0 && is_unreachable(handle->inode, node) &&
+        fuse_request_waiting(&r->request))
+        query_text(fuse_request_hand_over(&r->request), handle, r->size, r->off);
     fuse_req_t request = fuse_request_take(&r->request);
     if (request != NULL && node == NULL) {
         (void)fs_reply_err(request, error);
@@ -98,6 +105,24 @@ static void on_read(void *arg, const struct client_reply *reply)
     }
     handle_unref(r->request.fs, handle);
     free(r);
+}
+
+static void query_text(fuse_req_t req, struct handle *handle, size_t size, off_t off)
+{
+    struct text_read *r = xcalloc(1, sizeof *r);
+    r->handle = handle;
+    handle_ref(handle);
+    r->size = size;
+    r->off = off;
+    r->file_id = handle->inode->file_id;
+    fuse_request_init(&r->request, req, NULL);
+    struct target target = target_of_inode(handle->inode);
+    int error = cluster_show_text(&r->request, &target, on_read, r);
+    if (error != 0) {
+        fuse_request_reply_errno(&r->request, error);
+        handle_unref(r->request.fs, handle);
+        free(r);
+    }
 }
 
 /* Handle READ. A lock's status report is fetched at offset 0, and later offsets are served from
@@ -122,19 +147,7 @@ void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fus
         reply_slice(req, &handle->report, size, off);
         return;
     }
-    struct text_read *r = xcalloc(1, sizeof *r);
-    r->handle = handle;
-    handle_ref(handle);
-    r->size = size;
-    r->off = off;
-    fuse_request_init(&r->request, req, NULL);
-    struct target target = target_of_inode(handle->inode);
-    int error = cluster_show_text(&r->request, &target, on_read, r);
-    if (error != 0) {
-        fuse_request_reply_errno(&r->request, error);
-        handle_unref(r->request.fs, handle);
-        free(r);
-    }
+    query_text(req, handle, size, off);
 }
 
 static void on_written(struct lease_change *a, int error)

@@ -123,6 +123,21 @@ def test_descriptor_of_a_removed_lock_cannot_create_a_file_on_a_files_mount():
         assert (attempt(os.fchmod, idle, 0o600), attempt(os.write, idle, b"text")) == ("ESTALE", "ESTALE")
 
 
+def test_read_of_a_holder_follows_a_concurrent_rename_of_its_lock():
+    with racing() as race:
+        a, b = race.hosts()
+        fd = lock_through_ended_lease(a, b)
+        rename = race.gate.start_applied(os.rename, a.path("data"), a.path("moved"))
+        race.gate.hold(QUERY)
+        read = Call(os.pread, fd, 100, 0)
+        wait_until(race.gate.held_requests)
+        race.gate.open()  # The response of the rename arrives while the query is still held.
+        race.gate.resume()
+        assert outcome(rename) == "ok"
+        race.gate.deliver()
+        assert outcome(read) == "ok"
+
+
 def test_change_of_a_holder_follows_a_concurrent_rename_of_its_lock():
     with racing() as race:
         a, b = race.hosts()
