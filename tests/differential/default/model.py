@@ -107,7 +107,7 @@ class Model:
             if d.file and d.locks_name and len(self.names_of(file)) > 1:
                 d.locks_name = None  # It depends on the name under which the mount has last seen the inode.
             if not d.file and d.name != name:
-                if self.holds(d):
+                if self.holds(d) and d.candidate in (None, file):
                     self.look_up(process, d.name, d)
             elif d.file or d is through or not (d.is_displaced or d.candidate or (through and through.is_displaced)):
                 d.file, d.name, d.candidate = file, name, None
