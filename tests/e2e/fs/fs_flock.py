@@ -714,7 +714,7 @@ fd = os.open(path, os.O_CREAT | os.O_RDWR)
 fcntl.fcntl(fd, fcntl.F_SETLK, lock(fcntl.F_WRLCK, 0, 10))
 def wait():
     fcntl.fcntl(fd, fcntl.F_SETLKW, lock(fcntl.F_WRLCK, 10, 10))
-    print("got", flush=True)
+    os.write(1, b"got\n")
 thread = threading.Thread(target=wait)
 thread.start()
 print("waits", flush=True)
@@ -723,7 +723,7 @@ if sys.argv[2] == "unlink":
     os.unlink(path)
 else:
     os.close(os.open(path, os.O_RDONLY))
-print("done", flush=True)
+os.write(1, b"done\n")
 thread.join()
 sys.stdin.readline()
 fcntl.fcntl(fd, fcntl.F_SETLK, lock(fcntl.F_UNLCK, 0, 0))
