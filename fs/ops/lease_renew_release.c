@@ -434,7 +434,7 @@ static void lease_change_release_lock_owner(struct lease_change *a)
 }
 
 /* Refuse a write through a descriptor of another client's lease.  A shared lease can still exist
- * beside the caller's lock, and the descriptor is then not stale. */
+ * while the caller has a lock, and the descriptor is then not stale. */
 static void on_other_lease_shown(void *arg, const struct client_reply *reply)
 {
     struct lease_change *a = arg;
