@@ -380,7 +380,8 @@ static uint64_t long_patience_left_ns(const struct world *w)
         if (w->nodes[i].up && replica_view(w->nodes[i].replica).ready)
             (void)lock_export(replica_table(w->nodes[i].replica), read_review_delay, &left_ns);
     }
-    return left_ns > 1500 * MS ? left_ns : 0;
+    /* The clients have been quiet for longer than the initial patience, so any delay counts. */
+    return left_ns;
 }
 
 static void run_until(struct world *w, uint64_t heal_ns, uint64_t end_ns)
@@ -420,10 +421,14 @@ bool world_run(struct world *w, const struct options *o)
     run_until(w, heal_ns, end_ns);
     /* The waiters behind an abandoned session need time to take and release their locks. */
     run_until(w, heal_ns, w->abandoned_until_ns + w->stretch * 2000 * MS);
-    /* A nested request can wait for four times the length of an earlier hold (holdfast-files(7)). */
-    uint64_t left_ns = w->failed ? 0 : long_patience_left_ns(w);
-    if (left_ns > 0 && left_ns <= 4 * end_ns)
-        run_until(w, heal_ns, end_ns + left_ns + w->stretch * (12500 * MS - QUIET_NS));
+    /* A nested request can wait for four times the length of an earlier hold (holdfast-files(7)).
+     * Each waiter ahead of it has its own patience, and the table shows only the next one. */
+    while (!w->failed) {
+        uint64_t left_ns = long_patience_left_ns(w);
+        if (left_ns == 0 || w->now_ns + left_ns > end_ns + 4 * end_ns)
+            break;
+        run_until(w, heal_ns, w->now_ns + left_ns + w->stretch * (12500 * MS - QUIET_NS));
+    }
     if (!w->failed)
         check_end(w);
     if (!w->failed && w->stays_degraded && !o->overlap)
