@@ -456,6 +456,8 @@ static void result_check(struct world *w, const struct lock_command *c, const st
     }
     if (ok && c->op == LOCK_OP_SESSION_OPEN)
         session_opened(w, c, r);
+    else if (r->code == LOCK_OK && c->op == LOCK_OP_SESSION_OPEN) /* A retry renews the session. */
+        session_at(w->ledger, r->session_id)->deadline_ns = r->deadline_ns;
     else if (ok && c->op == LOCK_OP_SESSION_KEEPALIVE && s != NULL)
         s->deadline_ns = r->deadline_ns;
     else if (c->op != LOCK_OP_SESSION_KEEPALIVE && c->op != LOCK_OP_SESSION_CLOSE &&
