@@ -79,8 +79,20 @@ static void linked(struct lease_change *a)
     lease_unref(l);
 }
 
+/* Return true if the source was another owner's lease, which has ended and left a file. */
+static bool has_outlived_other_lease(const struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    const struct lease *l = leases_find(&fs->leases, a->command.only);
+    return a->token == 0 && a->shown_file_id != 0 &&
+           (l == NULL || !leases_authorised(&fs->leases, l, a->request.caller.uid, &a->lineage));
+}
+
 static void on_linked(struct lease_change *a, int error)
 {
+    /* The name has not disappeared, so the call gets the result that was valid at its lookup. */
+    if (error == ENOENT && has_outlived_other_lease(a))
+        fuse_request_reply_errno(&a->request, EPERM);
     if (error != 0)
         return; /* lease_change_done() sends the error. */
     /* Release a grant that arrives after its own deadline, or after the caller has stopped waiting.

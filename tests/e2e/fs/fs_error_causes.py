@@ -100,6 +100,29 @@ def test_holder_writes_through_each_descriptor_of_a_lease_that_has_locked_the_na
         assert b.read("data") == b"text"
 
 
+def test_link_finds_a_file_whose_lease_expires_during_the_call():
+    with racing("files") as race, race.client() as client:
+        client.open_session()
+        results = {link_while_a_lease_expires(race, client, n_queries) for n_queries in range(16)}
+        assert results == {"ok", "EPERM"}, results
+
+
+def link_while_a_lease_expires(race, client, n_queries):
+    a, b = race.hosts()
+    name = a.lock_name("data")
+    token = client.acquire(name, "other")["token"]
+    b.write("data", b"text")
+    race.gate.hold(QUERY)
+    link = Call(a.link, "data", "second")
+    for _ in range(n_queries):
+        wait_until(lambda: race.gate.held_requests() or not link.is_alive())
+        race.gate.deliver(QUERY)
+    assert client.command("renew", [name], f8=token, f13=100)["code"] == "ok"
+    wait_until(lambda: not client.tokens(name))
+    race.gate.deliver()
+    return outcome(link)
+
+
 def test_name_exists_while_its_lease_becomes_a_lock():
     for options in "", "files":
         with racing(options) as race:
