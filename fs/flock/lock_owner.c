@@ -518,6 +518,17 @@ static bool moves_with_rename(const struct lock_owner *l)
     return l->file->is_moving && (lock_owner_holds(l) || l->covers != NULL);
 }
 
+void lock_owners_leave_name(struct lock_file *name)
+{
+    struct lock_owner *l;
+    LIST_FOREACH(l, &name->lock_owners, in_file) {
+        if (l->by_name && moves_with_rename(l)) {
+            l->by_name = false;
+            lock_owner_changed(l);
+        }
+    }
+}
+
 void lock_owners_bind(struct fs *fs, const struct target *name, const struct target *file)
 {
     struct lock_file *f = lock_file_find(fs, name);
@@ -535,7 +546,6 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
     LIST_FOREACH_SAFE(l, &f->lock_owners, in_file, next) {
         if (l->handle->inode->file_id != file->file_id && !moves_with_rename(l))
             continue;
-        l->by_name &= !moves_with_rename(l);
         follow(l, file);
         if (l->covered_by != NULL && l->covered_by->handle == NULL)
             follow(l->covered_by, file);

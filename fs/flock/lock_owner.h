@@ -150,6 +150,9 @@ bool lock_owners_stay_at(const struct fs *fs,
  * that hold a lock are bound first. */
 void lock_owners_bind(struct fs *fs, const struct target *name, const struct target *file);
 
+/* Record that a successful rename has moved the locks of a name together with its file. */
+void lock_owners_leave_name(struct lock_file *name);
+
 /* Return the file or name that a lock owner's commands address. */
 struct target lock_owner_target(const struct lock_owner *l);
 

@@ -125,6 +125,8 @@ static void on_file_renamed(struct file_change *c, int error)
         leases_not_released(left);
     else if (left != NULL)
         leases_ended(left); /* May free `left`. */
+    if (name != NULL && error == 0)
+        lock_owners_leave_name(name);
     if (error == 0)
         follow_rename(c);
     /* The name may also be locked through an inode from before this file had the name. */

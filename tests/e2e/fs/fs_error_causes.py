@@ -123,6 +123,24 @@ def link_while_a_lease_expires(race, client, n_queries):
     return outcome(link)
 
 
+def test_holder_unlinks_a_name_that_got_a_file_during_a_failed_rename():
+    with racing("files", "") as race, race.client() as client:
+        a, b = race.hosts()
+        other = b.open("data", os.O_CREAT | os.O_RDWR)
+        fcntl.flock(other, fcntl.LOCK_SH)
+        fd = a.open("data")
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        rename = race.gate.start_held(a.rename, "data", "second")
+        os.write(other, b"text")
+        assert os.read(fd, 10) == b"text"
+        race.gate.release()
+        assert outcome(rename) == "EBUSY"
+        client.open_session()
+        assert client.command("remove", [a.lock_name("data")])["code"] == "ok"
+        a.unlink("data")
+        wait_until(lambda: len(client.tokens(a.lock_name("data"))) == 1)
+
+
 def test_name_exists_while_its_lease_becomes_a_lock():
     for options in "", "files":
         with racing(options) as race:
