@@ -208,7 +208,7 @@ def socket_rejects_other_requests(sh, m):
                 slow.send_request(4, b"")
         except TimeoutError:
             pass  # The mount has stopped reading.
-        sh(USER, "show", "nothing", code=66)
+        sh(USER, "show", "nothing", "--timeout", f"{SECONDS}s", code=66)
         check(resident_bytes(m) - before < 64 << 20, f"memory: {before}, {resident_bytes(m)}")
 
 

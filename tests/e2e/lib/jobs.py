@@ -6,7 +6,8 @@ import signal
 from cluster import Process, check, equal, wait_for
 
 USER, OTHER_USER = 65534, 65533
-JOB_TTL_MS = 6000
+# A job must outlast a restart of the daemon, which takes seconds in a sanitized build.
+JOB_TTL_MS = 24000 if os.environ.get("HOLDFAST_TEST_SLOW") else 6000
 JOB_SESSION_TTL_MS = JOB_TTL_MS + 5000  # The session includes the default grace period.
 
 
