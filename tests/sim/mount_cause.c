@@ -53,6 +53,24 @@ static bool has_given_up_name(const struct refusal *r, const struct fact *f)
     return true;
 }
 
+/* Return true if `p` has unlocked the kind of its lock `f`, and the other kind has its own hold. */
+static bool
+has_given_up_kind(const struct refusal *r, const struct process *p, const struct fact *f)
+{
+    bool is_flock = f->kind == LOCK_KIND_FLOCK;
+    for (unsigned i = 0; i < APP_PARTS; i++) {
+        if ((is_flock ? p->flocked : p->parts[i]) != UNLOCKED)
+            return false;
+    }
+    struct facts now = timeline_at(r->world, timeline_now(r->world));
+    for (const struct fact *g = now.begin; g != now.end; g++) {
+        if (g->type == FACT_LOCK && g->mount == f->mount && g->pid == f->pid &&
+            (g->kind == LOCK_KIND_FLOCK) != is_flock)
+            return true;
+    }
+    return false;
+}
+
 /* Return true if the mount may consider a hold of its own released or lost, although the cluster
  * still has it. */
 static bool is_in_doubt(const struct refusal *r, const struct fact *f)
@@ -66,6 +84,7 @@ static bool is_in_doubt(const struct refusal *r, const struct fact *f)
         /* The mount may have released this hold and acquired another before it reported a grant. */
         if (f->type == FACT_LOCK)
             return !process_has_locks(p) || p->has_orphans || process_may_have_lost(p) ||
+                   has_given_up_kind(r, p, f) ||
                    (p->granted_index > r->call->since_index && has_given_up_name(r, f));
         return p->is_lost || mount_now_ns(m) >= p->lease_until_ns ||
                (p != r->process && process_may_have_lost(p));
