@@ -139,14 +139,15 @@ bool lock_owners_stay_at(const struct fs *fs,
         bool is_other = f->file_id != 0 && f->file_id != file_id;
         LIST_FOREACH(l, &f->lock_owners, in_file) {
             bool stays =
-                l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name) &&
-                               strcmp(l->handle->inode->path, path) == 0);
+                l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name));
             if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||
                 strcmp(l->path, path) != 0)
                 continue;
-            if (l->by_path || unsure == NULL || unsure->size > UNSURE_BYTES_MAX)
+            /* The inode's path is only a fallback, because it can be that of another hard link. */
+            if (!l->by_path && unsure != NULL && unsure->size <= UNSURE_BYTES_MAX)
+                buf_add(unsure, l->text, strlen(l->text) + 1);
+            else if (l->by_path || strcmp(l->handle->inode->path, path) == 0)
                 return true;
-            buf_add(unsure, l->text, strlen(l->text) + 1);
         }
     }
     return false;

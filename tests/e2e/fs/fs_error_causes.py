@@ -141,6 +141,25 @@ def test_holder_unlinks_a_name_that_got_a_file_during_a_failed_rename():
         wait_until(lambda: len(client.tokens(a.lock_name("data"))) == 1)
 
 
+def test_rename_leaves_a_lock_at_its_name_after_the_removal_of_a_linked_file():
+    with racing("files") as race, race.client() as client:
+        a, b = race.hosts()
+        name = a.lock_name("data")
+        client.open_session()
+        token = client.command("acquire", [name], f2=1, f7="other", f9=1, f23=0o644)["token"]
+        fd = a.open("data")
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        assert client.release(name, token)["code"] == "ok"
+        os.write(fd, b"text")
+        b.link("data", "second")
+        os.stat(a.path("second"))
+        b.unlink("second")
+        b.unlink("data")
+        b.write("data", b"next")
+        assert len(client.tokens(name)) == 1
+        assert attempt(a.rename, "data", "third") == "EBUSY"
+
+
 def test_name_exists_while_its_lease_becomes_a_lock():
     for options in "", "files":
         with racing(options) as race:
