@@ -143,6 +143,18 @@ void process_look_up_to_change(struct process *p, unsigned path, process_step th
 
 /* ---- Changes of names -------------------------------------------------------------------- */
 
+/* Linux makes an unlink wait for a change of the same inode, but this kernel does not.  The unlink
+ * can therefore detach a descriptor whose change is about to create the file. */
+static void mark_overlapping_changes(const struct process *unlinker)
+{
+    struct mount *m = unlinker->mount;
+    for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        uint32_t op = p->call.pending != NULL ? p->call.pending->message.head.opcode : 0;
+        if ((op == FUSE_WRITE || op == FUSE_SETATTR) && p->files[0].ino == unlinker->files[0].ino)
+            p->files[0].overlapped_unlink |= *kernel_file_id(&m->kernel, p->files[0].ino) == 0;
+    }
+}
+
 void process_unlink(struct process *p, process_step then)
 {
     enum fence fence = process_fence(p, NULL);
@@ -152,6 +164,7 @@ void process_unlink(struct process *p, process_step then)
     if (p->state == LOCKS) { /* A holder's unlink can also release its locks. */
         p->is_closing = true;
         p->mount->unlinked_state[p->path] = SIZE_MAX;
+        mark_overlapping_changes(p);
         process_unlocked(p, NULL);
     }
     call_unlink(c, process_parent(p, p->path), world_name(p->path));

@@ -50,6 +50,8 @@ struct file {
     bool outlives_name; /* The file can still be locked after its removal. */
     bool has_locked;    /* A lock has been granted through it. */
     bool is_stale;      /* fsync(2) has reported a lost lock. */
+    bool
+        overlapped_unlink; /* A holder unlinked the name during the change that created its file. */
 };
 
 /* Where and when a process has found an inode. */
