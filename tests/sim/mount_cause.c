@@ -369,6 +369,10 @@ static bool explains_lookup(const struct refusal *r, int error)
 static bool explains_creation(const struct refusal *r, int error)
 {
     const struct message *m = r->request;
+    /* Below level 4, a creation would also set the attributes of an existing file, so it is fenced. */
+    if (error == ESTALE)
+        return r->call->level < LOCK_LEVEL_IDENTITY && r->process->mount->options.files &&
+               r->process->files[0].fi.fh != 0 && may_have_lost_lock(r);
     return error == EEXIST && (m->head.opcode == FUSE_MKDIR || (m->fi.flags & O_EXCL) != 0) &&
            was_taken(r, r->object);
 }
