@@ -117,7 +117,7 @@ def tls(t, c):
     for h in half:
         h.sendall(b"\x16\x03\x01\x02\x00\x01")
     equal(g.get("/locks/tls/x").status, 200, "others work")
-    wait_for("it to sleep while handshakes don't go on", 60, lambda: stat_of(g)[0] == "S")
+    wait_for("the gateway to sleep during stalled handshakes", 60, lambda: stat_of(g)[0] == "S")
     before = stat_of(g)[1]
     time.sleep(1)
     used = stat_of(g)[1] - before
