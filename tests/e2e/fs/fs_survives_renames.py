@@ -62,7 +62,8 @@ def rename(m, answers, old, new):
     """Start a rename whose response is delayed, and return the call."""
     answers.keep_behind(old, new)
     call = Call(os.rename, m.path(old), m.path(new))
-    wait_until(lambda: answers.held)
+    wait_until(lambda: answers.held or not call.is_alive())
+    assert answers.held or call.is_alive(), f"the rename was not delayed: {call.error or 'success'}"
     return call
 
 

@@ -36,9 +36,9 @@ class Node(Answers):
             super().accept(server, target)
 
     def go_away(self):
-        self.word = None
         self.is_away = True
         with self.mutex:
+            self.word = None
             held, self.held = self.held, []
             self.keeps = False
         for link, _ in held:

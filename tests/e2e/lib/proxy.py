@@ -47,6 +47,9 @@ class Relay:
     def watch(self, link, s):
         self.selector.register(s, selectors.EVENT_READ, lambda: self.move(link, s))
 
+    def on_client_data(self, link, data):
+        """Let a subclass inspect a client's bytes before the node receives them."""
+
     def move(self, link, source):
         with self.mutex:
             if link.host in self.cut_hosts:
@@ -62,6 +65,8 @@ class Relay:
                     if link.host in self.cut_hosts:
                         data = b""  # It would not have come through: the connection is lost.
             if data:
+                if source is link.client:
+                    self.on_client_data(link, data)
                 (link.node if source is link.client else link.client).sendall(data)
                 return
         except OSError:
@@ -109,19 +114,22 @@ class LateAnswers(Relay):
 
     def let_go(self, lose=False):
         """`lose`: they never arrive, as their connections break."""
-        self.word = None
-        self.keeps = False
         with self.mutex:
+            self.word = None
+            self.keeps = False
             for link, _ in self.held if lose else ():
                 link.client.shutdown(socket.SHUT_RDWR)
         self.wake_write.send(b"x")
 
+    def on_client_data(self, link, data):
+        with self.mutex:
+            if self.word and self.word in data:
+                self.keeps = True
+
     def move(self, link, source):
-        if source is link.client and self.word and self.word in source.recv(65536, socket.MSG_PEEK):
-            self.keeps = True
-        if source is link.node and self.keeps:
-            self.selector.unregister(source)
-            with self.mutex:
+        with self.mutex:
+            if source is link.node and self.keeps:
+                self.selector.unregister(source)
                 self.held.append((link, source))
-            return
+                return
         super().move(link, source)

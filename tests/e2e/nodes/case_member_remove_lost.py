@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """`member remove` reports the right result when the leader's response is lost."""
 # seconds: 5
-import contextlib
 import os
 import socket
 import sys
@@ -19,12 +18,10 @@ class LossyRelay(Relay):
     """Forwards the next request that contains `pattern`, but disconnects its client first."""
     pattern = None
 
-    def move(self, link, source):
-        with contextlib.suppress(OSError):  # Relay.move() closes a broken connection.
-            if source is link.client and self.pattern and self.pattern in source.recv(65536, socket.MSG_PEEK):
-                self.pattern = None
-                source.shutdown(socket.SHUT_WR)
-        super().move(link, source)
+    def on_client_data(self, link, data):
+        if self.pattern and self.pattern in data:
+            self.pattern = None
+            link.client.shutdown(socket.SHUT_WR)
 
 
 def remove_without_response(c, relay, node_id):
