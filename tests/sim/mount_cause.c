@@ -290,7 +290,7 @@ static bool may_be_detached(const struct refusal *r)
             (is_in_progress || (r->object.ended & FACT_LOCK) != 0))
             return true;
     }
-    return p->files[0].overlapped_unlink;
+    return p->files[0].unlinker != NULL || p->files[0].is_detached;
 }
 
 static bool was_held_by_other(const struct refusal *r, struct referent o)

@@ -150,8 +150,21 @@ static void mark_overlapping_changes(const struct process *unlinker)
     struct mount *m = unlinker->mount;
     for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         uint32_t op = p->call.pending != NULL ? p->call.pending->message.head.opcode : 0;
-        if ((op == FUSE_WRITE || op == FUSE_SETATTR) && p->files[0].ino == unlinker->files[0].ino)
-            p->files[0].overlapped_unlink |= *kernel_file_id(&m->kernel, p->files[0].ino) == 0;
+        if ((op == FUSE_WRITE || op == FUSE_SETATTR) && p->files[0].ino == unlinker->files[0].ino &&
+            *kernel_file_id(&m->kernel, p->files[0].ino) == 0)
+            p->files[0].unlinker = unlinker;
+    }
+}
+
+void process_holder_unlink_returned(const struct process *holder, int error)
+{
+    struct mount *m = holder->mount;
+    m->unlinked_state[holder->path] = timeline_now(m->site.world);
+    for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
+        if (p->files[0].unlinker != holder)
+            continue;
+        p->files[0].unlinker = NULL;
+        p->files[0].is_detached |= error == 0 || error == ETIMEDOUT;
     }
 }
 

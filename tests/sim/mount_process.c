@@ -60,7 +60,7 @@ static void on_done(void *arg, const struct answer *a)
         buf_add(&m->lost_leases, &token, sizeof token);
     }
     if (p->state == LOCKS && a->request->head.opcode == FUSE_UNLINK)
-        m->unlinked_state[p->path] = timeline_now(m->site.world);
+        process_holder_unlink_returned(p, a->error);
     /* The mount releases a lost lock in the background, so a later unlock does not wait for that. */
     p->may_hold_more |= a->error == ESTALE && p->state == LOCKS && process_may_have_lost(p);
     process_change_returned(p, a->error);

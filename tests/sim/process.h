@@ -50,8 +50,9 @@ struct file {
     bool outlives_name; /* The file can still be locked after its removal. */
     bool has_locked;    /* A lock has been granted through it. */
     bool is_stale;      /* fsync(2) has reported a lost lock. */
-    bool
-        overlapped_unlink; /* A holder unlinked the name during the change that created its file. */
+    /* The holder whose pending unlink began during the change that creates its file, or NULL. */
+    const struct process *unlinker;
+    bool is_detached; /* That unlink may have taken effect, and no lock has been granted since. */
 };
 
 /* Where and when a process has found an inode. */
@@ -322,6 +323,7 @@ bool process_file_is_at(const struct process *p, const struct file *f, unsigned 
 
 /* Send a request on the names `p->path` and `p->to`, after process_look_up_to_change(). */
 void process_unlink(struct process *p, process_step then);
+void process_holder_unlink_returned(const struct process *holder, int error);
 void process_rmdir(struct process *p, process_step then);
 void process_send_rename(struct process *p, process_step then);
 /* Remove or rename a subdirectory. */
