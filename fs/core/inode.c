@@ -176,6 +176,7 @@ void inode_set_size(struct inode *i, off_t size)
 void inode_set_links(struct inode *i, nlink_t n_links)
 {
     i->n_links = n_links;
+    i->had_links |= n_links > 1;
     inode_changed(i);
 }
 
@@ -194,7 +195,7 @@ void inode_set_api_lock(struct inode *i, bool is_api_lock)
 void inode_link(struct inode *i, struct inode *from)
 {
     inode_set_links(from, from->n_links + 1);
-    i->n_links = from->n_links;
+    inode_set_links(i, from->n_links);
     i->type = from->type;
     i->size = from->size;
     i->file = from->file;

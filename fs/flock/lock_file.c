@@ -129,6 +129,12 @@ void lock_file_begin_move(struct lock_file *f)
     }
 }
 
+/* Return true if the mount is certain that a rename has taken the file away from `path`. */
+static bool was_renamed_from(const struct inode *i, const char *path)
+{
+    return !i->had_links && strcmp(i->path, path) != 0;
+}
+
 bool lock_owners_stay_at(const struct fs *fs,
                          const char *path,
                          uint64_t file_id,
@@ -143,10 +149,9 @@ bool lock_owners_stay_at(const struct fs *fs,
             if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||
                 strcmp(l->path, path) != 0)
                 continue;
-            /* The inode's path is only a fallback, because it can be that of another hard link. */
             if (!l->by_path && unsure != NULL && unsure->size <= UNSURE_BYTES_MAX)
                 buf_add(unsure, l->text, strlen(l->text) + 1);
-            else if (l->by_path || strcmp(l->handle->inode->path, path) == 0)
+            else if (l->by_path || !was_renamed_from(l->handle->inode, path))
                 return true;
         }
     }

@@ -107,8 +107,10 @@ static void follow_rename(struct file_change *c)
     struct inode *made = c->inode->file_id != 0
                              ? inode_get(&fs->inodes, inode_hold_number(c->inode->file_id))
                              : NULL;
-    if (made != NULL)
+    if (made != NULL) {
+        made->had_links |= c->inode->had_links;
         inode_found(&fs->inodes, made, directory, c->to.path);
+    }
     inode_found(&fs->inodes, c->inode, directory, c->to.path);
 }
 

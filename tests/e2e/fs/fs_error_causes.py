@@ -4,16 +4,21 @@ import os
 
 from fs_fence_scope import lose
 from fs_lock_by_path import OldLevelGate
+from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
 from mountlib import wait_until
-from races import attempt, outcome, racing
+from races import RequestGate, attempt, outcome, racing
 
 OPTIONS = None
 
 
 class NoFilesGate(OldLevelGate):
     level = 1
+
+
+class NoNameRulesGate(OldLevelGate):
+    level = 7
 
 
 def lock_through_ended_lease(host, other_host):
@@ -142,7 +147,13 @@ def test_holder_unlinks_a_name_that_got_a_file_during_a_failed_rename():
 
 
 def test_rename_leaves_a_lock_at_its_name_after_the_removal_of_a_linked_file():
-    with racing("files") as race, race.client() as client:
+    for gate_class in RequestGate, NoNameRulesGate:
+        for crashes in False, True:
+            rename_after_the_removal_of_a_linked_file(gate_class, crashes)
+
+
+def rename_after_the_removal_of_a_linked_file(gate_class, crashes):
+    with racing("files", gate_class=gate_class) as race, race.client() as client:
         a, b = race.hosts()
         name = a.lock_name("data")
         client.open_session()
@@ -156,6 +167,8 @@ def test_rename_leaves_a_lock_at_its_name_after_the_removal_of_a_linked_file():
         b.unlink("second")
         b.unlink("data")
         b.write("data", b"next")
+        if crashes:
+            kill(race.mounts[0])
         assert len(client.tokens(name)) == 1
         assert attempt(a.rename, "data", "third") == "EBUSY"
 
