@@ -142,6 +142,18 @@ static uint64_t file_to_remove(const struct lease_change *a, int error)
     return a->lease != NULL ? a->lease->file_id : 0; /* The lease may have become a file. */
 }
 
+/* Return true if the caller holds a file with several names through a descriptor of a removed file.
+ * Such a lock cannot follow the file, so the cluster keeps all of the names. */
+static bool caller_pins_names(const struct lease_change *a)
+{
+    struct fs *fs = a->request.fs;
+    const struct inode *i = inode_of_file(&fs->inodes, a->shown_file_id);
+    if (i == NULL || i->n_links < 2 || i->former_file_id == 0)
+        return false;
+    struct target former = {.file_id = i->former_file_id};
+    return lock_owner_find_authorized(fs, &former, a->request.caller.uid, &a->lineage) != NULL;
+}
+
 static void on_released(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
@@ -151,6 +163,8 @@ static void on_released(struct lease_change *a, int error)
     } else if (error == 0) {
         inode_entries_changed(&fs->inodes, a->context);
         inotify_unlinked(fs, inode_hold_number(a->token));
+    } else if (error == EPERM && caller_pins_names(a)) {
+        fuse_request_reply_errno(&a->request, EBUSY);
     }
 }
 

@@ -173,6 +173,22 @@ def rename_after_the_removal_of_a_linked_file(gate_class, crashes):
         assert attempt(a.rename, "data", "third") == "EBUSY"
 
 
+def test_holder_through_a_removed_file_gets_ebusy_for_each_name_of_the_next_file():
+    with racing() as race, race.client() as client:
+        a, b = race.hosts()
+        fd = a.open("data", os.O_CREAT | os.O_RDWR)
+        os.write(fd, b"text")
+        b.unlink("data")
+        b.write("data", b"next")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        b.link("data", "second")
+        for name in "data", "second":
+            assert (attempt(a.unlink, name), attempt(b.unlink, name)) == ("EBUSY", "EPERM"), name
+        assert len(client.tokens(a.lock_name("data"))) == 1
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        a.unlink("second")
+
+
 def test_name_exists_while_its_lease_becomes_a_lock():
     for options in "", "files":
         with racing(options) as race:
