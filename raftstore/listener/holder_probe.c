@@ -17,6 +17,8 @@ struct deferred {
     TAILQ_ENTRY(deferred) link;
     uint64_t request_id;
     uint64_t due_ns; /* No new probe is started after this time. */
+    /* A pending rename decides which holds conflict, so no single live holder settles the result. */
+    bool races_rename;
     size_t size;
     uint8_t packed[];
 };
@@ -183,9 +185,12 @@ static void probe_free(struct holder_probe *q)
 /* Find or create the probe for the next hold that conflicts with `command`.
  *
  * @after: skip holds up to this token.
+ * @races_rename: set to true if a pending rename or link involves the command's path.
  * Return: NULL if no holder needs to be probed. */
-static struct holder_probe *
-find_probe(struct listener *l, const struct lock_command *command, uint64_t after)
+static struct holder_probe *find_probe(struct listener *l,
+                                       const struct lock_command *command,
+                                       uint64_t after,
+                                       bool *races_rename)
 {
     struct access_state state = l->config.state(l->config.arg);
     struct lock_resolved storage;
@@ -196,8 +201,10 @@ find_probe(struct listener *l, const struct lock_command *command, uint64_t afte
     const struct pending_rename *m = TAILQ_FIRST(&l->renames);
     for (unsigned n = 0; m != NULL && n < LOOKS_MAX; n++, m = TAILQ_NEXT(m, link)) {
         for (unsigned i = 0; i < 2; i++) {
-            if (bytes_equal(m->paths[i], command->paths[0]))
-                search_path(&s, state.table, m->paths[1 - i]);
+            if (!bytes_equal(m->paths[i], command->paths[0]))
+                continue;
+            *races_rename = true;
+            search_path(&s, state.table, m->paths[1 - i]);
         }
     }
     return s.holder != NULL ? probe_get(s.holder, bytes_of(s.path, s.path_size), &s.hold) : NULL;
@@ -248,12 +255,14 @@ bool holder_probe_defer(struct listener *l,
     if (command->op != LOCK_OP_ACQUIRE || command->wait_ms != 0 || command->wait_ttl_ms != 0 ||
         command->n_paths != 1 || l->n_tries >= TRIES_MAX)
         return false;
-    struct holder_probe *q = find_probe(l, command, 0);
+    bool races_rename = false;
+    struct holder_probe *q = find_probe(l, command, 0, &races_rename);
     if (q == NULL)
         return false;
     struct deferred *t = xmalloc(sizeof *t + packed.size);
     *t = (struct deferred){.request_id = request_id(r),
                            .due_ns = now(l) + HOLDER_PROBE_MS * NS_PER_MS,
+                           .races_rename = races_rename,
                            .size = packed.size};
     memcpy(t->packed, packed.data, packed.size);
     l->n_tries++;
@@ -283,6 +292,19 @@ static void submit_all(struct listener *l, struct deferred_list *tries)
     }
 }
 
+/* Probe the next conflicting hold above the token `after`, or submit `t` if there is none. */
+static void probe_next(struct listener *l, struct deferred *t, uint64_t after)
+{
+    struct lock_command tried;
+    struct holder_probe *q = NULL;
+    if (now(l) < t->due_ns && translate_parse(&l->arena, bytes_of(t->packed, t->size), &tried) == 0)
+        q = find_probe(l, &tried, after, &t->races_rename);
+    if (q != NULL)
+        wait_for(q, t);
+    else
+        submit(l, t);
+}
+
 static struct holder_probe *probe_for_response(struct conn *c, const struct lock_command *command)
 {
     struct holder_probe *q;
@@ -307,6 +329,8 @@ bool holder_probe_confirmed(struct conn *c, const struct lock_command *command)
     if (q == NULL)
         return false;
     struct deferred_list tries = TAILQ_HEAD_INITIALIZER(tries);
+    uint64_t token = q->hold.token;
+    struct deferred *t;
     TAILQ_CONCAT(&tries, &q->tries, link);
     if (TAILQ_EMPTY(&q->late)) {
         probe_free(q);
@@ -315,7 +339,13 @@ bool holder_probe_confirmed(struct conn *c, const struct lock_command *command)
         TAILQ_REMOVE(&c->listener->probes, q, link);
         send_probe(q);
     }
-    submit_all(c->listener, &tries);
+    while ((t = TAILQ_FIRST(&tries)) != NULL) {
+        TAILQ_REMOVE(&tries, t, link);
+        if (t->races_rename)
+            probe_next(c->listener, t, token);
+        else
+            submit(c->listener, t);
+    }
     return true;
 }
 
@@ -334,16 +364,8 @@ void holder_probe_released(struct conn *c, const struct lock_command *command)
     TAILQ_CONCAT(&tries, &q->late, link);
     probe_free(q);
     while ((t = TAILQ_FIRST(&tries)) != NULL) {
-        struct lock_command tried;
         TAILQ_REMOVE(&tries, t, link);
-        q = NULL; /* A shared lock may have other holders, which are probed next. */
-        if (now(l) < t->due_ns &&
-            translate_parse(&l->arena, bytes_of(t->packed, t->size), &tried) == 0)
-            q = find_probe(l, &tried, token);
-        if (q != NULL)
-            wait_for(q, t);
-        else
-            submit(l, t);
+        probe_next(l, t, token); /* A shared lock may have other holders. */
     }
 }
 

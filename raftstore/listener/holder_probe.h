@@ -15,7 +15,7 @@
  * log. It is in no queue of the lock table, so it blocks no request and cannot cause a deadlock.
  *
  * The lock table does not show a rename or link until it is applied.  Until then, a try-lock of one of
- * its paths also probes the holders of the other.  The oldest 64 such commands are considered.
+ * its paths probes all holders of both.  The oldest 64 such commands are considered.
  *
  * The RENEW is not logged, because a session-bound hold has nothing to renew.
  *

@@ -388,6 +388,25 @@ static void test_holder_is_probed_across_a_pending_rename(void **state)
     }
 }
 
+static void test_live_holder_does_not_end_the_probes_during_a_rename(void **state)
+{
+    const char *names[] = {"a", "c"};
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        struct scene s;
+        begin(&s, 1);
+        hold(&s, "c", "closed", LOCK_EXCLUSIVE);
+        send_command(&s.other, s.sessions[1], LOCK_OP_RENAME, "c", "a", "mine");
+        say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, names[i], "mine");
+        expect_question(&s, "his");
+        say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
+        expect_question(&s, "closed");
+        say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "c", "closed");
+        expect_submitted(&s, 4);
+        end(&s);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -401,6 +420,7 @@ int main(void)
         cmocka_unit_test(test_either_client_may_disconnect_during_a_probe),
         cmocka_unit_test(test_holder_is_probed_behind_a_hold_of_the_callers_session),
         cmocka_unit_test(test_holder_is_probed_across_a_pending_rename),
+        cmocka_unit_test(test_live_holder_does_not_end_the_probes_during_a_rename),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
