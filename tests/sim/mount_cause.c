@@ -285,7 +285,8 @@ static bool may_be_detached(const struct refusal *r)
     const struct process *p = r->process;
     for (unsigned path = 0; path < ALL_PATHS && r->object.file_id == 0; path++) {
         size_t state = p->mount->unlinked_state[path];
-        bool is_in_progress = state == SIZE_MAX && had(r, r->object, FACT_LOCK, is_local);
+        bool is_in_progress = (state == SIZE_MAX || p->mount->unlink_timed_out[path]) &&
+                              had(r, r->object, FACT_LOCK, is_local);
         if ((r->object.names & NAME_OF_PATH(path)) != 0 && state >= r->object.since_state &&
             (is_in_progress || (r->object.ended & FACT_LOCK) != 0))
             return true;

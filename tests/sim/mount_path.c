@@ -160,6 +160,7 @@ void process_holder_unlink_returned(const struct process *holder, int error)
 {
     struct mount *m = holder->mount;
     m->unlinked_state[holder->path] = timeline_now(m->site.world);
+    m->unlink_timed_out[holder->path] = error == ETIMEDOUT;
     for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         if (p->files[0].unlinker != holder)
             continue;

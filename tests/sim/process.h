@@ -239,6 +239,7 @@ struct mount {
     uint32_t last_pid;
     /* The state in which a holder's unlink of each path last returned; SIZE_MAX during the call. */
     size_t unlinked_state[ALL_PATHS];
+    bool unlink_timed_out[ALL_PATHS]; /* The release of that unlink continues in the background. */
     struct process processes[MOUNT_PROCESSES];
     struct mount_counts counts;
 };
