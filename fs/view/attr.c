@@ -219,11 +219,14 @@ struct inode *attr_file_inode(struct fs *fs,
 static bool
 is_shown_as_lease(struct fs *fs, const char *path, const Hf__Hold *hold, const Hf__File *file)
 {
-    const struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
+    struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
     uint64_t file_id = file != NULL ? file->id : 0;
     if (hold->session_bound ||
         (known != NULL && known->file_id != 0 && known->file_id != file_id) ||
         lock_owners_keep_inode(fs, known, path))
+        return false;
+    /* A shared lease survives another holder's unlink, which must not affect later descriptors. */
+    if (known != NULL && hold->mode == LOCK_SHARED && name_lock_hide_unlinked(fs, known))
         return false;
     return file == NULL || !fs->options->files ||
            inode_hold_number(file_id) == attr_file_number(hold);

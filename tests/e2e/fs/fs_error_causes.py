@@ -189,6 +189,20 @@ def test_holder_through_a_removed_file_gets_ebusy_for_each_name_of_the_next_file
         a.unlink("second")
 
 
+def test_unlink_beside_a_shared_lease_makes_only_earlier_descriptors_stale():
+    with racing() as race, race.client() as client:
+        a, _ = race.hosts()
+        client.open_session()
+        assert client.command("acquire", [a.lock_name("data")], f7="other", f9=1, f13=600000, f23=0o644)["token"]
+        earlier = a.open("data")
+        fcntl.flock(earlier, fcntl.LOCK_SH)
+        a.unlink("data")
+        later = a.open("data")
+        assert (attempt(os.utime, earlier), attempt(os.utime, later)) == ("ESTALE", "EPERM")
+        assert attempt(fcntl.flock, later, fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+        fcntl.flock(later, fcntl.LOCK_SH)
+
+
 def test_name_exists_while_its_lease_becomes_a_lock():
     for options in "", "files":
         with racing(options) as race:
