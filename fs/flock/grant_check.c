@@ -112,6 +112,22 @@ static void withdraw(struct lock_request *r, uint64_t token)
 
 /* ---- The query ---- */
 
+/* Return the file or name on which the request's grant belongs. */
+static struct target place_of(const struct lock_request *r)
+{
+    const struct lock_owner *l = r->lock_owner;
+    return l->ranges.n > 0 || l->by_path ? lock_owner_target(l) : target_of_inode(r->handle->inode);
+}
+
+/* Return true if the response may omit a hold that the owner now uses: another thread has received
+ * the owner's first lock during the query, or the locks have been bound to a file, which a rename
+ * can take away from the queried name.  The grant may be that very hold. */
+static bool is_query_outdated(const struct lock_request *r)
+{
+    return r->lock_owner->ranges.n > 0 &&
+           (r->queried_idle || r->queried_file_id != place_of(r).file_id);
+}
+
 static bool shows_grant(const Hf__Node *node, uint64_t token)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
@@ -160,6 +176,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
     uint64_t token = r->doubted_token;
     uint64_t index = reply->query != NULL ? reply->query->index : 0;
     r->is_doubted |= node != NULL && node->file != NULL && inode_outdates(r->handle->inode, index);
+    r->is_doubted |= is_query_outdated(r);
     r->sent = false;
     r->doubted_token = 0;
     lock_owner_changed(r->lock_owner);
@@ -184,8 +201,7 @@ static void query_place(struct lock_request *r, uint64_t token, bool own, client
 {
     struct fs *fs = lock_request_fs(r);
     const struct lock_owner *l = r->lock_owner;
-    struct target target =
-        l->ranges.n > 0 || l->by_path ? lock_owner_target(l) : target_of_inode(r->handle->inode);
+    struct target target = place_of(r);
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     target_query(fs, &target, &query);
@@ -196,6 +212,8 @@ static void query_place(struct lock_request *r, uint64_t token, bool own, client
     r->sent = r->may_hold = r->is_granted = true;
     r->is_doubted = false;
     r->doubted_token = token;
+    r->queried_file_id = target.file_id;
+    r->queried_idle = l->ranges.n == 0;
     lock_owner_changed(r->lock_owner);
     int error = client_query(fs->client, &query, fs->options->timeout_ms, false, cb, r);
     if (error < 0)

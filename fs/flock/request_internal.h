@@ -56,7 +56,9 @@ struct lock_request {
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
     bool began_idle; /* The owner held nothing when that command was sent. */
     bool is_doubted; /* Another command may have moved or reduced that command's grant. */
-    uint64_t doubted_token; /* The token of a grant that grant_check.c is checking, or 0. */
+    uint64_t doubted_token;   /* The token of a grant that grant_check.c is checking, or 0. */
+    uint64_t queried_file_id; /* The file that its query addressed; 0 for a name. */
+    bool queried_idle;        /* The owner held nothing when that query was sent. */
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;

@@ -4,6 +4,7 @@ import itertools
 import os
 
 from fs_survives_locks import Call
+from gate import QUERY
 from mountlib import wait_until
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing
 
@@ -108,6 +109,30 @@ def test_threads_that_lock_before_and_after_a_rename_lock_one_file():
             result = attempt(fcntl.lockf, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
             assert result == "EAGAIN", f"another host has locked byte {byte}"
         fcntl.flock(b.open("job.done"), fcntl.LOCK_EX)
+
+
+def test_late_check_of_a_grant_keeps_another_threads_lock_on_a_renamed_file():
+    with racing() as race:
+        a, b = race.hosts()
+        remote = b.open("job", CREATE)
+        fcntl.lockf(remote, fcntl.LOCK_EX)
+        fd = a.open("job", CREATE)
+        a.open("job")  # With a second descriptor, the mount checks where the waiter's grant is.
+        waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX)
+        os.write(remote, b"text")
+        race.gate.hold(QUERY)
+        fcntl.lockf(remote, fcntl.LOCK_UN)
+        wait_until(race.gate.held_requests)
+        race.gate.hold()
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        a.rename("job", "job.done")
+        rival = race.queue(fcntl.lockf, b.open("job.done"), fcntl.LOCK_EX)
+        race.gate.deliver()
+        wait_until(lambda: not (waiter.is_alive() and rival.is_alive()))
+        assert rival.is_alive(), "another host has locked the file"
+        assert (outcome(waiter), attempt(os.fsync, fd)) == ("ok", "ok")
+        fcntl.lockf(fd, fcntl.LOCK_UN)
+        rival.returned()
 
 
 def test_grant_to_a_second_thread_keeps_the_last_of_many_ranges():
