@@ -155,12 +155,12 @@ static void begin(struct scene *s, uint32_t level)
     *s = (struct scene){.table = table_now = lock_table_new()};
     for (unsigned i = 0; i < 2; i++)
         s->sessions[i] = step(s, (struct lock_command){.op = LOCK_OP_SESSION_OPEN, .ttl_ms = 9000});
-    hold(s, "a", "his", LOCK_EXCLUSIVE);
+    hold(s, "a", "holder", LOCK_EXCLUSIVE);
     step(s, (struct lock_command){.op = LOCK_OP_ACQUIRE,
                                   .session_id = s->sessions[0],
                                   .paths = {bytes_str("b")},
                                   .n_paths = 1,
-                                  .owner = bytes_str("his"),
+                                  .owner = bytes_str("holder"),
                                   .mode = LOCK_EXCLUSIVE,
                                   .ttl_ms = 9000});
     lt_begin_with(&s->t, (struct listener_config){.state = state_of});
@@ -186,22 +186,22 @@ static void test_request_proceeds_when_the_holder_confirms_its_lock(void **state
     (void)state;
     begin(&s, 1);
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
-    expect_question(&s, "his");
+    expect_question(&s, "holder");
     /* A request that arrives after the probe was sent needs a new probe. */
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine too");
     expect_read(&s, &s.other);
     assert_int_equal(s.t.n_submitted, 1);
-    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
-    expect_question(&s, "his");
+    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "holder");
+    expect_question(&s, "holder");
     const Hf__NodeFrame *f = lt_receive(&s.t, &s.holder);
     assert_int_equal(f->body_case, HF__NODE_FRAME__BODY_RESULT);
     assert_int_equal(f->result->code, LOCK_OK);
     assert_int_equal(s.t.n_submitted, 2); /* Only the acquire is submitted. */
-    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
+    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "holder");
     expect_submitted(&s, 3);
     assert_non_null(lt_receive(&s.t, &s.holder));
     /* Without a pending probe, a renewal is submitted normally. */
-    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
+    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "holder");
     expect_submitted(&s, 4);
     end(&s);
 }
@@ -212,10 +212,10 @@ static void test_release_by_the_holder_precedes_deferred_requests(void **state)
     (void)state;
     begin(&s, 1);
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
-    expect_question(&s, "his");
+    expect_question(&s, "holder");
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine too");
     expect_read(&s, &s.other);
-    say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "a", "his");
+    say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "a", "holder");
     expect_submitted(&s, 4); /* First the release, then both acquires. */
     end(&s);
 }
@@ -331,7 +331,7 @@ static void test_unanswered_probe_times_out(void **state)
     begin(&s, 1);
     assert_int_equal(listener_flush(s.t.listener, now_ns), UINT64_MAX);
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
-    expect_question(&s, "his");
+    expect_question(&s, "holder");
     uint64_t due_ns = listener_flush(s.t.listener, now_ns);
     assert_true(due_ns > now_ns && due_ns < UINT64_MAX);
     assert_int_equal(s.t.n_submitted, 1);
@@ -352,17 +352,17 @@ static void test_either_client_may_disconnect_during_a_probe(void **state)
     (void)state;
     begin(&s, 1);
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
-    expect_question(&s, "his");
+    expect_question(&s, "holder");
     raw_close(&s.holder);
     expect_submitted(&s, 2); /* The lock table decides without the probe. */
     raw_connect(&s.holder, listener_port(s.t.listener));
     end(&s);
     begin(&s, 1);
     say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "a", "mine");
-    expect_question(&s, "his");
+    expect_question(&s, "holder");
     raw_close(&s.other);
     assert_true(net_run(&s.t.net, has_one_connection, &s, 5000));
-    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
+    say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "holder");
     assert_non_null(lt_receive(&s.t, &s.holder));
     assert_int_equal(s.t.n_submitted, 1); /* The disconnected client's request is dropped. */
     assert_int_equal(listener_stats(s.t.listener).requests, 1);
@@ -381,8 +381,8 @@ static void test_holder_is_probed_across_a_pending_rename(void **state)
         say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "unrelated", "mine");
         expect_submitted(&s, 3);
         say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, "free", "mine");
-        expect_question(&s, "his");
-        say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "a", "his");
+        expect_question(&s, "holder");
+        say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "a", "holder");
         expect_submitted(&s, 5);
         end(&s);
     }
@@ -398,8 +398,8 @@ static void test_live_holder_does_not_end_the_probes_during_a_rename(void **stat
         hold(&s, "c", "closed", LOCK_EXCLUSIVE);
         send_command(&s.other, s.sessions[1], LOCK_OP_RENAME, "c", "a", "mine");
         say(&s.other, s.sessions[1], LOCK_OP_ACQUIRE, names[i], "mine");
-        expect_question(&s, "his");
-        say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "his");
+        expect_question(&s, "holder");
+        say(&s.holder, s.sessions[0], LOCK_OP_RENEW, "a", "holder");
         expect_question(&s, "closed");
         say(&s.holder, s.sessions[0], LOCK_OP_RELEASE, "c", "closed");
         expect_submitted(&s, 4);
