@@ -245,6 +245,14 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event, enum loss_reaso
         lock_lost(fs, l, (struct loss_cause){reason, pack_bytes(event->broken_by)});
 }
 
+/* Return true if the renamed hold is one of the owner's locks.  It can also be another thread's grant
+ * on a file that has left the name, which fs/flock/grant_check.c withdraws. */
+static bool is_used_by(const struct lock_owner *l, const Hf__Event *event)
+{
+    return l->token == event->token ||
+           (!l->has_moved && bytes_equal(pack_bytes(event->path), bytes_str(l->path)));
+}
+
 /* Handle the rename of a flock or fcntl hold of this mount. A hold that moved with its file is
  * still valid. Any other is released and reported as lost: a client that knew its token renamed it,
  * or its release under the old name arrived too late. */
@@ -255,6 +263,8 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
         return;
     struct lock_owner *l = event->file_id != 0 ? lock_owner_with_text(fs, owner) : NULL;
     if (l != NULL) {
+        if (!is_used_by(l, event))
+            return;
         l->has_moved |= lock_owner_holds(l) && l->token == event->token;
         /* A lock held on a name attaches to whichever file takes that name, which may not be the
          * file that the owner opened. */

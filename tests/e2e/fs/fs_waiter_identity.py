@@ -111,6 +111,30 @@ def test_threads_that_lock_before_and_after_a_rename_lock_one_file():
         fcntl.flock(b.open("job.done"), fcntl.LOCK_EX)
 
 
+def test_owner_does_not_follow_a_grant_on_another_file_when_that_file_moves():
+    with racing() as race:
+        a, b = race.hosts()
+        old = b.flock("job")
+        fd = a.open("job", CREATE)
+        waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX, 1, 0)
+        rename_away(b)
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
+        race.gate.hold(QUERY)
+        b.close(old)
+        wait_until(race.gate.held_requests)
+        race.gate.hold()
+        b.write("next", b"text")
+        b.rename("next", "job.done")
+        race.settle()
+        race.gate.deliver()
+        assert outcome(waiter) == "ok"
+        for byte in 0, 1:
+            result = attempt(fcntl.lockf, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
+            assert result == "EAGAIN", f"another host has locked byte {byte}"
+        fcntl.lockf(fd, fcntl.LOCK_UN)
+        fcntl.lockf(b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
 def test_late_check_of_a_grant_keeps_another_threads_lock_on_a_renamed_file():
     with racing() as race:
         a, b = race.hosts()
