@@ -65,6 +65,9 @@ void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
         const struct lock_owner *l = lock_owner_find_holder(fs, pack_bytes(node->holds[i]->owner));
         if (l == NULL || l->handle->inode->file_id != 0)
             continue;
+        /* Another thread's grant can be on a file that has left the name (grant_check.c). */
+        if (node->holds[i]->follows && node->holds[i]->token != l->token)
+            continue;
         struct target name = target_of_inode(l->handle->inode);
         name_lock_bind(fs, &name, node->file->id, index);
     }

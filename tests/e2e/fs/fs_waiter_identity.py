@@ -111,7 +111,28 @@ def test_threads_that_lock_before_and_after_a_rename_lock_one_file():
         fcntl.flock(b.open("job.done"), fcntl.LOCK_EX)
 
 
-def test_owner_does_not_follow_a_grant_on_another_file_when_that_file_moves():
+def test_owner_ignores_a_grant_on_another_file_that_is_replaced():
+    def replace(_, b):
+        b.write("next", b"text")
+        b.rename("next", "job.done")
+
+    check_grant_on_another_file(replace)
+
+
+def test_owner_ignores_a_grant_on_another_file_that_is_linked():
+    def link(a, b):
+        b.link("job.done", "second")
+        stat_all_names(a)
+
+    check_grant_on_another_file(link)
+
+
+def test_owner_ignores_a_grant_on_another_file_that_is_renamed():
+    check_grant_on_another_file(lambda a, _: a.rename("job.done", "job.old"))
+
+
+def check_grant_on_another_file(use_other_file):
+    """One thread holds `job`.  The mount has yet to withdraw another thread's grant on `job.done`."""
     with racing() as race:
         a, b = race.hosts()
         old = b.flock("job")
@@ -123,8 +144,7 @@ def test_owner_does_not_follow_a_grant_on_another_file_when_that_file_moves():
         b.close(old)
         wait_until(race.gate.held_requests)
         race.gate.hold()
-        b.write("next", b"text")
-        b.rename("next", "job.done")
+        use_other_file(a, b)
         race.settle()
         race.gate.deliver()
         assert outcome(waiter) == "ok"
