@@ -212,11 +212,13 @@ static bool may_have_lost_lock(const struct refusal *r)
     return r->process->state == LOCKS && process_may_have_lost(r->process);
 }
 
-/* A descriptor of a lease refers to the name once it has locked it. */
+/* A descriptor of a lease refers to the name while it holds a lock on it. */
 static bool is_of_ended_lease(const struct refusal *r)
 {
-    return (r->object.ended & FACT_LEASE) != 0 &&
-           !(r->call->had_locks && r->process->files[0].has_locked);
+    const struct file *f = &r->process->files[0];
+    bool holds = r->call->had_locks && f->has_locked &&
+                 (f->has_used_fcntl || r->process->flocked != UNLOCKED);
+    return (r->object.ended & FACT_LEASE) != 0 && !holds;
 }
 
 static bool may_have_lost_lease(const struct refusal *r)

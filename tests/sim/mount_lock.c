@@ -55,6 +55,7 @@ void process_take(struct process *p, const struct want *want)
     if (want->mode == UNLOCKED)
         return;
     want->file->has_locked = true;
+    want->file->has_used_fcntl |= want->kind == BY_FCNTL;
     want->file->is_detached = false;
     world_acknowledged(p->mount->site.world, p->granted_index);
     p->mount->counts.flocks += want->kind == BY_FLOCK;

@@ -47,9 +47,10 @@ struct file {
      * log index minus 1.  The index is 0 if that is unknown too. */
     unsigned path;
     uint64_t since_index;
-    bool outlives_name; /* The file can still be locked after its removal. */
-    bool has_locked;    /* A lock has been granted through it. */
-    bool is_stale;      /* fsync(2) has reported a lost lock. */
+    bool outlives_name;  /* The file can still be locked after its removal. */
+    bool has_locked;     /* A lock has been granted through it. */
+    bool has_used_fcntl; /* One of those was an fcntl lock. */
+    bool is_stale;       /* fsync(2) has reported a lost lock. */
     /* The holder whose pending unlink began during the change that creates its file, or NULL. */
     const struct process *unlinker;
     bool is_detached; /* That unlink may have taken effect, and no lock has been granted since. */
