@@ -84,6 +84,14 @@ static void rename_lock(fuse_req_t req, const struct names *n)
     lease_change_start(req, &n->from, NULL, &command, n->new_parent, on_renamed);
 }
 
+/* Below feature level 4, the result omits the ID of the file that a lease has become.  That ID is
+ * the token of the first of the hard-linked leases, whose inode number they all share. */
+static uint64_t renamed_file_id(const struct file_change *c)
+{
+    bool is_omitted = c->file_id == 0 && c->context != 0 && c->inode->kind == INODE_HOLD;
+    return is_omitted ? c->inode->file & ~INODE_HOLD_BIT : c->file_id;
+}
+
 /* Update the inodes and leases that a successful rename has changed. */
 static void follow_rename(struct file_change *c)
 {
@@ -97,8 +105,7 @@ static void follow_rename(struct file_change *c)
     if (c->inode == NULL)
         return;
     if (c->inode->type != S_IFDIR) {
-        bind_inode_to_file(fs, c->inode,
-                           c->file_id != 0 || c->context == 0 ? c->file_id : c->inode->id);
+        bind_inode_to_file(fs, c->inode, renamed_file_id(c));
         inode_set_leased(c->inode, false);
         name_lock_bind_new_name(fs, &c->to, c->file_id, c->index);
     }
