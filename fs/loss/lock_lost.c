@@ -245,12 +245,24 @@ static void on_taken_away(struct fs *fs, const Hf__Event *event, enum loss_reaso
         lock_lost(fs, l, (struct loss_cause){reason, pack_bytes(event->broken_by)});
 }
 
-/* Return true if the renamed hold is one of the owner's locks.  It can also be another thread's grant
- * on a file that has left the name, which fs/flock/grant_check.c withdraws. */
-static bool is_used_by(const struct lock_owner *l, const Hf__Event *event)
+/* Handle a hold that has moved with the file `event->file_id`. */
+static void on_moved_with_file(struct fs *fs, struct lock_owner *l, const Hf__Event *event)
 {
-    return l->token == event->token ||
-           (!l->has_moved && bytes_equal(pack_bytes(event->path), bytes_str(l->path)));
+    if (l->token != event->token) {
+        /* The hold is an earlier range, or another thread's grant on a file that has left the name,
+         * which fs/flock/grant_check.c withdraws.  Only the cluster can tell them apart.  This
+         * mount's own rename binds the owner when its result arrives. */
+        if (event->file_id != lock_owner_target(l).file_id && !l->file->is_moving)
+            revalidate_lock_owner(fs, l, LOSS_RENAMED);
+        return;
+    }
+    l->has_moved |= lock_owner_holds(l);
+    /* A lock held on a name attaches to whichever file takes that name, which may not be the file
+     * that the owner opened. */
+    if (lock_owner_holds(l) || l->covers != NULL)
+        lock_owner_granted_on(l, event->file_id);
+    else if (lock_owner_target(l).file_id == 0)
+        cluster_release(fs, l->path, event->token); /* Its request will lock the name instead. */
 }
 
 /* Handle the rename of a flock or fcntl hold of this mount. A hold that moved with its file is
@@ -263,16 +275,7 @@ static void on_renamed(struct fs *fs, const Hf__Event *event)
         return;
     struct lock_owner *l = event->file_id != 0 ? lock_owner_with_text(fs, owner) : NULL;
     if (l != NULL) {
-        if (!is_used_by(l, event))
-            return;
-        l->has_moved |= lock_owner_holds(l) && l->token == event->token;
-        /* A lock held on a name attaches to whichever file takes that name, which may not be the
-         * file that the owner opened. */
-        if (lock_owner_holds(l) || l->covers != NULL)
-            lock_owner_granted_on(l, event->file_id);
-        else if (l->token == event->token && lock_owner_target(l).file_id == 0)
-            cluster_release(fs, l->path,
-                            event->token); /* Its request will lock the name instead. */
+        on_moved_with_file(fs, l, event);
         return;
     }
     char *path = pack_text(event->path2);

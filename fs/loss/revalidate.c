@@ -129,6 +129,8 @@ static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply
         /* The next iteration checks any other owner that shared the lost hold. */
         d->fs->revalidations->on_gone(d->fs, l, loss_cause(d->reason));
     }
+    if (d->reason == LOSS_RENAMED) /* The owner's release misses the holds that have moved. */
+        revalidate_session(d->fs);
     return true;
 }
 

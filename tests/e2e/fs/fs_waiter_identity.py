@@ -3,6 +3,7 @@ import fcntl
 import itertools
 import os
 
+from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
 from mountlib import wait_until
@@ -153,6 +154,76 @@ def check_grant_on_another_file(use_other_file):
             assert result == "EAGAIN", f"another host has locked byte {byte}"
         fcntl.lockf(fd, fcntl.LOCK_UN)
         fcntl.lockf(b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def test_owner_ignores_a_grant_on_another_file_at_its_former_path():
+    def rename_directory(_, b, fd):
+        b.rename("old", "new")
+        b.mkdir("old")
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 2, 1)
+
+    def rename_file(a, b, fd):
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
+        os.write(fd, b"text")
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 5)
+        fcntl.lockf(fd, fcntl.LOCK_UN, 1, 5)
+        b.mkdir("new")
+        a.rename("old/job", "new/job")
+
+    def check(lock_and_move, crashes):
+        a, b = race.hosts()
+        b.mkdir("old")
+        old = b.flock("old/job")
+        fd = a.open("old/job", CREATE)
+        waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX, 1, 0)
+        b.rename("old/job", "aside")
+        lock_and_move(a, b, fd)
+        b.rename("aside", "old/job")
+        if crashes:
+            kill(race.mounts[0])
+            a.names()
+        race.gate.hold(QUERY)
+        b.close(old)
+        wait_until(race.gate.held_requests)
+        race.gate.hold()
+        b.write("next", b"text")
+        b.rename("next", "old/job")
+        race.settle()
+        race.gate.deliver()
+        assert (outcome(waiter), attempt(os.fsync, fd)) == ("ok", "ok")
+        rival = b.open("new/job", CREATE)
+        for byte in 0, 1:
+            result = attempt(fcntl.lockf, rival, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
+            assert result == "EAGAIN", f"another host has locked byte {byte}"
+        fcntl.lockf(fd, fcntl.LOCK_UN)
+        fcntl.lockf(rival, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    with racing() as race:
+        check_all(check, itertools.product((rename_directory, rename_file), (False, True)))
+
+
+def test_earlier_range_follows_the_holders_rename():
+    def check(has_contents, crashes):
+        a, b = race.hosts()
+        fd = a.open("job", CREATE)
+        for byte in 0, 5:
+            fcntl.lockf(fd, fcntl.LOCK_EX, 1, byte)
+        fcntl.lockf(fd, fcntl.LOCK_UN, 1, 5)
+        if has_contents:
+            os.write(fd, b"text")
+        rename = race.gate.start_applied(a.rename, "job", "job.done")
+        if crashes:
+            kill(race.mounts[0])
+        race.gate.release()
+        rename.returned()
+        race.settle()
+        rival = b.open("job.done")
+        assert (attempt(os.fsync, fd), attempt(fcntl.lockf, rival, fcntl.LOCK_EX | fcntl.LOCK_NB)) == ("ok", "EAGAIN")
+        fcntl.lockf(fd, fcntl.LOCK_UN)
+        fcntl.lockf(rival, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    with racing() as race:
+        check_all(check, itertools.product((False, True), repeat=2))
 
 
 def test_late_check_of_a_grant_keeps_another_threads_lock_on_a_renamed_file():
