@@ -1,6 +1,7 @@
 #include "fs/core/target.h"
 
 #include "fs/compat/core/features.h"
+#include "fs/core/path.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
@@ -29,6 +30,13 @@ struct target target_of_inode(const struct inode *inode)
     if (inode->type == S_IFDIR)
         return (struct target){inode->path, inode_directory_id(inode), 0, true};
     return (struct target){inode->path, inode_directory_id(inode->parent), inode->file_id, false};
+}
+
+bool target_same_name(struct target a, struct target b)
+{
+    return a.parent_id != 0 && a.parent_id == b.parent_id
+               ? strcmp(path_name(a.path), path_name(b.path)) == 0
+               : strcmp(a.path, b.path) == 0;
 }
 
 struct target target_copy(const struct target *target)

@@ -26,6 +26,10 @@ struct target target_of_name(const struct inode *directory, const char *path);
  */
 struct target target_of_inode(const struct inode *inode);
 
+/* Return true if two targets have the same name.  Their paths differ if the directory was renamed
+ * between the two lookups. */
+bool target_same_name(struct target a, struct target b);
+
 /* Copy a target together with its path, and free such a copy. */
 struct target target_copy(const struct target *target);
 void target_free(struct target *copy);

@@ -129,29 +129,29 @@ void lock_file_begin_move(struct lock_file *f)
     }
 }
 
-/* Return true if the mount is certain that a rename has taken the file away from `path`. */
-static bool was_renamed_from(const struct inode *i, const char *path)
+/* Return true if the mount is certain that a rename has taken the file away from `name`. */
+static bool was_renamed_from(const struct inode *i, const struct target *name)
 {
-    return !i->had_links && strcmp(i->path, path) != 0;
+    return !i->had_links && !target_same_name(target_of_inode(i), *name);
 }
 
 bool lock_owners_stay_at(const struct fs *fs,
-                         const char *path,
-                         uint64_t file_id,
+                         const struct target *name,
+                         const struct inode *file,
                          struct buf *unsure)
 {
     const struct lock_owner *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        bool is_other = f->file_id != 0 && f->file_id != file_id;
+        bool is_other = f->file_id != 0 && f->file_id != file->file_id;
         LIST_FOREACH(l, &f->lock_owners, in_file) {
             bool stays =
                 l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name));
             if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||
-                strcmp(l->path, path) != 0)
+                !target_same_name(lock_owner_target(l), *name))
                 continue;
             if (!l->by_path && unsure != NULL && unsure->size <= UNSURE_BYTES_MAX)
                 buf_add(unsure, l->text, strlen(l->text) + 1);
-            else if (l->by_path || !was_renamed_from(l->handle->inode, path))
+            else if (l->by_path || !was_renamed_from(l->handle->inode, name))
                 return true;
         }
     }

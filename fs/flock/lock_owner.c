@@ -399,7 +399,7 @@ bool lock_owner_authorized(const struct lock_owner *l, uid_t uid, const struct l
 /* Prefer the lock of a name to that of a file.
  * @name: if not NULL, the owner must have locked this name. */
 static struct lock_owner *find_authorized(const struct lock_file *f,
-                                          const char *name,
+                                          const struct target *name,
                                           uid_t uid,
                                           const struct lineage *caller)
 {
@@ -408,8 +408,8 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
         return NULL;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (!lock_owner_holds(l) || (l->is_of_file && of_file != NULL) ||
-            (name != NULL &&
-             ((l->is_of_file && !l->by_name) || l->has_moved || strcmp(l->path, name) != 0)) ||
+            (name != NULL && ((l->is_of_file && !l->by_name) || l->has_moved ||
+                              !target_same_name(lock_owner_target(l), *name))) ||
             !lock_owner_authorized(l, uid, caller))
             continue;
         if (!l->is_of_file)
@@ -421,17 +421,17 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
 
 /* Find an owner that holds `name` through a descriptor of a removed file. */
 static struct lock_owner *find_authorized_former(const struct fs *fs,
-                                                 const char *name,
+                                                 const struct target *name,
                                                  uid_t uid,
                                                  const struct lineage *caller)
 {
-    const struct inode *i = inode_free_lock_at(&fs->inodes, name);
+    const struct inode *i = inode_free_lock_at(&fs->inodes, name->path);
     if (i == NULL || i->former_file_id == 0)
         return NULL;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         struct lock_owner *l = f->file_id != 0 ? find_authorized(f, name, uid, caller) : NULL;
-        if (l != NULL &&
-            (f->file_id == i->former_file_id || strcmp(l->handle->inode->path, name) == 0))
+        if (l != NULL && (f->file_id == i->former_file_id ||
+                          target_same_name(target_of_inode(l->handle->inode), *name)))
             return l;
     }
     return NULL;
@@ -447,14 +447,14 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
         f = lock_file_at(fs, target->path);
     /* These come first, because releasing any other owner can hide the inode that leads to them. */
     struct lock_owner *l =
-        target->file_id == 0 ? find_authorized_former(fs, target->path, uid, caller) : NULL;
+        target->file_id == 0 ? find_authorized_former(fs, target, uid, caller) : NULL;
     if (l == NULL)
         l = find_authorized(f, NULL, uid, caller);
     /* Below level 4, a directory gets a new ID when it ceases to be a lease. */
     for (f = cluster_lacks_ids(fs) ? fs->lock_files : NULL; f != NULL && l == NULL;
          f = f->hh.next) {
         if (f->file_id == 0 && target->file_id == 0)
-            l = find_authorized(f, target->path, uid, caller);
+            l = find_authorized(f, target, uid, caller);
     }
     return l;
 }

@@ -93,7 +93,7 @@ uint32_t name_lock_follow_flag(const struct fs *fs,
     const struct inode *i = inode_of_file(&fs->inodes, file_id);
     bool follows = !cluster_lacks_name_rules(fs) && file_id != 0 && !name_lock_is_held(fs, name) &&
                    i != NULL && i->former_file_id == 0 &&
-                   (i->n_links < 2 || !lock_owners_stay_at(fs, name->path, file_id, absent_owners));
+                   (i->n_links < 2 || !lock_owners_stay_at(fs, name, i, absent_owners));
     return follows ? LOCK_F_FOLLOW : 0;
 }
 

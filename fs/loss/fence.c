@@ -281,13 +281,13 @@ static struct lock_owner *lock_on_target(struct caller *c, struct target file)
     struct target former = {.file_id = shown != NULL && has_name ? shown->former_file_id : 0};
     const struct lock_file *f = former.file_id != 0 ? lock_file_find(fs, &former) : NULL;
     for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
-        if (!l->is_of_file && !l->has_moved && strcmp(l->path, path) == 0)
+        if (!l->is_of_file && !l->has_moved && target_same_name(lock_owner_target(l), name))
             consider(c, l, &best);
     }
     /* The next holder may have replaced the file. */
     for (l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l)) {
-        if (strcmp(l->handle->inode->path, path) == 0 ||
-            (!l->has_moved && strcmp(l->path, path) == 0))
+        if (target_same_name(target_of_inode(l->handle->inode), name) ||
+            (!l->has_moved && target_same_name(lock_owner_target(l), name)))
             consider(c, l, &best);
     }
     const struct lease *lease =

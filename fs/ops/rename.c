@@ -226,7 +226,7 @@ static int refusal(struct fs *fs,
         return source->kind == INODE_DIRECTORY && cluster_known_to_lack_ids(fs) ? EOPNOTSUPP : 0;
     struct target target = target_of_inode(source);
     if ((source->former_file_id != 0 && !fs->options->files) ||
-        lock_owners_stay_at(fs, source->path, source->file_id,
+        lock_owners_stay_at(fs, &target, source,
                             cluster_lacks_name_rules(fs) ? NULL : absent_owners) ||
         !lock_file_may_move(lock_file_find(fs, name)))
         return EBUSY;
