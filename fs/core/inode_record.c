@@ -28,7 +28,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.file = i->file != i->number ? i->file : 0;
     m.pinned = i->pinned;
     m.former_file_id = i->former_file_id;
-    m.had_links = i->had_links;
+    m.never_linked = !i->had_links;
     m.links = i->n_links;
     m.file_id = i->file_id;
     m.state = i->state;
@@ -74,7 +74,7 @@ static void set(struct inode *i, const Saved__Inode *m)
     i->file = m->file != 0 ? m->file : m->number;
     i->pinned = m->pinned;
     i->former_file_id = m->former_file_id;
-    i->had_links = m->had_links;
+    i->had_links = !m->never_linked;
     i->n_links = (nlink_t)m->links; /* The value was saved from an nlink_t. */
     i->file_id = m->file_id;
     i->state = m->state;

@@ -129,10 +129,16 @@ void lock_file_begin_move(struct lock_file *f)
     }
 }
 
-/* Return true if the mount is certain that a rename has taken the file away from `name`. */
-static bool was_renamed_from(const struct inode *i, const struct target *name)
+/* Return true if the mount is certain that a rename has taken the owner's file away from `name`,
+ * where the last lookup found `file`. */
+static bool
+was_renamed_from(const struct lock_owner *l, const struct target *name, const struct inode *file)
 {
-    return !i->had_links && !target_same_name(target_of_inode(i), *name);
+    const struct inode *i = l->handle->inode;
+    /* A lookup that is newer than the lock shows whether the lock is still at the name. */
+    bool is_absent =
+        l->is_restored && l->file->fs->pending_commands == NULL && file->former_file_id == 0;
+    return (is_absent || !i->had_links) && !target_same_name(target_of_inode(i), *name);
 }
 
 bool lock_owners_stay_at(const struct fs *fs,
@@ -151,7 +157,7 @@ bool lock_owners_stay_at(const struct fs *fs,
                 continue;
             if (!l->by_path && unsure != NULL && unsure->size <= UNSURE_BYTES_MAX)
                 buf_add(unsure, l->text, strlen(l->text) + 1);
-            else if (l->by_path || !was_renamed_from(l->handle->inode, name))
+            else if (l->by_path || !was_renamed_from(l, name, file))
                 return true;
         }
     }

@@ -576,7 +576,7 @@ bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, cons
 void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
-    l->has_moved = false;
+    l->has_moved = l->is_restored = false;
     if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
         l->granted_file_id == 0 && !l->by_path && !l->by_name &&
         l->file->file_id == target.file_id && strcmp(l->path, target.path) == 0)

@@ -92,7 +92,8 @@ struct lock_owner {
     bool by_path;
     bool by_name;   /* The lock was requested by name, so it stays there if the file is removed. */
     bool has_moved; /* The lock has left `path` together with its file. Not saved. */
-    bool by_text;   /* The owner is in fs.lock_owners_by_text. */
+    bool is_restored; /* The owner has held its lock since before the daemon started. */
+    bool by_text;     /* The owner is in fs.lock_owners_by_text. */
     UT_hash_handle hh;
     bool lost; /* The owner's locks are lost: the session expired, or an operator broke the lock. */
     /* The program was notified that its locks are lost, or will be killed, so the loss is final. */

@@ -101,6 +101,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
         lock_owner_unref(l);
         return false;
     }
+    l->is_restored = lock_owner_holds(l);
     if (l->handle != NULL) {
         lock_owner_attach(l);
         lock_owner_ref(l); /* finish() drops this reference. */

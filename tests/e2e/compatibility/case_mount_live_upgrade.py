@@ -7,6 +7,8 @@ the source `local`.  Mounts of 0.1.0 have no live upgrade.
 With TLS, jobs under `holdfast run` survive too: holders and waiters, except the waiters of 0.2.0.
 
 Calls that a 0.3.0 mount has detached complete after the upgrade, and take effect once.
+
+A rename leaves an inherited lock at its name, although 0.4.0 has not recorded which files had several names.
 """
 # seconds: 30
 # released: yes
@@ -212,6 +214,34 @@ def upgrade_under_detached_calls(t, old):
     equal(m.unmount(), 0, "exit status of the mount")
 
 
+def rename_beside_inherited_locks(t, old):
+    c = t.cluster(1)
+    node = released.start_node(released.with_programs(c, old), c.nodes[1])
+    c.wait_leader()
+    released.wait_newest_level(c)
+    m, program = mount_release(t, c, old, "inherited", c.addresses(), OPTIONS)
+    other = Mount(c, "other", [node], f"{OPTIONS},files")
+    kept, moved = (os.open(m.path(name), os.O_CREAT | os.O_RDWR) for name in ("kept", "moved"))
+    fcntl.flock(moved, fcntl.LOCK_EX)
+    for fd in kept, moved:
+        os.write(fd, b"text")
+    os.rename(m.path("moved"), m.path("moved.done"))
+    os.unlink(other.path("kept"))
+    fcntl.flock(kept, fcntl.LOCK_EX)
+    install(t.program("mount.holdfast"), program)
+    replace_daemon(m, lambda: m.process.signal(signal.SIGUSR2))
+    for name in ("kept", "moved"):
+        with open(other.path(name), "wb") as f:
+            f.write(b"next")
+    expect_errno(errno.EBUSY, lambda: os.rename(m.path("kept"), m.path("aside")), "rename from a locked name")
+    os.rename(m.path("moved"), m.path("aside"))
+    for fd in kept, moved:
+        os.fsync(fd)
+        os.close(fd)
+    equal((m.unmount(), other.unmount(), node.process.end()), (0, 0, 0), "exit status of the mounts and the node")
+    shutil.rmtree(node.data)
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -226,6 +256,7 @@ def main(t):
         shutil.rmtree(node.data)
         upgrade(t, c, old, f"local-{version}", "local", f"{OPTIONS},data={t.directory}/local-{version}")
         running_jobs_survive_an_upgrade(t, old, version)
+    rename_beside_inherited_locks(t, released.programs(released.RELEASES["0.4.0"]))
     upgrade_under_detached_calls(t, released.programs(released.RELEASES["0.3.0"]))
 
 
