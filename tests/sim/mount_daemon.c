@@ -95,6 +95,7 @@ void control_lock_lost(struct fs *fs, const struct lock_owner *l)
     struct mount *m = site_current()->step_arg;
     if (!fs->closed && !world_robbed(m->site.world, l->text))
         mount_check_lock_loss(m, l->text);
+    m->incidents.n_lock_losses++;
 }
 
 void control_lease_lost(struct fs *fs, const struct lease *h)

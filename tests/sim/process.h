@@ -85,6 +85,7 @@ struct want {
 /* Counters of a mount's incidents.  Comparing two copies shows what happened between them. */
 struct incidents {
     uint64_t n_session_losses; /* Each has passed outage_check_session_loss(). */
+    uint64_t n_lock_losses;    /* Losses of flock and fcntl locks that the daemon has reported. */
     uint64_t n_deaths;         /* Daemon deaths. */
     uint64_t n_breaks;         /* Holds that other clients ended, and changes refused for that. */
     uint64_t n_busy;           /* "Busy" responses from nodes. */
