@@ -427,7 +427,9 @@ static bool explains_removal(const struct refusal *r, int error)
         return was_held_by_other(r, with_links(r, r->object)) ||
                (r->process->first_level < LOCK_LEVEL_IDENTITY && holds_removed_file(r));
     case EBUSY:
-        return was_linked_and_locked_by_name(r, r->object);
+        return was_linked_and_locked_by_name(r, r->object) ||
+               (had(r, r->object, FACT_FILE, has_links) && holds_removed_file(r) &&
+                had(r, with_links(r, r->object), FACT_LOCK, is_local));
     default:
         return false;
     }
