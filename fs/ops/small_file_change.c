@@ -186,6 +186,8 @@ void file_change_take_id(struct file_change *c)
     bool is_lease = inode_is_lease(i) && descriptor_lock(c) == NULL;
     if (is_lease && !c->request.fs->options->files)
         return; /* Without `-o files`, a lease locks the name and is not bound to a file. */
+    if (is_lease && i->file_id == 0 && lock_owners_on_inode(c->request.fs, i))
+        return; /* Another descriptor of the inode holds the name, which the lease may have left. */
     if (!inode_outdates(i, c->index))
         bind_inode_to_file(c->request.fs, i, c->file_id);
     if (c->target.file_id == 0 && i->kind == INODE_FREE)
@@ -204,10 +206,28 @@ void file_change_check_overwrite(struct inode *inode)
                      "path=%s", log_quote(bytes_str(inode->path)));
 }
 
+/* Return true if the caller has locked a lease's name through another descriptor of that lease.  The
+ * change would follow the lease to a new name, where the caller's lock does not protect it. */
+static bool bypasses_name_lock(const struct file_change *c)
+{
+    const struct inode *i = c->inode;
+    if (c->handle == NULL || i->kind != INODE_HOLD || i->file_id != 0 ||
+        handle_lease(c->handle) != NULL || descriptor_lock(c) != NULL)
+        return false;
+    const struct lock_owner *l = lock_owner_of_change(&c->request, i, NULL);
+    return l != NULL && (l->handle->inode == i || (l->latest != NULL && l->latest->inode == i));
+}
+
 void file_change_send(struct file_change *c, Hf__Command *command)
 {
     struct fs *fs = c->request.fs;
     ProtobufCBinaryData paths[2];
+    if (command->op == LOCK_OP_WRITE && bypasses_name_lock(c)) {
+        if (fs->pending_commands == NULL)
+            c->code = LOCK_NOT_FOUND; /* The change fails as if the lease had no file. */
+        file_change_end(c, file_change_lost_errno(fs));
+        return;
+    }
     target_command(fs, &c->target, command, paths);
     if (c->to.path != NULL) {
         paths[1] = pack_binary(bytes_str(c->to.path));

@@ -212,13 +212,22 @@ static bool may_have_lost_lock(const struct refusal *r)
     return r->process->state == LOCKS && process_may_have_lost(r->process);
 }
 
+static bool holds_through_descriptor(const struct refusal *r)
+{
+    const struct file *f = &r->process->files[0];
+    return r->call->had_locks && f->has_locked &&
+           (f->has_used_fcntl || r->process->flocked != UNLOCKED);
+}
+
 /* A descriptor of a lease refers to the name while it holds a lock on it. */
 static bool is_of_ended_lease(const struct refusal *r)
 {
-    const struct file *f = &r->process->files[0];
-    bool holds = r->call->had_locks && f->has_locked &&
-                 (f->has_used_fcntl || r->process->flocked != UNLOCKED);
-    return (r->object.ended & FACT_LEASE) != 0 && !holds;
+    return (r->object.ended & FACT_LEASE) != 0 && !holds_through_descriptor(r);
+}
+
+static bool bypasses_name_lock(const struct refusal *r)
+{
+    return r->object.is_lease && r->call->had_locks && !holds_through_descriptor(r);
 }
 
 static bool may_have_lost_lease(const struct refusal *r)
@@ -405,7 +414,7 @@ static bool explains_write(const struct refusal *r, int error)
     switch (error) {
     case ESTALE:
         return may_have_lost_lock(r) || may_have_lost_lease(r) || is_removed(r) ||
-               may_be_detached(r) || touches_lost_lease(r) || needs_file;
+               may_be_detached(r) || touches_lost_lease(r) || bypasses_name_lock(r) || needs_file;
     case EPERM:
         return was_held_by_other(r, r->object) ||
                (r->request->head.opcode == FUSE_SETATTR && (lacks_files || is_of_ended_lease(r)));

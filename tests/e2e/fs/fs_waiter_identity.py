@@ -2,6 +2,7 @@
 import fcntl
 import itertools
 import os
+import subprocess
 
 from fs_survives import kill
 from fs_survives_locks import Call
@@ -283,6 +284,46 @@ def test_holder_of_a_vacated_name_does_not_follow_the_renamed_lease():
         os.write(fd, b"waiter")
         a.close(fd)
         assert b.read("old") == b"waiter"
+
+
+def lock_name_of_renamed_lease(race, a, b, mode):
+    """Return the descriptor of the lease `job.done`, and two others of which the first holds its former name."""
+    lease = b.open("job", EXCL)
+    locked, other = a.open("job"), a.open("job")
+    waiter = race.queue(fcntl.lockf, locked, mode)
+    rename_away(b)
+    waiter.returned()
+    return lease, locked, other
+
+
+def test_holder_of_a_vacated_name_cannot_change_the_lease_through_a_second_descriptor():
+    def check(mode, becomes_file):
+        a, b = race.hosts()
+        lease, _, other = lock_name_of_renamed_lease(race, a, b, mode)
+        os.write(lease, b"text")
+        if becomes_file:
+            os.fchmod(lease, 0o640)
+        assert attempt(os.write, other, b"waiter") == "ESTALE"
+        assert attempt(os.ftruncate, other, 1) == ("ESTALE" if options else "EPERM")
+        os.fchmod(lease, 0o600)
+        fcntl.lockf(other, fcntl.LOCK_EX)
+        os.write(other, b"waiter")
+        fcntl.lockf(other, fcntl.LOCK_UN)
+        assert (b.read("job"), b.read("job.done")) == (b"waiter", b"text")
+
+    for options in "", "files":
+        with racing(options, "") as race:
+            check_all(check, itertools.product((fcntl.LOCK_EX, fcntl.LOCK_SH), (False, True)))
+
+
+def test_another_users_write_to_a_renamed_lease_leaves_the_holder_at_the_vacated_name():
+    with racing("files", "") as race:
+        a, b = race.hosts()
+        _, locked, other = lock_name_of_renamed_lease(race, a, b, fcntl.LOCK_EX)
+        subprocess.run(["echo", "text"], stdout=other, user=65534, check=True)
+        os.write(locked, b"waiter")
+        fcntl.lockf(locked, fcntl.LOCK_UN)
+        assert b.read("job") == b"waiter"
 
 
 def linked_lease(host):
