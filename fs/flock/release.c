@@ -99,6 +99,20 @@ bool flock_is_unlocking(const struct lock_owner *l)
     return (l->covered_by != NULL ? l->covered_by : l)->n_unlinks > 0;
 }
 
+bool flock_keeps_range(const struct lock_owner *l)
+{
+    const struct lock_request *r;
+    uint64_t start = RANGE_END, end = 0;
+    TAILQ_FOREACH(r, &l->requests, link) {
+        if (r->step != STEP_UNLOCK)
+            continue;
+        start = r->want.start < start ? r->want.start : start;
+        end = r->want.end > end ? r->want.end : end;
+    }
+    return (start > 0 && byte_ranges_any(&l->ranges, 0, start - 1)) ||
+           (end < RANGE_END && byte_ranges_any(&l->ranges, end + 1, RANGE_END));
+}
+
 /* ---- flock and fcntl owners that share one hold ---- */
 
 /* Reduce the cluster's hold to the ranges that `l` still holds, now that no other owner shares it.

@@ -88,6 +88,9 @@ bool flock_has_sent_command(const struct lock_owner *l);
 /* Return true if an unlock of this owner is in flight. The cluster may have applied it already. */
 bool flock_is_unlocking(const struct lock_owner *l);
 
+/* Return true if the owner holds a byte before or after all of its unlocks that are in flight. */
+bool flock_keeps_range(const struct lock_owner *l);
+
 /* Return true if a lock on the name that `inode` stands for may have followed a rename, so that it
  * is not on the file that has the name now.
  *

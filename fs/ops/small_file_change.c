@@ -116,7 +116,7 @@ int file_change_fence(struct file_change *c, Hf__Command *command)
     /* A change that is concurrent with an unlock counts as coming after it.  An unlink keeps the
      * lock if the file has another name, and otherwise the change must fail. */
     if (l != NULL &&
-        (!flock_is_unlocking(l) || (l->covered_by != NULL ? l->covered_by : l)->n_unlinks > 0)) {
+        (flock_keeps_range(l) || (l->covered_by != NULL ? l->covered_by : l)->n_unlinks > 0)) {
         c->holder = l;
         c->request.is_fenced = c->handle != NULL;
         lock_owner_ref(l);

@@ -91,6 +91,22 @@ def test_descriptor_of_a_shared_lease_is_stale_only_after_that_lease_has_ended()
         assert attempt(os.write, fd, b"text") == "ESTALE"
 
 
+def test_holder_through_an_ended_lease_changes_the_mode_during_a_partial_unlock():
+    for options in "", "files":
+        with racing(options, "") as race:
+            for byte in 0, 1:
+                a, b = race.hosts()
+                b.create("data")
+                fd = a.open("data")
+                b.unlink("data")
+                fcntl.lockf(fd, fcntl.LOCK_EX, 2)
+                unlock = race.gate.start_held(fcntl.lockf, fd, fcntl.LOCK_UN, 1, byte)
+                change = race.gate.start_held(os.fchmod, fd, 0o640)
+                race.gate.release()
+                assert (outcome(unlock), outcome(change)) == ("ok", "ok")
+                assert os.stat(b.path("data")).st_mode & 0o777 == 0o640
+
+
 def test_holder_writes_through_each_descriptor_of_a_lease_that_has_locked_the_name():
     with racing() as race:
         a, b = race.hosts()
