@@ -28,8 +28,9 @@ static unsigned serving_nodes(const struct world *w, const struct node *leader)
     unsigned nodes = 0, n_voters = 0, n_votes = 0;
     for (unsigned i = 0; i < c->n; i++) {
         unsigned k = (unsigned)c->servers[i].id - 1;
-        bool serves = is_healthy(&w->nodes[k]) && !w->blocked[k][leader->number] &&
-                      !w->blocked[leader->number][k] && c->servers[i].role != RAFT_SPARE;
+        bool is_cut =
+            k != leader->number && (w->blocked[k][leader->number] || w->blocked[leader->number][k]);
+        bool serves = is_healthy(&w->nodes[k]) && !is_cut && c->servers[i].role != RAFT_SPARE;
         nodes |= (unsigned)serves << k;
         n_voters += c->servers[i].role == RAFT_VOTER;
         n_votes += c->servers[i].role == RAFT_VOTER && serves;
