@@ -497,6 +497,33 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
     return NULL;
 }
 
+static bool has_used_inode(const struct lock_owner *l, const struct inode *inode)
+{
+    for (size_t i = 0; i < l->n_used; i++) {
+        const struct handle *h = handle_find(l->file->fs, l->used[i]);
+        if (h != NULL && h->inode == inode)
+            return true;
+    }
+    return l->handle->inode == inode;
+}
+
+bool lock_owners_of_caller_use(const struct fuse_request *r, const struct inode *inode)
+{
+    struct target target = target_of_inode(inode);
+    const struct lock_file *f = lock_file_find(r->fs, &target);
+    const struct lock_owner *l;
+    struct lineage caller;
+    if (f == NULL)
+        return false;
+    fuse_request_lineage(r, &caller);
+    LIST_FOREACH(l, &f->lock_owners, in_file) {
+        if (lock_owner_holds(l) && has_used_inode(l, inode) &&
+            lock_owner_authorized(l, r->caller.uid, &caller))
+            return true;
+    }
+    return false;
+}
+
 /* Move a lock owner to the lock_file of `target`. A detached owner is in no list. */
 static void follow(struct lock_owner *l, const struct target *target)
 {

@@ -285,6 +285,9 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
                                         const struct inode *inode,
                                         const struct handle *h);
 
+/* Return true if the caller or an ancestor holds a lock through any descriptor of the inode. */
+bool lock_owners_of_caller_use(const struct fuse_request *r, const struct inode *inode);
+
 /* Return true if an open file of this inode holds a flock or fcntl lock. */
 bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode);
 

@@ -211,11 +211,9 @@ void file_change_check_overwrite(struct inode *inode)
 static bool bypasses_name_lock(const struct file_change *c)
 {
     const struct inode *i = c->inode;
-    if (c->handle == NULL || i->kind != INODE_HOLD || i->file_id != 0 ||
-        handle_lease(c->handle) != NULL || descriptor_lock(c) != NULL)
-        return false;
-    const struct lock_owner *l = lock_owner_of_change(&c->request, i, NULL);
-    return l != NULL && (l->handle->inode == i || (l->latest != NULL && l->latest->inode == i));
+    return c->handle != NULL && i->kind == INODE_HOLD && i->file_id == 0 &&
+           handle_lease(c->handle) == NULL && descriptor_lock(c) == NULL &&
+           lock_owners_of_caller_use(&c->request, i);
 }
 
 void file_change_send(struct file_change *c, Hf__Command *command)

@@ -316,6 +316,14 @@ def test_holder_of_a_vacated_name_cannot_change_the_lease_through_a_second_descr
             check_all(check, itertools.product((fcntl.LOCK_EX, fcntl.LOCK_SH), (False, True)))
 
 
+def test_later_lock_on_a_vacated_name_does_not_let_its_holder_change_the_lease():
+    with racing("files", "") as race:
+        a, b = race.hosts()
+        _, _, other = lock_name_of_renamed_lease(race, a, b, fcntl.LOCK_SH)
+        fcntl.flock(a.open("job"), fcntl.LOCK_SH)
+        assert attempt(os.write, other, b"waiter") == "ESTALE"
+
+
 def test_another_users_write_to_a_renamed_lease_leaves_the_holder_at_the_vacated_name():
     with racing("files", "") as race:
         a, b = race.hosts()
