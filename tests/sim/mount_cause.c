@@ -351,8 +351,11 @@ static bool is_requested_by_path(const struct refusal *r)
     for (const struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++) {
         const struct kernel_call *c = p->call.pending;
         uint32_t op = c != NULL ? c->message.head.opcode : 0;
+        /* A failed call cannot be rolled back while the session is lost. */
+        bool awaits_rollback =
+            p->has_orphans && m->incidents.n_session_losses != p->opened.n_session_losses;
         bool locks = op == FUSE_SETLK || op == FUSE_SETLKW || process_has_locks(p) ||
-                     (p->state == LOCKS && p->is_lost);
+                     (p->state == LOCKS && (p->is_lost || awaits_rollback));
         if (p->first_level < LOCK_LEVEL_IDENTITY && locks &&
             (r->object.names & NAME_OF_PATH(p->path)) != 0)
             return true;
