@@ -477,6 +477,20 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
         lock_request_granted(r);
 }
 
+/* Return true if the cluster has ended a wait for a reason that does not apply to its caller. */
+static bool must_wait_again(const struct lock_request *r, uint32_t code)
+{
+    if (r->orphan || r->request.grace != NULL)
+        return false;
+    /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
+    if (code == LOCK_CANCELED)
+        return true;
+    /* A waiter for a name follows a renamed file, whose removal says nothing about the file that
+     * the descriptor has been bound to since.  The retry names that file, so there is only one. */
+    return code == LOCK_NOT_FOUND && r->by_name && r->want.sleep && !r->lock_owner->lost &&
+           lock_owner_target(r->lock_owner).file_id != 0;
+}
+
 static void on_response(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
@@ -535,8 +549,7 @@ static void on_response(void *arg, const struct client_result *result)
                r->lock_owner->ranges.n == 0 && !cluster_lacks_ids(fs)) {
         /* The level has risen, and a path cannot wait for a file with several names. */
         flock_release_owner(r->lock_owner); /* Restarts the request, which then names the file. */
-    } else if (code == LOCK_CANCELED && !r->orphan && r->request.grace == NULL) {
-        /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
+    } else if (must_wait_again(r, code)) {
         lock_request_send_step(r, STEP_ACQUIRE);
     } else {
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));

@@ -113,6 +113,21 @@ def test_threads_that_lock_before_and_after_a_rename_lock_one_file():
         fcntl.flock(b.open("job.done"), fcntl.LOCK_EX)
 
 
+def test_waiter_gets_its_descriptors_file_after_the_renamed_file_is_replaced():
+    with racing() as race:
+        a, b = race.hosts()
+        b.flock("job")
+        fd = a.open("job", CREATE)
+        waiter = race.queue(fcntl.lockf, fd, fcntl.LOCK_EX, 1, 0)
+        rename_away(b)
+        fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
+        os.write(fd, b"text")
+        b.write("next", b"text")
+        b.rename("next", "job.done")
+        assert outcome(waiter) == "ok"
+        assert attempt(fcntl.lockf, b.open("job"), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 0) == "EAGAIN"
+
+
 def test_owner_ignores_a_grant_on_another_file_that_is_replaced():
     def replace(_, b):
         b.write("next", b"text")
