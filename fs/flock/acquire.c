@@ -485,10 +485,10 @@ static bool must_wait_again(const struct lock_request *r, uint32_t code)
     /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
     if (code == LOCK_CANCELED)
         return true;
-    /* A waiter for a name follows a renamed file, whose removal says nothing about the file that
-     * the descriptor has been bound to since.  The retry names that file, so there is only one. */
+    /* A waiter for a name follows a renamed file, whose removal says nothing about another file
+     * that the owner has locked since.  The retry names that file, so there is only one. */
     return code == LOCK_NOT_FOUND && r->by_name && r->want.sleep && !r->lock_owner->lost &&
-           lock_owner_target(r->lock_owner).file_id != 0;
+           lock_owner_holds(r->lock_owner) && lock_owner_target(r->lock_owner).file_id != 0;
 }
 
 static void on_response(void *arg, const struct client_result *result)
