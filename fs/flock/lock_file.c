@@ -136,8 +136,7 @@ was_renamed_from(const struct lock_owner *l, const struct target *name, const st
 {
     const struct inode *i = l->handle->inode;
     /* A lookup that is newer than the lock shows whether the lock is still at the name. */
-    bool is_absent =
-        l->is_restored && l->file->fs->pending_commands == NULL && file->former_file_id == 0;
+    bool is_absent = l->is_restored && file->is_looked_up && file->former_file_id == 0;
     return (is_absent || !i->had_links) && !target_same_name(target_of_inode(i), *name);
 }
 
