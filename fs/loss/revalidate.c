@@ -129,9 +129,8 @@ static bool check_lock(const struct revalidation *d, const Hf__QueryReply *reply
         /* The next iteration checks any other owner that shared the lost hold. */
         d->fs->revalidations->on_gone(d->fs, l, loss_cause(d->reason));
     }
-    if (d->reason == LOSS_RENAMED) /* The owner's release misses the holds that have moved. */
-        revalidate_session(d->fs);
-    return true;
+    /* After a rename, send_next() continues with the holds that have moved. */
+    return d->reason != LOSS_RENAMED;
 }
 
 /* ---- Leases ---- */
@@ -278,6 +277,11 @@ static void send_next(struct fs *fs)
            (d = TAILQ_FIRST(&all->waiting)) != NULL) {
         Hf__Query query = HF__QUERY__INIT;
         TAILQ_REMOVE(&all->waiting, d, link);
+        /* An owner's release misses the holds that have moved, so search the session for them. */
+        if (!d->of_session && d->reason == LOSS_RENAMED && lock_owner_of_check(d) == NULL) {
+            d->of_session = true;
+            d->token = 0;
+        }
         if (!(d->of_session      ? build_session_query(d, &query)
               : d->owner != NULL ? build_lock_query(d, &query)
                                  : build_lease_query(d, &query)))
