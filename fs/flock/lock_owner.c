@@ -489,6 +489,8 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
         return l;
     if (h == NULL)
         fuse_request_lineage(r, &caller);
+    if (h == NULL && (l = lock_owner_of_lease_inode(r->fs, inode, r->caller.uid, &caller)) != NULL)
+        return l;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (lock_owner_holds(l) && !l->lost &&
             (h != NULL ? has_used(l, h) : lock_owner_authorized(l, r->caller.uid, &caller)))
@@ -497,7 +499,7 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
     return NULL;
 }
 
-static bool has_used_inode(const struct lock_owner *l, const struct inode *inode)
+bool lock_owner_uses_inode(const struct lock_owner *l, const struct inode *inode)
 {
     for (size_t i = 0; i < l->n_used; i++) {
         const struct handle *h = handle_find(l->file->fs, l->used[i]);
@@ -507,21 +509,22 @@ static bool has_used_inode(const struct lock_owner *l, const struct inode *inode
     return l->handle->inode == inode;
 }
 
-bool lock_owners_of_caller_use(const struct fuse_request *r, const struct inode *inode)
+struct lock_owner *lock_owner_of_lease_inode(struct fs *fs,
+                                             const struct inode *inode,
+                                             uid_t uid,
+                                             const struct lineage *caller)
 {
     struct target target = target_of_inode(inode);
-    const struct lock_file *f = lock_file_find(r->fs, &target);
-    const struct lock_owner *l;
-    struct lineage caller;
+    const struct lock_file *f = inode_is_lease(inode) ? lock_file_find(fs, &target) : NULL;
+    struct lock_owner *l;
     if (f == NULL)
-        return false;
-    fuse_request_lineage(r, &caller);
+        return NULL;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
-        if (lock_owner_holds(l) && has_used_inode(l, inode) &&
-            lock_owner_authorized(l, r->caller.uid, &caller))
-            return true;
+        if (lock_owner_holds(l) && lock_owner_uses_inode(l, inode) &&
+            lock_owner_authorized(l, uid, caller))
+            return l;
     }
-    return false;
+    return NULL;
 }
 
 /* Move a lock owner to the lock_file of `target`. A detached owner is in no list. */

@@ -285,8 +285,14 @@ struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
                                         const struct inode *inode,
                                         const struct handle *h);
 
-/* Return true if the caller or an ancestor holds a lock through any descriptor of the inode. */
-bool lock_owners_of_caller_use(const struct fuse_request *r, const struct inode *inode);
+/* Return true if the owner has locked through a descriptor of the inode. */
+bool lock_owner_uses_inode(const struct lock_owner *l, const struct inode *inode);
+
+/* Return a lock that the caller or an ancestor holds through any descriptor of a lease, or NULL. */
+struct lock_owner *lock_owner_of_lease_inode(struct fs *fs,
+                                             const struct inode *inode,
+                                             uid_t uid,
+                                             const struct lineage *caller);
 
 /* Return true if an open file of this inode holds a flock or fcntl lock. */
 bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode);

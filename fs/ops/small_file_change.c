@@ -28,8 +28,8 @@ static struct lock_owner *descriptor_lock(const struct file_change *c)
 {
     if (c->handle != NULL)
         return lock_owner_of_handle(c->handle);
-    const struct handle *h = c->holder != NULL ? c->holder->handle : NULL;
-    return h != NULL && h->inode == c->inode ? c->holder : NULL;
+    struct lock_owner *l = c->holder;
+    return l != NULL && l->handle != NULL && lock_owner_uses_inode(l, c->inode) ? l : NULL;
 }
 
 struct file_change *file_change_new(fuse_req_t req,
@@ -211,9 +211,12 @@ void file_change_check_overwrite(struct inode *inode)
 static bool bypasses_name_lock(const struct file_change *c)
 {
     const struct inode *i = c->inode;
-    return c->handle != NULL && i->kind == INODE_HOLD && i->file_id == 0 &&
-           handle_lease(c->handle) == NULL && descriptor_lock(c) == NULL &&
-           lock_owners_of_caller_use(&c->request, i);
+    struct lineage caller;
+    if (c->handle == NULL || i->kind != INODE_HOLD || i->file_id != 0 ||
+        handle_lease(c->handle) != NULL || descriptor_lock(c) != NULL)
+        return false;
+    fuse_request_lineage(&c->request, &caller);
+    return lock_owner_of_lease_inode(c->request.fs, i, c->request.caller.uid, &caller) != NULL;
 }
 
 void file_change_send(struct file_change *c, Hf__Command *command)

@@ -363,6 +363,8 @@ static bool has_locked(fuse_req_t req, const struct inode *inode, const struct h
     if (handle != NULL || lock_file_find(fs, &name) == NULL)
         return handle != NULL && lock_owner_of_handle(handle) != NULL;
     (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
+    if (lock_owner_of_lease_inode(fs, inode, fuse_req_ctx(req)->uid, &caller) != NULL)
+        return true;
     const struct lock_owner *l =
         lock_owner_find_authorized(fs, &name, fuse_req_ctx(req)->uid, &caller);
     return l != NULL && l->handle != NULL && l->handle->inode == inode;

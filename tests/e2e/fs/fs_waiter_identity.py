@@ -8,7 +8,7 @@ from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
 from mountlib import wait_until
-from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing
+from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, snapshot
 
 # seconds: 5
 OPTIONS = None
@@ -337,6 +337,25 @@ def test_later_lock_on_a_vacated_name_does_not_let_its_holder_change_the_lease()
         _, _, other = lock_name_of_renamed_lease(race, a, b, fcntl.LOCK_SH)
         fcntl.flock(a.open("job"), fcntl.LOCK_SH)
         assert attempt(os.write, other, b"waiter") == "ESTALE"
+
+
+def test_attribute_changes_reach_the_vacated_name_despite_a_later_lock():
+    def check(lock):
+        a, b = race.hosts()
+        lease, locked, _ = lock_name_of_renamed_lease(race, a, b, fcntl.LOCK_SH)
+        later = a.open("job")
+        lock(later, fcntl.LOCK_SH)
+        os.write(lease, b"text")
+        os.fchmod(lease, 0o640)
+        assert attempt(os.truncate, f"/proc/self/fd/{locked}", 1) == "ok"
+        assert attempt(os.fchmod, locked, 0o600) == "ok"
+        lock(later, fcntl.LOCK_UN)
+        fcntl.lockf(locked, fcntl.LOCK_UN)
+        assert snapshot(b) == {"job": ("-rw-------", b"\0"), "job.done": ("-rw-r-----", b"text")}
+
+    for options in "", "files":
+        with racing(options, "") as race:
+            check_all(check, [(fcntl.flock,), (fcntl.lockf,)])
 
 
 def test_another_users_write_to_a_renamed_lease_leaves_the_holder_at_the_vacated_name():
