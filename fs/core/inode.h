@@ -62,7 +62,7 @@ struct inode {
     uint64_t file_id;    /* The cluster's ID of the inode's file; 0 if it has none. */
     /* A removed file through whose descriptor this mount held the name at the last lookup, or 0. */
     uint64_t former_file_id;
-    bool is_looked_up; /* That lookup followed the start of this daemon. Not saved. */
+    bool is_looked_up; /* This daemon made that lookup, and saw all holds. Not saved. */
     /* The file may have had several names, so a change of `path` does not imply a rename. */
     bool had_links;
     /* For a lease's inode that is bound to a file: the lease was still held when last seen. */

@@ -303,7 +303,7 @@ int attr_entry(struct fs *fs,
         inode_set_provisional_dir(&fs->inodes, inode);
     name_lock_share_number(fs, inode);
     inode->former_file_id = name_lock_former_file(fs, node);
-    inode->is_looked_up = true;
+    inode->is_looked_up = node->n_holds < LOCK_LIST_MAX;
     inode->is_name_lock =
         node->file == NULL || (hold != NULL && !hold->follows && node->file->n_links < 2);
     inode->state = attr_lock_state(NULL, node);
