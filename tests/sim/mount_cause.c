@@ -268,6 +268,11 @@ static bool is_local(const struct refusal *r, const struct fact *f)
     return !is_remote(r, f);
 }
 
+static bool is_of_caller(const struct refusal *r, const struct fact *f)
+{
+    return is_local(r, f) && f->pid == r->process->pid;
+}
+
 /* Return true if the name has had a lease of this mount, which the mount may still remember. */
 static bool may_remember_lease(const struct refusal *r)
 {
@@ -441,7 +446,7 @@ static bool explains_removal(const struct refusal *r, int error)
     case EBUSY:
         return was_linked_and_locked_by_name(r, r->object) ||
                (had(r, r->object, FACT_FILE, has_links) && holds_removed_file(r) &&
-                had(r, with_links(r, r->object), FACT_LOCK, is_local));
+                had(r, with_links(r, r->object), FACT_LOCK, is_of_caller));
     default:
         return false;
     }

@@ -96,6 +96,8 @@ void control_lock_lost(struct fs *fs, const struct lock_owner *l)
     if (!fs->closed && !world_robbed(m->site.world, l->text))
         mount_check_lock_loss(m, l->text);
     m->incidents.n_lock_losses++;
+    for (struct process *p = m->processes; p < m->processes + MOUNT_PROCESSES; p++)
+        p->call.has_lost_lock |= p->pid == l->process.pid;
 }
 
 void control_lease_lost(struct fs *fs, const struct lease *h)

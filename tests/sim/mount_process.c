@@ -64,8 +64,7 @@ static void on_done(void *arg, const struct answer *a)
     /* The mount releases a lost lock in the background, so a later unlock does not wait for that. */
     p->may_hold_more |= a->error == ESTALE && p->state == LOCKS && process_may_have_lost(p);
     p->may_hold_more |= a->error == ETIMEDOUT && p->state == LOCKS &&
-                        a->request->head.opcode == FUSE_RENAME2 &&
-                        m->incidents.n_lock_losses != p->call.before.n_lock_losses;
+                        a->request->head.opcode == FUSE_RENAME2 && p->call.has_lost_lock;
     process_change_returned(p, a->error);
     p->call.ends_late = a->error == 0 && a->entry.ino != 0 &&
                         (p->call.follows_timeout ||

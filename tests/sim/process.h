@@ -108,6 +108,7 @@ struct call_record {
     bool grants_lease;
     uint64_t lease_token; /* The lease that its command renames or gives a note, or 0. */
     bool has_seen_end;    /* A hold that was granted during the call has also ended during it. */
+    bool has_lost_lock;   /* The daemon has reported the loss of a lock of the caller. */
     bool was_signaled;
     uint64_t signaled_ns; /* The mount's clock at the first signal. */
 
