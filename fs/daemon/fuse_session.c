@@ -116,6 +116,11 @@ static void dispatch(struct fuse_channel *c, struct bytes message)
 {
     struct fuse_buf buf = {.mem = (void *)(uintptr_t)message.data, .size = message.size};
     const struct fuse_in_header *head = message.data;
+    /* libfuse keeps the interrupt of a finished request until the next request, and leaks it if
+     * none follows. */
+    if (head->opcode == FUSE_INTERRUPT &&
+        inflight_has_reply(c->inflight, ((const struct fuse_interrupt_in *)(head + 1))->unique))
+        return;
     c->fs->current.unique = head->unique;
     c->fs->current.unclaimed = head->unique;
     if (head->opcode == FUSE_POLL)

@@ -229,6 +229,15 @@ bool inflight_waits(const struct inflight *in)
 
 /* ---- Replies ---- */
 
+bool inflight_has_reply(const struct inflight *in, uint64_t unique)
+{
+    for (size_t i = 0; i < in->n_replies; i++) {
+        if (in->replies[i].unique == unique)
+            return true;
+    }
+    return false;
+}
+
 ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n)
 {
     const struct fuse_out_header *head = parts[0].iov_base;

@@ -53,6 +53,9 @@ void inflight_done(struct inflight *in);
 /* Return whether the last request read still needs a reply. */
 bool inflight_waits(const struct inflight *in);
 
+/* Return true if the reply to a request is queued for the next inflight_settle(). */
+bool inflight_has_reply(const struct inflight *in, uint64_t unique);
+
 /* Queue an encoded reply for inflight_settle().  Return: as writev(2). */
 ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n);
 
