@@ -3,6 +3,7 @@
 # seconds: 25
 import errno
 import os
+import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -80,7 +81,10 @@ def only_releases_take_effect(c, observer):
 
     c.nodes[1].process.stop()
     mounts[0].kill_daemon()
-    with ThreadPoolExecutor(len(calls)) as pool:
+    # A thread blocks all signals while it starts a thread or a process.  Linux then passes its SIGCHLD to
+    # another thread instead of discarding it, and that thread's call would fail with EINTR.
+    with ThreadPoolExecutor(len(calls), initializer=signal.pthread_sigmask,
+                            initargs=(signal.SIG_BLOCK, [signal.SIGCHLD])) as pool:
         for future in [pool.submit(*call) for call in calls]:
             future.result()
     mounts[0].kill_daemon()
