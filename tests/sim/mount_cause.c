@@ -172,12 +172,20 @@ static bool has_left(const struct refusal *r, const struct fact *f)
     return true;
 }
 
+/* Return true if `f` may be the late grant of a failed call.  It exists until the mount releases it. */
+static bool is_orphaned_lease(const struct refusal *r, const struct fact *f)
+{
+    const struct process *p = r->process;
+    return f->type == FACT_LEASE && p->has_orphaned_lease && p->state == LOCKS && !p->was_lease;
+}
+
 static bool conflicts(const struct refusal *r, const struct fact *f)
 {
     const struct want *want = &r->process->want;
     bool is_other_kind = (f->kind == LOCK_KIND_FLOCK) != (want->kind == BY_FLOCK) ||
                          r->process->asked[!want->kind]; /* The two kinds can share a hold. */
-    return (is_foreign(r, f) || (f->type == FACT_LOCK && is_other_kind)) &&
+    return (is_foreign(r, f) || is_orphaned_lease(r, f) ||
+            (f->type == FACT_LOCK && is_other_kind)) &&
            (!f->is_shared || want->mode == EXCLUSIVE) && f->start < part_start(want->to + 1) &&
            f->end >= part_start(want->from);
 }

@@ -65,6 +65,7 @@ static void on_done(void *arg, const struct answer *a)
     p->may_hold_more |= a->error == ESTALE && p->state == LOCKS && process_may_have_lost(p);
     p->may_hold_more |= a->error == ETIMEDOUT && p->state == LOCKS &&
                         a->request->head.opcode == FUSE_RENAME2 && p->call.has_lost_lock;
+    p->has_orphaned_lease |= p->call.grants_lease && (a->error == ETIMEDOUT || a->error == EINTR);
     process_change_returned(p, a->error);
     p->call.ends_late = a->error == 0 && a->entry.ino != 0 &&
                         (p->call.follows_timeout ||
@@ -364,6 +365,7 @@ static void become_idle(struct process *p)
                           .shell = p->shell,
                           .timed_out_until_ns = p->timed_out_until_ns,
                           .killed = p->killed || p->must_exit,
+                          .has_orphaned_lease = p->has_orphaned_lease,
                           .has_orphans = p->has_orphans || p->has_used_thread};
 }
 
@@ -394,7 +396,7 @@ static void process_exit(struct process *p)
         return; /* on_done() calls this function again. */
     world_trace(m->site.world, "process %u.%u ends", m->site.number, p->slot);
     site_readable(&m->site, kernel_pidfd(p->pid));
-    p->killed = p->has_orphans = false;
+    p->killed = p->has_orphans = p->has_orphaned_lease = false;
     p->pid = ++m->last_pid;
 }
 

@@ -151,12 +151,13 @@ struct process {
     unsigned slot;
     uint32_t pid, shell;
     enum state state;
-    bool killed;       /* It exits as soon as its calls return. */
-    bool must_exit;    /* The mount renews a lease for as long as the process lives. */
-    bool has_orphans;  /* A lock call has failed, and the cluster may still grant it. */
-    bool is_closing;   /* It closes all its files as soon as its calls return. */
-    unsigned path, to; /* The path that it uses, and the target of a rename or link. */
-    fuse_ino_t cwd;    /* The subdirectory that it works in, with a reference; or 0. */
+    bool killed;             /* It exits as soon as its calls return. */
+    bool must_exit;          /* The mount renews a lease for as long as the process lives. */
+    bool has_orphans;        /* A lock call has failed, and the cluster may still grant it. */
+    bool has_orphaned_lease; /* The same for a call that acquires a lease. */
+    bool is_closing;         /* It closes all its files as soon as its calls return. */
+    unsigned path, to;       /* The path that it uses, and the target of a rename or link. */
+    fuse_ino_t cwd;          /* The subdirectory that it works in, with a reference; or 0. */
     unsigned cwd_number;
     uint64_t cwd_index;       /* The log index before the lookup of `cwd`. */
     struct file files[FILES]; /* Both have the same file; the second is for fcntl only. */
