@@ -223,7 +223,8 @@ void file_change_send(struct file_change *c, Hf__Command *command)
 {
     struct fs *fs = c->request.fs;
     ProtobufCBinaryData paths[2];
-    if (command->op == LOCK_OP_WRITE && bypasses_name_lock(c)) {
+    c->bypasses_name_lock = command->op == LOCK_OP_WRITE && bypasses_name_lock(c);
+    if (c->bypasses_name_lock) {
         if (fs->pending_commands == NULL)
             c->code = LOCK_NOT_FOUND; /* The change fails as if the lease had no file. */
         file_change_end(c, file_change_lost_errno(fs));

@@ -27,8 +27,10 @@ struct file_change {
     struct fuse_file_info fi; /* OPEN: the file info for the reply. */
     /* The owner of the lock under which the change is made (holds a reference), or NULL. */
     struct lock_owner *holder;
-    bool unlocks;      /* The change is a REMOVE that releases the lock of `holder`. */
-    bool is_replayed;  /* A previous daemon may have sent the change. */
+    bool unlocks;     /* The change is a REMOVE that releases the lock of `holder`. */
+    bool is_replayed; /* A previous daemon may have sent the change. */
+    /* The mount has refused the change: it addresses a lease, but the caller holds only the name. */
+    bool bypasses_name_lock;
     struct stat attr;  /* SETATTR: the new attributes. */
     uint64_t mtime_ns; /* SETATTR: the new mtime, or 0. */
     int to_set;        /* SETATTR: the FUSE_SET_ATTR_* bits of those that change. */

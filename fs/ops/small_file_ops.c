@@ -155,7 +155,7 @@ static void on_size_shown(void *arg, const struct client_reply *reply)
 static void on_emptied(struct file_change *c, int error)
 {
     /* If the file was removed since the lookup, the open counts as preceding the removal. */
-    if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD)
+    if ((c->code == LOCK_NOT_FOUND && !c->bypasses_name_lock) || c->code == LOCK_NOT_HELD)
         error = 0;
     if (error != ESTALE || !fuse_request_waiting(&c->request)) {
         reply_open(c, error);

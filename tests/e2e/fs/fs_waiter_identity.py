@@ -331,6 +331,24 @@ def test_holder_of_a_vacated_name_cannot_change_the_lease_through_a_second_descr
             check_all(check, itertools.product((fcntl.LOCK_EX, fcntl.LOCK_SH), (False, True)))
 
 
+def test_reopening_a_vacated_name_with_o_trunc_succeeds_only_if_it_leaves_the_name_empty():
+    def check(writer, expected):
+        a, b = race.hosts()
+        lease, locked, _ = lock_name_of_renamed_lease(race, a, b, fcntl.LOCK_EX)
+        os.write(lease, b"text")
+        if writer:
+            os.write(locked if writer == "holder" else b.open("job", os.O_RDWR | os.O_CREAT), b"new")
+        result = attempt(lambda: a.fds.add(os.open(f"/proc/self/fd/{locked}", os.O_WRONLY | os.O_TRUNC)))
+        assert attempt(fcntl.lockf, b.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+        os.fchmod(lease, 0o640)
+        contents = a.read("job") if writer else b""
+        assert (result, contents) == expected, (result, contents)
+        assert b.read("job.done") == b"text"
+
+    with racing("files", "") as race:
+        check_all(check, [(None, ("ok", b"")), ("holder", ("ok", b"")), ("other host", ("ESTALE", b"new"))])
+
+
 def test_later_lock_on_a_vacated_name_does_not_let_its_holder_change_the_lease():
     with racing("files", "") as race:
         a, b = race.hosts()
