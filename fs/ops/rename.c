@@ -116,6 +116,7 @@ static void follow_rename(struct file_change *c)
                              : NULL;
     if (made != NULL) {
         made->had_links |= c->inode->had_links;
+        inode_changed(made);
         inode_found(&fs->inodes, made, directory, c->to.path);
     }
     inode_found(&fs->inodes, c->inode, directory, c->to.path);
