@@ -47,6 +47,7 @@ struct session_record {
 struct token_record {
     uint64_t token;
     uint64_t promised_ns; /* Latest deadline in the log; 0 = bound to a session. */
+    uint64_t renewed_ns;  /* Stamp at which that deadline was set. */
     uint64_t acked_ns;    /* Highest one acknowledged to a client; 0 = none. */
     uint64_t ended_ns;    /* Stamp at which it ended; 0 = not. */
     uint64_t upgraded_ns; /* Stamp at which an upgrade replaced the token; 0 if none has. */
@@ -120,6 +121,7 @@ static void token_granted(struct world *w, const struct lock_effect *e)
     l->tokens[l->n_tokens++] = (struct token_record){
         .token = e->token,
         .promised_ns = e->deadline_ns,
+        .renewed_ns = l->last_stamp_ns,
         .owner_sum = check_hash(e->owner),
         .path_sum = check_hash(e->path),
         .granted_index = l->index,
@@ -182,8 +184,12 @@ uint64_t world_granted_index(const struct world *w, uint64_t token)
 bool world_lease_ends_within(const struct world *w, uint64_t token, uint64_t span_ns)
 {
     const struct token_record *t = token_find(w->ledger, token);
-    uint64_t until_ns = w->ledger->last_stamp_ns + span_ns + span_ns / 127 + 6 * MS;
-    return t != NULL && (t->ended_ns != 0 || (t->promised_ns != 0 && t->promised_ns <= until_ns));
+    if (t == NULL)
+        return false;
+    uint64_t until_ns = w->ledger->last_stamp_ns + span_ns;
+    /* The holder's margin for clock drift grows from the latest renewal on. */
+    until_ns += (until_ns - t->renewed_ns) / 127 + 6 * MS;
+    return t->ended_ns != 0 || (t->promised_ns != 0 && t->promised_ns <= until_ns);
 }
 
 static void token_judge(struct world *w, const struct token_record *t)
@@ -715,8 +721,10 @@ static void turn_check(struct world *w,
 static void prolonged(struct ledger *l, const struct lock_effect *e)
 {
     struct token_record *t = token_find(l, e->token);
-    if (t != NULL)
-        t->promised_ns = e->deadline_ns;
+    if (t == NULL || t->promised_ns == e->deadline_ns)
+        return;
+    t->promised_ns = e->deadline_ns;
+    t->renewed_ns = l->last_stamp_ns;
 }
 
 static void trace(const struct world *w, const struct lock_effect *e, uint64_t stamp_ns)
