@@ -264,8 +264,7 @@ bool world_is_cut(const struct world *w, unsigned app, unsigned node, enum cable
 
 bool world_can_forward(const struct world *w, unsigned via, unsigned node, enum cable_end from)
 {
-    return w->nodes[via].up && w->nodes[via].paused_until_ns <= w->now_ns &&
-           !(from == CABLE_APP ? w->blocked[via][node] : w->blocked[node][via]);
+    return w->nodes[via].up && !(from == CABLE_APP ? w->blocked[via][node] : w->blocked[node][via]);
 }
 
 void world_cut_off(struct world *w, unsigned app, bool cuts_requests, uint64_t duration_ns)
