@@ -89,7 +89,8 @@ class Relay:
     def run(self):
         while True:
             for key, _ in self.selector.select():
-                key.data()
+                if key.fileobj.fileno() >= 0:  # An earlier event of this batch may have closed the socket.
+                    key.data()
 
     def cut(self, host):
         with self.mutex:
