@@ -341,7 +341,7 @@ def test_reopening_a_vacated_name_with_o_trunc_succeeds_only_if_it_leaves_the_na
         result = attempt(lambda: a.fds.add(os.open(f"/proc/self/fd/{locked}", os.O_WRONLY | os.O_TRUNC)))
         assert attempt(fcntl.lockf, b.open("job", os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
         os.fchmod(lease, 0o640)
-        contents = a.read("job") if writer else b""
+        contents = a.read("job") if os.path.exists(a.path("job")) else b""
         assert (result, contents) == expected, (result, contents)
         assert b.read("job.done") == b"text"
 
