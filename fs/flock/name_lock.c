@@ -27,6 +27,21 @@ bool name_lock_is_held(const struct fs *fs, const struct target *name)
     return active_owner(fs, name, false) != NULL;
 }
 
+void name_lock_bind_ended_lease(struct fs *fs,
+                                struct inode *inode,
+                                uint64_t file_id,
+                                uint64_t index)
+{
+    if (inode->kind != INODE_HOLD || inode->file_id != 0 || file_id != inode->id ||
+        fs->options->files || cluster_lacks_preconditions(fs) || inode_outdates(inode, index))
+        return;
+    /* If this mount has the lease or locks its name, the grant binds the inode. */
+    if (leases_find(&fs->leases, inode->id) != NULL || lock_owners_on_inode(fs, inode))
+        return;
+    bind_inode_to_file(fs, inode, file_id);
+    inode_set_leased(inode, false);
+}
+
 void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id)
 {
     if (inode->file_id == 0)

@@ -13,6 +13,13 @@ bool name_lock_is_held(const struct fs *fs, const struct target *name);
  * name, but not those of an open file, so they are invalidated. */
 void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id);
 
+/* Bind the inode of another mount's lease to the small file that the lease has become.  The response
+ * at log index `index` must show that the file with `file_id` exists and is not leased. */
+void name_lock_bind_ended_lease(struct fs *fs,
+                                struct inode *inode,
+                                uint64_t file_id,
+                                uint64_t index);
+
 /* Bind the descriptors that hold a name to the file that had the name at log index `index`. */
 void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index);
 

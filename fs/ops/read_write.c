@@ -6,6 +6,7 @@
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/name_lock.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/small_file_change.h"
@@ -69,6 +70,8 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
     if (inode->kind == INODE_FREE && file->hold_token == 0 &&
         !inode_outdates(inode, reply->index) && !flock_may_have_left(h->fs, inode, reply->nodes[0]))
         bind_inode_to_file(h->fs, inode, file->id);
+    if (file->hold_token == 0 && !attr_has_hold(reply->nodes[0], inode->id))
+        name_lock_bind_ended_lease(h->fs, inode, file->id, reply->index);
     inode->report_was_read = !is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
 }
 

@@ -43,6 +43,7 @@ static void on_written(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
     if (error == 0) {
+        name_lock_bind_ended_lease(fs, c->inode, c->file_id, c->index);
         file_change_take_id(c);
         if (c->inode->file_id == c->file_id)
             name_access_granted(c->handle, NEEDS_WRITE);
@@ -322,6 +323,8 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
 
 static void on_lease_truncated(struct file_change *c, int error)
 {
+    if (error == 0)
+        name_lock_bind_ended_lease(c->request.fs, c->inode, c->file_id, c->index);
     if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NOT_HELD)
         fuse_request_reply_errno(&c->request, EPERM);
     else

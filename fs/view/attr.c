@@ -75,8 +75,7 @@ void attr_update_hold(struct fs *fs,
     inode_set_size(inode, inode->type == S_IFLNK ? (off_t)hold->note.len : 0);
 }
 
-/* Return true if the node has a hold with this token. */
-static bool is_held(const Hf__Node *node, uint64_t token)
+bool attr_has_hold(const Hf__Node *node, uint64_t token)
 {
     for (size_t i = 0; i < node->n_holds; i++) {
         if (node->holds[i]->token == token)
@@ -90,7 +89,7 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
     const Hf__File *f = node->file;
     if (f == NULL || flock_may_have_left(fs, inode, node))
         return;
-    bool is_leased = inode->kind == INODE_HOLD && is_held(node, inode->id);
+    bool is_leased = inode->kind == INODE_HOLD && attr_has_hold(node, inode->id);
     /* Without `-o files`, a lease locks the name and its contents end with it, so its inode is not
      * bound to that file. */
     if (!is_leased || fs->options->files || f->hold_token == 0)

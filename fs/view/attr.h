@@ -17,6 +17,9 @@
  * Return: NULL if the lock is free. */
 const Hf__Hold *attr_hold(const struct fs *fs, const Hf__Node *node);
 
+/* Return true if the node has a hold with this token. */
+bool attr_has_hold(const Hf__Node *node, uint64_t token);
+
 /* Find or create the inode of the file that had the name `path` at log index `index`. The caller
  * receives a reference.
  *

@@ -349,6 +349,26 @@ def test_reopening_a_vacated_name_with_o_trunc_succeeds_only_if_it_leaves_the_na
         check_all(check, [(None, ("ok", b"")), ("holder", ("ok", b"")), ("other host", ("ESTALE", b"new"))])
 
 
+def test_descriptor_of_a_remote_lease_stays_with_the_file_that_it_has_used():
+    uses = {"read": lambda fd: os.pread(fd, 1, 0), "write": lambda fd: os.write(fd, b"old"),
+            "ftruncate": lambda fd: os.ftruncate(fd, 1), "none": lambda fd: None}
+
+    def check(use):
+        a, b = race.hosts()
+        lease = b.open("job", CREATE | os.O_EXCL)
+        fd = a.open("job", os.O_RDWR)
+        fcntl.lockf(lease, fcntl.LOCK_EX)  # The lease becomes a small file.
+        uses[use](fd)
+        os.unlink(b.path("job"))
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert attempt(fcntl.flock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+        results = attempt(os.write, fd, b"new"), attempt(os.rename, a.path("job"), a.path("moved"))
+        assert results == (("ok", "ok") if use == "none" else ("ESTALE", "EBUSY")), results
+
+    with racing() as race:
+        check_all(check, [(use,) for use in uses])
+
+
 def test_later_lock_on_a_vacated_name_does_not_let_its_holder_change_the_lease():
     with racing("files", "") as race:
         a, b = race.hosts()
