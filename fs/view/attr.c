@@ -1,6 +1,7 @@
 #include "fs/view/attr.h"
 
 #include "fs/compat/core/features.h"
+#include "fs/core/reply.h"
 #include "fs/file/name_access.h"
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
@@ -205,6 +206,7 @@ struct inode *attr_file_inode(struct fs *fs,
     name_lock_bind(fs, &name, file_id, index);
     /* All descriptors of an inode share its page cache, which sendfile(2) reads without a request. */
     if (name_access_excludes(fs, inode, node)) {
+        fs_notify_attr_changed(fs, inode->number); /* The reply updates only the new inode. */
         inode_retire(&fs->inodes, inode);
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);

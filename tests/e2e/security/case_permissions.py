@@ -97,6 +97,18 @@ def name_descriptor_cannot_reach_private_file(a, b):
         equal((b.read(name), ownership(b.path(name))), (b"secret", (ALICE, ALICE, "0o600")), name)
 
 
+def fstat_shows_the_private_file_that_a_lookup_has_found(a, b):
+    share(a, 0o1777)
+    for name in map(str, range(20)):  # A slow round cannot show stale attributes, which expire after 10 ms.
+        with user(BOB):
+            early = a.open(name, CREATE)
+        with user(ALICE, 0o077):
+            b.write(name, b"secret")
+        os.fstat(early)
+        os.stat(a.path(name))
+        equal(os.fstat(early).st_uid, ALICE, f"the owner of {name}")
+
+
 def waiter_needs_the_directory_to_store_a_file(a, b):
     share(a, 0o775, ALICE)
     for uid in (OUTSIDER, BOB):
@@ -334,7 +346,7 @@ def main(t):
     names = [name_descriptor_cannot_reach_private_file, name_descriptor_cannot_reach_private_lease,
              name_descriptor_gets_the_access_of_its_opener, file_belongs_to_its_writer,
              shared_holder_cannot_release_run, waiter_needs_the_directory_to_store_a_file,
-             creator_keeps_its_access_after_chown]
+             creator_keeps_its_access_after_chown, fstat_shows_the_private_file_that_a_lookup_has_found]
     run_checks((mount_pair(c), common + names), (mount_pair(c, "files"), common), (mount_pair(c, "persist"), common))
 
 
