@@ -78,10 +78,20 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     command->flags |= LOCK_F_LEAVE;
 }
 
-/* Finish an attempt to replace the caller's O_EXCL lease with a flock or fcntl lock. Mark the lease
- * as ended if the lock was granted or the outcome is unknown; otherwise it stays valid. */
-static void settle_lease(struct lock_request *r, bool granted, bool unknown)
+/* A lease that ends before the grant leaves no file, and its descriptors then lock the name.  The
+ * creator's descriptor is the exception: it must report the loss, so the grant does not fit it.  The
+ * result of a request by path never has a file ID. */
+static bool needs_file_of_lease(const struct lock_request *r, const Hf__Result *grant)
 {
+    return grant->file_id != 0 || r->handle->is_converting || r->lock_owner->by_path;
+}
+
+/* Finish an attempt to replace the caller's O_EXCL lease with a flock or fcntl lock. Mark the lease
+ * as ended if the lock was granted or the outcome is unknown; otherwise it stays valid.
+ * @grant: the result that granted the lock, or NULL. */
+static void settle_lease(struct lock_request *r, const Hf__Result *grant, bool unknown)
+{
+    bool granted = grant != NULL;
     struct lease *lease = r->lease;
     if (lease == NULL)
         return;
@@ -101,7 +111,7 @@ static void settle_lease(struct lock_request *r, bool granted, bool unknown)
         /* A tree lock (a lock on a whole directory) has no file to bind the inode to. stat(2) now
          * shows the new lock under another inode number, so drop the cached attributes. */
         fs_notify_attr_changed(lock_request_fs(r), i->number);
-    } else if (granted && i != NULL) {
+    } else if (granted && i != NULL && needs_file_of_lease(r, grant)) {
         bind_inode_to_file(lock_request_fs(r), i, lease->file_id);
         inode_set_leased(i, false);
     }
@@ -143,7 +153,7 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
     struct send_options options = {.timeout_ms = CLIENT_NO_TIMEOUT, .is_lock = true};
     int status = cluster_send(lock_request_fs(r), command, options, on_response, r, &r->command);
     if (status != 0) {
-        settle_lease(r, false, false);
+        settle_lease(r, NULL, false);
         lock_request_finish(r, errno_of_status(status));
         return false;
     }
@@ -513,7 +523,7 @@ static void on_response(void *arg, const struct client_result *result)
     bool may_have_left = client_is_session_loss(code) &&
                          (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED
                                            : r->handle->is_converting);
-    settle_lease(r, has_left, result->status != 0 || may_have_left);
+    settle_lease(r, has_left ? result->result : NULL, result->status != 0 || may_have_left);
     r->is_granted = locks && code == LOCK_OK;
     r->may_hold |= r->is_granted;
     if (code == LOCK_OK)

@@ -59,6 +59,24 @@ def test_lease_that_became_a_lock_is_lost_with_the_session():
         assert attempt(os.fsync, fd) == "ESTALE", f"flock returned {result}, and the lease still seems valid"
 
 
+def test_lease_that_ends_during_flock_invalidates_only_the_creators_descriptor():
+    def check(is_creator):
+        a, b = race.hosts()
+        fd = a.open("job", EXCL)
+        if not is_creator:
+            a.close(fd)
+            race.settle()
+            fd = a.open("job", os.O_RDWR)
+        thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        race.break_lock(a, "job")
+        race.gate.release()
+        results = outcome(thread), attempt(os.fsync, fd), attempt(os.write, fd, b"text")
+        assert results == (("ETIMEDOUT", "ESTALE", "ESTALE") if is_creator else ("ok", "ok", "ok")), results
+
+    with racing("ttl=10m", "") as race:
+        check_all(check, [(False,), (True,)])
+
+
 def test_lease_is_lost_if_its_flock_times_out():
     with racing("ttl=10m,timeout=2s", "") as race:
         a, b = race.hosts()
