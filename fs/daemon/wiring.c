@@ -176,11 +176,13 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
         bool entered = h->is_provisional_dir && event->code == LOCK_RELEASED;
         h->left = h->left || event->left;
         lease_changed(h);
+        struct loss_cause cause = {loss_reason_of_code(event->code), pack_bytes(event->broken_by)};
         if (entered || event->left)
             leases_ended(h);
+        else if (h->left && h->for_request) /* The caller that replaces the lease relies on it. */
+            leases_lost(h, cause);
         else /* A release by another client also counts as a loss. */
-            leases_gone(h, (struct loss_cause){loss_reason_of_code(event->code),
-                                               pack_bytes(event->broken_by)});
+            leases_gone(h, cause);
     } else if (event->type == LOCK_EFFECT_RENEWED) {
         leases_observed(h, client_lease_start_ns(event->deadline_ns, event->ttl_ms),
                         event->session_id, event->ttl_ms, event->deadline_ns);

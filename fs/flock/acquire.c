@@ -76,6 +76,9 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     handle_changed(r->handle);
     command->token = lease->token;
     command->flags |= LOCK_F_LEAVE;
+    /* The creator relies on holding the name without a gap. */
+    if (r->handle->lease == lease && !cluster_lacks_preconditions(fs))
+        command->held_token = lease->token;
 }
 
 /* A lease that ends before the grant leaves no file, and its descriptors then lock the name.  The
@@ -523,7 +526,9 @@ static void on_response(void *arg, const struct client_result *result)
     bool may_have_left = client_is_session_loss(code) &&
                          (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED
                                            : r->handle->is_converting);
-    settle_lease(r, has_left ? result->result : NULL, result->status != 0 || may_have_left);
+    bool has_lost_lease = locks && code == LOCK_NOT_HELD;
+    settle_lease(r, has_left ? result->result : NULL,
+                 result->status != 0 || may_have_left || has_lost_lease);
     r->is_granted = locks && code == LOCK_OK;
     r->may_hold |= r->is_granted;
     if (code == LOCK_OK)
@@ -536,6 +541,8 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_fail(r, errno_of_status(result->status));
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
+    } else if (has_lost_lease) {
+        lock_request_fail(r, ESTALE);
     } else if (may_have_left) {
         lock_request_fail(r, ETIMEDOUT);
     } else if (client_is_session_loss(code)) {

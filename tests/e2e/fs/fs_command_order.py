@@ -59,22 +59,39 @@ def test_lease_that_became_a_lock_is_lost_with_the_session():
         assert attempt(os.fsync, fd) == "ESTALE", f"flock returned {result}, and the lease still seems valid"
 
 
-def test_lease_that_ends_during_flock_invalidates_only_the_creators_descriptor():
-    def check(is_creator):
-        a, b = race.hosts()
-        fd = a.open("job", EXCL)
-        if not is_creator:
-            a.close(fd)
-            race.settle()
-            fd = a.open("job", os.O_RDWR)
-        thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        race.break_lock(a, "job")
-        race.gate.release()
-        results = outcome(thread), attempt(os.fsync, fd), attempt(os.write, fd, b"text")
-        assert results == (("ETIMEDOUT", "ESTALE", "ESTALE") if is_creator else ("ok", "ok", "ok")), results
+def break_lease_during_flock(race, host, name, fd):
+    """Return the results of the flock call, and of an fsync and a write after it."""
+    thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    race.break_lock(host, name)
+    race.gate.release()
+    return outcome(thread), attempt(os.fsync, fd), attempt(os.write, fd, b"text")
 
+
+def test_later_descriptor_locks_the_name_if_the_lease_ends_during_flock():
     with racing("ttl=10m", "") as race:
-        check_all(check, [(False,), (True,)])
+        a, b = race.hosts()
+        a.close(a.open("job", EXCL))
+        race.settle()
+        results = break_lease_during_flock(race, a, "job", a.open("job", os.O_RDWR))
+        assert results == ("ok",) * 3, results
+        assert attempt(fcntl.flock, b.open("job"), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+
+
+def test_creator_learns_of_a_lease_that_ends_during_flock():
+    def check(option, name):
+        with racing("ttl=10m,lost=URG," + option) as race:
+            a, _ = race.hosts()
+            signals.clear()
+            results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
+            assert results == ("ESTALE",) * 3, results
+            wait_until(lambda: signals)
+
+    signals = []
+    before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
+    try:
+        check_all(check, itertools.product(("defaults", "files"), ("job", ".holdfast")))
+    finally:
+        signal.signal(signal.SIGURG, before)
 
 
 def test_lease_is_lost_if_its_flock_times_out():
