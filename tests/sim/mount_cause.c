@@ -190,6 +190,12 @@ static bool conflicts(const struct refusal *r, const struct fact *f)
            f->end >= part_start(want->from);
 }
 
+/* Return true if `f` conflicted with a request for a name before the name had a file. */
+static bool conflicts_without_file(const struct refusal *r, const struct fact *f)
+{
+    return !r->call->had_file && f->file_id == 0 && conflicts(r, f);
+}
+
 /* ---- Causes ------------------------------------------------------------------------------ */
 
 static bool was_tree_locked(const struct refusal *r, fact_test test)
@@ -419,6 +425,7 @@ static bool explains_lock(const struct refusal *r, int error)
         p->first_level < LOCK_LEVEL_IDENTITY ? named(r->object.names) : r->object;
     return error == EAGAIN && !r->call->is_blocking && p->want.mode != UNLOCKED &&
            (had(r, r->object, FACT_HOLD | FACT_WAITER, conflicts) ||
+            had(r, named(r->object.names), FACT_HOLD | FACT_WAITER, conflicts_without_file) ||
             had(r, asked, FACT_HOLD | FACT_WAITER, conflicts) || was_tree_locked(r, conflicts));
 }
 
