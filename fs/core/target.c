@@ -98,9 +98,16 @@ void target_correct_path(char **path, const Hf__Result *grant)
 struct lease *target_lease(struct fs *fs, const struct target *target)
 {
     struct lease *h = leases_find_live(&fs->leases, target->path);
-    if (h == NULL || target->file_id == 0)
-        return h;
+    if (h == NULL)
+        return NULL;
     const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
+    if (target->file_id == 0) {
+        /* A descriptor keeps its path after another mount has renamed its directory. */
+        uint64_t parent_id =
+            i != NULL && i->parent != NULL ? inode_directory_id(i->parent) : h->parent_id;
+        bool is_by_path = target->is_directory || target->parent_id == 0 || cluster_lacks_ids(fs);
+        return is_by_path || target->parent_id == parent_id ? h : NULL;
+    }
     bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;
     return h->file_id == target->file_id || is_on_file ? h : NULL;
 }

@@ -46,7 +46,7 @@ void target_query(const struct fs *fs, const struct target *target, Hf__Query *q
 void target_correct_path(char **path, const Hf__Result *grant);
 
 /* Return this mount's live lease at the target's path; NULL if there is none or the target is a
- * different file. */
+ * different file, or may be in a different directory. */
 struct lease *target_lease(struct fs *fs, const struct target *target);
 
 #endif
