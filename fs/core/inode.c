@@ -254,6 +254,25 @@ void inode_retire(struct inode_table *t, struct inode *i)
     inode_changed(i);
 }
 
+static bool is_renumbered(const struct inode *i)
+{
+    return i->kind == INODE_DIRECTORY && (i->number & INODE_HOLD_BIT) != 0 &&
+           (i->id & LOCK_LEASE_DIRECTORY) == 0;
+}
+
+static void index_renumbered(struct inode_table *t, struct inode *i)
+{
+    if (is_renumbered(i))
+        HASH_ADD(hh_file, t->renumbered_by_id, id, sizeof i->id, i);
+}
+
+uint64_t inode_first_directory_id(const struct inode_table *t, uint64_t directory_id)
+{
+    struct inode *i;
+    HASH_FIND(hh_file, t->renumbered_by_id, &directory_id, sizeof directory_id, i);
+    return i != NULL ? LOCK_LEASE_DIRECTORY | (i->number & ~INODE_HOLD_BIT) : directory_id;
+}
+
 void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
 {
     i->table = t;
@@ -265,6 +284,7 @@ void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
         directory_add(t, i);
     }
     index_file(t, i);
+    index_renumbered(t, i);
 }
 
 static struct inode *inode_add(
@@ -306,6 +326,9 @@ static void inode_delete(struct inode_table *t, struct inode *i)
     if (i->by_file) {
         assert(t->free_by_file != NULL);
         HASH_DELETE(hh_file, t->free_by_file, i);
+    } else if (is_renumbered(i)) {
+        assert(t->renumbered_by_id != NULL);
+        HASH_DELETE(hh_file, t->renumbered_by_id, i);
     }
     saved_end(t->saved, &i->saved);
     buf_deinit(&i->snapshot.text);
@@ -380,6 +403,7 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
         return;
     i->kind = INODE_DIRECTORY;
     i->id = directory_id;
+    index_renumbered(t, i);
     i->n_links = 1;
     i->is_provisional_dir = false;
     if (!i->by_path)

@@ -130,6 +130,7 @@ struct inode_table {
     /* uthash: the inode of the file or unlocked name (INODE_FREE) seen last at each path. */
     struct inode *free_by_path;
     struct inode *free_by_file;
+    struct inode *renumbered_by_id; /* uthash (hh_file): see inode_first_directory_id(). */
     /* uthash: the newest directory at each path, provisional or not. */
     struct inode *directory_by_path;
     uint64_t n_inserted;   /* Counter for inode.serial. */
@@ -154,6 +155,10 @@ uint64_t inode_st_ino(const struct inode *i);
 
 /* Return the cluster's ID of a directory or a mkdir lease; 0 for NULL. */
 uint64_t inode_directory_id(const struct inode *directory);
+
+/* Return the ID under which the mount first knew a directory.  Below feature level 4, a mkdir lease
+ * gets a new ID when it becomes an ordinary directory. */
+uint64_t inode_first_directory_id(const struct inode_table *t, uint64_t directory_id);
 
 /* Return whether the inode is a lease, as far as this mount knows, rather than a small file that
  * remains from one. */

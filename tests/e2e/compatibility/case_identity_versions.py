@@ -11,7 +11,7 @@ import sys
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 import released  # noqa: E402
-from cluster import equal, expect_errno, run_case, wait_for  # noqa: E402
+from cluster import check, equal, expect_errno, run_case, wait_for  # noqa: E402
 from two_hosts import LIMITS, expect_locked, mount_pair, run_checks, try_lock, wait_level  # noqa: E402
 
 
@@ -81,6 +81,20 @@ def link_of_old_mount_survives_expiry(new, old):
     equal(new.read("two"), b"text", "the contents after the lease has expired")
 
 
+def second_descriptor_unlocks_after_a_leased_directory_gets_its_id(a, b):
+    for directory in ("plain", "restarted"):
+        name = f"{directory}/job"
+        os.mkdir(b.path(directory))
+        held = a.open(name, os.O_CREAT | os.O_RDWR)
+        try_lock(held, fcntl.lockf)
+        second, rival = a.open(name), b.open(name)
+        if directory == "restarted":
+            check(a.mount.kill_daemon(), "the mount has no daemon")
+        expect_locked(rival, "a lock before the unlock")
+        fcntl.lockf(second, fcntl.LOCK_UN)
+        try_lock(rival)
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -92,7 +106,8 @@ def main(t):
     default, files = mount_pair(c), mount_pair(c, "files")
     below = [directory_rename_is_refused, hard_link_is_refused, locked_file_cannot_be_renamed,
              renamed_file_cannot_be_locked]
-    run_checks((default, below), (files, below))
+    run_checks((default, below), (files, below),
+               ([default[0], files[1]], [second_descriptor_unlocks_after_a_leased_directory_gets_its_id]))
     persist = c.mount("persist", options=f"{LIMITS},persist")
     run_checks(([default[1], persist], [persist_is_refused]))
 
