@@ -29,8 +29,10 @@ void process_unlocked(struct process *p, const struct file *f)
         p->parts[i] = p->before[i] = UNLOCKED;
     p->asked[BY_FCNTL] &= !is_first && p->ofd;
     p->may_hold_more = true; /* close(2) does not wait for the release. */
-    for (unsigned i = 0; i < FILES; i++)
+    for (unsigned i = 0; i < FILES; i++) {
         p->files[i].is_stale = false;
+        p->files[i].has_used_fcntl &= !is_first && p->ofd;
+    }
 }
 
 /* A downgrade or unlock can take effect as soon as it is called.  An upgrade keeps the old lock,

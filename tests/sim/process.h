@@ -49,7 +49,7 @@ struct file {
     uint64_t since_index;
     bool outlives_name;  /* The file can still be locked after its removal. */
     bool has_locked;     /* A lock has been granted through it. */
-    bool has_used_fcntl; /* One of those was an fcntl lock. */
+    bool has_used_fcntl; /* One of those was an fcntl lock, and no close(2) has followed. */
     bool is_stale;       /* fsync(2) has reported a lost lock. */
     /* The holder whose pending unlink began during the change that creates its file, or NULL. */
     const struct process *unlinker;
