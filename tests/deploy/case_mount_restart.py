@@ -72,7 +72,8 @@ def main(t):
         m.run(f"systemctl stop {UNIT}")
         equal(m.run("grep fuse.holdfast /proc/mounts", status=None).stdout, "", "mounts after a stop")
         m.run(f"systemctl start {UNIT}")
-        m.run(f"exec 9>/locks/x; kill -9 {m.show(UNIT, 'MainPID')}; ! cat <&9")
+        m.run(f"exec 9>/locks/x; kill -9 {m.show(UNIT, 'MainPID')}; "
+              "timeout 60 sh -c 'while cat; do sleep 0.1; done' <&9")
         wait_for("the next start", 90, lambda: restarts(m) == 0)
         print(f"{sum(done)} rounds of {N} lockers over 3 restarts")
 
