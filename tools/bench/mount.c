@@ -146,10 +146,11 @@ static void mount_contend(struct mount_client *c)
     uint64_t released_ns = atomic_load(&sh->released_ns);
     if (released_ns != 0)
         record(c, BENCH_OP_HANDOFF, released_ns, true);
-    atomic_store(&sh->released_ns, now_ns());
+    sent_ns = now_ns();
+    atomic_store(&sh->released_ns, sent_ns);
     atomic_store(&sh->holder, 0);
     if (c->use_flock)
-        record(c, BENCH_OP_RELEASE, now_ns(), flock(c->fd, LOCK_UN) == 0);
+        record(c, BENCH_OP_RELEASE, sent_ns, flock(c->fd, LOCK_UN) == 0);
     else
         mount_release(c);
 }
