@@ -139,8 +139,11 @@ class Host:
     def signal_clients(self, number):
         for client in self.clients:
             if client.process.returncode is None:
-                with contextlib.suppress(ProcessLookupError):
+                with contextlib.suppress(ProcessLookupError, ChildProcessError):
                     os.killpg(client.process.pid, number)
+                    # A library's thread can confirm a grant until the thread that receives SIGSTOP has run.
+                    if number == signal.SIGSTOP and isinstance(client, Driver):
+                        os.waitid(os.P_PID, client.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def stop(self):
         for daemon in self.daemons:
