@@ -3,6 +3,7 @@ executable('client_heirs', files('client_heirs.c'), dependencies: client_dep)
 executable('flock_diff', files('flock_diff.c'))
 executable('lockf_locker', files('lockf_locker.c'))
 shared_library('init_flags', files('init_flags.c'), name_prefix: '', override_options: ['b_sanitize=none'])
+shared_library('full_xstate', files('full_xstate.c'), name_prefix: '', override_options: ['b_sanitize=none'])
 shared_library('large_pages', files('large_pages.c'), name_prefix: '', override_options: ['b_sanitize=none'])
 shared_library(
   'failio',
