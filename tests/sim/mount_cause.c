@@ -305,10 +305,8 @@ static bool touches_lost_lease(const struct refusal *r)
 /* A waiter for a name follows a renamed file, even if its descriptor is then bound to another one. */
 static bool waited_with_removed_file(const struct refusal *r)
 {
-    bool is_restart = r->call->name_wait_state != 0;
-    size_t since_state = is_restart ? r->call->name_wait_state : r->call->since_state;
-    return r->call->is_blocking && (is_restart || !r->call->had_file) &&
-           (process_follow(r->process, r->object.names, since_state).ended & FACT_FILE) != 0;
+    return r->call->is_blocking && !r->call->had_file &&
+           (with_links(r, r->object).ended & FACT_FILE) != 0;
 }
 
 /* A holder's unlink detaches the mount's descriptors of a lock without contents. */

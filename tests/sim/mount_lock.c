@@ -160,16 +160,6 @@ static void verify(struct process *p)
     process_look_up(p, p->path, on_verified);
 }
 
-/* Repeat an interrupted call, as SA_RESTART does.  A waiter keeps its queue position. */
-static void restart(struct process *p)
-{
-    size_t state = p->call.name_wait_state;
-    if (state == 0 && !p->call.had_file)
-        state = p->call.since_state;
-    ask(p, &p->want);
-    p->call.name_wait_state = state;
-}
-
 static void on_locked(struct process *p, const struct answer *a)
 {
     static const int expected[] = {EDEADLK, 0};
@@ -191,7 +181,7 @@ static void on_locked(struct process *p, const struct answer *a)
     if (p->killed)
         return;
     if (a->error == EINTR && process_chance(p, 600))
-        restart(p);
+        ask(p, &p->want); /* SA_RESTART */
     else if (a->error == ESTALE || (!process_has_locks(p) && process_chance(p, 700)))
         process_close_all(p);
     else if (a->error == 0 && !process_file_is_at(p, &p->files[0], p->path))

@@ -117,8 +117,6 @@ struct call_record {
     bool continues; /* A lookup is returning, so the next request is part of its system call. */
     bool had_locks; /* The caller had an flock or fcntl lock when the call began. */
     bool had_file;  /* The file of its descriptors was known at that time. */
-    /* `since_state` of the interrupted wait for a name that the call restarts, or 0. */
-    size_t name_wait_state;
 };
 
 enum change_kind {
