@@ -115,6 +115,7 @@ fs_logic_sources = files(
   'flock/tree_deadlock.c',
   'flock/interrupt_timeout.c',
   'flock/release.c',
+  'flock/removal_check.c',
   'flock/acquire.c',
   'flock/request_record.c',
   'flock/request_state.c',

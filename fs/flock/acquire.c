@@ -568,7 +568,7 @@ static void on_response(void *arg, const struct client_result *result)
         flock_release_owner(r->lock_owner); /* Restarts the request, which then names the file. */
     } else if (must_wait_again(r, code)) {
         lock_request_send_step(r, STEP_ACQUIRE);
-    } else {
+    } else if (code != LOCK_NOT_FOUND || !lock_request_doubts_removal(r)) {
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
     }
 }

@@ -228,6 +228,12 @@ bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
 /* Ask the cluster whether the grant with this token is a lock on the request's descriptor. */
 void lock_request_check_place(struct lock_request *r, uint64_t token);
 
+/* ---- removal_check.c ---- */
+
+/* Return true if the removed file that has ended a wait may not be the descriptor's file.  The
+ * request then continues, or is freed. */
+bool lock_request_doubts_removal(struct lock_request *r);
+
 /* Release a grant to a request whose owner has been dropped. */
 void lock_request_release_grant(struct lock_request *r, uint64_t token);
 

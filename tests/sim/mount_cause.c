@@ -302,13 +302,6 @@ static bool touches_lost_lease(const struct refusal *r)
            !r->call->had_locks && r->object.file_id == 0 && may_remember_lease(r);
 }
 
-/* A waiter for a name follows a renamed file, even if its descriptor is then bound to another one. */
-static bool waited_with_removed_file(const struct refusal *r)
-{
-    return r->call->is_blocking && !r->call->had_file &&
-           (with_links(r, r->object).ended & FACT_FILE) != 0;
-}
-
 /* A holder's unlink detaches the mount's descriptors of a lock without contents. */
 static bool may_be_detached(const struct refusal *r)
 {
@@ -415,8 +408,7 @@ static bool explains_lock(const struct refusal *r, int error)
 {
     const struct process *p = r->process;
     if (error == ESTALE)
-        return may_have_lost_hold(r) ||
-               (!p->files[0].outlives_name && (is_removed(r) || waited_with_removed_file(r)));
+        return may_have_lost_hold(r) || (!p->files[0].outlives_name && is_removed(r));
     if (error == EAGAIN && p->first_level < LOCK_LEVEL_IDENTITY &&
         had(r, r->object, FACT_FILE, has_links))
         return true;

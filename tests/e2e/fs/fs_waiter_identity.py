@@ -128,6 +128,31 @@ def test_waiter_gets_its_descriptors_file_after_the_renamed_file_is_replaced():
         assert attempt(fcntl.lockf, b.open("job"), fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 0) == "EAGAIN"
 
 
+def test_removal_of_a_renamed_file_fails_only_a_waiter_whose_descriptor_has_that_file():
+    def check(has_other_file, crashes):
+        a, b = race.hosts()
+        old = b.flock("job")
+        fd, other = a.open("job", CREATE), a.open("job")
+        waiter = race.queue(fcntl.flock, fd, fcntl.LOCK_EX)
+        os.write(old, b"old")
+        if not has_other_file:
+            stat_name(a)
+        rename_away(b)
+        if has_other_file:
+            b.write("job", b"new")
+            fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)  # The grant binds both descriptors to the new file.
+            fcntl.flock(other, fcntl.LOCK_UN)
+        if crashes:
+            kill(race.mounts[0])
+            race.settle()
+        b.unlink("job.done")
+        results = outcome(waiter), attempt(fcntl.flock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert results == (("ok", "EAGAIN") if has_other_file else ("ESTALE", "ok")), results
+
+    with racing() as race:
+        check_all(check, itertools.product((False, True), repeat=2))
+
+
 def test_owner_ignores_a_grant_on_another_file_that_is_replaced():
     def replace(_, b):
         b.write("next", b"text")
