@@ -62,6 +62,7 @@ fs_dep = declare_dependency(
 fs_logic_sources = files(
   'compat/core/features.c',
   'compat/flock/lease_adoption.c',
+  'compat/flock/lease_check.c',
   'compat/flock/path_check.c',
   'compat/ops/lease_touch.c',
   'view/attr.c',

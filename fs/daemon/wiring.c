@@ -82,7 +82,8 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
-    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
+    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, revalidate_lease,
+                                   poll_wake, fence_change};
     fs->fences = fence_state_new();
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);

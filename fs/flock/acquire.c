@@ -2,6 +2,7 @@
  * responses. The states are described in request.h. */
 
 #include "fs/compat/core/features.h"
+#include "fs/compat/flock/lease_check.h"
 #include "fs/compat/flock/path_check.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
@@ -76,8 +77,12 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     handle_changed(r->handle);
     command->token = lease->token;
     command->flags |= LOCK_F_LEAVE;
+    if (r->handle->lease != lease)
+        return;
     /* The creator relies on holding the name without a gap. */
-    if (r->handle->lease == lease && !cluster_lacks_preconditions(fs))
+    if (cluster_lacks_preconditions(fs))
+        lease_check_prepare(r, command);
+    else
         command->held_token = lease->token;
 }
 
@@ -109,6 +114,7 @@ static void settle_lease(struct lock_request *r, const Hf__Result *grant, bool u
         leases_ended(lease);
     else
         leases_not_released(lease);
+    lease_check_after_refusal(r, lease);
     struct inode *i = inode_get(&lock_request_fs(r)->inodes, inode_hold_number(lease->token));
     if (granted && i != NULL && tree_lock_is_at(i->path)) {
         /* A tree lock (a lock on a whole directory) has no file to bind the inode to. stat(2) now
@@ -526,8 +532,8 @@ static void on_response(void *arg, const struct client_result *result)
     bool may_have_left = client_is_session_loss(code) &&
                          (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED
                                            : r->handle->is_converting);
-    bool has_lost_lease = locks && code == LOCK_NOT_HELD;
-    settle_lease(r, has_left ? result->result : NULL,
+    bool has_lost_lease = locks && (code == LOCK_NOT_HELD || lease_check_finds_loss(r, result));
+    settle_lease(r, has_left && !has_lost_lease ? result->result : NULL,
                  result->status != 0 || may_have_left || has_lost_lease);
     r->is_granted = locks && code == LOCK_OK;
     r->may_hold |= r->is_granted;
@@ -541,6 +547,9 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_fail(r, errno_of_status(result->status));
     } else if (result->status != 0) {
         lock_request_finish(r, errno_of_status(result->status));
+    } else if (has_lost_lease && r->is_granted) {
+        lock_request_abandon(r, ESTALE);
+        handle_grant(r, result->result); /* Finds the grant, which may have moved, and undoes it. */
     } else if (has_lost_lease) {
         lock_request_fail(r, ESTALE);
     } else if (may_have_left) {

@@ -62,6 +62,7 @@ struct lock_request {
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;
+    bool checks_lease; /* The command lacks its precondition (compat/flock/lease_check.h). */
     struct lock_file *retry_file; /* STEP_RETRY: the file whose `retry` list has the request. */
     unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* Identifies the command in flight, for client_cancel(). */
@@ -153,6 +154,9 @@ void lock_request_granted(struct lock_request *r);
  * the locked file, and while a restarted daemon replays the requests. */
 void lock_request_undo(struct lock_request *r);
 
+/* Reply with a positive errno.  The request continues as an orphan. */
+void lock_request_abandon(struct lock_request *r, int error);
+
 /* Reply with a positive errno, and roll back what the request may have been granted earlier. */
 void lock_request_fail(struct lock_request *r, int error);
 
@@ -231,7 +235,7 @@ void lock_request_check_place(struct lock_request *r, uint64_t token);
 /* ---- removal_check.c ---- */
 
 /* Return true if the removed file that has ended a wait may not be the descriptor's file.  The
- * request then continues, or is freed. */
+ * request then continues. */
 bool lock_request_doubts_removal(struct lock_request *r);
 
 /* Release a grant to a request whose owner has been dropped. */

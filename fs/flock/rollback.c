@@ -121,6 +121,14 @@ void lock_request_undo(struct lock_request *r)
         send_undo(r);
 }
 
+void lock_request_abandon(struct lock_request *r, int error)
+{
+    handle_end_conversion(r->handle, true);
+    fuse_request_reply_errno(&r->request, error);
+    r->lock_owner->n_orphans += !r->orphan;
+    r->orphan = true;
+}
+
 void lock_request_fail(struct lock_request *r, int error)
 {
     /* If a lease or an exclusive range has ended, the call has had an effect. */
@@ -130,9 +138,6 @@ void lock_request_fail(struct lock_request *r, int error)
         lock_request_finish(r, error);
         return;
     }
-    handle_end_conversion(r->handle, true);
-    fuse_request_reply_errno(&r->request, error);
-    r->lock_owner->n_orphans += !r->orphan;
-    r->orphan = true;
+    lock_request_abandon(r, error);
     lock_request_undo(r);
 }

@@ -1,0 +1,29 @@
+#include "fs/compat/flock/lease_check.h"
+
+#include "fs/file/tree_lock.h"
+#include "raftstore/base/protocol.h"
+
+void lease_check_prepare(struct lock_request *r, Hf__Command *command)
+{
+    r->checks_lease = true;
+    command->flags &= ~LOCK_F_REMOVED; /* A lock on the removed file would not protect the name. */
+}
+
+bool lease_check_finds_loss(const struct lock_request *r, const struct client_result *result)
+{
+    const struct lock_owner *l = r->lock_owner;
+    if (!r->checks_lease || r->lease == NULL || result->status != 0)
+        return false;
+    uint32_t code = result->result->code;
+    if (r->lease->lost || code == LOCK_NOT_FOUND)
+        return true;
+    return code == LOCK_OK && !l->by_path && !tree_lock_is_at(l->path) &&
+           result->result->file_id != r->lease->file_id;
+}
+
+void lease_check_after_refusal(const struct lock_request *r, const struct lease *lease)
+{
+    struct fs *fs = lock_request_fs(r);
+    if (r->checks_lease && lease->state == LEASE_LIVE && !fs->closed)
+        fs->loss.revalidate_lease(fs, lease);
+}
