@@ -105,7 +105,8 @@ struct lease *target_lease(struct fs *fs, const struct target *target)
         /* A descriptor keeps its path after another mount has renamed its directory. */
         uint64_t parent_id =
             i != NULL && i->parent != NULL ? inode_directory_id(i->parent) : h->parent_id;
-        bool is_by_path = target->is_directory || target->parent_id == 0 || cluster_lacks_ids(fs);
+        bool is_by_path = target->is_directory || target->parent_id == 0 || parent_id == 0 ||
+                          cluster_lacks_ids(fs);
         return is_by_path || target->parent_id == parent_id ? h : NULL;
     }
     bool is_on_file = i != NULL && i->file_id == target->file_id && i->is_leased;

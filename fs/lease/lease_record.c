@@ -35,6 +35,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.lost = h->lost;
     m.is_draft = h->is_provisional_dir;
     m.file_id = h->file_id != h->token ? h->file_id : 0;
+    m.parent_id = h->parent_id;
     m.is_published = h->is_published;
     m.is_private = h->is_private;
     m.grace_ms = h->grace_ms;

@@ -55,8 +55,10 @@ struct lease {
     bool is_published;
     bool holder_killed;    /* A signal killed the holder.  Set for on_holder_gone(). */
     uint64_t file_id;      /* ID of the file that the lease is on, or that it will become. */
-    uint64_t parent_id;    /* ID of its directory, in case the inode is forgotten.  Not saved. */
     uint64_t made_boot_ns; /* Acquisition time.  Not saved: 0 after a daemon restart. */
+    /* Directory ID of a lease that a `keep` command has taken over, and that may have no inode;
+     * otherwise 0.  The inode of any other lease lasts as long as the lease. */
+    uint64_t parent_id;
     /* How long the cluster withholds the lock from others after the lease expires (its lock-delay);
      * 0 if it has none or another mount acquired it. */
     uint64_t grace_ms;

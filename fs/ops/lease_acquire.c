@@ -83,7 +83,6 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     leases_end_earlier(l);
     struct inode *inode = inode_hold(&fs->inodes, token, a->path);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
-    l->parent_id = inode_directory_id(inode->parent);
     bind_inode_to_file(fs, inode, r->result->file_id);
     inode->is_local = true;
     inode_set_leased(inode, true);

@@ -113,9 +113,11 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
 {
     struct fs *fs = a->request.fs;
     uint64_t ttl_ms = r->result->ttl_ms;
-    if (a->lease == NULL && a->command.verb == COMMAND_KEEP)
+    if (a->lease == NULL && a->command.verb == COMMAND_KEEP) {
         a->lease = leases_add(&fs->leases, a->path, a->token, a->request.caller.uid, &a->lineage,
                               ttl_ms, r->deadline_boot_ns);
+        a->lease->parent_id = a->target.parent_id;
+    }
     if (a->lease == NULL) /* An untracked lease, acquired through another daemon. */
         return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
     leases_renewed(a->lease, client_lease_start_ns(r->result->deadline_ns, ttl_ms), ttl_ms,

@@ -64,7 +64,6 @@ static void linked(struct lease_change *a)
     leases_end_earlier(l);
     inode_link(inode, from);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);
-    l->parent_id = inode_directory_id(inode->parent);
     bind_inode_to_file(fs, inode, from->file_id);
     inode_set_leased(inode, true);
     l->file_id = a->lease != NULL ? a->lease->file_id : a->token;

@@ -52,8 +52,6 @@ static void on_renamed(struct lease_change *a, int error)
     struct inode *inode = inode_get(&fs->inodes, inode_hold_number(a->token));
     if (done > 0)
         lease_renamed(fs, a->token, bytes_str(a->to), a->result->result->index, false);
-    if (done > 0 && a->lease != NULL)
-        a->lease->parent_id = a->command.to_parent_id;
     if (done > 0 && inode != NULL)
         inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), inode->path);
     if (done > 0 && a->lease != NULL && fs->options->files && inode != NULL &&

@@ -47,6 +47,7 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->lost = m->lost;
     h->is_provisional_dir = m->is_draft;
     h->file_id = m->file_id != 0 ? m->file_id : m->token;
+    h->parent_id = m->parent_id;
     h->is_published = m->is_published;
     h->is_private = m->is_private;
     h->grace_ms = m->grace_ms;

@@ -1,5 +1,6 @@
 """A lock replaces its caller's O_EXCL lease, but does not hide the loss of that lease."""
 import contextlib
+import ctypes
 import fcntl
 import itertools
 import os
@@ -7,11 +8,13 @@ import signal
 
 from fs_command_order import break_lease_during_flock
 from fs_lock_by_path import OldLevelGate
+from fs_survives import kill
 from mountlib import wait_until
-from races import EXCL, attempt, check_all, outcome, racing
+from races import EXCL, attempt, check_all, outcome, racing, syscall
 
 # seconds: 4
 OPTIONS = None
+MS_REMOUNT = 32
 TRY_LOCK = fcntl.LOCK_EX | fcntl.LOCK_NB
 LEASES = tuple(itertools.product(("defaults", "files"), ("job", ".holdfast")))
 
@@ -74,3 +77,37 @@ def test_creator_does_not_share_the_name_with_its_successor_below_level_7():
             assert attempt(os.fsync, fd) == "ESTALE"
 
     check_all(check, LEASES)
+
+
+def forget_unused_inodes(mount):
+    """A remount makes the kernel drop the mount's unused directory entries, and with them their inodes."""
+    flags = os.statvfs(mount.path("")).f_flag & (os.ST_NOSUID | os.ST_NODEV)
+    syscall("mount", None, mount.path(""), None, ctypes.c_ulong(MS_REMOUNT | flags), None)
+
+
+def test_earlier_descriptor_replaces_a_lease_whose_inode_the_kernel_has_forgotten():
+    def create(a):
+        a.close(a.open("job", EXCL))
+
+    def rename(a):
+        a.mkdir("drafts")
+        a.close(a.open("drafts/job", EXCL))
+        a.rename("drafts/job", "job")
+
+    def check(acquire, crashes):
+        a, b = race.hosts()
+        fd = a.open("job", os.O_CREAT | os.O_RDWR)
+        acquire(a)
+        race.settle()
+        forget_unused_inodes(race.mounts[0])
+        race.settle()
+        if crashes:
+            kill(race.mounts[0])
+        assert attempt(fcntl.flock, fd, TRY_LOCK) == "ok"
+        rival = b.open("job")
+        assert attempt(fcntl.flock, rival, TRY_LOCK) == "EAGAIN"
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        assert attempt(fcntl.flock, rival, TRY_LOCK) == "ok"
+
+    with racing("ttl=10m") as race:
+        check_all(check, itertools.product((create, rename), (False, True)))

@@ -3,6 +3,8 @@ import fcntl
 import itertools
 import os
 
+from fs_survives import kill
+from mountlib import wait_until
 from races import EXCL, attempt, check_all, racing
 
 # seconds: 2
@@ -43,3 +45,28 @@ def test_call_in_a_renamed_directory_leaves_the_lease_at_its_former_path():
 
     with racing("ttl=10m") as race:
         check_all(check, itertools.product(CALLS, (False, True)))
+
+
+def test_lease_that_is_kept_by_token_is_found_only_in_its_own_directory():
+    def check(crashes):
+        a, b = race.hosts()
+        b.mkdir("current")
+        b.write("current/keep", b"text")
+        stale = a.open("current/job", CREATE)
+        b.rename("current", "old")
+        b.mkdir("current")
+        b.write("current/next", b"text")
+        wait_until(lambda: os.path.exists(a.path("current/next")))
+        fd = a.open("current/job", CREATE)
+        b.close(b.open("current/job", EXCL))
+        name = a.lock_name("current/job")
+        os.write(fd, b"keep %d" % tuple(client.tokens(name)))
+        if crashes:
+            kill(race.mounts[0])
+        assert attempt(os.write, stale, b"release") == "ENOENT"
+        assert attempt(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) == "ok", "the lock has not replaced the lease"
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        assert not client.tokens(name)
+
+    with racing("ttl=10m") as race, race.client() as client:
+        check_all(check, ((False,), (True,)))
