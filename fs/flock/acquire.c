@@ -387,6 +387,9 @@ static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
     struct bytes holder = pack_bytes(result->holder);
     /* A lock on a name can conflict with one that this mount knows under another file. */
     struct lock_file *f = lock_owner_releasing(lock_request_fs(r), holder);
+    /* No local release ends another client's hold, and a retry would probe that client again. */
+    if (f == NULL && holder.size > 0 && !owner_is_of(&lock_request_fs(r)->namer, holder))
+        return false;
     f = f != NULL ? f : r->lock_owner->file;
     bool is_closed = result->holder_deadline_ns == 0 && lock_owner_is_closed(f->fs, holder);
     if (r->orphan || r->retried || (LIST_EMPTY(&f->releases) && !is_closed))

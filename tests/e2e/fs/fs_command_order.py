@@ -59,6 +59,27 @@ def test_lease_that_became_a_lock_is_lost_with_the_session():
         assert attempt(os.fsync, fd) == "ESTALE", f"flock returned {result}, and the lease still seems valid"
 
 
+def test_try_lock_waits_for_a_local_release_only_if_that_can_free_the_lock():
+    def check(has_remote_holder):
+        a, b = race.hosts()
+        b.write("job", b"text")
+        closed, fd = a.open("job"), a.open("job")
+        if has_remote_holder:
+            fcntl.lockf(b.open("job"), fcntl.LOCK_EX, 1, 1)
+        fcntl.lockf(closed, fcntl.LOCK_EX, 1, 0 if has_remote_holder else 1)
+        race.gate.hold(COMMAND)
+        a.close(closed)
+        wait_until(race.gate.held_requests)
+        race.gate.hold()
+        thread = Call(fcntl.lockf, fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
+        thread.join(None if has_remote_holder else WINDOW_S)
+        race.gate.release()
+        assert outcome(thread) == ("EAGAIN" if has_remote_holder else "ok"), outcome(thread)
+
+    with racing() as race:
+        check_all(check, ((False,), (True,)))
+
+
 def break_lease_during_flock(race, host, name, fd):
     """Return the results of the flock call, and of an fsync and a write after it."""
     thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
