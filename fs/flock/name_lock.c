@@ -49,7 +49,9 @@ void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id)
     bind_inode_to_file(fs, inode, file_id);
 }
 
-void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index)
+/* @is_lookup: the current reply describes the first inode of a name that is bound to the file. */
+static void bind_holders(
+    struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index, bool is_lookup)
 {
     const struct lock_owner *l;
     while (file_id != 0 && (l = active_owner(fs, name, false)) != NULL) {
@@ -57,8 +59,17 @@ void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, 
         if (i->file_id != 0 || inode_outdates(i, index) || l->file->is_moving || l->lost ||
             l->by_path)
             return;
-        name_lock_bind_inode(fs, i, file_id);
+        bind_inode_to_file(fs, i, file_id);
+        /* After an invalidation, the kernel would discard the attributes in the reply, and check a
+         * sticky directory against the name's former owner. */
+        if (!is_lookup || !i->by_file)
+            fs_notify_attr_changed(fs, i->number);
     }
+}
+
+void name_lock_bind(struct fs *fs, const struct target *name, uint64_t file_id, uint64_t index)
+{
+    bind_holders(fs, name, file_id, index, false);
 }
 
 void name_lock_bind_new_name(struct fs *fs,
@@ -84,7 +95,7 @@ void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
         if (node->holds[i]->follows && node->holds[i]->token != l->token)
             continue;
         struct target name = target_of_inode(l->handle->inode);
-        name_lock_bind(fs, &name, node->file->id, index);
+        bind_holders(fs, &name, node->file->id, index, true);
     }
 }
 

@@ -195,6 +195,8 @@ struct inode *attr_file_inode(struct fs *fs,
             name_lock_forget_name(fs, inode);
         inode_found(&fs->inodes, inode, directory, path);
     } else {
+        if (inode != NULL) /* The reply does not update the hidden inode. */
+            fs_notify_attr_changed(fs, inode->number);
         inode = inode_name(&fs->inodes, directory, path);
     }
     if (inode->file_id == 0 && !may_bind(fs, inode, index, node)) {

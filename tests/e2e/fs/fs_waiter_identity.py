@@ -4,6 +4,7 @@ import itertools
 import os
 import subprocess
 
+from fs_kernel_retry import OTHER_USER, USER, as_user
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
@@ -470,3 +471,21 @@ def test_cycle_through_a_second_name_fails_with_edeadlk():
         wait_until(lambda: not any(thread.is_alive() for thread in threads), 30)
         results = sorted(map(outcome, threads))
         assert results in (["EDEADLK", "ok"], ["EDEADLOCK", "ok"]), results  # Python has two names for the errno.
+
+
+def test_former_waiter_owns_its_lock_in_a_sticky_directory_after_a_remote_link():
+    def check(name):
+        a, b = race.hosts()
+        os.chmod(b.path(), 0o1777)
+        old = b.open("job", CREATE)
+        as_user(OTHER_USER, fcntl.flock, old, fcntl.LOCK_EX)
+        waiter = race.queue(as_user, USER, fcntl.flock, a.open("job"), fcntl.LOCK_EX)
+        b.close(old)
+        waiter.returned()
+        as_user(USER, b.link, "job", "second")
+        assert os.stat(b.path(name)).st_uid == USER
+        result = attempt(as_user, USER, a.unlink, name)
+        assert result == "ok", f"unlink returned {result}"
+
+    with racing() as race:
+        check_all(check, (("job",), ("second",)))
