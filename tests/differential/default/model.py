@@ -200,7 +200,8 @@ class Model:
 
         for locks in (self.lost, *(file.locks for file in self.files)):
             locks[:] = [lock for lock in locks if not is_released(lock)]
-        if d.creates_on_close and not d.file and (is_last or process is d.opener):
+        has_closed_name = process is d.opener and all(other.name != d.name for other in process.descriptors.values())
+        if d.creates_on_close and not d.file and (is_last or has_closed_name):
             d.creates_on_close = False
             file = self.target(d) or self.create(d)
             if not file.is_held:
