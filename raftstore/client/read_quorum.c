@@ -11,6 +11,9 @@
 #define NEAR_NS (200 * NS_PER_US)
 /* A confirmation is late this long, plus one round trip, after the leader's response. */
 #define LATE_NS (2 * NS_PER_MS)
+/* The limit of that round trip.  A measurement can include a pause of the client, and the responses
+ * to keepalives wait behind the read. */
+#define LATE_RTT_MAX_NS (100 * NS_PER_MS)
 /* Initial interval between measurements of all nodes while too few voters are usable. */
 #define SURVEY_NS            (25 * NS_PER_MS)
 #define SURVEY_DOUBLINGS_MAX 7u
@@ -227,7 +230,8 @@ static struct client_peer *deferred_sender(const struct client *c)
 static void await_confirmation(struct client_peer *p)
 {
     struct client *c = p->client;
-    boot_timer_set(&c->timers, &c->read_quorum.late, now_boot(c) + p->probe.rtt_ns + LATE_NS);
+    uint64_t rtt_ns = p->probe.rtt_ns < LATE_RTT_MAX_NS ? p->probe.rtt_ns : LATE_RTT_MAX_NS;
+    boot_timer_set(&c->timers, &c->read_quorum.late, now_boot(c) + rtt_ns + LATE_NS);
 }
 
 /* Deliver the deferred frames up to the first response that must still wait.

@@ -271,6 +271,33 @@ static void test_responses_keep_their_order(void **state)
     assert_int_equal(read.index, UNCONFIRMED);
 }
 
+static uint64_t paused_ns;
+
+static uint64_t boot_with_pauses(const struct clock *clock)
+{
+    (void)clock;
+    return clock_boot_ns(clock_system()) + paused_ns;
+}
+
+static void test_pause_during_a_read_does_not_delay_later_responses(void **state)
+{
+    static struct clock clock;
+    static struct outcome read, acquire;
+    (void)state;
+    clock = *clock_system();
+    clock.boot_ns = boot_with_pauses;
+    harness_client_with(&h, 7, (struct client_config){.clock = &clock, .session_ttl_ms = 600000});
+    harness_run_ms(&h, 1000);
+    RUN_UNTIL(&h, n_connected() == HARNESS_NODES);
+    withhold_pongs();
+    begin_read(&read);
+    paused_ns = 2 * NS_PER_S; /* The pause looks like a long round trip to the leader. */
+    (void)harness_acquire(&h, 10000, 0, 5000, &acquire);
+    harness_run_ms(&h, 500);
+    assert_int_equal(acquire.n, 1);
+    assert_int_equal(read.index, CONFIRMED);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, prepare, finish)
 
 int main(void)
@@ -286,6 +313,7 @@ int main(void)
         TEST(test_old_followers_are_not_probed),
         TEST(test_leader_asks_for_read_index),
         TEST(test_responses_keep_their_order),
+        TEST(test_pause_during_a_read_does_not_delay_later_responses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
