@@ -54,7 +54,6 @@ LIST_HEAD(poller_list, poller);
 struct loss_hooks {
     void (*on_lock_lost)(struct fs *fs, const struct lock_owner *l);
     void (*on_lease_lost)(struct fs *fs, const struct lease *lease);
-    void (*revalidate_lease)(struct fs *fs, const struct lease *lease);
     void (*wake_pollers)(struct handle *h); /* `h` may be NULL. */
     int (*fence)(struct fuse_request *r, Hf__Command *change, struct fence_list *list);
 };

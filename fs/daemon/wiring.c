@@ -71,6 +71,13 @@ static void on_lease_ended(void *arg, const struct lease *h)
     inode_forget(&((struct fs *)arg)->inodes, inode_hold_number(h->token), 0);
 }
 
+static void on_lease_not_released(void *arg, const struct lease *h)
+{
+    struct fs *fs = arg;
+    if (!fs->closed)
+        revalidate_lease(fs, h);
+}
+
 void fs_init(struct fs *fs,
              uv_loop_t *loop,
              const struct options *options,
@@ -82,8 +89,7 @@ void fs_init(struct fs *fs,
     *fs = (struct fs){.loop = loop, .options = options, .cluster = cluster};
     saved_init(&fs->saved, records);
     LIST_INIT(&fs->frozen);
-    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, revalidate_lease,
-                                   poll_wake, fence_change};
+    fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
     fs->fences = fence_state_new();
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
@@ -101,6 +107,7 @@ void fs_init(struct fs *fs,
     leases_init(&fs->leases, loop, &fs->saved, fs->processes, on_holder_gone, fs);
     fs->leases.on_lost = on_lease_lost;
     fs->leases.on_ended = on_lease_ended;
+    fs->leases.on_not_released = on_lease_not_released;
     fs->inodes.holds_lease = holds_lease;
     fs->inodes.arg = &fs->leases;
     fs->leases.keep_all = options->keep;
@@ -165,11 +172,14 @@ static void on_own_event(struct fs *fs, const Hf__Event *event)
         lock_lost_on_event(fs, event);
         return;
     }
-    /* A pending FUSE request caused this event, and its response applies the same change. Until
+    /* A pending FUSE request may have caused this event, and its response applies the change. Until
      * then the lease must remain unchanged, because a restarted daemon would replay the request. */
-    if ((event->type == LOCK_EFFECT_ENDED && event->code == LOCK_RELEASED && h->for_request) ||
-        (event->type == LOCK_EFFECT_RENAMED && h->moves_to != NULL &&
-         bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to))))
+    if (event->type == LOCK_EFFECT_ENDED && event->code == LOCK_RELEASED && h->for_request) {
+        h->is_gone = true;
+        return;
+    }
+    if (event->type == LOCK_EFFECT_RENAMED && h->moves_to != NULL &&
+        bytes_equal(pack_bytes(event->path2), bytes_str(h->moves_to)))
         return;
     if (event->type == LOCK_EFFECT_ENDED) {
         /* The lease that mkdir takes on a directory is released when an entry is created in that

@@ -372,6 +372,10 @@ void leases_not_released(struct lease *h)
     assert(!h->remembered);
     h->state = LEASE_LIVE; /* The deadline timer still ends the lease on expiry. */
     h->table->n_live++;
+    if (h->is_gone)
+        leases_lost(h, loss_cause(LOSS_UNKNOWN));
+    else if (h->table->on_not_released != NULL)
+        h->table->on_not_released(h->table->arg, h);
 }
 
 bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)

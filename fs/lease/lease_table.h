@@ -40,6 +40,9 @@ struct lease {
     enum lease_state state;
     /* In state LEASE_RELEASING: a FUSE request caused the release and is waiting for it. */
     bool for_request;
+    /* The cluster has ended the lease during that request.  If the request is refused, the cause
+     * was another client.  Not saved: a refusal also makes the mount query the lease. */
+    bool is_gone;
     /* In state LEASE_ENDED: the lease expired, or another client broke or released it. */
     bool lost;
     bool
@@ -115,6 +118,8 @@ struct lease_table {
     void (*on_holder_gone)(void *arg, struct lease *h);
     void (*on_lost)(void *arg, struct lease *h, struct loss_cause cause); /* May be NULL. */
     void (*on_ended)(void *arg, const struct lease *h); /* Called for every lease; may be NULL. */
+    /* Called when a lease is live again, and may have missed an event; may be NULL. */
+    void (*on_not_released)(void *arg, const struct lease *h);
     void *arg;
 };
 
@@ -203,7 +208,8 @@ void leases_for_request(struct lease *h, bool waits);
  * cluster's event for that rename is ignored, and the response applies it instead. */
 void leases_moving(struct lease *h, const char *to);
 
-/* Make a lease live again after a release that certainly had no effect, unless it has ended. */
+/* Make a lease live again after a release that certainly had no effect, unless it has ended.
+ * If another client has ended it in the meantime, report it as lost. */
 void leases_not_released(struct lease *h);
 
 /* Record a rename of the lease.  Reports older than the latest one are ignored.

@@ -191,7 +191,10 @@ static void check_lease(const struct revalidation *d, const Hf__QueryReply *repl
     if (h == NULL)
         return;
     if (reply->n_nodes == 0 || reply->nodes[0]->n_holds == 0) {
-        leases_gone(h, loss_cause(LOSS_UNKNOWN));
+        if (h->for_request) /* The response to that request shows whether this is a loss. */
+            h->is_gone = true;
+        else
+            leases_gone(h, loss_cause(LOSS_UNKNOWN));
         return;
     }
     const Hf__Hold *shown = reply->nodes[0]->holds[0];

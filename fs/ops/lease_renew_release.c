@@ -181,7 +181,8 @@ static void on_result(void *arg, const struct client_result *r)
     if (gone && !follows_rename(a) && a->lease != NULL &&
         strcmp(a->lease->at->path, a->path) != 0) {
         /* The lease was renamed concurrently, and the request applies only to the old path. */
-        leases_not_released(a->lease);
+        if (is_release)
+            leases_not_released(a->lease);
         lease_change_shortened(a, r);
         lease_change_done(a, error);
         return;

@@ -20,10 +20,3 @@ bool lease_check_finds_loss(const struct lock_request *r, const struct client_re
     return code == LOCK_OK && !l->by_path && !tree_lock_is_at(l->path) &&
            result->result->file_id != r->lease->file_id;
 }
-
-void lease_check_after_refusal(const struct lock_request *r, const struct lease *lease)
-{
-    struct fs *fs = lock_request_fs(r);
-    if (r->checks_lease && lease->state == LEASE_LIVE && !fs->closed)
-        fs->loss.revalidate_lease(fs, lease);
-}

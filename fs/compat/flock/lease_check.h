@@ -15,8 +15,4 @@ void lease_check_prepare(struct lock_request *r, Hf__Command *command);
 /* Return true if the result of such a command shows that the lease is lost. */
 bool lease_check_finds_loss(const struct lock_request *r, const struct client_result *result);
 
-/* Ask the cluster for a lease that the command has not replaced.  During the request, the mount
- * mistakes another client's release of that lease for its own. */
-void lease_check_after_refusal(const struct lock_request *r, const struct lease *lease);
-
 #endif

@@ -10,9 +10,9 @@ from fs_command_order import break_lease_during_flock
 from fs_lock_by_path import OldLevelGate
 from fs_survives import kill
 from mountlib import wait_until
-from races import EXCL, attempt, check_all, outcome, racing, syscall
+from races import EXCL, RequestGate, attempt, check_all, outcome, racing, syscall
 
-# seconds: 4
+# seconds: 10
 OPTIONS = None
 MS_REMOUNT = 32
 TRY_LOCK = fcntl.LOCK_EX | fcntl.LOCK_NB
@@ -24,35 +24,36 @@ class NoPreconditionGate(OldLevelGate):
 
 
 @contextlib.contextmanager
-def old_cluster(option):
-    """Yield a Race whose gated mount sends no preconditions, and the list of the loss signals that it has sent."""
+def racing_with_signals(option, gate_class):
+    """Yield a Race, and the list of the loss signals that its gated mount has sent."""
     signals = []
     before = signal.signal(signal.SIGURG, lambda *_: signals.append(True))
     try:
-        with racing("ttl=10m,lost=URG," + option, option, gate_class=NoPreconditionGate) as race:
+        with racing("ttl=10m,lost=URG," + option, option, gate_class=gate_class) as race:
             yield race, signals
     finally:
         signal.signal(signal.SIGURG, before)
 
 
 def test_lock_replaces_a_live_lease_below_level_7():
-    def check(option, name):
-        with old_cluster(option) as (race, signals):
+    def check(lease, operation):
+        option, name = lease
+        with racing_with_signals(option, NoPreconditionGate) as (race, signals):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
-            assert (attempt(fcntl.flock, fd, TRY_LOCK), attempt(os.fsync, fd)) == ("ok", "ok")
+            assert (attempt(fcntl.flock, fd, operation), attempt(os.fsync, fd)) == ("ok", "ok")
             rival = b.open(name)
             assert attempt(fcntl.flock, rival, TRY_LOCK) == "EAGAIN"
             fcntl.flock(fd, fcntl.LOCK_UN)
             assert attempt(fcntl.flock, rival, TRY_LOCK) == "ok"
             assert not signals
 
-    check_all(check, LEASES)
+    check_all(check, itertools.product(LEASES, (TRY_LOCK, fcntl.LOCK_EX)))
 
 
 def test_creator_learns_of_a_break_during_flock_below_level_7():
     def check(option, name):
-        with old_cluster(option) as (race, signals):
+        with racing_with_signals(option, NoPreconditionGate) as (race, signals):
             a, b = race.hosts()
             results = break_lease_during_flock(race, a, name, a.open(name, EXCL))
             assert results == ("ESTALE",) * 3, results
@@ -64,7 +65,7 @@ def test_creator_learns_of_a_break_during_flock_below_level_7():
 
 def test_creator_does_not_share_the_name_with_its_successor_below_level_7():
     def check(option, name):
-        with old_cluster(option) as (race, signals):
+        with racing_with_signals(option, NoPreconditionGate) as (race, signals):
             a, b = race.hosts()
             fd = a.open(name, EXCL)
             thread = race.gate.start_held(fcntl.flock, fd, TRY_LOCK)
@@ -77,6 +78,41 @@ def test_creator_does_not_share_the_name_with_its_successor_below_level_7():
             assert attempt(os.fsync, fd) == "ESTALE"
 
     check_all(check, LEASES)
+
+
+def take_over(race, host, name, loses_event):
+    """Release the lease by its token, as a third client can.  Return the descriptor of a new lease of `host`."""
+    race.gate.pause_events()
+    with race.client() as client:
+        client.open_session()
+        (token,) = client.tokens(host.lock_name(name))
+        assert client.release(host.lock_name(name), token)["code"] == "ok"
+    wait_until(lambda: race.gate.paused_events)
+    if loses_event:
+        race.gate.paused_events.clear()
+    race.gate.resume()
+    return host.open(name, EXCL)
+
+
+def test_refused_call_does_not_revive_a_lease_that_another_client_has_released():
+    def chmod(a, fd):
+        return os.fchmod, fd, 0o600
+
+    def rename(a, fd):
+        return a.rename, "job", "published"
+
+    def check(call, loses_event):
+        with racing_with_signals("files", RequestGate) as (race, signals):
+            a, b = race.hosts()
+            fd = a.open("job", EXCL)
+            thread = race.gate.start_held(*call(a, fd))
+            take_over(race, b, "job", loses_event)
+            race.gate.deliver()
+            assert outcome(thread) != "ok"
+            wait_until(lambda: signals)
+            assert attempt(os.fsync, fd) == "ESTALE"
+
+    check_all(check, itertools.product((chmod, rename), (False, True)))
 
 
 def forget_unused_inodes(mount):
