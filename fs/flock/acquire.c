@@ -57,6 +57,8 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     struct fs *fs = lock_request_fs(r);
     struct lineage caller;
     struct lease *lease = handle_lease(r->handle);
+    if (lease == NULL && r->ignores_lease)
+        return;
     if (lease == NULL) {
         struct target target = target_of_inode(r->handle->inode);
         lease = target_lease(fs, &target);
@@ -77,13 +79,18 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     handle_changed(r->handle);
     command->token = lease->token;
     command->flags |= LOCK_F_LEAVE;
-    if (r->handle->lease != lease)
-        return;
     /* The creator relies on holding the name without a gap. */
-    if (cluster_lacks_preconditions(fs))
-        lease_check_prepare(r, command);
-    else
+    if (r->handle->lease == lease && !cluster_lacks_preconditions(fs)) {
         command->held_token = lease->token;
+        return;
+    }
+    if (r->handle->lease == lease)
+        lease_check_prepare(r, command);
+    /* The command waits only if it cannot replace the lease, which may then be lost.  The mount
+     * learns that from the response.  The time is not 0, because a restarted daemon recognizes the
+     * command of a blocking call by it. */
+    if (command->wait_ms != 0)
+        command->wait_ms = 1;
 }
 
 /* A lease that ends before the grant leaves no file, and its descriptors then lock the name.  The
@@ -524,6 +531,10 @@ static void on_response(void *arg, const struct client_result *result)
         owner_is_of(&fs->namer, pack_bytes(result->result->holder)))
         fs->take_requests(fs->take_arg);
     r->sent = false;
+    if (code == LOCK_TIMEOUT) { /* Only take_lease() limits a wait. */
+        r->ignores_lease = true;
+        code = LOCK_CANCELED;
+    }
     if (locks && code != LOCK_OK)
         fuse_request_uncommit(&r->request, FUSE_REQUEST_INTERRUPT_GRACE_MS);
     /* The lock replaces the caller's O_EXCL lease only if it was granted on the lease's own

@@ -4,6 +4,7 @@
  *     acquire.c            the state machine
  *     request_state.c      its legal states and transitions
  *     grant_check.c        verifying that a grant is the lock that the caller asked for
+ *     removal_check.c      verifying that a removed file is the one that the caller waits for
  *     interrupt_timeout.c  timeouts, interrupts and orphans
  *     rollback.c           undoing grants that no caller receives
  *     release.c            asynchronous releases
@@ -62,7 +63,8 @@ struct lock_request {
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;
-    bool checks_lease; /* The command lacks its precondition (compat/flock/lease_check.h). */
+    bool checks_lease;  /* The command lacks its precondition (compat/flock/lease_check.h). */
+    bool ignores_lease; /* A command has failed to replace the lease of another descriptor. */
     struct lock_file *retry_file; /* STEP_RETRY: the file whose `retry` list has the request. */
     unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* Identifies the command in flight, for client_cancel(). */
@@ -232,13 +234,13 @@ bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
 /* Ask the cluster whether the grant with this token is a lock on the request's descriptor. */
 void lock_request_check_place(struct lock_request *r, uint64_t token);
 
+/* Release a grant to a request whose owner has been dropped. */
+void lock_request_release_grant(struct lock_request *r, uint64_t token);
+
 /* ---- removal_check.c ---- */
 
 /* Return true if the removed file that has ended a wait may not be the descriptor's file.  The
  * request then continues. */
 bool lock_request_doubts_removal(struct lock_request *r);
-
-/* Release a grant to a request whose owner has been dropped. */
-void lock_request_release_grant(struct lock_request *r, uint64_t token);
 
 #endif

@@ -12,9 +12,13 @@ void lease_check_prepare(struct lock_request *r, Hf__Command *command)
 bool lease_check_finds_loss(const struct lock_request *r, const struct client_result *result)
 {
     const struct lock_owner *l = r->lock_owner;
-    if (!r->checks_lease || r->lease == NULL || result->status != 0)
+    if (result->status != 0)
         return false;
     uint32_t code = result->result->code;
+    if (code == LOCK_TIMEOUT) /* Unlike `checks_lease`, this flag survives a daemon restart. */
+        return r->handle->is_converting;
+    if (!r->checks_lease || r->lease == NULL)
+        return false;
     if (r->lease->lost || code == LOCK_NOT_FOUND)
         return true;
     return code == LOCK_OK && !l->by_path && !tree_lock_is_at(l->path) &&

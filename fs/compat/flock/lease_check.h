@@ -1,9 +1,9 @@
 /* Detects that an O_EXCL lease has ended before its creator's flock or fcntl lock could replace it.
  *
  * Below feature level 7, the command cannot carry the lease as a precondition.  The evidence is then
- * the removal of the lease's file, or the event that reports the loss.  A tree lock has no file, and
- * a result below level 4 names none.  Without that event, such a lock is granted after an unreported
- * gap, but still has only one holder. */
+ * the removal of the lease's file, a command that has to wait, or the event that reports the loss.
+ * A tree lock has no file, and a result below level 4 names none.  If such a lock is free, it can be
+ * granted after an unreported gap, but still has only one holder. */
 #ifndef HOLDFAST_FS_COMPAT_FLOCK_LEASE_CHECK_H
 #define HOLDFAST_FS_COMPAT_FLOCK_LEASE_CHECK_H
 

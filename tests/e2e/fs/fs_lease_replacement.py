@@ -115,6 +115,43 @@ def test_refused_call_does_not_revive_a_lease_that_another_client_has_released()
     check_all(check, itertools.product((chmod, rename), (False, True)))
 
 
+def test_creator_does_not_wait_behind_its_successor():
+    def check(gate_class, lease, fault):
+        option, name = lease
+        with racing_with_signals(option, gate_class) as (race, signals):
+            a, b = race.hosts()
+            fd = a.open(name, EXCL)
+            thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
+            successor = take_over(race, b, name, fault == "lost event")
+            if fault == "crash":
+                kill(race.mounts[0])
+            race.gate.deliver()
+            wait_until(lambda: signals)
+            assert (outcome(thread), attempt(os.fsync, fd), attempt(os.fsync, successor)) == ("ESTALE", "ESTALE", "ok")
+
+    check_all(check, itertools.product((NoPreconditionGate, RequestGate), LEASES, (None, "lost event", "crash")))
+
+
+def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_gets_the_lock():
+    def check(gate_class, name, loses_event):
+        with racing_with_signals("defaults", gate_class) as (race, signals):
+            a, b = race.hosts()
+            fd = a.open(name, os.O_CREAT | os.O_RDWR)
+            a.close(a.open(name, EXCL))
+            race.settle()
+            thread = race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
+            take_over(race, b, name, loses_event)
+            race.gate.deliver()
+            wait_until(lambda: signals)
+            assert thread.is_alive(), thread.error
+            race.gate.release()
+            b.unlink(name)
+            assert outcome(thread) == "ok"
+            assert attempt(fcntl.flock, b.open(name, os.O_CREAT | os.O_RDWR), TRY_LOCK) == "EAGAIN"
+
+    check_all(check, itertools.product((NoPreconditionGate, RequestGate), ("job", ".holdfast"), (False, True)))
+
+
 def forget_unused_inodes(mount):
     """A remount makes the kernel drop the mount's unused directory entries, and with them their inodes."""
     flags = os.statvfs(mount.path("")).f_flag & (os.ST_NOSUID | os.ST_NODEV)
