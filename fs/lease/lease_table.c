@@ -312,7 +312,7 @@ void leases_observed(
 {
     const struct client *client = h->table->client;
     uint64_t estimate_ns = client_deadline_boot_ns(client, deadline_ns);
-    if (h->state == LEASE_LIVE) {
+    if (h->deadline != NULL) {
         /* Cluster time converts to an early deadline after an outage.  Only a new TTL can shorten a
          * lease, and the cap already accounts for one that this mount has requested.  A new session,
          * however, may be on a cluster that has taken over without the latest renewal. */
@@ -398,7 +398,7 @@ bool leases_moved(struct lease *h, const char *path, uint64_t index, bool event)
 
 bool leases_shorten(struct lease *h, uint64_t ttl_ms)
 {
-    if (h->state != LEASE_LIVE)
+    if (h->deadline == NULL) /* The deadline also counts during a release, which can be refused. */
         return false;
     client_lease_shorten(h->deadline, ttl_ms);
     return true;

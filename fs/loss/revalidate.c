@@ -198,7 +198,7 @@ static void check_lease(const struct revalidation *d, const Hf__QueryReply *repl
         return;
     }
     const Hf__Hold *shown = reply->nodes[0]->holds[0];
-    bool news = h->state == LEASE_LIVE &&
+    bool news = h->deadline != NULL &&
                 /* A renewal may be newer than the response. */
                 client_lease_stamp_ns(h->deadline) != d->stamp_ns;
     if (!news)

@@ -10,9 +10,9 @@ from fs_command_order import break_lease_during_flock
 from fs_lock_by_path import OldLevelGate
 from fs_survives import kill
 from mountlib import wait_until
-from races import EXCL, RequestGate, attempt, check_all, outcome, racing, syscall
+from races import EXCL, SHORT_TTL_MS, RequestGate, attempt, check_all, outcome, racing, syscall
 
-# seconds: 10
+# seconds: 18
 OPTIONS = None
 MS_REMOUNT = 32
 TRY_LOCK = fcntl.LOCK_EX | fcntl.LOCK_NB
@@ -150,6 +150,36 @@ def test_holder_that_waits_through_another_descriptor_learns_of_the_loss_and_get
             assert attempt(fcntl.flock, b.open(name, os.O_CREAT | os.O_RDWR), TRY_LOCK) == "EAGAIN"
 
     check_all(check, itertools.product((NoPreconditionGate, RequestGate), ("job", ".holdfast"), (False, True)))
+
+
+def test_late_query_response_does_not_extend_a_lease_during_its_replacement():
+    with racing("ttl=10m") as race:
+        a, b = race.hosts()
+        fd = a.open("job", EXCL)
+        race.gate.pause_replies()
+        kill(race.mounts[0])  # The next daemon queries the lease.
+        wait_until(lambda: any(a.lock_name("job").encode() in frame for _, frame in race.gate.paused_replies))
+        os.write(fd, f"renew {SHORT_TTL_MS}ms".encode())
+        race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
+        race.gate.resume()
+        race.gate.pause_events()
+        wait_until(lambda: attempt(b.open, "job", EXCL) == "ok")
+        assert attempt(os.fsync, fd) == "ESTALE"
+
+
+def test_unconfirmed_renewal_shortens_a_lease_during_its_replacement():
+    with racing("ttl=10m") as race:
+        a, b = race.hosts()
+        earlier = a.open("job", os.O_CREAT | os.O_RDWR)
+        fd = a.open("job", EXCL)
+        with race.client() as client:
+            (token,) = client.tokens(a.lock_name("job"))
+        race.gate.start_held(fcntl.flock, fd, fcntl.LOCK_EX)
+        race.gate.hold()
+        race.gate.pause_events()
+        race.gate.start_applied(os.write, earlier, f"renew {SHORT_TTL_MS}ms {token}".encode())
+        wait_until(lambda: attempt(b.open, "job", EXCL) == "ok")
+        assert attempt(os.fsync, fd) == "ESTALE"
 
 
 def forget_unused_inodes(mount):
