@@ -102,6 +102,7 @@ fs_logic_sources = files(
   'flock/related_lock.c',
   'flock/stale_hold.c',
   'loss/lock_lost.c',
+  'loss/lost_walk.c',
   'loss/revalidate.c',
   'flock/lock_file.c',
     'flock/lock_owner.c',

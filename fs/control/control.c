@@ -2,6 +2,7 @@
 
 #include "fs/core/fuse_request.h"
 #include "fs/core/reply.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/root_getattr.h"
 #include "fs/view/attr.h"
@@ -85,6 +86,7 @@ static void reply_entry(fuse_req_t req, enum control_file file)
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     if (lookup_repeat_must_fail(fuse_request_fs(req), (uint32_t)fuse_req_ctx(req)->pid, parent)) {
+        lost_walk_end(fuse_request_fs(req), fuse_req_ctx(req));
         (void)fs_reply_err(req, ETIMEDOUT);
         return;
     }

@@ -165,7 +165,8 @@ struct fs {
     struct detached_call *detached_calls; /* Left by version 0.3.0; see fs/recovery. */
     struct size_queue sizes;
     struct loss_hooks loss;
-    struct fence_state *fences; /* Recent losses of locks. */
+    struct fence_state *fences;   /* Recent losses of locks. */
+    struct lost_walk *lost_walks; /* uthash: threads whose current call must fail. */
     struct frozen_list frozen;
     struct grace grace;
     struct signal_queue signals;

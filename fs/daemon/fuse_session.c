@@ -4,6 +4,7 @@
 #include "fs/daemon/heartbeat.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/rate_limit.h"
 #include "fs/recovery/detached_calls.h"
@@ -126,6 +127,7 @@ static void dispatch(struct fuse_channel *c, struct bytes message)
     if (head->opcode == FUSE_POLL)
         c->fs->current.poll_number = ((const struct fuse_poll_in *)(head + 1))->kh;
     fence_note_request(c->fs, (pid_t)head->pid);
+    lost_walk_on_request(c->fs, head);
     fuse_session_process_buf(c->session, &buf);
     /* libfuse itself replies to FUSE_INIT, to operations without a handler, and to interrupts. */
     bool is_unhandled =

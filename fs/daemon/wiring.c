@@ -14,6 +14,7 @@
 #include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
 #include "fs/ops/dir_refresh.h"
 #include "fs/ops/rate_limit.h"
@@ -147,6 +148,7 @@ void fs_deinit(struct fs *fs)
     request_progress_free(fs);
     free(fs->revalidations);
     free(fs->fences);
+    lost_walk_free_all(fs);
     free(fs->dir_refresh);
     inotify_free(fs->inotify_state);
     inotify_thread_free(fs->inotify_thread);

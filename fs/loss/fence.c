@@ -4,6 +4,7 @@
 #include "fs/core/path.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/request.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/sys/blocked_threads.h"
 #include "raftstore/base/fence_list.h"
 #include "raftstore/base/protocol.h"
@@ -151,8 +152,11 @@ static bool had_loss(struct caller *c, uint64_t first, uint64_t last)
 
 bool fence_saw_loss(const struct fuse_request *r)
 {
-    return r->unique <= r->fs->fences->forgotten_unique ||
-           had_loss(&(struct caller){.request = r}, r->unique, UINT64_MAX);
+    uint64_t start = lost_walk_start(r->fs, &r->caller);
+    if (start == 0 || start > r->unique)
+        start = r->unique;
+    return start <= r->fs->fences->forgotten_unique ||
+           had_loss(&(struct caller){.request = r}, start, UINT64_MAX);
 }
 
 static bool was_blocked_during_loss(struct caller *c)

@@ -33,7 +33,7 @@ void fence_note_request(struct fs *fs, pid_t thread);
 /* Record that the calling thread has no change waiting in the kernel, because it makes this call. */
 void fence_note_call(fuse_req_t req);
 
-/* Return true if a lock of the caller may have been lost since the request arrived. */
+/* Return true if a lock of the caller may have been lost since its system call began. */
 bool fence_saw_loss(const struct fuse_request *r);
 
 /* Make a change conditional on the locks that it relies on.

@@ -5,6 +5,7 @@
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
@@ -309,6 +310,14 @@ bool lock_lost_during(const struct fuse_request *r)
         }
     }
     return false;
+}
+
+bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode)
+{
+    if (!lock_lost_during(r))
+        return false;
+    lost_walk_after_getattr(r, inode);
+    return true;
 }
 
 void lock_lost_gap(struct fs *fs)

@@ -50,8 +50,12 @@ void lock_lost_close(struct fs *fs);
 /* Revalidate all locks and leases after the session has missed events. */
 void fs_on_gap(struct fs *fs);
 
-/* Return true if the caller has lost a flock or fcntl lock with the session since the request
- * arrived.  A path walk must then fail, because it may lead to a change that relies on the lock. */
+/* Return true if the caller has lost a flock or fcntl lock since its system call began.
+ * A path walk must then fail, because it may lead to a change that relies on the lock. */
 bool lock_lost_during(const struct fuse_request *r);
+
+/* Like lock_lost_during(), for a GETATTR of `inode`, which must fail if the result is
+ * true.  Also stops the rest of the call, in case the kernel ignores that error. */
+bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode);
 
 #endif

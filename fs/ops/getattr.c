@@ -30,7 +30,7 @@ static void query_by_id(struct getattr *g);
 
 static void getattr_done(struct getattr *g, int error, nlink_t n_links)
 {
-    if (lock_lost_during(&g->request))
+    if (fuse_request_waiting(&g->request) && lock_lost_stops_walk(&g->request, g->inode->number))
         error = ETIMEDOUT;
     if (error != 0 && (error != ETIMEDOUT || !timed_out_walk_getattr(&g->request, g->inode)))
         fuse_request_reply_errno(&g->request, error);
@@ -148,6 +148,11 @@ static void on_confirmation(void *arg, const struct client_reply *reply)
     }
 }
 
+static void on_interrupt(struct fuse_request *r)
+{
+    (void)lock_lost_stops_walk(r, ((struct getattr *)r)->inode->number);
+}
+
 void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     struct fs *fs = fuse_request_fs(req);
@@ -172,7 +177,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     g->inode = inode;
     g->is_seek = fi != NULL;
     inode_ref(inode);
-    fuse_request_init(&g->request, req, NULL);
+    fuse_request_init(&g->request, req, on_interrupt);
     if (inode->kind == INODE_FREE && inode->file_id == 0 &&
         (!fs->options->files || cluster_lacks_files(fs) || inode_is_detached(inode))) {
         getattr_done(g, 0, inode_is_detached(inode) ? 0 : 1);

@@ -7,6 +7,8 @@
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/related_lock.h"
+#include "fs/loss/lock_lost.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
@@ -59,6 +61,10 @@ lease_acquire_new(fuse_req_t req,
         a->perm |= (mode & S_ISVTX) | (directory->perm & S_ISGID);
     a->gid = inode_group_for(directory, a->request.caller.gid);
     a->reply = reply;
+    if (lost_walk_start(fs, &a->request.caller) != 0 && lock_lost_during(&a->request)) {
+        lease_acquire_done(a, ETIMEDOUT);
+        return NULL;
+    }
     return a;
 }
 

@@ -2,14 +2,17 @@
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
+#include "fs/core/path.h"
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/ops/dir_refresh.h"
 #include "fs/ops/own_lookup.h"
 #include "fs/ops/root_getattr.h"
+#include "fs/sys/kernel_lookup.h"
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/inotify_replies.h"
@@ -47,12 +50,40 @@ static void reply_from_memory(fuse_req_t req, struct inode *inode)
     reply_found(req, inode, &entry);
 }
 
+/* Return true if a call whose caller has lost a lock is stopped after its LOOKUP, because this kernel
+ * would only repeat a failed one. */
+static bool is_stopped_later(const struct lookup *l)
+{
+    return kernel_repeats_lookups() && l->request.caller.pid != 0;
+}
+
+/* Stop the call of a failed LOOKUP whose caller has lost a lock.  Return: the errno to reply with. */
+static int stop_call(const struct lookup *l, int error)
+{
+    if (is_stopped_later(l)) {
+        lost_walk_after_lookup(&l->request, l->directory->number, path_name(l->path));
+        return error == ENOENT ? ENOENT : ETIMEDOUT;
+    }
+    lost_walk_end(l->request.fs, &l->request.caller);
+    /* A thread without an ID cannot be followed.  ENOMEM is the one error that no kernel retries. */
+    return kernel_repeats_lookups() ? ENOMEM : ETIMEDOUT;
+}
+
+static void on_interrupt(struct fuse_request *r)
+{
+    const struct lookup *l = (const struct lookup *)r;
+    if (kernel_repeats_lookups() && lock_lost_during(r))
+        lost_walk_after_lookup(r, l->directory->number, path_name(l->path));
+}
+
 static void lookup_done(struct lookup *l, int error)
 {
     struct inode *known =
         error == ETIMEDOUT ? timed_out_walk_lookup(&l->request, l->directory, l->path) : NULL;
     if (known != NULL)
         reply_from_memory(fuse_request_take(&l->request), known);
+    if (fuse_request_waiting(&l->request) && lock_lost_during(&l->request))
+        error = stop_call(l, error);
     lookup_repeat_on_error(&l->request, l->directory->number, l->path, error);
     fuse_request_reply_errno(&l->request, error);
     inode_unref(&l->request.fs->inodes, l->directory);
@@ -79,7 +110,8 @@ static void on_lookup(void *arg, const struct client_reply *reply)
     struct inode *inode;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    if (node == NULL || lock_lost_during(&l->request)) {
+    bool is_lost = lock_lost_during(&l->request);
+    if (node == NULL || (is_lost && !is_stopped_later(l))) {
         lookup_done(l, node == NULL ? error : ETIMEDOUT);
         return;
     }
@@ -103,6 +135,10 @@ static void on_lookup(void *arg, const struct client_reply *reply)
         return;
     }
     request = fuse_request_take(&l->request);
+    if (request != NULL && is_lost) {
+        lost_walk_after_lookup(&l->request, l->directory->number, NULL);
+        entry.attr_timeout = 0; /* The kernel's next step is then a request, which fails. */
+    }
     if (request != NULL)
         reply_found(request, inode, &entry);
     inode_unref(&fs->inodes, inode);
@@ -147,7 +183,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         (void)fs_reply_err(req, r == -EPERM ? ENOENT : -r);
         return;
     }
-    struct inode *own = own_lookup_find(req, directory, path);
+    struct inode *own =
+        lost_walk_start(fs, fuse_req_ctx(req)) == 0 ? own_lookup_find(req, directory, path) : NULL;
     dir_refresh_on_use(fs->dir_refresh, directory, own == NULL);
     if (own != NULL) {
         reply_from_memory(req, own);
@@ -158,7 +195,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     l->path = path;
     l->directory = directory;
     inode_ref(directory);
-    fuse_request_init(&l->request, req, NULL);
+    fuse_request_init(&l->request, req, on_interrupt);
     if (parent != INODE_ROOT || !fs->root_stale) {
         lookup_query(l);
         return;

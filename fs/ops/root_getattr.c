@@ -35,6 +35,8 @@ static void send_attributes(struct root_getattr *g, double timeout_s)
 static void fail(struct root_getattr *g, int error)
 {
     const struct inode *root = inode_get(&g->request.fs->inodes, INODE_ROOT);
+    if (fuse_request_waiting(&g->request) && lock_lost_stops_walk(&g->request, INODE_ROOT))
+        error = ETIMEDOUT;
     if (error == ETIMEDOUT && timed_out_walk_getattr(&g->request, root)) {
         send_attributes(g, 0);
         return;
@@ -103,10 +105,15 @@ void root_assume(struct fs *fs)
     fs->root_stale = true;
 }
 
+static void on_interrupt(struct fuse_request *r)
+{
+    (void)lock_lost_stops_walk(r, INODE_ROOT);
+}
+
 void root_getattr(fuse_req_t req)
 {
     struct root_getattr *g = xcalloc(1, sizeof *g);
-    fuse_request_init(&g->request, req, NULL);
+    fuse_request_init(&g->request, req, on_interrupt);
     g->end_mono_ns = g->request.until_mono_ns;
     g->query_timeout_ms = g->request.fs->root_look_ms > FIRST_TIMEOUT_MS
                               ? g->request.fs->root_look_ms

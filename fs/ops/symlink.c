@@ -5,6 +5,7 @@
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/loss/lock_lost.h"
+#include "fs/loss/lost_walk.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/small_file_create.h"
@@ -55,8 +56,10 @@ static void on_readlink(void *arg, const struct client_reply *reply)
             found = &node->holds[i]->note;
     if (node != NULL && node->file != NULL && node->file->symlink && node->file->id == r->token)
         found = &node->file->text;
-    if (lock_lost_during(&r->request))
+    if (fuse_request_waiting(&r->request) && lock_lost_during(&r->request)) {
+        lost_walk_end(r->request.fs, &r->request.caller);
         fuse_request_reply_errno(&r->request, ETIMEDOUT);
+    }
     fuse_req_t request = fuse_request_take(&r->request);
     if (request != NULL && found != NULL) {
         char *text = pack_text(*found);
