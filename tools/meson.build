@@ -22,7 +22,8 @@ cli_text_files = files('cli/term/text_width.c', 'cli/core/output.c', 'cli/core/h
 cli_health_files = files('cli/status/health.c', 'cli/status/wrap.c')
 cli_top_files = files('cli/top/model.c', 'cli/term/keys.c', 'cli/top/render.c', 'cli/top/view.c')
 cli_joining_files = files('cli/setup/admission.c', 'cli/setup/invitation.c', 'cli/setup/join_token.c')
-cli_name_files = files('cli/core/connect.c', 'cli/core/errors.c', 'cli/core/lock_name.c', 'cli/core/wait.c')
+cli_name_files = files('cli/core/connect.c', 'cli/core/errors.c', 'cli/core/lock_name.c', 'cli/core/wait.c',
+                       'cli/core/working_directory.c')
 cli_run_files = [cli_name_files, files('cli/run/child.c', 'cli/run/descendants.c', 'cli/run/pgoptions.c', 'cli/run/mount_path.c')]
 cli_acquire_files = files('cli/core/grant.c', 'cli/run/acquire.c')
 holdfast = executable(

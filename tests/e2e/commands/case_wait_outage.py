@@ -64,6 +64,20 @@ def queued_waiter_gives_up_during_an_outage(c):
     c.wait_leader()
 
 
+def removed_directory_refuses_only_relative_names(m):
+    """Without its directory, a relative name must not become a lock in the root."""
+    os.mkdir(m.path("removed"))
+    os.chdir(m.path("removed"))
+    try:
+        os.rmdir(m.path("removed"))
+        finish(start("run", m.path("absolute")), 0)
+        finish(start("run", "relative"), 78)
+        finish(start("acquire", "relative"), 2)
+    finally:
+        os.chdir("/")
+    check(not os.path.lexists(m.path("relative")), "the name was locked in the root")
+
+
 def enter(directory):
     try:
         os.chdir(directory)
@@ -85,6 +99,7 @@ def main(t):
     os.chmod(setup.path("jobs"), 0o777)
     m = c.mount("a", options="allow_other,ttl=10m,timeout=500ms,dircache=0")
     os.environ["HOLDFAST_MOUNT"] = m.dir
+    removed_directory_refuses_only_relative_names(setup)
     node = c.nodes[1]
     wait_for("the mount to respond", 60, lambda: enter(m.path("jobs")))
     try:

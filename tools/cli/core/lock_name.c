@@ -1,6 +1,7 @@
 /* Converts command-line arguments, either lock names or paths on a mount, to lock names. */
 #include "tools/cli/core/cli.h"
 #include "tools/cli/core/wait.h"
+#include "tools/cli/core/working_directory.h"
 
 #include "raftstore/base/lock_name.h"
 
@@ -102,18 +103,27 @@ bool cli_mount_given(const struct cli *cli)
 /* Treat a relative name as a path if the working directory is on a mount and no cluster or mount
  * was specified.
  *
- * Return: the absolute path, which the caller frees; NULL if the argument is a plain lock name. */
-static char *path_in_cwd(const struct cli *cli, const char *argument)
+ * @ret_file: receives the absolute path, which the caller frees; unchanged for a plain lock name.
+ * Return: an exit code. */
+static int path_in_cwd(const struct cli *cli, const char *argument, char **ret_file)
 {
-    char here[PATH_MAX];
-    if (cli->cluster != NULL || cli_mount_given(cli) || argument[0] == '\0' ||
-        getcwd(here, sizeof here) == NULL)
-        return NULL;
-    char *cluster = cli_cluster_of(here);
+    if (cli->cluster != NULL || cli_mount_given(cli) || argument[0] == '\0')
+        return EXIT_DONE;
+    char *here = cli_working_directory();
+    int error = errno;
+    if (here == NULL && error == ETIMEDOUT)
+        return cli_fail_working_directory(EXIT_USAGE, argument);
+    char *cluster = cli_cluster_of(here != NULL ? here : ".");
     /* After a timeout, the argument must not be used as a name, which could be a different lock. */
     bool on_mount = cluster != NULL || errno == ETIMEDOUT;
     free(cluster);
-    return on_mount ? resolve_relative(here, argument) : NULL;
+    errno = error;
+    if (on_mount && here == NULL)
+        return cli_fail_working_directory(EXIT_USAGE, argument);
+    if (on_mount)
+        *ret_file = resolve_relative(here, argument);
+    free(here);
+    return EXIT_DONE;
 }
 
 int cli_fail_name(const char *argument)
@@ -128,12 +138,11 @@ int cli_fail_name(const char *argument)
 
 int cli_path(struct cli *cli, const char *argument, char **ret_path)
 {
-    char *path = NULL;
-    char *file = argument[0] != '/' ? path_in_cwd(cli, argument) : NULL;
-    int code = EXIT_DONE;
+    char *path = NULL, *file = NULL;
+    int code = argument[0] != '/' ? path_in_cwd(cli, argument, &file) : EXIT_DONE;
     if (file != NULL || argument[0] == '/')
         code = through_mount(cli, file != NULL ? file : argument, &path);
-    else
+    else if (code == EXIT_DONE)
         path = xstrdup(argument);
     free(file);
     if (code == EXIT_DONE && path != NULL && path[0] != '\0' && !cli_path_valid(path)) {

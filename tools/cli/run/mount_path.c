@@ -2,6 +2,7 @@
 #include "tools/cli/run/run.h"
 
 #include "raftstore/base/lock_name.h"
+#include "tools/cli/core/working_directory.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -160,10 +161,13 @@ static int fail_elsewhere(const char *argument, int error)
  * @required: report an error if the path reaches no mount; otherwise leave ret->root NULL. */
 static int search(const char *argument, const char *begin, bool required, struct place *ret)
 {
-    char here[PATH_MAX];
-    if (getcwd(here, sizeof here) == NULL)
-        return cli_fail(EXIT_NOT_HOLDFAST, "cannot get the working directory: %s", strerror(errno));
-    char *name = xstrdup(begin), *file = place_join(here, begin);
+    char *here = begin[0] == '/' ? xstrdup("/") : cli_working_directory();
+    if (here == NULL)
+        return cli_fail_working_directory(EXIT_NOT_HOLDFAST, argument);
+    /* realpath(3) would call getcwd(2) for a relative name. */
+    char *name = begin[0] == '/' ? xstrdup(begin) : xasprintf("%s/%s", here, begin);
+    char *file = place_join(here, begin);
+    free(here);
     int code = EXIT_DONE;
     for (unsigned n_links = 0; code == EXIT_DONE && ret->root == NULL; n_links++) {
         if (file != NULL)
@@ -311,9 +315,11 @@ int place_probe(const char *argument, bool tree, bool *ret_on_mount)
 
 static bool is_cwd_within(const char *directory)
 {
-    char here[PATH_MAX];
-    return getcwd(here, sizeof here) != NULL &&
-           (strcmp(here, directory) == 0 || lock_is_below(bytes_str(here), bytes_str(directory)));
+    char *here = cli_working_directory();
+    bool is_within = here != NULL && (strcmp(here, directory) == 0 ||
+                                      lock_is_below(bytes_str(here), bytes_str(directory)));
+    free(here);
+    return is_within;
 }
 
 int place_find(const char *argument, bool tree, struct place *ret)
