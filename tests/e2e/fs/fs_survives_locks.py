@@ -10,7 +10,8 @@ import threading
 import time
 
 from fs_survives import daemon, kill
-from mountlib import RENEWED_TTL_S, Helper, Mount, Node, acquire, fails, say, show, wait_renewed, wait_until
+from mountlib import (RENEWED_TTL_S, Helper, Mount, Node, acquire, awaits_reply, fails, say, show, wait_renewed,
+                      wait_until)
 from seed import rng
 from wire import Client
 
@@ -59,7 +60,7 @@ def waits(thread):
     """Return whether the thread is blocked in a call to the mount."""
     try:
         with open(f"/proc/self/task/{thread.native_id}/stack", encoding="utf-8") as f:
-            return "request_wait_answer" in f.read()
+            return awaits_reply(f.read())
     except (FileNotFoundError, ProcessLookupError):  # The thread has exited.
         return False
 

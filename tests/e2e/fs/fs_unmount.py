@@ -6,10 +6,15 @@ import subprocess
 
 from fs_survives_locks import Call, waits
 from fs_timeouts import Stopped
-from mountlib import Mount, daemon_pid, is_blocked, take, wait_until
+from mountlib import Mount, daemon_pid, read_files, take, wait_until
 
 # seconds: 2
 OPTIONS = None
+
+
+def waits_for_inode_lock(pid):
+    """The wait is uninterruptible, unlike those of the daemon's idle threads."""
+    return any("\nState:\tD" in status for status in read_files(f"/proc/{pid}/task/*/status").values())
 
 
 def test_unmount_during_a_lookup_by_the_daemon():
@@ -25,7 +30,7 @@ def test_unmount_during_a_lookup_by_the_daemon():
             mkdir = Call(os.mkdir, bind + "/d")
             wait_until(lambda: waits(mkdir))
             os.close(fd)
-            wait_until(lambda: is_blocked(daemon_pid(m), "lookup_slow"))
+            wait_until(lambda: waits_for_inode_lock(daemon_pid(m)))
             # With these options, umount(8) sends no request to the stopped node.
             subprocess.run(["umount", "--no-canonicalize", "--internal-only", m.dir], check=True, timeout=60)
             s.go_on()

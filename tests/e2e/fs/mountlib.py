@@ -76,9 +76,16 @@ def processes_with(text):
     return [int(path.split("/")[2]) for path, line in read_files("/proc/[0-9]*/cmdline").items() if text in line]
 
 
-def is_blocked(pid, function="request_wait_answer"):
-    """Return whether a thread of the process sleeps in this kernel function (default: on a FUSE request)."""
-    return any(function in stack for stack in read_files("/proc/%d/task/*/stack" % pid).values())
+def awaits_reply(stack):
+    """Return whether a kernel stack waits for a FUSE reply, and not for a lock or for the next request.
+
+    A compiler cannot inline all of FUSE's functions, because the kernel calls the outermost through a pointer."""
+    return "fuse_" in stack and not re.search("fuse_dev_|rwsem_|down_(read|write)|mutex_lock", stack)
+
+
+def is_blocked(pid):
+    """Return whether a thread of the process sleeps on a FUSE request."""
+    return any(map(awaits_reply, read_files("/proc/%d/task/*/stack" % pid).values()))
 
 
 def daemon_pid(m):
