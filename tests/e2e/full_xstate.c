@@ -1,4 +1,4 @@
-/* An LD_PRELOAD library that lets User-mode Linux 5.10 run on processors with AMX.
+/* An LD_PRELOAD library that lets User-mode Linux 5.10 to 6.12 run on processors with AMX.
  *
  * That kernel saves a fixed part of a process's extended registers, but the host accepts only a
  * complete set.  The library adds the current values of the remaining registers. */

@@ -1,0 +1,137 @@
+#!/usr/bin/python3
+"""Run a command on the kernel of a Debian release, which runs as a process (the package user-mode-linux).
+
+The guest sees the host's files read-only, and keeps what it writes in memory.  This file is also its first process."""
+import contextlib
+import ctypes
+import glob
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+RELEASES = {"5.10": "bullseye", "6.1": "bookworm", "6.12": "trixie"}
+# Unpack a release's kernel, and the C library that it needs, without changing the host's apt sources.
+DOWNLOAD = """
+. "$1/packaging/rootfs.sh"
+mkdir -p state/lists/partial
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(rootfs_mirror "$2") $2 main" >old.list
+apt=(apt-get -q -o Dir::Etc::SourceList="$PWD/old.list" -o Dir::Etc::SourceParts=- -o Dir::State="$PWD/state"
+     -o Dir::Cache="$PWD/state" -o APT::Sandbox::User=root)
+"${apt[@]}" update
+"${apt[@]}" download "user-mode-linux/$2" "libc6/$2"
+dpkg -x user-mode-linux_*.deb all
+ln -s uml/modules all/usr/lib/modules
+ln -s usr/lib all/lib
+if ! all/usr/bin/linux.uml --version 2>&1; then
+    dpkg -x libc6_*.deb all/libc
+    libraries=$3/libc/usr/lib/x86_64-linux-gnu
+    patchelf --set-interpreter "$libraries/ld-linux-x86-64.so.2" --set-rpath "$libraries" all/usr/bin/linux.uml
+fi
+"""
+LIMIT_S = 1800  # Catches a hung kernel.  The tests have their own, shorter limits.
+POWER_OFF = 0x4321FEDC  # Argument of reboot(2).
+
+
+class Kernel:
+    def __init__(self, version, build):
+        self.build = build
+        self.directory = os.path.join(build, "user-mode-linux-" + version)
+        self.mutex = threading.Lock()
+        self.running = {}  # The processor of each process.
+        if not os.path.exists(self.directory):
+            with tempfile.TemporaryDirectory(dir=build) as work:
+                os.chmod(work, 0o755)
+                subprocess.run(["bash", "-ec", DOWNLOAD, "bash", ROOT, RELEASES[version], self.directory], cwd=work,
+                               check=True, stdout=subprocess.DEVNULL)
+                os.rename(work + "/all", self.directory)
+        (self.release,) = os.listdir(self.directory + "/lib/modules")
+
+    def argv(self, work, job):
+        return [self.directory + "/usr/bin/linux.uml", "mem=1536M", "uml_dir=" + work, "root=/dev/root",
+                "rootfstype=hostfs", "rootflags=/", "ro", "con=null", "con0=null,fd:1", "quiet", "loglevel=1",
+                "init=" + os.path.abspath(__file__), "--", job]
+
+    def run(self, command):
+        """Boot the kernel, run the command and return its output."""
+        env = {name: value for name, value in os.environ.items() if name in ("PATH", "HOLDFAST_TEST_SEED")}
+        with tempfile.TemporaryDirectory(prefix="holdfast-", dir="/dev/shm") as work, \
+                tempfile.NamedTemporaryFile("w", dir=self.directory) as job:
+            # The kernel's command line has room for only 32 arguments.
+            json.dump({"directory": self.directory, "build": self.build, "command": command, "env": env}, job)
+            job.flush()
+            with self.mutex:
+                # Each system call switches between two processes, which is much faster on one processor.
+                processor = min(os.sched_getaffinity(0), key=list(self.running.values()).count)
+                process = subprocess.Popen(
+                    ["taskset", "--cpu-list", str(processor), *self.argv(work, job.name)], stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
+                    env=dict(env, TMPDIR=work, LD_PRELOAD=self.build + "/tests/e2e/full_xstate.so"),
+                    start_new_session=True)
+                self.running[process] = processor
+            try:
+                return process.communicate(timeout=LIMIT_S)[0]
+            except subprocess.TimeoutExpired:
+                os.killpg(process.pid, signal.SIGKILL)
+                return process.communicate()[0]
+            finally:
+                with self.mutex:
+                    del self.running[process]
+
+    def kill_all(self):
+        with self.mutex:
+            for process in self.running:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+
+
+# ---- In the guest ----
+
+def mount_file_systems(build):
+    # A tmpfs would hide a checkout or a build below /tmp or /var/tmp.
+    kept = {path: os.open(path, os.O_PATH) for path in (ROOT, build)}
+    for kind, directory in (("proc", "/proc"), ("sysfs", "/sys"), ("tmpfs", "/run"), ("tmpfs", "/tmp"),
+                            ("tmpfs", "/var/tmp"), ("tmpfs", "/dev/shm"), ("devpts", "/dev/pts")):
+        os.makedirs(directory, exist_ok=True)
+        subprocess.run(["mount", "-t", kind, kind, directory], check=True)
+    for path, fd in kept.items():
+        if not os.path.exists(path):
+            os.makedirs(path)
+            subprocess.run(["mount", "--no-canonicalize", "--bind", f"/proc/1/fd/{fd}", path], check=True)
+    for name, target in (("fd", ""), ("stdin", "/0"), ("stdout", "/1"), ("stderr", "/2")):
+        os.symlink("/proc/self/fd" + target, "/dev/" + name)
+
+
+def enable_modules(directory):
+    """Let the kernel load modules on demand.  Devices need their module in advance, because there is no udev."""
+    with open("/run/modprobe", "w") as f:
+        f.write(f'#!/bin/sh\nexec /sbin/modprobe --dirname "{directory}" "$@"\n')
+    os.chmod("/run/modprobe", 0o755)
+    with open("/proc/sys/kernel/modprobe", "w") as f:
+        f.write("/run/modprobe")
+    subprocess.run(["/run/modprobe", "--all", "fuse", "tun"], check=True)
+
+
+def first_process(directory, build, command, env):
+    os.environ.update(env, HOME="/root", HOLDFAST_TEST_SLOW="1")
+    os.environ.pop("TERM", None)
+    try:
+        mount_file_systems(build)
+        enable_modules(directory)
+        process = subprocess.Popen(command)
+        while os.wait()[0] != process.pid:  # As PID 1, also reap orphans.
+            pass
+    except (OSError, subprocess.CalledProcessError) as error:  # No traceback appears after the power-off.
+        print(f"cannot run {command[0]} in User-mode Linux: {error}")
+    finally:
+        sys.stdout.flush()
+        ctypes.CDLL(None).reboot(POWER_OFF)
+
+
+if __name__ == "__main__":
+    with open(next(word for word in sys.argv[1:] if word.startswith("/"))) as description:
+        first_process(**json.load(description))
