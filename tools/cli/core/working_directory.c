@@ -17,7 +17,8 @@ static char *find_detached(void)
     ssize_t n = readlink("/proc/self/cwd", path, sizeof path - 1) - (ssize_t)strlen(DETACHED);
     if (n > 0 && strcmp(path + n, DETACHED) == 0)
         path[n] = '\0';
-    if (stat(path, &named) < 0 || stat(".", &here) < 0)
+    /* During an outage, "." fails without queueing behind other lookups of the name. */
+    if (stat(".", &here) < 0 || stat(path, &named) < 0)
         return NULL;
     errno = ENOENT;
     return named.st_dev == here.st_dev && named.st_ino == here.st_ino ? xstrdup(path) : NULL;
