@@ -1,7 +1,7 @@
 /* An LD_PRELOAD library that lets User-mode Linux 5.10 to 6.12 run on processors with AMX.
  *
  * That kernel saves a fixed part of a process's extended registers, but the host accepts only a
- * complete set.  The library adds the current values of the remaining registers. */
+ * complete set.  The library pads the set; the saved header says which registers are in use. */
 #include <dlfcn.h>
 #include <elf.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@ __attribute__((constructor)) static void find_ptrace(void)
 long ptrace(enum __ptrace_request request, ...)
 {
     static char registers[32768]; /* The kernel has one tracing thread, and small stacks. */
-    struct iovec all = {registers, sizeof registers};
+    static struct iovec all = {registers, sizeof registers}; /* The host reduces the length. */
     va_list arguments;
     va_start(arguments, request);
     pid_t pid = va_arg(arguments, pid_t);
@@ -28,7 +28,9 @@ long ptrace(enum __ptrace_request request, ...)
     struct iovec *data = va_arg(arguments, void *);
     va_end(arguments);
     if (request == PTRACE_SETREGSET && (int)address == NT_X86_XSTATE &&
-        next_ptrace(PTRACE_GETREGSET, pid, address, &all) == 0 && data->iov_len < all.iov_len) {
+        (all.iov_len < sizeof registers ||
+         next_ptrace(PTRACE_GETREGSET, pid, address, &all) == 0) &&
+        data->iov_len < all.iov_len) {
         memcpy(registers, data->iov_base, data->iov_len);
         data = &all;
     }

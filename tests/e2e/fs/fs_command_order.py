@@ -8,7 +8,7 @@ from pathlib import Path
 
 from fs_survives import kill
 from fs_survives_locks import Call
-from gate import COMMAND, QUERY, SESSION_OPS
+from gate import COMMAND, QUERY
 from mountlib import wait_until
 from races import (CHANGES, EXCL, SHORT_SESSION, SHORT_TTL_MS, WINDOW_S, attempt, check_all, handled_signal,
                    outcome, populate, racing, snapshot, syscall)
@@ -349,7 +349,7 @@ def break_after_session_timeout(options):
             a, b = race.hosts()
             b.write("state", b"text")
             a.flock("job")
-            race.gate.pause_commands(SESSION_OPS)
+            race.gate.pause_session_results()
             wait_until(lambda: "lock lost" in Path(race.mounts[0].daemon.log).read_text(encoding="utf-8"))
             race.gate.pause_queries(a.lock_name("state"))
             call = Call(os.stat, a.path("state"))

@@ -42,9 +42,13 @@ def test_not_asked_again(_m):
             os.stat(d)
             os.close(acquire(d + "/a"))
             s.stop()
-            if asks:
+            if asks and os.path.exists("/proc/self/syscall"):
                 with fails("ETIMEDOUT"):
                     os.fstat(directory)
+            elif asks:  # Without that file, the mount responds from memory after the timeout: holdfast-files(7).
+                start = time.monotonic()
+                os.fstat(directory)
+                assert time.monotonic() - start > 2.9, "the mount did not wait for the cluster"
             else:
                 os.fstat(directory)
             os.close(directory)

@@ -7,7 +7,8 @@ import subprocess
 import sys
 import time
 
-from mountlib import Helper, Mount, acquire, check_kept, say, take, wait_expired, wait_until
+from mountlib import (Helper, Mount, acquire, check_kept, need_status_of_reaped_processes, say, take, wait_expired,
+                      wait_until)
 
 # seconds: 26
 OPTIONS = "keep,ttl=10m"
@@ -52,11 +53,23 @@ def test_lease_outlasts_its_ttl_while_the_creator_lives(m):
     os.unlink(p)
 
 
+KILLED = ("set -C; : > \"$1\"; kill -9 $$", "mkdir \"$1\"; kill -9 $$", "ln -s text \"$1\"; kill $$",
+          "sh -c \"(set -C; : > \\\"$1\\\"); true\"; kill -9 $$")
+
+
 def test_lease_is_released_when_its_creator_is_killed(m):
     p = m.path("killed.lock")
+    for command in KILLED:
+        with subprocess.Popen(["sh", "-ec", command, "sh", p]) as creator:
+            assert os.waitid(os.P_PID, creator.pid, os.WEXITED | os.WNOWAIT).si_code == os.CLD_KILLED
+            ends(p)
+
+
+def test_lease_is_released_when_its_killed_creator_is_reaped_immediately(m):
+    need_status_of_reaped_processes()
+    p = m.path("killed.lock")
     with script() as shell:  # The shell survives but inherits no lease.
-        for command in ("set -C; : > \"$1\"; kill -9 $$", "mkdir \"$1\"; kill -9 $$", "ln -s text \"$1\"; kill $$",
-                        "sh -c \"(set -C; : > \\\"$1\\\"); true\"; kill -9 $$"):
+        for command in KILLED:
             status, _ = shell.run(f"sh -c '{command}' sh '{p}'")
             assert status > 128, (command, status)
             ends(p)

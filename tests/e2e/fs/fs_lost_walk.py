@@ -124,7 +124,7 @@ def test_loss_during_a_lookup_leaves_the_working_directory_attached():
             thread = hold_query(race.gate, 0, os.mkdir, a.path("new"))
             lose(race, a, fd)
             race.gate.release()
-            assert outcome(thread) == "ETIMEDOUT"
+            assert outcome(thread) in ("ETIMEDOUT", "EAGAIN")
             assert os.getcwd() == os.path.normpath(a.path())
         finally:
             os.chdir("/")

@@ -10,8 +10,8 @@ import threading
 import time
 
 from fs_survives import daemon, kill
-from mountlib import (RENEWED_TTL_S, Helper, Mount, Node, acquire, awaits_reply, fails, say, show, wait_renewed,
-                      wait_until)
+from mountlib import (RENEWED_TTL_S, Helper, Mount, Node, acquire, awaits_reply, fails, read_files, say, show,
+                      wait_renewed, wait_until)
 from seed import rng
 from wire import Client
 
@@ -63,6 +63,16 @@ def waits(thread):
             return awaits_reply(f.read())
     except (FileNotFoundError, ProcessLookupError):  # The thread has exited.
         return False
+
+
+def start_close(*call):
+    """Close a file in a thread.  Return the thread once it is done, or waits for the inode's lock.
+
+    Many kernels take that lock in close(2), so the call then follows a pending write or rename."""
+    thread = Call(*call)
+    status = f"/proc/self/task/{thread.native_id}/status"
+    wait_until(lambda: not thread.is_alive() or "\nState:\tD" in read_files(status).get(status, ""))
+    return thread
 
 
 def begin(m, node, *calls):
@@ -240,7 +250,7 @@ def test_unsent_requests_run_after_a_crash():
         locked, unlocked, released = open_lock(m, "locked"), open_lock(m, "unlocked"), acquire(m.path("released"))
         made = os.open(m.path("a-name-of-its-own"), MAKE)
         fcntl.flock(unlocked, fcntl.LOCK_EX)
-        node.daemon.kill()
+        node.replace_with_stopped()
         calls = [Call(*call) for call in (
             (fcntl.flock, locked, fcntl.LOCK_EX), (fcntl.flock, unlocked, fcntl.LOCK_UN),
             (os.write, released, b"release\n"), (os.close, made))]
@@ -248,7 +258,7 @@ def test_unsent_requests_run_after_a_crash():
         kill(m)
         os.fsync(locked)
         kill(m)
-        node.start()
+        node.daemon.signal(signal.SIGCONT)
         for call in calls:
             call.returned()
         assert not is_free(other, "locked")

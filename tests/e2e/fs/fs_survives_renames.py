@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from fs_survives import kill
-from fs_survives_locks import Call, is_free, lock_in_time, make, open_lock, waits
+from fs_survives_locks import Call, is_free, lock_in_time, make, open_lock, start_close, waits
 from mountlib import Mount, Node, fails, free_ports, wait_until
 from proxy import LateAnswers
 
@@ -234,11 +234,12 @@ def test_close_during_a_rename_releases_the_lock():
             fd = open_lock(m, f"old{i}")
             fcntl.flock(fd, fcntl.LOCK_EX)
             call = rename(m, answers, f"old{i}", f"new{i}")
-            os.close(fd)
+            closing = start_close(os.close, fd)
             os.fsync(many)  # Wait until the daemon has processed the close.
             kill(m)
             answers.let_go()
             call.returned()
+            closing.returned()
             lock_in_time(open_lock(other, f"new{i}"))
 
 

@@ -28,6 +28,7 @@ class Gate(Relay):
         self.paused = []  # (socket, frame) of the queries for `paused_path` and the commands in `paused_ops`.
         self.paused_events = None  # (socket, frame) while events are paused.
         self.paused_replies = None  # The same for the responses to queries.
+        self.paused_session_results = None  # The same for the results of SESSION_OPS.
 
     def move(self, link, source):
         target = link.node if source is link.client else link.client
@@ -69,6 +70,9 @@ class Gate(Relay):
                         continue
                     if op not in SESSION_OPS:
                         self.command_ids.add(key)
+                elif RESULT in message and self.paused_session_results is not None and key not in self.command_ids:
+                    self.paused_session_results.append((target, frame))
+                    continue
                 elif RESULT in message and self.is_closed and key in self.command_ids:
                     self.withheld.append((target, frame))
                     continue
@@ -98,13 +102,18 @@ class Gate(Relay):
     def pause_replies(self):
         self.paused_replies = []
 
+    def pause_session_results(self):
+        """Let the session time out on the mount, while its keepalives still reach the cluster."""
+        self.paused_session_results = []
+
     def resume(self):
         with self.mutex:
             send_all(self.paused)
             send_all(self.paused_events or [])
             send_all(self.paused_replies or [])
+            send_all(self.paused_session_results or [])
             self.paused_ops = set()
-            self.paused_path = self.paused_events = self.paused_replies = None
+            self.paused_path = self.paused_events = self.paused_replies = self.paused_session_results = None
 
 
 def send_all(frames):

@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import errno
+import fcntl
 import glob
 import json
 import os
@@ -13,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import Missing  # noqa: E402
@@ -60,6 +62,19 @@ def wait_until(what, seconds=60.0):
 def need(name, package):
     if shutil.which(name) is None:
         raise Missing(package, "e2e")
+
+
+def need_status_of_reaped_processes():
+    """Without this kernel feature, the mount may assume status 0 (Automatic renewal in holdfast-files(7))."""
+    get_info, want_exit = 0xC040FF0B, 8
+    with subprocess.Popen(["true"]) as process:
+        pidfd = os.pidfd_open(process.pid)
+    try:
+        fcntl.ioctl(pidfd, get_info, want_exit.to_bytes(64, "little"))
+    except OSError as e:
+        raise unittest.SkipTest("the kernel does not report the exit status of a reaped process") from e
+    finally:
+        os.close(pidfd)
 
 
 def read_files(pattern):
@@ -233,9 +248,18 @@ class Node:
         self.options = options
         self.start()
 
-    def start(self):
+    def replace_with_stopped(self):
+        """Kill the node, and start a process that becomes the next one after SIGCONT.
+
+        A process that starts later would close its inherited descriptors, and many kernels let a close wait for a
+        pending write."""
+        self.daemon.kill()
+        self.start(("sh", "-c", 'kill -STOP $$; exec "$@"', "sh"))
+        os.waitid(os.P_PID, self.daemon.pid, os.WSTOPPED)
+
+    def start(self, wrapper=()):
         self.daemon = Daemon(
-            [program("holdfastd"), "--id", "1", "--data", os.path.join(self.base, "node"), "--member",
+            [*wrapper, program("holdfastd"), "--id", "1", "--data", os.path.join(self.base, "node"), "--member",
              "1=127.0.0.1:%d,%s" % (self.raft, self.address), *self.options], os.path.join(self.base, "node.log"))
 
     def wait_ready(self):
