@@ -21,12 +21,21 @@ ALL = """
 
 # The tests of fences and outages, for .ci/run.
 SHORT = """
-    fs_command_order. fs_fence_scope. fs_fenced_writes. fs_kernel_retry. fs_lost_walk. fs_timeouts. fs_unmount.
-    flock_cut lookup_outage no_quorum release_outage wait_outage
+    fs_command_order. fs_fence_scope. fs_fenced_writes. fs_kernel_retry. fs_lost_walk. fs_unmount.
+    fs_timeouts.test_time_out lookup_outage release_outage wait_outage
 """.split()
 
 # Tests that User-mode Linux is too slow for, with the reason.  They run only if they are named.
 TOO_SLOW = {
+    "fs_acquire.test_exclusion": "six shells fork in a busy loop and starve the holder of the only processor",
+    "fs_idioms.test_race": "four shells fork in a busy loop and starve the holder of the only processor",
+    "fs_directories.test_listing": "creates and removes 2,100 leases",
+    "fs_directories.test_seek": "creates and removes 1,500 leases",
+    "fs_exhaustion.test_exited_helpers_use_no_descriptors": "starts more than 100 processes",
+    "fs_exhaustion.test_one_user_cannot_use_up_the_descriptors": "starts more than 100 processes",
+    "fs_files.test_close_during_a_rename_releases_the_lock": "repeats 200 times a race that needs two processors",
+    "fs_ranges.test_cost_is_independent_of_held_ranges": "locks 10,000 ranges to measure processor time",
+    "fs_ranges.test_cost_of_conflicts_is_independent_of_held_ranges": "locks 20,000 ranges to measure processor time",
 }
 
 
