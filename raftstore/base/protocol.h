@@ -49,6 +49,8 @@
 /* Cluster feature level at which a dead client blocks no other: it adds wait leases and
  * LOCK_F_CONFIRM, and the holds of a lapsed session look released. */
 #define LOCK_LEVEL_LIVENESS 8u
+/* Cluster feature level that adds pinned leases (LOCK_F_PIN). */
+#define LOCK_LEVEL_PINS 9u
 /* The only feature level at which a leader of version 0.3.0 may have issued name grants. */
 #define LOCK_LEVEL_NAME_GRANTS 6u
 /* A node that supports this feature level accepts forwarded clients, at any level of the cluster. */
@@ -243,6 +245,15 @@ enum lock_code {
 /* WRITE, LINK of a file: create the file only if `credentials` may write to its directory, or if
  * the file will belong to root or the directory's owner (else LOCK_NOT_OWNER). */
 #define LOCK_F_CHECK_PARENT UINT32_C(4194304)
+/* RENEW: pin the lease, because its holder relies on it staying a lease.  Another session's RENEW
+ * without LOCK_F_SAME_TIME does so too.
+ *
+ * ACQUIRE of an O_EXCL lease: undo LOCK_F_LEAVE.  A pinned lease replaces the session holds of
+ * `held_by`, and the file ends with that lease.  LOCK_F_CUT empties the file.  Fails with
+ * LOCK_CONFLICT if there is another holder, and with LOCK_EXISTS if the file has a second name. */
+#define LOCK_F_PIN UINT32_C(8388608)
+/* Precondition: fail with LOCK_EXISTS if the lease `token`, or one linked to it, is pinned. */
+#define LOCK_F_UNPINNED UINT32_C(16777216)
 
 /* Resources with a per-user quota.  The numbers are part of the wire protocol and never change. */
 enum lock_resource {

@@ -107,8 +107,8 @@ static void pack_content(const Hf__Command *command, struct buf *out)
     bare.user.len = bare.program.len = bare.held_by.len = bare.credentials.len = 0;
     bare.fences.len = bare.absent_owners.len = 0;
     bare.held_token = bare.entry_id = bare.entry2_id = bare.needs = 0;
-    bare.flags &=
-        ~(LOCK_F_UNLOCKED | LOCK_F_UNLOCK | LOCK_F_TOUCH | LOCK_F_FOLLOW | LOCK_F_CHECK_PARENT);
+    bare.flags &= ~(LOCK_F_UNLOCKED | LOCK_F_UNLOCK | LOCK_F_TOUCH | LOCK_F_FOLLOW |
+                    LOCK_F_CHECK_PARENT | LOCK_F_PIN | LOCK_F_UNPINNED);
     pack_add(out, &bare.base);
 }
 

@@ -376,6 +376,45 @@ static enum lock_code lock_made_file(struct op *o,
     return LOCK_OK;
 }
 
+static bool reinstatement_valid(const struct lock_command *c)
+{
+    return command_has_identity(c) && c->n_paths == 1 && !command_is_pool(c) &&
+           c->kind == LOCK_KIND_EXCL && c->mode == LOCK_EXCLUSIVE && c->ttl_ms != 0 &&
+           c->wait_ms == 0 && c->start == 0 && c->end == LOCK_RANGE_END && owner_valid(c->held_by);
+}
+
+/* Atomically replace the creator's lock with a lease again (LOCK_F_PIN). */
+static enum lock_code
+reinstate_lease(struct op *o, const struct acquisition *r, struct path_node *n)
+{
+    struct lock_table *t = o->t;
+    if (!is_holder(&(struct acquisition){.n_paths = 1, .claim.owner = o->c->held_by}, n))
+        return LOCK_NOT_HELD;
+    if (node_linked_file(t, n) != NULL)
+        return LOCK_EXISTS;
+    for (const struct hold *h = n->holds; h != NULL; h = h->next) {
+        if (hold_session(h) != o->s || !bytes_equal(hold_owner(h), o->c->held_by))
+            return LOCK_CONFLICT;
+    }
+    struct around x = node_around(n);
+    if (around_holds_conflict(&x, &r->claim))
+        return LOCK_CONFLICT;
+    if ((n->contention != NULL && n->contention->delay_until_ns != 0) ||
+        around_check(&x, &r->claim, WAITER_F_KNOWN | WAITER_F_FRONT, 0) == LOCK_DELAYED)
+        return LOCK_DELAYED;
+    if (!room_for_holds(t, r->account, NULL, 1))
+        return LOCK_LIMIT;
+    while (n->holds != NULL)
+        hold_end_now(t, n->holds, LOCK_RELEASED);
+    struct hold *h = grant_path(t, r, n, take_tokens(t, 1));
+    h = lease_file_take(t, h, (o->c->flags & LOCK_F_CUT) != 0);
+    lease_pin(t, h);
+    emit_granted(t, r, h, false);
+    o->r->grant = LOCK_GRANT_NEW;
+    result_of_hold(h, o->r);
+    return LOCK_OK;
+}
+
 /* Grant the paths in the bit mask `chosen` as a lease set.  Overwrites `places` and `nodes`. */
 static enum lock_code grant_chosen(struct op *o,
                                    struct acquisition *r,
@@ -443,13 +482,14 @@ static enum lock_code acquire(struct op *o)
 {
     struct place places[LOCK_POOL_MAX];
     struct path_node *nodes[LOCK_POOL_MAX];
-    if (!acquire_valid(o->t, o->c))
+    bool reinstates = (o->c->flags & LOCK_F_PIN) != 0 && o->t->level >= LOCK_LEVEL_PINS;
+    if (!acquire_valid(o->t, o->c) || (reinstates && !reinstatement_valid(o->c)))
         return LOCK_INVALID;
     if (lapsed_evict(o->t, o->c))
         return resolve_and_acquire(o);
     struct acquisition r = request_of(o);
     enum lock_code code = find_places(o, places, nodes);
-    if (code == LOCK_OK && target_exists(&r, nodes))
+    if (code == LOCK_OK && !reinstates && target_exists(&r, nodes))
         return LOCK_EXISTS;
     if (code == LOCK_OK && evict_all(o, &r, places)) {
         if (table_has_identity(o->t))
@@ -462,6 +502,8 @@ static enum lock_code acquire(struct op *o)
         if (owner_is_other_user(o->t, &places[i], &r))
             return fail_at(o, i, LOCK_NOT_OWNER);
     }
+    if (reinstates)
+        return reinstate_lease(o, &r, nodes[0]);
     if (r.count != 0)
         return acquire_several(o, &r, places, nodes);
     struct hold *lease = lease_that_leaves(o, nodes[0]);

@@ -33,6 +33,8 @@ static const char *check_hold(struct tally *y, const struct path_node *n, const 
     if (h->follows ? node_file_id(n) == 0 : node_is_removed(n))
         return "corrupt lock table: a hold on a file is stored at a path without a file, or a hold "
                "on a path is stored at an unlinked file";
+    if (h->pinned && (h->ttl_ms == 0 || t->level < LOCK_LEVEL_PINS))
+        return "corrupt lock table: a pinned hold is not a lease, or the feature level has no pins";
     if (h->token == 0 || h->token >= t->next_token)
         return "corrupt lock table: a hold's token was never issued";
     if (hold_start(h) > hold_end(h))

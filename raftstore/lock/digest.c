@@ -106,7 +106,7 @@ void digest_hold(struct lock_table *t, const struct hold *h, bool add)
     const struct agent *agent = hold_agent(h);
     struct mix m = mix_begin(OBJECT_HOLD);
     uint32_t bits = (uint32_t)(h->exclusive | h->kind << 1 | (hold_twin(h) != 0) << 4 |
-                               (hold_session(h) != NULL) << 5 | h->follows << 6);
+                               (hold_session(h) != NULL) << 5 | h->follows << 6 | h->pinned << 7);
     mix_pair(&m, h->token, h->session_id);
     mix_pair(&m, h->since_ns, h->renewed_ns);
     mix_pair(&m, two(h->ttl_ms, h->pid), two(h->uid, h->gid));

@@ -112,6 +112,7 @@ static int out_hold(struct out *o, const struct hold *h, struct bytes path)
     row.hold.twin = hold_twin(h);
     row.hold.session_bound = hold_session(h) != NULL;
     row.hold.follows = h->follows;
+    row.hold.pinned = h->pinned;
     return o->visit(o->arg, &row);
 }
 

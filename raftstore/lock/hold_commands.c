@@ -77,6 +77,13 @@ enum lock_code find_own(struct op *o, struct hold **ret_hold)
     return LOCK_OK;
 }
 
+/* Only the holder's mount renews for other reasons than a command: automatically, or for touch(1). */
+static bool renewal_pins(const struct op *o, const struct hold *h)
+{
+    bool is_by_token = h->session_id != o->s->id && (o->c->flags & LOCK_F_SAME_TIME) == 0;
+    return o->t->level >= LOCK_LEVEL_PINS && ((o->c->flags & LOCK_F_PIN) != 0 || is_by_token);
+}
+
 enum lock_code op_renew(struct op *o)
 {
     struct hold *h;
@@ -93,6 +100,8 @@ enum lock_code op_renew(struct op *o)
             (o->c->flags & LOCK_F_SAME_TIME) != 0 ? hold_mtime(piece) : o->c->mtime_ns;
         piece = hold_renew(o->t, piece, ttl_ms, mtime_ns, o->s->id,
                            (o->c->flags & LOCK_F_NO_LESS) != 0);
+        if (renewal_pins(o, piece))
+            lease_pin(o->t, piece);
         first = first == NULL ? piece : first;
     }
     h = first;

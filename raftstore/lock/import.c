@@ -208,6 +208,7 @@ static int in_hold(struct lock_table *t, const struct lock_row *row)
     h->ttl_ms = (uint32_t)row->hold.ttl_ms;
     h->exclusive = claim.exclusive;
     h->follows = row->hold.follows;
+    h->pinned = row->hold.pinned;
     h->kind = (uint8_t)((unsigned)row->hold.kind & 7u);
     if (file)
         *hold_file(h) =

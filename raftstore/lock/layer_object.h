@@ -206,6 +206,12 @@ void lease_file_make(struct lock_table *t, const struct hold *h, struct bytes te
 
 /* Set the modification time of a lease's file, if it has one. */
 void lease_file_touch(struct lock_table *t, const struct hold *h, uint64_t mtime_ns);
+/* Keep a lease from becoming an ordinary file (LOCK_F_PIN). */
+void lease_pin(struct lock_table *t, struct hold *h);
+/* Return true if the lease, or one that is linked to it, is pinned. */
+bool lease_is_pinned(const struct lock_table *t, const struct hold *h);
+/* Make the file at a new lease's name end with that lease.  Return: the reallocated lease. */
+struct hold *lease_file_take(struct lock_table *t, struct hold *h, bool empties);
 
 /* Record that file `id` was unlinked from `n` while leases remain there. If those leases later
  * write a file, it gets a new id, because descriptors may still refer to the unlinked one. */

@@ -94,6 +94,7 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
     d->exclusive = h->exclusive;
     d->kind = h->kind;
     d->follows = h->follows;
+    d->pinned = h->pinned;
     if (h->has_file)
         *hold_file(d) = *hold_file(h);
     if (extra) {

@@ -77,6 +77,37 @@ void lease_file_touch(struct lock_table *t, const struct hold *h, uint64_t mtime
     file_emit_effect(t, LOCK_EFFECT_FILE, name);
 }
 
+void lease_pin(struct lock_table *t, struct hold *h)
+{
+    if (h->pinned)
+        return;
+    digest_hold(t, h, false);
+    h->pinned = true;
+    digest_hold(t, h, true);
+}
+
+bool lease_is_pinned(const struct lock_table *t, const struct hold *h)
+{
+    const struct hold *at = h;
+    while (!at->pinned && next_link(t, at) != h)
+        at = next_link(t, at);
+    return at->pinned;
+}
+
+struct hold *lease_file_take(struct lock_table *t, struct hold *h, bool empties)
+{
+    struct file_name *name = node_name_of_file(h->node);
+    if (name == NULL)
+        return h;
+    struct hold *d = hold_dup(h, false, true, hold_note(h));
+    hold_file(d)->file_token = name->file->id;
+    hold_replace(t, h, d);
+    file_name_bind(t, name, d->token);
+    if (empties)
+        small_file_write(t, name->file, (struct file_text){.cut = true});
+    return d;
+}
+
 void file_id_retire(struct lock_table *t, struct path_node *n, uint64_t id)
 {
     uint64_t next_id = 0;

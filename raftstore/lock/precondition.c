@@ -189,10 +189,17 @@ enum lock_code preconditions_check(const struct op *o)
     const struct lock_command *c = o->c;
     if (c->entry_id != 0 && entry_id(o, 0) != c->entry_id)
         return LOCK_NOT_FOUND;
-    if (c->held_by.size > 0 && !holds_target(t, node_of_path(o, 0), c->held_by))
+    /* A reinstated lease checks its holder itself, because it may be a tree lock. */
+    bool reinstates = c->op == LOCK_OP_ACQUIRE && (c->flags & LOCK_F_PIN) != 0;
+    if (c->held_by.size > 0 && !reinstates && !holds_target(t, node_of_path(o, 0), c->held_by))
         return LOCK_NOT_HELD;
     if (c->held_token != 0 && !token_is_held(t, c->held_token))
         return LOCK_NOT_HELD;
+    const struct hold *lease = (c->flags & LOCK_F_UNPINNED) != 0
+                                   ? tokens_find(&t->tokens, token_canonical(t, c->token))
+                                   : NULL;
+    if (lease != NULL && lease_is_pinned(t, lease))
+        return LOCK_EXISTS;
     enum lock_code code = check_breaks(o);
     if (code == LOCK_OK)
         code = check_absent_owners(o);

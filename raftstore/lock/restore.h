@@ -66,7 +66,7 @@ struct lock_row {
             uint64_t mtime_ns, file_token, twin;
             enum lock_mode mode;
             enum lock_kind kind;
-            bool session_bound, follows;
+            bool session_bound, follows, pinned;
             uint32_t limit;
         } hold;
         struct {

@@ -124,6 +124,7 @@ struct hold {
     uint32_t gid;
     uint16_t perm : 12;
     uint16_t has_optional : 1;
+    uint16_t pinned : 1; /* See LOCK_F_PIN. */
     uint8_t exclusive : 1;
     uint8_t kind : 3;
     uint8_t has_file : 1;

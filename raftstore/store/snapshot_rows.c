@@ -176,6 +176,7 @@ int snapshot_version(uint32_t level)
            : level < LOCK_LEVEL_NAMES         ? 7
            : level < LOCK_LEVEL_PRECONDITIONS ? 8
            : level < LOCK_LEVEL_LIVENESS      ? 9
+           : level < LOCK_LEVEL_PINS          ? 10
                                               : SNAPSHOT_FORMAT_VERSION;
 }
 
@@ -296,6 +297,8 @@ static void row_hold(struct snapshot_cursor *c, struct lock_row *r)
     if (c->version >= 7)
         bytes(c, "user", &r->hold.user);
     holder_optional(c, &r->hold.holder);
+    if (c->version >= 11)
+        flag(c, "pinned", &r->hold.pinned);
     c->bad = c->bad || linked != (r->hold.twin != 0);
 }
 

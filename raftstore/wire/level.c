@@ -34,6 +34,8 @@ static const uint8_t flag_levels[] = {
     SINCE(8), /* LOCK_F_CONFIRM: keep a grant from the queue short until it is renewed. */
     SINCE(8), /* LOCK_F_FOLLOW: keep the session's locks with a file that loses one name. */
     SINCE(8), /* LOCK_F_CHECK_PARENT: create a file only with access to its directory. */
+    SINCE(9), /* LOCK_F_PIN: keep a lease from becoming a file. */
+    SINCE(9), /* LOCK_F_UNPINNED: require a lease that is not pinned. */
 };
 
 static const uint8_t kind_levels[] = {
@@ -237,7 +239,7 @@ static const struct {
     uint32_t clients_min; /* Minimum feature level of clients. */
 } levels[LEVEL_NEWEST + 1] = {
     {"0.1.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.2.0", 0}, {"0.3.0", 0},
-    {"0.3.0", 0}, {"0.3.0", 0}, {"0.4.0", 0}, {"0.5.0", 0},
+    {"0.3.0", 0}, {"0.3.0", 0}, {"0.4.0", 0}, {"0.5.0", 0}, {"0.6.0", 0},
 };
 
 const char *level_version(uint32_t level)

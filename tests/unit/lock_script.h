@@ -15,6 +15,8 @@
  *
  * Pools and quotas: any | count= | subject= | files= bytes= (limits).
  *
+ * Pinned leases: pin | unpinned.
+ *
  * Wait leases: wait_id= | ticket= | wait_ttl= | cursor= | confirm.
  *
  * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |

@@ -282,6 +282,7 @@ foreach name : [
   'registry',
   'semaphore',
   'session',
+  'pins',
   'sets',
   'wait_lease',
   'threads',
