@@ -46,6 +46,7 @@ fs_pure_sources = files(
   'state/record_check.c',
   'core/user_access.c',
   'ops/write_command.c',
+  'ops/write_lines.c',
 )
 fs_lib = static_library(
   'fs',
@@ -93,8 +94,10 @@ fs_logic_sources = files(
   'core/inode.c',
   'core/inode_record.c',
   'ops/lease_acquire.c',
+  'ops/lease_reinstate.c',
   'ops/lease_renew_release.c',
   'lease/auto_renew.c',
+  'flock/lease_lock.c',
   'flock/lease_rename.c',
   'lease/lease_record.c',
   'lease/lease_table.c',
@@ -126,7 +129,8 @@ fs_logic_sources = files(
   'ops/setattr.c',
   'ops/unlink.c',
   'ops/mkdir_rmdir.c',
-  'ops/read_write.c',
+  'ops/read.c',
+  'ops/write.c',
   'ops/link.c',
   'ops/flock_fcntl.c',
   'ops/getattr.c',

@@ -283,6 +283,9 @@ static void on_lock(void *arg, const struct client_reply *reply)
     const Hf__Node *node = cluster_shown_node(reply, &error);
     if (node != NULL)
         lock_report_add(node, &a->text);
+    /* Only a caller that has read before takes an empty text for a release. */
+    if (node != NULL && node->n_holds == 0 && node->file == NULL && !a->handle->has_text)
+        error = ENOENT;
     text_request_done(a, error);
 }
 

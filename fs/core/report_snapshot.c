@@ -15,8 +15,6 @@ void report_snapshot_attach(struct report_snapshot *s,
 
 void report_snapshot_add_reader(struct report_snapshot *s, struct report_snapshot **reader)
 {
-    if (s->text.size > s->cached_size_max)
-        s->cached_size_max = s->text.size;
     if (*reader == NULL) /* A restarted daemon can receive an OPEN that it has restored already. */
         s->n_readers++;
     *reader = s;
@@ -72,8 +70,6 @@ void report_snapshot_on_lookup(struct report_snapshot *s, struct fuse_entry_para
     s->mode = entry->attr.st_mode;
     s->uid = entry->attr.st_uid;
     s->gid = entry->attr.st_gid;
-    if (s->n_readers == 0)
-        s->cached_size_max = 0;
     if (!is_in_use(s, &entry->attr))
         return;
     entry->attr.st_size = (off_t)s->text.size;
@@ -85,13 +81,10 @@ bool report_snapshot_on_getattr(const struct report_snapshot *s,
                                 uint64_t node,
                                 struct stat *st)
 {
-    if (!is_in_use(s, st) || st->st_nlink == 0)
+    if (!is_in_use(s, st))
         return false;
-    /* The kernel must apply new permissions, and a size that has decreased. */
-    bool same_permissions = st->st_mode == s->mode && st->st_uid == s->uid && st->st_gid == s->gid;
-    if (!same_permissions || s->text.size < s->cached_size_max)
-        st->st_size = (off_t)s->text.size;
-    else
+    /* The kernel must apply new permissions.  The next LOOKUP or OPEN restores the size. */
+    if (st->st_mode == s->mode && st->st_uid == s->uid && st->st_gid == s->gid)
         invalidate_attributes(fs, node);
     return true;
 }

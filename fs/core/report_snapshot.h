@@ -13,7 +13,8 @@
  *     READ     from the page cache is served from the snapshot.  read(2) does not use it.
  *     LOOKUP   returns the snapshot's length with a timeout of 0, so stat(2) sends GETATTR.
  *     GETATTR  returns size 0 after invalidating the attributes.  The kernel passes such a response
- *              to the caller, but considers it outdated and keeps the cached size. */
+ *              to the caller, but considers it outdated and keeps the cached size.  It does so even
+ *              after the text has shrunk, because read(2) may return more than any size shown. */
 #ifndef HOLDFAST_FS_CORE_REPORT_SNAPSHOT_H
 #define HOLDFAST_FS_CORE_REPORT_SNAPSHOT_H
 
@@ -27,12 +28,15 @@ struct fs;
 struct fuse_entry_param;
 struct fuse_file_info;
 
+/* Stands for the report of a lock that was released during the open.  It makes the kernel send a READ,
+ * which fails, where an empty text would end the file. */
+#define REPORT_SNAPSHOT_GONE bytes_of("\0gone", 5)
+
 /* Embedded in the state of an inode.  All zeros is a snapshot without readers. */
 struct report_snapshot {
     struct buf text;
     unsigned n_readers;
-    size_t cached_size_max; /* Upper bound of the size that the kernel has cached. */
-    mode_t mode;            /* Permissions in the last LOOKUP response; 0 after a restart. */
+    mode_t mode; /* Permissions in the last LOOKUP response; 0 after a restart. */
     uid_t uid;
     gid_t gid;
 };

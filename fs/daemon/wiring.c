@@ -9,6 +9,7 @@
 #include "fs/core/request_progress.h"
 #include "fs/file/dir_handle.h"
 #include "fs/file/handle.h"
+#include "fs/flock/lease_lock.h"
 #include "fs/flock/lease_rename.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
@@ -66,10 +67,14 @@ static bool holds_lease(void *arg, uint64_t token)
     return h != NULL && h->state != LEASE_ENDED;
 }
 
-/* Free the lease's inode if only the lease has kept it in the table. */
+/* Free the lease's inode if only the lease has kept it in the table, and restart its waiters. */
 static void on_lease_ended(void *arg, const struct lease *h)
 {
-    inode_forget(&((struct fs *)arg)->inodes, inode_hold_number(h->token), 0);
+    struct fs *fs = arg;
+    inode_forget(&fs->inodes, inode_hold_number(h->token), 0);
+    if (h->lock_token != 0) /* A reinstated lease also has the inode of its creator's descriptor. */
+        inode_forget(&fs->inodes, inode_hold_number(h->file_id), 0);
+    lease_lock_wake(fs, h);
 }
 
 static void on_lease_not_released(void *arg, const struct lease *h)
@@ -111,6 +116,7 @@ void fs_init(struct fs *fs,
     fs->leases.on_not_released = on_lease_not_released;
     fs->inodes.holds_lease = holds_lease;
     fs->inodes.arg = &fs->leases;
+    fs->leases.has_commands = !options->files;
     fs->leases.keep_all = options->keep;
     fs->leases.unseen_by_uid = options->unseen_by_uid;
 }

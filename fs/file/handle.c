@@ -69,6 +69,7 @@ void handle_unref(struct fs *fs, struct handle *h)
         lease_unref(h->lease);
     }
     buf_deinit(&h->report);
+    open_line_deinit(&h->line);
     buf_deinit(&h->credentials);
     free(h);
 }

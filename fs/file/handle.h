@@ -6,6 +6,8 @@
 #define HOLDFAST_FS_FILE_HANDLE_H
 
 #include "fs/core/fs.h"
+#include "fs/file/open_line.h"
+#include "fs/file/tree_lock.h"
 #include "raftstore/base/buf.h"
 
 /* Progress of a descriptor's first pass through the file (fs/watch/poller.h).  The values are
@@ -25,8 +27,12 @@ struct handle {
     /* The lease that this open acquired (holds a reference), or NULL. See handle_lease(). */
     struct lease *lease;
     struct buf report; /* Content captured by the read at offset 0, and served to later offsets. */
-    bool has_report;   /* `report` is valid. */
-    bool closed;       /* The kernel has sent RELEASE. */
+    /* The offset after the latest command or note.  A report that is read from there starts there. */
+    uint64_t report_start;
+    struct open_line line;
+    uint64_t line_writer; /* The kernel's lock owner of the process that wrote `line`. */
+    bool has_report;      /* `report` is valid. */
+    bool closed;          /* The kernel has sent RELEASE. */
     /* The open created a new name, which becomes a small file in the cluster unless the caller
      * locks it first. */
     bool is_new;
@@ -94,6 +100,12 @@ void handle_drop_snapshot(struct handle *h);
 
 /* Clear `is_converting`.  @is_lost: the lease may have ended, and the caller has got no lock. */
 void handle_end_conversion(struct handle *h, bool is_lost);
+
+/* Return true if reads and writes always access the file's content, even while it is locked. */
+static inline bool handle_is_plain(const struct handle *h)
+{
+    return h->fs->options->files && !tree_lock_is_at(h->inode->path);
+}
 
 /* Return the handle with this number, or NULL. */
 struct handle *handle_find(const struct fs *fs, uint64_t number);

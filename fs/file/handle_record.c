@@ -30,6 +30,12 @@ static void pack(const struct saved *s, struct buf *out)
     m.seen_index = h->seen_index;
     m.report = pack_binary(bytes_of(h->report.data, h->report.size));
     m.has_report = h->has_report;
+    m.report_start = h->report_start;
+    m.line_state = h->line.state;
+    m.line_text = pack_binary(bytes_of(h->line.text.data, h->line.text.size));
+    m.line_note = pack_binary(bytes_of(h->line.note.data, h->line.note.size));
+    m.line_end = h->line.end;
+    m.line_writer = h->line_writer;
     m.poll = h->poll_number;
     m.has_news = h->has_news;
     m.news_index = h->news_index;
@@ -69,6 +75,12 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     h->seen_index = m->seen_index;
     buf_add(&h->report, m->report.data, m->report.len);
     h->has_report = m->has_report;
+    h->report_start = m->report_start;
+    h->line.state = (enum line_state)m->line_state;
+    buf_add(&h->line.text, m->line_text.data, m->line_text.len);
+    buf_add(&h->line.note, m->line_note.data, m->line_note.len);
+    h->line.end = m->line_end;
+    h->line_writer = m->line_writer;
     h->poll_number = m->poll;
     h->has_news = m->has_news;
     h->news_index = m->news_index;

@@ -10,6 +10,7 @@
 #include "fs/core/target.h"
 #include "fs/file/name_access.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/lease_lock.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/flock/related_lock.h"
 #include "fs/flock/request_internal.h"
@@ -70,7 +71,8 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     /* The lease's holder may have renamed another file over the one that it has open. The lease
      * then belongs to that other file, and must stay. */
     bool is_other = r->handle->inode->file_id != 0 && r->handle->inode->file_id != lease->file_id;
-    if (cluster_lacks_files(fs) || is_other || lease->n_adopters > 0 || !lease_is_live(lease))
+    if (cluster_lacks_files(fs) || is_other || lease->n_adopters > 0 ||
+        lease->use != LEASE_UNPINNED || !lease_is_live(lease))
         return;
     lease_ref(lease);
     r->lease = lease;
@@ -78,7 +80,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     r->handle->is_converting |= r->handle->lease == lease;
     handle_changed(r->handle);
     command->token = lease->token;
-    command->flags |= LOCK_F_LEAVE;
+    command->flags |= LOCK_F_LEAVE | (cluster_lacks_pins(fs) ? 0 : LOCK_F_UNPINNED);
     /* The creator relies on holding the name without a gap. */
     if (r->handle->lease == lease && !cluster_lacks_preconditions(fs)) {
         command->held_token = lease->token;
@@ -319,8 +321,12 @@ void lock_request_begin(struct lock_request *r)
     uint64_t end;
     enum range_mode mode = byte_ranges_piece(&l->ranges, want->start, want->end, &end);
     bool alone = TAILQ_FIRST(&l->requests) == r && TAILQ_NEXT(r, link) == NULL;
+    bool has_lost_lease = r->awaited_lease != NULL && handle_lost(r->handle);
+    lease_lock_stop_waiting(r);
     if (is_idle(l) && !lock_request_was_begun(r))
         retarget(l, r->handle);
+    if (!has_lost_lease && lease_lock_begin(r))
+        return;
     record_agent(r, alone);
     /* An unlock that was interrupted or timed out while queued counts as done for the program. It
      * must therefore be sent even if the mount's session may have expired, because the session may
@@ -331,7 +337,7 @@ void lock_request_begin(struct lock_request *r)
         l->n_orphans++;
         lock_owner_changed(l);
     }
-    if (!late && (r->handle->lost || !lock_owner_check(l))) {
+    if (!late && (has_lost_lease || r->handle->lost || !lock_owner_check(l))) {
         lock_request_fail(r, ESTALE);
     } else if (l->adopted != NULL) {
         lock_owner_set(l, want->start, want->end, want->mode);
@@ -519,6 +525,18 @@ static bool must_wait_again(const struct lock_request *r, uint32_t code)
            lock_owner_holds(r->lock_owner) && lock_owner_target(r->lock_owner).file_id != 0;
 }
 
+/* Start a request again whose lease another client has renewed by its token. */
+static void handle_pin(struct lock_request *r, uint64_t token)
+{
+    struct lease *lease = leases_find(&lock_request_fs(r)->leases, token);
+    if (lease != NULL)
+        leases_pin(lease);
+    if (r->orphan || handle_lost(r->handle))
+        lock_request_fail(r, ESTALE);
+    else
+        lock_request_restart(r);
+}
+
 static void on_response(void *arg, const struct client_result *result)
 {
     struct lock_request *r = arg;
@@ -546,6 +564,7 @@ static void on_response(void *arg, const struct client_result *result)
                          (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED
                                            : r->handle->is_converting);
     bool has_lost_lease = locks && (code == LOCK_NOT_HELD || lease_check_finds_loss(r, result));
+    uint64_t pinned_token = code == LOCK_EXISTS && r->lease != NULL ? r->lease->token : 0;
     settle_lease(r, has_left && !has_lost_lease ? result->result : NULL,
                  result->status != 0 || may_have_left || has_lost_lease);
     r->is_granted = locks && code == LOCK_OK;
@@ -569,6 +588,8 @@ static void on_response(void *arg, const struct client_result *result)
         lock_request_fail(r, ETIMEDOUT);
     } else if (client_is_session_loss(code)) {
         handle_session_loss(r);
+    } else if (pinned_token != 0) {
+        handle_pin(r, pinned_token);
     } else if (r->is_granted) {
         handle_grant(r, result->result);
     } else if (r->step == STEP_TRY_UPGRADE) {

@@ -4,6 +4,7 @@
 #include "fs/compat/flock/lease_adoption.h"
 #include "fs/core/reply.h"
 #include "fs/core/target.h"
+#include "fs/flock/lease_lock.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
 #include "raftstore/base/buf.h"
@@ -92,8 +93,9 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     if (f == NULL)
         return NULL;
     LIST_FOREACH(l, &f->fcntl, in_fcntl) {
-        if (l->kernel_owner == kernel_owner &&
-            (has_used(l, h) || !(h->lost || (l->lost && l->loss_reported))))
+        bool is_lost =
+            (l->lost && l->loss_reported) || (lease_lock_is_held(l) && lease_is_over(l->adopted));
+        if (l->kernel_owner == kernel_owner && (has_used(l, h) || !(h->lost || is_lost)))
             return l;
     }
     return NULL;
@@ -118,6 +120,7 @@ void lock_owner_changed(struct lock_owner *l)
 void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode)
 {
     lock_owner_ranges_set(l, start, end, mode);
+    l->replaces_lease &= l->ranges.n > 0;
     lock_owner_changed(l);
 }
 
@@ -286,6 +289,7 @@ void lock_owner_uncover(struct lock_owner *l)
 void lock_owner_detach(struct lock_owner *l)
 {
     assert(l->handle != NULL);
+    lease_lock_end(l);
     byte_ranges_uncount(&l->ranges);
     file_leave(l);
     LIST_REMOVE(l, in_handle);
@@ -314,6 +318,7 @@ void lock_owner_unref(struct lock_owner *l)
         return;
     /* Each pending request holds a reference, and so does an owner that shares this one's hold. */
     assert(TAILQ_EMPTY(&l->requests) && l->covers == NULL);
+    lease_lock_end(l);
     saved_end(&l->file->fs->saved, &l->saved);
     lock_owner_set_text(l, NULL);
     if (l->adopted != NULL) {
@@ -629,13 +634,13 @@ bool handle_lost(const struct handle *h)
     if (h->is_converting && (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
         return true;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (lock_owner_holds(l) && !lock_owner_check(l))
+        if (l->ranges.n > 0 && !lock_owner_check(l))
             return true;
     }
     struct target target = target_of_inode(h->inode);
     const struct lock_file *f = h->was_locked ? lock_file_find(h->fs, &target) : NULL;
     for (l = f != NULL ? LIST_FIRST(&f->fcntl) : NULL; l != NULL; l = LIST_NEXT(l, in_fcntl)) {
-        if (lock_owner_holds(l) && has_used(l, h) && !lock_owner_check(l))
+        if (l->ranges.n > 0 && has_used(l, h) && !lock_owner_check(l))
             return true;
     }
     return false;
@@ -647,7 +652,8 @@ bool handle_owns(const struct handle *h, uint64_t token, struct bytes owner)
     if (h->lease != NULL && h->lease->token == token)
         return true;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
-        if (l->adopted == NULL && bytes_equal(bytes_str(l->text), owner))
+        if (l->adopted != NULL ? l->adopted->token == token
+                               : bytes_equal(bytes_str(l->text), owner))
             return true;
     }
     return false;

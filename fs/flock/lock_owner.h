@@ -5,8 +5,8 @@
  * for F_OFD_*). Its holds are bound to the mount's session. Each lock owner has an owner text that
  * is never reused, so a release in flight cannot hit a later lock of the same open file or process.
  *
- * Adoption: the lock owner of a descriptor that acquired a lease with O_EXCL can adopt that lease.
- * It then needs no hold of its own in any mode, and unlocking does not affect the lease.
+ * Adoption: a lock owner can adopt its caller's lease (lease_lock.h, and below feature level 2
+ * fs/compat/flock/lease_adoption.h).  It then needs no hold of its own in any mode.
  *
  * Covering: flock and fcntl locks of the same descriptor and process must not conflict. If the
  * first owner holds the whole file exclusively, it covers the second, which shares its owner text
@@ -77,6 +77,9 @@ struct lock_owner {
     uint64_t token;            /* Fencing token of the latest grant. */
     /* The O_EXCL lease that backs this owner's locks (holds a reference), or NULL. */
     struct lease *adopted;
+    /* The owner has held a range ever since it replaced the lease that `handle` acquired. */
+    bool replaces_lease;
+    bool is_reinstating; /* A command that turns the lock into a lease again is in flight. */
     /* The owner whose whole-file lock this one shares (holds a reference), or NULL. */
     struct lock_owner *covered_by;
     struct lock_owner *covers; /* The owner that shares this one's whole-file lock, or NULL. */
@@ -116,6 +119,7 @@ struct lock_owner {
     LIST_ENTRY(lock_owner) in_file;
     LIST_ENTRY(lock_owner) in_fcntl; /* In lock_file.fcntl. */
     LIST_ENTRY(lock_owner) in_handle;
+    LIST_ENTRY(lock_owner) in_lease; /* In lease.lockers. */
 };
 
 /* Return the lock_file of a file or name, or NULL if the mount has no locks there. */

@@ -29,6 +29,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.leans = l->covered_by != NULL ? l->covered_by->number : 0;
+    m.replaces_lease = l->replaces_lease;
     m.of_file = l->is_of_file;
     m.by_path = l->by_path;
     m.by_name = l->by_name;

@@ -96,7 +96,8 @@ bool flock_is_unlocking(const struct lock_owner *l)
         if (r->step == STEP_UNLOCK)
             return true;
     }
-    return (l->covered_by != NULL ? l->covered_by : l)->n_unlinks > 0;
+    l = l->covered_by != NULL ? l->covered_by : l;
+    return l->n_unlinks > 0 || l->is_reinstating;
 }
 
 bool flock_keeps_range(const struct lock_owner *l)

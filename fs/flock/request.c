@@ -23,6 +23,7 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/core/reply.h"
+#include "fs/flock/lease_lock.h"
 #include "raftstore/wire/pack.h"
 
 #include <assert.h>
@@ -98,11 +99,20 @@ static void cancel_interrupted_waits(struct lock_owner *l)
     } while (r != NULL);
 }
 
+/* A runtime unlocks its file also after the program has written `release` to it. */
+static bool
+unlocks_released_lease(const struct handle *h, uint64_t owner, const struct lock_want *w)
+{
+    const struct lock_owner *l = w->mode == RANGE_NONE ? lock_owner_find(h, w->kind, owner) : NULL;
+    return l != NULL && lease_lock_is_held(l) && !l->adopted->lost;
+}
+
 void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct lock_want *want)
 {
     /* A replayed request may have ended the lease itself, or have a grant to roll back. */
     bool is_replay = h->fs->pending_commands != NULL && want->mode != RANGE_NONE;
-    bool is_lost = !(is_replay && h->is_converting) && handle_lost(h);
+    bool is_lost = !(is_replay && h->is_converting) && handle_lost(h) &&
+                   !unlocks_released_lease(h, owner, want);
     if (is_lost && !is_replay) {
         (void)fs_reply_err(req, ESTALE);
         return;
@@ -208,6 +218,7 @@ static void request_free(struct lock_request *r)
 {
     struct lock_owner *l = r->lock_owner;
     struct fs *fs = lock_request_fs(r);
+    lease_lock_stop_waiting(r);
     if (lock_request_outlives(r))
         lock_owner_changed(l);
     TAILQ_REMOVE(&l->requests, r, link);
@@ -234,7 +245,8 @@ bool flock_has_sent_command(const struct lock_owner *l)
 
 bool flock_may_begin(const struct lock_owner *l)
 {
-    return l->n_orphans == 0 && !l->file->is_moving;
+    return l->n_orphans == 0 && !l->file->is_moving &&
+           !(l->covered_by != NULL ? l->covered_by : l)->is_reinstating;
 }
 
 void flock_run_queue(struct lock_owner *l)
@@ -259,6 +271,10 @@ void lock_request_finish(struct lock_request *r, int error)
     struct lock_owner *l = r->lock_owner;
     bool was_orphan = r->orphan;
     bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
+    if (grants && r->handle->is_converting) {
+        l->replaces_lease = true;
+        lock_owner_changed(l);
+    }
     if (grants)
         handle_set_unlinked(r->handle, false);
     if (grants || error != 0)

@@ -71,6 +71,8 @@ struct lock_request {
     struct process_id process;    /* The calling process. */
     /* The caller's O_EXCL lease that the lock replaces (holds a reference), or NULL. */
     struct lease *lease;
+    /* The pinned lease whose other owner blocks the request (holds a reference), or NULL. */
+    struct lease *awaited_lease;
     /* Fires at the timeout, at the next deadlock check, or when an interrupted wait must give up
      * its queue position. Its `data` is NULL until the first use. */
     uv_timer_t timer;

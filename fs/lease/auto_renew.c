@@ -79,6 +79,9 @@ static void release_unheld(struct lease *h)
 {
     h->holder_killed = h->succession != NULL && h->succession->end == PROCESS_KILLED;
     auto_renew_stop(h);
+    h->is_unheld = lease_is_locked(h);
+    if (h->is_unheld)
+        return;
     client_lease_keep(h->deadline, false);
     h->table->on_holder_gone(h->table->arg, h);
 }
@@ -154,6 +157,7 @@ int auto_renew_for_process(struct lease *h, struct process_id process)
         return -ESRCH;
     succession_free(h->succession);
     h->succession = NULL;
+    h->is_unheld = false;
     lease_changed(h);
     if (!is_kept)
         client_lease_keep(h->deadline, true);
@@ -184,7 +188,18 @@ void auto_renew_start(struct lease *h)
 
 bool auto_renew_is_active(const struct lease *h)
 {
-    return h->holder != NULL || h->succession != NULL;
+    return h->holder != NULL || h->succession != NULL || lease_is_locked(h);
+}
+
+void auto_renew_lock_changed(struct lease *h)
+{
+    lease_changed(h);
+    if (h->state == LEASE_ENDED || h->holder != NULL || h->succession != NULL)
+        return;
+    if (h->is_unheld && !lease_is_locked(h))
+        release_unheld(h);
+    else
+        client_lease_keep(h->deadline, lease_is_locked(h));
 }
 
 void auto_renew_stop(struct lease *h)
@@ -276,7 +291,7 @@ void auto_renew_restore(struct lease *h, const Saved__Lease *record)
 
 void auto_renew_restored(struct lease *h)
 {
-    bool ended = h->holder_exited;
+    bool ended = h->holder_exited || h->is_unheld;
     h->holder_exited = false;
     if (h->holder != NULL)
         return;

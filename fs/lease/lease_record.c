@@ -33,6 +33,10 @@ static void pack(const struct saved *s, struct buf *out)
     m.state = h->for_request ? LEASE_LIVE : (uint32_t)h->state;
     m.left = h->left && !h->for_request;
     m.lost = h->lost;
+    m.use = (uint32_t)h->use;
+    m.locked = lease_is_locked(h);
+    m.unheld = h->is_unheld;
+    m.lock_token = h->lock_token;
     m.is_draft = h->is_provisional_dir;
     m.file_id = h->file_id != h->token ? h->file_id : 0;
     m.parent_id = h->parent_id;

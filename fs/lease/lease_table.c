@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#define SEARCH_MAX 16u /* Limits a search of ended leases: each may cost a read of /proc. */
+
 void leases_init(struct lease_table *t,
                  uv_loop_t *loop,
                  struct saved_state *saved,
@@ -22,7 +24,8 @@ void leases_init(struct lease_table *t,
         .on_holder_gone = on_holder_gone,
         .arg = arg,
     };
-    TAILQ_INIT(&t->ended);
+    TAILQ_INIT(&t->ended[0]);
+    TAILQ_INIT(&t->ended[1]);
     process_watches_init(&t->watches, loop, processes, auto_renew_holder_exited);
 }
 
@@ -66,8 +69,8 @@ static void lease_free(struct lease *h)
     HASH_DEL(t->by_token, h);
     path_leave(h);
     if (h->remembered) {
-        TAILQ_REMOVE(&t->ended, h, in_ended);
-        t->n_ended--;
+        TAILQ_REMOVE(&t->ended[h->lost], h, in_ended);
+        t->n_ended[h->lost]--;
     }
     free(h->moves_to);
     free(h->successors);
@@ -93,27 +96,40 @@ void leases_deinit(struct lease_table *t)
     }
 }
 
-/* Free the oldest lost leases until at most LEASES_ENDED_MAX remain. */
-static void forget_ended(struct lease_table *t)
+/* Return true if the holder of an ended lease may still try to renew it. */
+static bool is_worth_remembering(const struct lease *h)
 {
-    while (t->n_ended > LEASES_ENDED_MAX)
-        lease_free(TAILQ_FIRST(&t->ended));
+    return h->lost || h->use != LEASE_UNPINNED || (h->left && h->table->has_commands);
 }
 
-/* Dispose of an ended lease that has no references. A lost lease is remembered, so that its holder
- * gets ESTALE later; any other is freed. */
+/* Keep the list of a busy path short, because each acquire walks it. */
+static void forget_released(struct lease_path *at)
+{
+    struct lease *h, *oldest = NULL;
+    unsigned n = 0;
+    TAILQ_FOREACH(h, &at->leases, in_path) {
+        if (h->remembered && !h->lost && n++ == 0)
+            oldest = h;
+    }
+    if (n >= SEARCH_MAX)
+        lease_free(oldest);
+}
+
+/* Remember or free an ended lease that has no references. */
 static void lease_retire(struct lease *h)
 {
     struct lease_table *t = h->table;
     assert(h->state == LEASE_ENDED && h->n_refs == 0);
-    if (!h->lost) {
+    if (!is_worth_remembering(h)) {
         lease_free(h);
         return;
     }
+    if (!h->lost)
+        forget_released(h->at);
     h->remembered = true;
-    TAILQ_INSERT_TAIL(&t->ended, h, in_ended);
-    t->n_ended++;
-    forget_ended(t);
+    TAILQ_INSERT_TAIL(&t->ended[h->lost], h, in_ended);
+    if (++t->n_ended[h->lost] > LEASES_ENDED_MAX)
+        lease_free(TAILQ_FIRST(&t->ended[h->lost]));
 }
 
 static void on_lost(void *arg, struct client_lease *lease, uint32_t reason)
@@ -281,24 +297,49 @@ bool leases_know(const struct lease_table *t, const char *path)
     return at != NULL;
 }
 
+static const struct lease *find_ended(
+    struct lease_table *t, const char *path, uid_t uid, const struct lineage *caller, bool is_lost)
+{
+    struct lease_path *at;
+    struct lease *h;
+    unsigned n_checked = 0;
+    HASH_FIND_STR(t->by_path, path, at);
+    if (at == NULL)
+        return NULL;
+    TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path) {
+        if (h->state == LEASE_LIVE || h->lost != is_lost || !is_worth_remembering(h))
+            continue;
+        if (n_checked++ == SEARCH_MAX)
+            break;
+        if (leases_authorised(t, h, uid, caller))
+            return h;
+    }
+    return NULL;
+}
+
 bool leases_remembered(struct lease_table *t,
                        const char *path,
                        uid_t uid,
                        const struct lineage *caller)
 {
-    struct lease_path *at;
-    struct lease *h;
-    unsigned n_checked = 0; /* Limits the search: each lease may cost a read of /proc. */
-    HASH_FIND_STR(t->by_path, path, at);
-    if (at == NULL)
-        return false;
-    TAILQ_FOREACH_REVERSE(h, &at->leases, lease_list, in_path) {
-        if (n_checked++ == 16)
-            return false;
-        if (h->state == LEASE_ENDED && h->lost && leases_authorised(t, h, uid, caller))
-            return true;
-    }
-    return false;
+    return find_ended(t, path, uid, caller, true) != NULL;
+}
+
+const struct lease *
+leases_find_former(struct lease_table *t, const char *path, uid_t uid, const struct lineage *caller)
+{
+    const struct lease *lost = find_ended(t, path, uid, caller, true);
+    const struct lease *other = find_ended(t, path, uid, caller, false);
+    return lost == NULL || (other != NULL && other->token > lost->token) ? other : lost;
+}
+
+void leases_pin(struct lease *h)
+{
+    /* A lease that was adopted below feature level 2 cannot become a file anyway. */
+    if (h->use != LEASE_UNPINNED || h->state != LEASE_LIVE || h->n_adopters > 0)
+        return;
+    h->use = LEASE_PINNED;
+    lease_changed(h);
 }
 
 void leases_renewed(struct lease *h, uint64_t stamp_ns, uint64_t ttl_ms, uint64_t deadline_boot_ns)
@@ -457,10 +498,10 @@ void lease_ref(struct lease *h)
 {
     if (h->remembered) {
         assert(h->state == LEASE_ENDED && h->n_refs == 0);
-        assert(h->table->n_ended > 0);
+        assert(h->table->n_ended[h->lost] > 0);
         h->remembered = false;
-        TAILQ_REMOVE(&h->table->ended, h, in_ended);
-        h->table->n_ended--;
+        TAILQ_REMOVE(&h->table->ended[h->lost], h, in_ended);
+        h->table->n_ended[h->lost]--;
     }
     h->n_refs++;
 }

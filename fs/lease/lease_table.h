@@ -21,7 +21,8 @@
 #include <sys/types.h>
 #include <uthash.h>
 
-#define LEASES_ENDED_MAX 4096u /* Maximum number of lost leases to remember. */
+#define LEASES_ENDED_MAX                                                                           \
+    4096u /* Maximum number of lost leases, and of other ended ones, to remember. */
 
 enum lease_state {
     LEASE_LIVE,      /* Held. */
@@ -29,7 +30,15 @@ enum lease_state {
     LEASE_ENDED,     /* Released, expired or broken. */
 };
 
+/* What an owner's flock, fcntl or chmod does to a lease.  The values are saved. */
+enum lease_use {
+    LEASE_UNPINNED, /* The lease becomes a file, because it has received no command. */
+    LEASE_PINNED,   /* The lease stays, and backs its owners' locks (fs/flock/lease_lock.h). */
+    LEASE_SHARED,   /* The lease stays, but cannot back a lock, because it is not exclusive. */
+};
+
 struct lease_path;
+struct lock_owner;
 struct succession;
 
 struct lease {
@@ -38,6 +47,11 @@ struct lease {
     struct lease_table *table;
     struct lease_path *at; /* Entry of the lease's current path. */
     enum lease_state state;
+    enum lease_use use;
+    LIST_HEAD(, lock_owner) lockers; /* The flock and fcntl owners that a pinned lease backs. */
+    unsigned n_lock_waiters;         /* Requests that wait for one of `lockers`. */
+    bool is_unheld; /* The holder has exited, so the lease is released when `lockers` is empty. */
+    uint64_t lock_token; /* For a reinstated lease: the token of the lock that it has replaced. */
     /* In state LEASE_RELEASING: a FUSE request caused the release and is waiting for it. */
     bool for_request;
     /* The cluster has ended the lease during that request.  If the request is refused, the cause
@@ -68,7 +82,7 @@ struct lease {
     /* Number of flock and fcntl owners that rely on the lease; it must not end while there are any.
      */
     unsigned n_adopters;
-    /* The lease was lost and has no references. It stays in lease_table.ended, so that its holder
+    /* The lease has ended and has no references. It stays in lease_table.ended, so that its holder
      * gets ESTALE. */
     bool remembered;
     uid_t uid;                     /* User ID of the acquiring process. */
@@ -102,8 +116,11 @@ struct lease_table {
     struct lease *by_token;     /* uthash. */
     uint64_t n_live;            /* Number of leases in state LEASE_LIVE. */
     struct lease_path *by_path; /* uthash. */
-    struct lease_list ended;    /* Lost leases without references. */
-    unsigned n_ended;
+    /* Ended leases without references, indexed by lease.lost, so that no release displaces a loss. */
+    struct lease_list ended[2];
+    unsigned n_ended[2];
+    bool
+        has_commands; /* Programs can write `renew`, so a lease that became a file is remembered. */
     struct process_watches watches; /* Holders of auto-renewed leases, and their ancestors. */
     struct client *client;
     struct saved_state *saved;
@@ -179,6 +196,21 @@ bool leases_remembered(struct lease_table *t,
                        const char *path,
                        uid_t uid,
                        const struct lineage *caller);
+
+/* Return the caller's newest lease at this path that was lost, became a file, or was released after a
+ * command; or NULL.  A renewal by that caller must not succeed without a lease. */
+const struct lease *leases_find_former(struct lease_table *t,
+                                       const char *path,
+                                       uid_t uid,
+                                       const struct lineage *caller);
+
+/* Record that a lease has received `renew` or `keep`. */
+void leases_pin(struct lease *h);
+
+static inline bool lease_is_locked(const struct lease *h)
+{
+    return !LIST_EMPTY(&h->lockers);
+}
 
 /* Record the TTL and local deadline of a renewal.  Ignored if the lease has ended or a newer
  * renewal is known.

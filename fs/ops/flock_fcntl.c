@@ -5,6 +5,7 @@
 #include "fs/core/errno_table.h"
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/lease_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
 #include "fs/ops/flock_fcntl.h"
@@ -21,7 +22,7 @@
 /* The unlock of a lost lock fails, but shows that the program no longer relies on the lock. */
 static void dismiss_if_lost(struct lock_owner *l)
 {
-    if (l != NULL && !lock_owner_check(l)) {
+    if (l != NULL && l->adopted == NULL && !lock_owner_check(l)) {
         l->is_dismissed = true;
         lock_owner_changed(l);
     }
@@ -175,6 +176,15 @@ static const Hf__Hold *find_conflict(const struct getlk *g, const Hf__Node *node
     return first;
 }
 
+static struct flock flock_of(bool is_exclusive, uint64_t start, uint64_t end, pid_t pid)
+{
+    return (struct flock){.l_type = is_exclusive ? F_WRLCK : F_RDLCK,
+                          .l_whence = SEEK_SET,
+                          .l_start = (off_t)start,
+                          .l_len = end >= INT64_MAX ? 0 : (off_t)(end - start + 1),
+                          .l_pid = pid};
+}
+
 static void on_getlk(void *arg, const struct client_reply *reply)
 {
     struct getlk *g = arg;
@@ -187,13 +197,9 @@ static void on_getlk(void *arg, const struct client_reply *reply)
     } else if (request != NULL) {
         struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
         const Hf__Hold *h = find_conflict(g, node);
-        if (h != NULL) {
-            uint64_t end = UINT64_MAX - h->end_inverted;
-            lock.l_type = h->mode == LOCK_EXCLUSIVE ? F_WRLCK : F_RDLCK;
-            lock.l_start = (off_t)h->start;
-            lock.l_len = end >= INT64_MAX ? 0 : (off_t)(end - h->start + 1);
-            lock.l_pid = local_pid(fs, h);
-        }
+        if (h != NULL)
+            lock = flock_of(h->mode == LOCK_EXCLUSIVE, h->start, UINT64_MAX - h->end_inverted,
+                            local_pid(fs, h));
         (void)fs_reply_lock(request, &lock);
     }
     handle_unref(fs, g->handle);
@@ -222,6 +228,24 @@ static int send_query(struct getlk *g)
         client_query(fs->client, &query, fuse_request_timeout_ms(&g->request), false, on_getlk, g));
 }
 
+/* Reply from memory if the caller owns a pinned lease.  Return: false if it does not. */
+static bool getlk_on_lease(fuse_req_t req, struct handle *h, uint64_t owner, struct lock_want want)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    struct process_id process = process_of_thread(h->fs->processes, (uint32_t)caller->pid);
+    const struct lease *lease = lease_lock_find_lease(h, caller->uid, process);
+    struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+    const struct byte_range *r;
+    if (lease == NULL)
+        return false;
+    const struct lock_owner *l = lease_lock_find_conflict(
+        lease, lock_owner_find(h, LOCK_OWNER_FCNTL, owner), process, &want, &r);
+    if (l != NULL)
+        lock = flock_of(r->mode == RANGE_EXCLUSIVE, r->start, r->end, (pid_t)l->process.pid);
+    (void)fs_reply_lock(req, &lock);
+    return true;
+}
+
 void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)
 {
     struct handle *h = handle_of(req, fi);
@@ -232,6 +256,8 @@ void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct
         (void)fs_reply_err(req, ESTALE);
         return;
     }
+    if (getlk_on_lease(req, h, fi->lock_owner, lock_want_of_fcntl(lock, false)))
+        return;
     struct getlk *g = xcalloc(1, sizeof *g);
     fuse_request_init(&g->request, req, NULL);
     g->handle = h;

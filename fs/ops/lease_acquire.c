@@ -139,6 +139,23 @@ static void on_acquire(void *arg, const struct client_result *r)
         acquired(a, r);
 }
 
+void lease_acquire_fill(const struct fuse_request *r,
+                        struct process_id process,
+                        struct buf *owner,
+                        Hf__Command *command)
+{
+    struct fs *fs = r->fs;
+    owner_format(&fs->namer, process, r->unique, owner);
+    command->op = LOCK_OP_ACQUIRE;
+    command->owner = pack_binary(bytes_of(owner->data, owner->size));
+    command->mode = LOCK_EXCLUSIVE;
+    command->ttl_ms = fs->options->ttl_ms;
+    command->lock_delay_ms = fs->options->grace_ms;
+    command->pid = process.pid != 0 ? process.pid : (uint32_t)r->caller.pid;
+    command->uid = r->caller.uid;
+    cluster_command_set_names(fs, command, command->uid, process);
+}
+
 void lease_acquire_start(struct lease_acquire *a)
 {
     struct fs *fs = a->request.fs;
@@ -154,25 +171,17 @@ void lease_acquire_start(struct lease_acquire *a)
     ProtobufCBinaryData path;
     target_command(fs, &(struct target){.path = a->path, .parent_id = a->parent_id}, &command,
                    &path);
-    owner_format(&fs->namer, process, a->request.unique, &owner);
-    command.op = LOCK_OP_ACQUIRE;
+    lease_acquire_fill(&a->request, process, &owner, &command);
     command.token = related_lock_token(fs, a->path, a->request.caller.uid, process);
     if (!cluster_lacks_ids(fs) && a->mtime_ns == 0)
         a->mtime_ns = clock_wall_ns(clock_system());
     if (!cluster_lacks_ids(fs) && fs->options->files && a->kind == LOCK_KIND_EXCL)
         command.flags = LOCK_F_MAKE;
-    command.owner = pack_binary(bytes_of(owner.data, owner.size));
-    command.mode = LOCK_EXCLUSIVE;
     command.kind = a->kind;
-    command.ttl_ms = fs->options->ttl_ms;
-    command.lock_delay_ms = fs->options->grace_ms;
     command.note = pack_binary(a->note);
     command.mtime_ns = a->mtime_ns;
-    command.pid = process.pid != 0 ? process.pid : (uint32_t)a->request.caller.pid;
-    command.uid = a->request.caller.uid;
     command.gid = a->gid;
     command.perm = a->perm;
-    cluster_command_set_names(fs, &command, command.uid, process);
     int error = cluster_request(&a->request, &command, on_acquire, a);
     buf_deinit(&owner);
     if (error != 0) {

@@ -40,6 +40,12 @@ lease_acquire_new(fuse_req_t req,
                   mode_t mode,
                   bool (*reply)(struct lease_acquire *, struct inode *, struct lease *));
 
+/* Fill in the holder and the duration of a request for a lease.  The command points into `owner`. */
+void lease_acquire_fill(const struct fuse_request *r,
+                        struct process_id process,
+                        struct buf *owner,
+                        Hf__Command *command);
+
 /* Send the command to the cluster. Takes ownership of `a`. */
 void lease_acquire_start(struct lease_acquire *a);
 

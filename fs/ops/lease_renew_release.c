@@ -22,8 +22,46 @@
 
 static struct lease *lease_change_hold(struct lease_change *a);
 
+const struct lease *lease_change_find_former(const struct fuse_request *r,
+                                             const struct target *target)
+{
+    struct lease_table *leases = &r->fs->leases;
+    const struct lease *h = leases_find(leases, target->file_id); /* The file may have moved. */
+    struct lineage caller;
+    if (h != NULL && h->left && fuse_request_owns(r, h))
+        return h;
+    if (!leases_know(leases, target->path))
+        return NULL;
+    fuse_request_lineage(r, &caller);
+    return leases_find_former(leases, target->path, r->caller.uid, &caller);
+}
+
+/* Return the ended lease that a written `renew` or `keep` is meant for, or NULL. */
+static const struct lease *former_lease(const struct lease_change *a)
+{
+    const struct handle *h = a->lock_owner != NULL ? a->lock_owner->handle : NULL;
+    if (!a->command.pins)
+        return NULL;
+    return h != NULL && h->lease != NULL ? h->lease
+                                         : lease_change_find_former(&a->request, &a->target);
+}
+
+void lease_change_log_file(const struct fuse_request *r, const char *path)
+{
+    LOG_WARN_LIMITED(
+        "cannot renew a lease: it became an ordinary file, because it was locked or its mode was "
+        "set "
+        "before its first command; remove the file, and let the program write renew or keep to the "
+        "descriptor that creates the lease, or run .NET with DOTNET_SYSTEM_IO_DISABLEFILELOCKING=1",
+        "path=%s pid=%d", log_quote(bytes_str(path)), r->caller.pid);
+}
+
 static void lease_change_done(struct lease_change *a, int error)
 {
+    const struct lease *former =
+        error == ENOENT || error == EPERM || error == ESTALE ? former_lease(a) : NULL;
+    if (former != NULL && former->left && !former->lost)
+        lease_change_log_file(&a->request, a->path);
     /* A holder's release continues in the background even if it timed out before it was sent. */
     if (error == ETIMEDOUT && a->command.verb == COMMAND_RELEASE &&
         fuse_request_waiting(&a->request) && lease_change_hold(a) != NULL &&
@@ -117,6 +155,7 @@ static int lease_change_renewed(struct lease_change *a, const struct client_resu
         a->lease = leases_add(&fs->leases, a->path, a->token, a->request.caller.uid, &a->lineage,
                               ttl_ms, r->deadline_boot_ns);
         a->lease->parent_id = a->target.parent_id;
+        a->lease->use = a->is_exclusive ? LEASE_PINNED : LEASE_SHARED;
     }
     if (a->lease == NULL) /* An untracked lease, acquired through another daemon. */
         return r->deadline_boot_ns > clock_boot_ns(clock_system()) ? 0 : ESTALE;
@@ -263,6 +302,10 @@ static void lease_change_send(struct lease_change *a)
         lease_change_done(a, 0);
         return;
     }
+    if (h != NULL && a->command.pins && !cluster_lacks_files(fs))
+        leases_pin(h);
+    if (a->command.pins && !cluster_lacks_pins(fs))
+        command.flags |= LOCK_F_PIN;
     if (h != NULL && a->command.verb == COMMAND_KEEP)
         a->holder = leases_successor(&fs->leases, h);
     if (h != NULL && a->command.verb != COMMAND_RELEASE && a->command.ttl_ms != 0)
@@ -359,7 +402,10 @@ static void on_shown(void *arg, const struct client_reply *reply)
         lease_renamed(a->request.fs, node->holds[i]->token, pack_bytes(node->path),
                       reply->query->index, false);
         if (may_act_on_shown(a, node->holds[i])) {
-            a->token = node->holds[i]->token;
+            const Hf__Hold *hold = node->holds[i];
+            a->token = hold->token;
+            a->is_exclusive =
+                hold->mode == LOCK_EXCLUSIVE && (hold->start | hold->end_inverted) == 0;
             lease_change_send(a);
             return;
         }
@@ -449,8 +495,17 @@ static void on_other_lease_shown(void *arg, const struct client_reply *reply)
     lease_change_done(a, node == NULL ? error : exists ? EPERM : ENOENT);
 }
 
+/* Return true if a written `release` is meant for a lost lease, and not for the lock that the caller's
+ * runtime has taken in order to write it. */
+static bool releases_lost_lease(const struct lease_change *a)
+{
+    const struct lease *h =
+        a->command.unlinks ? NULL : lease_change_find_former(&a->request, &a->target);
+    return h != NULL && h->lost && h->use == LEASE_PINNED;
+}
+
 /* Apply the command to a flock or fcntl lock of this mount. The session keeps such a lock alive, so
- * a renewal does nothing. */
+ * a renewal does nothing. It fails if the caller means a lease that it has had. */
 static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner *l)
 {
     a->lock_owner = l;
@@ -471,7 +526,9 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
         a->token = l->kind == LOCK_OWNER_FCNTL && l->covered_by == NULL ? 0 : l->token;
         lease_change_send(a);
     } else if (a->command.verb != COMMAND_RELEASE) {
-        lease_change_done(a, 0);
+        lease_change_done(a, former_lease(a) != NULL ? ESTALE : 0);
+    } else if (releases_lost_lease(a)) {
+        lease_change_done(a, ESTALE);
     } else {
         lease_change_release_lock_owner(a);
     }

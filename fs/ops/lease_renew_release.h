@@ -28,7 +28,8 @@ struct lease_change {
     bool by_handle;      /* Authorized by the descriptor that acquired the hold. */
     /* The renewal shortens the TTL, so leases_shortened() must be called with its outcome. */
     bool shortens;
-    bool unlocks; /* RELEASE: the hold is a flock or fcntl lock. */
+    bool is_exclusive; /* A query has shown that the hold excludes all others. */
+    bool unlocks;      /* RELEASE: the hold is a flock or fcntl lock. */
     /* RELEASE: the previous daemon sent it, for a name that may have had a file. */
     bool released_file;
     bool others; /* RELEASE by token: another process holds the lease, and must be notified. */
@@ -43,7 +44,7 @@ struct lease_change {
      * sent as the reply. The struct is freed afterward. */
     void (*on_done)(struct lease_change *a, int error);
     const struct client_result *result; /* For on_done: the cluster's response, or NULL. */
-    uint64_t context; /* For on_done: the byte count of a WRITE, or an inode number. */
+    uint64_t context; /* For on_done: a byte count, an inode number or an address. */
 };
 
 /* Start renewing, annotating, renaming, linking or releasing the hold at `target`. `on_done` is
@@ -58,5 +59,12 @@ void lease_change_start(fuse_req_t req,
                         const struct written_command *command,
                         uint64_t context,
                         void (*on_done)(struct lease_change *a, int error));
+
+/* Return an ended lease of the caller at this name or file (leases_find_former()), or NULL. */
+const struct lease *lease_change_find_former(const struct fuse_request *r,
+                                             const struct target *target);
+
+/* Explain why the renewal of a lease that became a file has failed. */
+void lease_change_log_file(const struct fuse_request *r, const char *path);
 
 #endif

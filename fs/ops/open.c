@@ -13,6 +13,7 @@
 #include "fs/ops/report_open.h"
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
+#include "fs/ops/write.h"
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
@@ -147,7 +148,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         flock_flush(h, fi->lock_owner);
     if (handle_lease(h) != NULL)
         lease_file_closing(handle_lease(h), (uint32_t)fuse_req_ctx(req)->pid);
-    if (!small_file_ops_flush(req, h))
+    if (!write_on_flush(req, h, fi->lock_owner) && !small_file_ops_flush(req, h))
         (void)fs_reply_err(req, 0);
 }
 
@@ -169,10 +170,13 @@ void ops_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi)
 {
-    const struct handle *h = handle_of(req, fi);
+    struct handle *h = handle_of(req, fi);
     (void)ino;
     (void)datasync;
     fence_note_call(req);
-    if (h != NULL)
-        (void)fs_reply_err(req, handle_lost(h) || h->is_released ? ESTALE : 0);
+    if (h == NULL)
+        return;
+    int error = handle_lost(h) || h->is_released ? ESTALE : 0;
+    if (error != 0 || !write_on_fsync(req, h))
+        (void)fs_reply_err(req, error);
 }

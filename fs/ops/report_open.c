@@ -54,6 +54,8 @@ static void on_report(void *arg, const struct client_reply *reply)
     /* The lock is free, so serve the file's content; the kernel's cached size may still be 0. */
     else if (node->file != NULL)
         buf_add(&text, node->file->text.data, node->file->text.len);
+    else if (h->seen != 0)
+        buf_add(&text, REPORT_SNAPSHOT_GONE.data, REPORT_SNAPSHOT_GONE.size);
     report_snapshot_attach(&h->inode->snapshot, &h->snapshot, bytes_of(text.data, text.size));
     buf_deinit(&text);
     inode_changed(h->inode);

@@ -224,15 +224,21 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     struct lease *left = leases_find(&c->request.fs->leases, c->context);
     /* True if the command was sent to turn the caller's lease into an ordinary file. */
     bool was_lease = left != NULL && left->left;
-    if (!was_lease && has_missed_rename(c)) {
+    bool is_pinned = was_lease && c->code == LOCK_EXISTS; /* Another client has renewed it. */
+    if (was_lease && error != 0) {
+        lease_ref(left);
+        leases_not_released(left);
+        if (is_pinned)
+            leases_pin(left);
+        lease_unref(left);
+    }
+    if (is_pinned ? fuse_request_waiting(&c->request) : !was_lease && has_missed_rename(c)) {
         fuse_req_t req = fuse_request_hand_over(&c->request);
         if (!small_file_ops_setattr(req, c->inode, c->handle, &c->attr, c->to_set))
             (void)fs_reply_err(req, error);
         return;
     }
     if (error != 0) {
-        if (was_lease)
-            leases_not_released(left);
         if (c->code == LOCK_NOT_FOUND)
             /* The file was removed after the open. */
             fuse_request_reply_errno(&c->request, ESTALE);
@@ -459,10 +465,11 @@ bool small_file_ops_setattr(
         /* A process that sets the mode or owner of a file that it created with O_EXCL is preparing
          * the file for others, as install(1) does, so the lease becomes an ordinary file. A script
          * that runs chmod(1) in a child process only shares its lock file, and keeps the lease. */
-        if (is_creator(c, lease) && lease->n_adopters == 0) {
+        if (is_creator(c, lease) && lease->n_adopters == 0 && lease->use == LEASE_UNPINNED) {
             leases_leaving(lease);
             c->context = command.token = lease->token;
-            command.flags |= LOCK_F_LEAVE | LOCK_F_ANYWHERE;
+            command.flags |=
+                LOCK_F_LEAVE | LOCK_F_ANYWHERE | (cluster_lacks_pins(fs) ? 0 : LOCK_F_UNPINNED);
         }
     }
     fill_attributes(c, attr, to_set, &command);

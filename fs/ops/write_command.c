@@ -39,25 +39,39 @@ static int parse_arguments(struct bytes rest, struct written_command *c)
     return 0;
 }
 
+static const char *const verbs[] = {
+    [COMMAND_RENEW] = "renew", [COMMAND_KEEP] = "keep", [COMMAND_RELEASE] = "release"};
+
+enum command_verb command_verb_of(struct bytes line)
+{
+    struct bytes first = next_word(&line);
+    for (enum command_verb verb = COMMAND_RENEW; verb <= COMMAND_RELEASE; verb++) {
+        if (bytes_equal(first, bytes_str(verbs[verb])))
+            return verb;
+    }
+    return COMMAND_NOTE;
+}
+
+bool command_may_follow(struct bytes line)
+{
+    struct bytes first = next_word(&line);
+    for (enum command_verb verb = COMMAND_RENEW; verb <= COMMAND_RELEASE; verb++) {
+        if (line.size == 0 && first.size < strlen(verbs[verb]) &&
+            bytes_equal(first, bytes_of(verbs[verb], first.size)))
+            return true;
+    }
+    return false;
+}
+
 int command_parse(struct bytes text, struct written_command *ret_command)
 {
-    static const struct {
-        const char *word;
-        enum command_verb verb;
-    } verbs[] = {
-        {"renew", COMMAND_RENEW},
-        {"keep", COMMAND_KEEP},
-        {"release", COMMAND_RELEASE},
-    };
     const char *p = text.data;
     if (text.size > 0 && p[text.size - 1] == '\n')
         text.size--;
-    struct written_command c = {.verb = COMMAND_NOTE, .note = text};
+    struct written_command c = {.verb = command_verb_of(text), .note = text};
     struct bytes rest = text;
-    struct bytes first = next_word(&rest);
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++)
-        if (bytes_equal(first, bytes_str(verbs[i].word)))
-            c.verb = verbs[i].verb;
+    (void)next_word(&rest);
+    c.pins = c.verb == COMMAND_RENEW || c.verb == COMMAND_KEEP;
     if (c.verb == COMMAND_NOTE) {
         if (text.size > LOCK_NOTE_BYTES_MAX)
             return -EFBIG;

@@ -31,13 +31,20 @@ struct written_command {
     const char *to;        /* RENAME, LINK: the destination path. */
     uint32_t kind;         /* LINK: the new hold's enum lock_kind. */
     uint64_t only;         /* The hold must have this token; 0 accepts any. */
+    bool pins;             /* RENEW, KEEP: a program has written the command. */
     bool unlinks;          /* RELEASE: the call is unlink(2). */
     bool touches_file;     /* RENEW: also set the mtime of the lease's file. */
 };
 
-/* Parse the data of one write, ignoring one trailing newline.
+/* Parse one command or note, ignoring one trailing newline.
  *
  * Return: 0; -EINVAL if a command has invalid arguments; -EFBIG if a note is too long. */
 int command_parse(struct bytes text, struct written_command *ret_command);
+
+/* Return the verb that is the first word of `line`, or COMMAND_NOTE. */
+enum command_verb command_verb_of(struct bytes line);
+
+/* Return true if `line` has only blanks and the beginning of a verb, either of which may be missing. */
+bool command_may_follow(struct bytes line);
 
 #endif

@@ -30,6 +30,14 @@ static bool is_valid(const Saved__Lease *m)
            (m->state == LEASE_ENDED || m->until_boot_ns != 0);
 }
 
+/* Versions before 0.6.0 did not save whether a lease that `keep` took over is exclusive. */
+static enum lease_use use_of(const Saved__Lease *m)
+{
+    if (m->use == LEASE_UNPINNED && m->parent_id != 0)
+        return LEASE_SHARED;
+    return m->use <= LEASE_SHARED ? (enum lease_use)m->use : LEASE_SHARED;
+}
+
 static void restore_one(struct lease_table *t, const struct found_lease *f)
 {
     const Saved__Lease *m = f->lease;
@@ -45,6 +53,9 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     h->saved.place = f->place;
     h->left = m->left;
     h->lost = m->lost;
+    h->use = use_of(m);
+    h->is_unheld = m->unheld;
+    h->lock_token = m->lock_token;
     h->is_provisional_dir = m->is_draft;
     h->file_id = m->file_id != 0 ? m->file_id : m->token;
     h->parent_id = m->parent_id;

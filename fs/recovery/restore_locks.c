@@ -1,5 +1,6 @@
 #include "fs/recovery/restore_locks.h"
 #include "fs/compat/flock/lease_adoption.h"
+#include "fs/flock/lease_lock.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
 #include "fs/flock/request.h"
@@ -57,7 +58,9 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
     if (latest != NULL) /* The most recently used handle is NULL if its file has been closed. */
         lock_owner_use_handle(l, latest);
     struct lease *adopted = m->adopted != 0 ? leases_find(&fs->leases, m->adopted) : NULL;
-    if (adopted != NULL)
+    if (adopted != NULL && adopted->use == LEASE_PINNED)
+        lease_lock_adopt(l, adopted);
+    else if (adopted != NULL)
         lock_owner_adopt(l, adopted);
     f->is_unclear =
         (m->handle != 0 && l->handle == NULL) || (m->adopted != 0 && l->adopted == NULL);
@@ -82,6 +85,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->token = m->token;
     l->granted_file_id = m->granted_file_id;
     l->is_of_file = m->of_file;
+    l->replaces_lease = m->replaces_lease;
     l->by_path = m->by_path;
     l->by_name = m->by_name;
     l->n_used = m->n_used;

@@ -67,7 +67,7 @@ static bool locker_holds(const Saved__Locker *m)
 
 static bool is_auto_renewed(const Saved__Lease *m)
 {
-    return m->keeper != NULL || m->has_succession;
+    return m->keeper != NULL || m->has_succession || m->locked;
 }
 
 static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadline_boot_ns)

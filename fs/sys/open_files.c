@@ -43,7 +43,7 @@ static unsigned long status_field(uint32_t tid, const char *key, int base, unsig
 
 /* On some kernels, the links in /proc/TID/fd are locked from the time that exec(2) unmaps the old
  * program until just before it maps the new one, and exec(2) sends its FLUSH in between. */
-static bool has_program(uint32_t tid)
+bool open_files_has_program(uint32_t tid)
 {
     return status_field(tid, "VmExe:", 10, 0) > 0;
 }
@@ -53,7 +53,7 @@ bool open_files_has(uint32_t tid, const char *path)
     char name[64], target[PATH_MAX];
     const char *slash = strrchr(path, '/'), *last = slash != NULL ? slash + 1 : path;
     (void)snprintf(name, sizeof name, "/proc/%u/fd", tid);
-    DIR *d = has_program(tid) ? opendir(name) : NULL;
+    DIR *d = open_files_has_program(tid) ? opendir(name) : NULL;
     const struct dirent *e;
     bool found = false;
     if (d == NULL)

@@ -13,6 +13,9 @@
  * The call cannot block while the thread waits for a reply from the mount. */
 bool open_files_has(uint32_t tid, const char *path);
 
+/* Return false if exit(2) or exec(2) has unmapped the thread's program, or /proc is unreadable. */
+bool open_files_has_program(uint32_t tid);
+
 /* Return the umask of thread `tid`, or 022 if /proc is unreadable. */
 uint32_t open_files_umask(uint32_t tid);
 

@@ -604,6 +604,14 @@ int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_
     return r == -ESRCH ? 0 : r;
 }
 
+bool process_is_cached(const struct process_table *t, uint32_t pid)
+{
+    struct process_entry *p;
+    HASH_FIND(hh, t->by_pid, &pid, sizeof pid, p);
+    return p != NULL && HASH_COUNT(t->by_pid) < t->n_max &&
+           cached_lineage(t, p->id, &(struct lineage){0});
+}
+
 bool process_alive(struct process_table *t, struct process_id id)
 {
     struct process_entry *p;

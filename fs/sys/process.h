@@ -93,6 +93,9 @@ bool process_lineage(struct process_table *t, struct process_id id, struct linea
  * if /proc hides the thread; another negative errno if /proc cannot be read.  Errors also set n = 0. */
 int process_identify(struct process_table *t, uint32_t tid, struct lineage *ret_lineage);
 
+/* Return true if a process and its ancestors can be identified without reading /proc. */
+bool process_is_cached(const struct process_table *t, uint32_t pid);
+
 /* Return false only if the process is known to have exited.  A zombie counts as exited. */
 bool process_alive(struct process_table *t, struct process_id id);
 

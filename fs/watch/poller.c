@@ -256,7 +256,7 @@ void poll_wake_lease(struct fs *fs, const struct lease *l)
 {
     struct poller *p;
     LIST_FOREACH(p, &fs->pollers, link) {
-        if (p->handle->lease == l)
+        if (handle_owns(p->handle, l->token, bytes_str("")))
             wake(p);
     }
 }

@@ -11,7 +11,7 @@
 #include "fs/control/event_log.h"
 #include "fs/core/owner_id.h"
 #include "fs/core/path.h"
-#include "fs/ops/write_command.h"
+#include "fs/ops/write_lines.h"
 #include "fs/view/lock_report.h"
 #include "raftstore/auth/rate.h"
 #include "raftstore/base/address.h"
@@ -41,8 +41,30 @@ static bool has(struct buf *b, char c)
     return b->size > 0 && memchr(b->data, c, b->size) != NULL;
 }
 
+/* Write the text in pieces of `size` bytes, with a flush after every third. */
+static void try_lines(struct bytes text, size_t size)
+{
+    struct write_plan last = {0}, plan;
+    for (size_t at = 0, n = 1; at < text.size; n++) {
+        struct bytes data =
+            bytes_of((const char *)text.data + at, size < text.size - at ? size : text.size - at);
+        if (n % 4 == 0)
+            write_plan_of_flush(&last.next, &plan);
+        else
+            write_plan_of_write(&last.next, data, (struct write_context){0}, &plan);
+        at += n % 4 == 0 ? 0 : size;
+        fuzz_require(plan.next.text.size < 1024 && plan.next.note.size <= LOCK_NOTE_BYTES_MAX,
+                     "an open line of %zu bytes", plan.next.text.size);
+        write_plan_deinit(&last);
+        last = plan;
+    }
+    write_plan_deinit(&last);
+}
+
 static void try_command(struct bytes text)
 {
+    try_lines(text, 1 + text.size % 7);
+    try_lines(text, text.size);
     struct written_command c;
     int rv = command_parse(text, &c);
     fuzz_require(rv == 0 || rv == -EINVAL || rv == -EFBIG, "command: %d", rv);

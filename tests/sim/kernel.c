@@ -127,6 +127,19 @@ bool open_files_has(uint32_t tid, const char *path)
     return false;
 }
 
+bool open_files_has_program(uint32_t tid)
+{
+    (void)tid;
+    return true;
+}
+
+bool process_is_cached(const struct process_table *t, uint32_t pid)
+{
+    (void)t;
+    (void)pid;
+    return true;
+}
+
 uint32_t open_files_umask(uint32_t tid)
 {
     (void)tid;

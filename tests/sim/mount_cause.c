@@ -516,6 +516,8 @@ static bool explains_operation(const struct refusal *r, int error)
     case FUSE_GETLK:
         return error == ESTALE && explains_lock(r, error);
     case FUSE_READ:
+        if (error == ENOENT) /* The lock was released between the open and the first read. */
+            return (r->object.ended & (FACT_LEASE | FACT_LOCK)) != 0;
         return error == ESTALE && (may_have_lost_hold(r) || is_removed(r));
     case FUSE_WRITE:
     case FUSE_SETATTR:

@@ -27,6 +27,7 @@ void process_leased(struct process *p, bool is_directory)
     m->counts.leases++;
     p->state = LEASE;
     p->has_lease = true;
+    p->is_pinned = p->may_be_pinned = false;
     p->is_directory = is_directory;
     p->lease_until_ns = p->call.began_ns + lease_span_ns(m->options.ttl_ms);
     world_acknowledged(m->site.world, p->granted_index);
@@ -83,6 +84,7 @@ void process_begin_lease(struct process *p)
 static void write_command(struct process *p, const char *text, process_step then)
 {
     struct file *f = &p->files[0];
+    p->may_be_pinned = true;
     call_write(process_call(p, text, then), f->ino, text, 0, &f->fi);
 }
 
@@ -91,6 +93,7 @@ static void on_renewed(struct process *p, const struct answer *a)
     process_expects(p, "renew", a->error, NULL);
     if (a->error != 0)
         return;
+    p->is_pinned |= p->call.level >= LOCK_LEVEL_FILES;
     if (p->asked_ttl_ms != 0 && !p->may_hold_more)
         p->ttl_ms = p->asked_ttl_ms;
     process_renewed(p);

@@ -217,7 +217,14 @@ static void test_lock(struct process *p)
 
 /* ---- On the descriptor of a lease ---------------------------------------------------------- */
 
-/* From LOCK_LEVEL_FILES on, the lock replaces the lease.  Below it, the lease stands for the lock. */
+/* Return true if a command may have pinned the lease, and the cluster has granted no lock. */
+static bool has_kept_lease(const struct process *p)
+{
+    return p->is_pinned ||
+           ((p->may_be_pinned || p->ttl_ms == 0) && p->granted_index <= p->call.since_index);
+}
+
+/* The lock replaces a lease that is not pinned.  Below LOCK_LEVEL_FILES, any lease stands for it. */
 static void on_lease_locked(struct process *p, const struct answer *a)
 {
     process_expects(p, "flock or fcntl of the own lease", a->error, NULL);
@@ -229,6 +236,8 @@ static void on_lease_locked(struct process *p, const struct answer *a)
         process_close_all(p);
     } else if (a->error == ETIMEDOUT || a->error == EIO) {
         p->lease_until_ns = p->ttl_ms = 0; /* The lease lasts only while fsync(2) confirms it. */
+    } else if (a->error == 0 && has_kept_lease(p)) {
+        process_believes(p);
     } else if (a->error == 0 && p->want.mode != UNLOCKED) {
         p->mount->counts.taken_over++;
         p->state = LOCKS;

@@ -172,6 +172,8 @@ struct process {
     bool is_moving;     /* A call may be renaming or replacing the lease. */
     bool is_converting; /* That call is flock(2) or fcntl(2). */
     bool is_adopted;    /* Below feature level 2, the lease may stand for an flock or fcntl lock. */
+    bool is_pinned;     /* `renew` or `keep` has succeeded, so the lease must survive a lock. */
+    bool may_be_pinned; /* The process has written one of these commands. */
     uint64_t ttl_ms;    /* A lower bound, which is 0 after another client has renewed the lease. */
     uint64_t asked_ttl_ms;
     uint64_t lease_until_ns; /* The mount's clock; until then, the lease is certainly valid. */

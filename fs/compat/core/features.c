@@ -52,3 +52,8 @@ bool cluster_lacks_fence_lists(const struct fs *fs)
 {
     return client_level(fs->client) < LOCK_LEVEL_LIVENESS;
 }
+
+bool cluster_lacks_pins(const struct fs *fs)
+{
+    return client_level(fs->client) < LOCK_LEVEL_PINS;
+}

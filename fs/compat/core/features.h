@@ -42,4 +42,7 @@ bool cluster_lacks_preconditions(const struct fs *fs);
 /* The list of the locks that a change relies on. */
 bool cluster_lacks_fence_lists(const struct fs *fs);
 
+/* LOCK_F_PIN and LOCK_F_UNPINNED. */
+bool cluster_lacks_pins(const struct fs *fs);
+
 #endif

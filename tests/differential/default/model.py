@@ -174,6 +174,7 @@ class Model:
         d = Description(process, name, flags,
                         Ownership.of(file.path) if file else self.disk.ownership_of_new(process.user, int(mode, 8)))
         d.locks_name = not file or not file.is_stored or (self.names_of(file) == [name] and file.is_locked_by_name)
+        d.awaits_report = bool(file and (file.lease or (file.locks and not flags & (os.O_ACCMODE | os.O_TRUNC))))
         if flags & os.O_EXCL:
             d.file = d.opened = self.create(d)
             self.displace(name)
@@ -230,6 +231,8 @@ class Model:
             self.check_access(d, self.read_target(d), os.O_RDONLY)
         else:
             self.reach(d, os.O_RDONLY)
+        refuse_if(d.awaits_report and not d.has_requested_lock and not self.read_target(d), ENOENT)
+        d.awaits_report = False
 
     def file_to_change(self, process: Process, d: Description) -> File:
         refuse_if(d.is_lost or d.is_void, ESTALE)
@@ -252,7 +255,7 @@ class Model:
         refuse_if(d.flags & os.O_ACCMODE == os.O_RDONLY, EBADF)
         file = self.file_to_change(process, d)
         if file.lease:
-            file.note = text
+            file.note, d.note_end = text, int(offset) + len(text)
             return
         fd = os.open(file.path, os.O_WRONLY | d.flags & os.O_APPEND)
         os.pwrite(fd, text.encode(), int(offset))
@@ -308,6 +311,7 @@ class Model:
 
     def do_renew(self, process: Process, d: Description) -> None:
         self.check_command(process, d, True)
+        self.lock_target(d).is_pinned = True
 
     def do_release(self, process: Process, d: Description) -> None:
         self.check_command(process, d, False)

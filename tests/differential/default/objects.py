@@ -47,6 +47,8 @@ class Description:
     candidate: File | None = None  # The file that such a lookup has found.
     has_requested_lock: bool = False
     has_requested_setlk: bool = False
+    awaits_report: bool = False  # It has opened a lease, or a held lock read-only, and has not read yet.
+    note_end: int = -1  # The offset after its latest note.
     creates_on_close: bool = False
     inode: int = 0  # The inode number at its first lock request.
 
@@ -86,6 +88,7 @@ class File:
     all_names: set[str] = field(default_factory=set)  # Empty until a small file is linked or renamed.
     relocked_by: set[int] = field(default_factory=set)  # The mounts that have locked the name through this lease.
     note: str = ""
+    is_pinned: bool = False  # The lease has received `renew`.
     locks: list[Lock] = field(default_factory=list)
     waiters: list[Lock] = field(default_factory=list)
 

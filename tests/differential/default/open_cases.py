@@ -43,6 +43,10 @@ def is_skipped(model: Model, process: Process, step: Step, d: Description | None
         return True
     if op in ("setlk", "close") and is_fcntl_owner_open(model, process, d):
         return True
+    if op in LOCKING and file and file.lease and file.is_pinned and process.descends_from(file.lessee):
+        return True  # The model has no locks on a pinned lease.
+    if op == "pwrite" and file and file.lease:  # The model does not join the writes of a note.
+        return d.note_end >= 0 if d.flags & os.O_APPEND else d.note_end == int(step.args[2])
     if op in LOCKING:
         return is_lock_open(model, requested_lock(op, process, d, *step.args[1:]), step)
     if op in ("rename", "unlink"):

@@ -1,24 +1,17 @@
-/* FUSE handlers for READ and WRITE. */
+/* FUSE handler for READ. */
 #include "fs/flock/request.h"
 
-#include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
-#include "fs/file/tree_lock.h"
 #include "fs/flock/name_lock.h"
-#include "fs/ops/lease_renew_release.h"
 #include "fs/ops/ops.h"
-#include "fs/ops/small_file_change.h"
-#include "fs/ops/small_file_ops.h"
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"
 #include "fs/watch/poller.h"
 #include "raftstore/base/protocol.h"
-#include "raftstore/client/resume.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 
 struct text_read {
@@ -35,22 +28,6 @@ static void reply_slice(fuse_req_t req, const struct buf *report, size_t size, o
     size_t rest = report->size - start;
     const char *data = rest > 0 ? (const char *)report->data + start : NULL;
     (void)fs_reply_buf(req, data, rest < size ? rest : size);
-}
-
-/* Return true if reads and writes always access the file's content, even while it is locked. */
-static bool is_plain(const struct handle *h)
-{
-    return h->fs->options->files && !tree_lock_is_at(h->inode->path);
-}
-
-/* Append the text that a read returns: the status report of a held lock, or the file's content if
- * the lock is free or the mount uses `-o files`. */
-static void add_text(const struct handle *h, const Hf__Node *node, struct buf *out)
-{
-    if (!is_plain(h) && attr_hold(h->fs, node) != NULL)
-        lock_report_add(node, out);
-    else if (node->file != NULL)
-        buf_add(out, node->file->text.data, node->file->text.len);
 }
 
 /* Return true if the inode's file has been removed. An older cluster (below feature level 4) looks
@@ -72,7 +49,27 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
         bind_inode_to_file(h->fs, inode, file->id);
     if (file->hold_token == 0 && !attr_has_hold(reply->nodes[0], inode->id))
         name_lock_bind_ended_lease(h->fs, inode, file->id, reply->index);
-    inode->report_was_read = !is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
+    inode->report_was_read =
+        !handle_is_plain(h) && file->size > 0 && lock_owners_on_inode(h->fs, inode);
+}
+
+/* Return true if the caller opened a lease, or another held lock read-only, and nothing remains to read.  A caller
+ * that has read or polled before is watching the name, and takes an empty text for a release. */
+static bool has_missed_report(const struct handle *h, const Hf__Node *node)
+{
+    return !handle_is_plain(h) && h->seen != 0 &&
+           (h->snapshot != NULL || h->inode->kind == INODE_HOLD) && !h->has_report &&
+           !h->was_locked && h->poll_number == 0 && attr_hold(h->fs, node) == NULL &&
+           node->file == NULL;
+}
+
+/* Return true if the caller reads as much as fstat(2) showed of a small file before it was locked.
+ * It then gets those contents, because it would cut the report. */
+static bool expects_contents(const struct text_read *r, const Hf__Node *node)
+{
+    const struct handle *h = r->handle;
+    return h->seen == 0 && !h->has_report && !h->was_locked && h->lease == NULL &&
+           node->file != NULL && r->size == node->file->size;
 }
 
 static void query_text(fuse_req_t req, struct handle *handle, size_t size, off_t off);
@@ -95,11 +92,17 @@ static void on_read(void *arg, const struct client_reply *reply)
         (void)fs_reply_err(request, ESTALE);
     } else if (request != NULL && !name_access_may_read(handle, node)) {
         (void)fs_reply_err(request, EACCES);
+    } else if (request != NULL && has_missed_report(handle, node)) {
+        (void)fs_reply_err(request, ENOENT);
     } else if (request != NULL) {
         note_read(handle, reply->query);
         name_access_granted(handle, NEEDS_READ);
         handle->report.size = 0;
-        add_text(handle, node, &handle->report);
+        if (!handle_is_plain(handle) && attr_hold(handle->fs, node) != NULL &&
+            !expects_contents(r, node))
+            lock_report_add(node, &handle->report);
+        else if (node->file != NULL)
+            buf_add(&handle->report, node->file->text.data, node->file->text.len);
         poll_on_slice(handle, r->size, r->off);
         handle->has_report = true;
         handle_changed(handle);
@@ -142,72 +145,22 @@ void ops_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fus
         return;
     }
     if (handle->snapshot != NULL && report_snapshot_serves(fi)) {
-        reply_slice(req, &handle->snapshot->text, size, off);
+        if (bytes_equal(report_snapshot_text(handle->snapshot), REPORT_SNAPSHOT_GONE))
+            (void)fs_reply_err(req, ENOENT);
+        else
+            reply_slice(req, &handle->snapshot->text, size, off);
         return;
     }
-    if (off != 0 && handle->has_report && !is_plain(handle)) {
+    /* Commands and notes move the file offset, but are not part of the report. */
+    if ((uint64_t)off < handle->report_start) {
+        handle->report_start = 0;
+        handle_changed(handle);
+    }
+    off -= (off_t)handle->report_start;
+    if (off != 0 && handle->has_report && !handle_is_plain(handle)) {
         poll_on_slice(handle, size, off);
         reply_slice(req, &handle->report, size, off);
         return;
     }
     query_text(req, handle, size, off);
-}
-
-static void on_written(struct lease_change *a, int error)
-{
-    fuse_req_t request = error == 0 ? fuse_request_take(&a->request) : NULL;
-    if (request != NULL)
-        (void)fs_reply_write(request, a->context);
-}
-
-/* Handle WRITE. With `-o files`, the data is file content. Otherwise each write is parsed on its
- * own, regardless of its offset: it is a command (renew, keep, release), a note on a lease, or file
- * content. */
-void ops_write(fuse_req_t req,
-               fuse_ino_t ino,
-               const char *data,
-               size_t size,
-               off_t off,
-               struct fuse_file_info *fi)
-{
-    struct handle *handle = handle_of(req, fi);
-    struct written_command command;
-    struct fs *fs = fuse_request_fs(req);
-    bool is_append = (fi->flags & O_APPEND) != 0;
-    (void)ino;
-    if (handle == NULL)
-        return;
-    if (handle->is_unlinked) {
-        (void)fs_reply_err(req, file_change_lost_errno(fs));
-        return;
-    }
-    /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
-    bool was_note = !cluster_lacks_files(fs) &&
-                    client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_NOTE) != 0;
-    if (is_plain(handle) && !cluster_lacks_files(fs) && !was_note) {
-        small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
-        return;
-    }
-    int r = command_parse(bytes_of(data, size), &command);
-    if (r < 0 || command.verb != COMMAND_NOTE) {
-        handle->is_new = false; /* `echo renew >LOCK` must not store an empty file on close. */
-        handle_changed(handle);
-    }
-    struct target target = target_of_inode(handle->inode);
-    const struct lease *lease =
-        handle_lease(handle) != NULL ? handle->lease : target_lease(fs, &target);
-    bool leased = lease != NULL;
-    /* A descriptor of one lease reaches a later lease of the name only with that lease's token. */
-    bool is_replaced = leased && inode_is_lease(handle->inode) &&
-                       lease->token != handle->inode->id && (r < 0 || command.token == 0);
-    bool is_text = r == -EFBIG || (r == 0 && command.verb == COMMAND_NOTE);
-    if (handle->lost || is_replaced || (was_note && !leased) ||
-        ((r < 0 || is_text) && handle_lost(handle)))
-        (void)fs_reply_err(req, file_change_lost_errno(fs));
-    else if (is_text && !leased && fs_has_files_at(fs, handle->inode->path))
-        small_file_ops_write(req, handle, bytes_of(data, size), off, is_append);
-    else if (r < 0)
-        (void)fs_reply_err(req, -r);
-    else
-        lease_change_start(req, &target, handle, &command, size, on_written);
 }

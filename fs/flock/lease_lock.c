@@ -1,0 +1,169 @@
+#include "fs/flock/lease_lock.h"
+
+#include "fs/compat/flock/lease_adoption.h"
+#include "fs/flock/request_internal.h"
+
+#include <errno.h>
+
+struct lease *lease_lock_find_lease(const struct handle *h, uid_t uid, struct process_id process)
+{
+    struct fs *fs = h->fs;
+    struct target target = target_of_inode(h->inode);
+    struct lease *lease = handle_lease(h);
+    struct lineage caller;
+    /* The holder may have renamed another file over the one that it has open. */
+    if (lease != NULL && (target.file_id == 0 || target.file_id == lease->file_id))
+        return lease->use == LEASE_PINNED && lease_is_live(lease) ? lease : NULL;
+    lease = target_lease(fs, &target);
+    if (lease == NULL || lease->use != LEASE_PINNED)
+        return NULL;
+    (void)process_lineage(fs->processes, process, &caller); /* An empty lineage is valid. */
+    return leases_authorised(&fs->leases, lease, uid, &caller) ? lease : NULL;
+}
+
+/* A process's flock and fcntl locks do not conflict, as on a local disk.  Its fcntl locks have two
+ * lock owners if it has opened a reinstated lease again. */
+static bool is_same_holder(const struct lock_owner *l,
+                           const struct lock_owner *own,
+                           struct process_id process,
+                           enum lock_owner_kind kind)
+{
+    if (l->kind != kind)
+        return process.pid != 0 && process_equal(l->process, process);
+    return l == own ||
+           (kind == LOCK_OWNER_FCNTL && own != NULL && l->kernel_owner == own->kernel_owner);
+}
+
+const struct lock_owner *lease_lock_find_conflict(const struct lease *lease,
+                                                  const struct lock_owner *own,
+                                                  struct process_id process,
+                                                  const struct lock_want *want,
+                                                  const struct byte_range **ret_range)
+{
+    const struct lock_owner *l;
+    LIST_FOREACH(l, &lease->lockers, in_lease) {
+        if (is_same_holder(l, own, process, want->kind))
+            continue;
+        for (struct byte_range *r = byte_ranges_from(&l->ranges, want->start);
+             r != NULL && r->start <= want->end; r = byte_ranges_next(r)) {
+            if (r->mode == RANGE_EXCLUSIVE || want->mode == RANGE_EXCLUSIVE) {
+                *ret_range = r;
+                return l;
+            }
+        }
+    }
+    return NULL;
+}
+
+void lease_lock_adopt(struct lock_owner *l, struct lease *lease)
+{
+    bool was_locked = lease_is_locked(lease);
+    lock_owner_adopt(l, lease);
+    byte_ranges_uncount(&l->ranges);
+    LIST_INSERT_HEAD(&lease->lockers, l, in_lease);
+    lock_owner_changed(l);
+    if (!was_locked)
+        auto_renew_lock_changed(lease);
+}
+
+void lease_lock_end(struct lock_owner *l)
+{
+    struct lease *lease = l->adopted;
+    if (!lease_lock_is_held(l))
+        return;
+    lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
+    l->ranges.counter = &l->file->fs->n_held[l->kind];
+    l->adopted = NULL;
+    lease->n_adopters--;
+    LIST_REMOVE(l, in_lease);
+    if (!lease_is_locked(lease))
+        auto_renew_lock_changed(lease);
+    lease_lock_wake(l->file->fs, lease);
+    lease_unref(lease);
+}
+
+void lease_lock_wake(struct fs *fs, const struct lease *lease)
+{
+    struct lock_request *r;
+    if (lease->n_lock_waiters == 0)
+        return;
+    LIST_FOREACH(r, &fs->lock_requests, in_fs) {
+        if (r->awaited_lease == lease)
+            lock_request_set_timer(r, 0);
+    }
+}
+
+void lease_lock_stop_waiting(struct lock_request *r)
+{
+    if (r->awaited_lease == NULL)
+        return;
+    r->awaited_lease->n_lock_waiters--;
+    lease_unref(r->awaited_lease);
+    r->awaited_lease = NULL;
+    if (r->timer.data != NULL)
+        (void)uv_timer_stop(&r->timer);
+    lock_request_watch_tree(r);
+}
+
+static void unlock(struct lock_request *r)
+{
+    struct lock_owner *l = r->lock_owner;
+    lock_owner_set(l, r->want.start, r->want.end, RANGE_NONE);
+    if (l->ranges.n == 0)
+        lease_lock_end(l);
+    else
+        lease_lock_wake(lock_request_fs(r), l->adopted);
+}
+
+static void lock(struct lock_request *r, struct lease *lease)
+{
+    struct lock_owner *l = r->lock_owner;
+    const struct byte_range *range;
+    if (lease_lock_find_conflict(lease, l, r->process, &r->want, &range) == NULL) {
+        if (l->adopted == NULL)
+            lease_lock_adopt(l, lease);
+        else
+            lease_lock_wake(lock_request_fs(r), lease); /* The request may be a downgrade. */
+        lock_owner_set_process(l, r->request.caller.uid, r->process);
+        lock_owner_set(l, r->want.start, r->want.end, r->want.mode);
+        lock_request_finish(r, 0);
+        return;
+    }
+    if (l->kind == LOCK_OWNER_FLOCK) /* Like Linux, drop the old lock first: see flock(2). */
+        lease_lock_end(l);
+    if (!r->want.sleep) {
+        lock_request_finish(r, EAGAIN);
+        return;
+    }
+    lease_ref(lease);
+    lease->n_lock_waiters++;
+    r->awaited_lease = lease;
+}
+
+/* Return true if the cluster has no hold or command of the request's owner. */
+static bool may_adopt(const struct lock_request *r)
+{
+    const struct lock_owner *l = r->lock_owner;
+    return r->want.mode != RANGE_NONE && l->ranges.n == 0 && l->adopted == NULL && !l->lost &&
+           l->covered_by == NULL && l->covers == NULL && !flock_has_sent_command(l) &&
+           !r->handle->is_converting && !lock_request_was_begun(r);
+}
+
+bool lease_lock_begin(struct lock_request *r)
+{
+    const struct lock_owner *l = r->lock_owner;
+    struct lease *lease = lease_lock_is_held(l) ? l->adopted : NULL;
+    if (lease == NULL && lock_request_fs(r)->leases.n_live > 0 && may_adopt(r))
+        lease = lease_lock_find_lease(r->handle, r->request.caller.uid, r->process);
+    if (lease == NULL)
+        return false;
+    if (r->want.mode == RANGE_NONE) {
+        unlock(r);
+        lock_request_finish(r, 0);
+    } else if (r->handle->lost || !lease_is_live(lease)) {
+        lock_request_finish(r, ESTALE);
+    } else {
+        lock(r, lease);
+    }
+    return true;
+}

@@ -1,0 +1,305 @@
+#include "fs/ops/write.h"
+
+#include "fs/compat/core/features.h"
+#include "fs/core/reply.h"
+#include "fs/core/request_progress.h"
+#include "fs/ops/lease_reinstate.h"
+#include "fs/ops/lease_renew_release.h"
+#include "fs/ops/ops.h"
+#include "fs/ops/small_file_change.h"
+#include "fs/ops/small_file_ops.h"
+#include "fs/ops/write_lines.h"
+#include "fs/sys/open_files.h"
+#include "raftstore/base/log.h"
+#include "raftstore/base/protocol.h"
+#include "raftstore/client/resume.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+/* Each step is a command to the cluster, and some complete recursively. */
+#define STEPS_MAX 1024u
+
+/* A WRITE, FSYNC or FLUSH that runs the steps of a plan in order.  The descriptor's line changes only
+ * with the reply, so a restarted daemon arrives at the same plan. */
+struct write_call {
+    struct fuse_request request; /* Must be first.  Each step takes it over. */
+    struct handle *handle;       /* Holds a reference. */
+    struct write_plan plan;
+    size_t n_done;
+    size_t size;      /* Of a WRITE; otherwise 0. */
+    uint64_t offset;  /* Of a WRITE. */
+    bool skips_notes; /* The lease is gone, which the error of a command reports better. */
+};
+
+static struct write_call *call_new(fuse_req_t req, struct handle *h)
+{
+    struct write_call *w = xcalloc(1, sizeof *w);
+    w->handle = h;
+    handle_ref(h);
+    w->n_done = request_progress(h->fs);
+    fuse_request_init(&w->request, req, NULL);
+    return w;
+}
+
+static void call_free(struct write_call *w)
+{
+    write_plan_deinit(&w->plan);
+    handle_unref(w->request.fs, w->handle);
+    free(w);
+}
+
+static void take_line(struct handle *h, struct write_plan *plan)
+{
+    open_line_deinit(&h->line);
+    h->line = plan->next;
+    plan->next = (struct open_line){0};
+    handle_changed(h);
+}
+
+static void discard_line(struct handle *h)
+{
+    if (h->line.text.size == 0)
+        return;
+    h->line.text.size = 0;
+    h->line.state = LINE_ENDED;
+    handle_changed(h);
+}
+
+/* Reply to `r`, which has the call's FUSE request, and free the call. */
+static void finish(struct write_call *w, struct fuse_request *r, int error)
+{
+    struct handle *h = w->handle;
+    if (!fuse_request_waiting(r))
+        error = EINTR;
+    /* The caller may repeat a write after these errors.  A shell ignores those of close(2). */
+    bool keeps_line = error == EINTR || error == ETIMEDOUT || error == EBUSY || w->size == 0;
+    if (error == 0)
+        take_line(h, &w->plan);
+    else if (!keeps_line)
+        discard_line(h);
+    if (error == 0 && w->size > 0) {
+        h->report_start = w->offset + w->size;
+        (void)fs_reply_write(fuse_request_take(r), w->size);
+    }
+    fuse_request_reply_errno(r, error);
+    call_free(w);
+}
+
+static const struct lease *lease_of(const struct handle *h)
+{
+    struct target target = target_of_inode(h->inode);
+    return handle_lease(h) != NULL ? h->lease : target_lease(h->fs, &target);
+}
+
+/* Return true if the descriptor must not reach the lease that is at its name now. */
+static bool is_stale(const struct handle *h, const struct written_command *command)
+{
+    const struct lease *lease = lease_of(h);
+    /* A descriptor of one lease reaches a later one only with that lease's token, or by locking it. */
+    bool is_replaced = lease != NULL && inode_is_lease(h->inode) && lease->token != h->inode->id &&
+                       !handle_owns(h, lease->token, bytes_str(""));
+    return h->lost || (command->token == 0 && is_replaced) ||
+           (command->verb == COMMAND_NOTE && handle_lost(h));
+}
+
+static void run_next(struct write_call *w, struct fuse_request *r);
+
+static void on_step_done(struct lease_change *a, int error)
+{
+    struct write_call *w = (struct write_call *)(uintptr_t)a->context;
+    w->n_done++;
+    if (error != 0)
+        finish(w, &a->request, error);
+    else
+        run_next(w, &a->request);
+}
+
+static void run_next(struct write_call *w, struct fuse_request *r)
+{
+    struct handle *h = w->handle;
+    while (w->skips_notes && w->n_done < w->plan.n_steps &&
+           w->plan.steps[w->n_done].verb == COMMAND_NOTE)
+        w->n_done++;
+    if (w->n_done >= w->plan.n_steps || !fuse_request_waiting(r)) {
+        finish(w, r, 0);
+        return;
+    }
+    struct written_command command = w->plan.steps[w->n_done];
+    const struct lease *lease = lease_of(h);
+    /* The program may have read its token before its lease was reinstated. */
+    if (lease != NULL && lease->lock_token != 0 &&
+        (command.token == lease->lock_token || command.token == lease->file_id))
+        command.token = lease->token;
+    if (is_stale(h, &command)) {
+        finish(w, r, file_change_lost_errno(h->fs));
+        return;
+    }
+    if (w->n_done > 0)
+        request_progress_set(h->fs, r->unique, w->n_done);
+    struct target target = target_of_inode(h->inode);
+    lease_change_start(fuse_request_hand_over(r), &target, h, &command, (uintptr_t)w, on_step_done);
+}
+
+static void on_reinstated(struct fuse_request *r, int error)
+{
+    if (error != 0)
+        finish((struct write_call *)r, r, error);
+    else
+        run_next((struct write_call *)r, r);
+}
+
+/* Run a plan of commands and notes.  @former: the caller's ended lease if it has no live one. */
+static void run(struct write_call *w, const struct lease *former)
+{
+    struct handle *h = w->handle;
+    const struct write_plan *plan = &w->plan;
+    int error = plan->n_steps > STEPS_MAX ? EFBIG : plan->error;
+    struct lock_owner *l =
+        former != NULL && plan->renews ? lease_reinstate_find(&w->request, h) : NULL;
+    bool has_no_step = error != 0 || (plan->n_steps == 0 && plan->next.state == LINE_WAITING);
+    h->is_new = false; /* `echo renew >LOCK` must not store an empty file on close. */
+    handle_changed(h);
+    w->skips_notes = former != NULL && l == NULL && plan->renews;
+    if (has_no_step && (error != 0 ? is_stale(h, &(struct written_command){0}) : handle_lost(h)))
+        finish(w, &w->request, file_change_lost_errno(h->fs));
+    else if (error != 0)
+        finish(w, &w->request, error);
+    else if (l != NULL)
+        lease_reinstate(&w->request, l, h->line.state != LINE_NONE ? &h->line.note : NULL,
+                        on_reinstated);
+    else
+        run_next(w, &w->request);
+}
+
+static const struct lease *former_lease(const struct write_call *w)
+{
+    const struct handle *h = w->handle;
+    struct target target = target_of_inode(h->inode);
+    if (lease_of(h) != NULL)
+        return NULL;
+    return h->lease != NULL ? h->lease : lease_change_find_former(&w->request, &target);
+}
+
+/* Return true if the descriptor refers to a lease that the caller does not own. */
+static bool is_others_lease(const struct write_call *w)
+{
+    const struct handle *h = w->handle;
+    const struct lease *lease = lease_of(h);
+    if (!inode_is_lease(h->inode) || h->lease != NULL)
+        return false;
+    if (lease != NULL && fuse_request_owns(&w->request, lease))
+        return false;
+    struct target target = target_of_inode(h->inode);
+    return (lease != NULL || !h->inode->is_local) &&
+           lease_change_find_former(&w->request, &target) == NULL;
+}
+
+/* Store the data of a write that has no command in a small file. */
+static void
+write_contents(struct write_call *w, const struct lease *former, struct bytes data, bool is_append)
+{
+    struct handle *h = w->handle;
+    /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
+    bool begins_command = former != NULL && !former->left && h->inode->file_id == 0 &&
+                          w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
+    h->is_new &= !begins_command;
+    h->report_start = 0;
+    handle_changed(h);
+    if (begins_command || handle_lost(h)) {
+        finish(w, &w->request, file_change_lost_errno(h->fs));
+        return;
+    }
+    /* A former holder's line may yet turn out to be a command. */
+    if (former != NULL && w->plan.error == 0 && h->fs->pending_commands == NULL)
+        take_line(h, &w->plan);
+    else if (former == NULL || w->plan.error != 0)
+        discard_line(h);
+    small_file_ops_write(fuse_request_hand_over(&w->request), h, data, (off_t)w->offset, is_append);
+    call_free(w);
+}
+
+void ops_write(fuse_req_t req,
+               fuse_ino_t ino,
+               const char *data,
+               size_t size,
+               off_t off,
+               struct fuse_file_info *fi)
+{
+    struct handle *h = handle_of(req, fi);
+    struct fs *fs = fuse_request_fs(req);
+    bool is_append = (fi->flags & O_APPEND) != 0;
+    (void)ino;
+    if (h == NULL)
+        return;
+    /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
+    bool was_note = !cluster_lacks_files(fs) &&
+                    client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_NOTE) != 0;
+    if (h->is_unlinked || (was_note && lease_of(h) == NULL)) {
+        (void)fs_reply_err(req, file_change_lost_errno(fs));
+        return;
+    }
+    if (handle_is_plain(h) && !cluster_lacks_files(fs) && !was_note) {
+        small_file_ops_write(req, h, bytes_of(data, size), off, is_append);
+        return;
+    }
+    struct write_call *w = call_new(req, h);
+    struct write_context context = {.follows_seek = (uint64_t)off != h->line.end && !is_append,
+                                    .needs_token = h->line.text.size > 0 && is_others_lease(w)};
+    w->size = size;
+    w->offset = (uint64_t)off;
+    h->line_writer = fi->lock_owner;
+    write_plan_of_write(&h->line, bytes_of(data, size), context, &w->plan);
+    w->plan.next.end = w->offset + size;
+    if (w->plan.next.state == LINE_WAITING) /* Caches the caller for write_on_flush(). */
+        fuse_request_lineage(&w->request, &(struct lineage){0});
+    const struct lease *former = former_lease(w);
+    if (lease_of(h) != NULL || w->plan.starts_with_command ||
+        !fs_has_files_at(fs, h->inode->path) ||
+        (w->plan.renews && (former != NULL || inode_is_lease(h->inode))))
+        run(w, former);
+    else
+        write_contents(w, former, bytes_of(data, size), is_append);
+}
+
+static bool end_line(fuse_req_t req, struct handle *h, bool is_flush)
+{
+    struct write_plan plan;
+    uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
+    if (h->line.text.size == 0)
+        return false;
+    write_plan_of_flush(&h->line, &plan);
+    /* Each part of a note has had its own result, so its end does not report a lost lease. */
+    bool runs = (plan.n_steps > 0 || plan.error != 0) &&
+                (plan.starts_with_command || (lease_of(h) != NULL && !handle_lost(h)));
+    /* A process in exec(2) cannot be identified (fs/sys/process.h), and ignores the result. */
+    if (runs && is_flush && thread != 0 && !process_is_cached(h->fs->processes, thread) &&
+        !open_files_has_program(thread)) {
+        LOG_WARN_LIMITED(
+            "ignoring an incomplete line: its writer has exited or executed a program; "
+            "end commands and notes with a newline",
+            "path=%s pid=%u", log_quote(bytes_str(h->inode->path)), thread);
+        runs = false;
+    }
+    if (!runs) {
+        take_line(h, &plan);
+        write_plan_deinit(&plan);
+        return false;
+    }
+    struct write_call *w = call_new(req, h);
+    w->plan = plan;
+    run(w, former_lease(w));
+    return true;
+}
+
+bool write_on_fsync(fuse_req_t req, struct handle *h)
+{
+    return end_line(req, h, false);
+}
+
+bool write_on_flush(fuse_req_t req, struct handle *h, uint64_t closer)
+{
+    /* A child that closes its copy of the descriptor does not end its parent's line. */
+    return closer == h->line_writer && end_line(req, h, true);
+}
