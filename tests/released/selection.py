@@ -30,6 +30,11 @@ SHORT = {
         "nodes": "holder_hosts http_notes",
         "clients": "holder_hosts http_notes",
     },
+    "0.5.0": {
+        None: "fs_commands fs_error_causes fs_files fs_splice http_count http_wait name_descriptors",
+        "nodes": "http_count name_descriptors",
+        "clients": "http_count name_descriptors",
+    },
 }
 
 # Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.

@@ -49,6 +49,8 @@ ARCHIVES = {
                          {"file": b"text\n"}, ["dir"], "lease"),
     "49b1d49b": Contents("jobs/renamed/job1", "api/semaphore", 1798512991052988, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
+    "510a2547": Contents("jobs/renamed/job1", "api/semaphore", 1798714935672052, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
 }
 
 
