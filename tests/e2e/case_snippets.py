@@ -17,7 +17,7 @@ from lockers import LONG_LIVED, PATIENCE_S, need_programs, nothing_left  # noqa:
 PAGE = os.path.join(HERE, "..", "..", "docs", "guides", "locking-from-code.md")
 LANGUAGES = {"sh", "python", "go", "java", "js"}
 INHERITED = {"sh", "python", "go"}  # The work has the lock file open, too.
-QUEUE = LANGUAGES - {"js"}  # These wait in the cluster's queue; Node.js asks again and again.
+QUEUE = LANGUAGES - {"java", "js"}  # These wait in the cluster's queue; the others poll.
 
 # The work under the lock: the other host sees the lock held with the token that we were given; one is
 # added to a number, slowly.
@@ -33,7 +33,7 @@ echo $((n + 1)) >count
 
 def snippets():
     with open(PAGE) as f:
-        found = re.findall(r"^```(\w+)\n(.*?)^```$", f.read(), re.M | re.S)
+        found = re.findall(r"^```(?!console)(\w+)\n(.*?)^```$", f.read(), re.M | re.S)
     equal(sorted(language for language, _ in found), sorted(LANGUAGES), "languages of the examples")
     return dict(found)
 
@@ -148,6 +148,23 @@ def all_together(found, a, b):
     equal(first.count(), len(running), "work done by all together")
 
 
+THREADS = """public class Threads {
+    public static void main(String[] args) {
+        for (int i = 0; i < 4; i++)
+            new Thread(() -> { try { Job.main(args); } catch (Exception e) { System.exit(1); } }).start();
+    }
+}"""
+
+
+def java_threads_exclude_each_other(snippet, a, b):
+    source = os.path.join(snippet.directory, "Threads.java")
+    with open(source, "w") as f:
+        f.write(THREADS)
+    snippet.commands[a.name][-1] = source
+    snippet.set_count(0)
+    equal((snippet.start(a, b).wait(PATIENCE_S), snippet.count()), (0, 4), "exit status and work done by four threads")
+
+
 def main(t):
     t.need_root()
     t.need_fuse()
@@ -162,6 +179,7 @@ def main(t):
         waits_and_works(s, a, b, port)
         killed_at_work(s, a, b)
     all_together(found, a, b)
+    java_threads_exclude_each_other(next(s for s in found if s.language == "java"), a, b)
     nothing_left(c)
 
 
