@@ -108,7 +108,11 @@ enum lock_code op_renew(struct op *o)
     effect_hold(o->t, LOCK_EFFECT_RENEWED, h);
     if ((o->c->flags & LOCK_F_NO_LESS) != 0)
         h = hold_update_note(o->t, h, o->c->note);
-    if ((o->c->flags & LOCK_F_TOUCH) != 0)
+    /* A reinstated lease shows the times of its file, which must therefore follow the renewals. */
+    const struct file_name *name = node_name_of_file(h->node);
+    bool shows_file =
+        renewal_pins(o, h) && o->c->mtime_ns != 0 && name != NULL && name->hold_token == h->token;
+    if ((o->c->flags & LOCK_F_TOUCH) != 0 || shows_file)
         lease_file_touch(o->t, h, o->c->mtime_ns);
     result_of_hold(h, o->r);
     return LOCK_OK;
