@@ -27,7 +27,7 @@ static char *read_xattr(const char *directory, const char *name)
     ssize_t n;
     do
         n = getxattr(directory, name, value, sizeof value - 1);
-    while (n < 0 && cli_wait_retries_call());
+    while (n < 0 && cli_wait_retries_call(directory));
     if (n == 0)
         errno = ENODATA;
     if (n <= 0)

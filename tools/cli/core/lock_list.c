@@ -60,7 +60,7 @@ int cli_check_pattern(const char *word, bool is_name)
     do {
         if (stat(word, &st) == 0)
             return EXIT_DONE;
-    } while (cli_wait_retries_call());
+    } while (cli_wait_retries_call(word));
     if (errno == ETIMEDOUT)
         return cli_fail_mount(word);
     if (errno == ENOENT)

@@ -1,6 +1,9 @@
 #include "tools/cli/core/wait.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 /* Delay of a cancel after the deadline.  A request that was never queued must time out first, or
  * an outage would be reported as a busy lock. */
@@ -38,13 +41,38 @@ void cli_restart_timeout(struct cli *cli)
     cli->end_mono_ns = clock_mono_ns(clock_system()) + ms * NS_PER_MS;
 }
 
-bool cli_wait_retries_call(void)
+/* Wait until the directories of `path` respond.  The kernel runs one lookup of an uncached name at a
+ * time, in no fair order, so repeating the call itself would starve other programs.  A lookup of a
+ * private name delays nobody.  Return: false if the wait is over first. */
+static bool wait_for_directories(const char *path)
+{
+    char here[PATH_MAX] = "";
+    if (path[0] != '/')
+        (void)!readlink("/proc/self/cwd", here, sizeof here - 1);
+    char *full = xasprintf("%s/%s", here, path + (path[0] == '/'));
+    bool is_over = false;
+    for (const char *end = strchr(full + 1, '/'); end != NULL && !is_over;) {
+        char *name = xasprintf("%.*s/.wait-%d", (int)(end - full), full, (int)getpid());
+        if (access(name, F_OK) == 0 || errno != ETIMEDOUT) {
+            end = strchr(end + 1, '/');
+        } else {
+            is_over = cli_wait_left_ms() == 0;
+            uv_sleep(CLI_RETRY_MS);
+        }
+        free(name);
+    }
+    free(full);
+    return !is_over;
+}
+
+bool cli_wait_retries_call(const char *path)
 {
     if (errno != ETIMEDOUT || cli_wait_left_ms() == 0)
         return false;
     uv_sleep(CLI_RETRY_MS);
+    bool responds = wait_for_directories(path);
     errno = ETIMEDOUT;
-    return true;
+    return responds;
 }
 
 bool cli_wait_run(struct cli *cli, const bool *done, void (*cancel)(void *arg), void *arg)

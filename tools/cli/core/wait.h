@@ -25,9 +25,9 @@ uint64_t cli_wait_request_ms(void);
 /* Allow the next requests --timeout or the rest of --wait, whichever is longer. */
 void cli_restart_timeout(struct cli *cli);
 
-/* Return true, after a short delay, if a system call on a mount failed because the cluster did not
- * respond and time remains to retry it.  errno is preserved. */
-bool cli_wait_retries_call(void);
+/* If a system call on `path` has failed because the cluster did not respond, wait for the cluster.
+ * Return true if time remains to retry the call.  errno is preserved. */
+bool cli_wait_retries_call(const char *path);
 
 /* Like cli_run(), for acquire requests sent since cli_restart_timeout().
  *

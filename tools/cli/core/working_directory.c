@@ -31,7 +31,7 @@ char *cli_working_directory(void)
         return path;
     do
         path = find_detached();
-    while (path == NULL && cli_wait_retries_call());
+    while (path == NULL && cli_wait_retries_call("."));
     return path;
 }
 

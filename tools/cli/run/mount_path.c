@@ -54,7 +54,7 @@ int place_stat(const char *path, struct stat *ret)
     int rc;
     do
         rc = stat(path, ret);
-    while (rc < 0 && cli_wait_retries_call());
+    while (rc < 0 && cli_wait_retries_call(path));
     return rc;
 }
 
@@ -62,7 +62,7 @@ int place_stat(const char *path, struct stat *ret)
 static int access_error(const char *path, int mode)
 {
     while (faccessat(AT_FDCWD, path, mode, AT_EACCESS) < 0)
-        if (!cli_wait_retries_call())
+        if (!cli_wait_retries_call(path))
             return errno;
     return 0;
 }
@@ -121,7 +121,7 @@ static char *resolve_directory(const char *name)
     char *real;
     do
         real = realpath(directory, NULL);
-    while (real == NULL && cli_wait_retries_call());
+    while (real == NULL && cli_wait_retries_call(directory));
     free(directory);
     char *file = real == NULL ? NULL : place_join(real, base);
     free(real);
