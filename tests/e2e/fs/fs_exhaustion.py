@@ -12,7 +12,7 @@ import tempfile
 
 from fs_survives import kill
 from mountlib import (BUILD, NOBODY, Helper, Mount, Node, check_kept, daemon_pid, fails, in_child, is_running,
-                      read_files, say, show, take, wait_until)
+                      need_status_of_reaped_processes, read_files, say, show, take, wait_until)
 
 # seconds: 20
 OPTIONS = None
@@ -101,6 +101,7 @@ def test_exited_ancestors_use_no_descriptors():
             assert pid in m.pidfds()
         finally:
             os.kill(pid, signal.SIGKILL)
+        need_status_of_reaped_processes()
         wait_released(path)
 
 

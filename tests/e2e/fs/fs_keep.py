@@ -94,19 +94,28 @@ def test_script_inherits_from_a_failed_subshell(m):
         shell.ok(f"rm '{p}'")
 
 
-def test_shell_inherits_only_from_a_successful_wrapper(m):
+WRAPPER = """sh -c 'set -C; : > "$1.tmp"; ln "$1.tmp" "$1"; rm "$1.tmp"; exit "$2"' sh"""
+
+
+def test_shell_inherits_from_a_successful_wrapper(m):
     """An interactive shell runs a wrapper script whose child creates the lock with link(2)."""
     p = m.path("wrapper")
-    text = f"""sh -c 'set -C; : > "$1.tmp"; ln "$1.tmp" "$1"; rm "$1.tmp"; exit "$2"' sh '{p}'"""
+    text = f"{WRAPPER} '{p}'"
     with script() as shell:
         shell.ok("set -m")  # Each command has a process group of its own, as at a prompt.
         shell.ok(text + " 0")
         check_kept(p)
         shell.ok(f"rm '{p}'")
-        assert shell.run(text + " 1")[0] == 1  # A failed wrapper leaves no lock.
-        ends(p)
         shell.ok(text + " 0")
     ends(p)
+
+
+def test_shell_does_not_inherit_from_a_failed_wrapper(m):
+    need_status_of_reaped_processes()
+    p = m.path("wrapper")
+    with script() as shell:
+        assert shell.run(f"set -m; {WRAPPER} '{p}' 1")[0] == 1
+        ends(p)
 
 
 def test_lease_is_not_inherited_across_setsid(m):

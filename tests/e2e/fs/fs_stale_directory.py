@@ -64,8 +64,10 @@ def test_lease_that_is_kept_by_token_is_found_only_in_its_own_directory():
         if crashes:
             kill(race.mounts[0])
         assert attempt(os.write, stale, b"release") == "ENOENT"
-        assert attempt(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) == "ok", "the lock has not replaced the lease"
+        assert attempt(fcntl.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) == "ok", "the lock has not found the lease"
         fcntl.flock(fd, fcntl.LOCK_UN)
+        assert client.tokens(name)
+        os.write(fd, b"release")
         assert not client.tokens(name)
 
     with racing("ttl=10m") as race, race.client() as client:

@@ -301,9 +301,9 @@ def test_create_and_remove_survive_repeated_crashes():
 
         caller = Call(rounds)
         for _ in range(40):
+            os.statvfs(m.dir)  # A daemon must serve for 0.1 s, or the supervisor would give up.
             caller.join(random.uniform(0.1, 0.2))
             assert caller.is_alive(), caller.error
-            os.statvfs(m.dir)  # Let a daemon serve a request, or the supervisor would give up.
             kill(m)
         over.append(True)
         caller.returned()
