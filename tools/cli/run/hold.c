@@ -21,6 +21,7 @@
 #include <stdlib.h>
 
 #define RESPONSE_MS 5000 /* Request timeout; after it, the locks are left to expire. */
+#define LAST_TRY_MS 200  /* Request timeout if the cluster has just been silent for that long. */
 #define CHECK_MS    1000 /* Maximum interval between lease checks. */
 
 bool run_uses_leases(const struct run *r)
@@ -49,6 +50,11 @@ static uint64_t longest_ttl_ms(const struct run *r)
                                                                    : cli->session_ttl_ms);
 }
 
+static uint64_t response_ms(const struct run *r)
+{
+    return r->is_cut_off ? LAST_TRY_MS : RESPONSE_MS;
+}
+
 /* ---- One command for each lock --------------------------------------------------------------- */
 
 static void on_hold_response(void *arg, const struct client_result *result)
@@ -72,7 +78,7 @@ static bool send_for_each(struct run *r, Hf__Command *command)
         command->token = r->grant.token[i];
         r->holds[i].run = r;
         r->holds[i].deadline_boot_ns = 0;
-        if (client_command(r->cli->client, command, RESPONSE_MS, on_hold_response, &r->holds[i],
+        if (client_command(r->cli->client, command, response_ms(r), on_hold_response, &r->holds[i],
                            NULL) == 0)
             r->n_in_flight++;
     }
@@ -236,6 +242,35 @@ uint64_t run_hold_grace_end_boot_ns(const struct run *r)
 
 /* ---- Releasing ------------------------------------------------------------------------------- */
 
+static void on_verified(void *arg, const struct client_reply *reply)
+{
+    struct run *r = arg;
+    r->is_cut_off |= reply->status == -ETIMEDOUT;
+    /* A lock that is missing later than this may have expired after the command's exit. */
+    r->was_taken |= reply->status == 0 && reply->query->code == LOCK_NOT_FOUND &&
+                    now_boot_ns() < r->kept_boot_ns;
+    r->is_verified = --r->n_verifying == 0;
+}
+
+bool run_hold_was_taken(struct run *r)
+{
+    struct client *client = r->cli->client;
+    uint64_t end_ns =
+        run_uses_leases(r) ? UINT64_MAX : client_info(client).session_deadline_boot_ns;
+    for (unsigned i = 0; i < r->grant.n; i++) {
+        Hf__Query query = HF__QUERY__INIT;
+        query.what = HF__QUERY__WHAT__TOKEN;
+        query.token = r->grant.token[i];
+        r->n_verifying += client_query(client, &query, RESPONSE_MS, false, on_verified, r) == 0;
+        if (run_uses_leases(r) && client_lease_deadline_boot_ns(r->holds[i].lease) < end_ns)
+            end_ns = client_lease_deadline_boot_ns(r->holds[i].lease);
+    }
+    r->kept_boot_ns = deadline_grace_end(end_ns, end_ns, r->cli->grace_ms);
+    if (r->n_verifying > 0)
+        (void)cli_run(r->cli, &r->is_verified);
+    return r->was_taken;
+}
+
 static void warn_not_released(const struct run *r)
 {
     (void)cli_fail(0,
@@ -273,7 +308,7 @@ void run_release_and_close(struct run *r)
         return;
     }
     uv_update_time(&r->cli->loop);
-    (void)uv_timer_start(&r->patience, on_close_timeout, RESPONSE_MS, 0); /* Cannot fail. */
+    (void)uv_timer_start(&r->patience, on_close_timeout, response_ms(r), 0); /* Cannot fail. */
     (void)cli_run(r->cli, &r->all_replied);
     (void)uv_timer_stop(&r->patience);
     if (r->timed_out)

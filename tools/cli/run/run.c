@@ -124,6 +124,7 @@ static void on_event(void *arg, const Hf__Event *e)
         is_held |= e->token == r->grant.token[i];
     if (e->type != LOCK_EFFECT_ENDED || !is_held)
         return;
+    r->was_taken |= e->code == LOCK_BROKEN || e->code == LOCK_RELEASED;
     if (r->grant.n > 1)
         buf_printf(&why, "token %llu ", (unsigned long long)e->token);
     if (e->code == LOCK_BROKEN) {
@@ -284,6 +285,7 @@ static int run_it(struct run *r, bool *ret_ran)
 {
     struct cli *cli = r->cli;
     *ret_ran = false;
+    r->was_taken = false; /* An earlier grant may have been given back. */
     set_environment(r);
     int error = child_start(&r->child, r->command);
     if (error < 0)
@@ -318,13 +320,14 @@ static int hold_and_run_it(struct run *r)
     code = run_it(r, &ran);
     /* The command may have run past the deadline while this process was stopped. */
     bool overslept = !r->lost && r->child.pid != 0 && !run_hold_is_live(r);
-    if (overslept) {
+    if (overslept || (ran && !r->lost && run_hold_was_taken(r))) {
         char *names = names_and_tokens(r);
         (void)cli_fail(0, "%s: lock lost before %s exited: %s", names, r->command[0],
-                       run_lost_silence(r));
+                       overslept ? run_lost_silence(r) : run_lost_unknown);
         free(names);
+        r->lost = true;
     }
-    if (r->lost || overslept) {
+    if (r->lost) {
         if (run_uses_leases(r)) /* Some of the leases may still be held. */
             run_release(r);
         return EXIT_LOST;

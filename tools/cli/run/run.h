@@ -265,6 +265,12 @@ struct run {
     /* `all_replied`: every request for the held locks has completed.  `timed_out`: at least one of
      * them got no response. */
     bool all_replied, timed_out;
+    /* The check after the command's exit. */
+    unsigned n_verifying;   /* Number of queries in flight. */
+    bool is_verified;       /* All queries have completed. */
+    bool is_cut_off;        /* A query has timed out. */
+    bool was_taken;         /* Another client has broken or released a lock. */
+    uint64_t kept_boot_ns;  /* The locks cannot expire before this time. */
     uint64_t least_boot_ns; /* End of the minimum hold time (--at-least). */
     uv_timer_t renew_timer; /* Periodically checks whether leases need renewal. */
 };
@@ -331,6 +337,10 @@ int run_hold_begin(struct run *r);
 
 /* Return true if the locks are still valid according to the local clock. */
 bool run_hold_is_live(const struct run *r);
+
+/* After the command's exit, ask the cluster whether a lock that seems live has ended.  The event that
+ * reports a break may be late or lost. */
+bool run_hold_was_taken(struct run *r);
 
 /* Return the CLOCK_BOOTTIME by which the command must have stopped if the locks are lost now. */
 uint64_t run_hold_grace_end_boot_ns(const struct run *r);

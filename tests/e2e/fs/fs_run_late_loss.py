@@ -1,0 +1,49 @@
+"""`holdfast run` reports a loss whose event it has missed, and no expiry that follows its command's exit."""
+import itertools
+import subprocess
+
+from mountlib import is_running, program, wait_until
+from races import GATED_HOST, check_all, racing
+
+# seconds: 10
+OPTIONS = None
+
+
+def start(race, name, *options):
+    """Start a command behind the gate.  Return when the command runs and its host is partitioned."""
+    run = subprocess.Popen(["unshare", "--uts", "sh", "-c", f'hostname {GATED_HOST} && exec "$@"', "sh",
+                            program("holdfast"), "run", "--cluster", race.mounts[0].source, *options, name, "--",
+                            "sh", "-c", "echo $$; exec cat"],
+                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    pid = int(run.stdout.readline())
+    race.gate.partition()
+    return run, pid
+
+
+def end_command(run, pid):
+    run.stdin.close()
+    wait_until(lambda: not is_running(pid))
+
+
+def test_status_is_79_if_and_only_if_the_lock_was_broken_during_a_partition():
+    def check(options, is_broken):
+        _, host = race.hosts()
+        run, pid = start(race, host.lock_name("job"), "--ttl", "10m", *options.split())
+        if is_broken:
+            race.break_lock(host, "job")
+        end_command(run, pid)
+        race.gate.reconnect()
+        assert run.wait(60) == (79 if is_broken else 0), f"{run.returncode}: {run.stderr.read()}"
+
+    with racing() as race:
+        check_all(check, itertools.product(("", "--shared", "--at-least 1h", "--at-least 100ms"), (False, True)))
+
+
+def test_expiry_after_the_exit_of_the_command_is_no_loss():
+    with racing() as race:
+        _, host = race.hosts()
+        run, pid = start(race, host.lock_name("job"), "--ttl", "4s", "--grace", "0")
+        end_command(run, pid)
+        subprocess.run(["flock", host.path("job"), "true"], check=True, timeout=60)
+        race.gate.reconnect()
+        assert run.wait(60) == 0, run.stderr.read()
