@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define TEXT_BYTES_MAX 4000 /* A message of this size fits in one atomic pipe write. */
@@ -82,34 +83,41 @@ static void try_file(int out, const char *path)
     send_progress(out, 'd', result, sizeof error + (n > 0 ? (size_t)n : 0));
 }
 
+/* A daemon replies to listxattr(2) on its root without the cluster, and the kernel takes no lock. */
+static void try_daemon(int out, const char *dir)
+{
+    int error = listxattr(dir, NULL, 0) < 0 ? errno : 0;
+    send_progress(out, 'd', &error, sizeof error);
+}
+
+typedef void probe_function(int out, const char *target);
+
 /* Run the probe in the child.  Close inherited descriptors first, so that a hung child does not
  * keep another process's pipe open. */
-static void __attribute__((noreturn)) run_probe(int out, const char *target, bool is_file)
+static void __attribute__((noreturn))
+run_probe(int out, const char *target, probe_function *function)
 {
     int nothing = open("/dev/null", O_RDWR);
     for (int fd = 0; fd < 3; fd++)
         (void)dup2(nothing, fd);
     (void)dup2(out, 3);
     (void)close_range(4, ~0u, 0);
-    if (is_file)
-        try_file(3, target);
-    else
-        try_address(3, target);
+    function(3, target);
     _exit(0);
 }
 
 /* ---- The parent ------------------------------------------------------------------------------ */
 
-static struct probe *start(const char *target, bool is_file)
+static struct probe *start(const char *target, probe_function *function)
 {
     struct probe *p = xcalloc(1, sizeof *p);
     int fds[2] = {-1, -1};
-    p->is_file = is_file;
+    p->is_file = function != try_address;
     p->end_ns = clock_mono_ns(clock_system()) + PROBE_MS * NS_PER_MS;
     (void)fflush(stdout);
     p->pid = pipe2(fds, O_CLOEXEC) == 0 ? fork() : -1;
     if (p->pid == 0)
-        run_probe(fds[1], target, is_file);
+        run_probe(fds[1], target, function);
     if (fds[1] >= 0)
         (void)close(fds[1]);
     p->fd = fds[0];
@@ -118,12 +126,17 @@ static struct probe *start(const char *target, bool is_file)
 
 struct probe *probe_address(const char *address)
 {
-    return start(address, false);
+    return start(address, try_address);
 }
 
 struct probe *probe_file(const char *path)
 {
-    return start(path, true);
+    return start(path, try_file);
+}
+
+struct probe *probe_daemon(const char *dir)
+{
+    return start(dir, try_daemon);
 }
 
 /* Read the child's output until end of file or the deadline. */
@@ -207,7 +220,7 @@ static bool has_field(const char *text, const char *address)
     return at != NULL;
 }
 
-bool probe_mount_has_node(const char *dir, const char *addresses)
+bool probe_mount_has_node(const char *dir, const char *addresses, bool if_silent)
 {
     char *path = xasprintf("%s/.holdfast/members", dir), *text = NULL;
     char *list = xstrdup(addresses), *rest = list;
@@ -217,5 +230,5 @@ bool probe_mount_has_node(const char *dir, const char *addresses)
     free(list);
     free(text);
     free(path);
-    return found;
+    return responds ? found : if_silent;
 }

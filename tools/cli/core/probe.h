@@ -21,6 +21,8 @@ struct probe;
 struct probe *probe_address(const char *address);
 /* Start a probe that reads a small file. */
 struct probe *probe_file(const char *path);
+/* Start a probe to which the daemon of the mount on `dir` responds even during an outage. */
+struct probe *probe_daemon(const char *dir);
 
 /* Wait for a probe until PROBE_MS after its start, then free it.
  *
@@ -34,7 +36,7 @@ enum probe_result probe_finish(struct probe *p, char **ret_text, int *ret_errno)
 char *probe_listeners(const char *addresses);
 
 /* Return true if a member of the cluster that is mounted on `dir` has one of the comma-separated
- * client `addresses`; false if none has, or if the mount does not respond. */
-bool probe_mount_has_node(const char *dir, const char *addresses);
+ * client `addresses`; false if none has; `if_silent` if the mount does not respond. */
+bool probe_mount_has_node(const char *dir, const char *addresses, bool if_silent);
 
 #endif

@@ -302,7 +302,14 @@ static bool check_mount(struct doctor *d, const struct doctor_mount *m)
     free(text);
     if (!fine && d->cli->mount != NULL && strcmp(d->cli->mount, m->dir) == 0)
         d->cli->mount = NULL; /* Using this mount would hang the cluster checks too. */
-    if (result == PROBE_SILENT)
+    /* The lookup of the status file can queue in the kernel behind calls that wait for the cluster. */
+    if (result == PROBE_SILENT && probe_finish(probe_daemon(m->dir), NULL, NULL) != PROBE_SILENT)
+        doctor_report(
+            d, "mount-away",
+            xasprintf("The mount %s is waiting for the cluster: nothing can be locked there now",
+                      m->dir),
+            xstrdup("fix the other findings; the mount reconnects automatically"));
+    else if (result == PROBE_SILENT)
         doctor_report(
             d, "mount-hangs",
             xasprintf("The mount %s does not respond: its daemon is stopped or hangs", m->dir),
@@ -344,7 +351,7 @@ static void check_same_cluster(struct doctor *d,
         text = xasprintf("%s %s a local mount, but this host is configured for a cluster: other "
                          "hosts can hold the same locks at the same time",
                          m->dir, is_local ? "is" : "will start again as");
-    else if (is_for_node && works && !probe_mount_has_node(m->dir, clients))
+    else if (is_for_node && works && !probe_mount_has_node(m->dir, clients, true))
         text = xasprintf("%s is a mount of another cluster (%s) than that of this host's node (%s)",
                          m->dir, m->source, clients);
     if (text != NULL)

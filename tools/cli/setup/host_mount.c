@@ -59,7 +59,7 @@ int host_mount_check(const char *source)
     int code = EXIT_DONE;
     /* host_mount() replaces a local mount. */
     bool is_remote = mounted != NULL && strncmp(mounted, "unix:", strlen("unix:")) != 0;
-    if (generated == NULL && is_remote && !probe_mount_has_node(HOST_MOUNT_POINT, source))
+    if (generated == NULL && is_remote && !probe_mount_has_node(HOST_MOUNT_POINT, source, false))
         code = cli_fail(
             EXIT_REFUSED,
             HOST_MOUNT_POINT
