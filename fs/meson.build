@@ -31,6 +31,8 @@ fs_pure_sources = files(
   'control/event_log.c',
   'core/fuse_stats.c',
   'sys/lineage.c',
+  'sys/process_tree.c',
+  'sys/signaled.c',
   'sys/open_beneath.c',
   'view/lock_report.c',
   'config/mount_helper.c',
@@ -51,7 +53,7 @@ fs_pure_sources = files(
 fs_lib = static_library(
   'fs',
   [fs_pure_sources, files('supervisor/watchdog.c', 'sys/blocked_threads.c', 'sys/kernel_lookup.c',
-                          'sys/open_files.c', 'sys/process.c', 'sys/user_names.c')],
+                          'sys/descriptors.c', 'sys/job.c', 'sys/open_files.c', 'sys/process.c', 'sys/user_names.c')],
   dependencies: [auth_dep, telemetry_audit_dep, wire_dep],
 )
 fs_dep = declare_dependency(
@@ -77,6 +79,7 @@ fs_logic_sources = files(
     'core/target.c',
   'loss/fence.c',
   'loss/freeze.c',
+  'loss/job_signal.c',
   'core/grace_period.c',
   'daemon/wiring.c',
   'core/fuse_encode.c',
@@ -195,6 +198,9 @@ mount_holdfast = executable(
     'daemon/daemon.c',
     'supervisor/live_upgrade.c',
     'daemon/heartbeat.c',
+    'daemon/host_shutdown.c',
+    'sys/system_state.c',
+    'supervisor/saved_files.c',
     'sys/host.c',
     'supervisor/supervisor.c',
     'supervisor/lost_signal.c',

@@ -27,6 +27,7 @@
 
 #include <bsd/sys/queue.h>
 #include <fuse_lowlevel.h>
+#include <sys/statvfs.h>
 
 struct fence_list;
 struct fence_state;
@@ -170,7 +171,9 @@ struct fs {
     struct frozen_list frozen;
     struct grace grace;
     struct signal_queue signals;
-    bool closed; /* fs_close() was called: send nothing more to the kernel. */
+    bool is_host_stopping; /* The mount is ending its jobs (fs/daemon/host_shutdown.h). */
+    struct statvfs counts; /* The latest result of statfs(2); zeros before the first. */
+    bool closed;           /* fs_close() was called: send nothing more to the kernel. */
     /* The embedded node of a standalone (`local`) mount has failed: all requests return EIO. */
     bool failed;
     /* Process the FUSE requests that the kernel has already queued.  NULL while not mounted. */

@@ -53,8 +53,9 @@ static void kill_cancel(struct pending_kill *k)
 
 static void kill_send(struct pending_kill *k)
 {
-    if (process_alive(k->fs->processes, k->process))
+    if (process_signal(k->process, k->uid, 0) != -ESRCH)
         LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u", k->process.pid);
+    k->fs->grace.on_kill(k->fs);
     signal_queue_send(&k->fs->signals, k->process, k->uid, SIGKILL);
     kill_cancel(k);
 }

@@ -20,6 +20,7 @@ enum grace_cause {
 
 struct grace {
     LIST_HEAD(, pending_kill) kills;
+    void (*on_kill)(struct fs *fs); /* Called before each SIGKILL. */
     /* Called when the last grace period of a lost session ends. */
     void (*on_session_end)(struct fs *fs);
 };

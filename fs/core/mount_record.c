@@ -1,6 +1,7 @@
 #include "fs/core/mount_record.h"
 
 #include "fs/core/fs.h"
+#include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/version.h"
 #include "raftstore/wire/pack.h"
@@ -31,6 +32,12 @@ static void pack(const struct saved *s, struct buf *out)
     m.free_locks = life->counters[MOUNT_RECORD_FREE_LOCKS].ahead;
     m.had_session = life->fs->had_session;
     m.loss_unique = life->loss_unique;
+    m.device = life->device;
+    if (life->signaled != NULL) {
+        m.signaled_pids = life->signaled->pids;
+        m.signaled_starts = life->signaled->starts;
+        m.n_signaled_pids = m.n_signaled_starts = life->signaled->n;
+    }
     m.socket_key = (char *)(uintptr_t)life->socket_key;
     m.notifiers = (uint32_t *)(uintptr_t)life->notifiers;
     while (m.n_notifiers < MOUNT_RECORD_NOTIFIERS && life->notifiers[m.n_notifiers] != 0)
@@ -52,6 +59,7 @@ void mount_record_begin(struct fs *fs)
 void mount_record_deinit(struct fs *fs)
 {
     buf_deinit(&fs->life.init);
+    free(fs->life.signaled);
 }
 
 void mount_record_check(struct fs *fs)
@@ -105,6 +113,20 @@ void mount_record_note_loss(struct fs *fs)
     saved_changed(&fs->saved, &fs->life.saved);
 }
 
+void mount_record_note_signals(struct fs *fs)
+{
+    if (fs->life.signaled == NULL)
+        fs->life.signaled = xmalloc(sizeof *fs->life.signaled);
+    signaled_copy(fs->life.signaled);
+    saved_changed(&fs->saved, &fs->life.saved);
+}
+
+void mount_record_set_device(struct fs *fs, uint64_t device)
+{
+    fs->life.device = device;
+    saved_changed(&fs->saved, &fs->life.saved);
+}
+
 void mount_record_set_init(struct fs *fs, struct bytes message)
 {
     fs->life.init.size = 0;
@@ -126,8 +148,9 @@ static void set(struct fs *fs, uint64_t place, const Saved__Mount *m)
     (void)snprintf(life->socket_key, sizeof life->socket_key, "%s", m->socket_key);
     for (size_t i = 0; i < m->n_notifiers && i < MOUNT_RECORD_NOTIFIERS; i++)
         life->notifiers[i] = m->notifiers[i];
+    life->device = m->device;
     life->saved.place = place;
-    saved_changed(&fs->saved, &life->saved);
+    mount_record_note_signals(fs); /* The supervisor has restored the list. */
 }
 
 int mount_record_restore(struct fs *fs)

@@ -34,6 +34,8 @@ struct mount_record {
         uint64_t *now;  /* The live counter. */
         uint64_t ahead; /* Saved upper bound, at which a restarted daemon continues. */
     } counters[MOUNT_RECORD_COUNTERS];
+    uint64_t device;                /* st_dev of the mount; 0 if unknown. */
+    struct signaled_list *signaled; /* Owned; may be NULL. */
 };
 
 /* Initialize the record with the values for a new mount. */
@@ -57,6 +59,11 @@ bool mount_record_had_notifier(const struct fs *fs, pid_t thread_id);
 
 /* Record that a lock was lost during the FUSE requests that are in progress. */
 void mount_record_note_loss(struct fs *fs);
+
+/* Save the list of fs/sys/signaled.h. */
+void mount_record_note_signals(struct fs *fs);
+
+void mount_record_set_device(struct fs *fs, uint64_t device);
 
 /* Save the FUSE_INIT request, which a restarted daemon replays to libfuse. */
 void mount_record_set_init(struct fs *fs, struct bytes message);

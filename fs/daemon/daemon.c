@@ -5,12 +5,14 @@
 #include "fs/core/fs.h"
 #include "fs/daemon/fuse_session.h"
 #include "fs/daemon/heartbeat.h"
+#include "fs/daemon/host_shutdown.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/ops/root_getattr.h"
 #include "fs/proxy/proxy.h"
 #include "fs/recovery/restore.h"
 #include "fs/state/record_compat.h"
 #include "fs/supervisor/daemon_link.h"
+#include "fs/sys/descriptors.h"
 #include "fs/sys/host.h"
 #include "fs/sys/mount_point.h"
 #include "fs/sys/signals.h"
@@ -66,6 +68,7 @@ struct daemon {
     struct spans *spans;       /* Span buffer, or NULL. */
     struct signals signals;
     struct heartbeat heartbeat;
+    struct host_shutdown shutdown;
     struct client_outage outage;
     struct buf warnings; /* Startup warnings for the user, separated by "; ". */
     /* Retries starting the embedded store, or polls whether every node has refused this mount. */
@@ -186,7 +189,8 @@ static void daemon_stop(struct daemon *d)
     proxy_close(d->proxy);
     grace_finish(&d->fs);
     if (d->client != NULL)
-        client_close(d->client, CLOSE_GRACE_MS, on_client_closed, d);
+        client_close(d->client, d->shutdown.has_survivors ? 0 : CLOSE_GRACE_MS, on_client_closed,
+                     d);
     else
         on_client_closed(d);
 }
@@ -279,6 +283,11 @@ static void on_certificate_timer(uv_timer_t *timer)
         tls_log_expiry(d->tls, part);
 }
 
+static void on_jobs_ended(void *arg)
+{
+    daemon_stop(arg);
+}
+
 static void on_signal(void *arg, int number)
 {
     struct daemon *d = arg;
@@ -288,7 +297,7 @@ static void on_signal(void *arg, int number)
         return;
     }
     LOG_INFO("unmounting", "signal=%d", number);
-    daemon_stop(d);
+    host_shutdown_begin(&d->shutdown, &d->fs, on_jobs_ended, d);
 }
 
 static void on_unmounted(void *arg)
@@ -302,7 +311,7 @@ static void on_unmounted(void *arg)
         return;
     }
     LOG_INFO("unmounted", "%s", "");
-    daemon_stop(d);
+    host_shutdown_begin(&d->shutdown, &d->fs, on_jobs_ended, d);
 }
 
 /* Before handling an event, block while the supervisor process is stopped by a signal such as
@@ -322,6 +331,18 @@ static void on_proxy_session(void *arg)
     heartbeat_send(&d->heartbeat);
 }
 
+/* The cluster keeps a session's locks only for the grace period that the session began with. */
+static void check_grace(struct daemon *d)
+{
+    struct client_info info = client_info(d->client);
+    if (info.session_id != 0 && info.session_grace_ms != d->config->options->grace_ms)
+        warn(
+            d,
+            "cannot apply the new grace period to flock and fcntl locks: the mount's session keeps "
+            "grace=%llums; when %s has no holders, stop the mount and start it again",
+            (unsigned long long)info.session_grace_ms, d->config->dir);
+}
+
 static void on_mount_usable(void *arg)
 {
     struct daemon *d = arg;
@@ -334,6 +355,9 @@ static void on_mount_usable(void *arg)
     if (d->fs.locks_stay_local)
         return; /* The FUSE session has exited, and on_unmounted() reports the failure. */
     memcpy(d->fs.tls_periods, tls_context_periods(d->tls), sizeof d->fs.tls_periods);
+    if (d->fs.life.device == 0)
+        mount_record_set_device(&d->fs, descriptors_device_of(d->config->dir));
+    check_grace(d);
     if (proxy.listen_fd >= 0)
         d->proxy = proxy_open(&d->fs, &proxy);
     heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy);

@@ -14,6 +14,7 @@
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
+#include "fs/loss/job_signal.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
@@ -97,6 +98,7 @@ void fs_init(struct fs *fs,
     LIST_INIT(&fs->frozen);
     fs->loss = (struct loss_hooks){control_lock_lost, control_lease_lost, poll_wake, fence_change};
     fs->fences = fence_state_new();
+    fs->grace.on_kill = job_signal_kill_overdue;
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
     fs->processes = process_table_new();

@@ -17,12 +17,14 @@ struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, s
     h->fs = fs;
     LIST_INIT(&h->lock_owners);
     h->inode = inode;
+    h->opened_ino = inode_st_ino(inode);
     h->ownership = inode_ownership(inode);
     inode_ref(inode);
     inode->n_open++;
     h->lease = l;
     if (l != NULL) {
         lease_ref(l);
+        l->handle_number = number;
         lease_file_opened(l);
     }
     LIST_INSERT_HEAD(&fs->handles, h, link);
@@ -71,6 +73,7 @@ void handle_unref(struct fs *fs, struct handle *h)
     buf_deinit(&h->report);
     open_line_deinit(&h->line);
     buf_deinit(&h->credentials);
+    free(h->heirs.ids);
     free(h);
 }
 

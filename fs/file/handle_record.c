@@ -36,6 +36,11 @@ static void pack(const struct saved *s, struct buf *out)
     m.line_note = pack_binary(bytes_of(h->line.note.data, h->line.note.size));
     m.line_end = h->line.end;
     m.line_writer = h->line_writer;
+    m.heirs = h->heirs.ids;
+    m.n_heirs = h->heirs.n;
+    m.opened_ino = h->opened_ino;
+    m.kill_boot_ns = h->kill_boot_ns;
+    m.kill_uid = h->kill_uid;
     m.poll = h->poll_number;
     m.has_news = h->has_news;
     m.news_index = h->news_index;
@@ -81,6 +86,11 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     buf_add(&h->line.note, m->line_note.data, m->line_note.len);
     h->line.end = m->line_end;
     h->line_writer = m->line_writer;
+    for (size_t i = 0; i < m->n_heirs; i++)
+        id_list_add(&h->heirs, m->heirs[i]);
+    h->opened_ino = m->opened_ino;
+    h->kill_boot_ns = m->kill_boot_ns;
+    h->kill_uid = m->kill_uid;
     h->poll_number = m->poll;
     h->has_news = m->has_news;
     h->news_index = m->news_index;

@@ -93,8 +93,10 @@ struct lease {
     /* With the mount option `keep`: the ancestors that may inherit the lease when its holder exits;
      * otherwise NULL. */
     struct succession *succession;
-    bool holder_exited; /* The holder exited while no daemon was running. */
-    bool is_open;       /* The descriptor that acquired the lease is open. */
+    bool holder_exited;     /* The holder exited while no daemon was running. */
+    bool is_open;           /* The descriptor that acquired the lease is open. */
+    uint64_t handle_number; /* That descriptor's handle, or 0. */
+    bool is_ending; /* The host is shutting down, and the job was asked to exit.  Not saved. */
     /* References from open files and requests. At 0, an ended lease may be freed. */
     unsigned n_refs;
     unsigned n_successors;         /* Length of `successors`. */

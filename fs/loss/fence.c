@@ -84,18 +84,16 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
 {
     struct fs *fs = l->file->fs;
     struct fence_state *s = fs->fences;
-    bool is_new_user = true;
     s->may_have_lost = true;
     if (fs->current.unique > fs->newest_unique) /* The rate limit may be delaying that request. */
         fs->newest_unique = fs->current.unique;
     mount_record_note_loss(fs);
-    /* A session loses many locks at once, for which one search of /proc per user is enough. */
+    /* A session loses many locks at once, for which one search of /proc per holder is enough. */
     if (s->loss_ms != uv_now(fs->loop) || s->losses[0].unique != fs->newest_unique)
         s->n_simultaneous = 0;
     for (unsigned i = 0; i < s->n_simultaneous && i < LOSSES_MAX; i++) {
         if (s->losses[i].uid == l->uid && process_equal(s->losses[i].holder, holder))
             return;
-        is_new_user &= s->losses[i].uid != l->uid;
     }
     if (s->losses[LOSSES_MAX - 1].unique > s->forgotten_unique)
         s->forgotten_unique = s->losses[LOSSES_MAX - 1].unique;
@@ -103,9 +101,8 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
     s->losses[0] = (struct recent_loss){fs->newest_unique, holder, l->uid};
     s->loss_ms = uv_now(fs->loop);
     s->n_simultaneous++;
-    if (is_new_user)
-        blocked_threads_find(l->uid, fs->channel != NULL ? fs->fuse_fd : -1,
-                             fs->request_ids != NULL, note_blocked, fs);
+    blocked_threads_find(holder.pid, fs->channel != NULL ? fs->fuse_fd : -1,
+                         fs->request_ids != NULL, note_blocked, fs);
 }
 
 void fence_note_request(struct fs *fs, pid_t thread)

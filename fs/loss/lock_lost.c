@@ -5,6 +5,7 @@
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
+#include "fs/loss/job_signal.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
 #include "raftstore/base/log.h"
@@ -16,22 +17,10 @@
 #include <signal.h>
 #include <stdlib.h>
 
-/* Return the process to notify when this owner's lock is lost. */
+/* Return the process that acts for a lock. */
 static struct process_id process_of(const struct lock_owner *l)
 {
     return successors_first_alive(l->file->fs->processes, l->successors, l->n_successors);
-}
-
-/* Return `process`, or {0, 0} if the mount option `lost=` must not affect it because the holder's
- * user `uid` may not signal it. */
-static struct process_id signal_target(const struct fs *fs, struct process_id process, uid_t uid)
-{
-    const struct options *o = fs->options;
-    if ((o->lost_signal == 0 && !o->lost_freeze) || process_signal(process, uid, 0) != -EPERM)
-        return process;
-    LOG_WARN_LIMITED("not signaling a process about a lost lock: it belongs to another user",
-                     "pid=%u holder_uid=%u", process.pid, uid);
-    return (struct process_id){0, 0};
 }
 
 static void lose_handle(struct handle *h)
@@ -54,8 +43,6 @@ static void lose(struct lock_owner *l)
 /* State of one pass over the mount's lock owners. */
 struct pass {
     struct fs *fs;
-    /* The process that last received the signal chosen by the mount option `lost=`. */
-    struct process_id signaled;
     bool has_lost; /* The pass has marked an owner as lost. */
 };
 
@@ -84,15 +71,33 @@ static struct loss_cause session_loss_cause(const struct fs *fs)
     return loss_cause(client_session_ended_early(fs->client) ? LOSS_UNKNOWN : LOSS_EXPIRED);
 }
 
-/* Mark an owner's locks as possibly lost, and signal or freeze its process as the mount option
- * `lost=` specifies, because the session's local deadline has passed. */
+/* Signal the jobs of a lost session.  This precedes all other work, since the next grant is near. */
+static void signal_session(struct fs *fs)
+{
+    struct job_signal s;
+    struct lock_owner *l;
+    if (!job_signal_is_enabled(fs) || fs->lock_files == NULL)
+        return;
+    job_signal_begin_loss(&s, fs, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
+            if (!lock_owner_holds(l) || l->lost)
+                continue;
+            l->signaled = process_of(l);
+            if (job_signal_lock(&s, l) && !fs->options->lost_freeze)
+                l->loss_reported = true;
+        }
+    }
+    job_signal_end(&s);
+}
+
+/* After signal_session(), mark an owner's locks as possibly lost. */
 static void on_lost(struct pass *pass, struct lock_owner *l)
 {
     struct fs *fs = pass->fs;
-    const struct options *o = fs->options;
-    struct process_id process = process_of(l);
     if (l->lost)
         return;
+    struct process_id process = job_signal_is_enabled(fs) ? l->signaled : process_of(l);
     if (!pass->has_lost) {
         pass->has_lost = true;
         client_revoke_changes(fs->client);
@@ -103,16 +108,6 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
     fs->loss.on_lock_lost(fs, l);
     lock_owner_each_handle(l, fs->loss.wake_pollers);
     loss_log_lock(bytes_str(l->path), l->token, process.pid, session_loss_cause(fs));
-    process = signal_target(fs, process, l->uid);
-    if (o->lost_freeze)
-        freeze_process(fs, process, l->uid);
-    else if (o->lost_signal != 0 && process.pid != 0)
-        l->loss_reported = true;
-    if (o->lost_signal != 0 && !process_equal(process, pass->signaled)) {
-        pass->signaled = process; /* Send one signal for consecutive locks of a process. */
-        signal_queue_send(&fs->signals, process, l->uid, o->lost_signal);
-    }
-    grace_begin(fs, process, l->uid, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
 }
 
 static void release_if_notified(struct pass *pass, struct lock_owner *l)
@@ -152,6 +147,7 @@ static void revalidate(struct pass *pass, struct lock_owner *l)
 void lock_lost_session(struct fs *fs, enum client_session_event event)
 {
     if (event == CLIENT_SESSION_LOST) {
+        signal_session(fs);
         each(fs, on_lost);
     } else if (event == CLIENT_SESSION_RESUMED) {
         if (fs->options->lost_freeze)
@@ -160,6 +156,7 @@ void lock_lost_session(struct fs *fs, enum client_session_event event)
         freeze_signal_all(fs, SIGCONT);
         flock_session_resumed(fs);
     } else if (event == CLIENT_SESSION_ENDED) {
+        signal_session(fs);
         each(fs, on_ended);
         freeze_signal_all(fs, SIGKILL);
         flock_session_ended(fs);
@@ -185,26 +182,24 @@ void lock_lost_restored(struct fs *fs)
 
 void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
 {
-    const struct options *o = fs->options;
     struct process_id process = process_of(l);
-    uid_t uid = l->uid;
+    if (job_signal_is_enabled(fs)) {
+        struct job_signal s;
+        job_signal_begin_loss(&s, fs, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
+        if (l->lost && !fs->options->lost_freeze) /* The job got its signal with the session. */
+            s.search.signal = 0;
+        (void)job_signal_lock(&s, l);
+        job_signal_end(&s);
+    }
     /* The session may have timed out before the cluster shows that the lock is gone.  A holder that
      * knows of that loss no longer relies on the lock, except during its grace period. */
-    bool was_lost = l->lost;
-    if (!was_lost || !l->loss_reported || grace_session_pending(fs)) {
+    if (!l->lost || !l->loss_reported || grace_session_pending(fs)) {
         loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
         fs->loss.on_lock_lost(fs, l);
         fence_note_loss(l, process);
     }
-    process = signal_target(fs, process, uid);
     lose(l);
     flock_release_owner(l); /* Releases any remaining ranges; may free `l`. */
-    if (o->lost_freeze)
-        /* The lock cannot become valid again, so kill the process instead of freezing it. */
-        signal_queue_send(&fs->signals, process, uid, SIGKILL);
-    else if (o->lost_signal != 0 && !was_lost)
-        signal_queue_send(&fs->signals, process, uid, o->lost_signal);
-    grace_begin(fs, process, uid, GRACE_LOCK, client_session_grace_end_boot_ns(fs->client));
 }
 
 void lock_lost_by_rename(struct fs *fs, const struct target *name)
@@ -327,24 +322,24 @@ void lock_lost_gap(struct fs *fs)
 
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
-    const struct options *o = fs->options;
+    if (job_signal_is_enabled(fs)) {
+        struct job_signal s;
+        /* A lease without a deadline has ended earlier. */
+        job_signal_begin_loss(
+            &s, fs, GRACE_LOCK,
+            h->deadline != NULL ? client_lease_grace_end_boot_ns(h->deadline, h->grace_ms) : 0);
+        (void)job_signal_lease(&s, h);
+        job_signal_end(&s);
+    }
     loss_log_lease(bytes_str(h->at->path), h->token, h->n_successors > 0 ? h->successors[0].pid : 0,
                    cause);
     fs->loss.on_lease_lost(fs, h);
-    if (o->lost_signal == 0 && !o->lost_freeze)
-        return;
-    struct process_id process = signal_target(fs, leases_successor(&fs->leases, h), h->uid);
-    /* A lost lease never becomes valid again, so with the mount option lost=freeze the process is
-     * killed instead of stopped. */
-    signal_queue_send(&fs->signals, process, h->uid, o->lost_freeze ? SIGKILL : o->lost_signal);
-    if (h->deadline != NULL) /* Otherwise the lease ended earlier. */
-        grace_begin(fs, process, h->uid, GRACE_LOCK,
-                    client_lease_grace_end_boot_ns(h->deadline, h->grace_ms));
 }
 
 void lock_lost_close(struct fs *fs)
 {
     struct lease *h, *next;
+    signal_session(fs);
     each(fs, on_lost);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {

@@ -2,7 +2,7 @@
  * can grant the lock to another client.
  *
  * When no keepalive is acknowledged within the session's TTL, every lock of the session is in
- * doubt. Handles return ESTALE; `lost=SIGNAL` signals the locking process, and `lost=freeze` stops
+ * doubt. Handles return ESTALE; `lost=SIGNAL` signals each lock's job, and `lost=freeze` stops
  * it. If the session resumes, the cluster has kept all its holds: locks whose program was not
  * notified are valid again, frozen processes continue, and the other locks are released. If the
  * session has ended, all its locks are lost permanently and frozen processes are killed.

@@ -82,6 +82,7 @@ static void add_lease(struct handle *h, const struct client_result *r)
     h->lease->use = LEASE_PINNED;
     h->lease->file_id = old->file_id;
     h->lease->grace_ms = fs->options->grace_ms;
+    h->lease->handle_number = h->number;
     lease_file_opened(h->lease);
     handle_changed(h);
     old->left = false; /* Nothing remains to be remembered. */

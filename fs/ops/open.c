@@ -8,6 +8,7 @@
 #include "fs/flock/name_lock.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
+#include "fs/loss/job_signal.h"
 #include "fs/ops/lease_acquire.h"
 #include "fs/ops/ops.h"
 #include "fs/ops/report_open.h"
@@ -144,6 +145,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (h == NULL)
         return;
     fence_note_call(req);
+    job_signal_on_flush(h, (uint32_t)fuse_req_ctx(req)->pid);
     if (h->fs->lock_files != NULL)
         flock_flush(h, fi->lock_owner);
     if (handle_lease(h) != NULL)

@@ -2,6 +2,7 @@
 
 #include "fs/lease/lease_table.h"
 #include "fs/state/record_fields.h"
+#include "fs/sys/job.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/client/deadline.h"
@@ -26,12 +27,17 @@ struct holder {
     unsigned n_successors;
     /* The process that acquired the lock, then its ancestors. Owned. */
     struct process_id *successors;
+    struct process_id keeper;
+    struct saved_file *file; /* The locked descriptor, or NULL. */
+    uint64_t token;          /* Of a lease, or of the lease that backs a lock; otherwise 0. */
+    bool is_lease;
 };
 
 struct scheduled_kill {
     uint64_t due_boot_ns;
     struct process_id process;
-    uint32_t uid; /* The user who held the lock. */
+    struct saved_file *file; /* If not NULL, all processes with this descriptor are killed. */
+    uint32_t uid;            /* The user who held the lock. */
 };
 
 bool lost_signal_is_enabled(const struct options *o)
@@ -39,14 +45,8 @@ bool lost_signal_is_enabled(const struct options *o)
     return o->lost_signal != 0 || o->lost_freeze;
 }
 
-static void add(struct holders *h,
-                enum holder_kind kind,
-                uint32_t uid,
-                uint64_t deadline_boot_ns,
-                uint64_t grace_ms,
-                const uint32_t *pids,
-                const uint64_t *starts,
-                size_t n)
+static void
+add(struct holders *h, struct holder holder, const uint32_t *pids, const uint64_t *starts, size_t n)
 {
     if (n == 0)
         return;
@@ -54,10 +54,8 @@ static void add(struct holders *h,
         h->n_alloc = h->n_alloc > 0 ? 2 * h->n_alloc : 64;
         h->list = xrealloc(h->list, h->n_alloc * sizeof h->list[0]);
     }
-    struct holder *added = &h->list[h->n++];
-    *added = (struct holder){
-        .deadline_boot_ns = deadline_boot_ns, .grace_ms = grace_ms, .kind = kind, .uid = uid};
-    added->successors = saved_successors_take(pids, n, starts, &added->n_successors);
+    holder.successors = saved_successors_take(pids, n, starts, &holder.n_successors);
+    h->list[h->n++] = holder;
 }
 
 static bool locker_holds(const Saved__Locker *m)
@@ -70,11 +68,15 @@ static bool is_auto_renewed(const Saved__Lease *m)
     return m->keeper != NULL || m->has_succession || m->locked;
 }
 
-static void add_locker(struct holders *h, const Saved__Locker *m, uint64_t deadline_boot_ns)
+static void add_locker(struct holders *h, const Saved__Locker *m, struct holder session)
 {
-    if (locker_holds(m) && m->n_heir_pids == m->n_heir_starts)
-        add(h, HOLDER_SESSION, m->uid, deadline_boot_ns, h->options->grace_ms, m->heir_pids,
-            m->heir_starts, m->n_heir_pids);
+    if (m == NULL || (m->n_ranges == 0 && m->range_records == 0) || m->lost ||
+        m->n_heir_pids != m->n_heir_starts)
+        return;
+    session.uid = m->uid;
+    session.token = m->adopted;
+    session.file = saved_files_find(&h->files, m->handle);
+    add(h, session, m->heir_pids, m->heir_starts, m->n_heir_pids);
 }
 
 static void add_lease(struct holders *h, const Saved__Lease *m)
@@ -82,41 +84,78 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
     if (m == NULL || m->state != LEASE_LIVE || m->n_heir_pids != m->n_heir_starts)
         return;
     bool capped = m->cap_boot_ns != 0 && m->cap_boot_ns < m->until_boot_ns;
-    add(h, is_auto_renewed(m) ? HOLDER_KEPT_LEASE : HOLDER_LEASE, m->uid,
-        capped ? m->cap_boot_ns : m->until_boot_ns, m->grace_ms, m->heir_pids, m->heir_starts,
-        m->n_heir_pids);
+    struct holder lease = {
+        .deadline_boot_ns = capped ? m->cap_boot_ns : m->until_boot_ns,
+        .grace_ms = m->grace_ms,
+        .kind = is_auto_renewed(m) ? HOLDER_KEPT_LEASE : HOLDER_LEASE,
+        .uid = m->uid,
+        .keeper = saved_process_id(m->keeper),
+        .file = saved_files_of_lease(&h->files, m->token),
+        .token = m->token,
+        .is_lease = true,
+    };
+    /* No ancestor has inherited a lease that only its locks keep. */
+    add(h, lease, m->heir_pids, m->heir_starts,
+        m->unheld && m->n_heir_pids > 0 ? 1 : m->n_heir_pids);
 }
 
-/* Insert a SIGKILL for `process` into the list, which is sorted by time.  Kills are scheduled
- * almost in order, so the search for the position starts at the end. */
-static void
-schedule_kill(struct holders *h, struct process_id process, uint32_t uid, uint64_t due_boot_ns)
+/* Insert a SIGKILL into the list, which is sorted by time.  Kills are scheduled almost in order, so
+ * the search for the position starts at the end. */
+static void schedule_kill(struct holders *h, struct scheduled_kill k)
 {
     if (h->n_kills == h->n_kills_alloc) {
         h->n_kills_alloc = h->n_kills_alloc > 0 ? 2 * h->n_kills_alloc : 64;
         h->kills = xrealloc(h->kills, h->n_kills_alloc * sizeof h->kills[0]);
     }
     size_t i = h->n_kills++;
-    for (; i > h->n_killed && h->kills[i - 1].due_boot_ns > due_boot_ns; i--)
+    for (; i > h->n_killed && h->kills[i - 1].due_boot_ns > k.due_boot_ns; i--)
         h->kills[i] = h->kills[i - 1];
-    h->kills[i] = (struct scheduled_kill){due_boot_ns, process, uid};
+    h->kills[i] = k;
 }
 
 static void add_pending_kill(struct holders *h, const Saved__PendingKill *m)
 {
     if (m != NULL)
-        schedule_kill(h, saved_process_id(m->process), m->uid, m->end_boot_ns);
+        schedule_kill(
+            h, (struct scheduled_kill){m->end_boot_ns, saved_process_id(m->process), NULL, m->uid});
 }
 
-/* Order holders by deadline and then by process, so that the session locks of one process are
- * adjacent. */
-static int compare(const void *a, const void *b)
+static int compare_deadlines(const void *a, const void *b)
 {
     const struct holder *x = a, *y = b;
-    if (x->deadline_boot_ns != y->deadline_boot_ns)
-        return x->deadline_boot_ns < y->deadline_boot_ns ? -1 : 1;
-    return (x->successors[0].pid > y->successors[0].pid) -
-           (x->successors[0].pid < y->successors[0].pid);
+    return (x->deadline_boot_ns > y->deadline_boot_ns) -
+           (x->deadline_boot_ns < y->deadline_boot_ns);
+}
+
+static int compare_tokens(const void *a, const void *b)
+{
+    const struct holder *x = a, *y = b;
+    return x->token != y->token ? (x->token < y->token ? -1 : 1) : y->is_lease - x->is_lease;
+}
+
+/* Give each lock that a lease backs the deadline of that lease, and sort all by deadline. */
+static void sort_holders(struct holders *h)
+{
+    struct holder lease = {0};
+    size_t n = 0;
+    qsort(h->list, h->n, sizeof h->list[0], compare_tokens);
+    for (size_t i = 0; i < h->n; i++) {
+        struct holder at = h->list[i];
+        if (at.is_lease)
+            lease = at;
+        if (at.token != lease.token) { /* The lease has ended. */
+            free(at.successors);
+            continue;
+        }
+        if (at.token != 0) {
+            at.deadline_boot_ns = lease.deadline_boot_ns;
+            at.grace_ms = lease.grace_ms;
+            at.kind = lease.kind;
+        }
+        h->list[n++] = at;
+    }
+    h->n = n;
+    qsort(h->list, h->n, sizeof h->list[0], compare_deadlines);
 }
 
 void lost_signal_load(struct holders *h, const struct options *o, const struct records *records)
@@ -127,13 +166,19 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
     h->options = o;
     if (!lost_signal_is_enabled(o))
         return;
-    uint64_t session_boot_ns = client_records_deadline_boot_ns(records);
+    struct holder session = {.kind = HOLDER_SESSION};
+    session.deadline_boot_ns = client_records_deadline_boot_ns(records, &session.grace_ms);
+    saved_files_load(&h->files, records);
+    for (struct saved_file *f = h->files.by_number; f != NULL; f = f->hh.next) {
+        if (f->kill_boot_ns != 0)
+            schedule_kill(h, (struct scheduled_kill){f->kill_boot_ns, {0, 0}, f, f->kill_uid});
+    }
     arena_init(&arena);
     while (records_next(records, r.place, &r)) {
         if (r.kind == SAVED_LOCKER)
             add_locker(h,
                        (Saved__Locker *)pack_parse(&arena, &saved__locker__descriptor, r.content),
-                       session_boot_ns);
+                       session);
         else if (r.kind == SAVED_LEASE)
             add_lease(h, (Saved__Lease *)pack_parse(&arena, &saved__lease__descriptor, r.content));
         else if (r.kind == SAVED_PENDING_KILL)
@@ -143,7 +188,7 @@ void lost_signal_load(struct holders *h, const struct options *o, const struct r
     }
     arena_deinit(&arena);
     if (h->n > 0)
-        qsort(h->list, h->n, sizeof h->list[0], compare);
+        sort_holders(h);
 }
 
 static void log_locker(const Saved__Locker *m)
@@ -181,35 +226,63 @@ void lost_signal_clear(struct holders *h)
         free(h->list[i].successors);
     free(h->list);
     free(h->kills);
+    saved_files_clear(&h->files);
     *h = (struct holders){0};
 }
 
-/* Signal a lock's holder or, if it has exited, the nearest running ancestor that inherits the lock,
- * as the daemon does (fs/loss/lock_lost.h). */
-static void signal_holder(struct holders *h, size_t index, bool mount_ends, uint64_t now_boot_ns)
+/* Sends one signal to each process of several jobs, as the daemon does (fs/loss/job_signal.h). */
+struct sender {
+    struct job_search search;
+    struct holders *holders;
+    uint64_t kill_boot_ns; /* The end of the grace period; 0 if there is none. */
+};
+
+static void visit(void *arg, struct process_id member, uint32_t uid)
 {
-    const struct holder *holder = &h->list[index];
-    int number = h->options->lost_signal;
+    const struct sender *s = arg;
+    int r = process_signal(member, uid, s->search.signal);
+    LOG_WARN("signaling the holder of a lock that was lost while the mount had no daemon",
+             "pid=%u signal=%d result=%d", member.pid, s->search.signal, r);
+    if (s->kill_boot_ns != 0)
+        schedule_kill(s->holders, (struct scheduled_kill){s->kill_boot_ns, member, NULL, uid});
+}
+
+static void signal_job(struct sender *s, struct job job, struct saved_file *file, int number)
+{
+    if (s->search.signal != number) {
+        job_search_end(&s->search);
+        s->search = (struct job_search){.signal = number, .visit = visit, .arg = s};
+    }
+    if (file != NULL) {
+        job.heirs = &file->heirs;
+        job.file = file->identity;
+        job.has_other_opens = true;
+        if (s->kill_boot_ns != 0)
+            schedule_kill(s->holders,
+                          (struct scheduled_kill){s->kill_boot_ns, {0, 0}, file, job.uid});
+    }
+    (void)job_search_add(&s->search, &job);
+}
+
+static void signal_holder(struct sender *s, size_t index, bool mount_ends, uint64_t now_boot_ns)
+{
+    const struct options *o = s->holders->options;
+    const struct holder *holder = &s->holders->list[index];
+    int number = o->lost_signal;
     /* With lost=freeze, stop the holder only if its lock can come back, which requires a session
      * that may resume. Otherwise kill the holder. */
-    if (h->options->lost_freeze)
+    if (o->lost_freeze)
         number = holder->kind == HOLDER_SESSION && !mount_ends ? SIGSTOP : SIGKILL;
-    if (index > 0 && holder->kind == HOLDER_SESSION && holder[-1].kind == HOLDER_SESSION &&
-        holder->uid == holder[-1].uid &&
-        process_equal(holder->successors[0], holder[-1].successors[0]))
-        return;
-    for (unsigned i = 0; i < holder->n_successors; i++) {
-        int r = process_signal(holder->successors[i], holder->uid, number);
-        if (r == -ESRCH)
-            continue;
-        LOG_WARN("signaling the holder of a lock that was lost while the mount had no daemon",
-                 "pid=%u signal=%d result=%d", holder->successors[i].pid, number, r);
-        if (h->options->grace_ms != 0 && number != SIGKILL && r != -EPERM)
-            schedule_kill(
-                h, holder->successors[i], holder->uid,
-                deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms));
-        return;
-    }
+    s->kill_boot_ns =
+        o->grace_ms != 0 && number != SIGKILL
+            ? deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms)
+            : 0;
+    struct job job = {.uid = holder->uid,
+                      .successors = holder->successors,
+                      .n_successors = holder->n_successors,
+                      .keeper = holder->keeper,
+                      .is_lease = holder->is_lease};
+    signal_job(s, job, holder->file, number);
 }
 
 static uint64_t signal_due_boot_ns(const struct holders *h)
@@ -224,13 +297,17 @@ static uint64_t kill_due_boot_ns(const struct holders *h)
 
 static void send_due_kills(struct holders *h, uint64_t now_boot_ns)
 {
+    struct sender s = {.holders = h};
     while (kill_due_boot_ns(h) <= now_boot_ns) {
         const struct scheduled_kill *k = &h->kills[h->n_killed++];
+        if (k->file != NULL)
+            signal_job(&s, (struct job){.uid = k->uid}, k->file, SIGKILL);
         int r = process_signal(k->process, k->uid, SIGKILL);
         if (r != -ESRCH)
             LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u result=%d",
                      k->process.pid, r);
     }
+    job_search_end(&s.search);
 }
 
 uint64_t lost_signal_due_boot_ns(const struct holders *h)
@@ -241,8 +318,10 @@ uint64_t lost_signal_due_boot_ns(const struct holders *h)
 
 void lost_signal_send_expired(struct holders *h, uint64_t now_boot_ns)
 {
+    struct sender s = {.holders = h};
     while (signal_due_boot_ns(h) <= now_boot_ns)
-        signal_holder(h, h->n_signaled++, false, now_boot_ns);
+        signal_holder(&s, h->n_signaled++, false, now_boot_ns);
+    job_search_end(&s.search);
     send_due_kills(h, now_boot_ns);
 }
 
@@ -263,19 +342,20 @@ bool lost_signal_send_until(struct holders *h, int fd)
 void lost_signal_send_final(struct holders *h)
 {
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    struct sender s = {.holders = h};
     for (size_t i = 0; i < h->n; i++) {
         bool frozen = h->options->lost_freeze && h->list[i].kind == HOLDER_SESSION;
         if (frozen || (i >= h->n_signaled && h->list[i].kind != HOLDER_LEASE))
-            signal_holder(h, i, true, now_boot_ns);
+            signal_holder(&s, i, true, now_boot_ns);
     }
+    job_search_end(&s.search);
 }
 
 void lost_signal_finish(struct holders *h)
 {
-    while (h->n_killed < h->n_kills) {
-        const struct scheduled_kill *k = &h->kills[h->n_killed];
-        if (process_signal(k->process, k->uid, 0) == -ESRCH) {
-            h->n_killed++;
+    for (size_t i = h->n_killed; i < h->n_kills;) {
+        if (i < h->n_killed || process_signal(h->kills[i].process, h->kills[i].uid, 0) == -ESRCH) {
+            i++;
             continue;
         }
         uint64_t now_boot_ns = clock_boot_ns(clock_system()), due_boot_ns = kill_due_boot_ns(h);

@@ -8,10 +8,12 @@
 #define HOLDFAST_FS_SUPERVISOR_LOST_SIGNAL_H
 
 #include "fs/config/options.h"
+#include "fs/supervisor/saved_files.h"
 #include "raftstore/base/records.h"
 
 struct holders {
     const struct options *options;
+    struct saved_files files;
     struct holder *list; /* The lock holders, ordered by the deadline of their lock. Owned. */
     size_t n;
     size_t n_alloc;

@@ -6,6 +6,7 @@
 #include "fs/supervisor/mount_takeover.h"
 #include "fs/supervisor/standby.h"
 #include "fs/supervisor/watchdog.h"
+#include "fs/sys/signaled.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/notify.h"
@@ -357,7 +358,7 @@ static int set_limit(struct supervisor *k)
                   -error);
         return error;
     }
-    uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r);
+    uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r, NULL);
     uint64_t patience_boot_ns = t + SUPERVISOR_PATIENCE_MS * NS_PER_MS;
     k->until_boot_ns = deadline_boot_ns;
     if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < patience_boot_ns))
@@ -686,6 +687,7 @@ int supervisor_run(const struct supervisor_config *config)
         LOG_ERROR("cannot set up signal handling", "error=%d", -r);
         return EXIT_FAILED;
     }
+    signaled_share();
     if (k.fuse_fd < 0)
         begin_records(&k);
     else if (begin_mounted(&k) < 0)

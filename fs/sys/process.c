@@ -24,6 +24,8 @@
 #define TABLE_MAX     256u
 #define TABLE_DIVISOR 8u
 
+#define PID_REUSE_TICKS 5u /* The kernel cannot cycle through all pids in so few clock ticks. */
+
 /* exec(2) changes a process's name without notice, so a cached name expires.  It is valid for
  * half of the time for which it has not changed, within these bounds. */
 #define NAME_VALID_MIN_NS (20 * NS_PER_MS)
@@ -718,15 +720,29 @@ static int check_signal_permission(uint32_t pid, uint32_t uid)
     return is_known && (uid == real || uid == saved) ? 0 : -EPERM;
 }
 
-int process_signal(struct process_id id, uint32_t uid, int number)
+struct process_id process_seen_now(uint32_t pid)
+{
+    uint64_t tick_ns = NS_PER_S / (uint64_t)sysconf(_SC_CLK_TCK);
+    return (struct process_id){pid, PROCESS_SEEN | clock_boot_ns(clock_system()) / tick_ns};
+}
+
+/* Check that `id` still runs.  Return: as read_running(). */
+static int check_running(struct process_id id, int pidfd)
 {
     struct stat_line s;
+    /* A job's new child is likely to be in an exec, during which the read would block. */
+    if (process_seen_now(id.pid).start - id.start <= PID_REUSE_TICKS)
+        return pidfd_liveness(pidfd) == EXITED ? -ESRCH : 0;
+    int r = read_running(id.pid, pidfd, &s);
+    return r == 0 && !process_start_matches(id, s.start) ? -ESRCH : r;
+}
+
+int process_signal(struct process_id id, uint32_t uid, int number)
+{
     int fd = id.pid == 0 ? -ESRCH : open_pidfd(id.pid);
     if (fd == -ESRCH)
         return fd;
-    int r = read_running(id.pid, fd, &s);
-    if (r == 0 && s.start != id.start)
-        r = -ESRCH;
+    int r = check_running(id, fd);
     if (r == 0)
         r = check_signal_permission(id.pid, uid);
     /* Without a pidfd, the check of the start time just above is what guards against pid reuse. */

@@ -34,6 +34,19 @@ static inline bool process_equal(struct process_id a, struct process_id b)
     return a.pid == b.pid && a.start == b.start;
 }
 
+/* In process_id.start: the other bits are a time at which the process existed. */
+#define PROCESS_SEEN (UINT64_C(1) << 63)
+
+static inline bool process_start_matches(struct process_id id, uint64_t start)
+{
+    return id.start == start ||
+           ((id.start & PROCESS_SEEN) != 0 && start <= id.start - PROCESS_SEEN);
+}
+
+/* Identify the process that has `pid` now, without reading /proc/PID/stat.  Of the functions below,
+ * only process_signal() accepts the result. */
+struct process_id process_seen_now(uint32_t pid);
+
 /* A process and its ancestors, nearest first, within the daemon's PID namespace. */
 struct lineage {
     unsigned n; /* Number of valid `ids`; 0 if the process is unknown. */

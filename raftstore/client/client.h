@@ -321,6 +321,7 @@ struct client_info {
     uint64_t session_acked_boot_ns; /* When the last acknowledged keepalive was sent; 0 = none. */
     bool session_lost; /* The local deadline passed; the cluster may still have the session. */
     uint64_t session_ttl_ms; /* Session ttl, excluding the grace period. */
+    uint64_t session_grace_ms;
     bool jeopardy;
     bool connected;
     uint64_t leader_id; /* 0 = unknown. */

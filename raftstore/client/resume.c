@@ -72,7 +72,7 @@ int client_check_records(const struct records *r)
     return valid ? 0 : -EBADMSG;
 }
 
-uint64_t client_records_deadline_boot_ns(const struct records *r)
+uint64_t client_records_deadline_boot_ns(const struct records *r, uint64_t *ret_grace_ms)
 {
     struct record at = {0};
     uint64_t deadline_ns = 0;
@@ -80,6 +80,8 @@ uint64_t client_records_deadline_boot_ns(const struct records *r)
         Resume__Session *m = at.kind == RECORD_SESSION ? (Resume__Session *)unpack(&at) : NULL;
         if (m != NULL && m->id != 0 && !m->ended && !m->lost)
             deadline_ns = m->deadline_boot_ns;
+        if (m != NULL && ret_grace_ms != NULL)
+            *ret_grace_ms = m->grace_ms;
         free_unpacked(m);
     }
     return deadline_ns;

@@ -33,8 +33,10 @@
 /* Check that this version can resume from the crash-recovery records. Return: 0 or -EBADMSG. */
 int client_check_records(const struct records *r);
 
-/* Return the local deadline (boot time) of the recorded session; 0 if there is no live session. */
-uint64_t client_records_deadline_boot_ns(const struct records *r);
+/* Return the local deadline (boot time) of the recorded session; 0 if there is no live session.
+ *
+ * @ret_grace_ms: receives the grace period of the session, if one is recorded; may be NULL. */
+uint64_t client_records_deadline_boot_ns(const struct records *r, uint64_t *ret_grace_ms);
 
 /* A command that the previous process left pending and whose result no caller has claimed yet. */
 struct client_claimable {

@@ -3,6 +3,7 @@
 
 #include "fs/control/control.h"
 #include "fs/sys/blocked_threads.h"
+#include "fs/sys/job.h"
 #include "fs/sys/kernel_lookup.h"
 #include "fs/sys/open_files.h"
 #include "fs/sys/user_names.h"
@@ -60,13 +61,13 @@ const char *user_names_get(struct user_names *names, uint32_t uid)
 }
 
 /* The simulated kernel has no /proc in which to find waiting calls. */
-void blocked_threads_find(uid_t uid,
+void blocked_threads_find(uint32_t holder,
                           int fuse_fd,
                           bool is_busy,
                           void (*visit)(void *arg, pid_t thread, bool awaits_reply),
                           void *arg)
 {
-    (void)uid;
+    (void)holder;
     (void)fuse_fd;
     (void)is_busy;
     (void)visit;
@@ -165,6 +166,27 @@ int process_signal(struct process_id id, uint32_t uid, int number)
     (void)uid;
     (void)number;
     return -ESRCH;
+}
+
+/* Simulated processes have no children and receive no signals. */
+bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
+{
+    (void)heirs;
+    (void)tid;
+    (void)is_thorough;
+    return false;
+}
+
+bool job_search_add(struct job_search *s, const struct job *job)
+{
+    (void)s;
+    (void)job;
+    return false;
+}
+
+void job_search_end(struct job_search *s)
+{
+    (void)s;
 }
 
 /* All processes belong to one job, and every exit counts as a kill. */

@@ -1,0 +1,103 @@
+#include "fs/daemon/host_shutdown.h"
+
+#include "fs/loss/job_signal.h"
+#include "fs/sys/system_state.h"
+#include "raftstore/base/log.h"
+
+#include <poll.h>
+#include <signal.h>
+
+#define POLL_MS 50u
+/* The time for a job to exit after SIGTERM, and after SIGKILL.  The sum is below TimeoutStopSec= of
+ * holdfast-mount@.service. */
+#define TERM_MS 20000u
+#define KILL_MS 3000u
+
+/* The signals of one pass over all locks. */
+struct pass {
+    struct job_signal first; /* For a job that has had no signal. */
+    struct job_signal later;
+};
+
+static struct job_signal *signal_for(struct pass *p, bool *is_ending, const char *path)
+{
+    if (*is_ending)
+        return &p->later;
+    *is_ending = true;
+    LOG_WARN("the host is shutting down: ending the job that holds a lock", "path=%s signal=%d",
+             log_quote(bytes_str(path)), p->first.search.signal);
+    return &p->first;
+}
+
+/* Return: true if a job still holds a lock. */
+static bool signal_all(struct fs *fs, bool kills)
+{
+    int number = fs->options->lost_signal != 0 ? fs->options->lost_signal : SIGTERM;
+    struct pass p;
+    struct lock_owner *l;
+    bool is_held = false, is_connected = poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0;
+    job_signal_begin(&p.first, fs, kills ? SIGKILL : number);
+    job_signal_begin(&p.later, fs, kills ? SIGKILL : 0);
+    for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
+        LIST_FOREACH(l, &f->lock_owners, in_file) {
+            /* While the kernel reports closes, a lock proves that its job exists. */
+            if (lock_owner_holds(l))
+                is_held |=
+                    job_signal_lock(signal_for(&p, &l->is_ending, l->path), l) || is_connected;
+        }
+    }
+    for (struct lease *h = fs->leases.by_token; h != NULL; h = h->hh.next) {
+        if (h->state == LEASE_LIVE)
+            is_held |= job_signal_lease(signal_for(&p, &h->is_ending, h->at->path), h);
+    }
+    job_signal_end(&p.first);
+    job_signal_end(&p.later);
+    return is_held;
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct host_shutdown *s = timer->data;
+    uint64_t now_ms = uv_now(timer->loop);
+    s->has_survivors = !s->fs->closed && signal_all(s->fs, now_ms >= s->kill_ms);
+    if (s->has_survivors && now_ms < s->kill_ms + KILL_MS)
+        return;
+    if (s->has_survivors)
+        LOG_WARN(
+            "cannot end every job that holds a lock: a process is blocked, hidden, or belongs to "
+            "another user; leaving its locks to expire",
+            "%s", "");
+    uv_close((uv_handle_t *)timer, NULL);
+    s->done(s->arg);
+}
+
+static void run_query(uv_work_t *work)
+{
+    struct host_shutdown *s = work->data;
+    s->is_stopping = system_is_stopping();
+}
+
+static void on_query(uv_work_t *work, int status)
+{
+    struct host_shutdown *s = work->data;
+    uint64_t grace_ms = s->fs->options->grace_ms;
+    if (status != 0 || !s->is_stopping) {
+        s->done(s->arg);
+        return;
+    }
+    s->fs->is_host_stopping = true;
+    s->kill_ms = uv_now(work->loop) + (grace_ms != 0 ? grace_ms : TERM_MS);
+    (void)uv_timer_init(work->loop, &s->timer); /* Neither call can fail. */
+    (void)uv_timer_start(&s->timer, on_timer, 0, POLL_MS);
+}
+
+void host_shutdown_begin(struct host_shutdown *s, struct fs *fs, void (*done)(void *arg), void *arg)
+{
+    if (s->fs != NULL)
+        return;
+    *s = (struct host_shutdown){.fs = fs, .done = done, .arg = arg};
+    s->query.data = s->timer.data = s;
+    if ((fs->lock_files == NULL && fs->leases.n_live == 0) || !system_has_systemd() ||
+        uv_queue_work(fs->loop, &s->query, run_query, on_query) < 0)
+        done(arg);
+}

@@ -1,0 +1,29 @@
+/* Ends the jobs that hold locks before the mount stops, if the host is shutting down.
+ *
+ * systemd signals the processes that outlive their unit, such as cron's jobs, only after all services
+ * have stopped.  The mount therefore sends SIGTERM and later SIGKILL itself.  It keeps serving requests
+ * and renewing the locks meanwhile, so that a job can clean up under its lock. */
+#ifndef HOLDFAST_FS_DAEMON_HOST_SHUTDOWN_H
+#define HOLDFAST_FS_DAEMON_HOST_SHUTDOWN_H
+
+#include "fs/core/fs.h"
+
+/* All zeros is the state before host_shutdown_begin(). */
+struct host_shutdown {
+    struct fs *fs;
+    uv_work_t query;
+    bool is_stopping; /* The result of `query`. */
+    uv_timer_t timer;
+    uint64_t kill_ms;   /* Loop time from which jobs get SIGKILL. */
+    bool has_survivors; /* A job could not be ended, so the session must be left to expire. */
+    void (*done)(void *arg);
+    void *arg;
+};
+
+/* Call `done` when the mount may stop, possibly before returning.  Further calls have no effect. */
+void host_shutdown_begin(struct host_shutdown *s,
+                         struct fs *fs,
+                         void (*done)(void *arg),
+                         void *arg);
+
+#endif

@@ -1,0 +1,125 @@
+#include "fs/loss/job_signal.h"
+
+#include "fs/loss/freeze.h"
+
+#include <signal.h>
+
+static bool freezes(const struct job_signal *s)
+{
+    return s->search.signal == SIGSTOP && s->fs->options->lost_freeze;
+}
+
+static void visit(void *arg, struct process_id member, uint32_t uid)
+{
+    const struct job_signal *s = arg;
+    if (freezes(s))
+        freeze_process(s->fs, member, uid);
+    else if (s->search.signal != 0)
+        signal_queue_send(&s->fs->signals, member, uid, s->search.signal);
+    if (s->kill_boot_ns != 0)
+        grace_begin(s->fs, member, uid, s->cause, s->kill_boot_ns);
+}
+
+void job_signal_begin(struct job_signal *s, struct fs *fs, int number)
+{
+    *s = (struct job_signal){.fs = fs, .search = {.signal = number, .visit = visit, .arg = s}};
+}
+
+bool job_signal_is_enabled(const struct fs *fs)
+{
+    return fs->options->lost_signal != 0 || fs->options->lost_freeze || fs->is_host_stopping;
+}
+
+void job_signal_begin_loss(struct job_signal *s,
+                           struct fs *fs,
+                           enum grace_cause cause,
+                           uint64_t grace_end_boot_ns)
+{
+    const struct options *o = fs->options;
+    int number = o->lost_signal;
+    if (fs->is_host_stopping && o->grace_ms == 0) /* The job has been asked to exit already. */
+        number = SIGKILL;
+    else if (o->lost_freeze) /* Only the locks of a session can become valid again. */
+        number = cause == GRACE_SESSION ? SIGSTOP : SIGKILL;
+    job_signal_begin(s, fs, number);
+    s->cause = cause;
+    s->kill_boot_ns = o->grace_ms != 0 ? grace_end_boot_ns : 0;
+}
+
+/* @h: the locked descriptor; may be NULL. */
+static bool signal_job(struct job_signal *s, struct job *job, struct handle *h)
+{
+    if (h != NULL && !h->closed) {
+        job->heirs = &h->heirs;
+        job->file = (struct file_identity){
+            s->fs->life.device,
+            {inode_st_ino(h->inode), h->opened_ino, inode_public_number(h->inode->number)}};
+        job->has_other_opens = h->inode->n_open > 1 || h->lease != NULL;
+        if (s->kill_boot_ns != 0 && h->kill_boot_ns == 0 && !freezes(s)) {
+            h->kill_boot_ns = s->kill_boot_ns;
+            h->kill_uid = job->uid;
+        }
+        handle_changed(h);
+    }
+    bool found = job_search_add(&s->search, job);
+    if (!found && s->kill_boot_ns != 0) /* The lock still stays until the period ends. */
+        grace_begin(s->fs, (struct process_id){0, 0}, job->uid, s->cause, s->kill_boot_ns);
+    return found;
+}
+
+bool job_signal_lock(struct job_signal *s, const struct lock_owner *l)
+{
+    struct job job = {.uid = l->uid, .successors = l->successors, .n_successors = l->n_successors};
+    return signal_job(s, &job, l->handle);
+}
+
+bool job_signal_lease(struct job_signal *s, const struct lease *h)
+{
+    struct job job = {.uid = h->uid,
+                      .successors = h->successors,
+                      .n_successors = h->n_successors,
+                      .is_lease = true};
+    const struct lock_owner *l;
+    bool found = false;
+    LIST_FOREACH(l, &h->lockers, in_lease) {
+        found |= job_signal_lock(s, l);
+    }
+    if (h->holder != NULL)
+        job.keeper = h->holder->id;
+    return (!h->is_unheld && signal_job(s, &job, handle_find(s->fs, h->handle_number))) || found;
+}
+
+void job_signal_end(struct job_signal *s)
+{
+    if (s->search.signal != 0 && s->search.n_jobs > 0)
+        mount_record_note_signals(s->fs);
+    job_search_end(&s->search);
+}
+
+void job_signal_kill_overdue(struct fs *fs)
+{
+    uint64_t now_boot_ns = clock_boot_ns(clock_system());
+    struct job_signal s;
+    struct handle *h;
+    job_signal_begin(&s, fs, SIGKILL);
+    LIST_FOREACH(h, &fs->handles, link) {
+        if (h->kill_boot_ns != 0 && h->kill_boot_ns <= now_boot_ns) {
+            h->kill_boot_ns = 0;
+            (void)signal_job(&s, &(struct job){.uid = h->kill_uid}, h);
+        }
+    }
+    job_signal_end(&s);
+}
+
+void job_signal_on_flush(struct handle *h, uint32_t tid)
+{
+    /* Without `lost=`, only a shutdown needs the heirs, so closing an unlocked file stays free. */
+    bool is_enabled = job_signal_is_enabled(h->fs);
+    bool is_needed = is_enabled || (h->lease != NULL && h->lease->state == LEASE_LIVE);
+    const struct lock_owner *l;
+    LIST_FOREACH(l, &h->lock_owners, in_handle) {
+        is_needed |= l->ranges.n > 0;
+    }
+    if (is_needed && job_note_close(&h->heirs, tid, is_enabled))
+        handle_changed(h);
+}

@@ -1,0 +1,150 @@
+#include "fs/sys/descriptors.h"
+
+#include "fs/sys/open_files.h"
+#include "raftstore/base/buf.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/kcmp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+struct descriptor {
+    uint64_t ino;
+    uint32_t number;
+    uint32_t mount_id;
+};
+
+uint64_t descriptors_device_of(const char *dir)
+{
+    struct statx st;
+    if (statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &st) < 0)
+        return 0;
+    return makedev(st.stx_dev_major, st.stx_dev_minor);
+}
+
+static uint64_t field(const char *text, const char *key)
+{
+    const char *found = strstr(text, key);
+    return found != NULL ? strtoull(found + strlen(key), NULL, 10) : 0;
+}
+
+/* Return: 0, or a negative errno. */
+static int read_descriptor(uint32_t pid, uint32_t number, struct descriptor *ret)
+{
+    char path[64], text[128];
+    struct statx st;
+    (void)snprintf(path, sizeof path, "/proc/%u/fdinfo/%u", pid, number);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    ssize_t n = read(fd, text, sizeof text - 1);
+    (void)close(fd);
+    if (n <= 0)
+        return -ENOENT;
+    text[n] = '\0';
+    *ret = (struct descriptor){field(text, "\nino:"), number, (uint32_t)field(text, "\nmnt_id:")};
+    if (strstr(text, "\nino:") != NULL)
+        return 0;
+    /* Linux before 5.14 lacks that line, and does not lock the link. */
+    (void)snprintf(path, sizeof path, "/proc/%u/fd/%u", pid, number);
+    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
+        return -errno;
+    ret->ino = st.stx_ino;
+    return 0;
+}
+
+static int compare(const void *a, const void *b)
+{
+    const struct descriptor *x = a, *y = b;
+    return (x->ino > y->ino) - (x->ino < y->ino);
+}
+
+static void read_all(struct descriptors *d)
+{
+    struct id_list numbers = {0};
+    errno = 0;
+    process_list_entries(d->pid, "fdinfo", SIZE_MAX, &numbers);
+    bool is_denied = errno == EACCES;
+    d->list = xcalloc(numbers.n + 1, sizeof d->list[0]);
+    for (size_t i = 0; i < numbers.n; i++) {
+        int r = read_descriptor(d->pid, numbers.ids[i], &d->list[d->n]);
+        d->n += r == 0;
+        is_denied |= r == -EACCES;
+    }
+    free(numbers.ids);
+    qsort(d->list, d->n, sizeof d->list[0], compare);
+    d->is_hidden = is_denied && d->n == 0 && process_state(d->pid) != 'Z';
+    d->is_read = true;
+}
+
+/* Return true if the process sees `mount_id` as another file system, such as a second mount of the
+ * cluster.  A detached mount is not listed, and counts as this one. */
+static bool is_other_mount(uint32_t pid, uint32_t mount_id, uint64_t device)
+{
+    char path[64];
+    unsigned id = 0, major_number = 0, minor_number = 0;
+    bool found = false;
+    (void)snprintf(path, sizeof path, "/proc/%u/mountinfo", pid);
+    FILE *f = device != 0 ? fopen(path, "re") : NULL;
+    if (f == NULL)
+        return false;
+    while (!found && fscanf(f, "%u %*u %u:%u%*[^\n]", &id, &major_number, &minor_number) == 3)
+        found = id == mount_id;
+    (void)fclose(f);
+    return found && makedev(major_number, minor_number) != device;
+}
+
+/* Return the numbers of the descriptors for `file`. */
+static struct id_list find(struct descriptors *d, const struct file_identity *file)
+{
+    struct id_list found = {0};
+    if (!d->is_read)
+        read_all(d);
+    for (unsigned i = 0; i < FILE_IDENTITY_INOS && found.n == 0; i++) {
+        const struct descriptor key = {.ino = file->inos[i]};
+        const struct descriptor *at = bsearch(&key, d->list, d->n, sizeof key, compare);
+        if (at == NULL || key.ino == 0)
+            continue;
+        while (at > d->list && at[-1].ino == key.ino)
+            at--;
+        for (; at < d->list + d->n && at->ino == key.ino; at++) {
+            if (!is_other_mount(d->pid, at->mount_id, file->device))
+                id_list_add(&found, at->number);
+        }
+    }
+    return found;
+}
+
+bool descriptors_may_have(struct descriptors *d, const struct file_identity *file)
+{
+    struct id_list found = find(d, file);
+    free(found.ids);
+    return found.n > 0 || d->is_hidden;
+}
+
+/* kcmp(2) blocks during an exec, which a running process can begin at any moment. */
+static bool can_compare(uint32_t pid)
+{
+    char state = process_state(pid);
+    return (state == 'S' || state == 'T') && open_files_has_program(pid);
+}
+
+bool descriptors_differ(struct descriptors *a,
+                        struct descriptors *b,
+                        const struct file_identity *file)
+{
+    struct id_list x = find(a, file), y = find(b, file);
+    bool differ = x.n > 0 && y.n > 0 && can_compare(a->pid) && can_compare(b->pid);
+    for (size_t i = 0; differ && i < x.n * y.n; i++)
+        differ = syscall(SYS_kcmp, (pid_t)a->pid, (pid_t)b->pid, KCMP_FILE,
+                         (unsigned long)x.ids[i % x.n], (unsigned long)y.ids[i / x.n]) > 0;
+    free(x.ids);
+    free(y.ids);
+    return differ;
+}

@@ -1,0 +1,38 @@
+/* Uses /proc to find the descriptors that another process has for a file of the mount.
+ *
+ * The mount receives no request.  Some kernels lock the links in /proc/PID/fd during an exec, which
+ * may itself wait for the mount, so this module reads /proc/PID/fdinfo instead. */
+#ifndef HOLDFAST_FS_SYS_DESCRIPTORS_H
+#define HOLDFAST_FS_SYS_DESCRIPTORS_H
+
+#include "fs/sys/process_tree.h"
+
+#define FILE_IDENTITY_INOS 3u
+
+struct file_identity {
+    uint64_t device; /* st_dev of the mount; 0 if unknown. */
+    /* The values of st_ino that the kernel may have cached.  It changes when a name gets a file. */
+    uint64_t inos[FILE_IDENTITY_INOS];
+};
+
+/* The descriptors of one process, which are read at the first use.  Set `pid`, and zero the rest. */
+struct descriptors {
+    uint32_t pid;
+    bool is_read;
+    bool is_hidden;          /* The daemon may not inspect the process. */
+    struct descriptor *list; /* Sorted by inode number.  The owner frees it. */
+    size_t n;
+};
+
+/* Return false if the process is known not to have `file` open. */
+bool descriptors_may_have(struct descriptors *d, const struct file_identity *file);
+
+/* Return true if both processes have `file` open, and are known to have opened it separately. */
+bool descriptors_differ(struct descriptors *a,
+                        struct descriptors *b,
+                        const struct file_identity *file);
+
+/* Return st_dev of the file system on `dir` without sending it a request, or 0. */
+uint64_t descriptors_device_of(const char *dir);
+
+#endif

@@ -1,0 +1,50 @@
+/* Finds the processes that rely on a lock: its holder, and the holder's descendants that have the
+ * locked descriptor.
+ *
+ * The holder is the process that acquired the lock.  After that process has exited, it is the nearest
+ * ancestor that has the descriptor, as with `exec 9>FILE; flock 9`.  A lease whose descriptor is closed
+ * passes to the nearest living ancestor.  Nothing passes from a process that the mount has signaled.
+ *
+ * A search never lists all processes of the host.  A process that closes the descriptor, or exits, waits
+ * for the reply to FLUSH while it still has its children.  The mount then records them as heirs, so
+ * every process that has inherited the descriptor descends from the holder or from an heir. */
+#ifndef HOLDFAST_FS_SYS_JOB_H
+#define HOLDFAST_FS_SYS_JOB_H
+
+#include "fs/sys/descriptors.h"
+#include "fs/sys/process.h"
+
+struct job {
+    uint32_t uid;                        /* The user who acquired the lock. */
+    const struct process_id *successors; /* The acquiring process, then its ancestors. */
+    unsigned n_successors;
+    struct process_id keeper; /* The process for which a lease is renewed, or {0, 0}. */
+    bool is_lease;
+    struct id_list *heirs; /* NULL if the descriptor is closed.  A search adds the members. */
+    struct file_identity file;
+    bool has_other_opens; /* The file may also be open through other descriptors. */
+};
+
+/* A search for the members of any number of jobs, which reads and visits each process once. */
+struct job_search {
+    int signal; /* The signal that `visit` sends, or 0. */
+    /* Called for each member that the lock's user may signal. */
+    void (*visit)(void *arg, struct process_id member, uint32_t uid);
+    void *arg;
+
+    /* Private, and initially zero. */
+    struct job_process *processes;
+    uint64_t n_jobs;
+};
+
+/* Visit the members of a job.  Return: false if it has none that its user may signal. */
+bool job_search_add(struct job_search *s, const struct job *job);
+void job_search_end(struct job_search *s);
+
+/* Add the children of the process whose thread `tid` is closing a descriptor to its heirs.
+ *
+ * @is_thorough: include the children of the process's other threads.
+ * Return: true if `heirs` has changed. */
+bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough);
+
+#endif

@@ -1,0 +1,33 @@
+/* Remembers the last SIGNALED_MAX processes that the mount has signaled, so that the signal for
+ * another of their locks does not pass to their ancestors.
+ *
+ * The list is in memory that the supervisor shares with its daemons, because both send signals.  The
+ * mount's saved state carries it across upgrades. */
+#ifndef HOLDFAST_FS_SYS_SIGNALED_H
+#define HOLDFAST_FS_SYS_SIGNALED_H
+
+#include "fs/sys/process.h"
+
+#include <stddef.h>
+
+#define SIGNALED_MAX 4096u
+
+struct signaled_list {
+    size_t n;
+    uint32_t pids[SIGNALED_MAX];
+    uint64_t starts[SIGNALED_MAX];
+};
+
+/* Share the list with the processes that are forked later.  Call before the other functions. */
+void signaled_share(void);
+
+void signaled_add(struct process_id id);
+bool signaled_has(struct process_id id);
+
+/* Copy the list, oldest process first. */
+void signaled_copy(struct signaled_list *out);
+
+/* Fill the list from saved state, unless it has entries already. */
+void signaled_restore(const uint32_t *pids, const uint64_t *starts, size_t n);
+
+#endif
