@@ -75,7 +75,6 @@ def test_time_out():
             "utime": lambda: os.utime(fd),
             "stat": lambda: os.stat(p),
             "list": lambda: os.listdir(directory),
-            "statvfs": lambda: os.statvfs(s.mount.dir),
             "getxattr": lambda: os.getxattr(fd, "user.holdfast.token"),
             "mkdir": lambda: os.mkdir(s.mount.path("d")),
         }
@@ -93,6 +92,16 @@ def test_time_out():
         os.unlink(p)
         # What timed out has left nothing behind.
         wait_until(lambda: "new" not in os.listdir(s.mount.dir))
+
+
+def test_statvfs_returns_the_last_counts_during_an_outage():
+    with Stopped("timeout=10m") as s:
+        os.close(acquire(s.mount.path("held")))
+        wait_until(lambda: (counts := os.statvfs(s.mount.dir)).f_files - counts.f_ffree == 1)
+        before = os.statvfs(s.mount.dir)
+        s.stop()
+        subprocess.run(["df", s.mount.dir], check=True, capture_output=True, timeout=60)
+        assert os.statvfs(s.mount.dir) == before
 
 
 def works(directory):
