@@ -14,12 +14,12 @@
 #define KILL_MS 3000u
 
 /* The signals of one pass over all locks. */
-struct pass {
+struct shutdown_pass {
     struct job_signal first; /* For a job that has had no signal. */
     struct job_signal later;
 };
 
-static struct job_signal *signal_for(struct pass *p, bool *is_ending, const char *path)
+static struct job_signal *signal_for(struct shutdown_pass *p, bool *is_ending, const char *path)
 {
     if (*is_ending)
         return &p->later;
@@ -33,7 +33,7 @@ static struct job_signal *signal_for(struct pass *p, bool *is_ending, const char
 static bool signal_all(struct fs *fs, bool kills)
 {
     int number = fs->options->lost_signal != 0 ? fs->options->lost_signal : SIGTERM;
-    struct pass p;
+    struct shutdown_pass p;
     struct lock_owner *l;
     bool is_held = false, is_connected = poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0;
     job_signal_begin(&p.first, fs, kills ? SIGKILL : number);

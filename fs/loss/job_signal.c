@@ -47,7 +47,7 @@ void job_signal_begin_loss(struct job_signal *s,
 }
 
 /* @h: the locked descriptor; may be NULL. */
-static bool signal_job(struct job_signal *s, struct job *job, struct handle *h)
+static bool signal_job(struct job_signal *s, struct lock_job *job, struct handle *h)
 {
     if (h != NULL && !h->closed) {
         job->heirs = &h->heirs;
@@ -69,16 +69,17 @@ static bool signal_job(struct job_signal *s, struct job *job, struct handle *h)
 
 bool job_signal_lock(struct job_signal *s, const struct lock_owner *l)
 {
-    struct job job = {.uid = l->uid, .successors = l->successors, .n_successors = l->n_successors};
+    struct lock_job job = {
+        .uid = l->uid, .successors = l->successors, .n_successors = l->n_successors};
     return signal_job(s, &job, l->handle);
 }
 
 bool job_signal_lease(struct job_signal *s, const struct lease *h)
 {
-    struct job job = {.uid = h->uid,
-                      .successors = h->successors,
-                      .n_successors = h->n_successors,
-                      .is_lease = true};
+    struct lock_job job = {.uid = h->uid,
+                           .successors = h->successors,
+                           .n_successors = h->n_successors,
+                           .is_lease = true};
     const struct lock_owner *l;
     bool found = false;
     LIST_FOREACH(l, &h->lockers, in_lease) {
@@ -105,7 +106,7 @@ void job_signal_kill_overdue(struct fs *fs)
     LIST_FOREACH(h, &fs->handles, link) {
         if (h->kill_boot_ns != 0 && h->kill_boot_ns <= now_boot_ns) {
             h->kill_boot_ns = 0;
-            (void)signal_job(&s, &(struct job){.uid = h->kill_uid}, h);
+            (void)signal_job(&s, &(struct lock_job){.uid = h->kill_uid}, h);
         }
     }
     job_signal_end(&s);

@@ -247,7 +247,7 @@ static void visit(void *arg, struct process_id member, uint32_t uid)
         schedule_kill(s->holders, (struct scheduled_kill){s->kill_boot_ns, member, NULL, uid});
 }
 
-static void signal_job(struct sender *s, struct job job, struct saved_file *file, int number)
+static void signal_job(struct sender *s, struct lock_job job, struct saved_file *file, int number)
 {
     if (s->search.signal != number) {
         job_search_end(&s->search);
@@ -277,11 +277,11 @@ static void signal_holder(struct sender *s, size_t index, bool mount_ends, uint6
         o->grace_ms != 0 && number != SIGKILL
             ? deadline_grace_end(holder->deadline_boot_ns, now_boot_ns, holder->grace_ms)
             : 0;
-    struct job job = {.uid = holder->uid,
-                      .successors = holder->successors,
-                      .n_successors = holder->n_successors,
-                      .keeper = holder->keeper,
-                      .is_lease = holder->is_lease};
+    struct lock_job job = {.uid = holder->uid,
+                           .successors = holder->successors,
+                           .n_successors = holder->n_successors,
+                           .keeper = holder->keeper,
+                           .is_lease = holder->is_lease};
     signal_job(s, job, holder->file, number);
 }
 
@@ -301,7 +301,7 @@ static void send_due_kills(struct holders *h, uint64_t now_boot_ns)
     while (kill_due_boot_ns(h) <= now_boot_ns) {
         const struct scheduled_kill *k = &h->kills[h->n_killed++];
         if (k->file != NULL)
-            signal_job(&s, (struct job){.uid = k->uid}, k->file, SIGKILL);
+            signal_job(&s, (struct lock_job){.uid = k->uid}, k->file, SIGKILL);
         int r = process_signal(k->process, k->uid, SIGKILL);
         if (r != -ESRCH)
             LOG_WARN("grace period ended: killing the holder of a lost lock", "pid=%u result=%d",

@@ -26,9 +26,9 @@ struct job_process {
 };
 
 /* The search for one job. */
-struct walk {
+struct job_walk {
     struct job_search *search;
-    const struct job *job;
+    const struct lock_job *job;
     struct job_process *holder; /* May be NULL. */
     struct id_list queue;       /* Candidates. */
     struct id_list members;
@@ -58,7 +58,7 @@ static struct job_process *find_running(struct job_search *s, struct process_id 
     return p;
 }
 
-static void queue_children(struct walk *w, struct job_process *p)
+static void queue_children(struct job_walk *w, struct job_process *p)
 {
     if (w->job->heirs == NULL)
         return;
@@ -69,7 +69,7 @@ static void queue_children(struct walk *w, struct job_process *p)
         id_list_add(&w->queue, p->children.ids[i]);
 }
 
-static void visit(struct walk *w, struct job_process *p)
+static void visit(struct job_walk *w, struct job_process *p)
 {
     const struct job_search *s = w->search;
     int r = process_signal(p->id, w->job->uid, 0);
@@ -86,7 +86,7 @@ static void visit(struct walk *w, struct job_process *p)
         p->is_listed = false;
 }
 
-static void visit_members(struct walk *w)
+static void visit_members(struct job_walk *w)
 {
     /* The holder comes first, or it could react to the death of a child by starting the next one. */
     if (w->holder != NULL && !w->holder->is_visited)
@@ -99,7 +99,7 @@ static void visit_members(struct walk *w)
     }
 }
 
-static void add(struct walk *w, struct job_process *p, bool is_member)
+static void add(struct job_walk *w, struct job_process *p, bool is_member)
 {
     p->last_job = w->search->n_jobs;
     if (is_member && p->id.pid == 0)
@@ -111,7 +111,7 @@ static void add(struct walk *w, struct job_process *p, bool is_member)
     queue_children(w, p);
 }
 
-static struct descriptors *descriptors_of(struct walk *w, struct job_process *p)
+static struct descriptors *descriptors_of(struct job_walk *w, struct job_process *p)
 {
     if (!p->descriptors.is_read)
         w->n_descriptors += process_descriptor_slots(p->descriptors.pid);
@@ -120,16 +120,16 @@ static struct descriptors *descriptors_of(struct walk *w, struct job_process *p)
     return &p->descriptors;
 }
 
-static bool has_descriptor(struct walk *w, struct job_process *p, struct job_process *sharer)
+static bool has_descriptor(struct job_walk *w, struct job_process *p, struct job_process *sharer)
 {
-    const struct job *job = w->job;
+    const struct lock_job *job = w->job;
     if (!descriptors_may_have(descriptors_of(w, p), &job->file))
         return false;
     return !job->has_other_opens || sharer == NULL ||
            !descriptors_differ(&p->descriptors, descriptors_of(w, sharer), &job->file);
 }
 
-static bool is_successor(const struct job *job, uint32_t pid, struct job_search *s)
+static bool is_successor(const struct lock_job *job, uint32_t pid, struct job_search *s)
 {
     for (unsigned i = 0; i < job->n_successors; i++) {
         if (job->successors[i].pid == pid)
@@ -138,7 +138,7 @@ static bool is_successor(const struct job *job, uint32_t pid, struct job_search 
     return false;
 }
 
-static void examine_queue(struct walk *w)
+static void examine_queue(struct job_walk *w)
 {
     while (w->n_examined < w->queue.n) {
         struct job_process *p = process_at(w->search, w->queue.ids[w->n_examined++]);
@@ -149,9 +149,9 @@ static void examine_queue(struct walk *w)
 }
 
 /* Return the ancestor that holds the lock of an exited process, or NULL.  The members are the heirs. */
-static struct job_process *find_ancestor(struct walk *w)
+static struct job_process *find_ancestor(struct job_walk *w)
 {
-    const struct job *job = w->job;
+    const struct lock_job *job = w->job;
     if (job->n_successors == 0 || (job->is_lease && w->members.n > 0))
         return NULL;
     for (unsigned i = 1; i < job->n_successors && !signaled_has(job->successors[i - 1]); i++) {
@@ -168,9 +168,9 @@ static struct job_process *find_ancestor(struct walk *w)
     return NULL;
 }
 
-static void collect(struct walk *w)
+static void collect(struct job_walk *w)
 {
-    const struct job *job = w->job;
+    const struct lock_job *job = w->job;
     w->holder = job->n_successors > 0 ? find_running(w->search, job->successors[0]) : NULL;
     if (w->holder != NULL)
         add(w, w->holder, true);
@@ -205,7 +205,7 @@ static void compact(struct id_list *l)
 }
 
 /* Let a later search find the members, and none of their ancestors, from the heirs alone. */
-static void update_heirs(const struct walk *w, struct id_list *heirs)
+static void update_heirs(const struct job_walk *w, struct id_list *heirs)
 {
     size_t n = 0;
     for (size_t i = 0; i < heirs->n; i++) {
@@ -218,9 +218,9 @@ static void update_heirs(const struct walk *w, struct id_list *heirs)
     compact(heirs);
 }
 
-bool job_search_add(struct job_search *s, const struct job *job)
+bool job_search_add(struct job_search *s, const struct lock_job *job)
 {
-    struct walk w = {.search = s, .job = job};
+    struct job_walk w = {.search = s, .job = job};
     s->n_jobs++;
     collect(&w);
     for (size_t round = 0, i = 0; round < ROUNDS_MAX && i < w.members.n; round++) {

@@ -14,7 +14,7 @@
 #include "fs/sys/descriptors.h"
 #include "fs/sys/process.h"
 
-struct job {
+struct lock_job {
     uint32_t uid;                        /* The user who acquired the lock. */
     const struct process_id *successors; /* The acquiring process, then its ancestors. */
     unsigned n_successors;
@@ -38,7 +38,7 @@ struct job_search {
 };
 
 /* Visit the members of a job.  Return: false if it has none that its user may signal. */
-bool job_search_add(struct job_search *s, const struct job *job);
+bool job_search_add(struct job_search *s, const struct lock_job *job);
 void job_search_end(struct job_search *s);
 
 /* Add the children of the process whose thread `tid` is closing a descriptor to its heirs.

@@ -177,7 +177,7 @@ bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
     return false;
 }
 
-bool job_search_add(struct job_search *s, const struct job *job)
+bool job_search_add(struct job_search *s, const struct lock_job *job)
 {
     (void)s;
     (void)job;

@@ -4,7 +4,6 @@
 The guest sees the host's files read-only, and keeps what it writes in memory.  This file is also its first process."""
 import contextlib
 import ctypes
-import glob
 import json
 import os
 import signal

@@ -43,7 +43,7 @@ void cli_restart_timeout(struct cli *cli)
 
 /* Wait until the directories of `path` respond.  The kernel runs one lookup of an uncached name at a
  * time, in no fair order, so repeating the call itself would starve other programs.  A lookup of a
- * private name delays nobody.  Return: false if the wait is over first. */
+ * private name delays no other call.  Return: false if the wait is over first. */
 static bool wait_for_directories(const char *path)
 {
     char here[PATH_MAX] = "";

@@ -285,7 +285,7 @@ static int run_it(struct run *r, bool *ret_ran)
 {
     struct cli *cli = r->cli;
     *ret_ran = false;
-    r->was_taken = false; /* An earlier grant may have been given back. */
+    r->was_taken = false; /* An earlier grant may have been released. */
     set_environment(r);
     int error = child_start(&r->child, r->command);
     if (error < 0)
