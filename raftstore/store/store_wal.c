@@ -15,6 +15,9 @@
 #define WAL_MAGIC   UINT32_C(0x377f0682) /* With the low bit set, checksums use big-endian words. */
 #define WAL_VERSION UINT32_C(3007000)
 
+#define SECTOR_BYTES 512u
+#define PAGES_MAX    (UINT32_C(1) << 20) /* Far above the size of any log file. */
+
 struct wal {
     const uint8_t *data;
     size_t size;
@@ -86,55 +89,77 @@ static bool transaction_complete(const struct wal *w, uint64_t i, const uint8_t 
     return true;
 }
 
-/* Return true if flipping one bit makes frame i valid and its transaction is complete. Completeness
- * matters because a stale page in a recycled WAL can differ from the new one by a single bit, as
- * the page count in page 1 does. */
+/* Return true if a sector ends between a frame's commit mark and its salts.  New salts then do not
+ * prove that the page number and the mark are new. */
+static bool is_split(const struct wal *w, uint64_t i)
+{
+    return (size_t)(frame_at(w, i) + 8 - w->data) % SECTOR_BYTES == 0;
+}
+
+/* Return true if flipping one bit of its header makes frame i valid, and its transaction is complete.
+ * The checksum and the top bit of a summed word are exempt: a stale page can have the same effect. */
 static bool one_bit_repairs(const struct wal *w, uint64_t i, struct wal_sum before)
 {
-    const uint8_t *frame = frame_at(w, i);
-    size_t size = WAL_FRAME_HEADER_BYTES + w->page_bytes;
-    int salt_bits = 0;
-    for (int k = 0; k < 8; k++)
-        salt_bits += __builtin_popcount((unsigned)(frame[8 + k] ^ w->data[16 + k]));
-    if (salt_bits > 1)
-        return false; /* A frame from an earlier use of the file: the normal end of a WAL. */
-    uint8_t *copy = xmemdup(frame, size);
+    uint8_t *copy = xmemdup(frame_at(w, i), WAL_FRAME_HEADER_BYTES + w->page_bytes);
     bool found = false;
-    struct wal_sum running = before; /* Checksum of the unchanged bytes before the flipped bit. */
-    for (size_t at = 0; at < size && !found; at++) {
-        for (int bit = 0; bit < 8 && !found; bit++) {
-            struct wal_sum after;
-            copy[at] ^= (uint8_t)(1u << bit);
-            if (at < WAL_FRAME_HEADER_BYTES) {
-                found = frame_valid(w, copy, before, &after);
-            } else if (salt_bits == 0 && be32(copy) != 0) {
-                size_t from = at - at % 8;
-                after = sum_add(w, running, copy + from, size - from);
-                found = after.a == be32(copy + 16) && after.b == be32(copy + 20);
-            }
-            found = found && transaction_complete(w, i, copy);
-            copy[at] ^= (uint8_t)(1u << bit);
-        }
-        if (at == WAL_FRAME_HEADER_BYTES - 1)
-            running = sum_add(w, before, copy, 8);
-        else if (at >= WAL_FRAME_HEADER_BYTES && at % 8 == 7)
-            running = sum_add(w, running, copy + at - 7, 8);
+    for (unsigned bit = is_split(w, i) ? 64 : 0; bit < 128 && !found; bit++) {
+        struct wal_sum after;
+        if (bit < 64 && bit % 32 == (w->big_endian ? 7u : 31u))
+            continue;
+        copy[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        found = frame_valid(w, copy, before, &after) && transaction_complete(w, i, copy);
+        copy[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     free(copy);
     return found;
 }
 
+/* Compute the commit mark with which frame i was written, by running its checksum backward.
+ * Return: false if its page or the previous frame's checksum is damaged too. */
+static bool recover_mark(const struct wal *w, uint64_t i, uint32_t *ret_mark)
+{
+    const uint8_t *frame = frame_at(w, i), *page = frame + WAL_FRAME_HEADER_BYTES;
+    const uint8_t *before = frame_at(w, i - 1) + 16;
+    struct wal_sum s = {be32(frame + 16), be32(frame + 20)};
+    for (const uint8_t *p = page + w->page_bytes; p > page; p -= 8) {
+        s.b -= word(w, p - 4) + s.a;
+        s.a -= word(w, p - 8) + s.b;
+    }
+    uint32_t number = s.a - be32(before) - be32(before + 4), mark = s.b - be32(before + 4) - s.a;
+    number = w->big_endian ? number : __builtin_bswap32(number);
+    *ret_mark = w->big_endian ? mark : __builtin_bswap32(mark);
+    return number != 0 && number < PAGES_MAX && *ret_mark < PAGES_MAX &&
+           (*ret_mark == 0 || number <= *ret_mark) &&
+           (number == be32(frame) || *ret_mark == 0 || *ret_mark == be32(frame + 4));
+}
+
+/* Return true if frame i ends a transaction.  `next` is the following frame with the current salts. */
+static bool ends_transaction(const struct wal *w, uint64_t i, const uint8_t *next)
+{
+    const uint8_t *frame = frame_at(w, i);
+    uint32_t mark;
+    if (!is_split(w, i))
+        return is_commit(frame);
+    /* SQLite writes the pages of a transaction in ascending order. */
+    const uint8_t *previous = frame_at(w, i - 1);
+    if (salts_equal(w, previous) && !is_commit(previous) && be32(next) <= be32(previous))
+        return true;
+    if (recover_mark(w, i, &mark))
+        return mark != 0;
+    return is_commit(frame) && be32(next) <= be32(frame) &&
+           (!is_commit(next) || be32(frame + 4) <= be32(next + 4));
+}
+
 /* Return true if another transaction follows the one that contains the bad frame. */
 static bool later_transaction(const struct wal *w, uint64_t bad)
 {
-    bool committed = false;
+    uint64_t last = UINT64_MAX;
     for (uint64_t i = bad; i < w->n_frames; i++) {
-        const uint8_t *frame = frame_at(w, i);
-        if (!salts_equal(w, frame))
+        if (!salts_equal(w, frame_at(w, i)))
             continue;
-        if (committed)
+        if (last != UINT64_MAX && ends_transaction(w, last, frame_at(w, i)))
             return true;
-        committed = is_commit(frame);
+        last = i;
     }
     return false;
 }

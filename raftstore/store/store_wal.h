@@ -8,15 +8,17 @@
  * frame. With synchronous=FULL, a transaction is written only after the previous one is durable, so
  * a crash can tear only the last transaction.
  *
- * Second, flipping one bit makes the bad frame valid, and a commit frame follows. The frame was
- * then written completely and changed later; a torn write differs by whole sectors. A stale sector
- * in a recycled file can also differ by one bit (the page count in page 1), but then no commit
- * frame follows, unless power failed after the disk reordered writes. That case is conservatively
- * reported as corruption.
+ * Second, flipping one bit before its checksum makes the frame valid, and a commit frame follows.  A
+ * stale header has other salts, so a torn write cannot cause that.
  *
- * Multi-bit corruption in the last transaction of an uncleanly closed file is indistinguishable
- * from a torn write: the node behaves as if it had crashed just before that commit. A clean close
- * checkpoints the file and leaves no such transaction. */
+ * Other damage to the last transaction of an uncleanly closed file is indistinguishable from a torn
+ * write, because a stale sector of a reused file can differ from the new one by a single bit.  The
+ * node then behaves as if it had crashed just before that commit.  A clean close checkpoints the file
+ * and leaves no such transaction.
+ *
+ * In one frame of 64, the commit mark is in another sector than the salts and can be stale.  The audit
+ * recovers it from the checksum or, if further sectors are damaged, infers it from the order of pages.
+ * A stale mark that passes that test too is reported as corruption. */
 #ifndef HOLDFAST_STORE_STORE_WAL_H
 #define HOLDFAST_STORE_STORE_WAL_H
 

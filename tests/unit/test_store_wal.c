@@ -16,7 +16,7 @@
 
 #define PAGE   512u
 #define FRAME  (WAL_FRAME_HEADER_BYTES + PAGE)
-#define FRAMES 8u
+#define FRAMES 72u
 
 /* https://www.sqlite.org/fileformat2.html#the_write_ahead_log */
 struct file {
@@ -153,14 +153,17 @@ static void test_stale_page_in_incomplete_transaction_is_tolerated(void **state)
     }
 }
 
-/* A flipped bit anywhere in a complete transaction is corruption. */
-static void test_bit_flip_in_complete_transaction_is_detected(void **state)
+static void test_bit_flip_in_a_header_or_before_a_successor_is_detected(void **state)
 {
     (void)state;
     struct file f;
     for (size_t at = 0; at < 3 * FRAME; at += at % FRAME < WAL_FRAME_HEADER_BYTES ? 1 : 37) {
         for (int bit = 0; bit < 8; bit += 3) {
             recycled(&f, 3)[at] ^= (uint8_t)(1u << bit);
+            if (at % FRAME >= 16) {
+                expect(&f, 1);
+                add(&f, 1, 4, 0x66);
+            }
             expect_damaged(&f);
         }
     }
@@ -178,6 +181,50 @@ static void test_two_bit_error_is_tolerated_only_in_last_transaction(void **stat
     add(&f, 1, 4, 0x66);
     add(&f, 2, 4, 0x77);
     expect_damaged(&f);
+}
+
+/* Reuse a file whose old frames all have commit marks, and write `n` transactions of one frame. */
+static void reuse(struct file *f, unsigned n)
+{
+    recycled(f, 0);
+    while (f->n < n)
+        add(f, 2, 3, (uint8_t)f->n);
+}
+
+/* The starts cover every position of a sector boundary in a frame header. */
+static void test_loss_of_any_sectors_of_the_last_transaction_is_tolerated(void **state)
+{
+    (void)state;
+    static struct file old, whole, torn;
+    for (unsigned start = 1; start <= 64; start++) {
+        reuse(&old, start);
+        whole = old;
+        for (unsigned i = 1; i <= 3; i++)
+            add(&whole, i, i == 3 ? 4 : 0, (uint8_t)(0x60 + i));
+        size_t first = (size_t)(frame(&old, start) - old.bytes) / 512 * 512;
+        for (unsigned lost = 1; lost < 32; lost++) {
+            torn = whole;
+            for (size_t i = 0; i < 5; i++) {
+                if (lost >> i & 1)
+                    memcpy(torn.bytes + first + 512 * i, old.bytes + first + 512 * i, 512);
+            }
+            expect(&torn,
+                   memcmp(torn.bytes, whole.bytes, sizeof torn.bytes) == 0 ? start + 3 : start);
+        }
+    }
+}
+
+static void test_damaged_page_before_a_successor_is_detected_at_any_position(void **state)
+{
+    (void)state;
+    static struct file f;
+    for (unsigned i = 1; i <= 64; i++) {
+        for (size_t at = 0; at < PAGE; at += 13) {
+            reuse(&f, i + 2);
+            frame(&f, i)[WAL_FRAME_HEADER_BYTES + at] ^= 0x11;
+            expect_damaged(&f);
+        }
+    }
 }
 
 static void test_corrupt_or_truncated_header_is_rejected(void **state)
@@ -201,8 +248,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_complete_transactions_are_counted),
         cmocka_unit_test(test_stale_page_in_incomplete_transaction_is_tolerated),
-        cmocka_unit_test(test_bit_flip_in_complete_transaction_is_detected),
+        cmocka_unit_test(test_bit_flip_in_a_header_or_before_a_successor_is_detected),
         cmocka_unit_test(test_two_bit_error_is_tolerated_only_in_last_transaction),
+        cmocka_unit_test(test_loss_of_any_sectors_of_the_last_transaction_is_tolerated),
+        cmocka_unit_test(test_damaged_page_before_a_successor_is_detected_at_any_position),
         cmocka_unit_test(test_corrupt_or_truncated_header_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
