@@ -26,8 +26,10 @@
 /* The state from which the new cluster starts. */
 struct recovered {
     struct restore_source source;
-    uint64_t index;  /* First index of the new cluster. */
-    uint64_t ttl_ms; /* Longest known TTL of the old cluster. */
+    uint64_t index;    /* First index of the new cluster. */
+    uint64_t gap;      /* Distance from any index of the data that the new cluster replaces. */
+    bool has_old_data; /* The data of the replaced cluster was found. */
+    uint64_t ttl_ms;   /* Longest known TTL of the old cluster. */
 };
 
 static int visit_ttl(void *arg, const struct lock_row *row)
@@ -47,7 +49,8 @@ static void merge_directory(uv_loop_t *loop, const char *path, struct recovered 
 {
     struct restore_source old;
     char *message = NULL;
-    if (restore_source_peek(loop, path, &old, &message) < 0) {
+    bool is_read = restore_source_peek(loop, path, &old, &message) >= 0;
+    if (!is_read) {
         LOG_WARN("cannot read revocations from the old data", "why=%s",
                  log_quote(bytes_str(message)));
     } else if (restore_trust_is_related(r->source.table, old.table)) {
@@ -56,11 +59,13 @@ static void merge_directory(uv_loop_t *loop, const char *path, struct recovered 
             restore_trust_records(old.table, is_newer ? REGISTRY_RECORDED : REGISTRY_REMOVED);
         restore_trust_merge(r->source.table, records, path);
         json_decref(records);
+        r->has_old_data = true;
         if (is_newer)
             (void)lock_export(old.table, visit_ttl, &r->ttl_ms);
-        if (old.index >= r->index) /* Clients reject a cluster of an earlier era. */
-            r->index = old.index + INDEX_GAP;
     }
+    /* Old nodes and clients yield only to a later era than their own. */
+    if (is_read && old.index + r->gap > r->index)
+        r->index = old.index + r->gap;
     restore_source_deinit(&old);
     free(message);
 }
@@ -198,12 +203,18 @@ static int restore(uv_loop_t *loop,
         rv = -EEXIST;
     } else {
         /* Several members must compute the same state, but their hosts have different files. */
-        if (config->tls != NULL && config->n_members == 1) {
+        if (config->n_members == 1)
             merge_old_data(loop, config->data, opt->old_data, r);
+        if (config->tls != NULL && config->n_members == 1)
             merge_revoked_file(config->tls, r);
-        }
         if (config->tls != NULL)
             report_trust(config, r);
+        if (!r->has_old_data)
+            LOG_WARN("fencing tokens can decrease if the cluster was restored or taken over after "
+                     "this source was written",
+                     "source=%s remedy=\"use the newest source, or reset the tokens that resources "
+                     "have recorded\"",
+                     log_quote(bytes_str(opt->source)));
         wait_for_clients(r, opt);
         rv = bootstrap(config, s, r, conf, ret_message);
     }
@@ -232,7 +243,8 @@ int node_restore(const struct node_config *config,
     if (rv == 0)
         rv = restore_source_read(&loop, opt->source, &r.source, ret_message);
     if (rv == 0) {
-        r.index = r.source.index + (opt->take_over ? REPLICA_ERA_GAP : INDEX_GAP);
+        r.gap = opt->take_over ? REPLICA_ERA_GAP : INDEX_GAP;
+        r.index = r.source.index + r.gap;
         (void)lock_export(r.source.table, visit_ttl, &r.ttl_ms);
         rv = restore(&loop, config, &r, opt, conf, ret_message);
     }

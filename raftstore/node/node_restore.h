@@ -30,8 +30,8 @@ struct node_restore_options {
 };
 
 /* Create the data directory for an initial member of a restored cluster. Blocks until the directory
- * is written, which includes the wait. A sole member also keeps the revocations in its old data and
- * in CERTIFICATE_REVOKED_FILE.
+ * is written, which includes the wait. A sole member outranks its old data, and keeps the
+ * revocations there and in CERTIFICATE_REVOKED_FILE.
  *
  * @config: only id, data, members, tls and policy are used.
  * @ret_message: may be malloc()ed on failure. The directory then contains no new cluster.

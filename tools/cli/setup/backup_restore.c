@@ -168,6 +168,8 @@ static int confirm(const struct backup_restore *r)
                  "  - Locks of flock, fcntl and 'holdfast run' are released.\n"
                  "  - Later revocations and removals are undone, unless this host or a returning "
                  "node knows them.\n"
+                 "  - Fencing tokens can decrease if there was a later restore or take-over, "
+                 "unless this host has its data.\n"
                  "%s\n",
                  r->node->id,
                  r->own.id != 0 ? ""
