@@ -51,6 +51,8 @@
 #define LOCK_LEVEL_LIVENESS 8u
 /* Cluster feature level that adds pinned leases (LOCK_F_PIN). */
 #define LOCK_LEVEL_PINS 9u
+/* A node that supports this level understands Checkup frames, whatever the level of its cluster. */
+#define LOCK_LEVEL_CHECKUPS 9u
 /* The only feature level at which a leader of version 0.3.0 may have issued name grants. */
 #define LOCK_LEVEL_NAME_GRANTS 6u
 /* A node that supports this feature level accepts forwarded clients, at any level of the cluster. */

@@ -409,6 +409,11 @@ static void receive_raft(struct replica *r, uint64_t from, const Hf__PeerFrame *
     case GUARD_PASS:
         break;
     }
+    if (m.type == RAFT_REQUEST_VOTE)
+        r->codec.rx_sent_ns = frame->request_vote->sent_ns;
+    if (m.type == RAFT_REQUEST_VOTE_RESULT &&
+        election_on_result(r, from, frame->request_vote_result))
+        return;
     if (m.type == RAFT_APPEND_ENTRIES) {
         r->leader_commit = m.append_entries.leader_commit;
         r->led_ns = r->now_ns;
@@ -438,6 +443,8 @@ static bool receive_expected(const struct replica *r, uint64_t from, const Hf__P
     case HF__PEER_FRAME__BODY_APPEND_ENTRIES:
     case HF__PEER_FRAME__BODY_READ_PROBE:
         return true;
+    case HF__PEER_FRAME__BODY_CHECKUP:
+        return from == r->followed_id || replica_member(r, from) != NULL;
     default:
         return replica_member(r, from) != NULL;
     }
@@ -460,6 +467,9 @@ static void receive_frame(struct replica *r, uint64_t from, const Hf__PeerFrame 
         break;
     case HF__PEER_FRAME__BODY_DIGEST:
         digest_receive(r, from, frame->digest);
+        break;
+    case HF__PEER_FRAME__BODY_CHECKUP:
+        health_receive(r, from, frame->checkup);
         break;
     default:
         receive_raft(r, from, frame);
@@ -506,6 +516,7 @@ void replica_peer_connected(struct replica *r, uint64_t now_ns, uint64_t id, boo
     if (p == NULL)
         return;
     p->connected = up;
+    p->connected_ns = up ? r->now_ns : 0;
     if (up)
         p->commit_sent = 0;
     else
@@ -550,6 +561,7 @@ uint64_t replica_flush(struct replica *r, uint64_t now_ns, uint64_t heard_ns)
         apply_committed(r);
     if (!r->stopped) {
         level_flush(r);
+        health_flush(r);
         propose_flush(r);
     }
     if (r->stopped)
@@ -656,7 +668,7 @@ bool replica_follower(const struct replica *r,
         if (r->peers[i].id == id && r->peers[i].heard_ns > heard_ns)
             heard_ns = r->peers[i].heard_ns;
     }
-    *ret_match_index = id == r->config.id ? log_last(&r->log) : match;
+    *ret_match_index = match;
     *ret_silent_ms = id == r->config.id || now_ns < heard_ns ? 0 : (now_ns - heard_ns) / 1000000;
     return true;
 }

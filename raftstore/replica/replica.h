@@ -308,6 +308,15 @@ replica_member_remove(struct replica *r, uint64_t now_ns, uint64_t request_id, u
 enum replica_status
 replica_transfer(struct replica *r, uint64_t now_ns, uint64_t request_id, uint64_t to);
 
+/* Report whether this node cannot accept clients.  Such a leader gives way to a node that can. */
+void replica_set_refuses_clients(struct replica *r, bool refuses);
+
+/* Report the current wall time, which replaces a replica_config.epoch that lies after it. */
+void replica_limit_epoch(struct replica *r, uint64_t epoch);
+
+/* On the leader, store the current cluster time in the log if anything is waiting to expire. */
+void replica_log_time(struct replica *r, uint64_t now_ns);
+
 /* Request a snapshot at the next replica_flush(), regardless of how much the log has grown. */
 void replica_want_snapshot(struct replica *r);
 
@@ -363,6 +372,7 @@ struct replica_metrics {
     struct buckets commit;     /* Leader: latency from proposing an entry to its commit. */
     struct buckets read_round; /* Latency of confirming the commit index for a linearizable read. */
     uint64_t elections_won;
+    uint64_t followers_reverted; /* Times that a follower had lost entries that it had stored. */
     /* Number of times that the lock table's digest differed from another node's. */
     uint64_t tables_differ;
 };
@@ -380,6 +390,9 @@ struct replica_queues replica_queues(const struct replica *r);
  * the age of the oldest entry it lacks, or 0 if it has all. If that entry is no longer in memory,
  * the oldest in-memory entry is used. */
 uint64_t replica_behind_ms(const struct replica *r, uint64_t now_ns, uint64_t match_index);
+
+/* Return the health of a member.  A node other than the leader knows only its own. */
+Hf__Health replica_health(const struct replica *r, uint64_t id);
 
 /* Get a follower's match index and the time since its last response.
  * Return: false if this node is not the leader or `id` is not a member. */

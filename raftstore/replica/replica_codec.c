@@ -307,11 +307,14 @@ send_append_frame(struct replica *r, uint64_t to, Hf__AppendEntries *m, uint64_t
     return m->prev_log_index + m->n_entries;
 }
 
-static void send_append(struct replica *r, uint64_t to, const struct raft_append_entries *in)
+static void send_append(struct replica *r, uint64_t to, const struct raft_append_entries *whole)
 {
     Hf__AppendEntries m = HF__APPEND_ENTRIES__INIT;
-    uint64_t last = in->prev_log_index + in->n_entries;
+    struct raft_append_entries trimmed = *whole, *in = &trimmed;
     struct peer *peer = replica_peer(r, to);
+    if (peer != NULL)
+        catch_up_trim(r, peer, in);
+    uint64_t last = in->prev_log_index + in->n_entries;
     m.term = in->term;
     m.prev_log_index = in->prev_log_index;
     m.prev_log_term = in->prev_log_term;
@@ -339,6 +342,7 @@ static void send_vote(struct replica *r, uint64_t to, const struct raft_request_
     m.last_log_index = in->last_log_index;
     m.last_log_term = in->last_log_term;
     m.disrupt_leader = in->disrupt_leader;
+    m.sent_ns = r->now_ns;
     m.pre_vote = in->pre_vote;
     frame.body_case = HF__PEER_FRAME__BODY_REQUEST_VOTE;
     frame.request_vote = &m;
@@ -360,6 +364,8 @@ send_vote_result(struct replica *r, uint64_t to, const struct raft_request_vote_
         m.term = r->core.current_term < step ? r->core.current_term : step;
     }
     m.vote_granted = in->vote_granted;
+    m.asked_ns = r->codec.rx_sent_ns;
+    m.calm_ns = election_calm_ns(r);
     m.pre_vote = in->pre_vote;
     frame.body_case = HF__PEER_FRAME__BODY_REQUEST_VOTE_RESULT;
     frame.request_vote_result = &m;

@@ -131,6 +131,8 @@ static void core_state_check(struct replica *r)
         propose_leader_end(r);
     if (r->state == RAFT_LEADER && (before != RAFT_LEADER || r->term != term))
         propose_leader_begin(r);
+    if (r->core.election_timeout != replica_election_ms(r)) /* See election_on_timeout(). */
+        raft_set_election_timeout(&r->core, replica_election_ms(r));
     if (r->state == RAFT_LEADER && before != RAFT_LEADER)
         r->figures.elections_won++;
     read_role_changed(r);
@@ -303,6 +305,14 @@ static unsigned core_rank(const struct replica *r, uint64_t leader)
     return rank;
 }
 
+void core_forget_leader(struct replica *r)
+{
+    raft_free(r->core.follower_state.current_leader.address);
+    r->core.follower_state.current_leader.id = 0;
+    r->core.follower_state.current_leader.address = NULL;
+    core_state_check(r);
+}
+
 /* Forget an exited leader and shorten the election timer; libraft has no API for this. A follower
  * without a leader votes for any up-to-date candidate. Timers are staggered to avoid split votes,
  * and the first is delayed until the other followers have noticed the exit too. */
@@ -310,16 +320,13 @@ void core_leader_exited(struct replica *r, uint64_t id)
 {
     if (r->core.state != RAFT_FOLLOWER || r->core.follower_state.current_leader.id != id)
         return;
-    raft_free(r->core.follower_state.current_leader.address);
-    r->core.follower_state.current_leader.id = 0;
-    r->core.follower_state.current_leader.address = NULL;
     uint64_t stand_ms = r->now_ns / 1000000 + ENDED_FIRST_MS + core_rank(r, id) * ENDED_STEP_MS;
     uint64_t timeout_ms = r->core.follower_state.randomized_election_timeout;
     /* Move the start of the election timer instead of changing the timeout, because a changed
      * timeout would stay in effect if the leader came back. */
     if (stand_ms > timeout_ms && stand_ms - timeout_ms < r->core.election_timer_start)
         r->core.election_timer_start = stand_ms - timeout_ms;
-    core_state_check(r);
+    core_forget_leader(r);
 }
 
 /* ---- Timeouts ---------------------------------------------------------------------------- */
@@ -361,6 +368,8 @@ static void core_timeout(struct replica *r)
             core_rebuild(r, r->core.current_term + 1, 0);
         return;
     }
+    if (election_on_timeout(r))
+        return;
     if (replica_is_leader(r))
         core_keep_contact(r);
     (void)core_step(r, &event, NULL); /* core_step() handles failure as fatal. */

@@ -154,6 +154,7 @@ static enum guard_verdict guard_append_result(struct replica *r,
         return GUARD_DROP;
     }
     snapshot_on_append_result(r, from, m);
+    catch_up_on_result(r, from, m);
     if (m->rejected == 0)
         return GUARD_PASS;
     /* Ignore a stale rejection: next_index would fall below match_index, and the in-flight count

@@ -7,6 +7,9 @@
  *   replica_codec.c     wire format and validation of Raft messages and configurations
  *   replica_outbox.c    frames held until term and vote are durable
  *   replica_guard.c     workarounds for known libraft defects
+ *   replica_election.c  elections with slow disks and links
+ *   replica_health.c    the health of each node; a sick leader gives way
+ *   replica_catch_up.c  sending each entry once; repair of a follower that has lost entries
  *   replica_propose.c   cluster time, command queue, group commit
  *   replica_entry.c     log entry encoding
  *   replica_apply.c     applying committed entries to the lock table
@@ -19,6 +22,7 @@
 #define HOLDFAST_REPLICA_REPLICA_IMPL_H
 
 #include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/replica/replica.h"
@@ -32,7 +36,8 @@
 #define REPLICA_INDEX_MAX   (UINT64_C(1) << 60) /* Larger indexes and terms are invalid. */
 #define REPLICA_TERM_JUMP   (UINT64_C(1) << 32) /* Largest accepted term increase. */
 #define REPLICA_BATCH_MAX   4096u               /* Entries per AppendEntries. */
-#define REPLICA_FRAME_BYTES (1024u * 1024u)     /* Entry bytes after which a frame is sent. */
+#define REPLICA_FRAME_BYTES                                                                        \
+    (32u * 1024u) /* Entry bytes per frame; more would look like silence on a slow link. */
 /* Limit on outgoing frames that wait for a term or vote to become durable; further frames are
  * dropped. */
 #define REPLICA_OUTBOX_MAX 4096u
@@ -73,7 +78,9 @@
 /* A write that was passed to io->persist and is not yet durable. */
 struct pending_write {
     uint64_t ticket;
-    uint64_t report_index;   /* Last index to report to libraft as persisted; 0 = none. */
+    uint64_t report_index; /* Last index to report to libraft as persisted; 0 = none. */
+    uint64_t issued_ns;
+    uint64_t committed_ns; /* Leader: when the followers had committed the entries; 0 = not yet. */
     struct log_chunk *chunk; /* Keeps the entry data alive; may be NULL. */
 };
 
@@ -148,6 +155,18 @@ struct peer {
     uint64_t snapshot_delivered_ns;   /* Delivery time of the snapshot; 0 = not yet. */
     struct digest_mark digest;        /* Last digest the peer reported; index 0 = none. */
     uint64_t digest_reply_ns;         /* Leader: when it may next respond to the peer's digest. */
+    uint64_t pre_voted_term; /* Candidate: the term that the peer has agreed to in this round. */
+    /* Leader: the state of replica_catch_up.c. */
+    uint64_t sent_index; /* The last entry sent since the peer's last rejection. */
+    uint64_t lost_index; /* The peer had stored this entry, and lacks it now; 0 = none. */
+    uint64_t denied_ns;  /* When it began to reject entries that it had stored. */
+    unsigned n_denials;  /* Consecutive rejections of that kind. */
+    bool rejects;        /* Its last response was a rejection. */
+    bool needs_log;      /* It was sent a snapshot, and has not caught up since. */
+    /* The arrival time and contents of the peer's last Checkup response. */
+    uint64_t checkup_ns, write_ms;
+    bool refuses_clients;
+    uint64_t connected_ns; /* When the connection last came up. */
     bool connected;
     /* The peer has requested a vote with only the initial configuration in its log, which shows
      * that it has no data from an existing cluster. */
@@ -180,6 +199,9 @@ struct replica_writes {
     uint64_t ticket;         /* Id of the last write passed to the store. */
     uint64_t ticket_durable; /* Id of the last write that the store reported durable. */
     uint64_t ticket_vote;    /* Id of the last write that stores the term or vote. */
+    uint64_t vote_stored_ns; /* When that write became durable; 0 = there was none. */
+    uint64_t took_ns[3];     /* The durations of the latest syncs, newest first. */
+    uint64_t synced_ns;      /* When the newest of them ended. */
     struct pending_write *list;
     size_t n, n_alloc;
 };
@@ -195,6 +217,7 @@ struct replica_codec {
     /* Copy of the sender's address, because libraft can free its configuration while still reading
      * the address. */
     char rx_address[REPLICA_ADDRESS_MAX + 1];
+    uint64_t rx_sent_ns;           /* RequestVote.sent_ns of the message in progress. */
     struct raft_entry *rx_entries; /* Scratch array for a received AppendEntries. */
     size_t n_rx_alloc;
     Hf__Entry *tx_entries; /* Scratch array for an outgoing AppendEntries. */
@@ -220,8 +243,10 @@ struct replica_applying {
 struct replica_leading {
     bool term_start_wanted;
     uint64_t base_stamp_ns, elected_at_ns;
-    uint64_t last_stamp_ns; /* Highest timestamp assigned to a command. */
-    bool tick_pending;      /* A TICK command, which expires deadlines, is queued or in flight. */
+    uint64_t last_stamp_ns;              /* Highest timestamp assigned to a command. */
+    uint64_t heard_term, heard_stamp_ns; /* The newest cluster time that a leader has announced. */
+    uint64_t epoch_limit;                /* See replica_limit_epoch(). */
+    bool tick_pending; /* A TICK command, which expires deadlines, is queued or in flight. */
 };
 
 /* Commands that are not proposed yet; replica_propose.c changes them. */
@@ -289,6 +314,17 @@ struct replica_digests {
     uint64_t newest, sent, sent_ns;
 };
 
+/* replica_health.c changes it. */
+struct replica_health {
+    uint64_t refuses_ns; /* Since when this node has refused clients; 0 if it accepts them. */
+    uint64_t checkup_ns; /* Follower: when `verdict` arrived. */
+    Hf__Health verdict;
+    uint64_t sent_ns; /* Leader: time of the last Checkup. */
+    /* A leader that gives way proposes nothing until `pause_end_ns`, so `successor` can catch up. */
+    uint64_t successor, pause_end_ns, retry_ns;
+    unsigned n_attempts;
+};
+
 /* Every file may read all of it.  Each sub-struct names the file that is responsible for it. */
 struct replica {
     struct raft core;
@@ -342,6 +378,7 @@ struct replica {
     struct replica_leveling level;
     struct replica_snapshots snapshot;
     struct replica_digests digest;
+    struct replica_health health;
     struct admin admin; /* The membership change in progress (replica_member.c). */
 };
 
@@ -398,6 +435,8 @@ int core_step(struct replica *r, struct raft_event *event, struct log_chunk *chu
 /* Start or restart libraft from the in-memory log, which libraft assumes to be durable. */
 int core_start(struct replica *r, uint64_t term, uint64_t voted_for);
 void core_rebuild(struct replica *r, uint64_t term, uint64_t voted_for);
+/* Let a follower vote, which libraft refuses while it knows a leader. */
+void core_forget_leader(struct replica *r);
 void core_timeouts(struct replica *r);
 void core_leader_exited(struct replica *r, uint64_t id);
 uint64_t core_timeout_ns(const struct replica *r);
@@ -414,6 +453,10 @@ void write_cap(struct replica *r, uint64_t index);
 /* Remove the pending writes up to `ticket`, which are now durable. Return the highest log index to
  * report to libraft as persisted, or 0. */
 uint64_t write_complete(struct replica *r, uint64_t ticket);
+/* Return how long writes currently take.  A single slow write counts only if it is still pending. */
+uint64_t write_duration_ms(const struct replica *r);
+/* Return the oldest pending write of committed entries, or NULL.  Call in every loop iteration. */
+const struct pending_write *write_oldest_committed(struct replica *r);
 void write_free(struct replica *r);
 
 /* replica_codec.c */
@@ -464,7 +507,30 @@ enum guard_verdict guard_snapshot(struct replica *r,
 /* Return true if libraft's configuration matches the newest one in the log. */
 bool guard_configuration(struct replica *r);
 
+/* replica_election.c.  The handlers return true if libraft must not see the event. */
+uint64_t election_calm_ns(const struct replica *r);
+bool election_on_timeout(struct replica *r);
+bool election_on_result(struct replica *r, uint64_t from, const Hf__RequestVoteResult *m);
+
+/* replica_health.c */
+void health_receive(struct replica *r, uint64_t from, const Hf__Checkup *m);
+bool health_could_lead(const struct replica *r, uint64_t id);
+bool health_is_giving_way(const struct replica *r);
+void health_leader_begin(struct replica *r);
+void health_flush(struct replica *r);
+
+/* replica_catch_up.c */
+/* Call for each response of the leader's term, before libraft sees it. */
+void catch_up_on_result(struct replica *r,
+                        uint64_t from,
+                        const struct raft_append_entries_result *m);
+void catch_up_reset(struct replica *r);
+/* Remove the entries from an outgoing message that the peer does not need now. */
+void catch_up_trim(struct replica *r, struct peer *p, struct raft_append_entries *m);
+
 /* replica_propose.c */
+/* Record that the cluster time of the leader of `term` has reached `stamp_ns`. */
+void propose_note_time(struct replica *r, uint64_t term, uint64_t stamp_ns);
 uint64_t propose_cluster_now_ns(const struct replica *r, uint64_t now_ns);
 void propose_leader_begin(struct replica *r);
 void propose_leader_end(struct replica *r);
@@ -498,6 +564,8 @@ void read_index_result(struct replica *r, uint64_t from, const Hf__ReadIndexResu
 void read_free(struct replica *r);
 
 /* replica_member.c */
+/* Return the responding voter that is most fit to lead, or 0. */
+uint64_t member_best_successor(const struct replica *r);
 void member_flush(struct replica *r);
 uint64_t member_wake_ns(const struct replica *r);
 void member_applied(struct replica *r, uint64_t index);

@@ -330,8 +330,7 @@ replica_member_remove(struct replica *r, uint64_t now_ns, uint64_t request_id, u
     return change_begin(r, request_id, id, server->address, server->role, /* remove= */ true);
 }
 
-/* Return the live voter with the highest match index, or 0 if there is none. */
-static uint64_t transfer_choose(const struct replica *r)
+uint64_t member_best_successor(const struct replica *r)
 {
     uint64_t best = 0, best_match = 0;
     for (unsigned i = 0; i < r->core.configuration.n; i++) {
@@ -340,6 +339,8 @@ static uint64_t transfer_choose(const struct replica *r)
         if (s->id == r->config.id || s->role != RAFT_VOTER || !member_is_live(r, s->id) ||
             raft_match_index(&r->core, s->id, &match) != 0)
             continue;
+        if (!health_could_lead(r, s->id))
+            match = 0;
         if (best == 0 || match > best_match) {
             best = s->id;
             best_match = match;
@@ -372,7 +373,7 @@ replica_transfer(struct replica *r, uint64_t now_ns, uint64_t request_id, uint64
     if (obstacle != NULL)
         return refuse(r, request_id, obstacle);
     if (to == 0)
-        to = transfer_choose(r);
+        to = member_best_successor(r);
     server = to == 0 ? NULL : replica_member(r, to);
     if (server == NULL || server->role != RAFT_VOTER)
         return refuse(r, request_id, "no such voter, or no voter is responding");

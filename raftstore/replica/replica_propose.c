@@ -16,8 +16,8 @@
 
 /* ---- Cluster time ------------------------------------------------------------------------ */
 
-/* Return the cluster time, the replicated clock for lease deadlines. It is the newest timestamp in
- * the leader's log at its election, plus the time elapsed since. It never runs faster than real
+/* Return the cluster time, the replicated clock for lease deadlines. It is the newest timestamp that
+ * the leader knew at its election, plus the time elapsed since. It never runs faster than real
  * time, and pauses while there is no leader. */
 uint64_t propose_cluster_now_ns(const struct replica *r, uint64_t now_ns)
 {
@@ -31,9 +31,28 @@ uint64_t propose_cluster_now_ns(const struct replica *r, uint64_t now_ns)
     return r->apply.stamp_ns + (now_ns - r->apply.at_ns);
 }
 
+void propose_note_time(struct replica *r, uint64_t term, uint64_t stamp_ns)
+{
+    r->lead.heard_term = term;
+    r->lead.heard_stamp_ns = stamp_ns <= REPLICA_INDEX_MAX ? stamp_ns : 0;
+}
+
+/* Return the term of the last entry of an earlier leader.  libraft may have appended one already. */
+static uint64_t previous_term(const struct replica *r)
+{
+    const struct log_entry *e = log_get(&r->log, log_last(&r->log));
+    if (e != NULL && e->term == r->core.current_term)
+        e = log_get(&r->log, log_last(&r->log) - 1);
+    return e != NULL ? e->term : r->snapshot.term;
+}
+
 static uint64_t propose_newest_stamp(const struct replica *r)
 {
     uint64_t stamp = lock_counts(r->table).stamp_ns;
+    /* An announced time counts like one more entry of its term.  It must not follow the entries of
+     * another leader, whose clock may have started from an earlier stamp. */
+    if (r->lead.heard_term == previous_term(r) && r->lead.heard_stamp_ns > stamp)
+        stamp = r->lead.heard_stamp_ns;
     for (uint64_t i = log_last(&r->log); i >= r->log.first && i > r->applied; i--) {
         const struct log_entry *e = log_get(&r->log, i);
         if (e == NULL || e->type != RAFT_COMMAND)
@@ -344,7 +363,14 @@ static uint64_t first_token(const struct replica *r)
     uint64_t era = replica_era(log_last(&r->log));
     if (r->config.epoch == 0)
         return 0;
-    return r->config.epoch + (era < ERAS_AHEAD_MAX ? era : ERAS_AHEAD_MAX) * YEAR_US;
+    uint64_t limit = r->lead.epoch_limit;
+    return (limit != 0 && limit < r->config.epoch ? limit : r->config.epoch) +
+           (era < ERAS_AHEAD_MAX ? era : ERAS_AHEAD_MAX) * YEAR_US;
+}
+
+void replica_limit_epoch(struct replica *r, uint64_t epoch)
+{
+    r->lead.epoch_limit = epoch;
 }
 
 /* Propose the first entry of a term. Once it is applied, the leader knows the commit index and may
@@ -384,9 +410,17 @@ static uint64_t tick_due_ns(const struct replica *r)
     return !r->ready || r->lead.tick_pending || is_covered ? LOCK_DEADLINE_NEVER : deadline_ns;
 }
 
+static const uint8_t tick[] = {0x08, LOCK_OP_TICK}; /* A packed Command with only `op` set. */
+
+void replica_log_time(struct replica *r, uint64_t now_ns)
+{
+    replica_enter(r, now_ns);
+    if (replica_is_leader(r) && tick_due_ns(r) != LOCK_DEADLINE_NEVER)
+        propose_add_own(r, bytes_of(tick, sizeof tick));
+}
+
 static void propose_tick(struct replica *r)
 {
-    static const uint8_t tick[] = {0x08, LOCK_OP_TICK}; /* A packed Command with only `op` set. */
     uint64_t due_ns = tick_due_ns(r);
     if (due_ns == LOCK_DEADLINE_NEVER || due_ns > propose_cluster_now_ns(r, r->now_ns))
         return;
@@ -424,6 +458,8 @@ void propose_flush(struct replica *r)
     if (r->state != RAFT_LEADER)
         return;
     propose_tick(r);
+    if (health_is_giving_way(r))
+        return;
     if (r->lead.term_start_wanted && propose_possible(r) &&
         !(propose_term_start(r) && propose_first_level(r)))
         return;
@@ -464,10 +500,12 @@ void propose_leader_begin(struct replica *r)
     r->timeout_fired_ns = r->now_ns;
     snapshot_leader_begin(r);
     level_leader_begin(r);
+    health_leader_begin(r);
 }
 
 void propose_leader_end(struct replica *r)
 {
+    catch_up_reset(r);
     r->ready = false;
     r->lead.term_start_wanted = false;
     r->lead.tick_pending = false;

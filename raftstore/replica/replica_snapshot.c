@@ -8,6 +8,7 @@
 /* A snapshot is due only after the log has grown by this many bytes for each held lock. At this
  * ratio, replaying the log after a restart takes less than half as long as loading the snapshot. */
 #define SNAPSHOT_LOG_BYTES_HOLD 32u
+#define CATCH_UP_BYTES          (128u * 1024u * 1024u)
 
 /* ---- Taking ------------------------------------------------------------------------------ */
 
@@ -67,36 +68,39 @@ static void snapshot_remember(struct replica *r, uint64_t index, uint64_t term, 
     r->snapshot.conf_index = conf_index;
 }
 
-/* Return the index of the oldest snapshot in flight, or 0. Its receiver needs the entries after it;
- * on a slow link, pruning them would force one snapshot after another. */
-static uint64_t oldest_inflight_snapshot(struct replica *r)
+/* Return the oldest index from which the receiver of a snapshot must continue, or 0.  On a slow link,
+ * pruning the entries after it would force one snapshot after another. */
+static uint64_t oldest_needed_index(struct replica *r)
 {
     uint64_t oldest = 0;
-    for (unsigned i = 0; i < r->n_peers; i++) {
-        uint64_t index = r->peers[i].inflight_snapshot_index;
-        if (snapshot_is_inflight(r, r->peers[i].id) && (oldest == 0 || index < oldest))
+    for (struct peer *p = r->peers; p < r->peers + r->n_peers; p++) {
+        raft_index index = 0;
+        if (snapshot_is_inflight(r, p->id))
+            index = p->inflight_snapshot_index;
+        else if (p->needs_log && r->now_ns - p->heard_ns < REPLICA_SNAPSHOT_LOAD_NS)
+            (void)raft_match_index(&r->core, p->id, &index);
+        p->needs_log &= index < r->snapshot.taking_index;
+        if (index != 0 && (oldest == 0 || index < oldest))
             oldest = index;
     }
     return oldest;
 }
 
 /* Return how many entries to keep before the snapshot: trailing_entries, limited to twice
- * snapshot_log_bytes, or four times if the receiver of a snapshot in flight needs more. */
+ * snapshot_log_bytes, or up to CATCH_UP_BYTES more if the receiver of a snapshot needs them. */
 static unsigned snapshot_trailing(struct replica *r)
 {
     size_t bytes = 0;
-    unsigned n = 0, n_max = r->config.trailing_entries;
-    uint64_t oldest = oldest_inflight_snapshot(r), bytes_max = 2 * r->config.snapshot_log_bytes;
-    if (oldest != 0 && r->snapshot.taking_index > oldest + n_max) {
-        n_max = (unsigned)(r->snapshot.taking_index - oldest);
-        bytes_max *= 2;
-    }
-    for (; n < n_max && r->snapshot.taking_index > n; n++) {
+    unsigned n = 0;
+    uint64_t oldest = oldest_needed_index(r), bytes_max = 2 * r->config.snapshot_log_bytes;
+    for (; r->snapshot.taking_index > n; n++) {
         const struct log_entry *e = log_get(&r->log, r->snapshot.taking_index - n);
         if (e == NULL)
             break;
         bytes += e->data.size;
-        if (bytes > bytes_max)
+        bool is_needed = oldest != 0 && r->snapshot.taking_index - n >= oldest;
+        if (is_needed ? bytes > bytes_max + CATCH_UP_BYTES
+                      : bytes > bytes_max || n >= r->config.trailing_entries)
             break;
     }
     return n == 0 ? 1 : n;
@@ -157,6 +161,7 @@ void snapshot_send(struct replica *r, const struct raft_message *m)
     struct peer *p = replica_peer(r, m->server_id);
     if (p == NULL || (snapshot_is_inflight(r, m->server_id) && replica_rule(r, RULE_ONE_SNAPSHOT)))
         return;
+    p->needs_log = true;
     p->inflight_snapshot_index = m->install_snapshot.last_index;
     p->snapshot_deadline_ns = r->now_ns + REPLICA_SNAPSHOT_SEND_NS;
     p->snapshot_delivered_ns = 0;

@@ -325,7 +325,7 @@ replica_test_support = static_library(
   c_args: '-DREPLICA_TEST',
   dependencies: [replica_deps, cmocka_dep],
 )
-foreach name : ['replica', 'replica_guard', 'replica_members', 'replica_queue']
+foreach name : ['replica', 'replica_guard', 'replica_members', 'replica_queue', 'replica_sick']
   test(
     name,
     executable(

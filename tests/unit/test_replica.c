@@ -486,7 +486,7 @@ static void test_log_is_kept_during_a_snapshot_transfer(void **state)
     replica_want_snapshot(rig.r);
     (void)rig_flush(&rig);
     replica_snapshot_taken(rig.r, rig.now_ns, rig.snapshot.index, true);
-    assert_int_equal(replica_view(rig.r).first_index, 16);
+    assert_int_equal(replica_view(rig.r).first_index, 15); /* The next message needs its term. */
     rig_close(&rig);
 }
 

@@ -1,0 +1,122 @@
+/* Makes elections succeed at any speed of disks and links.
+ *
+ * A fixed timeout cannot tell a failed election from a slow one.  A timeout therefore only starts a
+ * pre-vote, which disturbs no leader, and a candidate keeps collecting its votes meanwhile.  A new term
+ * needs a quorum of nodes that are calm: they have stored their votes, and have then had two syncs
+ * and several round trips to hear from a winner.  None of this affects safety, which rests on the votes. */
+#include "raftstore/replica/replica_impl.h"
+
+#include "raftstore/base/random.h"
+
+static uint64_t timeout_ns(const struct replica *r)
+{
+    return replica_election_ms(r) * NS_PER_MS;
+}
+
+static bool is_storing_vote(const struct replica *r)
+{
+    return r->writes.ticket_vote > r->writes.ticket_durable;
+}
+
+static bool awaits_votes(const struct replica *r)
+{
+    return r->core.state == RAFT_CANDIDATE && !r->core.candidate_state.in_pre_vote;
+}
+
+uint64_t election_calm_ns(const struct replica *r)
+{
+    /* A disk like this one may still be storing the deciding vote.  One slow sync is no evidence. */
+    const uint64_t *took_ns = r->writes.took_ns;
+    uint64_t from_ns =
+        r->writes.vote_stored_ns + 2 * (took_ns[0] < took_ns[1] ? took_ns[0] : took_ns[1]);
+    if (is_storing_vote(r))
+        return 0;
+    return r->writes.vote_stored_ns == 0 ? UINT64_MAX
+           : r->now_ns > from_ns         ? r->now_ns - from_ns
+                                         : 0;
+}
+
+/* Ask for a new term without leaving the current one, as libraft would. */
+static void repeat_pre_vote(struct replica *r)
+{
+    struct raft_message m = {
+        .type = RAFT_REQUEST_VOTE,
+        .request_vote = {.term = r->core.current_term + 1,
+                         .candidate_id = r->config.id,
+                         .last_log_index = log_last(&r->log),
+                         .last_log_term = replica_view(r).last_term,
+                         .pre_vote = true},
+    };
+    for (unsigned i = 0; i < r->core.configuration.n; i++) {
+        m.server_id = r->core.configuration.servers[i].id;
+        if (m.server_id != r->config.id && r->core.configuration.servers[i].role == RAFT_VOTER)
+            codec_send(r, &m);
+    }
+}
+
+bool election_on_timeout(struct replica *r)
+{
+    if (replica_is_leader(r)) {
+        /* The first responses can take as long as the votes did. */
+        uint64_t round_ms = (r->lead.elected_at_ns - r->writes.vote_stored_ns) / NS_PER_MS;
+        bool is_new = !r->ready && r->writes.vote_stored_ns <= r->lead.elected_at_ns;
+        r->core.election_timeout = replica_election_ms(r) + (is_new ? 2 * (unsigned)round_ms : 0);
+        return false;
+    }
+    if (r->now_ns / NS_PER_MS < raft_timeout(&r->core))
+        return false;
+    /* A follower that cannot campaign yet must not deny its vote for the sake of a silent leader. */
+    if (r->core.state == RAFT_FOLLOWER && r->writes.n > 0 && !r->snapshot.installing)
+        core_forget_leader(r);
+    if (!is_storing_vote(r) && !awaits_votes(r))
+        return false;
+    r->core.election_timer_start = r->now_ns / NS_PER_MS;
+    raft_set_election_timeout(&r->core, replica_election_ms(r)); /* Draws a new random timeout. */
+    for (unsigned i = 0; i < r->n_peers; i++)
+        r->peers[i].pre_voted_term = 0;
+    if (!is_storing_vote(r))
+        repeat_pre_vote(r);
+    return true;
+}
+
+/* Return true if the last election had had time to finish, on both nodes, when the vote was asked. */
+static bool is_calm(const struct replica *r, const Hf__RequestVoteResult *m)
+{
+    if (m->asked_ns == 0 || m->asked_ns > r->now_ns)
+        return !is_storing_vote(r);
+    /* Two to six round trips, which differ by node and term, so that candidates do not tie again. */
+    struct random dice = {r->config.seed ^ r->core.current_term};
+    uint64_t trip_ns = r->now_ns - m->asked_ns;
+    uint64_t needed_ns = timeout_ns(r) / 2 + trip_ns / 16 * (32 + random_below(&dice, 64));
+    return m->calm_ns >= needed_ns && election_calm_ns(r) >= trip_ns + needed_ns;
+}
+
+static void count_pre_vote(struct replica *r, uint64_t from, uint64_t term)
+{
+    struct peer *sender = replica_peer(r, from);
+    unsigned n_votes = 1;
+    if (sender != NULL)
+        sender->pre_voted_term = term;
+    for (unsigned i = 0; i < r->n_peers; i++) {
+        const struct raft_server *s = replica_member(r, r->peers[i].id);
+        n_votes += s != NULL && s->role == RAFT_VOTER && r->peers[i].pre_voted_term == term;
+    }
+    if (2 * n_votes <= replica_voters(r))
+        return;
+    r->core.candidate_state.disrupt_leader = false; /* A transfer entitles to one attempt. */
+    r->core.candidate_state.randomized_election_timeout = 0;
+    (void)core_step(r, &(struct raft_event){.type = RAFT_TIMEOUT}, NULL); /* Failure is fatal. */
+}
+
+bool election_on_result(struct replica *r, uint64_t from, const Hf__RequestVoteResult *m)
+{
+    uint64_t next_term = r->core.current_term + 1;
+    if (r->core.state != RAFT_CANDIDATE || !m->pre_vote || m->term > next_term)
+        return false;
+    if (!m->vote_granted || m->term != next_term || !is_calm(r, m))
+        return true;
+    if (!awaits_votes(r))
+        return false;
+    count_pre_vote(r, from, next_term);
+    return true;
+}

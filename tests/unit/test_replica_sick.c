@@ -1,0 +1,109 @@
+/* Catching up, giving way, and the clocks of a new leader.  `sim --lasting` tests elections. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "raftstore/lock/view.h"
+#include "tests/unit/test_replica_rig.h"
+
+static struct rig rig;
+static const struct rig_stored three = {.term = 1, .n_voters = 3};
+
+static void receive_checkup(uint64_t from, Hf__Checkup m)
+{
+    Hf__PeerFrame frame = HF__PEER_FRAME__INIT;
+    frame.body_case = HF__PEER_FRAME__BODY_CHECKUP;
+    frame.checkup = &m;
+    replica_receive(rig.r, rig.now_ns, from, &frame);
+}
+
+/* Let a second pass in which node 3 is silent.  Return: the number of entries sent to that node. */
+static size_t entries_sent_in_a_second(void)
+{
+    size_t n = 0;
+    for (unsigned step = 0; step < 100; step++) {
+        rig_pass(&rig, 10);
+        rig_ack_all(&rig, 2);
+        for (const struct rig_sent *s = rig.sent; s < rig.sent + rig.n_sent; s++) {
+            if (s->to == 3 && s->frame->body_case == HF__PEER_FRAME__BODY_APPEND_ENTRIES)
+                n += s->frame->append_entries->n_entries;
+        }
+        rig_forget(&rig);
+    }
+    return n;
+}
+
+static void test_entry_is_sent_again_only_after_a_rejection(void **state)
+{
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig_ack_all(&rig, 3);
+    rig_forget(&rig);
+    struct replica_view v = replica_view(rig.r);
+    assert_int_equal(rig_submit(&rig, 1), REPLICA_OK);
+    assert_int_equal(entries_sent_in_a_second(), 1);
+    rig_append_result(&rig, 3, v.term, v.last_index + 1, v.last_index);
+    rig_append_result(&rig, 3, v.term, 0, v.last_index);
+    assert_int_equal(entries_sent_in_a_second(), 1);
+    rig_close(&rig);
+}
+
+static void test_leader_that_refuses_clients_gives_way_only_to_a_better_node(void **state)
+{
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    replica_set_refuses_clients(rig.r, true);
+    for (unsigned step = 0; step <= 100; step++) {
+        assert_int_equal(rig_count(&rig, HF__PEER_FRAME__BODY_TIMEOUT_NOW), 0);
+        rig_forget(&rig);
+        for (uint64_t id = 2; id <= 3; id++) {
+            rig_ack_all(&rig, id);
+            receive_checkup(id, (Hf__Checkup){.refuses_clients = step < 100 || id == 2});
+        }
+        rig_pass(&rig, 50);
+    }
+    assert_non_null(rig_last(&rig, 3, HF__PEER_FRAME__BODY_TIMEOUT_NOW));
+    rig_close(&rig);
+}
+
+static void test_announced_time_counts_only_after_entries_of_its_term(void **state)
+{
+    (void)state;
+    const uint64_t hour_ns = 3600 * NS_PER_S;
+    for (uint64_t last_term = 2; last_term <= 3; last_term++) {
+        Hf__Entry entries[] = {rig_entry(2), rig_entry(last_term)};
+        rig_open(&rig, &three);
+        rig_append(&rig, 2, 2, 1, 1, 1, entries, 1);
+        receive_checkup(2, (Hf__Checkup){.term = 2, .stamp_ns = hour_ns});
+        rig_append(&rig, 2, last_term, 2, 2, 1, entries + 1, 1);
+        rig_elect(&rig);
+        assert_int_equal(replica_cluster_now_ns(rig.r, rig.now_ns) >= hour_ns, last_term == 2);
+        rig_close(&rig);
+    }
+}
+
+static void test_corrected_clock_does_not_raise_tokens(void **state)
+{
+    (void)state;
+    rig_open(&rig, &three);
+    rig.r->config.epoch = 9000;
+    replica_limit_epoch(rig.r, 5000);
+    rig_ready(&rig);
+    assert_in_range(lock_counts(replica_table(rig.r)).last_token, 4999, 5000);
+    rig_close(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_entry_is_sent_again_only_after_a_rejection),
+        cmocka_unit_test(test_leader_that_refuses_clients_gives_way_only_to_a_better_node),
+        cmocka_unit_test(test_announced_time_counts_only_after_entries_of_its_term),
+        cmocka_unit_test(test_corrected_clock_does_not_raise_tokens),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
