@@ -133,15 +133,15 @@ static void on_far_drained(void *arg)
 
 static void dial_next(struct proxy_connection *l, const char *why);
 
-/* Remember the member addresses from a node's hello, because clients request nodes by these
+/* Remember the member addresses that a node reports, because clients request nodes by these
  * addresses. */
-static void learn_members(struct proxy *r, const Hf__NodeHello *hello)
+static void learn_members(struct proxy *r, Hf__Member *const *members, size_t n_members)
 {
     unsigned n = 0;
-    for (size_t i = 0; i < hello->n_members && n < PROXY_NODES_MAX; i++) {
-        r->members[n].id = hello->members[i]->node_id;
+    for (size_t i = 0; i < n_members && n < PROXY_NODES_MAX; i++) {
+        r->members[n].id = members[i]->node_id;
         (void)snprintf(r->members[n].address, sizeof r->members[n].address, "%s",
-                       hello->members[i]->client_address);
+                       members[i]->client_address);
         n++;
     }
     if (n > 0)
@@ -174,7 +174,7 @@ static void on_node_hello(struct proxy_connection *l, struct bytes body)
     } else if (why == NULL) {
         frame->hello->proxy_level = LEVEL_NEWEST;
         pack_add_frame(stream_out(l->near), &frame->base);
-        learn_members(l->proxy, frame->hello);
+        learn_members(l->proxy, frame->hello->members, frame->hello->n_members);
     }
     arena_deinit(&arena);
     if (why != NULL) {
@@ -189,6 +189,20 @@ static void on_node_hello(struct proxy_connection *l, struct bytes body)
     }
 }
 
+/* A node announces new members in a Pong without a request ID, so that field comes first. */
+static void check_for_members(struct proxy *r, struct bytes body)
+{
+    struct arena arena;
+    if (body.size == 0 || ((const uint8_t *)body.data)[0] >> 3 != HF__NODE_FRAME__BODY_PONG)
+        return;
+    arena_init(&arena);
+    const Hf__NodeFrame *frame =
+        (Hf__NodeFrame *)pack_parse(&arena, &hf__node_frame__descriptor, body);
+    if (frame != NULL && frame->body_case == HF__NODE_FRAME__BODY_PONG)
+        learn_members(r, frame->pong->members, frame->pong->n_members);
+    arena_deinit(&arena);
+}
+
 static int on_far_frame(void *arg, struct bytes body)
 {
     struct proxy_connection *l = arg;
@@ -196,6 +210,7 @@ static int on_far_frame(void *arg, struct bytes body)
         on_node_hello(l, body);
         return 0;
     }
+    check_for_members(l->proxy, body);
     if (!proxy_intercept_response(l, body))
         frame_add(stream_out(l->near), body);
     if (stream_pending_bytes(l->near) > BACKLOG_BYTES)

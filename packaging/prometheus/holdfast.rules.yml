@@ -71,6 +71,22 @@ groups:
           description: Check the node for a slow disk, a slow network or insufficient CPU.
           runbook_url: docs/alerts.md#holdfastnodelags
 
+      - alert: HoldfastNodeUnhealthy
+        expr: holdfast_node_health{state!="ok"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the state of the node's log is {{ $labels.state }}"
+          description: The node does not store new log entries in time. Run holdfast doctor for the cause and the remedy.
+          runbook_url: docs/alerts.md#holdfastnodeunhealthy
+
+      - alert: HoldfastFollowerReverted
+        expr: increase(holdfast_node_followers_reverted_total[1h]) > 0.5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: a follower had lost stored log entries"
+          description: The log of this node names the follower. Its disk was reverted or does not honor syncs.
+          runbook_url: docs/alerts.md#holdfastfollowerreverted
+
       - alert: HoldfastLeaderChanges
         expr: max by (cluster) (increase(holdfast_node_leader_changes_total[15m])) > 3
         labels: {severity: warning}

@@ -138,15 +138,15 @@ static struct client_peer *learn(struct client *c, uint64_t node_id, const char 
 }
 
 /* Apply a complete member list, removing learned addresses that are no longer in it. */
-static void learn_members(struct client *c, const Hf__NodeHello *hello)
+static void learn_members(struct client *c, Hf__Member *const *members, size_t n_members)
 {
     struct route *r = &c->route;
-    if (hello->n_members == 0)
+    if (n_members == 0)
         return;
     for (unsigned i = 0; i < r->n_peers; i++)
         r->peers[i]->listed = false;
-    for (size_t i = 0; i < hello->n_members; i++) {
-        const Hf__Member *m = hello->members[i];
+    for (size_t i = 0; i < n_members; i++) {
+        const Hf__Member *m = members[i];
         struct client_peer *p = route_find(c, m->node_id);
         if (p != NULL && !p->seed && p->conn == NULL && strcmp(p->text, m->client_address) != 0)
             p->node_id = 0; /* The node moved: add its new address and remove the old one below. */
@@ -395,7 +395,7 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
     if (p != &c->route.forwarded)
         drop_duplicates(c, p);
     if (!c->config.pinned)
-        learn_members(c, hello);
+        learn_members(c, hello->members, hello->n_members);
     struct client_peer *leader =
         c->config.pinned ? NULL : learn(c, hello->leader_id, hello->leader_client_address);
     on_leader_report(c, p, hello->leader_id, leader);
@@ -429,6 +429,8 @@ static void peer_on_frame(void *arg, const Hf__NodeFrame *frame)
         return;
     }
     on_level(p, frame->pong->level);
+    if (!c->config.pinned)
+        learn_members(c, frame->pong->members, frame->pong->n_members);
     uint64_t leader_id = frame->pong->leader_id;
     struct client_peer *leader = route_find(c, leader_id);
     bool is_news = leader_id != 0 && leader_id != p->leader_id;

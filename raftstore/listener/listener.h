@@ -199,6 +199,9 @@ void listener_drop_subscribers(struct listener *l);
  * feature levels are skipped. */
 void listener_notify_level(struct listener *l);
 
+/* Send the current members to the same clients. */
+void listener_notify_members(struct listener *l);
+
 /* Reject new requests with SHUTTING_DOWN, and accept no more connections. */
 void listener_drain(struct listener *l);
 

@@ -628,7 +628,8 @@ static void on_subscribe(struct conn *c, uint64_t frame_id, const Hf__Subscribe 
         events_replay(l->config.events, c->sub, l->config.wall_offset_ns(l->config.arg));
 }
 
-static void on_ping(struct conn *c, uint64_t frame_id)
+/* @news: has the members to announce; may be NULL. */
+static void send_pong(struct conn *c, uint64_t frame_id, const Hf__NodeHello *news)
 {
     struct listener *l = c->listener;
     Hf__NodeFrame frame = HF__NODE_FRAME__INIT;
@@ -638,19 +639,38 @@ static void on_ping(struct conn *c, uint64_t frame_id)
     pong.leader_heard_ms = leader.heard_ms;
     pong.level = l->config.level(l->config.arg);
     listener_add_term(l, &pong);
+    if (news != NULL) {
+        pong.members = news->members;
+        pong.n_members = news->n_members;
+    }
     frame.id = frame_id;
     frame.body_case = HF__NODE_FRAME__BODY_PONG;
     frame.pong = &pong;
     put(c, &frame);
 }
 
-void listener_notify_level(struct listener *l)
+static void notify(struct listener *l, const Hf__NodeHello *news)
 {
     struct conn *c;
     TAILQ_FOREACH(c, &l->conns, link) {
         if (c->access.level > 0 && !c->doomed)
-            on_ping(c, 0);
+            send_pong(c, 0, news);
     }
+}
+
+void listener_notify_level(struct listener *l)
+{
+    notify(l, NULL);
+}
+
+void listener_notify_members(struct listener *l)
+{
+    Hf__NodeHello news = HF__NODE_HELLO__INIT;
+    struct arena arena;
+    arena_init(&arena);
+    l->config.members(l->config.arg, &arena, &news);
+    notify(l, &news);
+    arena_deinit(&arena);
 }
 
 static int dispatch(struct conn *c, const Hf__ClientFrame *f)
@@ -674,7 +694,7 @@ static int dispatch(struct conn *c, const Hf__ClientFrame *f)
         on_subscribe(c, f->id, f->subscribe);
         return 0;
     case HF__CLIENT_FRAME__BODY_PING:
-        on_ping(c, f->id);
+        send_pong(c, f->id, NULL);
         return 0;
     case HF__CLIENT_FRAME__BODY_ADMIN:
         on_admin(c, f->id, f->admin);

@@ -95,9 +95,14 @@ static void flush_replica(struct node *n)
 {
     uint64_t now_ns = clock_mono_ns(clock_system());
     uint64_t due_ns = listener_flush(n->listener, now_ns);
+    replica_limit_epoch(n->replica,
+                        clock_wall_ns(clock_system()) / NS_PER_US - n->clock_ahead_ms * 1000);
     uint64_t wake_ns = replica_flush(n->replica, now_ns, n->stall.poll_from_ns);
     wake_ns = due_ns < wake_ns ? due_ns : wake_ns;
     update_wall_offset(n);
+    if (n->has_new_members && node_is_alive(n))
+        listener_notify_members(n->listener);
+    n->has_new_members = false;
     if (n->failure != NULL)
         return;
     uint64_t delay_ms = wake_ns > now_ns ? (wake_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
@@ -531,6 +536,8 @@ void node_stop(struct node *n, void (*cb)(void *arg), void *arg)
     if (node_is_alive(n) && n->state == RAFT_LEADER && n_voters(n) > 1)
         n->transferring = replica_transfer(n->replica, clock_mono_ns(clock_system()),
                                            NODE_STOP_REQUEST, 0) == REPLICA_OK;
+    else if (node_is_alive(n)) /* No other node remembers how far the leases have run. */
+        replica_log_time(n->replica, clock_mono_ns(clock_system()));
     (void)uv_timer_start(&n->stop_timer, on_stop_late,
                          2 * election_ms > STOP_MS ? 2 * election_ms : STOP_MS, 0);
     node_wake(n);

@@ -4,6 +4,7 @@
 
 #include "raftstore/base/log.h"
 #include "raftstore/tls/expiry.h"
+#include "raftstore/wire/health.h"
 
 #include <stdlib.h>
 
@@ -32,7 +33,8 @@ const char *node_unready(const struct node *n)
         return "this leader has not applied its first entry yet";
     if (v.leader_commit_index > v.applied_index + READY_LAG_MAX)
         return "this node is catching up with the leader";
-    return NULL;
+    Hf__Health health = replica_health(n->replica, n->config.id);
+    return health_is_good(health) ? NULL : health_names(health).own_text;
 }
 
 static void on_metrics(void *arg, struct buf *out)
@@ -52,6 +54,8 @@ static void on_warning(void *arg, struct buf *out)
     char text[TLS_EXPIRY_TEXT_BYTES];
     if (tls_context_expiry(n->hub.tls, text) != TLS_EXPIRY_NONE)
         buf_printf(out, "warning: %s\n", text);
+    if (node_is_alive(n) && replica_health(n->replica, n->config.id) == HF__HEALTH__SLOW_DISK)
+        buf_printf(out, "warning: %s\n", health_names(HF__HEALTH__SLOW_DISK).own_text);
 }
 
 int node_http_open(struct node *n, char **ret_message)

@@ -177,8 +177,10 @@ struct node {
     /* An operator has set a hold on this node that keeps the cluster's feature level from
      * rising. */
     bool level_held;
-    bool clock_off;        /* A clock skew warning was logged and still applies. */
-    bool options_compared; /* --member options were compared with the Raft configuration. */
+    uint64_t clock_ahead_ms; /* How far the wall clock is ahead of most nodes, if `clock_off`. */
+    bool has_new_members;    /* The clients have not been notified of a change of members. */
+    bool clock_off;          /* A clock skew warning was logged and still applies. */
+    bool options_compared;   /* --member options were compared with the Raft configuration. */
     enum node_readiness_kind reason_kind; /* Readiness at the last once-a-second check. */
     uint64_t
         candidate_since_ms; /* uv_now() when this node became a candidate; 0 if it is not one. */

@@ -513,6 +513,7 @@ static void io_members_changed(void *arg, const struct raft_configuration *c)
     for (unsigned i = 0; i < c->n; i++) /* Compare the options again if this node was moved. */
         if (c->servers[i].id == n->config.id && strcmp(c->servers[i].address, n->address) != 0)
             n->options_compared = false;
+    n->has_new_members = true;
     node_note_role(n, c);
     node_state_changed(n); /* The leader's address may have changed. */
 }

@@ -9,6 +9,7 @@
 #include "raftstore/telemetry/observe.h"
 #include "raftstore/telemetry/process.h"
 #include "raftstore/tls/expiry.h"
+#include "raftstore/wire/health.h"
 #include "raftstore/wire/level.h"
 
 #include <inttypes.h>
@@ -172,6 +173,22 @@ add_followers(const struct peer_sample *list, unsigned n, uint64_t last, struct 
     }
 }
 
+static void add_health(const struct node *n, struct buf *out)
+{
+    Hf__Health own = replica_health(n->replica, n->config.id);
+    struct prometheus p =
+        prometheus_begin(out, "holdfast_node_health", "gauge",
+                         "1 for the state that says whether this node stores what it is sent.");
+    for (Hf__Health health = HF__HEALTH__HEALTHY; health <= HF__HEALTH__LOST_ENTRIES; health++) {
+        prometheus_sample(&p, "");
+        prometheus_label(&p, "state", bytes_str(health_names(health).id));
+        prometheus_u64(&p, health == own);
+    }
+    counter(out, "holdfast_node_followers_reverted_total",
+            "Times that a follower of this node had lost log entries that it had stored.",
+            replica_metrics(n->replica)->followers_reverted);
+}
+
 static void add_peers(const struct node *n, const struct replica_view *v, struct buf *out)
 {
     struct peer_sample list[PEERS_MAX];
@@ -183,11 +200,13 @@ static void add_peers(const struct node *n, const struct replica_view *v, struct
         voters += c->servers[i].role == RAFT_VOTER;
     in_touch = voters;
     for (unsigned i = 0; i < n_peers; i++)
-        in_touch -= list[i].voter && list[i].silent_ms > fresh_ms;
+        in_touch -= list[i].voter && (list[i].silent_ms > fresh_ms ||
+                                      !health_is_good(replica_health(n->replica, list[i].id)));
     gauge(out, "holdfast_node_voters", "Voting members of the cluster.", voters);
     if (v->state == RAFT_LEADER)
         gauge(out, "holdfast_node_voters_in_touch",
-              "Leader only: voters that have responded recently.", in_touch);
+              "Leader only: healthy voters that have responded recently.", in_touch);
+    add_health(n, out);
     if (n_peers == 0)
         return;
     struct prometheus p = prometheus_begin(out, "holdfast_node_peer_connected", "gauge",

@@ -11,8 +11,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LOG_AGAIN_MS 60000 /* Minimum interval between log lines that differ only in detail. */
-#define CLOCK_OFF_MS 10000
+#define LOG_AGAIN_MS     60000 /* Minimum interval between log lines that differ only in detail. */
+#define SNAPSHOT_HUNG_NS (30 * NS_PER_S)
+#define CLOCK_OFF_MS     10000
 /* An election must last this long, plus 8 election timeouts, before a silent voter is reported as
  * stalled. */
 #define SILENCE_MS 3000
@@ -243,6 +244,7 @@ static void compare_clocks(struct node *n)
         ahead_ms = ms;
     }
     bool off = 2 * n_off > c->n;
+    n->clock_ahead_ms = off && ahead_ms < 0 ? (uint64_t)-ahead_ms : 0;
     if (off == n->clock_off)
         return;
     n->clock_off = off;
@@ -256,11 +258,25 @@ static void compare_clocks(struct node *n)
                  (unsigned long long)n->config.id);
 }
 
+/* Return true if this node's clock invalidates the certificates, or a hung snapshot blocks commands. */
+static bool refuses_clients(const struct node *n)
+{
+    int64_t now_s = (int64_t)(clock_wall_ns(clock_system()) / NS_PER_S);
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        struct tls_validity validity = tls_context_periods(n->hub.tls)[part];
+        if (now_s < validity.begins_s || tls_expiry_at(validity, now_s) == TLS_EXPIRY_PAST)
+            return true;
+    }
+    return n->snapshot.active && shadow_backlog_bytes(n->shadow) > NODE_BACKLOG_BYTES_MAX &&
+           clock_mono_ns(clock_system()) - n->snapshot.begin_ns > SNAPSHOT_HUNG_NS;
+}
+
 void node_readiness_sweep(struct node *n)
 {
     struct node_readiness r = {0};
     uint64_t now_ms = uv_now(n->config.loop);
     compare_clocks(n);
+    replica_set_refuses_clients(n->replica, refuses_clients(n));
     if (replica_view(n->replica).state != RAFT_CANDIDATE)
         n->candidate_since_ms = 0;
     else if (n->candidate_since_ms == 0)

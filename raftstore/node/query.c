@@ -457,6 +457,7 @@ static Hf__Member *member_make(struct node *n, struct arena *arena, const struct
         s->id == n->config.id)
         m->match_index = replica_view(n->replica).last_index;
     m->behind_ms = replica_behind_ms(n->replica, clock_mono_ns(n->clock), m->match_index);
+    m->health = replica_health(n->replica, s->id);
     node_level_member(n, m);
     return m;
 }

@@ -363,6 +363,32 @@ tests:
               runbook_url: docs/alerts.md#holdfastauditlost
       - {eval_time: 29m, alertname: HoldfastAuditLost}
 
+  - name: a disk stalls, and a follower loses entries
+    interval: 15s
+    input_series:
+      - {series: 'holdfast_node_health{instance="a",state="ok"}', values: "1x20 0x120"}
+      - {series: 'holdfast_node_health{instance="a",state="stalled"}', values: "0x20 1x120"}
+      - {series: 'holdfast_node_followers_reverted_total{instance="b"}', values: "0x20 1x120"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HoldfastNodeUnhealthy}
+      - {eval_time: 5m, alertname: HoldfastFollowerReverted}
+      - eval_time: 6m
+        alertname: HoldfastNodeUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, state: stalled}
+            exp_annotations:
+              summary: "a: the state of the node's log is stalled"
+              description: The node does not store new log entries in time. Run holdfast doctor for the cause and the remedy.
+              runbook_url: docs/alerts.md#holdfastnodeunhealthy
+      - eval_time: 6m
+        alertname: HoldfastFollowerReverted
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b: a follower had lost stored log entries"
+              description: The log of this node names the follower. Its disk was reverted or does not honor syncs.
+              runbook_url: docs/alerts.md#holdfastfollowerreverted
+
   - name: a node has a different lock table
     interval: 15s
     input_series:

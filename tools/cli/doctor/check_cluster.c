@@ -115,6 +115,9 @@ static char *remedy_of(const char *word, const char *host)
         {"leaderless",
          "check that the leader can reach the Raft port of %s, and see the log of its holdfastd"},
         {"lag", "the node should catch up automatically; if not, check the disk and load of %s"},
+        {"slow", "check whether the disk of %s is throttled or shared with other writers"},
+        {"stalled", "check the disk of %s and its kernel log, and stop no other node meanwhile"},
+        {"reverted", "stop no other node until the repair ends, and never revert the disk of %s"},
         {"certificate", "on %s: holdfast cert renew" ADVICE_TEXT "see "
                         "docs/operations/security.md#renew-a-certificate"},
         {"ca", "replace the CA; for the commands, run 'holdfast doctor' as root on %s"},

@@ -11,6 +11,7 @@
 #include "tools/cli/status/query_nodes.h"
 
 #include "raftstore/base/address.h"
+#include "raftstore/wire/health.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -50,6 +51,7 @@ static void on_members(void *arg, const struct client_reply *reply)
         out->match_index = m->match_index;
         out->silent_ms = m->silent_ms;
         out->behind_ms = m->behind_ms;
+        out->health = m->health;
         (void)snprintf(out->raft, sizeof out->raft, "%s", m->raft_address);
         (void)snprintf(out->client, sizeof out->client, "%s", m->client_address);
     }
@@ -316,13 +318,14 @@ static int print_members(struct cli *cli)
         json_t *list = json_array();
         for (unsigned i = 0; i < all.n; i++)
             (void)json_array_append_new(
-                list, json_pack("{s:I, s:s, s:b, s:s, s:s, s:I, s:I, s:I}", "id",
+                list, json_pack("{s:I, s:s, s:b, s:s, s:s, s:I, s:I, s:I, s:s}", "id",
                                 (json_int_t)all.list[i].id, "role", role_name(all.list[i].role),
                                 "leader", (int)(all.list[i].id == all.leader_id), "raft_address",
                                 all.list[i].raft, "client_address", all.list[i].client,
                                 "match_index", (json_int_t)all.list[i].match_index, "silent_ms",
                                 (json_int_t)all.list[i].silent_ms, "behind_ms",
-                                (json_int_t)all.list[i].behind_ms));
+                                (json_int_t)all.list[i].behind_ms, "health",
+                                health_names(all.list[i].health).id));
         return print_json(
             json_pack("{s:I, s:o}", "leader", (json_int_t)all.leader_id, "members", list));
     }
@@ -344,6 +347,10 @@ static int print_members(struct cli *cli)
     }
     table_print(&t);
     table_deinit(&t);
+    for (const struct member *m = all.list; m < all.list + all.n; m++) {
+        if (m->health != HF__HEALTH__HEALTHY)
+            (void)cli_fail(0, "node %" PRIu64 " %s", m->id, health_names(m->health).text);
+    }
     return EXIT_DONE;
 }
 

@@ -11,6 +11,7 @@ struct member {
     int role; /* Hf__Member__Role; -1 = not a member. */
     char raft[300], client[300];
     uint64_t match_index, silent_ms, behind_ms;
+    Hf__Health health;
 };
 
 struct members {

@@ -1,4 +1,5 @@
 /* Evaluates cluster health from the nodes' status responses. */
+#include "raftstore/wire/health.h"
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/wrap.h"
 
@@ -206,6 +207,7 @@ static void
 check_presence(const struct nodes_report *s, const struct node_report *node, json_t *list)
 {
     const struct node_report *top = health_best_node(s);
+    struct health_names health = health_names(node->health);
     char silent[32];
     if (health_certificate_expired(node))
         add(list, "certificate", node, ": its certificate has expired");
@@ -215,6 +217,8 @@ check_presence(const struct nodes_report *s, const struct node_report *node, jso
         add(list, "old", node,
             " runs %s, which is too old for the cluster's feature level %" PRIu32,
             node->status->version, top->status->level);
+    else if (node->health == HF__HEALTH__STALLED_DISK) /* That can also silence the node. */
+        add(list, health.id, node, " %s", health.text);
     else if (node->silent_ms > SILENT_MS)
         add(list, "silent", node, " has not responded to the leader for %s",
             text_of_duration(node->silent_ms, silent));
@@ -223,6 +227,8 @@ check_presence(const struct nodes_report *s, const struct node_report *node, jso
     else if (top->status->commit_index > node->status->applied_index + LAG_ENTRIES)
         add(list, "lag", node, " lags %" PRIu64 " log entries behind",
             top->status->commit_index - node->status->applied_index);
+    else if (node->health != HF__HEALTH__HEALTHY)
+        add(list, health.id, node, " %s", health.text);
 }
 
 uint64_t health_metric(const Hf__Status *status, const char *name)

@@ -1,5 +1,6 @@
 /* `holdfast member check`: tests whether the cluster keeps its quorum if a node stops, for example
  * during a rolling restart. */
+#include "raftstore/wire/health.h"
 #include "tools/cli/status/query_nodes.h"
 #include "tools/cli/status/status.h"
 
@@ -12,8 +13,9 @@
 /* Return true if `node` is a connected, up-to-date voter that counts toward the quorum. */
 static bool is_fit(const struct node_report *node, uint64_t committed)
 {
-    return node->status != NULL && node->votes && !node->cut_off && node->silent_ms <= SILENT_MS &&
-           node->status->leader_id != 0 && node->status->applied_index + LAG_ENTRIES >= committed;
+    return node->status != NULL && node->votes && !node->cut_off && health_is_good(node->health) &&
+           node->silent_ms <= SILENT_MS && node->status->leader_id != 0 &&
+           node->status->applied_index + LAG_ENTRIES >= committed;
 }
 
 static int check_quorum(const struct nodes_report *s, uint64_t id)

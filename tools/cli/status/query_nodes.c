@@ -93,6 +93,10 @@ static void learn_members(struct node_report *from, const Hf__QueryReply *reply)
         const Hf__Member *m = reply->members[i];
         struct node_report *node = name(s, m);
         n_voters += m->role == HF__MEMBER__ROLE__VOTER;
+        if (node != NULL && (leads || (m->node_id == from->id && !node->is_assessed))) {
+            node->health = m->health;
+            node->is_assessed = leads;
+        }
         if (m->node_id == from->id)
             from->votes = m->role == HF__MEMBER__ROLE__VOTER;
         else if (leads && node != NULL) {

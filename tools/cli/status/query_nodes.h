@@ -24,6 +24,8 @@ struct node_report {
     bool votes;             /* The node reports that it is a voter. */
     bool cut_off;           /* The leader reports no connection to this node. */
     uint64_t silent_ms;     /* Time since the leader last heard from this node. */
+    Hf__Health health;      /* According to the leader, or else to the node itself. */
+    bool is_assessed;       /* `health` comes from the leader. */
     int admin_status; /* Result of query_nodes_admin() for this node: 0 or a negative errno. */
 };
 

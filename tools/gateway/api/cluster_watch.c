@@ -1,5 +1,6 @@
 #include "tools/gateway/api/cluster_watch.h"
 
+#include "raftstore/wire/health.h"
 #include "tools/gateway/api/lock_query.h"
 #include "tools/gateway/api/node_probe.h"
 #include "tools/gateway/codec/json_write.h"
@@ -17,6 +18,7 @@ struct watched_node {
     uint64_t id;
     char *address, *version; /* Owned. */
     Hf__Member__Role role;
+    Hf__Health health;
     enum node_state reported; /* According to the node that sent the last status response. */
     struct node_probe *probe;
 };
@@ -121,6 +123,7 @@ static void set_nodes(struct cluster_watch *w, const Hf__QueryReply *q)
             .address = xstrdup(m->client_address),
             .version = xstrdup(m->node_id == q->status->node_id ? q->status->version : m->version),
             .role = m->role,
+            .health = m->health,
             .reported = reported_state(q->status, m),
             .probe = take_probe(w, m),
         };
@@ -169,6 +172,11 @@ static void add_node(struct buf *list, const struct watched_node *n)
     json_add_bool(list, "reachable", state == NODE_STATE_UP);
     if (state == NODE_STATE_UNKNOWN)
         json_add_bool(list, "unknown", true);
+    if (n->health != HF__HEALTH__HEALTHY &&
+        (state == NODE_STATE_UP || n->health == HF__HEALTH__STALLED_DISK)) {
+        json_add_text(list, "health", health_names(n->health).id);
+        json_add_text(list, "problem", health_names(n->health).text);
+    }
     if (n->version[0] != '\0')
         json_add_text(list, "version", n->version);
     add_certificate(list, "certificate", n->probe->tls_periods);

@@ -15,8 +15,10 @@ const withHost = (node) => (node.address ? `${nameOf(node)} (${node.address.repl
 const capital = (text) => text[0].toUpperCase() + text.slice(1);
 
 function awayOf(cluster) {
-  return (cluster?.nodes ?? []).filter((node) => !node.reachable && !node.unknown);
+  return (cluster?.nodes ?? []).filter((node) => !node.reachable && !node.unknown && !node.health);
 }
+
+const counts = (node) => node.reachable && (!node.health || node.health === "slow");
 
 // Return the certificates that are expiring or expired, each with its name, the earliest expiry first.
 function certificatesOf(cluster) {
@@ -58,7 +60,7 @@ function noMajority(cluster) {
 
 function nodesAway(cluster) {
   const voters = cluster.nodes.filter((node) => node.role === "voter");
-  const spare = voters.filter((node) => node.reachable).length - Math.floor(voters.length / 2) - 1;
+  const spare = voters.filter(counts).length - Math.floor(voters.length / 2) - 1;
   const away = awayOf(cluster);
   const left =
     spare > 0
@@ -68,6 +70,14 @@ function nodesAway(cluster) {
     "warn",
     `${capital(list(away.map(nameOf)))} ${away.length === 1 ? "is" : "are"} unreachable`,
     `Locking still works; ${left}. Start ${list(away.map(withAddress))}. Run “holdfast status” for details.`,
+  ];
+}
+
+function nodesSick(sick) {
+  return [
+    "warn",
+    capital(sick.map((node) => `${nameOf(node)} ${node.problem}`).join("; ")),
+    `${sick.every(counts) ? "Locking may be slow" : "Stop no other node"}. Run “holdfast doctor” for the remedy.`,
   ];
 }
 
@@ -105,6 +115,8 @@ export function verdict({ link, cluster, slow, reading, n, asOf, refusal, unread
     ];
   if (certificates[0]?.expired) return certificateProblem(certificates);
   if (awayOf(cluster).length > 0) return nodesAway(cluster);
+  const sick = (cluster?.nodes ?? []).filter((node) => node.health);
+  if (sick.length > 0) return nodesSick(sick);
   if (certificates.length > 0) return certificateProblem(certificates);
   if (cluster?.holds_max > 0 && cluster.holds > FULL * cluster.holds_max)
     return [
@@ -169,12 +181,12 @@ function drawNodes(cluster, live) {
       return make(
         "li",
         {
-          class: `node ${known ? (node.reachable ? "here" : "away") : ""}`,
+          class: `node ${known ? (counts(node) ? "here" : "away") : ""}`,
           title: [node.address, node.version].filter(Boolean).join(", "),
         },
         make("span", { class: "dot", "aria-hidden": "true" }),
         make("span", { class: "name", text: `${capital(withHost(node))} ` }),
-        make("span", { class: "soft", text: state }),
+        make("span", { class: "soft", text: known && node.health ? `${state}, ${node.health}` : state }),
       );
     }),
   );
