@@ -19,6 +19,8 @@
 static uint64_t disk_latency_ns(struct node *n)
 {
     struct world *w = n->world;
+    if (w->options.lasting)
+        return w->lasting.disk_ns[n->number];
     if (w->now_ns < n->disk_slow_until_ns)
         return world_between(w, 5 * MS, 300 * MS);
     return world_chance(w, 20) ? world_between(w, MS, 20 * MS) : world_between(w, MS / 10, MS);
@@ -100,6 +102,14 @@ static void disk_append(struct node *n, const struct replica_entry *e)
     *out = (struct disk_entry){.index = e->index, .term = e->term, .type = e->type};
     buf_add(&out->data, e->data.data, e->data.size);
     out->sum = entry_sum(out);
+}
+
+void disk_revert(struct node *n, size_t n_entries)
+{
+    struct disk *d = &n->disk;
+    uint64_t kept_index = d->image != NULL ? d->image->ident.index : 1;
+    for (; n_entries > 0 && d->n > 0 && d->entries[d->n - 1].index > kept_index; n_entries--)
+        disk_entries_drop(d, d->n - 1, 1);
 }
 
 void disk_bootstrap(struct node *n)

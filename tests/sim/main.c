@@ -53,6 +53,7 @@ static int usage(void)
             "usage: sim [--seed N | --seeds A-B] [--seconds S] [--nodes N] [--trace]\n"
             "           [--members]          change the membership, with two spare nodes\n"
             "           [--mounts]           all clients are mounts\n"
+            "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--reads]            bursts of reads from deposed leaders\n"
             "           [--budget S]         begin no seed after S seconds of real time\n"
@@ -125,6 +126,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.members = true;
         else if (strcmp(argv[i], "--mounts") == 0)
             a->options.mounts = true;
+        else if (strcmp(argv[i], "--lasting") == 0)
+            a->options.lasting = true;
         else if (strcmp(argv[i], "--overlap") == 0)
             a->options.overlap = true;
         else if (strcmp(argv[i], "--reads") == 0)
@@ -339,6 +342,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
                w->failure);
         printf("once more, with a trace: tests/sim/run --seed %llu%s%s", (unsigned long long)seed,
                a->options.members ? " --members" : "", a->options.mounts ? " --mounts" : "");
+        if (a->options.lasting)
+            printf(" --lasting");
         if (a->options.reads)
             printf(" --reads");
         if (a->options.overlap)

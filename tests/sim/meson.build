@@ -54,6 +54,7 @@ sim_exe = executable(
     'operator.c',
     'outage.c',
     'progress.c',
+    'lasting.c',
     'serve.c',
     'site.c',
     'stream.c',
@@ -86,6 +87,7 @@ foreach name, args : {
   'sim-quick': ['--seeds', '101-104'],
   'sim-quick-members': ['--seeds', '41-42', '--members'],
   'sim-quick-mounts': ['--seeds', '33-35', '--mounts'],
+  'sim-quick-lasting': ['--seeds', '1-30', '--lasting'],
 }
   test(name, sim_exe, args: args, suite: 'sim', priority: 10, timeout: 180)
 endforeach

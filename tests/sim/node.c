@@ -23,6 +23,13 @@ void node_turn(struct node *n)
     world_event(n->world, EVENT_TURN, n->number, world_below(n->world, 30000));
 }
 
+void node_propose(struct node *n, struct bytes command)
+{
+    replica_enter(n->replica, node_clock_ns(n));
+    propose_add_own(n->replica, command);
+    node_turn(n);
+}
+
 /* ---- Replica's outputs ------------------------------------------------------------------- */
 
 /* Test the durability of votes with a slow disk and a crash soon after the vote. */
@@ -57,7 +64,9 @@ static void on_send(void *arg, uint64_t to, const Hf__PeerFrame *frame)
         return;
     for (unsigned i = 0; i < copies; i++) {
         struct node *target = &w->nodes[to - 1];
-        struct event *e = world_event(w, EVENT_FRAME, target->number, network_delay_ns(w));
+        uint64_t ns =
+            w->options.lasting ? w->lasting.link_ns[n->number][to - 1] : network_delay_ns(w);
+        struct event *e = world_event(w, EVENT_FRAME, target->number, ns);
         e->a = n->number;
         pack_add(&e->bytes, &frame->base);
     }
@@ -393,7 +402,7 @@ void node_start(struct node *n)
         .io_arg = n,
     };
     n->up = true;
-    n->quick = w->options.seed % 2 == 0;
+    n->quick = w->options.seed % 2 == 0 && !w->options.lasting;
     n->wake_ns = n->wake_event_ns = UINT64_MAX;
     n->applied_seen = 0;
     if (stored.table == NULL || replica_create(&config, &stored, node_clock_ns(n),

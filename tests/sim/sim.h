@@ -255,7 +255,21 @@ struct service {
     uint64_t sampled_ns;
 };
 
+/* The state of lasting.c. */
+struct lasting {
+    uint64_t disk_ns[NODES_MAX], link_ns[NODES_MAX][NODES_MAX];
+    uint64_t slowest_ns; /* The longest round trip between two nodes, with a sync on each. */
+    unsigned phase, load_permille;
+    uint64_t phase_ns;
+    uint64_t term, term_ns, commit_index,
+        commit_ns;     /* The newest values, and when they were seen. */
+    uint64_t bound_ns; /* The allowed pause after that commit. */
+    const struct node *reverted;
+    uint64_t repaired_index;
+};
+
 struct options {
+    bool lasting; /* Run lasting.c instead of clients and passing faults. */
     uint64_t seed;
     uint64_t seconds;
     uint64_t rules_off;
@@ -315,6 +329,7 @@ struct world {
     uint64_t leaderless_ns;  /* The measured time without a leader. */
 
     /* Checks. */
+    struct lasting lasting;
     struct service service;
     struct {
         struct client *client; /* NULL until the probe begins. */
@@ -375,6 +390,8 @@ bool disk_is_sound(const struct node *n);
 void disk_check_response(const struct node *n, uint64_t to, const Hf__PeerFrame *frame);
 /* Flip one stored bit. */
 void disk_rot(struct node *n);
+/* Remove up to `n_entries` from the end of a stopped node's log. */
+void disk_revert(struct node *n, size_t n_entries);
 void disk_free(struct node *n);
 
 /* node.c */
@@ -383,6 +400,8 @@ void node_pause(struct node *n, uint64_t until_ns); /* Stall the node. */
 void node_crash(struct node *n, uint64_t restart_ns);
 void node_say_ended(struct node *n); /* Report its exit to some peers, possibly falsely. */
 void node_event(struct node *n, struct event *e);
+/* Submit a command to the leader without a client. */
+void node_propose(struct node *n, struct bytes command);
 void node_stop(struct node *n);
 uint64_t node_clock_ns(const struct node *n);
 void node_turn(struct node *n); /* Schedule the end of the turn. */
@@ -417,6 +436,10 @@ bool probe_is_done(const struct world *w);
 void progress_on_effect(struct world *w, const struct lock_effect *e);
 /* Check the lock table of a node that can serve a read now. */
 void progress_check(struct node *n);
+
+/* lasting.c */
+void lasting_start(struct world *w);
+bool lasting_is_done(const struct world *w);
 
 /* faults.c */
 void fault_later(struct world *w, uint64_t delay_ns);

@@ -312,6 +312,11 @@ static void world_init(struct world *w, const struct options *o)
     world_clients(w);
     world_members(w);
     world_time_outs(w);
+    if (o->lasting) { /* Default timeouts, and no other faults. */
+        w->n_nodes = w->n_voters;
+        w->n_clients = w->election_ms = w->heartbeat_ms = 0;
+        w->healed = true;
+    }
     unsigned kinds = (unsigned)world_below(w, 3);
     if (o->mounts)
         kinds = 3;
@@ -329,7 +334,10 @@ static void world_init(struct world *w, const struct options *o)
         w->clients[i].number = i;
         client_start(&w->clients[i], w, kinds);
     }
-    fault_later(w, 1500 * MS);
+    if (o->lasting)
+        lasting_start(w);
+    else
+        fault_later(w, 1500 * MS);
 }
 
 static void world_dispatch(struct world *w, struct event *e)
@@ -414,6 +422,11 @@ bool world_run(struct world *w, const struct options *o)
 {
     uint64_t heal_ns, end_ns;
     world_init(w, o);
+    if (o->lasting) {
+        while (!w->failed && !lasting_is_done(w))
+            run_until(w, 0, w->now_ns + 100 * MS);
+        return !w->failed;
+    }
     heal_ns = w->now_ns + w->stretch * o->seconds * 1000 * MS;
     end_ns = heal_ns + w->stretch * 12500 * MS;
     if (w->stays_degraded) /* A dead waiter can get a lease of 4 s after 2.5 s. */
