@@ -3,7 +3,10 @@
  * The command gets a private network namespace with the TUN device "delay0". Each packet that is
  * routed to the device is delivered half a round trip later; slow_network.py adds the routes.
  * A seccomp filter holds each fsync() and fdatasync() of the command and its descendants.
- * Both delays apply below the C library, so they are the same for C, Go and Java programs. */
+ * Both delays apply below the C library, so they are the same for C, Go and Java programs.
+ *
+ * With --syncs FILE, only syncs are delayed, by the microseconds that the file contains at the time,
+ * and the command keeps the process ID. */
 #include "raftstore/base/clock.h"
 
 #include <errno.h>
@@ -43,6 +46,7 @@ struct delay_item {
 struct delay_queue {
     int fd;
     uint64_t delay_ns;
+    const char *delay_file; /* If set, it has the current delay. */
     void (*release)(int fd, const struct delay_item *item);
     struct delay_item *first;
     struct delay_item *last;
@@ -145,7 +149,13 @@ static int syncs_open(void)
 static void syncs_receive(struct delay_queue *q)
 {
     struct seccomp_notif call = {0};
+    FILE *f = q->delay_file != NULL ? fopen(q->delay_file, "re") : NULL;
+    char text[32];
 
+    if (f != NULL && fgets(text, sizeof text, f) != NULL)
+        q->delay_ns = strtoull(text, NULL, 10) * 1000;
+    if (f != NULL)
+        (void)fclose(f);
     /* The request fails if the caller was interrupted in the meantime. */
     if (ioctl(q->fd, SECCOMP_IOCTL_NOTIF_RECV, &call) == 0)
         queue_add(q, &call.id, sizeof call.id);
@@ -195,15 +205,36 @@ static bool parse_delay(const char *text, uint64_t *ret_ns)
     return end != text && *end == '\0' && us <= DELAY_US_MAX;
 }
 
+static int run_with_slow_syncs(const char *file, char **command)
+{
+    struct delay_queue syncs = {.fd = syncs_open(), .delay_file = file, .release = sync_release};
+    int pidfd = (int)syscall(SYS_pidfd_open, getpid(), 0);
+    pid_t server = pidfd >= 0 ? fork() : -1;
+
+    if (server < 0)
+        die("start the command");
+    if (server == 0) {
+        serve(&(struct delay_queue){.fd = -1}, &syncs, pidfd);
+        return 0;
+    }
+    execvp(command[0], command);
+    perror(command[0]);
+    return 127;
+}
+
 int main(int argc, char **argv)
 {
     struct delay_queue packets = {.release = packet_release};
     struct delay_queue syncs = {.release = sync_release};
     int status;
 
+    if (argc >= 4 && strcmp(argv[1], "--syncs") == 0)
+        return run_with_slow_syncs(argv[2], argv + 3);
     if (argc < 4 || !parse_delay(argv[1], &packets.delay_ns) ||
         !parse_delay(argv[2], &syncs.delay_ns)) {
-        (void)fprintf(stderr, "usage: bench-delay ROUND_TRIP_US SYNC_US COMMAND... (0 to %lu us)\n",
+        (void)fprintf(stderr,
+                      "usage: bench-delay ROUND_TRIP_US SYNC_US COMMAND... (0 to %lu us)\n"
+                      "       bench-delay --syncs FILE COMMAND...\n",
                       DELAY_US_MAX);
         return 2;
     }
