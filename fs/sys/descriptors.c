@@ -18,6 +18,7 @@ struct descriptor {
     uint64_t ino;
     uint32_t number;
     uint32_t mount_id;
+    uint32_t access_mode;
 };
 
 uint64_t descriptors_device_of(const char *dir)
@@ -28,10 +29,10 @@ uint64_t descriptors_device_of(const char *dir)
     return makedev(st.stx_dev_major, st.stx_dev_minor);
 }
 
-static uint64_t field(const char *text, const char *key)
+static uint64_t field(const char *text, const char *key, int base)
 {
     const char *found = strstr(text, key);
-    return found != NULL ? strtoull(found + strlen(key), NULL, 10) : 0;
+    return found != NULL ? strtoull(found + strlen(key), NULL, base) : 0;
 }
 
 /* Return: 0, or a negative errno. */
@@ -48,7 +49,9 @@ static int read_descriptor(uint32_t pid, uint32_t number, struct descriptor *ret
     if (n <= 0)
         return -ENOENT;
     text[n] = '\0';
-    *ret = (struct descriptor){field(text, "\nino:"), number, (uint32_t)field(text, "\nmnt_id:")};
+    *ret = (struct descriptor){field(text, "\nino:", 10), number,
+                               (uint32_t)field(text, "\nmnt_id:", 10),
+                               (uint32_t)field(text, "\nflags:", 8) & O_ACCMODE};
     if (strstr(text, "\nino:") != NULL)
         return 0;
     /* Linux before 5.14 lacks that line, and does not lock the link. */
@@ -100,7 +103,7 @@ static bool is_other_mount(uint32_t pid, uint32_t mount_id, uint64_t device)
     return found && makedev(major_number, minor_number) != device;
 }
 
-/* Return the numbers of the descriptors for `file`. */
+/* Return the positions in `d->list` of the descriptors for `file`. */
 static struct id_list find(struct descriptors *d, const struct file_identity *file)
 {
     struct id_list found = {0};
@@ -115,7 +118,7 @@ static struct id_list find(struct descriptors *d, const struct file_identity *fi
             at--;
         for (; at < d->list + d->n && at->ino == key.ino; at++) {
             if (!is_other_mount(d->pid, at->mount_id, file->device))
-                id_list_add(&found, at->number);
+                id_list_add(&found, (uint32_t)(at - d->list));
         }
     }
     return found;
@@ -140,10 +143,14 @@ bool descriptors_differ(struct descriptors *a,
                         const struct file_identity *file)
 {
     struct id_list x = find(a, file), y = find(b, file);
-    bool differ = x.n > 0 && y.n > 0 && can_compare(a->pid) && can_compare(b->pid);
-    for (size_t i = 0; differ && i < x.n * y.n; i++)
-        differ = syscall(SYS_kcmp, (pid_t)a->pid, (pid_t)b->pid, KCMP_FILE,
-                         (unsigned long)x.ids[i % x.n], (unsigned long)y.ids[i / x.n]) > 0;
+    bool differ = x.n > 0 && y.n > 0;
+    for (size_t i = 0; differ && i < x.n * y.n; i++) {
+        const struct descriptor *p = &a->list[x.ids[i % x.n]], *q = &b->list[y.ids[i / x.n]];
+        differ = p->access_mode != q->access_mode ||
+                 (can_compare(a->pid) && can_compare(b->pid) &&
+                  syscall(SYS_kcmp, (pid_t)a->pid, (pid_t)b->pid, KCMP_FILE,
+                          (unsigned long)p->number, (unsigned long)q->number) > 0);
+    }
     free(x.ids);
     free(y.ids);
     return differ;

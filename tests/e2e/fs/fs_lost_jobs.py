@@ -45,6 +45,9 @@ SHAPES = {
     "daemon's lease": ('(set -C; exec 9>"$LOCK"; setsid sh idle job &); sh idle other', "job other"),
     "helper's lease": ('( (set -C; : >"$LOCK"); exec sh idle job)', "job"),
 }
+if os.path.exists("/proc/sys/kernel/ns_last_pid"):  # Such a kernel has kcmp(2), which tells opens of one mode apart.
+    SHAPES["separate open for reading"] = (
+        'flock "$LOCK" sh -c \'sh idle other 3<"$LOCK" & exec sh idle job\'', "job other")
 
 
 def state(pid):
