@@ -9,6 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define FEW_THREADS 256u /* The caller can remember this many sleeping threads of one holder. */
+
 static bool is_in_request(pid_t thread)
 {
     char path[64], text[256];
@@ -43,11 +45,15 @@ void blocked_threads_find(uint32_t holder,
         process_list_entries(processes.ids[i], "task", SIZE_MAX, &threads);
         process_list_children(processes.ids[i], SIZE_MAX, &processes);
     }
+    /* Some kernels do not show where a thread sleeps.  The unread requests will identify their
+     * threads, so any sleeping thread can be a candidate. */
+    bool takes_all = fuse_fd >= 0 && threads.n <= FEW_THREADS;
     for (size_t i = 0; i < threads.n; i++) {
         pid_t thread = (pid_t)threads.ids[i];
-        if (process_state(threads.ids[i]) == 'D')
+        char state = process_state(threads.ids[i]);
+        if (state == 'D')
             visit(arg, thread, false);
-        else if (has_unread && is_in_request(thread))
+        else if (has_unread && state == 'S' && (takes_all || is_in_request(thread)))
             visit(arg, thread, true);
     }
     free(processes.ids);
