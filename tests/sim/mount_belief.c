@@ -274,6 +274,23 @@ static struct search locks_in_table(const struct process *p, const struct lock_t
     return s;
 }
 
+static bool visit_own_lease(void *arg, const struct lock_hold_view *h)
+{
+    struct search *s = arg;
+    s->has_lease |= h->ttl_ms != 0 && world_mount_of(s->mount->site.world, h->owner) == s->mount;
+    return true;
+}
+
+bool process_may_lock_a_lease(const struct process *p)
+{
+    struct search s = {p->mount, .table = world_table(p->mount->site.world)};
+    if (s.table == NULL || p->files[0].ino > LEASE_INODE)
+        return true;
+    struct lock_node_view node = lock_lookup(s.table, bytes_str(world_path(p->path)));
+    lock_node_holds(s.table, &node, visit_own_lease, &s);
+    return s.has_lease;
+}
+
 static bool is_backed(const struct process *p, const struct search *s)
 {
     for (unsigned i = 0; i < APP_PARTS; i++) {

@@ -173,6 +173,14 @@ static void on_locked(struct process *p, const struct answer *a)
         check_deadlock(p);
     if (a->error == EAGAIN && !p->want.sleep)
         m->counts.refused += world_refused(m->site.world, m, p->pid, p->asked_ns);
+    /* A pinned lease that an earlier step has left behind backs the lock, which then ends with that
+     * lease.  The model follows such locks only in the state LEASE. */
+    if (a->error == 0 && p->want.mode != UNLOCKED && !p->files[0].has_locked &&
+        p->granted_index <= p->call.since_index && process_may_lock_a_lease(p)) {
+        if (!p->killed)
+            process_close_all(p);
+        return;
+    }
     if (a->error == 0)
         process_take(p, &p->want);
     else

@@ -346,6 +346,9 @@ void process_check_holds(struct process *p);
 bool process_confirms(struct process *p);
 /* Return true if the manual allows the process to have lost its lock. */
 bool process_may_have_lost(const struct process *p);
+
+/* Return true if the process may have opened a lease that its mount holds. */
+bool process_may_lock_a_lease(const struct process *p);
 /* Check the cause of a loss that the daemon reports, whether or not the holder calls fsync(2). */
 void mount_check_lock_loss(const struct mount *m, const char *owner);
 void mount_check_lease_loss(const struct mount *m, uint64_t token);
