@@ -79,7 +79,9 @@ bool cli_wait_run(struct cli *cli, const bool *done, void (*cancel)(void *arg), 
 {
     if (total_ms == 0)
         return cli_run(cli, done);
-    if (cli_run_for(cli, done, cli_left_ms(cli) + CANCEL_DELAY_MS) || cli->interrupted)
+    /* The delay is a second wait, so that it also passes if this process was not running earlier. */
+    if (cli_run_for(cli, done, cli_left_ms(cli)) || cli->interrupted ||
+        cli_run_for(cli, done, CANCEL_DELAY_MS) || cli->interrupted)
         return *done;
     cancel(arg);
     return cli_run_for(cli, done, cli->timeout_ms);
