@@ -29,7 +29,8 @@ class Host:
         os.makedirs(self.etc + "/holdfast/mounts")
         self.write("fstab", "")
         with open("/etc/passwd") as f:
-            self.write("passwd", f.read() + "\nholdfastd:x:54321:54321::/:/bin/false\n")
+            # The first entry wins, and the machine can have a real user of this name.
+            self.write("passwd", "holdfastd:x:54321:54321::/:/bin/false\n" + f.read())
 
     def write(self, name, text):
         with open(os.path.join(self.etc, name), "w") as f:
