@@ -192,6 +192,7 @@ struct admin {
     uint64_t index; /* ADMIN_CHANGE: index of the configuration entry. */
     uint64_t term;  /* Term in which the operation started. */
     uint64_t since_ns;
+    uint64_t syncs_ns; /* ADMIN_TRANSFER: time for the target to store pending entries. */
 };
 
 /* Writes in flight; replica_write.c changes them. */

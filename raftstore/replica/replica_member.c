@@ -349,6 +349,14 @@ uint64_t member_best_successor(const struct replica *r)
     return best;
 }
 
+/* Commands wait during a transfer, so a target gets no extra time for being slower than the leader. */
+static uint64_t transfer_syncs_ns(struct replica *r, uint64_t to)
+{
+    const struct peer *p = replica_peer(r, to);
+    uint64_t ms = write_duration_ms(r) < 1000 ? write_duration_ms(r) : 1000;
+    return p == NULL ? 0 : 2 * (p->write_ms < ms ? p->write_ms : ms) * NS_PER_MS;
+}
+
 /* Start the leadership transfer. Return: false if libraft rejects it. */
 static bool transfer_try(struct replica *r)
 {
@@ -384,7 +392,8 @@ replica_transfer(struct replica *r, uint64_t now_ns, uint64_t request_id, uint64
                               .request_id = request_id,
                               .id = to,
                               .term = r->core.current_term,
-                              .since_ns = r->now_ns};
+                              .since_ns = r->now_ns,
+                              .syncs_ns = transfer_syncs_ns(r, to)};
     if (!transfer_try(r))
         admin_end(r, REPLICA_REFUSED, "Raft rejected the leadership transfer: try again");
     return REPLICA_OK;
@@ -457,8 +466,15 @@ static void catch_up_flush(struct replica *r)
 static void transfer_flush(struct replica *r)
 {
     uint64_t timeout_ns = 4 * (uint64_t)replica_election_ms(r) * 1000000;
-    bool in_time = r->now_ns <= r->admin.since_ns + timeout_ns;
+    bool in_time = r->now_ns <= r->admin.since_ns + timeout_ns + 2 * r->admin.syncs_ns;
     if (r->state == RAFT_LEADER && r->term == r->admin.term) {
+        raft_index match = 0;
+        /* libraft sends TimeoutNow once, after any response.  A target that is behind ignores it. */
+        if (raft_match_index(&r->core, r->admin.id, &match) == 0 && match < log_last(&r->log))
+            r->core.leader_state.transferring = false;
+        /* With slow disks, the target would otherwise be one write behind at each attempt. */
+        if (r->now_ns < r->admin.since_ns + r->admin.syncs_ns)
+            r->core.leader_state.transfer_start = r->now_ns / NS_PER_MS;
         if (raft_transferee(&r->core) == 0 &&
             !(in_time && member_is_live(r, r->admin.id) && transfer_try(r)))
             admin_end(r, REPLICA_REFUSED,

@@ -70,6 +70,45 @@ static void test_leader_that_refuses_clients_gives_way_only_to_a_better_node(voi
     rig_close(&rig);
 }
 
+/* Both followers respond, but have stored only the entries up to `index`. */
+static void pass_one_slow_sync(uint64_t index)
+{
+    for (unsigned step = 0; step < 40; step++) {
+        rig_forget(&rig);
+        for (uint64_t id = 2; id <= 3; id++) {
+            rig_append_result(&rig, id, replica_view(rig.r).term, 0, index);
+            receive_checkup(id, (Hf__Checkup){.write_ms = 400});
+        }
+        rig_pass(&rig, 10);
+    }
+    rig_persist(&rig);
+}
+
+static void test_transfer_under_load_waits_for_slow_disks(void **state)
+{
+    (void)state;
+    rig_open(&rig, &three);
+    rig_ready(&rig);
+    rig.hold_writes = true;
+    uint64_t term = replica_view(rig.r).term, index = 0;
+    for (uint64_t id = 1; id <= 6; id++) {
+        assert_int_equal(rig_submit(&rig, id), REPLICA_OK);
+        rig_pass(&rig, 10);
+        index = replica_view(rig.r).last_index;
+        if (id == 6) {
+            assert_int_equal(replica_transfer(rig.r, rig.now_ns, 1, 2), REPLICA_OK);
+            assert_int_equal(rig_submit(&rig, 7), REPLICA_OK);
+        }
+        pass_one_slow_sync(index - 1);
+        rig_forget(&rig);
+        rig_append_result(&rig, 2, term, 0, index);
+        rig_flush(&rig);
+    }
+    assert_int_equal(replica_view(rig.r).last_index, index);
+    assert_non_null(rig_last(&rig, 2, HF__PEER_FRAME__BODY_TIMEOUT_NOW));
+    rig_close(&rig);
+}
+
 static void test_announced_time_counts_only_after_entries_of_its_term(void **state)
 {
     (void)state;
@@ -102,6 +141,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entry_is_sent_again_only_after_a_rejection),
         cmocka_unit_test(test_leader_that_refuses_clients_gives_way_only_to_a_better_node),
+        cmocka_unit_test(test_transfer_under_load_waits_for_slow_disks),
         cmocka_unit_test(test_announced_time_counts_only_after_entries_of_its_term),
         cmocka_unit_test(test_corrected_clock_does_not_raise_tokens),
     };
