@@ -45,6 +45,7 @@ base_lib = static_library(
     'trace.c',
     'url.c',
     'utf8.c',
+    'wall_time.c',
   ),
   version_c,
   include_directories: root_inc,
