@@ -1,6 +1,7 @@
 #include "fs/config/options_internal.h"
 
 #include "raftstore/base/option_table.h"
+#include "raftstore/base/protocol.h"
 #include "raftstore/telemetry/otel_variables.h"
 #include "raftstore/telemetry/otlp.h"
 
@@ -223,6 +224,10 @@ static int options_check(struct options *o, const struct config_file *config, ch
         r = options_refuse(ret_message, "take_over requires running in the foreground: add -f");
     if (!o->is_local && o->data != NULL)
         r = options_refuse(ret_message, "the option data= requires SOURCE 'local'");
+    if (!o->is_local && (o->history_age_ms != HISTORY_AGE_MS || o->history_mib != HISTORY_MIB))
+        r = options_refuse(ret_message,
+                           "history_age= and history_mib= require SOURCE 'local'; for a "
+                           "cluster, set --history-age and --history-mib on its nodes");
     if (o->otlp == NULL && (o->otlp_headers != NULL || o->trace_ratio > 0) && !otel_wants_spans())
         r = options_refuse(ret_message, "otlp_headers= and trace_ratio= require otlp=");
     if (o->grace_ms != 0 && o->lost_signal == 0 && !o->lost_freeze)
@@ -292,6 +297,8 @@ int options_parse(int argc,
         .ttl_ms = 30000,
         .session_ttl_ms = 10000,
         .timeout_ms = 10000,
+        .history_age_ms = HISTORY_AGE_MS,
+        .history_mib = HISTORY_MIB,
         .dircache_ms = OPTIONS_DIRCACHE_MS,
         .trace_ratio = OTLP_RATIO_NONE,
         .log_level = LOG_LEVEL_INFO,

@@ -615,6 +615,8 @@ static void start_node(struct daemon *d)
         .n_members = 1,
         /* Delay raising the feature level, so that an upgrade can still be rolled back. */
         .level_wait_ms = NODE_LEVEL_WAIT_MS,
+        .history_age_ms = d->config->options->history_age_ms,
+        .history_mib = d->config->options->history_mib,
         .spans = d->spans,
         .on_failed = on_node_failed,
         .arg = d,

@@ -85,7 +85,7 @@ void proxy_lookups_for_query(const Hf__Query *query, struct proxy_lookups *ret)
     struct bytes path = pack_bytes(query->path);
     ret->n = 0;
     add_ancestor_lookups(ret, path);
-    if (query->what == HF__QUERY__WHAT__LIST)
+    if (query->what != HF__QUERY__WHAT__SHOW)
         add_lookup(ret, (struct proxy_lookup){.path = path});
 }
 
@@ -323,7 +323,7 @@ enum proxy_verdict proxy_authorize_query(const struct access_user *u,
         *ret_why = no_search_permission;
         return PROXY_DENY;
     }
-    itself = q->what == HF__QUERY__WHAT__LIST ? fact_of(facts, PROXY_LOOKUP_PATH, path) : NULL;
+    itself = q->what != HF__QUERY__WHAT__SHOW ? fact_of(facts, PROXY_LOOKUP_PATH, path) : NULL;
     if (itself != NULL && itself->type == LOCK_NODE_DIRECTORY &&
         !user_access_allowed(u, itself->uid, itself->gid, itself->perm,
                              USER_ACCESS_READ | USER_ACCESS_EXECUTE)) {

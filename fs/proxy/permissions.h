@@ -4,7 +4,7 @@
  * | request                           | allowed if                                               |
  * |-----------------------------------|----------------------------------------------------------|
  * | status, members, sessions, counts | always: `.holdfast` shows them to all users              |
- * | show, list                        | the user can reach the path; unreadable data is omitted  |
+ * | show, list, history               | the user can reach the path; unreadable data is omitted  |
  * | subscribe to events               | the user can reach `.holdfast/events`, which shows them  |
  * | open, keep alive, close a session | the session belongs to the user                          |
  * | acquire                           | the user could create the file, or lock the existing one |
@@ -94,7 +94,7 @@ enum proxy_verdict {
 /* Return true if an unprivileged user may send this kind of command at all. */
 bool proxy_allows_command(const Hf__Command *c, const char **ret_why);
 
-/* Return true if an unprivileged user may send this SHOW or LIST query, which must name its target
+/* Return true if an unprivileged user may send this query, which must name its target
  * by path. */
 bool proxy_allows_query(const Hf__Query *q);
 

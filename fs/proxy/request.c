@@ -114,6 +114,16 @@ void proxy_requests_clear(struct proxy_connection *l)
         drop_first(l);
 }
 
+/* The names in a history may no longer exist, so the node checks the modes that it has stored. */
+static void forward_history(struct proxy_connection *l, Hf__ClientFrame *frame)
+{
+    struct buf credentials = BUF_INIT;
+    user_access_credentials(&l->user, &credentials);
+    frame->query->credentials = pack_binary(bytes_of(credentials.data, credentials.size));
+    pack_add_frame(stream_out(l->far), &frame->base);
+    buf_deinit(&credentials);
+}
+
 /* Forward an authorized request, or send the client a failure. */
 static void settle(struct proxy_connection *l,
                    Hf__ClientFrame *frame,
@@ -133,6 +143,8 @@ static void settle(struct proxy_connection *l,
         forward_command(l, frame, c);
     else if (frame->body_case == HF__CLIENT_FRAME__BODY_SUBSCRIBE)
         pack_add_frame(stream_out(l->far), &frame->base);
+    else if (frame->query->what == HF__QUERY__WHAT__HISTORY)
+        forward_history(l, frame);
     else
         forward_awaited(l, frame,
                         frame->query->what == HF__QUERY__WHAT__LIST ? PROXY_LIST : PROXY_SHOW, 0);
@@ -342,6 +354,7 @@ static void on_query(struct proxy_connection *l, Hf__ClientFrame *frame, struct 
         break;
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
+    case HF__QUERY__WHAT__HISTORY:
         if (proxy_allows_query(frame->query))
             enqueue(l, body);
         else

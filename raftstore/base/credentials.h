@@ -24,6 +24,27 @@ static inline uint32_t credentials_id(struct bytes credentials, size_t index)
     return p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 24;
 }
 
+static inline bool credentials_have_group(struct bytes credentials, uint32_t gid)
+{
+    bool is_member = false;
+    for (size_t i = 1; i < credentials.size / 4 && !is_member; i++)
+        is_member = credentials_id(credentials, i) == gid;
+    return is_member;
+}
+
+/* Return whether the user has all permission bits of `mask` (R_OK, W_OK, X_OK), as the kernel decides. */
+static inline bool credentials_have_bits(
+    struct bytes credentials, uint32_t uid, uint32_t gid, uint32_t perm, uint32_t mask)
+{
+    if (credentials.size < 4)
+        return credentials.size == 0;
+    bool is_owner = credentials_id(credentials, 0) == uid;
+    return (perm >> (is_owner                                   ? 6
+                     : credentials_have_group(credentials, gid) ? 3
+                                                                : 0) &
+            mask) == mask;
+}
+
 /* Return whether a file's owner, group and mode give the user the access `needs`.  The owner has
  * all access, because a descriptor that creates a file is not bound by its mode. */
 static inline bool credentials_allow(
@@ -33,9 +54,7 @@ static inline bool credentials_allow(
         return credentials.size == 0;
     if (credentials_id(credentials, 0) == uid)
         return true;
-    bool is_member = false;
-    for (size_t i = 1; i < credentials.size / 4 && !is_member; i++)
-        is_member = credentials_id(credentials, i) == gid;
+    bool is_member = credentials_have_group(credentials, gid);
     uint32_t granted = (is_member ? perm >> 3 : perm) & (NEEDS_READ | NEEDS_WRITE);
     granted |= granted != 0 ? NEEDS_LOCK : 0;
     return (needs & ~(granted | NEEDS_IF_REPLACED)) == 0;

@@ -51,6 +51,10 @@
 #define LOCK_LEVEL_LIVENESS 8u
 /* Cluster feature level that adds pinned leases (LOCK_F_PIN). */
 #define LOCK_LEVEL_PINS 9u
+/* Cluster feature level that adds lock_command.job and its outcome. */
+#define LOCK_LEVEL_JOBS 9u
+/* A node that supports this level shares its history with other nodes, at any level of the cluster. */
+#define LOCK_LEVEL_HISTORY 9u
 /* A node that supports this level understands Checkup frames, whatever the level of its cluster. */
 #define LOCK_LEVEL_CHECKUPS 9u
 /* The only feature level at which a leader of version 0.3.0 may have issued name grants. */
@@ -89,6 +93,12 @@
 /* Upper limit of lock_command.epoch, the time in microseconds at which a leader starts its fencing
  * tokens. Larger numbers (after the year 2255) are not exact in JSON. */
 #define LOCK_TOKEN_EPOCH_LIMIT (UINT64_C(1) << 53)
+
+/* Defaults and maxima of the limits on a node's history. */
+#define HISTORY_AGE_MS     (UINT64_C(30) * 86400 * 1000)
+#define HISTORY_AGE_MS_MAX (UINT64_C(3650) * 86400 * 1000)
+#define HISTORY_MIB        256
+#define HISTORY_MIB_MAX    16384
 
 /* Flag in directory ids. A directory that replaces a mkdir lease has the id (flag | lease token),
  * so clients know the id before the first entry turns the lease into a real directory. */
@@ -300,6 +310,40 @@ enum lock_effect_type {
      * the wait lease has ended. */
     LOCK_EFFECT_WAIT_READY = 19,
 };
+
+/* Whether a hold belongs to `holdfast run` or run_once().  The numbers are part of the wire protocol. */
+enum lock_job_type {
+    LOCK_JOB_NONE = 0,
+    LOCK_JOB_ON_DEMAND = 1,
+    LOCK_JOB_SCHEDULED = 2, /* The job has a minimum hold time, so it is expected to recur. */
+};
+
+/* The result of a job.  The numbers are part of the wire protocol. */
+enum lock_outcome {
+    LOCK_OUTCOME_UNKNOWN = 0,
+    LOCK_OUTCOME_SUCCEEDED = 1,
+    LOCK_OUTCOME_FAILED = 2,
+    LOCK_OUTCOME_EXITED = 256, /* Plus the command's exit status. */
+};
+
+/* How a hold ended.  The numbers are part of the wire protocol. */
+enum lock_ending {
+    LOCK_ENDING_NONE = 0, /* The hold still exists. */
+    LOCK_ENDING_RELEASED = 1,
+    LOCK_ENDING_EXPIRED = 2,
+    LOCK_ENDING_BROKEN = 3,
+    LOCK_ENDING_REPLACED = 4, /* A rename, link or upgrade gave the hold a new token. */
+    LOCK_ENDING_UNLINKED = 5, /* The locked file lost its last name. */
+    LOCK_ENDING_UNKNOWN = 6,  /* The hold ended in a gap of the history. */
+};
+
+/* Return true if a job failed or, without an outcome, if its holder lost the lock. */
+static inline bool lock_hold_failed(uint32_t ending, uint32_t outcome)
+{
+    if (outcome != LOCK_OUTCOME_UNKNOWN)
+        return outcome != LOCK_OUTCOME_SUCCEEDED && outcome != LOCK_OUTCOME_EXITED;
+    return ending == LOCK_ENDING_EXPIRED || ending == LOCK_ENDING_BROKEN;
+}
 
 /* What exists at a path. */
 enum lock_node_type { LOCK_NODE_NONE = 0, LOCK_NODE_LOCK = 1, LOCK_NODE_DIRECTORY = 2 };

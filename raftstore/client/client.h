@@ -152,6 +152,9 @@ void client_close(struct client *c, uint64_t grace_ms, void (*cb)(void *arg), vo
  * itself. */
 bool client_release_session(struct client *c, bool *ret_done);
 
+/* Report the result of a job (lock_command.outcome) when the session is closed. */
+void client_set_outcome(struct client *c, uint32_t outcome, uint64_t run_ms);
+
 /* Close and free the client without closing its session or changing client_config.records. Used to
  * simulate a crash and in a forked child. */
 void client_abandon(struct client *c, void (*cb)(void *arg), void *arg);

@@ -101,6 +101,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
     bare.session_id = bare.seq = bare.ack_seq = 0;
     bare.user.len = bare.program.len = 0;
     bare.flags &= ~LOCK_F_CONFIRM;
+    bare.run_ms = bare.job = bare.outcome = 0;
     names.user = command->user;
     names.program = command->program;
     c->packed.size = 0;
@@ -113,6 +114,14 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         Hf__Command confirm = HF__COMMAND__INIT;
         confirm.flags = command->flags;
         pack_add(&c->packed, &confirm.base);
+    }
+    size_t confirmed_size = c->packed.size;
+    if (command->job != 0 || command->outcome != 0) {
+        Hf__Command job = HF__COMMAND__INIT;
+        job.job = command->job;
+        job.outcome = command->outcome;
+        job.run_ms = command->run_ms;
+        pack_add(&c->packed, &job.base);
     }
     size_t size = c->packed.size;
     if (size + client_trace_packed(trace).size + FRAME_EXTRA_BYTES > FRAME_CLIENT_BYTES_MAX)
@@ -141,6 +150,7 @@ commands_new(struct client *c, const Hf__Command *command, struct client_trace *
         .body_bytes = size,
         .names_bytes = size - bare_size,
         .confirm_bytes = size - named_size,
+        .job_bytes = size - confirmed_size,
     };
     memcpy(k->body, c->packed.data, size);
     change_init(c, k, command);

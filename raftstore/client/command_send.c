@@ -35,13 +35,19 @@ static uint32_t proxy_level(const struct client_peer *p)
     return p->client->has_relay && !p->direct ? p->proxy_level : UINT32_MAX;
 }
 
-/* Return the packed command to send to a node.  The user and program names and LOCK_F_CONFIRM are
- * left out if the cluster or the mount's proxy would reject them as unknown. */
+uint32_t peer_usable_level(const struct client_peer *p)
+{
+    return proxy_level(p) < p->level ? proxy_level(p) : p->level;
+}
+
+/* Return the packed command to send to a node.  The user and program names, LOCK_F_CONFIRM and the
+ * fields of a job are left out if the cluster or the mount's proxy would reject them as unknown. */
 static struct bytes body_for(const struct client_peer *p, const struct command *k)
 {
-    uint32_t level = proxy_level(p) < p->level ? proxy_level(p) : p->level;
+    uint32_t level = peer_usable_level(p);
     size_t omitted = level < LOCK_LEVEL_NAMES      ? k->names_bytes
                      : level < LOCK_LEVEL_LIVENESS ? k->confirm_bytes
+                     : level < LOCK_LEVEL_JOBS     ? k->job_bytes
                                                    : 0;
     return bytes_of(k->body, k->body_bytes - omitted);
 }

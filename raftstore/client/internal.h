@@ -228,7 +228,9 @@ struct client_session {
     struct boot_timer watch;     /* Fires when half the ttl is left, then at the local deadline. */
     struct open_acquire first;
     bool was_requested; /* A SESSION_OPEN has been sent. */
-    bool *released;     /* Set by client_release_session(); otherwise NULL. */
+    uint32_t outcome;   /* From client_set_outcome(), like `run_ms`. */
+    uint64_t run_ms;
+    bool *released; /* Set by client_release_session(); otherwise NULL. */
 };
 
 void session_init(struct client *c, uint64_t ttl_ms);
@@ -260,6 +262,8 @@ bool session_close(struct client *c);
 /* Return true if the leader, and the mount's proxy if one is used, support
  * LOCK_LEVEL_SHORT_SESSIONS. */
 bool session_may_be_short(const struct client *c);
+/* Return the newest feature level that both the node and any proxy on the way to it accept. */
+uint32_t peer_usable_level(const struct client_peer *p);
 
 /* ---- open_acquire.c --------------------------------------------------------------------- */
 
@@ -330,7 +334,8 @@ struct command {
     /* Size of the user and program names and LOCK_F_CONFIRM at the end of `body`. They are
      * optional, so they do not count toward `level`. */
     size_t names_bytes;
-    size_t confirm_bytes; /* The last of those bytes, which add LOCK_F_CONFIRM. */
+    size_t confirm_bytes; /* The last of those bytes, from the one that adds LOCK_F_CONFIRM. */
+    size_t job_bytes;     /* The last of those bytes, which describe a job. */
     bool is_change;       /* The command is kept in order and can be revoked (change.c). */
     bool
         is_early; /* The cluster rejected the last attempt, because an earlier change is missing. */

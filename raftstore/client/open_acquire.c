@@ -58,6 +58,7 @@ pack_combined(struct client *c, const Hf__Command *open, const struct command *k
         both.agent = open->agent;
         both.host = open->host;
         both.wait_ms = 0;
+        both.job = peer_usable_level(c->route.primary) >= LOCK_LEVEL_JOBS ? both.job : 0;
         both.session_number = first->session_number;
         pack_add(out, &both.base);
     }

@@ -126,6 +126,10 @@ static void send_close(struct client *c)
     Hf__Command command = HF__COMMAND__INIT;
     command.op = LOCK_OP_SESSION_CLOSE;
     command.flags = s->released != NULL ? LOCK_F_RELEASE : 0;
+    if (c->route.primary != NULL && peer_usable_level(c->route.primary) >= LOCK_LEVEL_JOBS) {
+        command.outcome = s->outcome;
+        command.run_ms = s->run_ms;
+    }
     send_frame(c, &command, session_take_seq(c), now_boot(c));
     if (s->released != NULL)
         boot_timer_set(&c->timers, &s->keepalive, client_after_ms(c, RELEASE_TIMEOUT_MS));
@@ -485,8 +489,13 @@ bool session_close(struct client *c)
 bool session_may_be_short(const struct client *c)
 {
     const struct client_peer *p = c->route.primary;
-    return p != NULL && p->level >= LOCK_LEVEL_SHORT_SESSIONS &&
-           (!c->has_relay || p->direct || p->proxy_level >= LOCK_LEVEL_SHORT_SESSIONS);
+    return p != NULL && peer_usable_level(p) >= LOCK_LEVEL_SHORT_SESSIONS;
+}
+
+void client_set_outcome(struct client *c, uint32_t outcome, uint64_t run_ms)
+{
+    c->session.outcome = outcome;
+    c->session.run_ms = run_ms;
 }
 
 bool client_release_session(struct client *c, bool *ret_done)

@@ -21,7 +21,7 @@
  * | LINK, RENAME                                         | acquire on both names                 |
  * | RELEASE                                              | acquire, or ownership of the hold     |
  * | BREAK                                                | break                                 |
- * | SHOW, LIST                                           | read on the path or a descendant      |
+ * | SHOW, LIST, HISTORY                                  | read on the path or a descendant      |
  * | LIST_PREFIX                                          | read on some path with the prefix     |
  * | TOKEN                                                | read or acquire on the path of the    |
  * |                                                      | hold or file                          |

@@ -124,6 +124,8 @@ enum access_decision access_query(struct access *a,
     case HF__QUERY__WHAT__SHOW:
     case HF__QUERY__WHAT__LIST:
         return authorize_target(a, table, q, ret_denial);
+    case HF__QUERY__WHAT__HISTORY:
+        return access_sees(a, path, true) ? ACCESS_YES : no(ret_denial, path);
     case HF__QUERY__WHAT__LIST_PREFIX:
         return reads_under(a, path) ? ACCESS_YES : no(ret_denial, path);
     case HF__QUERY__WHAT__SESSION:

@@ -336,6 +336,12 @@ bool listener_request_is_admin(const struct listener *l, uint64_t request_id)
     return r != NULL && r->kind == REQUEST_ADMIN;
 }
 
+const Hf__Query *listener_request_query(const struct listener *l, uint64_t request_id)
+{
+    const struct request *r = request_find(&l->requests, request_id);
+    return r != NULL && r->kind == REQUEST_QUERY && r->owner != NULL ? r->body : NULL;
+}
+
 void listener_drop_subscribers(struct listener *l)
 {
     struct conn *c, *next;

@@ -59,6 +59,8 @@ bool conn_read_unconfirmed(struct conn *c, const Hf__Query *q, Hf__ClientFrame__
     struct access_denial denial;
     uint64_t keys[VOTERS_MAX];
     count_read(c);
+    if (q->what == HF__QUERY__WHAT__HISTORY) /* The response comes from the disk. */
+        return false;
     if (mode != HF__CLIENT_FRAME__READ_MODE__UNCONFIRMED || r == NULL || is_crowded(l) ||
         list_voters(l, r, keys) == 0)
         return false;

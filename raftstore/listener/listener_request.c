@@ -2,6 +2,7 @@
 #include "raftstore/listener/listener_internal.h"
 
 #include "raftstore/base/clock.h"
+#include "raftstore/base/credentials.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/base/version.h"
@@ -417,7 +418,8 @@ static void copy_bytes(ProtobufCBinaryData *data, uint8_t **at)
 /* Copy a query and its byte fields into one allocation. */
 static Hf__Query *query_copy(const Hf__Query *q)
 {
-    uint8_t *p = xmalloc(sizeof *q + q->path.len + q->after.len + q->owner.len);
+    uint8_t *p =
+        xmalloc(sizeof *q + q->path.len + q->after.len + q->owner.len + q->credentials.len);
     Hf__Query *copy = (Hf__Query *)p;
     *copy = *q;
     copy->base.n_unknown_fields = 0;
@@ -426,6 +428,7 @@ static Hf__Query *query_copy(const Hf__Query *q)
     copy_bytes(&copy->path, &p);
     copy_bytes(&copy->after, &p);
     copy_bytes(&copy->owner, &p);
+    copy_bytes(&copy->credentials, &p);
     return copy;
 }
 
@@ -476,7 +479,7 @@ on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q, Hf__ClientFrame_
     struct listener *l = c->listener;
     struct buf message = BUF_INIT;
     unsigned what = (unsigned)q->what; /* Untrusted: the client can send any value. */
-    l->what = what <= HF__QUERY__WHAT__TOKEN ? REQUEST_WHAT_QUERY + what : REQUEST_WHAT_OTHER;
+    l->what = what <= HF__QUERY__WHAT__HISTORY ? REQUEST_WHAT_QUERY + what : REQUEST_WHAT_OTHER;
     if (q->what == HF__QUERY__WHAT__STATUS) {
         /* STATUS reports local state and needs no quorum. */
         if (respond_query(c, frame_id, q, HF__CLIENT_FRAME__READ_MODE__PLAIN))
@@ -484,7 +487,8 @@ on_query(struct conn *c, uint64_t frame_id, const Hf__Query *q, Hf__ClientFrame_
         return;
     }
     if (q->path.len > LOCK_PATH_BYTES_MAX || q->after.len > LOCK_PATH_BYTES_MAX ||
-        q->owner.len > LOCK_OWNER_BYTES_MAX) {
+        q->owner.len > LOCK_OWNER_BYTES_MAX ||
+        q->credentials.len > 4 * (CREDENTIALS_GROUPS_MAX + 2)) {
         /* The limits bound the memory that query_copy() allocates. */
         fail_status(c, frame_id, REPLICA_BAD, "the path, cursor or owner in the query is too long");
         return;

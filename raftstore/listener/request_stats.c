@@ -22,6 +22,7 @@ static const char *const what_names[REQUEST_WHATS] = {
     [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__MEMBERS] = "members",
     [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__COUNTS] = "counts",
     [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__TOKEN] = "token",
+    [REQUEST_WHAT_QUERY + HF__QUERY__WHAT__HISTORY] = "history",
     [REQUEST_WHAT_ADMIN] = "admin",
     [REQUEST_WHAT_SUBSCRIBE] = "subscribe",
 };
@@ -53,6 +54,8 @@ static enum request_class class_of(unsigned what)
         return op->metric_class;
     if (what == REQUEST_WHAT_ADMIN)
         return REQUEST_OPERATOR;
+    if (what == REQUEST_WHAT_QUERY + HF__QUERY__WHAT__HISTORY)
+        return REQUEST_OPERATOR; /* A slow search must not look like a slow read of a lock. */
     return what >= REQUEST_WHAT_QUERY ? REQUEST_READ : REQUEST_OTHER;
 }
 

@@ -11,7 +11,7 @@
 /* Discard the effects (events) of the previous command. One arena chunk is kept for reuse. */
 void effects_begin(struct lock_table *t)
 {
-    t->n_effects = 0;
+    t->n_effects = t->n_hold_records = 0;
     struct arena_chunk *c = t->arena;
     while (c != NULL && c->next != NULL) {
         t->arena = c->next;
@@ -23,7 +23,9 @@ void effects_begin(struct lock_table *t)
     if (t->effects_alloc > 4096) { /* Release memory after a burst. */
         free(t->effects);
         t->effects = NULL;
-        t->effects_alloc = 0;
+        free(t->hold_records);
+        t->hold_records = NULL;
+        t->effects_alloc = t->hold_records_alloc = 0;
     }
 }
 

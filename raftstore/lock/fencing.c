@@ -90,6 +90,7 @@ void token_reissue(struct lock_table *t, uint64_t token)
 {
     if (!table_has_identity(t))
         return;
+    record_end(t, tokens_find(&t->tokens, token), LOCK_ENDING_REPLACED);
     alias_add(t, t->next_token++, token);
     struct alias *a = newest_alias(t, token);
     for (unsigned i = 0; i < LOCK_ALIASES_MAX && a != NULL && a->hold_token == token; i++)

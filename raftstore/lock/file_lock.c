@@ -170,6 +170,8 @@ bool node_has_old_waiters(const struct path_node *n)
 struct hold *hold_move(struct lock_table *t, struct hold *h, struct path_node *to, bool follows)
 {
     struct path_node *from = h->node;
+    if (to->parent == t->removed && hold_is_last_piece(h))
+        record_end(t, h, LOCK_ENDING_UNLINKED);
     struct lock_effect *e = effect_hold(t, LOCK_EFFECT_RENAMED, h);
     e->path2 = effects_path(t, to);
     e->file_id = table_has_identity(t) ? node_file_id(to) : 0;

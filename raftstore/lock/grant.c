@@ -35,11 +35,23 @@ void hold_made(struct lock_table *t, const struct hold *h)
         node_touch(t, h->node, 0, LOCK_RANGE_END);
 }
 
+static enum lock_ending
+ending_of(const struct lock_table *t, const struct hold *h, enum lock_code code)
+{
+    const struct session *s = hold_session(h);
+    bool was_closed = code == LOCK_SESSION_ENDED && s != NULL && s->deadline_ns > t->stamp_ns;
+    if (code == LOCK_BROKEN)
+        return LOCK_ENDING_BROKEN;
+    return code == LOCK_RELEASED || was_closed ? LOCK_ENDING_RELEASED : LOCK_ENDING_EXPIRED;
+}
+
 void hold_finish(struct lock_table *t, struct hold *h, enum lock_code code)
 {
     struct path_node *n = h->node;
     uint64_t token = h->token, start = hold_start(h);
     bool was_mkdir_lease = n->name_size == 0 && h->ttl_ms != 0 && h->kind == LOCK_KIND_MKDIR;
+    if (hold_is_last_piece(h))
+        record_end(t, h, ending_of(t, h, code));
     file_leave(t, h);
     effect_hold(t, LOCK_EFFECT_ENDED, h)->code = code;
     node_touch(t, n, hold_start(h), hold_end(h));
@@ -63,13 +75,6 @@ void hold_end_now(struct lock_table *t, struct hold *h, enum lock_code code)
     hold_finish(t, h, code);
     if (s != NULL && s->lapsed && s->holds == NULL)
         session_end(t, s);
-}
-
-static bool is_last_piece(const struct hold *h)
-{
-    bool is_first = h == h->node->holds;
-    return (h->next == NULL || h->next->token != h->token) &&
-           (is_first || h->prev->token != h->token);
 }
 
 /* Return another lease on the same file as `h`, or NULL: a hard-linked lease, or one that an older
@@ -109,7 +114,7 @@ struct file_name *hold_leave(struct lock_table *t, struct hold *h)
 {
     struct file_name *left = NULL;
     linked_leases_leave(t, h);
-    if (is_last_piece(h)) {
+    if (hold_is_last_piece(h)) {
         if (kind_is_directory((enum lock_kind)h->kind))
             lock_directory_left_behind(t, h);
         else if (!node_is_tree_lock(h->node)) /* A tree lock has no file. */
@@ -235,6 +240,7 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
     assert(!exclusive || !tree_lock_conflicts(h->node, &claim));
     d->exclusive = exclusive;
     if (exclusive) {
+        record_end(t, h, LOCK_ENDING_REPLACED);
         d->token = take_tokens(t, 1);
         d->since_ns = t->stamp_ns;
     }
@@ -247,6 +253,8 @@ struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive)
     token_forget(t, token);
     effect_hold(t, LOCK_EFFECT_CONVERTED, d);
     if (exclusive) {
+        if (t->waited_ns != 0)
+            record_hold(t, d, LOCK_ENDING_NONE);
         waiters_follow_convert(t, d, token);
         hold_made(t, d);
     } else {

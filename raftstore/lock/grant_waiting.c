@@ -147,10 +147,12 @@ static void grant_waiter(struct lock_table *t, struct waiter *w, uint64_t chosen
     for (unsigned i = 0; i < n; i++)
         node_touch(t, nodes[i], more ? 0 : 1, more ? LOCK_RANGE_END : 0);
     struct lock_result result = {.code = LOCK_OK, .stamp_ns = t->stamp_ns};
+    t->waited_ns = t->stamp_ns - w->since_ns;
     if (w->convert_token != 0)
         grant_convert(t, &r, convert_target(t, w), &result);
     else
         grant(t, &r, nodes, true, &result);
+    t->waited_ns = 0;
     if (a != NULL) {
         a->n_waiters--;
         agent_drop(t, a);

@@ -38,6 +38,8 @@ hold_new(struct lock_table *t, struct path_node *n, const struct acquisition *r,
             x->agent = agent_need(t, r->session->id, r->agent_number);
     }
     hold_link(t, h);
+    if (t->waited_ns != 0 || r->holder.job != LOCK_JOB_NONE)
+        record_hold(t, h, LOCK_ENDING_NONE);
     return h;
 }
 

@@ -13,6 +13,7 @@ const struct holder_field holder_fields[] = {
     {"perm", 0, HOLDER_NUMBER, UINT32_MAX, MEMBER(perm)},
     {"user_name", LOCK_LEVEL_NAMES, HOLDER_TEXT, LOCK_NAME_BYTES_MAX, MEMBER(names.user)},
     {"program", LOCK_LEVEL_NAMES, HOLDER_TEXT, LOCK_NAME_BYTES_MAX, MEMBER(names.program)},
+    {"job", LOCK_LEVEL_JOBS, HOLDER_NUMBER, LOCK_JOB_SCHEDULED, MEMBER(job)},
     {0},
 };
 

@@ -15,6 +15,7 @@ struct lock_holder {
     uint32_t gid;
     uint32_t perm;
     struct lock_names names;
+    uint32_t job; /* enum lock_job_type. */
 };
 
 enum holder_field_type {

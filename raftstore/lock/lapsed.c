@@ -17,6 +17,8 @@ static void report_holds(struct lock_table *t,
         struct lock_effect *e = effect_hold(t, type, h);
         e->code = code;
         e->audience = LOCK_FOR_OTHERS;
+        if (h->next == NULL || h->next->token != h->token)
+            record_hold(t, h, type == LOCK_EFFECT_ENDED ? LOCK_ENDING_EXPIRED : LOCK_ENDING_NONE);
         for (const struct path_node *n = h->node; n->is_ghost && n->name_size > 0; n = n->parent)
             directory_changed(t, n->parent);
     }

@@ -34,6 +34,14 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
 struct hold *hold_alloc(
     bool extra, bool file, struct bytes owner, struct bytes note, const struct lock_holder *holder);
 struct bytes hold_owner(const struct hold *h);
+/* Return true unless another byte range of the lock has the hold's token. */
+static inline bool hold_is_last_piece(const struct hold *h)
+{
+    bool is_first = h == h->node->holds;
+    return (h->next == NULL || h->next->token != h->token) &&
+           (is_first || h->prev->token != h->token);
+}
+
 struct bytes hold_note(const struct hold *h);
 struct lock_holder hold_holder(const struct hold *h);
 static inline struct hold_extra *hold_extra(const struct hold *h)

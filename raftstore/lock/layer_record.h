@@ -41,6 +41,13 @@ struct lock_effect *effect_waiter(struct lock_table *t,
                                   const struct waiter *w,
                                   const struct path_node *n);
 
+/* record.c */
+
+/* Add a record of the hold to the step's output. */
+void record_hold(struct lock_table *t, const struct hold *h, enum lock_ending ending);
+/* The same, unless the hold's end was recorded when its session lapsed. */
+void record_end(struct lock_table *t, const struct hold *h, enum lock_ending ending);
+
 /* results.c */
 
 struct kept *result_find(const struct session *s, uint64_t seq);

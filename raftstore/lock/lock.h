@@ -142,7 +142,8 @@ struct lock_command {
     struct bytes note;
     /* The modification time for stat(2), by the caller's wall clock.  RENEW, and ACQUIRE of a lease
      * without waiting: 0 = time of the grant or last renewal.  WRITE: 0 = time of the last write.
-     * RENAME of a directory: its present mtime, which would otherwise follow the ctime. */
+     * RENAME of a directory: its present mtime, which would otherwise follow the ctime.
+     * TERM_START, TICK: the wall-clock time at `stamp_ns`, for the history; 0 = unknown. */
     uint64_t mtime_ns;
     struct bytes host; /* SESSION_OPEN, NODE_INFO: host name, for display. */
 
@@ -176,6 +177,11 @@ struct lock_command {
      * apply. */
     struct bytes subject;
     struct lock_names names; /* ACQUIRE, and LINK of a file: the requester. */
+    uint32_t job;            /* ACQUIRE: enum lock_job_type. */
+    /* RENEW, RELEASE, SESSION_CLOSE: the result (enum lock_outcome) and the duration of the job that
+     * had the holds.  Only the history uses them. */
+    uint32_t outcome;
+    uint64_t run_ms;
     /* SESSION_OPEN: the number that the client expects for its session, or 0 for a plain open.
      *
      * If the new session gets this number and the command has paths, the command also runs
@@ -331,6 +337,8 @@ struct lock_effects {
     struct lock_result result;
     const struct lock_effect *list;
     size_t n;
+    const struct lock_record *records; /* See record.h. */
+    size_t n_records;
 };
 
 struct lock_table;

@@ -51,6 +51,7 @@ lock_lib = static_library(
     'precondition.c',
     'quota.c',
     'ranges.c',
+    'record.c',
     'registry.c',
     'removed.c',
     'resolve.c',

@@ -90,6 +90,7 @@ void lock_table_free(struct lock_table *t)
     free(t->scratch);
     free(t->infos);
     free(t->effects);
+    free(t->hold_records);
     free(t->touched);
     free(t->recheck);
     free(t->fresh);
@@ -175,6 +176,10 @@ static enum lock_code run_break(struct op *o)
         struct lock_effect *e = &o->t->effects[i];
         if (e->type == LOCK_EFFECT_ENDED && e->code == LOCK_BROKEN)
             e->text = requester;
+    }
+    for (size_t i = 0; i < o->t->n_hold_records; i++) {
+        if (o->t->hold_records[i].ending == LOCK_ENDING_BROKEN)
+            o->t->hold_records[i].texts[RECORD_BROKEN_BY] = requester;
     }
     return code;
 }
@@ -442,5 +447,6 @@ void lock_step(struct lock_table *t,
         result.exceeded = t->exceeded;
     accounts_sweep(t);
     assert(table_is_fair(t) || lock_next_deadline_ns(t) > t->stamp_ns);
-    *ret_effects = (struct lock_effects){result, t->effects, t->n_effects};
+    *ret_effects =
+        (struct lock_effects){result, t->effects, t->n_effects, t->hold_records, t->n_hold_records};
 }

@@ -33,6 +33,7 @@
 #define HOLDFAST_LOCK_TABLE_H
 
 #include "raftstore/lock/lock.h"
+#include "raftstore/lock/record.h"
 #include "raftstore/lock/registry.h"
 #include "raftstore/lock/view.h"
 
@@ -557,6 +558,10 @@ struct lock_table {
     struct lock_effect *effects;
     size_t n_effects;
     size_t effects_alloc;
+    struct lock_record *hold_records;
+    size_t n_hold_records;
+    size_t hold_records_alloc;
+    uint64_t waited_ns; /* While a waiter is being granted: how long it has waited. */
     struct arena_chunk *arena;
     uint64_t n_changes; /* Counts changes that could unblock a waiter. */
     /* Locks that the current command changed, in the order of their first change. */

@@ -244,7 +244,52 @@ static struct lock_waiter_view view_waiter(const struct waiter *w)
         .owner = waiter_owner(w),
         .host = session_host(w->session),
         .holder = waiter_holder(w),
+        .opaque = w,
     };
+}
+
+static const struct hold *blocking_hold(const struct path_node *n, const struct claim *c)
+{
+    struct around x = node_around(n);
+    const struct hold *h = node_holds_conflict(n, c) ? node_first_conflict(n, c) : NULL;
+    h = h != NULL ? h : around_first_conflict(&x, c);
+    return h != NULL ? h : linked_first_conflict(&x, c);
+}
+
+struct lock_blocker_view lock_waiter_blocker(const struct lock_table *t,
+                                             const struct lock_waiter_view *waiter)
+{
+    const struct waiter *w = waiter->opaque;
+    struct claim claim = waiter_claim(w);
+    const struct path_node *at = NULL;
+    const struct hold *h = NULL;
+    for (unsigned i = 0; i < w->n_paths && h == NULL; i++) {
+        const struct path_node *n = w->links[i].node;
+        struct around x = node_around(n);
+        h = blocking_hold(n, &claim);
+        if (h != NULL)
+            at = h->node;
+        else if (n->contention->delay_until_ns != 0 ||
+                 around_check(&x, &claim, w->flags, w->queue_number) == LOCK_DELAYED)
+            at = n;
+    }
+    if (at == NULL)
+        return (struct lock_blocker_view){0};
+    node_path_write(at, t->scratch);
+    return (struct lock_blocker_view){h != NULL ? h->token : 0,
+                                      bytes_of(t->scratch, node_path_size(at))};
+}
+
+void lock_waiters(const struct lock_table *t,
+                  bool (*visit)(void *arg, const struct lock_waiter_view *w),
+                  void *arg)
+{
+    const struct waiter *w;
+    TAILQ_FOREACH(w, &t->waiters, all_entry) {
+        struct lock_waiter_view v = view_waiter(w);
+        if (!visit(arg, &v))
+            return;
+    }
 }
 
 void lock_node_waiters(const struct lock_table *t,

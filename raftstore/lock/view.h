@@ -59,6 +59,14 @@ struct lock_waiter_view {
     struct bytes owner;
     struct bytes host;
     struct lock_holder holder;
+    const void *opaque; /* Used by lock_waiter_blocker(). */
+};
+
+/* Why a request waits. */
+struct lock_blocker_view {
+    uint64_t token; /* A hold that conflicts with the request, or 0. */
+    struct bytes
+        path; /* That hold's lock, or a lock in its lock-delay.  Empty for an earlier waiter. */
 };
 
 /* A small file, seen through one of its names. */
@@ -134,6 +142,15 @@ void lock_node_waiters(const struct lock_table *t,
                        bool (*visit)(void *arg,
                                      const struct lock_waiter_view *w), /* Return false to stop. */
                        void *arg);
+
+/* Find what blocks a waiter.  The path is valid as that from lock_find_token() is. */
+struct lock_blocker_view lock_waiter_blocker(const struct lock_table *t,
+                                             const struct lock_waiter_view *waiter);
+
+/* Visit all waiters, oldest first.  @visit: returns false to stop. */
+void lock_waiters(const struct lock_table *t,
+                  bool (*visit)(void *arg, const struct lock_waiter_view *w),
+                  void *arg);
 
 /* Look up a hold by its fencing token, in O(log n).
  * @ret_path: receives the hold's path.

@@ -13,7 +13,7 @@ peers_sources = files(
 )
 
 # The event loop that connects the replica, store, listener and peers.
-node_deps = [jansson_dep, listener_dep, store_dep, telemetry_dep]
+node_deps = [history_dep, jansson_dep, listener_dep, store_dep, telemetry_dep]
 node_lib = static_library(
   'node',
   query_sources,
@@ -25,9 +25,13 @@ node_lib = static_library(
     'node_certificates.c',
     'node_clients.c',
     'node_bootstrap.c',
+    'node_history.c',
+    'node_history_copy.c',
+    'node_history_query.c',
     'node_http.c',
     'node_identities.c',
     'node_io.c',
+    'node_job_metrics.c',
     'node_level.c',
     'node_mark.c',
     'node_metrics.c',

@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/random.h"
+#include "raftstore/history/history.h"
 #include "raftstore/wire/level.h"
 
 #include <assert.h>
@@ -180,6 +181,7 @@ static void on_sweep(uv_timer_t *timer)
     node_snapshot_sweep(n);
     admin_sweep(n);
     node_identities_sweep(n);
+    node_history_sweep(n);
     node_level_report(n);
 }
 
@@ -251,6 +253,8 @@ static int restore(struct node *n, const struct store_loaded *loaded, char **ret
                     n->stored_index);
     node_audit_mark(&n->audit, "start");
     if (rv == 0) {
+        node_history_start(n);
+        node_history_skip(n, stored.table);
         rv = replica_new(&config, &stored, clock_mono_ns(clock_system()), &n->replica);
         if (rv < 0)
             *ret_message = xasprintf("the data in %s is inconsistent: remove this member and add "
@@ -433,6 +437,7 @@ static void maybe_free(struct node *n)
         shadow_abandon(n->shadow);
     else
         shadow_stop(n->shadow);
+    history_stop(n->history.history);
     /* Close the store before replica_free(), because pending writes use the replica's memory. */
     store_close(n->store);
     if (!n->config.exits_after_stop)

@@ -68,6 +68,7 @@ struct node_config {
     /* How long all members must support a newer feature level (wire/level.h) before the cluster
      * adopts it; 0 = immediately. */
     uint64_t level_wait_ms;
+    uint64_t history_age_ms, history_mib; /* Limits of the history; if either is 0, it is off. */
     /* The process exits after node_stop(), so the lock tables need not be freed.  With a million
      * locks, freeing them would delay a restart by most of a second. */
     bool exits_after_stop;

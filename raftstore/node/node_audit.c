@@ -191,6 +191,26 @@ static void record(struct node_audit *na,
     end(na, line, requester);
 }
 
+static void
+record_end(struct node_audit *na, const struct lock_command *command, const struct lock_effect *f)
+{
+    bool is_closed = command->op == LOCK_OP_SESSION_CLOSE && command->session_id == f->session_id &&
+                     f->code == LOCK_SESSION_ENDED && f->audience == LOCK_FOR_ALL;
+    bool is_release = f->code == LOCK_RELEASED || is_closed;
+    const struct listener_requester *requester =
+        is_release && na->has_requester ? &na->requester : NULL;
+    struct buf *line = begin(na, is_release ? "release" : "expire");
+    if (line == NULL)
+        return;
+    add_hold(line, f);
+    if (f->start != 0 || f->end != LOCK_RANGE_END) {
+        field_u64(line, "start", f->start);
+        field_u64(line, "end", f->end);
+    }
+    add_subject(line, f->owner, requester);
+    end(na, line, requester);
+}
+
 static void record_session_break(struct node_audit *na, uint64_t session_id)
 {
     struct buf *line = begin(na, "break");
@@ -204,8 +224,10 @@ static void
 on_effect(struct node_audit *na, const struct lock_command *command, const struct lock_effect *f)
 {
     struct node_waiting *w;
-    if (f->audience == LOCK_FOR_OTHERS)
-        return; /* A resumed session acquires nothing. */
+    if (f->audience == LOCK_FOR_OTHERS && f->type == LOCK_EFFECT_GRANTED) {
+        record(na, "resume", f, f->owner, bytes_of(NULL, 0));
+        return;
+    }
     switch (f->type) {
     case LOCK_EFFECT_GRANTED:
     case LOCK_EFFECT_CONVERTED:
@@ -217,6 +239,8 @@ on_effect(struct node_audit *na, const struct lock_command *command, const struc
     case LOCK_EFFECT_ENDED:
         if (f->code == LOCK_BROKEN)
             record(na, "break", f, command->owner, reason_of(command));
+        else if (f->audience != LOCK_FOR_HOLDER) /* That hold expired when its session lapsed. */
+            record_end(na, command, f);
         return;
     case LOCK_EFFECT_RENAMED:
         record(na, "rename", f, f->owner, bytes_of(NULL, 0));

@@ -1,7 +1,7 @@
 /* Write audit records for lock operations, so that each is recorded once in the whole cluster.
  *
- * Grants, breaks, renames and denied operations on another owner's hold result from log entries,
- * which every node applies. Only the author of an entry records it. The author is the leader of the
+ * Grants, ends of holds, renames and denied operations on another owner's hold result from log
+ * entries, which every node applies. Only the author of an entry records it. The author is the leader of the
  * entry's term, which every node learns from the TERM_START command that begins the term. A deposed
  * leader records its last entries when it learns that they were committed.
  *

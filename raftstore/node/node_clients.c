@@ -87,6 +87,19 @@ static struct access_state clients_state(void *arg)
                                  v.state == RAFT_LEADER && v.ready};
 }
 
+static void clients_respond(void *arg,
+                            const struct access *access,
+                            uint64_t frame_id,
+                            const Hf__Query *q,
+                            struct arena *arena,
+                            struct buf *out)
+{
+    if (q->what == HF__QUERY__WHAT__HISTORY)
+        node_history_respond(arg, access, frame_id, q, out);
+    else
+        query_respond(arg, access, frame_id, q, arena, out);
+}
+
 static uint32_t clients_level(void *arg)
 {
     const struct node *n = arg;
@@ -146,7 +159,7 @@ struct listener_config node_listener_config(struct node *n)
         .replica = clients_replica,
         .voter_key = clients_voter_key,
         .state = clients_state,
-        .answer = query_respond,
+        .answer = clients_respond,
         .admin = admin_begin,
         .certificates = node_certificates,
         .chunk_taken = admin_chunk_taken,

@@ -6,6 +6,7 @@
 #include "raftstore/listener/listener.h"
 #include "raftstore/node/node.h"
 #include "raftstore/node/node_audit.h"
+#include "raftstore/node/node_history.h"
 #include "raftstore/node/peers.h"
 #include "raftstore/replica/replica.h"
 #include "raftstore/store/snapshot_shadow.h"
@@ -142,6 +143,7 @@ struct node {
     struct listener *listener;
     struct events *events;
     struct node_audit audit;
+    struct node_history history;
     struct endpoint *endpoint; /* NULL if the HTTP endpoint is disabled. */
     uv_check_t check;
     uv_prepare_t prepare;

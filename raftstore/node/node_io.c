@@ -64,6 +64,7 @@ void node_deliver_deferred(struct node *n)
             /* Report the members' supported feature levels now, so that a new cluster adopts its
              * level without waiting for the periodic check. */
             node_level_report(n);
+            n->history.copy.due_ms = 0;
             replica_peer_connected(n->replica, now(), d.peer, d.good);
         } else {
             replica_snapshot_sent(n->replica, now(), d.peer, d.index, d.good);
@@ -120,7 +121,9 @@ static void io_send_image(void *arg, uint64_t to, uint64_t term)
 static void peer_frame(void *arg, uint64_t from, const Hf__PeerFrame *frame)
 {
     struct node *n = arg;
-    if (node_is_alive(n))
+    if (node_is_alive(n) && frame->body_case == HF__PEER_FRAME__BODY_HISTORY)
+        node_history_copy_receive(n, from, frame->history);
+    else if (node_is_alive(n))
         replica_receive(n->replica, now(), from, frame);
 }
 
@@ -219,6 +222,7 @@ static void io_take_snapshot(void *arg, const struct replica_snapshot_info *imag
     s->failed_ms = 0;
     s->begin_ns = now();
     image_set(&s->image, image);
+    node_history_flush(n);
     store_snapshot_temp_path(n->store, image->index, false, s->path, sizeof s->path);
     shadow_snapshot(n->shadow, &s->image, s->path, lock_digest(replica_table(n->replica)),
                     n->wall_offset_ns);
@@ -369,6 +373,7 @@ void node_on_loaded(void *arg, struct lock_table *table, int status, const char 
     n->n_snapshots_installed++;
     LOG_INFO("snapshot installed", "index=%llu", (unsigned long long)index);
     events_lost(n->events, index);
+    node_history_skip(n, table);
     install_clear(n);
     /* Installing the leader's snapshot makes the replica abandon any snapshot that this node was
      * taking, so a pending failure of that snapshot must not be reported. */
@@ -440,6 +445,8 @@ static void io_read_done(void *arg, uint64_t read_id, enum replica_status status
     if (n->trust.is_urgent &&
         node_trust_refusal(n, listener_request_stream(n->listener, read_id)) != NULL)
         status = REPLICA_BUSY;
+    if (status == REPLICA_OK && node_history_read(n, read_id))
+        return;
     if (!admin_read_done(n, read_id, status))
         listener_read_done(n->listener, read_id, status);
 }
@@ -459,6 +466,7 @@ static void io_entry_applied(void *arg, uint64_t index, uint64_t term, struct by
     struct node *n = arg;
     (void)term;
     shadow_apply(n->shadow, index, data);
+    node_history_applied(n, index);
 }
 
 static void io_effects(void *arg,
@@ -469,6 +477,7 @@ static void io_effects(void *arg,
     struct node *n = arg;
     if (n->audit.audit != NULL)
         node_audit_effects(&n->audit, index, replica_table(n->replica), command, effects);
+    node_history_effects(n, index, command, effects);
     events_add(n->events, index, command->stamp_ns, command->session_id, effects,
                n->wall_offset_ns);
     if (command->op == LOCK_OP_REGISTER && command->limit != REGISTRY_UPDATE)

@@ -403,6 +403,7 @@ void node_metrics(const struct node *n, struct buf *out)
     add_snapshots(n, &v, out);
     add_loop(n, out);
     add_table(n, out);
+    node_job_metrics(n, out);
     add_events(n, out);
     add_clients(n, out);
     add_certificate(n, out);

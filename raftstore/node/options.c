@@ -169,6 +169,11 @@ static const struct option_row rows[] = {
      FIELD(config.http_insecure)},
     {"audit", "FILE", "append a line for each grant, denial, break, ...", OPTION_NONEMPTY,
      FIELD(telemetry.audit), .error = "expected a file name, or - for standard error"},
+    {"history-age", "DURATION", "keep past holds this long; 0 = no history (30d)", OPTION_DURATION,
+     FIELD(config.history_age_ms), 0, HISTORY_AGE_MS_MAX,
+     "must be a duration such as 30d, up to 3650d"},
+    {"history-mib", "N", "limit the history to N MiB; 0 = no history (256)", OPTION_NUMBER,
+     FIELD(config.history_mib), 0, HISTORY_MIB_MAX},
     OPTION_TRACING_ROWS(OPTION_TEXT, TELEMETRY_FIELD),
     {"log-level", "LEVEL", "error, warn, info or debug (info)", .set = option_set_log_level},
     {"election-timeout-ms", "N", "set the election timeout (250)", OPTION_NUMBER,
@@ -331,6 +336,8 @@ int options_parse(int argc,
 {
     struct parsed parsed = {
         .config.level_wait_ms = NODE_LEVEL_WAIT_MS,
+        .config.history_age_ms = HISTORY_AGE_MS,
+        .config.history_mib = HISTORY_MIB,
         .telemetry.trace_ratio = OTLP_RATIO_NONE,
         .restore.node.wait_ms = NODE_RESTORE_WAIT_AUTO,
     };

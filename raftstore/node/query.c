@@ -4,6 +4,7 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/listener/access.h"
+#include "raftstore/lock/record.h"
 #include "raftstore/lock/view.h"
 #include "raftstore/node/node_internal.h"
 #include "raftstore/node/query_public.h"
@@ -58,19 +59,6 @@ static uint64_t remaining_ms(const struct gather *g, uint64_t deadline_ns)
     return deadline_ns > g->now_ns ? (deadline_ns - g->now_ns) / NS_PER_MS : 0;
 }
 
-/* Return the last line of a lock file's text, which serves as the holder's note if the holder has
- * not set one. */
-static struct bytes last_line(struct bytes text)
-{
-    const char *begin = text.data;
-    while (text.size > 0 && begin[text.size - 1] == '\n')
-        text.size--;
-    const char *newline = text.size > 0 ? memrchr(begin, '\n', text.size) : NULL;
-    const char *line = newline != NULL ? newline + 1 : begin;
-    size_t size = text.size - (size_t)(line - begin);
-    return bytes_of(line, size < LOCK_NOTE_BYTES_MAX ? size : LOCK_NOTE_BYTES_MAX);
-}
-
 static Hf__Hold *
 hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_file_view *file)
 {
@@ -91,7 +79,8 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     h->renewed_wall_ms = wall_ms(g, v->renewed_ns);
     h->start = v->start;
     h->end_inverted = UINT64_MAX - v->end;
-    h->note = pack_binary(v->note.size > 0 || file == NULL ? v->note : last_line(file->text));
+    h->note =
+        pack_binary(v->note.size > 0 || file == NULL ? v->note : lock_note_of_file(file->text));
     h->host = pack_binary(v->host);
     if (v->host.size == 0)
         h->origin_host = pack_binary(v->origin_host);
@@ -113,6 +102,35 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     return h;
 }
 
+/* Copy a path into the arena, because a visitor's path is valid only during the visit. */
+static ProtobufCBinaryData keep_path(struct gather *g, struct bytes path)
+{
+    uint8_t *copy = arena_alloc(g->arena, path.size + 1);
+    if (path.size > 0)
+        memcpy(copy, path.data, path.size);
+    return pack_binary(bytes_of(copy, path.size));
+}
+
+static Hf__Blocker *blocker_make(struct gather *g, const struct lock_waiter_view *w)
+{
+    struct lock_blocker_view v = lock_waiter_blocker(g->table, w);
+    struct lock_hold_view hold;
+    Hf__Blocker *b = arena_alloc(g->arena, sizeof *b);
+    hf__blocker__init(b);
+    b->cause = v.token != 0      ? HF__BLOCKER__CAUSE__HOLD
+               : v.path.size > 0 ? HF__BLOCKER__CAUSE__DELAY
+                                 : HF__BLOCKER__CAUSE__QUEUE;
+    g->bytes += 16 + v.path.size;
+    if (v.path.size == 0 || !access_reads(g->access, v.path) || g->bytes >= BYTES_MAX)
+        return b;
+    b->path = keep_path(g, v.path);
+    if (v.token != 0 && lock_find_token(g->table, v.token, &hold, &v.path)) {
+        hold.note.size = 0; /* The note may be private, and the lock is not the requested one. */
+        b->hold = hold_make(g, &hold, NULL);
+    }
+    return b;
+}
+
 static Hf__Waiter *waiter_make(struct gather *g, const struct lock_waiter_view *v)
 {
     Hf__Waiter *w = arena_alloc(g->arena, sizeof *w);
@@ -131,6 +149,7 @@ static Hf__Waiter *waiter_make(struct gather *g, const struct lock_waiter_view *
     w->pid = v->holder.pid;
     w->uid = v->holder.uid;
     w->limit = v->limit;
+    w->blocker = g->own == NULL ? blocker_make(g, v) : NULL;
     g->bytes += 100 + v->owner.size + v->host.size + w->user.len + w->program.len;
     return w;
 }
@@ -174,13 +193,11 @@ static bool waiter_visit(void *arg, const struct lock_waiter_view *v)
     return true;
 }
 
-/* Copy a path into the arena, because a visitor's path is valid only during the visit. */
-static ProtobufCBinaryData keep_path(struct gather *g, struct bytes path)
+static bool first_waiter_visit(void *arg, const struct lock_waiter_view *v)
 {
-    uint8_t *copy = arena_alloc(g->arena, path.size + 1);
-    if (path.size > 0)
-        memcpy(copy, path.data, path.size);
-    return pack_binary(bytes_of(copy, path.size));
+    struct filling *f = arg;
+    f->node->blocker = blocker_make(f->gather, v);
+    return false;
 }
 
 static struct bytes keep_bytes(struct gather *g, struct bytes path)
@@ -232,8 +249,10 @@ static Hf__Node *node_make(struct gather *g, const struct lock_node_view *v)
     out->n_children = v->n_children;
     out->waiters_total = v->n_waiters;
     out->holds_total = v->n_holds;
-    if (v->type != LOCK_NODE_LOCK && v->n_holds == 0)
-        return out; /* A directory can be locked too, so it is skipped only without holders. */
+    if (v->type != LOCK_NODE_LOCK && v->n_holds + v->n_waiters == 0)
+        return out; /* A directory can be locked too, so it is skipped only if its lock is unused. */
+    if (v->n_holds == 0 && v->n_waiters > 0)
+        lock_node_waiters(g->table, v, first_waiter_visit, &filling);
     if (v->file.id != 0)
         out->file = file_make(g, &v->file);
     size_t n_holds = v->n_holds < LOCK_LIST_MAX ? v->n_holds : LOCK_LIST_MAX;

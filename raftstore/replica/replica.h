@@ -317,6 +317,9 @@ void replica_limit_epoch(struct replica *r, uint64_t epoch);
 /* On the leader, store the current cluster time in the log if anything is waiting to expire. */
 void replica_log_time(struct replica *r, uint64_t now_ns);
 
+/* On the leader, store the current wall time in the log, as the first entry of each term does. */
+void replica_log_wall_time(struct replica *r, uint64_t now_ns, uint64_t wall_ns);
+
 /* Request a snapshot at the next replica_flush(), regardless of how much the log has grown. */
 void replica_want_snapshot(struct replica *r);
 

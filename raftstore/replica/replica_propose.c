@@ -373,6 +373,19 @@ void replica_limit_epoch(struct replica *r, uint64_t epoch)
     r->lead.epoch_limit = epoch;
 }
 
+void replica_log_wall_time(struct replica *r, uint64_t now_ns, uint64_t wall_ns)
+{
+    Hf__Command command = HF__COMMAND__INIT;
+    struct buf packed = BUF_INIT;
+    command.op = LOCK_OP_TICK;
+    command.mtime_ns = wall_ns;
+    pack_add(&packed, &command.base);
+    replica_enter(r, now_ns);
+    if (replica_is_leader(r) && r->ready)
+        propose_add_own(r, bytes_of(packed.data, packed.size));
+    buf_deinit(&packed);
+}
+
 /* Propose the first entry of a term. Once it is applied, the leader knows the commit index and may
  * serve reads and change the membership. */
 static bool propose_term_start(struct replica *r)
@@ -382,6 +395,8 @@ static bool propose_term_start(struct replica *r)
     command.term = r->core.current_term;
     command.node_id = r->config.id;
     command.epoch = first_token(r);
+    if (r->lead.epoch_limit != 0)
+        command.mtime_ns = r->lead.epoch_limit * 1000 - (r->now_ns - r->lead.elected_at_ns);
     r->lead.term_start_wanted = false;
     return propose_own(r, &command, r->lead.base_stamp_ns);
 }

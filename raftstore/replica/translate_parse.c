@@ -20,7 +20,7 @@ enum member_type { MEMBER_NONE, MEMBER_U64, MEMBER_U32, MEMBER_BYTES, MEMBER_PAT
 static const struct command_member {
     uint8_t type;
     uint16_t at; /* Offset in struct lock_command. */
-} members[59] = {
+} members[] = {
     [1] = MEMBER(U32, op),
     [2] = MEMBER(U32, flags),
     [3] = MEMBER(U64, session_id),
@@ -74,6 +74,9 @@ static const struct command_member {
     [56] = MEMBER(U64, entry2_id),
     [57] = MEMBER(BYTES, credentials),
     [58] = MEMBER(U32, needs),
+    [59] = MEMBER(U32, job),
+    [60] = MEMBER(U32, outcome),
+    [61] = MEMBER(U64, run_ms),
 };
 
 _Static_assert(sizeof(enum lock_op) == 4 && sizeof(enum lock_mode) == 4 &&

@@ -28,6 +28,12 @@ struct wire_origin wire_waiter_origin(const Hf__Waiter *w)
                                 is_http(w->kind, w->owner, w->pid != 0 || w->user.len > 0)};
 }
 
+struct wire_origin wire_record_origin(const Hf__HoldRecord *r)
+{
+    return (struct wire_origin){pack_bytes(r->host),
+                                is_http(r->kind, r->owner, r->pid != 0 || r->user.len > 0)};
+}
+
 const char *wire_origin_prefix(struct wire_origin origin)
 {
     return origin.is_gateway && origin.host.size > 0 ? "via:" : "";
@@ -42,4 +48,39 @@ uint32_t wire_node_limit(const Hf__Node *n)
             smallest = limit;
     }
     return smallest;
+}
+
+#define NAME_OF(names, value)                                                                      \
+    ((size_t)(value) < sizeof(names) / sizeof(names)[0] ? (names)[value] : "unknown")
+
+const char *wire_ending_name(uint32_t ending)
+{
+    static const char *const names[] = {"held",   "released", "expired",
+                                        "broken", "replaced", "unlinked"};
+    return NAME_OF(names, ending);
+}
+
+const char *wire_gap_reason_name(Hf__Gap__Reason reason)
+{
+    static const char *const names[] = {"missed", "counted", "evicted", "unlisted"};
+    return NAME_OF(names, reason);
+}
+
+const char *wire_share_name(Hf__Share share)
+{
+    static const char *const names[] = {"all", "jobs", "long", "abnormal", "short", "frequent"};
+    return NAME_OF(names, share);
+}
+
+const char *wire_blocker_name(Hf__Blocker__Cause cause)
+{
+    static const char *const names[] = {"queue", "hold", "delay"};
+    return NAME_OF(names, cause);
+}
+
+const char *wire_history_error(const Hf__QueryReply *reply)
+{
+    if (reply->history == NULL)
+        return "the node keeps no history; upgrade all nodes to Holdfast 0.6.0 or later";
+    return reply->history->error[0] != '\0' ? reply->history->error : NULL;
 }

@@ -12,6 +12,7 @@ struct wire_origin {
 
 struct wire_origin wire_hold_origin(const Hf__Hold *h);
 struct wire_origin wire_waiter_origin(const Hf__Waiter *w);
+struct wire_origin wire_record_origin(const Hf__HoldRecord *r);
 
 /* Return the static text that precedes the host in a one-word field: "via:" or "". */
 const char *wire_origin_prefix(struct wire_origin origin);
@@ -19,5 +20,14 @@ const char *wire_origin_prefix(struct wire_origin origin);
 /* Return the limit of a semaphore, which is the smallest among its listed holders; 0 for any other
  * lock. */
 uint32_t wire_node_limit(const Hf__Node *n);
+
+/* Return the name of a value, as JSON has it, or "unknown". */
+const char *wire_ending_name(uint32_t ending);
+const char *wire_gap_reason_name(Hf__Gap__Reason reason);
+const char *wire_share_name(Hf__Share share);
+const char *wire_blocker_name(Hf__Blocker__Cause cause);
+
+/* Return why the response to a query of the history has no result, or NULL if it has one. */
+const char *wire_history_error(const Hf__QueryReply *reply);
 
 #endif

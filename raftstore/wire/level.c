@@ -122,6 +122,9 @@ static const uint8_t field_levels[] = {
     [56] = SINCE(7), /* Command.entry2_id: the only entry that a rename may replace. */
     [57] = SINCE(7), /* Command.credentials: the user whose access the lock table checks. */
     [58] = SINCE(7), /* Command.needs: the access that this user must have. */
+    [59] = SINCE(9), /* Command.job: the requester is a job. */
+    [60] = SINCE(9), /* Command.outcome: the result of that job. */
+    [61] = SINCE(9), /* Command.run_ms: the duration of that job. */
 };
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)

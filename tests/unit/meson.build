@@ -81,6 +81,7 @@ unit_tests = {
     'sources': ['../../tools/gateway/config/options.c', gateway_core_files],
   },
   'gateway_query': {'deps': [auth_dep, client_dep, gnutls_dep], 'sources': [gateway_core_files]},
+  'history': {'deps': [history_dep], 'sources': ['history_harness.c']},
   'level': {'deps': [lock_dep, wire_dep]},
   'lock_name': {
     'deps': [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep],
@@ -100,6 +101,7 @@ unit_tests = {
   'text_file': {'deps': [base_dep]},
   'trace': {'deps': [wire_dep]},
   'url': {'deps': [base_dep]},
+  'wall_time': {'deps': [base_dep]},
 }
 foreach name, row : unit_tests
   test(
@@ -221,6 +223,12 @@ benchmark(
     dependencies: [store_dep],
   ),
   timeout: 300,
+)
+
+benchmark(
+  'history',
+  executable('bench_history', 'bench_history.c', 'history_harness.c', dependencies: [history_dep]),
+  timeout: 600,
 )
 
 # node: sockets

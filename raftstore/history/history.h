@@ -1,0 +1,119 @@
+/* A node's history of holds, derived from the log and stored in history.db.
+ *
+ * The event loop only appends the lock table's records to a batch.  One thread does everything else,
+ * in order, so a search sees all batches before it.  The loop never waits for that thread.
+ *
+ * Each batch covers a range of the log, and the database stores the last position that it contains.
+ * A range that is replayed after a restart is skipped.  A range that never arrives becomes a gap,
+ * whether the cause is a full queue, a failed write, a new file or a snapshot.
+ *
+ * The database has cluster times and is ordered by fencing token.  Both are the same on all nodes,
+ * so one node can fill its gaps from another, and a cursor is valid on every node. */
+#ifndef HOLDFAST_HISTORY_HISTORY_H
+#define HOLDFAST_HISTORY_HISTORY_H
+
+#include "raftstore/lock/record.h"
+#include "raftstore/wire/pack.h"
+
+#include <sys/queue.h>
+#include <uv.h>
+
+#define HISTORY_JOBS_MAX 1000u /* Most names that have metrics. */
+
+struct history;
+
+struct history_position {
+    uint64_t index;
+    uint64_t stamp_ns;
+};
+
+struct history_config {
+    const char *directory;
+    uint64_t incarnation; /* A file from another data directory is discarded. */
+    uint64_t age_ms;
+    uint64_t size_bytes;
+};
+
+/* The latest runs of one job.  Times are wall-clock times; 0 = never. */
+struct history_job {
+    struct bytes path;
+    uint64_t unfinished_token; /* The latest run, if it has neither a result nor an end. */
+    uint64_t start_ns, success_ns, failure_ns;
+    uint64_t interval_ns; /* The longest recent time between two scheduled runs; 0 = unknown. */
+};
+
+/* The state of the history after the last completed task. */
+struct history_status {
+    bool is_failing; /* Records are being dropped. */
+    uint64_t n_gaps; /* Ranges of the log that were missed since startup. */
+    uint64_t size_bytes;
+    const struct history_job *jobs;
+    size_t n_jobs;
+};
+
+enum history_task_type {
+    HISTORY_WRITE,    /* Internal: store a batch. */
+    HISTORY_SEARCH,   /* Set `page` to the response to a client's `query`. */
+    HISTORY_EXPORT,   /* The same for another node. */
+    HISTORY_NEXT_GAP, /* Set the period of `query` to the last missed one before it; 0 = none. */
+    HISTORY_IMPORT,   /* Store `page`, which another node has exported for `query`. */
+};
+
+/* Work for the thread.  Pointers refer to `arena`. */
+struct history_task {
+    STAILQ_ENTRY(history_task) link;
+    enum history_task_type type;
+    struct arena arena;
+    Hf__Query query;
+    Hf__History *page;
+    struct buf records;                  /* SEARCH: the present holds, from history_append(). */
+    bool is_truncated;                   /* SEARCH: `records` lacks some present holds. */
+    struct history_position after, last; /* The range of the log that the task follows or stores. */
+    uint64_t now_ns;                     /* Cluster time. */
+    struct history_status status;
+    /* Called on the loop.  The task is freed afterwards. */
+    void (*done)(void *arg, struct history_task *task);
+    void *arg;
+    uint64_t id, peer; /* For the caller. */
+};
+
+/* Start the thread.  This does no I/O.  Return: 0 or a negative errno. */
+int history_start(uv_loop_t *loop, const struct history_config *config, struct history **ret);
+
+/* Store what is queued and free the history, without further callbacks.  A thread that hangs on its
+ * disk is abandoned after two seconds.  NULL is accepted. */
+void history_stop(struct history *h);
+
+/* Add a record of log entry `index`, or the wall-clock time that the entry announces. */
+void history_add(struct history *h, uint64_t index, const struct lock_record *record);
+void history_add_clock(struct history *h, uint64_t index, uint64_t stamp_ns, uint64_t wall_ns);
+
+/* Report that all records up to this position have been added. */
+void history_advance(struct history *h, struct history_position to);
+
+/* Continue after a snapshot at this position. */
+void history_skip(struct history *h, struct history_position to);
+
+/* Pass the current batch to the thread.  Unless `always` is set, an empty batch is passed only once a
+ * minute, to store the position and remove old records. */
+void history_flush(struct history *h, uint64_t now_ns, bool always);
+
+/* Create a task with a copy of `query`, for history_submit(). */
+struct history_task *history_task_new(enum history_task_type type, const Hf__Query *query);
+
+/* Append a copy of a record to history_task.records. */
+void history_append(struct buf *records, uint64_t index, const struct lock_record *record);
+
+/* Return true if so many tasks are pending that the caller must not submit another. */
+bool history_is_busy(const struct history *h);
+
+/* Queue a task behind the current batch, and take ownership of it. */
+void history_submit(struct history *h, uint64_t now_ns, struct history_task *task);
+
+struct history_status history_status(const struct history *h);
+
+/* Return true if the RECORD_MODES `modes` let a user read the hold.  Directories at and below the
+ * queried `path` must also be readable, because the response lists their entries. */
+bool history_modes_allow(struct bytes modes, struct bytes credentials, struct bytes path);
+
+#endif

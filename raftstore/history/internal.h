@@ -1,0 +1,144 @@
+/* State and functions of the history's thread (history.h). */
+#ifndef HOLDFAST_HISTORY_INTERNAL_H
+#define HOLDFAST_HISTORY_INTERNAL_H
+
+#include "raftstore/base/clock.h"
+#include "raftstore/history/history.h"
+#include "raftstore/store/store_sql.h"
+
+#include <sys/param.h>
+
+#define SHARES         (HF__SHARE__SHARE_FREQUENT + 1)
+#define NAME_SLOTS     4096u
+#define STATEMENTS_MAX 48u
+
+/* An element of a batch.  The record's texts follow it.  A record with token 0 announces that the
+ * wall clock showed `end_ns` at the cluster time `start_ns`. */
+struct history_item {
+    uint64_t index;
+    size_t size; /* Distance to the next element. */
+    struct lock_record record;
+};
+
+/* Rate limits (admit.c).  Each number is the cluster time up to which its budget is spent. */
+struct history_rates {
+    uint64_t names[SHARES][NAME_SLOTS];
+    uint64_t shares[SHARES];
+    uint64_t breaks;
+    uint64_t grants[2]; /* Other holds, and jobs. */
+};
+
+struct history_db {
+    struct history_config config;
+    char *path;
+    sqlite3 *sqlite; /* NULL while the file is closed. */
+    struct {
+        const char *sql;
+        sqlite3_stmt *stmt;
+    } statements[STATEMENTS_MAX];
+    /* The first SQLite error of the current task.  Later statements do nothing and return no rows. */
+    int error;
+    uint64_t retry_mono_ns; /* When to open the file again after an error. */
+    struct history_position stored;
+    struct open_hold *open; /* Holds whose grant has a record, by token. */
+    LIST_HEAD(, open_hold) unwritten;
+    struct hold_count *counts; /* Counted holds of the period `counts_period`, by name. */
+    uint64_t counts_period;
+    struct history_rates rates;
+    unsigned n_writes;
+    uint64_t n_gaps;
+    bool jobs_changed;
+    int64_t wall_offset_ns; /* Used only if the log has announced no wall-clock time. */
+};
+
+/* database.c */
+
+/* A parameter of a statement: a number, unless `blob` is set. */
+struct db_value {
+    uint64_t number;
+    const struct bytes *blob;
+};
+#define BLOB(bytes) {.blob = &(bytes)}
+
+/* Bind the parameters of the statement `sql`, a string constant.  DB_QUERY() returns the statement
+ * for db_row().  DB_RUN() runs it, and returns the first column of its first row, or 0. */
+#define DB_QUERY(d, sql, ...) db_query(d, sql, (const struct db_value[]){__VA_ARGS__})
+#define DB_RUN(d, sql, ...)   db_run(d, DB_QUERY(d, sql, __VA_ARGS__))
+sqlite3_stmt *db_query(struct history_db *d, const char *sql, const struct db_value *values);
+uint64_t db_run(struct history_db *d, sqlite3_stmt *stmt);
+bool db_row(struct history_db *d, sqlite3_stmt *stmt);
+
+/* Open the file if necessary, and begin a transaction.  Return: false if the file is unusable. */
+bool db_begin(struct history_db *d);
+/* Commit.  After an error, close the file, remove it if it is corrupt, and return false. */
+bool db_end(struct history_db *d);
+void db_close(struct history_db *d);
+uint64_t db_used_bytes(struct history_db *d);
+
+/* record.c */
+
+/* Return the element of a batch at offset *at and advance that, or return NULL at the end. */
+struct history_item *item_next(const struct buf *records, size_t *at);
+/* These conversions borrow the texts. */
+void record_to_message(const struct lock_record *r, Hf__HoldRecord *ret);
+struct lock_record record_of_message(const Hf__HoldRecord *m);
+/* Complete `r` with what only an earlier record of the same token has. */
+void record_inherit(struct lock_record *r, const struct lock_record *earlier);
+/* Read a stored record.  Return: NULL if there is none. */
+Hf__HoldRecord *record_load(struct history_db *d, struct arena *arena, uint64_t token);
+void record_store(struct history_db *d, const struct lock_record *r, Hf__Share share);
+struct bytes arena_copy(struct arena *arena, struct bytes b);
+
+/* recorder.c */
+
+void recorder_load(struct history_db *d);
+void recorder_clear(struct history_db *d);
+void recorder_write(struct history_db *d, const struct history_task *task);
+void recorder_import(struct history_db *d, struct history_task *task);
+
+/* admit.c */
+
+/* Choose the share of a hold that has ended. */
+Hf__Share admit_share(struct history_rates *rates, const struct lock_record *r);
+/* Return true if the record may be stored now, and false in a flood. */
+bool admit_record(struct history_rates *rates, const struct lock_record *r, Hf__Share share);
+void counts_add(struct history_db *d, const struct lock_record *r, Hf__Share share);
+void counts_write(struct history_db *d);
+void counts_clear(struct history_db *d);
+
+/* retention.c */
+
+/* Record a gap that concerns all names. */
+void gap_add(struct history_db *d,
+             Hf__Gap__Reason reason,
+             Hf__Share share,
+             uint64_t from_ns,
+             uint64_t to_ns);
+/* Call after each new row.  It removes old ones if the file is nearly full. */
+void retention_on_write(struct history_db *d);
+/* Enforce the limits on age and size. */
+void retention_enforce(struct history_db *d, uint64_t now_ns);
+/* Return true if the file system has room beyond the reserve for the Raft log. */
+bool retention_has_room(const struct history_db *d);
+
+/* search.c */
+
+void search_run(struct history_db *d, struct history_task *task);
+void search_next_gap(struct history_db *d, Hf__Query *q);
+
+/* jobs.c */
+
+void jobs_update(struct history_db *d, const struct lock_record *r);
+/* Set the jobs of task->status. */
+void jobs_report(struct history_db *d, struct history_task *task);
+
+/* wall_clock.c */
+
+void wall_clock_add(struct history_db *d, uint64_t stamp_ns, uint64_t wall_ns);
+uint64_t wall_clock_at(struct history_db *d, uint64_t stamp_ns);
+/* Return the cluster time at a wall-clock time; 0 if the cluster did not exist then. */
+uint64_t wall_clock_stamp(struct history_db *d, uint64_t wall_ns);
+/* Set page->clocks for the period of the query. */
+void wall_clock_export(struct history_db *d, struct history_task *task);
+
+#endif

@@ -1,0 +1,62 @@
+/* Connects a node to its history (history/history.h). */
+#ifndef HOLDFAST_NODE_NODE_HISTORY_H
+#define HOLDFAST_NODE_NODE_HISTORY_H
+
+#include "raftstore/listener/access.h"
+
+struct node;
+
+/* The search of the other nodes for the records that this node has missed. */
+struct node_history_copy {
+    uint64_t due_ms;  /* uv_now() at which the next round starts. */
+    uint64_t n_gaps;  /* history_status.n_gaps at the start of the last round. */
+    uint64_t peer;    /* The node that is being asked; 0 between rounds. */
+    uint64_t id;      /* Identifies the request in flight; 0 = none. */
+    uint64_t sent_ms; /* uv_now() when that request was sent. */
+    Hf__Query query;
+};
+
+struct node_history {
+    struct history *history;  /* NULL if the history is off. */
+    uint64_t stamp_ns;        /* Cluster time of the last applied command. */
+    int64_t logged_offset_ns; /* Wall clock minus cluster time, according to the log. */
+    Hf__History *page;        /* The result that node_history_respond() is about to send. */
+    struct node_history_copy copy;
+};
+
+/* node_history.c: records what the node applies. */
+
+void node_history_start(struct node *n);
+/* Continue with the entry after the snapshot from which `table` was read. */
+void node_history_skip(struct node *n, const struct lock_table *table);
+void node_history_effects(struct node *n,
+                          uint64_t index,
+                          const struct lock_command *command,
+                          const struct lock_effects *effects);
+void node_history_applied(struct node *n, uint64_t index);
+/* Store the position now, because a snapshot is about to replace the log up to it. */
+void node_history_flush(struct node *n);
+void node_history_sweep(struct node *n);
+uint64_t node_cluster_now_ns(const struct node *n);
+
+/* node_history_query.c: serves clients. */
+
+/* If a confirmed read is a query of the history, take it over and return true.  This module then
+ * calls listener_read_done(), which leads to node_history_respond(). */
+bool node_history_read(struct node *n, uint64_t request_id);
+void node_history_respond(struct node *n,
+                          const struct access *access,
+                          uint64_t frame_id,
+                          const Hf__Query *q,
+                          struct buf *out);
+
+/* node_history_copy.c: fills gaps from the other nodes. */
+
+void node_history_copy_sweep(struct node *n);
+void node_history_copy_receive(struct node *n, uint64_t from, const Hf__HistoryCopy *m);
+
+/* node_job_metrics.c */
+
+void node_job_metrics(const struct node *n, struct buf *out);
+
+#endif
