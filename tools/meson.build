@@ -86,6 +86,7 @@ holdfast = executable(
     'cli/status/feature_level.c',
     'cli/locks/lock_json.c',
     'cli/locks/break_host.c',
+    'cli/locks/history.c',
     'cli/locks/hold_commands.c',
     'cli/locks/locks.c',
     'cli/setup/host.c',

@@ -200,6 +200,11 @@ char *run_names(const struct run *r)
     return xstrdup("names");
 }
 
+void run_report_give_up(struct run *r)
+{
+    (void)r;
+}
+
 void run_on_waiting(uv_timer_t *timer)
 {
     (void)timer;

@@ -60,7 +60,8 @@ def judge(value, kind, where):
     elif kind in PLAIN:
         check(type(value) is PLAIN[kind], f"{where}: {value!r} is no {kind}")
         if kind == "time":
-            check(re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|-", value), f"{where}: {value!r} is not a timestamp")
+            pattern = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d" + (r"\.\d{3}Z" if where.startswith("history") else "Z|-")
+            check(re.fullmatch(pattern, value), f"{where}: {value!r} is not a timestamp")
     else:
         judge_object(value, kind, where)
 
@@ -130,6 +131,9 @@ def main(t):
         ask("break --session", "break", "--session", idle.open_session()["session_id"])
     for command in ("acquire", "renew", "release"):
         ask(command, command, "--any", "pool/a", "pool/b", "--owner", "job")
+    subprocess.run([t.program("holdfast"), "run", "--cluster", c.addresses(), "job", "--", "true"], check=True)
+    ask("history", "history")
+    ask("history", "history", "--summary")
     ask("snapshot save", "snapshot", "save", t.directory + "/image.db")
     ask("member list", "member", "list")
     ask("leader transfer", "leader", "transfer", c.followers()[0].id)
@@ -157,7 +161,8 @@ def main(t):
     never = {(shape, name) for shape, fields in SHAPES.items() for name in fields} - SEEN
     never.discard(("node", "reason"))  # Only for nodes that cannot serve.
     never.discard(("events", "bytes"))  # Only for a gap.
-    never -= {("hold", "via"), ("waiter", "via")}  # These need a gateway: case_holder_hosts.py checks them.
+    never -= {(shape, "via") for shape in SHAPES}  # These need a gateway: case_holder_hosts.py checks them.
+    never -= {("gap", name) for name in SHAPES["gap"]}  # case_history_faults.py checks these.
     never -= {(shape, name) for shape in SHAPES if shape.startswith("member ") for name in SHAPES[shape]}
     never -= {(shape, name) for shape in MACHINES for name in SHAPES[shape]}
     equal(sorted(never), [], "fields that were never seen")

@@ -39,6 +39,7 @@ enum cli_exit {
     EXIT_NOT_ALLOWED = 77,     /* Not authorized. */
     EXIT_NOT_HOLDFAST = 78,    /* run: the path is not on a Holdfast mount. */
     EXIT_LOST = 79,            /* run: the locks were lost before the command exited. */
+    EXIT_OVERTIME = 124,       /* run: --at-most stopped the command. */
     EXIT_NOT_EXECUTABLE = 126, /* run: the command is not executable. */
     EXIT_NOT_FOUND = 127,      /* run: the command was not found. */
     EXIT_SIGNAL = 130,         /* Interrupted by a signal. */
@@ -409,6 +410,7 @@ struct holder {
 };
 struct holder holder_of_hold(const Hf__Hold *h);
 struct holder holder_of_waiter(const Hf__Waiter *w);
+struct holder holder_of_record(const Hf__HoldRecord *r);
 
 /* Return false if only the owner identifies the holder, as for a lock taken over HTTP. */
 bool holder_is_process(const struct holder *h);
@@ -419,6 +421,10 @@ bool holder_chose_owner(const struct holder *h);
 /* Append "alice: backup.sh (4242) on web1", "SUBJECT: OWNER_ID via gw1" for an HTTP client, or
  * else the owner.  The text is not escaped. */
 void holder_describe(struct buf *out, const struct holder *h);
+
+/* Append what blocks a waiter for `wanted`, such as "db/migrate, held by HOLDER".  The text is not
+ * escaped.  @b: NULL, from an older node, appends nothing. */
+void blocker_describe(struct buf *out, const Hf__Blocker *b, struct bytes wanted);
 
 /* Add the host as a cell of one word: "web1", or "via:gw1" for an HTTP client. */
 void table_add_host(struct table *t, struct wire_origin origin);

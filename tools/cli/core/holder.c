@@ -36,26 +36,24 @@ const char *cli_calling_program(char out[LOCK_NAME_BYTES_MAX + 1])
     return out;
 }
 
+/* Holds, waiters and records have these fields in common. */
+#define HOLDER_OF(m, from)                                                                         \
+    ((struct holder){pack_bytes((m)->owner), pack_bytes((m)->user), pack_bytes((m)->program),      \
+                     from, (m)->kind, (m)->pid, (m)->uid})
+
 struct holder holder_of_hold(const Hf__Hold *h)
 {
-    return (struct holder){.owner = pack_bytes(h->owner),
-                           .user = pack_bytes(h->user),
-                           .program = pack_bytes(h->program),
-                           .origin = wire_hold_origin(h),
-                           .kind = h->kind,
-                           .pid = h->pid,
-                           .uid = h->uid};
+    return HOLDER_OF(h, wire_hold_origin(h));
 }
 
 struct holder holder_of_waiter(const Hf__Waiter *w)
 {
-    return (struct holder){.owner = pack_bytes(w->owner),
-                           .user = pack_bytes(w->user),
-                           .program = pack_bytes(w->program),
-                           .origin = wire_waiter_origin(w),
-                           .kind = w->kind,
-                           .pid = w->pid,
-                           .uid = w->uid};
+    return HOLDER_OF(w, wire_waiter_origin(w));
+}
+
+struct holder holder_of_record(const Hf__HoldRecord *r)
+{
+    return HOLDER_OF(r, wire_record_origin(r));
 }
 
 bool holder_is_process(const struct holder *h)
@@ -120,6 +118,26 @@ void holder_describe(struct buf *out, const struct holder *h)
     if (h->origin.host.size > 0 && (h->origin.is_gateway || holder_is_process(h))) {
         buf_printf(out, h->origin.is_gateway ? " via " : " on ");
         add(out, h->origin.host);
+    }
+}
+
+void blocker_describe(struct buf *out, const Hf__Blocker *b, struct bytes wanted)
+{
+    if (b == NULL)
+        return;
+    if (b->cause == HF__BLOCKER__CAUSE__QUEUE) {
+        buf_printf(out, "an earlier waiter");
+    } else if (b->cause == HF__BLOCKER__CAUSE__DELAY) {
+        buf_printf(out, "the lock-delay of an expired hold");
+    } else if (b->hold == NULL) {
+        buf_printf(out, "another lock");
+    } else {
+        struct holder holder = holder_of_hold(b->hold);
+        if (!bytes_equal(pack_bytes(b->path), wanted)) {
+            add(out, pack_bytes(b->path));
+            buf_printf(out, ", held by ");
+        }
+        holder_describe(out, &holder);
     }
 }
 

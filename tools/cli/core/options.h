@@ -41,8 +41,15 @@ struct cli_run_options {
     bool pgoptions;    /* Also pass the fencing tokens in $PGOPTIONS. */
     /* Hold the locks at least this long, even if the command exits earlier. */
     uint64_t at_least_ms;
-    bool quiet;      /* Print no message if the locks are busy. */
-    int busy_status; /* Exit status if the locks are busy; main.c sets the default. */
+    uint64_t at_most_ms; /* Stop the command after this long. */
+    bool quiet;          /* Print no message if the locks are busy. */
+    int busy_status;     /* Exit status if the locks are busy; main.c sets the default. */
+};
+
+/* Options of history, which also takes cli_lock_options.limit. */
+struct cli_history_options {
+    const char *since, *at;
+    bool failed, summary;
 };
 
 /* Options of status, top and cluster level. */
@@ -87,6 +94,7 @@ struct cli_setup_options {
 struct cli_options {
     struct cli_lock_options lock;
     struct cli_run_options run;
+    struct cli_history_options history;
     struct cli_status_options status;
     struct cli_admin_options admin;
     struct cli_setup_options setup;

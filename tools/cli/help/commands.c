@@ -79,6 +79,21 @@ const struct command_row commands[] = {
         .options = no_options,
     },
     {
+        .name = "history",
+        .run = cli_history,
+        .group = LOCKS,
+        .arguments = "[PATH]",
+        .summary = "list past and present holds, and job results",
+        .text =
+            "List the holds of the lock PATH, or of the locks below it, newest first: who had "
+            "each, for how long, and how it ended.  A job also has its exit status and own "
+            "duration.  The last lines state since when the history is complete.\n"
+            "TIME is a time of day (03:00), a date with an optional time (2026-12-30T03:00:00Z), "
+            "or a duration before now (8h).  A time without a zone is local.",
+        .instead = " past last runs jobs audit timeline ",
+        .options = history_options,
+    },
+    {
         .name = "acquire",
         .run = cli_acquire,
         .group = LOCKS,
@@ -159,7 +174,8 @@ const struct command_row commands[] = {
             "is needed with --cluster or 'HOLDFAST_CLUSTER'.\n"
             "With --any, one of up to 64 locks is enough, or --count of them.  With --at-least, "
             "the locks stay held for that long after they are granted, even if CMD fails or 'run' "
-            "or its host dies.\n"
+            "or its host dies.  With --at-most, CMD and its descendants receive SIGTERM after that "
+            "long, and SIGKILL after the grace period.\n"
             "If the locks are lost, CMD and its descendants receive SIGTERM, and SIGKILL when the "
             "grace period ends.  The cluster grants an expired lock only after that, so a failover "
             "takes --ttl plus --grace.  '--grace 0' disables the delay and the SIGKILL.\n"
@@ -721,6 +737,7 @@ const struct exit_row command_exits[] = {
     {"77", "run", "A directory is not writable, or you are not authorized."},
     {"78", "run", "A path is not on a Holdfast mount, and cannot be used as a lock name."},
     {"79", "run", "The locks were lost before CMD and its descendants exited."},
+    {"124", "run", "CMD was stopped because it exceeded --at-most."},
     {"126", "dev", "CMD cannot be executed."},
     {"126", "run", "CMD cannot be executed."},
     {"127", "dev", "CMD does not exist."},

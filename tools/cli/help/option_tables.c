@@ -196,6 +196,8 @@ const struct option_row run_options[] = {
     {"count", "K", "with --any: take K locks, all or none (1)"},
     {"at-least", "DURATION", "hold the locks this long even if CMD exits", OPTION_DURATION,
      FIELD(run.at_least_ms), LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
+    {"at-most", "DURATION", "stop CMD after this long, and exit with 124", OPTION_DURATION,
+     FIELD(run.at_most_ms), 1, LOCK_TTL_MS_MAX},
     {"shared", NULL, "take shared locks"},
     {"limit", "K", "use semaphores with up to K holders each"},
     {"n", "K", "same as --limit"},
@@ -252,6 +254,16 @@ const struct option_row policy_options[] = {
 const struct option_row status_options[] = {
     {"check", NULL, "print only problems; exit 0 if there are none", OPTION_FLAG,
      FIELD(status.check)},
+    {0},
+};
+
+const struct option_row history_options[] = {
+    {"since", "TIME", "list the holds since TIME, such as 8h or 22:00", OPTION_TEXT,
+     FIELD(history.since)},
+    {"at", "TIME", "list the holds that existed at TIME", OPTION_TEXT, FIELD(history.at)},
+    {"failed", NULL, "list only failed jobs and lost locks", OPTION_FLAG, FIELD(history.failed)},
+    {"summary", NULL, "rank the names by time waited", OPTION_FLAG, FIELD(history.summary)},
+    {"limit", "K", "print at most K rows (1000)"},
     {0},
 };
 

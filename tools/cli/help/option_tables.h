@@ -16,6 +16,7 @@ extern const struct option_row cert_revoke_options[];
 extern const struct option_row cert_rotate_options[];
 extern const struct option_row policy_options[];
 extern const struct option_row status_options[];
+extern const struct option_row history_options[];
 extern const struct option_row top_options[];
 extern const struct option_row cluster_options[];
 extern const struct option_row dev_options[];

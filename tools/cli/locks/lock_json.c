@@ -1,4 +1,4 @@
-/* JSON output of locks and events for `holdfast show`, `ls` and `events`; see holdfast-json(5). */
+/* JSON output of locks, events and the history; see holdfast-json(5). */
 #include "tools/cli/locks/locks.h"
 
 #include "raftstore/wire/event_line.h"
@@ -83,6 +83,16 @@ static json_t *hold_json(const Hf__Hold *h)
     return o;
 }
 
+static json_t *blocker_json(const Hf__Blocker *b)
+{
+    json_t *o = json_pack("{s:s}", "cause", wire_blocker_name(b->cause));
+    if (b->path.len > 0)
+        set_text(o, "path", b->path);
+    if (b->hold != NULL)
+        (void)json_object_set_new(o, "hold", hold_json(b->hold));
+    return o;
+}
+
 static json_t *waiter_json(const Hf__Waiter *w)
 {
     json_t *o = json_object();
@@ -99,6 +109,8 @@ static json_t *waiter_json(const Hf__Waiter *w)
     set_number(o, "uid", w->uid);
     set_session(o, w->session_id);
     (void)json_object_set_new(o, "since", wall_json(w->since_wall_ms));
+    if (w->blocker != NULL)
+        (void)json_object_set_new(o, "blocker", blocker_json(w->blocker));
     return o;
 }
 
@@ -165,4 +177,60 @@ json_t *event_json(const Hf__Event *e)
     set_number(o, "index", e->index);
     (void)json_object_set_new(o, "from", json_string("cluster"));
     return o;
+}
+
+json_t *instant_json(uint64_t wall_ns)
+{
+    char text[32];
+    uint64_t ms = wall_ns / NS_PER_MS;
+    return ms != 0 ? json_sprintf("%.19s.%03uZ", text_of_wall(ms, text), (unsigned)(ms % 1000))
+                   : json_null();
+}
+
+json_t *record_json(const Hf__HoldRecord *r)
+{
+    json_t *o = json_object();
+    set_text(o, "path", r->path);
+    set_number(o, "token", r->token);
+    set_text(o, "owner", r->owner);
+    (void)json_object_set_new(o, "mode", json_string(lock_hold_mode_name(r->mode, r->limit)));
+    (void)json_object_set_new(o, "kind", json_string(lock_kind_name(r->kind)));
+    set_text(o, "host", r->host);
+    set_via(o, wire_record_origin(r));
+    set_text(o, "user", r->user);
+    set_text(o, "program", r->program);
+    set_number(o, "pid", r->pid);
+    set_number(o, "uid", r->uid);
+    set_text(o, "note", r->note);
+    (void)json_object_set_new(o, "start", instant_json(r->start_ns));
+    set_number(o, "duration_ms", (r->end_ns - r->start_ns) / NS_PER_MS);
+    set_number(o, "waited_ms", r->waited_ns / NS_PER_MS);
+    (void)json_object_set_new(o, "end", json_string(wire_ending_name(r->ending)));
+    if (r->ending == LOCK_ENDING_BROKEN)
+        set_text(o, "broken_by", r->broken_by);
+    (void)json_object_set_new(o, "job", json_boolean(r->job != LOCK_JOB_NONE));
+    (void)json_object_set_new(o, "failed", json_boolean(lock_hold_failed(r->ending, r->outcome)));
+    if (r->outcome != LOCK_OUTCOME_UNKNOWN)
+        set_number(o, "run_ms", r->run_ms);
+    if (r->outcome >= LOCK_OUTCOME_EXITED)
+        set_number(o, "exit_status", r->outcome - LOCK_OUTCOME_EXITED);
+    return o;
+}
+
+json_t *totals_json(const Hf__HoldTotals *t)
+{
+    json_t *o = json_object();
+    set_text(o, "path", t->path);
+    set_number(o, "waited_ms", t->waited_ms);
+    set_number(o, "held_ms", t->held_ms);
+    set_number(o, "n_holds", t->holds);
+    set_number(o, "n_failed", t->failed);
+    return o;
+}
+
+json_t *gap_json(const Hf__Gap *g)
+{
+    return json_pack("{s:o, s:o, s:s, s:s}", "from", instant_json(g->from_ns), "to",
+                     instant_json(g->to_ns), "reason", wire_gap_reason_name(g->reason), "share",
+                     wire_share_name(g->share));
 }

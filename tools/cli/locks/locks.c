@@ -60,6 +60,31 @@ static void print_one_hold(const Hf__Hold *h)
         print_field("note", pack_bytes(h->note));
 }
 
+/* Print one line for each run of waiters that have the same blocker. */
+static void print_blockers(const Hf__Node *node)
+{
+    struct buf text = BUF_INIT, next = BUF_INIT, out = BUF_INIT;
+    for (size_t first = 0, i = 0; i < node->n_waiters; i++) {
+        text.size = next.size = 0;
+        blocker_describe(&text, node->waiters[i]->blocker, pack_bytes(node->path));
+        if (i + 1 < node->n_waiters)
+            blocker_describe(&next, node->waiters[i + 1]->blocker, pack_bytes(node->path));
+        if (bytes_equal(bytes_of(text.data, text.size), bytes_of(next.data, next.size)))
+            continue;
+        if (first == i)
+            buf_printf(&out, "waiter %zu is blocked by ", i + 1);
+        else
+            buf_printf(&out, "waiters %zu to %zu are blocked by ", first + 1, i + 1);
+        text_add(&out, bytes_of(text.data, text.size));
+        (void)printf("%.*s\n", (int)out.size, (const char *)out.data);
+        out.size = 0;
+        first = i + 1;
+    }
+    buf_deinit(&text);
+    buf_deinit(&next);
+    buf_deinit(&out);
+}
+
 static void print_waiters(const Hf__Node *node)
 {
     static const char *const heading[] = {"WAITER", "MODE", "HOST", "PID", "SINCE", "WHO"};
@@ -71,6 +96,7 @@ static void print_waiters(const Hf__Node *node)
     char since[32];
     if (node->n_waiters == 0)
         return;
+    print_blockers(node);
     (void)printf("%llu waiting:\n", (unsigned long long)node->waiters_total);
     table_init(&t, 6, heading);
     for (size_t i = 0; i < node->n_waiters; i++) {
@@ -107,6 +133,7 @@ struct show_state {
     struct cli *cli;
     int code;
     const char *path;
+    bool is_directory;
 };
 
 /* Return a message suffix that names the lock, if any, that blocks this free lock.  Owned. */
@@ -138,7 +165,8 @@ static void on_show(void *arg, const struct client_reply *reply)
     if (l->cli->json) {
         l->code = print_json(lock_json(node, true));
     } else {
-        if (node->type == LOCK_NODE_DIRECTORY)
+        l->is_directory = node->type == LOCK_NODE_DIRECTORY;
+        if (l->is_directory)
             (void)printf("directory, %llu entries, uid %u, gid %u, mode %04o\n",
                          (unsigned long long)node->n_children, node->uid, node->gid, node->perm);
         if (node_is_file(node))
@@ -150,6 +178,25 @@ static void on_show(void *arg, const struct client_reply *reply)
     free(more);
     if (l->code == EXIT_DONE && node_is_file(node))
         l->code = EXIT_NOTHING;
+}
+
+static void on_tree_lock(void *arg, const struct client_reply *reply)
+{
+    (void)arg;
+    if (reply->query->n_nodes == 0 || reply->query->nodes[0]->type != LOCK_NODE_LOCK)
+        return;
+    (void)puts("tree lock:");
+    print_holders(reply->query->nodes[0]);
+}
+
+/* `run --tree` takes the name of a directory, so `show` of that name includes the tree lock. */
+static void show_tree_lock(struct cli *cli, Hf__Query query, const char *directory)
+{
+    char *path =
+        xasprintf("%s%s" LOCK_COMPONENT_RESERVED, directory, directory[0] != '\0' ? "/" : "");
+    query.path = pack_binary(bytes_str(path));
+    (void)cli_query(cli, &query, on_tree_lock, NULL); /* The user need not have access to it. */
+    free(path);
 }
 
 int cli_show(struct cli *cli, const struct cli_options *options, int n, char **words)
@@ -170,6 +217,8 @@ int cli_show(struct cli *cli, const struct cli_options *options, int n, char **w
         query.with_text = true;
         int status = cli_query(cli, &query, on_show, &l);
         code = status == 0 ? l.code : cli_fail_status(cli, status, "show", NULL);
+        if (l.is_directory)
+            show_tree_lock(cli, query, path);
     }
     free(path);
     return code;

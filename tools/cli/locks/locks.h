@@ -11,6 +11,7 @@ int cli_renew(struct cli *cli, const struct cli_options *options, int n, char **
 int cli_release(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_break(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_break_host(struct cli *cli, const struct cli_lock_options *opt);
+int cli_history(struct cli *cli, const struct cli_options *options, int n, char **words);
 int cli_events(struct cli *cli, const struct cli_options *options, int n, char **words);
 
 /* ---- lock_json.c ----------------------------------------------------------------------------- */
@@ -21,6 +22,12 @@ json_t *lock_json(const Hf__Node *node, bool with_text);
 
 /* Return an event as JSON, using the event names of wire/event_line.h. */
 json_t *event_json(const Hf__Event *event);
+
+/* Return the parts of a history as JSON.  An instant has milliseconds, and 0 becomes null. */
+json_t *instant_json(uint64_t wall_ns);
+json_t *record_json(const Hf__HoldRecord *r);
+json_t *totals_json(const Hf__HoldTotals *t);
+json_t *gap_json(const Hf__Gap *g);
 
 /* ---- file_info.c ----------------------------------------------------------------------------- */
 

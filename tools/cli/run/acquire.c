@@ -102,6 +102,7 @@ static void send_request(struct run *r, unsigned first, unsigned n, uint64_t wai
     command.uid = (uint32_t)getuid();
     command.gid = (uint32_t)getgid();
     command.perm = 0644;
+    command.job = run_uses_leases(r) ? LOCK_JOB_SCHEDULED : LOCK_JOB_ON_DEMAND;
     cli_set_names(&command, command_name(r));
     struct run_request *q = xcalloc(1, sizeof *q);
     *q = (struct run_request){.run = r, .first = first, .n = n, .is_pool = is_pool};
@@ -229,6 +230,8 @@ static int fail(struct run *r)
         return run_fail_status(cli, outcome->status, outcome->text);
     if (run_is_pool(r) && !is_busy(outcome) && outcome->path_index < r->n_words)
         return cli_fail_code(outcome, "run", r->words[outcome->path_index]);
+    if (r->waits && is_busy(outcome))
+        run_report_give_up(r);
     char *names = run_names(r);
     int code = is_busy(outcome) ? fail_busy(r, names) : cli_fail_code(outcome, "run", names);
     free(names);
@@ -303,7 +306,7 @@ static int acquire_them(struct run *r)
 
 int run_acquire(struct run *r)
 {
-    r->waits = isatty(STDERR_FILENO) != 0 && !r->opt->quiet;
+    r->waits = !r->opt->quiet && (!r->lock->wait_given || r->lock->wait_ms > 0);
     if (r->waits)
         (void)uv_timer_start(&r->patience, run_on_waiting, WAITING_MS, 0); /* Cannot fail. */
     int code = acquire_them(r);

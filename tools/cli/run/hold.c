@@ -71,6 +71,8 @@ static void on_hold_response(void *arg, const struct client_result *result)
 static bool send_for_each(struct run *r, Hf__Command *command)
 {
     r->all_replied = r->timed_out = false;
+    command->outcome = r->result;
+    command->run_ms = r->run_ms;
     for (unsigned i = 0; i < r->grant.n; i++) {
         ProtobufCBinaryData path = pack_binary(bytes_str(r->places[r->grant.index[i]].path));
         command->paths = &path;

@@ -176,6 +176,26 @@ static void check_deadline(struct run *r)
         run_lose(r, run_lost_silence(r));
 }
 
+/* ---- The time limit -------------------------------------------------------------------------- */
+
+/* Unlike after a loss, the locks stay held until every process has exited. */
+static void on_limit(struct boot_timer *timer)
+{
+    struct run *r = timer->arg;
+    char limit[32];
+    bool kills = r->is_overtime || r->cli->grace_ms == 0;
+    if (r->child.over)
+        return;
+    r->is_overtime = true;
+    child_begin_grace(&r->child);
+    child_stop(&r->child, kills ? SIGKILL : SIGTERM);
+    if (!kills)
+        boot_timer_set(client_timers(r->cli->client), timer,
+                       clock_boot_ns(clock_system()) + r->cli->grace_ms * NS_PER_MS);
+    cli_report("%s has exceeded --at-most %s; %s sent to it and its descendants", r->command[0],
+               text_of_duration(r->opt->at_most_ms, limit), kills ? "SIGKILL" : "SIGTERM");
+}
+
 /* ---- Signals --------------------------------------------------------------------------------- */
 
 static void on_signal(void *arg, int number)
@@ -290,10 +310,16 @@ static int run_it(struct run *r, bool *ret_ran)
     int error = child_start(&r->child, r->command);
     if (error < 0)
         return cli_fail(EXIT_OS, "cannot start the command: %s", strerror(-error));
+    uint64_t start_ns = clock_boot_ns(clock_system());
+    r->limit = (struct boot_timer){.cb = on_limit, .arg = r};
+    if (r->opt->at_most_ms != 0)
+        boot_timer_set(client_timers(cli->client), &r->limit,
+                       start_ns + r->opt->at_most_ms * NS_PER_MS);
     if (r->needs_check)
         on_gap(r);
     while (!r->child.ended && !r->gave_up)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
+    r->run_ms = (clock_boot_ns(clock_system()) - start_ns) / NS_PER_MS;
     error = child_exec_error(&r->child);
     *ret_ran = error == 0;
     if (error < 0)
@@ -304,7 +330,8 @@ static int run_it(struct run *r, bool *ret_ran)
         (void)uv_run(&cli->loop, UV_RUN_ONCE);
     (void)uv_timer_stop(&r->patience);
     boot_timer_stop(client_timers(cli->client), &r->grace);
-    return child_exit_code(r->child.status);
+    boot_timer_stop(client_timers(cli->client), &r->limit);
+    return r->is_overtime ? EXIT_OVERTIME : child_exit_code(r->child.status);
 }
 
 static int hold_and_run_it(struct run *r)
@@ -327,6 +354,8 @@ static int hold_and_run_it(struct run *r)
         free(names);
         r->lost = true;
     }
+    r->result = LOCK_OUTCOME_EXITED + (uint32_t)(r->lost ? EXIT_LOST : code);
+    client_set_outcome(r->cli->client, r->result, r->run_ms);
     if (r->lost) {
         if (run_uses_leases(r)) /* Some of the leases may still be held. */
             run_release(r);

@@ -239,6 +239,10 @@ struct run {
     /* Delays messages about a busy lock or about processes that have not exited. */
     uv_timer_t patience;
     struct boot_timer grace; /* Fires when the grace period ends. */
+    struct boot_timer limit; /* Fires at the end of --at-most, and of the grace period after it. */
+    bool is_overtime;        /* --at-most has ended. */
+    uint32_t result;         /* enum lock_outcome, for the history. */
+    uint64_t run_ms;         /* How long the command itself has run. */
     bool held;               /* The locks were granted, so the command may run. */
     unsigned n_ended;        /* Number of sessions that the cluster has closed. */
     bool lost;               /* The locks were lost while the command was running. */
@@ -250,8 +254,11 @@ struct run {
     /* Result of the latest acquire attempt, which may consist of several requests. */
     struct cli_result outcome;
     bool decided;
-    bool waits;           /* The run is waiting and prints which holder blocks it. */
-    uint64_t shown_token; /* Fencing token of the hold last named in a "waiting for" message. */
+    bool waits;              /* The run is waiting and prints which holder blocks it. */
+    uint64_t shown_token;    /* Fencing token of the hold last named in a "waiting for" message. */
+    const char *wait_prefix; /* The first words of those messages. */
+    unsigned n_holder_queries;
+    bool has_holders; /* All queries for holders have completed. */
     /* Fencing token of the closest lock that an ancestor process holds in the same subtree; 0 =
      * none.  The acquire request carries it, so that it does not queue behind clients that wait for
      * that ancestor. */
@@ -322,8 +329,11 @@ const char *run_note(const struct run *r);
 
 /* ---- wait_message.c -------------------------------------------------------------------------- */
 
-/* Timer callback that tells an interactive user which holder the run is waiting for. */
+/* Timer callback that reports which holder the run is waiting for. */
 void run_on_waiting(uv_timer_t *timer);
+
+/* After the wait has timed out, report the holders that still block the run. */
+void run_report_give_up(struct run *r);
 
 /* ---- hold.c ---------------------------------------------------------------------------------- */
 

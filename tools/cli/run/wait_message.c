@@ -1,4 +1,4 @@
-/* Tells an interactive user of `holdfast run` which holder the run is waiting for.
+/* Reports which holder `holdfast run` is waiting for: once while it waits, and again if it gives up.
  *
  * The holder may have the lock itself, a tree lock above it, or a lock inside the requested tree.
  */
@@ -7,6 +7,9 @@
 #include "raftstore/base/lock_name.h"
 
 #include <stdlib.h>
+
+#define POOL_HOLDERS_MAX 4u
+#define GIVE_UP_MS       500u /* How long naming the holders may delay the exit. */
 
 static void print_waiting(const struct run *r, unsigned i, struct bytes held, const Hf__Hold *h)
 {
@@ -30,7 +33,15 @@ static void print_waiting(const struct run *r, unsigned i, struct bytes held, co
         text_add(&text, pack_bytes(h->note));
         buf_printf(&text, ")");
     }
-    (void)cli_fail(0, "waiting for %.*s", (int)text.size, (const char *)text.data);
+    struct holder holder = holder_of_hold(h);
+    if (holder_is_process(&holder) || holder.origin.is_gateway) {
+        struct buf who = BUF_INIT;
+        holder_describe(&who, &holder);
+        buf_printf(&text, "; that is ");
+        text_add(&text, bytes_of(who.data, who.size));
+        buf_deinit(&who);
+    }
+    cli_report("%s %.*s", r->wait_prefix, (int)text.size, (const char *)text.data);
     buf_deinit(&text);
 }
 
@@ -45,6 +56,9 @@ static bool print_holder(struct run *r, const Hf__Node *node)
         for (size_t k = 0; k < node->n_holds; k++) {
             if (r->lock->shared && node->holds[k]->mode == LOCK_SHARED)
                 continue;
+            /* The grant may have been slow, and have overtaken the query. */
+            if (bytes_equal(pack_bytes(node->holds[k]->owner), bytes_str(r->owner)))
+                continue;
             if (node->holds[k]->token != r->shown_token) /* One hold may block several locks. */
                 print_waiting(r, i, held, node->holds[k]);
             r->shown_token = node->holds[k]->token;
@@ -58,10 +72,26 @@ static void on_holder(void *arg, const struct client_reply *reply)
 {
     struct run *r = arg;
     const Hf__QueryReply *q = reply->status == 0 ? reply->query : NULL;
+    r->has_holders = --r->n_holder_queries == 0;
     if (!r->waits || q == NULL || q->n_nodes == 0)
         return;
     if (!print_holder(r, q->nodes[0]) && q->blocked_by != NULL)
         (void)print_holder(r, q->blocked_by);
+}
+
+static void query_holders(struct run *r, const char *prefix)
+{
+    r->wait_prefix = prefix;
+    r->shown_token = 0;
+    for (unsigned i = 0; i < r->n_words && (i < POOL_HOLDERS_MAX || !run_is_pool(r)); i++) {
+        Hf__Query query = HF__QUERY__INIT;
+        query.what = HF__QUERY__WHAT__SHOW;
+        query.path = pack_binary(bytes_str(r->places[i].path));
+        query.brief = true;
+        r->n_holder_queries +=
+            client_query(r->cli->client, &query, CLIENT_NO_TIMEOUT, false, on_holder, r) == 0;
+    }
+    r->has_holders = r->n_holder_queries == 0;
 }
 
 void run_on_waiting(uv_timer_t *timer)
@@ -70,18 +100,17 @@ void run_on_waiting(uv_timer_t *timer)
     if (run_is_pool(r)) {
         char *names = run_names(r);
         if (r->lock->count > 1)
-            (void)cli_fail(0, "waiting for any %u of %s", r->lock->count, names);
+            cli_report("waiting for any %u of %s", r->lock->count, names);
         else
-            (void)cli_fail(0, "waiting for any one of %s", names);
+            cli_report("waiting for any one of %s", names);
         free(names);
-        return;
     }
-    for (unsigned i = 0; i < r->n_words; i++) {
-        Hf__Query query = HF__QUERY__INIT;
-        query.what = HF__QUERY__WHAT__SHOW;
-        query.path = pack_binary(bytes_str(r->places[i].path));
-        query.brief = true;
-        /* Best effort: without a response, no message is printed. */
-        (void)client_query(r->cli->client, &query, r->cli->timeout_ms, false, on_holder, r);
-    }
+    query_holders(r, run_is_pool(r) ? "the pool has" : "waiting for");
+}
+
+void run_report_give_up(struct run *r)
+{
+    (void)uv_timer_stop(&r->patience);
+    query_holders(r, "gave up waiting for");
+    (void)cli_run_for(r->cli, &r->has_holders, GIVE_UP_MS);
 }

@@ -264,6 +264,8 @@ void top_model_apply_event(struct top_model *b, const Hf__Event *e, uint64_t now
         break;
     case LOCK_EFFECT_ENDED:
         party_drop(&l->holds, &l->n_holds, party_find(&l->holds, e->token, e->start));
+        if (l->n_waiters > 0) /* Another lock may block the waiters now. */
+            TAILQ_FIRST(&l->waiters)->is_noted = false;
         break;
     default:
         break;
@@ -314,6 +316,18 @@ add_waiter(struct top_model *b, struct top_lock *l, const Hf__Waiter *w, uint64_
     p->mode = w->mode;
     p->limit = w->limit;
     set_holder(p, holder_of_waiter(w));
+    struct bytes path = bytes_of(l->path, l->size);
+    /* A holder of the same lock is in the rows above. */
+    if (w->blocker == NULL ||
+        (w->blocker->hold != NULL && bytes_equal(pack_bytes(w->blocker->path), path)))
+        return;
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "for ");
+    blocker_describe(&text, w->blocker, path);
+    p->note_size = text.size;
+    buf_add(&text, "", 1);
+    p->note = (char *)text.data;
+    p->is_noted = false; /* This lock has no event when the blocker changes. */
 }
 
 void top_model_set_node(struct top_model *b, const Hf__Node *node, uint64_t now_ms)

@@ -43,7 +43,7 @@ struct top_party {
     uint64_t since_wall_ms;
     uint64_t ends_ms;    /* Expiry in CLOCK_BOOTTIME; 0 for a session-bound hold or a waiter. */
     uint64_t updated_ms; /* CLOCK_BOOTTIME of the last update. */
-    char *note;          /* Owned, NUL-terminated, untrusted note of a hold; NULL = none. */
+    char *note; /* Owned, NUL-terminated, untrusted note, or a waiter's blocker; or NULL. */
     size_t note_size;
     /* Owned, NUL-terminated, untrusted text of holder_describe(); NULL = only the owner is known. */
     char *holder;

@@ -118,7 +118,7 @@ static bool visit_lock(const struct top_lock *l,
     if (l->n_holds == 0) {
         struct top_row r = {.lock = l};
         (void)snprintf(r.texts[COLUMN_TAKEN], 32, "%5u", l->n_taken);
-        (void)snprintf(r.texts[COLUMN_STATE], 32, "free");
+        (void)snprintf(r.texts[COLUMN_STATE], 32, "%s", l->n_waiters > 0 ? "blocked" : "free");
         if (!visit(arg, &r))
             return false;
     }

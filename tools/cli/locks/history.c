@@ -1,0 +1,238 @@
+/* `holdfast history`: lists past and present holds, or ranks names by time waited. */
+#include "tools/cli/locks/locks.h"
+
+#include "raftstore/base/wall_time.h"
+#include "tools/cli/core/wait.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define ROWS_DEFAULT 1000u
+
+struct history_listing {
+    struct cli *cli;
+    Hf__Query query;
+    uint64_t n_left; /* Rows that --limit still allows. */
+    bool more;
+    uint64_t complete_since_ns;
+    int code;
+    json_t *result, *rows; /* With --json. */
+    struct table table;
+    struct buf footer;
+};
+
+static void add_duration(struct table *t, uint64_t ms)
+{
+    char text[32];
+    table_add(t, bytes_str(text_of_duration(ms, text)));
+}
+
+static void add_ending(struct table *t, const Hf__HoldRecord *r)
+{
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "%s%s", wire_ending_name(r->ending), r->broken_by.len > 0 ? " by " : "");
+    buf_add(&text, r->broken_by.data, r->broken_by.len);
+    table_add(t, bytes_of(text.data, text.size));
+    buf_deinit(&text);
+}
+
+static void add_outcome(struct table *t, const Hf__HoldRecord *r)
+{
+    char time[32];
+    (void)text_of_duration(r->run_ms, time);
+    if (r->outcome >= LOCK_OUTCOME_EXITED)
+        table_addf(t, "exit %u in %s", r->outcome - LOCK_OUTCOME_EXITED, time);
+    else if (r->outcome != LOCK_OUTCOME_UNKNOWN)
+        table_addf(t, "%s in %s", r->outcome == LOCK_OUTCOME_SUCCEEDED ? "ok" : "failed", time);
+    else if (r->job != LOCK_JOB_NONE)
+        table_add(t, bytes_str(r->ending == LOCK_ENDING_NONE ? "running" : "no result"));
+    else
+        table_add(t, bytes_str(""));
+}
+
+static void add_record(struct table *t, const Hf__HoldRecord *r)
+{
+    char start[32];
+    struct holder holder = holder_of_record(r);
+    table_add(t, pack_bytes(r->path));
+    table_add(t, bytes_str(text_of_wall(r->start_ns / NS_PER_MS, start)));
+    add_duration(t, (r->end_ns - r->start_ns) / NS_PER_MS);
+    add_duration(t, r->waited_ns / NS_PER_MS);
+    add_ending(t, r);
+    add_outcome(t, r);
+    table_add_holder(t, &holder);
+    table_addf(t, "%llu", (unsigned long long)r->token);
+    table_add(t, pack_bytes(r->note));
+}
+
+static void add_totals(struct table *t, const Hf__HoldTotals *totals)
+{
+    struct buf name = BUF_INIT;
+    buf_add(&name, totals->path.data, totals->path.len);
+    if (name.size == 0 || name.data[name.size - 1] == '/')
+        buf_printf(&name, "(other names)");
+    table_add(t, bytes_of(name.data, name.size));
+    add_duration(t, totals->waited_ms);
+    add_duration(t, totals->held_ms);
+    table_addf(t, "%llu", (unsigned long long)totals->holds);
+    table_addf(t, "%llu", (unsigned long long)totals->failed);
+    buf_deinit(&name);
+}
+
+static void describe_gap(struct buf *out, const Hf__Gap *g)
+{
+    static const char *const holds[] = {"holds",       "jobs",
+                                        "long holds",  "expired or broken holds",
+                                        "short holds", "holds of very busy locks"};
+    static const char *const reasons[] = {"were not recorded",
+                                          "were too many, and some were only counted",
+                                          "were removed to stay within the history's limits"};
+    char from[32], to[32];
+    if (g->reason == HF__GAP__REASON__UNLISTED) {
+        buf_printf(out, "Gap: there are too many present holds to list; specify a longer PATH.\n");
+        return;
+    }
+    buf_printf(out, "Gap");
+    if (g->from_ns != 0)
+        buf_printf(out, " from %s", text_of_wall(g->from_ns / NS_PER_MS, from));
+    buf_printf(out, " until %s: %s %s.\n", text_of_wall(g->to_ns / NS_PER_MS + 999, to),
+               holds[(unsigned)g->share <= HF__SHARE__SHARE_FREQUENT ? g->share : 0],
+               reasons[(unsigned)g->reason <= HF__GAP__REASON__EVICTED ? g->reason : 0]);
+}
+
+/* Pages can come from different nodes, so the gaps of all of them count. */
+static void add_gaps(struct history_listing *l, const Hf__History *page)
+{
+    json_t *gaps = json_object_get(l->result, "gaps");
+    for (size_t i = 0; i < page->n_gaps; i++) {
+        struct buf line = BUF_INIT;
+        describe_gap(&line, page->gaps[i]);
+        if (l->footer.size == 0 ||
+            memmem(l->footer.data, l->footer.size, line.data, line.size) == NULL) {
+            buf_add(&l->footer, line.data, line.size);
+            (void)json_array_append_new(gaps, gap_json(page->gaps[i]));
+        }
+        buf_deinit(&line);
+    }
+    if (page->complete_since_ns > l->complete_since_ns)
+        l->complete_since_ns = page->complete_since_ns;
+}
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct history_listing *l = arg;
+    const Hf__History *page = reply->query->history;
+    if (wire_history_error(reply->query) != NULL) {
+        l->code = cli_fail(page == NULL || page->is_off ? EXIT_REFUSED : EXIT_UNAVAILABLE,
+                           "history: %s", wire_history_error(reply->query));
+        return;
+    }
+    size_t n = l->query.summary ? page->n_totals : page->n_records;
+    l->more = page->cursor != 0 || n > l->n_left;
+    l->query.token = page->cursor;
+    for (size_t i = 0; i < n && l->n_left > 0; i++, l->n_left--) {
+        if (l->cli->json)
+            (void)json_array_append_new(l->rows, l->query.summary ? totals_json(page->totals[i])
+                                                                  : record_json(page->records[i]));
+        else if (l->query.summary)
+            add_totals(&l->table, page->totals[i]);
+        else
+            add_record(&l->table, page->records[i]);
+    }
+    add_gaps(l, page);
+}
+
+static int print_listing(struct history_listing *l)
+{
+    static const struct table_fit record_fits[] = {
+        {.min_width = 14, .cut = TEXT_CUT_BEGINNING},        /* PATH */
+        {0},                                                 /* START */
+        {.drop_order = 4},                                   /* HELD */
+        {.drop_order = 3},                                   /* WAITED */
+        {.min_width = 8},                                    /* END */
+        {.min_width = 9},                                    /* JOB */
+        {.min_width = 14, .cut = TEXT_CUT_BEFORE_LAST_WORD}, /* HOLDER */
+        {.drop_order = 1},                                   /* TOKEN */
+        {.min_width = 12, .drop_order = 2},                  /* NOTE */
+    };
+    static const struct table_fit totals_fits[5] = {{.min_width = 20, .cut = TEXT_CUT_BEGINNING}};
+    char since[32];
+    if (l->cli->json) {
+        (void)json_object_set_new(l->result, "complete_since", instant_json(l->complete_since_ns));
+        (void)json_object_set_new(l->result, "more", json_boolean(l->more));
+        return print_json(json_incref(l->result));
+    }
+    table_print_fitted(&l->table, l->query.summary ? totals_fits : record_fits);
+    buf_printf(
+        &l->footer, "The history is complete since %s.\n",
+        text_of_wall(l->complete_since_ns / NS_PER_MS + (l->footer.size > 0 ? 999 : 0), since));
+    if (l->more)
+        buf_printf(&l->footer, "More rows follow: raise --limit, or narrow the query.\n");
+    (void)printf("\n%.*s", (int)l->footer.size, (const char *)l->footer.data);
+    return EXIT_DONE;
+}
+
+static int list(struct history_listing *l)
+{
+    static const char *const records[] = {"PATH", "START",  "HELD",  "WAITED", "END",
+                                          "JOB",  "HOLDER", "TOKEN", "NOTE"};
+    static const char *const totals[] = {"PATH", "WAITED", "HELD", "HOLDS", "FAILED"};
+    table_init(&l->table, l->query.summary ? 5 : 9, l->query.summary ? totals : records);
+    l->rows = json_array();
+    l->result = json_pack("{s:o, s:[]}", l->query.summary ? "summary" : "records", l->rows, "gaps");
+    do {
+        l->query.limit = (uint32_t)l->n_left;
+        cli_restart_timeout(l->cli);
+        int status = cli_query(l->cli, &l->query, on_page, l);
+        if (status != 0)
+            l->code = cli_fail_status(l->cli, status, "history", NULL);
+    } while (l->code == EXIT_DONE && l->more && l->n_left > 0);
+    int code = l->code == EXIT_DONE ? print_listing(l) : l->code;
+    table_deinit(&l->table);
+    json_decref(l->result);
+    buf_deinit(&l->footer);
+    return code;
+}
+
+static int set_period(const struct cli_history_options *opt, Hf__Query *q)
+{
+    const char *text = opt->at != NULL ? opt->at : opt->since;
+    const char *option = opt->at != NULL ? "--at" : "--since";
+    uint64_t now_ns = clock_wall_ns(clock_system());
+    struct wall_time time = {0};
+    if (opt->at != NULL && opt->since != NULL)
+        return cli_fail(EXIT_USAGE, "--at and --since are mutually exclusive");
+    if (text != NULL && wall_time_parse(bytes_str(text), now_ns, &time) < 0)
+        return cli_fail(EXIT_USAGE,
+                        "%s %s: not a time; use 03:00, '2026-12-30 03:00', 2026-12-30T03:00:00Z, "
+                        "or 8h for eight hours ago",
+                        option, text);
+    q->since_ns = time.first_ns;
+    q->until_ns = opt->at != NULL ? time.last_ns : 0;
+    return EXIT_DONE;
+}
+
+int cli_history(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    struct history_listing l = {.cli = cli,
+                                .query = HF__QUERY__INIT,
+                                .n_left =
+                                    options->lock.limit != 0 ? options->lock.limit : ROWS_DEFAULT};
+    char *path = NULL;
+    cli->by_mount = true;
+    if (n > 1)
+        return cli_fail(EXIT_USAGE, "history takes at most one path");
+    int code = set_period(&options->history, &l.query);
+    if (code == EXIT_DONE && n == 1)
+        code = cli_path(cli, cli_without_slash(words[0]), &path);
+    if (code == EXIT_DONE)
+        code = cli_connect(cli, false);
+    l.query.what = HF__QUERY__WHAT__HISTORY;
+    l.query.path = pack_binary(bytes_str(path != NULL ? path : ""));
+    l.query.failed = options->history.failed;
+    l.query.summary = options->history.summary;
+    if (code == EXIT_DONE)
+        code = list(&l);
+    free(path);
+    return code;
+}
