@@ -67,6 +67,12 @@ def main(t):
     waiter = g.send_acquire("o/d", "you", wait=600)
     wait_for("the waiter", 60, lambda: g.get("/locks/o/d?details=true").json["queue"])
     waiter.close()
+    with g.send_acquire("o/.holdfast", "you", wait=600):
+        wait_for("the blocked lock", 60, lambda: g.get("/locks?blocked=true").json["blocked"])
+        g.get("/locks/o/.holdfast?details=true")
+    g.acquire("job", "me", job="on_demand")
+    g.release("job", "me", outcome="failed", run_time=1)
+    g.get("/history?limit=1000")
     for path in ("/healthz", "/readyz", "/metrics", "/locks", "/locks/o", "/locks/o/events", "/events", "/nowhere"):
         g.call("HEAD", path)
         g.call("OPTIONS", path)
@@ -99,7 +105,7 @@ def main(t):
                    "preReboot 400 application/problem+json", "steadyState 200 application/json",
                    "lockState 200 application/json", "lockStateByPut 423 application/json",
                    "unlockState 409 application/json", "unlockState 200 application/json",
-                   "show 200 application/json", "list 200 application/json",
+                   "show 200 application/json", "list 200 application/json", "history 200 application/json",
                    "acquire 413 application/problem+json", "acquire 403 application/problem+json"):
         check(wanted in seen, f"{wanted} was not seen: {seen}")
     # It must be able to say no: an answer that has no token is not what the document promises.

@@ -45,6 +45,12 @@ static int ask(uint32_t op, client_result_cb on_result, client_reply_cb on_reply
     return 0;
 }
 
+bool client_in_touch(const struct client *c)
+{
+    (void)c;
+    return true;
+}
+
 uint32_t client_level(const struct client *c)
 {
     (void)c;

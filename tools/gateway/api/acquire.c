@@ -221,6 +221,7 @@ int acquire_send(const struct http_request *request,
     c.uid = gw->uid;
     c.gid = gw->gid;
     c.perm = LOCK_PERM;
+    c.job = params->job;
     int rv = client_command_traced(gw->client, &c, &request->trace, gw->options->timeout_ms, cb,
                                    arg, ret_handle);
     buf_deinit(&subject);
@@ -263,7 +264,7 @@ static int send_command(struct acquire *a)
 struct acquire_params acquire_params_of(const struct request_body *f, struct bytes note)
 {
     return (struct acquire_params){f->ttl_ms,  f->lock_delay_ms, f->mode,        f->limit, note,
-                                   f->wait_id, f->ticket,        f->wait_ttl_ms, f->count};
+                                   f->wait_id, f->ticket,        f->wait_ttl_ms, f->count, f->job};
 }
 
 static bool names_tree(const struct request_body *f)

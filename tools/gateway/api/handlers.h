@@ -16,6 +16,7 @@ void handle_steady_state(struct http_request *request);
 void handle_terraform_lock(struct http_request *request);
 void handle_terraform_unlock(struct http_request *request);
 void handle_show(struct http_request *request);
+void handle_history(struct http_request *request);
 void handle_list(struct http_request *request);
 void handle_events(struct http_request *request);
 void handle_health(struct http_request *request);

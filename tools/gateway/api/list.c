@@ -17,6 +17,7 @@ struct list {
     struct gateway *gw;
     struct http_request *request; /* NULL after the client disconnects. */
     struct buf locks, files;      /* JSON array elements: held locks, and unlocked small files. */
+    struct buf blocked;           /* Likewise, locks that have waiters but no holder. */
     size_t n_listed;
     /* The request's parameters.  query.after advances to the last lock name examined. */
     struct list_query query;
@@ -34,6 +35,7 @@ static void list_free(struct list *l)
 {
     buf_deinit(&l->locks);
     buf_deinit(&l->files);
+    buf_deinit(&l->blocked);
     list_query_deinit(&l->query);
     buf_deinit(&l->shown);
     free(l);
@@ -65,6 +67,8 @@ static void respond_list(struct list *l, bool more)
     json_add_list(&o, "locks", buf_bytes(&l->locks));
     if (l->query.files)
         json_add_list(&o, "files", buf_bytes(&l->files));
+    if (l->query.blocked)
+        json_add_list(&o, "blocked", buf_bytes(&l->blocked));
     if (more) {
         cursor_write(buf_bytes(&l->shown), &cursor);
         json_add_bytes(&o, "cursor", buf_bytes(&cursor));
@@ -75,14 +79,22 @@ static void respond_list(struct list *l, bool more)
     request_respond_json(l->request, 200, &o);
 }
 
+static bool lists_as_blocked(const struct list *l, const Hf__Node *n)
+{
+    return l->query.blocked && n->n_holds == 0 && n->waiters_total > 0;
+}
+
 static void add_entry(struct list *l, const Hf__Node *n)
 {
-    struct buf *o = n->n_holds > 0 ? &l->locks : &l->files;
+    struct buf *o = n->n_holds > 0 ? &l->locks : lists_as_blocked(l, n) ? &l->blocked : &l->files;
     json_open_object(o, NULL);
     json_add_bytes(o, "lock_id", pack_bytes(n->path));
     if (n->n_holds > 0) {
         show_lock(o, l->gw, n, false);
         show_file_member(o, n->file, false);
+    } else if (o == &l->blocked) {
+        json_add_u64(o, "waiters", n->waiters_total);
+        show_blocker(o, l->request, n->blocker);
     } else {
         show_file(o, n->file, false);
     }
@@ -97,7 +109,7 @@ static bool add_page(struct list *l, const Hf__QueryReply *page)
         const Hf__Node *n = page->nodes[i];
         struct bytes path = pack_bytes(n->path);
         buf_set(&l->query.after, path);
-        if (n->n_holds == 0 && (n->file == NULL || !l->query.files)) {
+        if (n->n_holds == 0 && (n->file == NULL || !l->query.files) && !lists_as_blocked(l, n)) {
             l->hides = l->hides || n->file != NULL;
             continue;
         }

@@ -34,6 +34,8 @@ struct hold_op {
     struct buf path, owner, note;
     uint64_t token; /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
+    uint32_t outcome; /* Of the job that had the lock, like `run_ms`. */
+    uint64_t run_ms;
     /* Sends the Terraform or FleetLock error response; NULL for the standard API response. */
     release_error_cb refuse;
     /* The request has no owner_id, so release any hold that the authenticated subject has on the
@@ -97,6 +99,8 @@ static int send_command(struct hold_op *x)
     c.owner = pack_binary(buf_bytes(&x->owner));
     c.token = x->token;
     c.ttl_ms = x->ttl_ms;
+    c.outcome = x->outcome;
+    c.run_ms = x->run_ms;
     c.note = pack_binary(buf_bytes(&x->note));
     x->n_attempts++;
     return client_command_traced(x->gw->client, &c, &x->request->trace, x->gw->options->timeout_ms,
@@ -376,8 +380,9 @@ static void handle_hold_op(struct http_request *request, bool renew)
     unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
     if (renew)
         required |= FIELD_BIT(FIELD_TTL);
-    unsigned optional =
-        FIELD_BIT(FIELD_TOKEN) | (renew ? FIELD_BIT(FIELD_NOTE) : WAIT_TICKET_FIELDS);
+    unsigned optional = FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_OUTCOME) |
+                        FIELD_BIT(FIELD_RUN_TIME) |
+                        (renew ? FIELD_BIT(FIELD_NOTE) : WAIT_TICKET_FIELDS);
     if (!request_body_parse(request, required, optional, &f))
         return;
     if (wait_check(request, &f) && auth_require_change(request, f.lock_id, f.owner_id)) {
@@ -385,6 +390,8 @@ static void handle_hold_op(struct http_request *request, bool renew)
         x->renew = renew;
         x->token = f.token;
         x->ttl_ms = f.ttl_ms;
+        x->outcome = f.outcome;
+        x->run_ms = f.run_ms;
         buf_set(&x->note, f.note);
         x->has_note = (f.present & FIELD_BIT(FIELD_NOTE)) != 0;
         x->sends_note = x->has_note && (f.note.size == 0 ||

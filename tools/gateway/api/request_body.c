@@ -20,6 +20,8 @@ static const char *const names[FIELDS] = {
     [FIELD_LOCK_IDS] = "lock_ids", [FIELD_WAIT_ID] = "wait_id",
     [FIELD_TICKET] = "ticket",     [FIELD_WAIT_TTL] = "wait_ttl",
     [FIELD_CURSOR] = "cursor",     [FIELD_COUNT] = "count",
+    [FIELD_JOB] = "job",           [FIELD_OUTCOME] = "outcome",
+    [FIELD_RUN_TIME] = "run_time",
 };
 
 /* Parse a string of `size_min` to `size_max` bytes.  Returns NULL or an error message. */
@@ -88,15 +90,19 @@ static const char *parse_count(
     return NULL;
 }
 
-static const char *parse_mode(const struct json_member *v, uint32_t *ret)
+/* Parse the name of the value 1 or 2 of an enum. */
+static const char *parse_choice(const struct json_member *v,
+                                const char *one,
+                                const char *two,
+                                uint32_t *ret,
+                                char *error_buf,
+                                size_t n)
 {
-    if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("exclusive")))
-        *ret = LOCK_EXCLUSIVE;
-    else if (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str("shared")))
-        *ret = LOCK_SHARED;
-    else
-        return "must be \"exclusive\" or \"shared\"";
-    return NULL;
+    *ret = v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str(one)) ? 1 : 2;
+    if (*ret == 1 || (v->type == JSON_MEMBER_TEXT && bytes_equal(v->text, bytes_str(two))))
+        return NULL;
+    (void)snprintf(error_buf, n, "must be \"%s\" or \"%s\"", two, one);
+    return error_buf;
 }
 
 static const char *
@@ -185,8 +191,14 @@ static const char *parse_value(struct request_body *f,
         error = parse_count(v, 1, LOCK_SEMAPHORE_MAX, &count, error_buf, n);
         f->limit = (uint32_t)count;
         return error;
+    case FIELD_JOB:
+        return parse_choice(v, "on_demand", "scheduled", &f->job, error_buf, n);
+    case FIELD_OUTCOME:
+        return parse_choice(v, "succeeded", "failed", &f->outcome, error_buf, n);
+    case FIELD_RUN_TIME:
+        return parse_seconds(v, 0, HISTORY_AGE_MS_MAX, &f->run_ms, error_buf, n);
     default:
-        return parse_mode(v, &f->mode);
+        return parse_choice(v, "shared", "exclusive", &f->mode, error_buf, n);
     }
 }
 

@@ -22,6 +22,9 @@ enum field {
     FIELD_WAIT_TTL,
     FIELD_CURSOR,
     FIELD_COUNT,
+    FIELD_JOB,
+    FIELD_OUTCOME,
+    FIELD_RUN_TIME,
     FIELDS,
 };
 #define FIELD_BIT(field)   (1u << (field))
@@ -46,9 +49,11 @@ struct request_body {
     struct bytes wait_id; /* The client's name for its wait lease; empty if absent. */
     uint64_t ticket, wait_ttl_ms, cursor;
     uint64_t lock_delay_ms;
-    uint64_t token; /* Fencing token; 0 if absent. */
-    uint32_t limit; /* Semaphore limit; 0 if absent. */
-    uint32_t mode;  /* enum lock_mode; exclusive if absent. */
+    uint64_t token;        /* Fencing token; 0 if absent. */
+    uint32_t limit;        /* Semaphore limit; 0 if absent. */
+    uint32_t mode;         /* enum lock_mode; exclusive if absent. */
+    uint32_t job, outcome; /* enum lock_job_type and enum lock_outcome. */
+    uint64_t run_ms;
 };
 
 /* Parse the request's body, which must stay valid until request_body_deinit().

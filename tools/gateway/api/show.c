@@ -16,8 +16,7 @@
 
 /* ---- JSON encoding ----------------------------------------------------------------------- */
 
-/* Add the members that identify a holder or waiter, omitting those that are unknown. */
-static void add_identity(struct buf *o, struct bytes owner, struct bytes user, struct bytes program)
+void show_identity(struct buf *o, struct bytes owner, struct bytes user, struct bytes program)
 {
     add_owner(o, owner);
     if (add_subject(o, owner))
@@ -28,7 +27,7 @@ static void add_identity(struct buf *o, struct bytes owner, struct bytes user, s
         json_add_bytes(o, "program", program);
 }
 
-static void add_origin(struct buf *o, struct wire_origin origin)
+void show_origin(struct buf *o, struct wire_origin origin)
 {
     json_add_bytes(o, "host", origin.host);
     if (origin.is_gateway)
@@ -37,7 +36,7 @@ static void add_origin(struct buf *o, struct wire_origin origin)
 
 static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h, uint32_t limit)
 {
-    add_identity(o, pack_bytes(h->owner), pack_bytes(h->user), pack_bytes(h->program));
+    show_identity(o, pack_bytes(h->owner), pack_bytes(h->user), pack_bytes(h->program));
     add_expiry(o, gw, hold_deadline_ns(h));
     json_add_u64(o, "version", WIRE_SHOWN_TOKEN(h));
     json_add_text(o, "mode", lock_mode_name(h->mode));
@@ -47,7 +46,7 @@ static void add_hold(struct buf *o, const struct gateway *gw, const Hf__Hold *h,
     else
         json_add_seconds(o, "ttl", h->ttl_ms);
     json_add_instant(o, "since", h->since_wall_ms);
-    add_origin(o, wire_hold_origin(h));
+    show_origin(o, wire_hold_origin(h));
     if (limit != 0)
         json_add_u64(o, "limit", limit);
     if (h->pid != 0)
@@ -102,6 +101,47 @@ void show_file_member(struct buf *o, const Hf__File *f, bool with_text)
     json_close(o, '}');
 }
 
+void show_blocker(struct buf *o, const struct http_request *request, const Hf__Blocker *b)
+{
+    if (b == NULL)
+        return;
+    bool is_visible = b->path.len > 0 && auth_can_see(request, pack_bytes(b->path));
+    json_open_object(o, "blocker");
+    json_add_text(o, "cause", wire_blocker_name(b->cause));
+    if (is_visible)
+        json_add_bytes(o, "lock_id", pack_bytes(b->path));
+    if (is_visible && b->hold != NULL) {
+        json_open_object(o, "hold");
+        show_hold(o, request->gw, b->hold);
+        json_close(o, '}');
+    }
+    json_close(o, '}');
+}
+
+static void add_waiter(struct buf *o, const struct http_request *request, const Hf__Waiter *w)
+{
+    json_open_object(o, NULL);
+    show_identity(o, pack_bytes(w->owner), pack_bytes(w->user), pack_bytes(w->program));
+    json_add_text(o, "mode", lock_mode_name(w->mode));
+    json_add_text(o, "kind", lock_kind_name(w->kind));
+    json_add_instant(o, "since", w->since_wall_ms);
+    show_origin(o, wire_waiter_origin(w));
+    if (w->limit != 0)
+        json_add_u64(o, "limit", w->limit);
+    if (w->pid != 0)
+        json_add_u64(o, "pid", w->pid);
+    show_blocker(o, request, w->blocker);
+    json_close(o, '}');
+}
+
+static void add_queue(struct buf *o, const struct http_request *request, const Hf__Node *n)
+{
+    json_open_list(o, "queue");
+    for (size_t i = 0; i < n->n_waiters; i++)
+        add_waiter(o, request, n->waiters[i]);
+    json_close(o, ']');
+}
+
 /* ---- GET /locks/{lock_id} ---------------------------------------------------------------- */
 
 /* One cluster query, shared by all GET requests for the same lock that arrive in one MHD_run()
@@ -120,6 +160,7 @@ struct show {
     /* If the lock is free but a file is stored under its name, that file as JSON; otherwise
      * empty. */
     struct buf file;
+    const Hf__Node *node; /* While the requests get their responses: the lock, or NULL. */
 };
 
 struct viewer {
@@ -146,22 +187,11 @@ static void respond_free(const struct show *s, struct http_request *request, str
     blocker_add(&o, request, buf_bytes(&s->path), blocker);
     if (s->file.size > 0)
         json_add_raw(&o, "file", buf_bytes(&s->file));
+    if (s->with_details && s->node != NULL && s->node->waiters_total > 0) {
+        json_add_u64(&o, "waiters", s->node->waiters_total);
+        add_queue(&o, request, s->node);
+    }
     problem_respond_json(request, &PROBLEM_FREE, &o);
-}
-
-static void add_waiter(struct buf *o, const Hf__Waiter *w)
-{
-    json_open_object(o, NULL);
-    add_identity(o, pack_bytes(w->owner), pack_bytes(w->user), pack_bytes(w->program));
-    json_add_text(o, "mode", lock_mode_name(w->mode));
-    json_add_text(o, "kind", lock_kind_name(w->kind));
-    json_add_instant(o, "since", w->since_wall_ms);
-    add_origin(o, wire_waiter_origin(w));
-    if (w->limit != 0)
-        json_add_u64(o, "limit", w->limit);
-    if (w->pid != 0)
-        json_add_u64(o, "pid", w->pid);
-    json_close(o, '}');
 }
 
 /* Build the part of the response for a held lock that is the same for all requests. */
@@ -171,12 +201,6 @@ static void set_held(struct show *s, const Hf__Node *n)
     json_add_bytes(&s->held, "lock_id", pack_bytes(n->path));
     show_lock(&s->held, s->gw, n, true);
     show_file_member(&s->held, n->file, true);
-    if (!s->with_details)
-        return;
-    json_open_list(&s->held, "queue");
-    for (size_t i = 0; i < n->n_waiters; i++)
-        add_waiter(&s->held, n->waiters[i]);
-    json_close(&s->held, ']');
 }
 
 static struct show **slot_of(struct gateway *gw, struct bytes path)
@@ -248,9 +272,11 @@ static void respond_all_held(struct show *s, bool nodes_allow_break)
         struct buf o = BUF_INIT;
         (void)buf_reserve(&o, s->held.size + 1);
         buf_add(&o, s->held.data, s->held.size);
-        if (s->with_details)
+        if (s->with_details) {
+            add_queue(&o, request, s->node);
             add_may_break(&o, auth_permits(request, POLICY_BREAK, buf_bytes(&s->path)),
                           nodes_allow_break);
+        }
         request_respond_json(request, 200, &o);
     }
     show_free(s);
@@ -261,6 +287,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
     struct show *s = arg;
     struct http_request *request;
     const Hf__Node *n = reply->status == 0 ? reply_lock(reply) : NULL;
+    s->node = reply->status == 0 && reply->query->n_nodes == 1 ? reply->query->nodes[0] : NULL;
     if (n != NULL) {
         clear_slot(s);
         set_held(s, n);

@@ -2,7 +2,9 @@
 #ifndef HOLDFAST_TOOLS_GATEWAY_API_SHOW_H
 #define HOLDFAST_TOOLS_GATEWAY_API_SHOW_H
 
+#include "raftstore/wire/holder.h"
 #include "tools/gateway/core/gateway.h"
+#include "tools/gateway/http/request.h"
 
 /* Describe a held lock, except for its name, in the open JSON object `o`: its first hold, the
  * numbers of holds and waiters and, with `all_holds`, an array of all holds. */
@@ -18,5 +20,12 @@ void show_file(struct buf *o, const Hf__File *f, bool with_text);
 /* Add the member "file", which describes a file stored in the cluster, to the open JSON object `o`.
  * Does nothing if `f` is NULL. */
 void show_file_member(struct buf *o, const Hf__File *f, bool with_text);
+
+/* Add the members that identify a holder or waiter, omitting those that are unknown. */
+void show_identity(struct buf *o, struct bytes owner, struct bytes user, struct bytes program);
+void show_origin(struct buf *o, struct wire_origin origin);
+
+/* Add "blocker", with the lock and its hold only if the client may read them.  `b` may be NULL. */
+void show_blocker(struct buf *o, const struct http_request *request, const Hf__Blocker *b);
 
 #endif

@@ -77,16 +77,22 @@ static int form_decode(struct bytes text, struct buf *out)
     return rv;
 }
 
-/* Parse the `files` parameter.  An empty value means true. */
-static const char *parse_files(struct bytes value, bool *ret)
+bool query_flag(struct bytes value, bool *ret)
 {
     *ret = value.size == 0 || is_word(value, "true") || is_word(value, "1");
-    return *ret || is_word(value, "false") || is_word(value, "0") ? NULL
-                                                                  : "files must be true or false";
+    return *ret || is_word(value, "false") || is_word(value, "0");
 }
 
-static const char *parse_parameter(struct list_query *q, struct bytes name, struct bytes value)
+const char *query_limit(struct bytes value, uint64_t *ret)
 {
+    return number_parse(value, ret) < 0 || *ret < 1 || *ret > LIST_LIMIT_MAX
+               ? "limit must be a number from 1 to 1000"
+               : NULL;
+}
+
+static const char *parse_parameter(void *arg, struct bytes name, struct bytes value)
+{
+    struct list_query *q = arg;
     if (bytes_equal(name, bytes_str("prefix"))) {
         q->prefix.size = 0;
         buf_add(&q->prefix, value.data, value.size);
@@ -99,16 +105,16 @@ static const char *parse_parameter(struct list_query *q, struct bytes name, stru
                    : NULL;
     }
     if (bytes_equal(name, bytes_str("limit")))
-        return number_parse(value, &q->limit) < 0 || q->limit < 1 || q->limit > LIST_LIMIT_MAX
-                   ? "limit must be a number from 1 to 1000"
-                   : NULL;
+        return query_limit(value, &q->limit);
     if (bytes_equal(name, bytes_str("files")))
-        return parse_files(value, &q->files);
-    return "unknown query parameter: expected prefix, limit, cursor or files";
+        return query_flag(value, &q->files) ? NULL : "files must be true or false";
+    if (bytes_equal(name, bytes_str("blocked")))
+        return query_flag(value, &q->blocked) ? NULL : "blocked must be true or false";
+    return "unknown query parameter: expected prefix, limit, cursor, files or blocked";
 }
 
 /* Parse one query parameter, "name=value" or "name".  Returns NULL or an error message. */
-static const char *parse_pair(struct list_query *q, struct bytes pair)
+static const char *parse_pair(struct bytes pair, query_parameter_fn parse, void *arg)
 {
     struct buf name = BUF_INIT, value = BUF_INIT;
     const char *p = pair.data, *equals = memchr(p, '=', pair.size);
@@ -118,7 +124,7 @@ static const char *parse_pair(struct list_query *q, struct bytes pair)
         form_decode(bytes_of(p, n_name), &name) < 0 ||
                 form_decode(bytes_of(p + pair.size - n_value, n_value), &value) < 0
             ? "invalid percent-encoding: '%' must be followed by two hexadecimal digits"
-            : parse_parameter(q, content(&name), content(&value));
+            : parse(arg, content(&name), content(&value));
     buf_deinit(&name);
     buf_deinit(&value);
     return error;
@@ -141,18 +147,23 @@ bool query_has(struct bytes text, const char *name)
     return false;
 }
 
-const char *list_query_parse(struct bytes text, struct list_query *ret_query)
+const char *query_parse(struct bytes text, query_parameter_fn parse, void *arg)
 {
     const char *p = text.data, *error = NULL;
-    *ret_query = (struct list_query){.limit = LIST_LIMIT_DEFAULT};
     for (size_t at = 0; at < text.size && error == NULL;) {
         const char *end = memchr(p + at, '&', text.size - at);
         size_t size = end != NULL ? (size_t)(end - p) - at : text.size - at;
         if (size > 0)
-            error = parse_pair(ret_query, bytes_of(p + at, size));
+            error = parse_pair(bytes_of(p + at, size), parse, arg);
         at += size + 1;
     }
     return error;
+}
+
+const char *list_query_parse(struct bytes text, struct list_query *ret_query)
+{
+    *ret_query = (struct list_query){.limit = LIST_LIMIT_DEFAULT};
+    return query_parse(text, parse_parameter, ret_query);
 }
 
 void list_query_deinit(struct list_query *query)

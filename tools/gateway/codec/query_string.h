@@ -31,8 +31,18 @@ struct list_query {
     struct buf after;
     /* Maximum number of entries in the response, 1 to LIST_LIMIT_MAX. */
     uint64_t limit;
-    bool files; /* Also list small files that are not locked. */
+    bool files;   /* Also list small files that are not locked. */
+    bool blocked; /* Also list locks that have waiters but no holder. */
 };
+
+/* Pass each decoded parameter to `parse`.  Both return NULL or a static error message. */
+typedef const char *(*query_parameter_fn)(void *arg, struct bytes name, struct bytes value);
+const char *query_parse(struct bytes text, query_parameter_fn parse, void *arg);
+
+/* Parse a boolean, of which an empty value means true.  Return: false if the value is invalid. */
+bool query_flag(struct bytes value, bool *ret);
+/* Parse the size of a page.  Return: NULL or a static error message. */
+const char *query_limit(struct bytes value, uint64_t *ret);
 
 /* Parse a query string, without the '?'.  If a parameter is repeated, the last value wins.
  *

@@ -25,6 +25,7 @@ const char *endpoint_name(enum endpoint_kind kind)
         [ENDPOINT_TERRAFORM_UNLOCK] = "terraform_unlock",
         [ENDPOINT_SHOW] = "show",
         [ENDPOINT_LIST] = "list",
+        [ENDPOINT_HISTORY] = "history",
         [ENDPOINT_EVENTS] = "events",
         [ENDPOINT_HEALTH] = "healthz",
         [ENDPOINT_READY] = "readyz",

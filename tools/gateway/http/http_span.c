@@ -24,6 +24,7 @@ static const char *const routes[N_ENDPOINTS] = {
     [ENDPOINT_TERRAFORM_UNLOCK] = "/terraform/{name}",
     [ENDPOINT_SHOW] = "/locks/{lock_id}",
     [ENDPOINT_LIST] = "/locks",
+    [ENDPOINT_HISTORY] = "/history",
     [ENDPOINT_EVENTS] = "/locks/{lock_id}/events",
 };
 

@@ -42,7 +42,7 @@ async function problemOf(answer) {
       .split(":")
       .pop() || (answer.status === 401 ? "unauthorized" : "unexpected");
   const seconds = Number(answer.headers.get("Retry-After"));
-  return new Problem(
+  const problem = new Problem(
     type,
     answer.status,
     document.detail ?? `The gateway responded with HTTP status ${answer.status}.`,
@@ -50,6 +50,7 @@ async function problemOf(answer) {
     document.blocked_by,
     document.cluster,
   );
+  return Object.assign(problem, { queue: document.queue, waiters: document.waiters }); // Of a lock without a holder.
 }
 
 async function request(path, options = {}) {
@@ -102,10 +103,12 @@ const lockPath = (name) =>
 
 export const show = (name, details, signal) => json(`${lockPath(name)}${details ? "?details=true" : ""}`, { signal });
 
+const listing = (path, query, signal) => json(`${path}?${new URLSearchParams({ limit: 1000, ...query })}`, { signal });
+
 export const page = (prefix, cursor, signal) =>
-  json(`locks?${new URLSearchParams({ limit: 1000, ...(prefix && { prefix }), ...(cursor && { cursor }) })}`, {
-    signal,
-  });
+  listing("locks", { ...(prefix && { prefix }), ...(cursor && { cursor }), blocked: true }, signal);
+
+export const historyPage = (query, signal) => listing("history", query, signal);
 
 export const breakHold = (name, version, reason) =>
   json("locks/break", {

@@ -154,7 +154,7 @@ export class List {
     slot.badge.hidden = slot.badge.textContent === "";
     say(slot.since, lock.since ? span(moment - lock.since) : "");
     slot.since.title = lock.since ? `since ${fullTime(lock.since)}` : "";
-    say(slot.ends, lock.expires ? span(lock.expires - moment) : "no expiry");
+    say(slot.ends, lock.expires ? span(lock.expires - moment) : lock.n > 0 ? "no expiry" : "");
     slot.ends.classList.toggle("soft", !lock.expires);
     say(slot.waiting, lock.waiters > 0 ? String(lock.waiters) : "");
     slot.waiting.classList.toggle("some", lock.waiters > 0);
@@ -190,6 +190,7 @@ export class List {
 
 // Return the badge text for a semaphore, a shared lock or a lock with several holders, and "" for any other lock.
 export function badgeOf(lock) {
+  if (lock.n === 0) return "not held";
   if (lock.limit) return `${lock.n} of ${lock.limit}`;
   if (lock.mode === "shared") return lock.n > 1 ? `shared by ${lock.n}` : "shared";
   return lock.n > 1 ? `${lock.n} holders` : "";

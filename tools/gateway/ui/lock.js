@@ -2,7 +2,9 @@
 import { Problem, breakHold, show } from "./api.js";
 import { itemOf } from "./changes.js";
 import { copy, copyButton, find, make, say, toast } from "./dom.js";
-import { addressOf, hostOf, isPlain, plainText, quoted, whereOf, whoAndHostOf, whoOf, writeText } from "./names.js";
+import {
+  addressOf, blockerOf, hostOf, isPlain, plainText, quoted, whereOf, whoAndHostOf, whoOf, writeText,
+} from "./names.js";
 import { fullTime, instant, shownNow, span } from "./times.js";
 
 const AGAIN_MS = 300; // Delay before refetching the lock, so that a burst of events causes one request.
@@ -121,7 +123,8 @@ export class LockView {
       return;
     }
     this.#told = told;
-    if (told.blocker) this.#timer = setTimeout(() => this.#ask(), BLOCKED_MS);
+    const isBlocked = told.blocker || told.queue?.some((waiter) => waiter.blocker?.lock_id !== name);
+    if (isBlocked) this.#timer = setTimeout(() => this.#ask(), BLOCKED_MS);
     this.draw();
   }
 
@@ -174,7 +177,8 @@ export class LockView {
                 other("a", this.#told.blocker, { href: addressOf(this.#told.blocker) }),
                 ", which is held.",
               )
-            : make("p", { text: "The next client to request this lock acquires it. This view updates automatically." }),
+            : queue.length === 0 &&
+              make("p", { text: "The next client to request this lock acquires it. This view updates automatically." }),
         ),
       );
     else
@@ -203,6 +207,7 @@ export class LockView {
             other("span", whereOf(waiter), { class: "soft" }),
           ),
           make("span", { class: "for" }, "waiting for ", make("span", { "data-since": instant(waiter.since) })),
+          other("span", blockerOf(waiter.blocker, this.name), { class: "blocker" }),
         ),
       ),
     );

@@ -2,7 +2,7 @@
 // (GET /locks) and the events that follow.  Events omit some fields, and a listing has only the first hold of each
 // lock.  A lock with incomplete data is marked `vague` and is fetched individually when it scrolls into view.
 // A search also needs every holder and waiter, so it fetches the locks that are `vague` or `partial`, in view or not.
-import { hostOf, whoAndHostOf, whoOf } from "./names.js";
+import { blockerOf, hostOf, whoAndHostOf, whoOf } from "./names.js";
 import { instant } from "./times.js";
 
 const REBUILD_MIN = 400; // With at least this many changed locks, a full sort is faster than inserting each one.
@@ -27,7 +27,7 @@ const keys = {
 
 export class Locks {
   all = new Map(); // All known locks by name, including free locks that have waiters.
-  shown = []; // The held locks that match the search filter, in display order.
+  shown = []; // The held or awaited locks that match the search filter, in display order.
   order = "name";
   words = [];
   prefix = "";
@@ -72,6 +72,16 @@ export class Locks {
       parties: partiesOf(told),
       partial: (told.n_holds > 1 && !told.holds) || (told.waiters > 0 && !told.queue),
     });
+  }
+
+  // Add or update a lock that has waiters but no holder.  It stays `vague`, because a change of its blocker produces no
+  // event for it.
+  takeBlocked({ lock_id: name, waiters, queue = [], blocker = queue[0]?.blocker }) {
+    const known = this.all.get(name);
+    if (this.#ended && known?.n > 0 && known.generation === this.#generation) return; // An event is newer.
+    const lock = this.#need(name);
+    this.#clearHold(lock);
+    Object.assign(lock, { waiters, who: blockerOf(blocker, name), parties: queue });
   }
 
   // Return the event with the user, program, host and note of its holder or waiter, if they are known.
@@ -161,8 +171,12 @@ export class Locks {
 
   #drop(lock) {
     this.all.delete(lock.id);
-    lock.n = 0;
+    lock.n = lock.waiters = 0;
     this.#touch(lock);
+  }
+
+  #clearHold(lock) {
+    Object.assign(lock, { n: 0, who: "", host: "", owner: "", note: "", since: null, expires: null, vague: true });
   }
 
   // Mark the lock as changed, so that it is sorted again and responses to requests sent before now are ignored.
@@ -223,6 +237,7 @@ export class Locks {
     lock.n--;
     // If the hold that ended may be the displayed one or have set the limit, fetch the lock again.
     if (!lock.others?.delete(event.version) || lock.limit) lock.vague = true;
+    if (lock.n === 0) this.#clearHold(lock);
     if (lock.n === 0 && lock.waiters === 0) this.#drop(lock);
   }
 
@@ -278,7 +293,7 @@ export class Locks {
   // ---- Sorting -------------------------------------------------------------------------
 
   #fits(lock) {
-    if (lock.n === 0 || !lock.id.startsWith(this.prefix)) return false;
+    if (lock.n + lock.waiters === 0 || !lock.id.startsWith(this.prefix)) return false;
     if (this.words.length === 0) return true;
     lock.text ||= text(lock);
     return this.words.every((word) => lock.text.includes(word));

@@ -6,15 +6,17 @@ import { drawHealth } from "./health.js";
 import { List } from "./list.js";
 import { LockView } from "./lock.js";
 import { Locks } from "./locks.js";
-import { plainText, writeText } from "./names.js";
+import { addressOf, plainText, writeText } from "./names.js";
 import { survivesReload } from "./reload.js";
+import { Timeline } from "./timeline.js";
 import { clockTime, forgetClock, now, standStill } from "./times.js";
 
 const DRAW_MS = 100,
   TRY_MS = [500, 1000, 2000, 5000, 10000],
   STEADY_MS = 30000,
   ASK_AT_ONCE = 4,
-  ASK_AGAIN_MS = 1000;
+  ASK_AGAIN_MS = 1000,
+  ASK_BLOCKED_MS = 5000;
 
 // State of the connection to the gateway, shown in the health banner.  `unreadable` means that locks are held, but the
 // signed-in user lacks permission to read any of them.
@@ -33,6 +35,7 @@ const state = {
 const locks = new Locks(),
   changes = new Changes();
 const lockView = new LockView(changes, onProblem);
+const timeline = new Timeline(onProblem);
 const list = new List(locks, (order) => go({ order }));
 
 let route = {},
@@ -45,7 +48,7 @@ let paused = false,
   drawnMs = 0,
   nAsked = 0;
 
-// ---- URL routing: #/FOLDER/?find=&order= or #/LOCK ----------------------------------------
+// ---- URL routing: #/FOLDER/?find=&order= or #/LOCK, each also with ?history=PERIOD --------
 
 function readAddress() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
@@ -56,8 +59,9 @@ function readAddress() {
   } catch {
     /* The URL has an invalid percent-escape, so show all locks. */
   }
-  const isLock = name !== "" && !name.endsWith("/");
+  const isLock = name !== "" && !name.endsWith("/") && !parameters.has("history");
   return {
+    period: parameters.get("history"),
     lock: isLock ? name : null,
     prefix: isLock ? "" : name,
     find: parameters.get("find") ?? "",
@@ -67,8 +71,12 @@ function readAddress() {
 
 // Change the search or sort order in the URL without adding a history entry.
 function go(change) {
-  const { prefix, find: words, order } = { ...route, ...change };
-  const query = new URLSearchParams({ ...(words && { find: words }), ...(order !== "name" && { order }) }).toString();
+  const { prefix, find: words, order, period } = { ...route, ...change };
+  const query = new URLSearchParams({
+    ...(period !== null && { history: period }),
+    ...(words && { find: words }),
+    ...(order !== "name" && { order }),
+  }).toString();
   history.replaceState(null, "", `#/${prefix.split("/").map(encodeURIComponent).join("/")}${query && `?${query}`}`);
   visit();
 }
@@ -78,7 +86,13 @@ function visit(event) {
   if (event) showChanges(false);
   route = readAddress();
   const isLock = route.lock !== null;
-  find("list").hidden = isLock;
+  const isHistory = route.period !== null;
+  find("list").hidden = isLock || isHistory;
+  find("timeline").hidden = !isHistory;
+  find("history-toggle").setAttribute("aria-pressed", String(isHistory));
+  document.body.classList.toggle("history", isHistory);
+  if (isHistory) timeline.open(route.prefix, route.period, route.find);
+  else timeline.close();
   find("lock").hidden = !isLock;
   document.body.classList.toggle("one", isLock);
   if (find("find").value !== route.find) find("find").value = route.find;
@@ -137,19 +151,23 @@ function drawSoon() {
 const isSettled = () => state.link === "live" && !state.reading && state.asOf === null;
 
 function drawCounts() {
-  const n = locks.shown.length,
+  const nShown = locks.shown.length,
     filtered = route.find !== "" || route.prefix !== "";
-  let waiting = 0;
-  for (const lock of locks.all.values()) waiting += lock.waiters;
+  let waiting = 0,
+    n = nShown;
+  for (const lock of locks.all.values()) {
+    waiting += lock.waiters;
+    if (lock.placed && lock.n === 0 && route.find === "") n--;
+  }
   const what = route.find === "" ? "held" : n === 1 ? "matches" : "match",
     when = state.asOf !== null ? ` at ${clockTime(state.asOf)}` : "";
   say(find("count"), `${n.toLocaleString()} ${n === 1 ? "lock" : "locks"} ${what}${when}`);
   find("waiting").hidden = waiting === 0 || route.lock !== null;
   say(find("waiting"), waiting === 1 ? "1 waiter" : `${waiting.toLocaleString()} waiters`);
-  const empty = isSettled() && n === 0;
+  const empty = isSettled() && nShown === 0;
   find("nothing").hidden = !empty || filtered || state.unreadable;
   find("no-match").hidden = !empty || !filtered;
-  find("grid").hidden = n === 0 && (empty || state.asOf !== null);
+  find("grid").hidden = nShown === 0 && (empty || state.asOf !== null);
 }
 
 // ---- Event stream ------------------------------------------------------------------------------
@@ -203,8 +221,9 @@ async function readList() {
   let cursor = null;
   do {
     try {
-      const { locks: told, cursor: next } = await page(scope, cursor, signal);
+      const { locks: told, blocked, cursor: next } = await page(scope, cursor, signal);
       for (const lock of told) locks.take(lock);
+      for (const lock of blocked) locks.takeBlocked(lock);
       state.any ||= told.length > 0;
       cursor = next;
       drawSoon();
@@ -266,20 +285,25 @@ async function follow() {
 // search, fetch every incomplete lock, because any of them may match.
 function askVague() {
   const moment = Date.now();
-  if (state.link !== "live" || state.reading || route.lock !== null) return;
+  if (state.link !== "live" || state.reading || route.lock !== null || route.period !== null) return;
   const searching = locks.words.length > 0;
   for (const lock of searching ? locks.all.values() : list.inView) {
     if (nAsked >= ASK_AT_ONCE) return;
     const incomplete = lock.vague || (searching && lock.partial);
-    if (!incomplete || lock.n === 0 || moment - (lock.askedAt ?? 0) < ASK_AGAIN_MS) continue;
+    const intervalMs = lock.n === 0 && lock.who !== "" ? ASK_BLOCKED_MS : ASK_AGAIN_MS;
+    if (!incomplete || lock.n + lock.waiters === 0 || moment - (lock.askedAt ?? 0) < intervalMs) continue;
     lock.askedAt = moment;
     nAsked++;
     const { touched } = lock;
     const isSame = () => locks.all.get(lock.id) === lock && lock.touched === touched;
-    show(lock.id, searching)
+    show(lock.id, searching || lock.waiters > 0)
       .then(
         (told) => isSame() && locks.take(told),
-        (problem) => problem.type === "free" && isSame() && locks.forget(lock.id),
+        ({ type, waiters, queue }) => {
+          if (type !== "free" || !isSame()) return;
+          if (waiters > 0) locks.takeBlocked({ lock_id: lock.id, waiters, queue });
+          else locks.forget(lock.id);
+        },
       )
       .finally(() => {
         nAsked--;
@@ -317,6 +341,8 @@ function takeToken() {
   find("sign-out").hidden = false;
   state.link = "connecting";
   if (route.lock !== null) lockView.open(route.lock);
+  timeline.close(); // The new user may not read the same holds.
+  if (route.period !== null) timeline.open(route.prefix, route.period, route.find);
   wake();
   draw();
   find(route.lock !== null ? "lock-name" : "count").focus();
@@ -343,8 +369,11 @@ find("clear").addEventListener("click", () => {
   go({ find: "", prefix: "" });
   find("find").focus();
 });
+find("history-toggle").addEventListener("click", () => {
+  location.hash = `${addressOf(route.lock ?? route.prefix)}${route.period === null ? "?history=day" : ""}`;
+});
 find("pause").addEventListener("click", () => {
-  paused = !paused;
+  paused = timeline.paused = !paused;
   find("pause").setAttribute("aria-pressed", String(paused));
   draw();
 });

@@ -147,3 +147,12 @@ export const whereOf = (party) => (party.via || !hostOf(party) ? hostOf(party) :
 export const whoAndHostOf = (party) => (hostOf(party) ? `${whoOf(party)} ${whereOf(party)}` : whoOf(party));
 
 export const addressOf = (name) => `#/${name.split("/").map(encodeURIComponent).join("/")}`;
+
+// Describe what blocks a waiter for the lock `name`, such as "blocked by db/migrate, held by alice: ... on web1".
+export function blockerOf(blocker, name) {
+  if (!blocker) return "";
+  if (blocker.cause === "queue") return "blocked by an earlier waiter";
+  if (blocker.cause === "delay") return "blocked by the lock-delay of an expired hold";
+  if (!blocker.hold) return "blocked by another lock";
+  return `blocked by ${blocker.lock_id === name ? "" : `${blocker.lock_id}, held by `}${whoAndHostOf(blocker.hold)}`;
+}

@@ -1,0 +1,120 @@
+#!/usr/bin/python3
+"""The history, the metrics and the audit log show who held a lock, how the hold ended, and the result of a job."""
+# seconds: 8
+import fcntl
+import os
+import socket
+import sys
+import urllib.request
+
+E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
+import prometheus  # noqa: E402
+from audit import Audit  # noqa: E402
+from cluster import Process, check, equal, run_case, wait_for  # noqa: E402
+from gateway import Gateway, problem  # noqa: E402
+
+
+def start_run(c, *words):
+    return Process(c.test, "run", [c.test.program("holdfast"), "run", "--cluster", c.addresses(), "--ttl=5m", *words])
+
+
+def records(c, *words):
+    return c.cli_json("history", *words)["records"]
+
+
+def columns(rows, *names):
+    return [tuple(row.get(name) for name in names) for row in rows]
+
+
+def jobs_have_their_results(c, metric):
+    equal(start_run(c, "jobs/a", "--", "true").wait(60), 0, "exit status")
+    equal(start_run(c, "--at-least=10m", "--note=why", "jobs/a", "--", "sh", "-c", "exit 3").wait(60), 3, "exit status")
+    second, first = records(c, "jobs")
+    equal(columns([first, second], "program", "end", "exit_status", "failed", "job", "host"),
+          [("true", "released", 0, False, True, socket.gethostname()),
+           ("sh", "held", 3, True, True, socket.gethostname())], "the runs")
+    check("why" in second["note"] and second["run_ms"] <= second["duration_ms"], f"the second run: {second}")
+    equal(columns(records(c, "--failed"), "token"), [(second["token"],)], "failed runs")
+    equal(columns(records(c, "--at", first["start"]), "token"), [(first["token"],)], "holds at the first start")
+    equal(records(c, "--at", "1h") + records(c, "job"), [], "holds an hour ago, and of a prefix of the name")
+    check(0 < metric("holdfast_job_last_success_timestamp_seconds", "jobs/a")
+          < metric("holdfast_job_last_failure_timestamp_seconds", "jobs/a"), "the last run is not a failure")
+    equal(metric("holdfast_job_age_seconds", "jobs/a"), 0, "age of a finished job")
+    check("exit 3" in c.cli("history", "jobs/a").stdout, "the table lacks the exit status")
+
+
+def each_ending_is_recorded(c, m, audit):
+    c.cli("acquire", "expired", "--ttl=1s")
+    c.cli("break", "broken", "--token", c.cli_json("acquire", "broken", "--ttl=10m")["token"])
+    with open(m.path("released"), "w") as f:
+        fcntl.flock(f, fcntl.LOCK_EX)
+        equal(columns(records(c, "released"), "end", "pid", "kind"), [("held", os.getpid(), "flock")], "present holds")
+    for name, event in (("expired", "expire"), ("broken", "break"), ("released", "release")):
+        line = audit.one(["1"], event=event, path=name)
+        equal(columns(records(c, name), "end", "failed", "token"), [(name, name != "released", int(line["token"]))], name)
+    check(socket.gethostname() in records(c, "broken")[0]["broken_by"], "the record does not say who broke the lock")
+
+
+def waiters_name_their_blocker(c, g, metric):
+    holder = start_run(c, "deploy/web", "--", "sleep", "600")
+    wait_for("the holder", 60, lambda: records(c, "deploy/web"))
+    for options, is_named in ((["--wait=100ms"], True), (["--wait=100ms", "--quiet"], False)):
+        refused = start_run(c, *options, "deploy/web", "--", "true")
+        equal((refused.wait(60), "sleep" in refused.last_text()), (75, is_named), f"run {options}")
+    waiter = start_run(c, "--tree", "deploy", "--", "true")
+    wait_for("the waiter to name the holder", 60, lambda: "sleep" in waiter.last_text())
+    shown, = c.cli_json("show", "deploy/.holdfast", ok=False)["waiters"]
+    equal((shown["blocker"]["path"], shown["blocker"]["hold"]["program"]), ("deploy/web", "sleep"), "the blocker")
+    equal(g.get("/locks?blocked=true").json["blocked"][0]["blocker"]["lock_id"], "deploy/web", "the blocker over HTTP")
+    for name in ("holdfast_blocking_hold_age_seconds", "holdfast_job_age_seconds"):
+        check(metric(name, "deploy/web") > 0, f"{name} is 0")
+    holder.end()
+    equal(waiter.wait(60), 0, "exit status of the waiter")
+    first = c.cli_json("history", "--summary")["summary"][0]
+    equal((first["path"], first["waited_ms"] > 0), ("deploy/.holdfast", True), "the name with the longest wait")
+
+
+def at_most_stops_all_descendants(c):
+    reader, writer = os.pipe()
+    script = f"trap '' TERM; exec >/proc/{os.getpid()}/fd/{writer}; setsid sleep 600 & sleep 600"
+    equal(start_run(c, "--at-most=500ms", "--grace=200ms", "hangs", "--", "sh", "-c", script).wait(60), 124, "exit status")
+    os.close(writer)
+    os.set_blocking(reader, False)
+    equal(os.read(reader, 1), b"", "the pipe that the descendants had open")
+    equal(start_run(c, "--at-most=10m", "--wait=0", "hangs", "--", "true").wait(60), 0, "exit status of the next run")
+    equal(columns(records(c, "hangs"), "exit_status", "end"), [(0, "released"), (124, "released")], "the runs")
+
+
+def pages_cover_all_records(c, g):
+    found, cursor = [], ""
+    while cursor is not None:
+        page = g.get(f"/history?limit=2&since=1h&cursor={cursor}").json
+        found, cursor = found + page["records"], page["cursor"]
+        equal(page["gaps"], [], "gaps")
+    equal(columns(found, "lock_id", "token", "start"), columns(records(c), "path", "token", "start"), "records")
+    for query in ("since=soon", "at=1h&since=2h", "path=/a", "cursor=x", "other=1"):
+        problem(g.get("/history?" + query), 400, "bad-request", query)
+    equal(c.cli("history", "--since=soon", ok=False).returncode, 2, "exit status for an invalid time")
+
+
+def main(t):
+    t.need_fuse()
+    audit, address = Audit(t), f"127.0.0.1:{t.free_port('127.0.0.1')}"
+    c = t.cluster(1, options=("--audit", audit.path("1"), "--http", address)).start()
+    c.wait_files()
+
+    def metric(name, lock):
+        with urllib.request.urlopen(f"http://{address}/metrics", timeout=60) as response:
+            return prometheus.parse(response.read().decode())[name].value(lock=lock)
+
+    g = Gateway(c).wait_ready()
+    jobs_have_their_results(c, metric)
+    each_ending_is_recorded(c, c.mount("a"), audit)
+    waiters_name_their_blocker(c, g, metric)
+    at_most_stops_all_descendants(c)
+    pages_cover_all_records(c, g)
+
+
+if __name__ == "__main__":
+    run_case(main)

@@ -1,0 +1,207 @@
+/* GET /history: lists the past and present holds that the client may read, with pagination. */
+#include "raftstore/base/duration.h"
+#include "raftstore/base/wall_time.h"
+#include "raftstore/wire/pack.h"
+#include "tools/gateway/api/handlers.h"
+#include "tools/gateway/api/lock_query.h"
+#include "tools/gateway/api/show.h"
+#include "tools/gateway/codec/json_write.h"
+#include "tools/gateway/codec/lock_id.h"
+#include "tools/gateway/codec/query_string.h"
+#include "tools/gateway/http/auth.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define PAGES_MAX 16u /* Pages without a readable record that one request skips. */
+
+/* Neither is a 503, which would make a proxy stop sending locks to this gateway. */
+static const struct problem no_history = {501, "no-history", "The cluster keeps no history"};
+static const struct problem unreadable = {500, "history-unavailable",
+                                          "The history cannot be read now"};
+
+struct history_request {
+    struct http_request *request; /* NULL after the client disconnects. */
+    Hf__Query query;
+    struct buf path;
+    struct wall_time since, at;
+    uint64_t limit;
+    unsigned n_pages;
+};
+
+static const char *parse_parameter(void *arg, struct bytes name, struct bytes value)
+{
+    struct history_request *h = arg;
+    bool is_at = bytes_equal(name, bytes_str("at")), failed;
+    if (bytes_equal(name, bytes_str("path"))) {
+        value.size -= value.size > 0 && ((const char *)value.data)[value.size - 1] == '/';
+        buf_set(&h->path, value);
+        return value.size > 0 && lock_id_validate(value) != NULL
+                   ? "path must be the name of a lock or directory, without a leading slash"
+                   : NULL;
+    }
+    if (is_at || bytes_equal(name, bytes_str("since")))
+        return wall_time_parse(value, clock_wall_ns(clock_system()), is_at ? &h->at : &h->since) < 0
+                   ? "since and at must be like 2026-12-30T03:00:00Z, or 8h for eight hours ago"
+                   : NULL;
+    if (bytes_equal(name, bytes_str("limit")))
+        return query_limit(value, &h->limit);
+    if (bytes_equal(name, bytes_str("cursor")))
+        return value.size > 0 && number_parse(value, &h->query.token) < 0
+                   ? "invalid cursor: pass the cursor from the previous page unchanged"
+                   : NULL;
+    if (!bytes_equal(name, bytes_str("failed")))
+        return "unknown query parameter: expected path, since, at, failed, limit or cursor";
+    if (!query_flag(value, &failed))
+        return "failed must be true or false";
+    h->query.failed = failed;
+    return NULL;
+}
+
+static void add_record(struct buf *o, const Hf__HoldRecord *r)
+{
+    json_open_object(o, NULL);
+    json_add_bytes(o, "lock_id", pack_bytes(r->path));
+    json_add_u64(o, "token", r->token);
+    show_identity(o, pack_bytes(r->owner), pack_bytes(r->user), pack_bytes(r->program));
+    show_origin(o, wire_record_origin(r));
+    if (r->pid != 0)
+        json_add_u64(o, "pid", r->pid);
+    json_add_text(o, "mode", lock_mode_name(r->mode));
+    json_add_text(o, "kind", lock_kind_name(r->kind));
+    json_add_bytes(o, "note", pack_bytes(r->note));
+    json_add_instant(o, "start", r->start_ns / NS_PER_MS);
+    json_add_u64(o, "duration_ms", (r->end_ns - r->start_ns) / NS_PER_MS);
+    json_add_u64(o, "waited_ms", r->waited_ns / NS_PER_MS);
+    json_add_text(o, "end", wire_ending_name(r->ending));
+    if (r->ending == LOCK_ENDING_BROKEN)
+        json_add_bytes(o, "broken_by", pack_bytes(r->broken_by));
+    json_add_bool(o, "job", r->job != LOCK_JOB_NONE);
+    json_add_bool(o, "failed", lock_hold_failed(r->ending, r->outcome));
+    if (r->outcome != LOCK_OUTCOME_UNKNOWN)
+        json_add_u64(o, "run_ms", r->run_ms);
+    if (r->outcome >= LOCK_OUTCOME_EXITED)
+        json_add_u64(o, "exit_status", r->outcome - LOCK_OUTCOME_EXITED);
+    json_close(o, '}');
+}
+
+static void add_gaps(struct buf *o, const Hf__History *page)
+{
+    json_add_instant(o, "complete_since", page->complete_since_ns / NS_PER_MS);
+    json_open_list(o, "gaps");
+    for (size_t i = 0; i < page->n_gaps; i++) {
+        const Hf__Gap *g = page->gaps[i];
+        json_open_object(o, NULL);
+        if (g->from_ns != 0)
+            json_add_instant(o, "from", g->from_ns / NS_PER_MS);
+        else
+            json_add_null(o, "from");
+        json_add_instant(o, "to", g->to_ns / NS_PER_MS);
+        json_add_text(o, "reason", wire_gap_reason_name(g->reason));
+        json_add_text(o, "share", wire_share_name(g->share));
+        json_close(o, '}');
+    }
+    json_close(o, ']');
+}
+
+/* Respond with the readable records of a page.  Return: false if the next page is needed first. */
+static bool respond_page(struct history_request *h, const Hf__History *page)
+{
+    struct buf o = json_begin();
+    uint64_t n = 0, cursor = page->cursor;
+    char digits[24];
+    json_open_list(&o, "records");
+    for (size_t i = 0; i < page->n_records && n < h->limit; i++) {
+        if (!auth_can_see(h->request, pack_bytes(page->records[i]->path)))
+            continue;
+        add_record(&o, page->records[i]);
+        if (++n == h->limit && i + 1 < page->n_records)
+            cursor = page->records[i]->token;
+    }
+    if (n == 0 && cursor != 0 && ++h->n_pages < PAGES_MAX) {
+        h->query.token = cursor;
+        h->query.limit = LIST_LIMIT_MAX;
+        buf_deinit(&o);
+        return false;
+    }
+    json_close(&o, ']');
+    add_gaps(&o, page);
+    (void)snprintf(digits, sizeof digits, "%llu", (unsigned long long)cursor);
+    if (cursor != 0)
+        json_add_text(&o, "cursor", digits);
+    else
+        json_add_null(&o, "cursor");
+    request_respond_json(h->request, 200, &o);
+    return true;
+}
+
+static void history_request_free(struct history_request *h)
+{
+    buf_deinit(&h->path);
+    free(h);
+}
+
+static void on_gone(struct http_request *request)
+{
+    ((struct history_request *)request->op)->request = NULL;
+}
+
+static void query_page(struct history_request *h);
+
+static void on_page(void *arg, const struct client_reply *reply)
+{
+    struct history_request *h = arg;
+    if (h->request == NULL) {
+        history_request_free(h);
+        return;
+    }
+    if (reply->status == -ETIMEDOUT && client_in_touch(h->request->gw->client)) {
+        problem_respond(h->request, &unreadable,
+                        "the search timed out: narrow it, or check the leader's disk");
+    } else if (reply->status < 0) {
+        problem_respond_errno(h->request, reply->status);
+    } else if (wire_history_error(reply->query) != NULL) {
+        bool is_off = reply->query->history == NULL || reply->query->history->is_off;
+        problem_respond(h->request, is_off ? &no_history : &unreadable, "%s",
+                        wire_history_error(reply->query));
+    } else if (!respond_page(h, reply->query->history)) {
+        query_page(h);
+        return;
+    }
+    history_request_free(h);
+}
+
+static void query_page(struct history_request *h)
+{
+    struct http_request *request = h->request;
+    int rv = client_query_traced(request->gw->client, &h->query, &request->trace,
+                                 request->gw->options->timeout_ms, false, on_page, h);
+    if (rv < 0) {
+        problem_respond_errno(request, rv);
+        history_request_free(h);
+        return;
+    }
+    request->op = h;
+    request->on_gone = on_gone;
+}
+
+void handle_history(struct http_request *request)
+{
+    struct history_request *h = xcalloc(1, sizeof *h);
+    h->request = request;
+    h->query = query_for_clients(request->gw, HF__QUERY__WHAT__HISTORY);
+    h->limit = LIST_LIMIT_DEFAULT;
+    const char *error = query_parse(request->query, parse_parameter, h);
+    if (error == NULL && h->since.first_ns != 0 && h->at.first_ns != 0)
+        error = "since and at are mutually exclusive";
+    if (error != NULL) {
+        problem_respond(request, &PROBLEM_BAD_REQUEST, "%s", error);
+        history_request_free(h);
+        return;
+    }
+    h->query.path = pack_binary(buf_bytes(&h->path));
+    h->query.since_ns = h->since.first_ns + h->at.first_ns;
+    h->query.until_ns = h->at.last_ns;
+    h->query.limit = (uint32_t)h->limit;
+    query_page(h);
+}
