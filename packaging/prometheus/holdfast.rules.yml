@@ -277,6 +277,47 @@ groups:
           description: The audit file cannot be written (check for a full disk) or cannot keep up. Grants, releases and denials from this period are missing.
           runbook_url: docs/alerts.md#holdfastauditlost
 
+  # All nodes export these metrics, so each rule takes the newest value of the cluster.
+  - name: holdfast-jobs
+    rules:
+      - alert: HoldfastJobFailed
+        expr: |
+          max by (cluster, lock) (holdfast_job_last_failure_timestamp_seconds)
+            > max by (cluster, lock) (holdfast_job_last_success_timestamp_seconds)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.lock }}: the last run of the job failed"
+          description: The job failed, ran for too long or lost its lock. Run holdfast history --failed to see its host and exit status.
+          runbook_url: docs/alerts.md#holdfastjobfailed
+
+      - alert: HoldfastJobOverdue
+        expr: |
+          time() - max by (cluster, lock) (holdfast_job_last_start_timestamp_seconds)
+            > 1.5 * max by (cluster, lock) (holdfast_job_interval_seconds > 0) + 300
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.lock }}: the job has not started for {{ $value | humanizeDuration }}"
+          description: An earlier run still holds the lock, or no host has started the job. Run holdfast history to see which.
+          runbook_url: docs/alerts.md#holdfastjoboverdue
+
+      - alert: HoldfastOldHoldBlocks
+        expr: max by (cluster, lock) (holdfast_blocking_hold_age_seconds) > 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.lock }}: held for {{ $value | humanizeDuration }} while other clients wait"
+          description: The holder may hang. Run holdfast show to see its host and process.
+          runbook_url: docs/alerts.md#holdfastoldholdblocks
+
+      - alert: HoldfastHistoryFailing
+        expr: holdfast_node_history_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the node cannot store its history"
+          description: Locks are not affected, but the job metrics of this node are out of date. Check its log and its disk.
+          runbook_url: docs/alerts.md#holdfasthistoryfailing
+
   - name: holdfast-machines
     rules:
       - alert: HoldfastCertificateEnds

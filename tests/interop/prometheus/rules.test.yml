@@ -422,3 +422,72 @@ tests:
               summary: "g: the keys for access tokens cannot be refreshed"
               description: After 24 hours without a refresh, the gateway rejects all access tokens. Check its log for errors from the key server (--jwks).
               runbook_url: docs/alerts.md#holdfastgatewaykeysold
+
+  - name: a job fails, and its next run succeeds
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_last_success_timestamp_seconds{cluster="main",instance="a",lock="report"}', values: "1x19 1200x10"}
+      - {series: 'holdfast_job_last_failure_timestamp_seconds{cluster="main",instance="a",lock="report"}', values: "0x9 600x20"}
+      - {series: 'holdfast_job_last_success_timestamp_seconds{cluster="main",instance="b",lock="report"}', values: "1x30"} # Behind.
+      - {series: 'holdfast_job_last_failure_timestamp_seconds{cluster="main",instance="b",lock="report"}', values: "0x9 600x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastJobFailed}
+      - eval_time: 11m
+        alertname: HoldfastJobFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, lock: report}
+            exp_annotations:
+              summary: "report: the last run of the job failed"
+              description: The job failed, ran for too long or lost its lock. Run holdfast history --failed to see its host and exit status.
+              runbook_url: docs/alerts.md#holdfastjobfailed
+      - {eval_time: 21m, alertname: HoldfastJobFailed}
+
+  - name: only a job with a schedule is overdue
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_job_last_start_timestamp_seconds{cluster="main",lock="report"}', values: "0x30"}
+      - {series: 'holdfast_job_interval_seconds{cluster="main",lock="report"}', values: "600x30"}
+      - {series: 'holdfast_job_last_start_timestamp_seconds{cluster="main",lock="deploy"}', values: "0x30"}
+      - {series: 'holdfast_job_interval_seconds{cluster="main",lock="deploy"}', values: "0x30"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: HoldfastJobOverdue}
+      - eval_time: 21m
+        alertname: HoldfastJobOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, lock: report}
+            exp_annotations:
+              summary: "report: the job has not started for 21m 0s"
+              description: An earlier run still holds the lock, or no host has started the job. Run holdfast history to see which.
+              runbook_url: docs/alerts.md#holdfastjoboverdue
+
+  - name: an old hold has waiters
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_blocking_hold_age_seconds{cluster="main",lock="stuck"}', values: "3600+60x20"}
+      - {series: 'holdfast_blocking_hold_age_seconds{cluster="main",lock="busy"}', values: "5x20"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastOldHoldBlocks}
+      - eval_time: 12m
+        alertname: HoldfastOldHoldBlocks
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, lock: stuck}
+            exp_annotations:
+              summary: "stuck: held for 1h 12m 0s while other clients wait"
+              description: The holder may hang. Run holdfast show to see its host and process.
+              runbook_url: docs/alerts.md#holdfastoldholdblocks
+
+  - name: a node cannot store its history
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_node_history_failing{instance="a"}', values: "1x10"}
+      - {series: 'holdfast_node_history_failing{instance="b"}', values: "1 0x9"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: HoldfastHistoryFailing}
+      - eval_time: 6m
+        alertname: HoldfastHistoryFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a: the node cannot store its history"
+              description: Locks are not affected, but the job metrics of this node are out of date. Check its log and its disk.
+              runbook_url: docs/alerts.md#holdfasthistoryfailing
