@@ -12,7 +12,7 @@
 #define VALUE_OPTIONS                                                                              \
     TEXT_OPTIONS                                                                                   \
     " ttl session_ttl timeout unseen rate release lost grace dircache http "                       \
-    "trace_ratio log_level config"
+    "trace_ratio log_level config history_age history_mib"
 #define FLAGS                                                                                      \
     "files persist autorenew keep allow_other noallow_other dirwatch http_insecure bg fg guard "   \
     "noguard guard_required take_over remount ro noexec noatime sync dirsync rw exec atime "       \

@@ -506,7 +506,7 @@ static void truncated_list_shows_the_total_count(void **state)
                       "all is well",
                       "held: 0   waiting: 5000   taken in the last minute: 0",
                       "LOCK                     TAKEN STATE     FOR     LEFT    WHO",
-                      "a                            0 free",
+                      "a                            0 blocked",
                       "a                              waits     5s              x",
                       "a                              wait                      and 4999 more",
                       "most often taken   q quit   h help   / search",
