@@ -151,7 +151,8 @@ def flips(t, c, load, nodes_way, clients_way):
         way.mode = None
     middle = load.n
     wait_for("locks after the flips", 60, lambda: load.n > middle + 20)
-    equal([why for why in failures() if "certificate" in why and "TLS" not in why], [],
+    # The removed node 4 can reconnect before it stops, and is then correctly refused.
+    equal([why for why in failures() if "certificate" in why and "TLS" not in why and "node/4" not in why], [],
           "damage is not taken for a refusal")
     print(f"{nodes_way.n_flips} + {clients_way.n_flips} bits flipped, {middle - before} locks meanwhile")
 

@@ -86,6 +86,11 @@ def at_most_stops_all_descendants(c):
     equal(columns(records(c, "hangs"), "exit_status", "end"), [(0, "released"), (124, "released")], "the runs")
 
 
+def release_on_failure_allows_one_success(c):
+    job = "--wait=0", "--at-least=10m", "--release-on-failure", "retried", "--"
+    equal([start_run(c, *job, command).wait(60) for command in ("false", "true", "true")], [1, 0, 75], "exit statuses")
+
+
 def pages_cover_all_records(c, g):
     found, cursor = [], ""
     while cursor is not None:
@@ -113,6 +118,7 @@ def main(t):
     each_ending_is_recorded(c, c.mount("a"), audit)
     waiters_name_their_blocker(c, g, metric)
     at_most_stops_all_descendants(c)
+    release_on_failure_allows_one_success(c)
     pages_cover_all_records(c, g)
 
 

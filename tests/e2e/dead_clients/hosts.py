@@ -123,7 +123,7 @@ class Host:
             return ["bash", "-c", ACQUIRE_SCRIPT, holdfast, *locks, f"--ttl={self.ttl}", *options]
         if method == "run":
             options += ["--tree", os.path.dirname(locks[0])] if mode == "tree" else locks
-            return [holdfast, "run", f"--ttl={self.ttl - GRACE_S}", f"--grace={GRACE_S}", *options,
+            return [holdfast, "run", "--quiet", f"--ttl={self.ttl - GRACE_S}", f"--grace={GRACE_S}", *options,
                     "--", "sh", "-c", "echo held; exec cat"]
         return [sys.executable, "-IS", str(Path(__file__).with_name("locker.py")), method, mode, str(self.ttl), *locks]
 
