@@ -51,7 +51,7 @@
 #define LOCK_LEVEL_LIVENESS 8u
 /* Cluster feature level that adds pinned leases (LOCK_F_PIN). */
 #define LOCK_LEVEL_PINS 9u
-/* Cluster feature level that adds lock_command.job and its outcome. */
+/* Cluster feature level that adds jobs, handovers, receipts, and pools that skip a member. */
 #define LOCK_LEVEL_JOBS 9u
 /* A node that supports this level shares its history with other nodes, at any level of the cluster. */
 #define LOCK_LEVEL_HISTORY 9u
@@ -324,6 +324,14 @@ enum lock_outcome {
     LOCK_OUTCOME_SUCCEEDED = 1,
     LOCK_OUTCOME_FAILED = 2,
     LOCK_OUTCOME_EXITED = 256, /* Plus the command's exit status. */
+};
+
+/* A RENEW that changes which process relies on a lease.  The numbers are part of the wire protocol. */
+enum lock_handover {
+    LOCK_HANDOVER_NONE = 0,
+    LOCK_HANDOVER_ADOPT = 1,  /* Only the adopter relies on the lease from now on. */
+    LOCK_HANDOVER_DETACH = 2, /* No process relies on it until it is adopted. */
+    LOCK_HANDOVER_FINISH = 3, /* The job is done, and the lease is cut to the given TTL. */
 };
 
 /* How a hold ended.  The numbers are part of the wire protocol. */

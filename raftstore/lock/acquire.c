@@ -496,6 +496,8 @@ static enum lock_code acquire(struct op *o)
             return resolve_and_acquire(o);
         code = find_places(o, places, nodes);
     }
+    if (r.count != 0 && r.count < r.n_paths && pool_may_skip(o->t, code))
+        return pool_acquire_without(o, o->r->path_index);
     if (code != LOCK_OK)
         return code;
     for (unsigned i = 0; i < r.n_paths; i++) {

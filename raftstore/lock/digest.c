@@ -25,6 +25,7 @@ enum object_type {
     OBJECT_FILE_NAME = 13,
     OBJECT_ALIAS = 14,
     OBJECT_RECORD = 15,
+    OBJECT_RECEIPT = 16,
 };
 
 struct mix {
@@ -271,6 +272,24 @@ void digest_record(struct lock_table *t, const struct registry_record *r, bool a
     mix_bytes(&m, r->key);
     mix_bytes(&m, r->certificate);
     mix_add(t, &m, add);
+}
+
+void digest_receipt(struct lock_table *t, uint64_t key, uint64_t until_ns, bool add)
+{
+    if (t->mute)
+        return;
+    struct mix m = mix_begin(OBJECT_RECEIPT);
+    mix_pair(&m, key, until_ns);
+    mix_add(t, &m, add);
+}
+
+uint64_t digest_request(enum lock_op op, struct bytes owner, struct bytes id, uint64_t number)
+{
+    struct mix m = mix_begin(OBJECT_RECEIPT);
+    mix_pair(&m, op, number);
+    mix_bytes(&m, id);
+    mix_bytes(&m, owner);
+    return m.lo ^ m.hi;
 }
 
 void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add)

@@ -311,5 +311,7 @@ int lock_export(const struct lock_table *t,
         r = aliases_export(t, visit, arg);
     if (r == 0)
         r = registry_export(t, visit, arg);
+    if (r == 0)
+        r = receipts_export(t, visit, arg);
     return r;
 }

@@ -214,6 +214,19 @@ struct hold *hold_renew(struct lock_table *t,
     return h;
 }
 
+/* Record that a process relies on a detached or finished lease again (handover.c).
+ * Return: the hold, which may have been reallocated. */
+struct hold *hold_claim_again(struct lock_table *t, struct hold *h)
+{
+    struct lock_holder holder = hold_holder(h);
+    if (holder.handover != LOCK_HANDOVER_DETACH && holder.handover != LOCK_HANDOVER_FINISH)
+        return h;
+    holder.handover = LOCK_HANDOVER_NONE;
+    struct hold *d = hold_dup_for(h, &holder);
+    hold_replace(t, h, d);
+    return d;
+}
+
 /* Store the note of a request that renews or upgrades an API hold, unless the note is empty.
  * Return: the hold, which may have been reallocated. */
 struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note)
@@ -346,7 +359,8 @@ struct hold *
 grant_one_again(struct lock_table *t, const struct acquisition *r, struct hold *h, bool waited)
 {
     if (h->ttl_ms != 0 && r->ttl_ms != 0) {
-        h = hold_renew(t, h, r->ttl_ms, r->mtime_ns, r->session->id, r->no_less);
+        h = hold_renew(t, hold_claim_again(t, h), r->ttl_ms, r->mtime_ns, r->session->id,
+                       r->no_less);
         effect_hold(t, LOCK_EFFECT_RENEWED, h);
         h = r->no_less ? hold_update_note(t, h, r->note) : h;
     }

@@ -26,7 +26,7 @@ static bool link_grantable(const struct lock_table *t, const struct link *l)
     return around_check(&x, &c, w->flags, w->queue_number) == LOCK_OK;
 }
 
-static unsigned n_paths_needed(const struct waiter *w)
+unsigned waiter_paths_needed(const struct waiter *w)
 {
     if ((w->flags & WAITER_F_ANY) == 0)
         return w->n_paths;
@@ -38,7 +38,7 @@ static unsigned n_paths_needed(const struct waiter *w)
 static uint64_t grantable_paths(const struct lock_table *t, const struct waiter *w)
 {
     struct claim c = waiter_claim(w);
-    unsigned n_missing = n_paths_needed(w), n_unheld = 0;
+    unsigned n_missing = waiter_paths_needed(w), n_unheld = 0;
     /* Check the holds first, because the queue of a free lock can have many waiters that yield. */
     for (unsigned i = 0; i < w->n_paths && n_unheld < w->count; i++)
         n_unheld += !node_holds_conflict(w->links[i].node, &c);
@@ -128,7 +128,7 @@ static void grant_waiter(struct lock_table *t, struct waiter *w, uint64_t chosen
         if ((chosen >> i & 1) != 0)
             nodes[n++] = w->links[i].node;
     }
-    assert(!w->session->lapsed && n == n_paths_needed(w));
+    assert(!w->session->lapsed && n == waiter_paths_needed(w));
     if (n < w->n_paths)
         leave_other_queues(t, w, chosen);
     digest_waiter(t, w, false);
@@ -207,7 +207,7 @@ scan_list(struct lock_table *t, struct contention *c, bool front, uint64_t start
         bool covers = w->exclusive && w->start <= start && w->end >= end && !waiter_yields(w);
         /* For a waiter that needs any one of several locks, check only this lock. The others are
          * scanned when they change. */
-        if (n_paths_needed(w) == 1 ? link_grantable(t, l) : waiter_grantable(t, w)) {
+        if (waiter_paths_needed(w) == 1 ? link_grantable(t, l) : waiter_grantable(t, w)) {
             covers = covers && w->limit == 0; /* A semaphore may have more free slots. */
             uint64_t n_changes = t->n_changes;
             if (!take_turn(t, w) || t->n_changes != n_changes)

@@ -90,6 +90,9 @@ enum lock_code op_renew(struct op *o)
     enum lock_code code = find_own(o, &h);
     if (code != LOCK_OK)
         return code;
+    /* A delayed renewal would keep a finished job's lock beyond its period. */
+    if ((o->c->flags & LOCK_F_NO_LESS) != 0 && hold_holder(h).handover == LOCK_HANDOVER_FINISH)
+        return LOCK_NOT_HELD;
     uint64_t ttl_ms = o->c->ttl_ms != 0 ? o->c->ttl_ms : h->ttl_ms;
     if (h->ttl_ms == 0 || !ttl_valid(ttl_ms))
         return LOCK_INVALID;
@@ -98,7 +101,7 @@ enum lock_code op_renew(struct op *o)
         next = next_piece(piece);
         uint64_t mtime_ns =
             (o->c->flags & LOCK_F_SAME_TIME) != 0 ? hold_mtime(piece) : o->c->mtime_ns;
-        piece = hold_renew(o->t, piece, ttl_ms, mtime_ns, o->s->id,
+        piece = hold_renew(o->t, hold_claim_again(o->t, piece), ttl_ms, mtime_ns, o->s->id,
                            (o->c->flags & LOCK_F_NO_LESS) != 0);
         if (renewal_pins(o, piece))
             lease_pin(o->t, piece);

@@ -14,6 +14,8 @@ const struct holder_field holder_fields[] = {
     {"user_name", LOCK_LEVEL_NAMES, HOLDER_TEXT, LOCK_NAME_BYTES_MAX, MEMBER(names.user)},
     {"program", LOCK_LEVEL_NAMES, HOLDER_TEXT, LOCK_NAME_BYTES_MAX, MEMBER(names.program)},
     {"job", LOCK_LEVEL_JOBS, HOLDER_NUMBER, LOCK_JOB_SCHEDULED, MEMBER(job)},
+    {"handover", LOCK_LEVEL_JOBS, HOLDER_NUMBER, LOCK_HANDOVER_FINISH, MEMBER(handover)},
+    {"adopter", LOCK_LEVEL_JOBS, HOLDER_TEXT, LOCK_OWNER_BYTES_MAX, MEMBER(adopter)},
     {0},
 };
 

@@ -15,8 +15,16 @@ struct lock_holder {
     uint32_t gid;
     uint32_t perm;
     struct lock_names names;
-    uint32_t job; /* enum lock_job_type. */
+    uint32_t job;      /* enum lock_job_type. */
+    uint32_t handover; /* The lease's last enum lock_handover, unless a renewal has undone it. */
+    struct bytes adopter;
 };
+
+/* Return what is displayed as the holder's program. */
+static inline struct bytes holder_program(const struct lock_holder *h)
+{
+    return h->adopter.size > 0 ? h->adopter : h->names.program;
+}
 
 enum holder_field_type {
     HOLDER_NUMBER, /* uint32_t. */

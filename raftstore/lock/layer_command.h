@@ -30,6 +30,10 @@ bool conflict_show_path(struct op *o, struct bytes path);
 /* pool.c */
 
 enum lock_code op_acquire_any(struct op *o);
+/* Does a pool skip a member whose lookup has failed with this code? */
+bool pool_may_skip(const struct lock_table *t, enum lock_code code);
+/* Run a request with a count without one member.  The result refers to the original list. */
+enum lock_code pool_acquire_without(const struct op *o, unsigned skipped);
 
 /* For a refused request for any one of several locks, put the conflicting holder that expires first
  * into the result. */
@@ -50,6 +54,7 @@ uint64_t wait_lease_of_ticket(const struct op *o);
 
 /* hold_commands.c */
 
+enum lock_code op_handover(struct op *o); /* handover.c */
 enum lock_code op_renew(struct op *o);
 enum lock_code op_release(struct op *o);
 enum lock_code op_convert(struct op *o);

@@ -37,6 +37,7 @@ struct hold *hold_renew(struct lock_table *t,
                         uint64_t mtime_ns,
                         uint64_t session_id,
                         bool no_less);
+struct hold *hold_claim_again(struct lock_table *t, struct hold *h);
 struct hold *hold_update_note(struct lock_table *t, struct hold *h, struct bytes note);
 struct hold *hold_set_mode(struct lock_table *t, struct hold *h, bool exclusive);
 void hold_made(struct lock_table *t, const struct hold *h);
@@ -131,6 +132,7 @@ void settle(struct lock_table *t);
 /* Grant a waiter that nothing blocks any more, or refuse it if one of its preconditions now
  * fails. */
 void settle_waiter(struct lock_table *t, struct waiter *w);
+unsigned waiter_paths_needed(const struct waiter *w);
 bool waiter_grantable(const struct lock_table *t, const struct waiter *w);
 bool hold_is_wanted(const struct hold *h, const struct waiter *except);
 

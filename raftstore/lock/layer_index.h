@@ -31,6 +31,7 @@ uint64_t removed_name_id(struct bytes name);
 /* layout.c */
 
 struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note);
+struct hold *hold_dup_for(const struct hold *h, const struct lock_holder *holder);
 struct hold *hold_alloc(
     bool extra, bool file, struct bytes owner, struct bytes note, const struct lock_holder *holder);
 struct bytes hold_owner(const struct hold *h);

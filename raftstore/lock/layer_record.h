@@ -17,6 +17,9 @@ void digest_kept(struct lock_table *t, const struct session *s, const struct kep
 void digest_directory(struct lock_table *t, const struct path_node *n, bool add);
 void digest_changed(struct lock_table *t, const struct path_node *n, bool add);
 void digest_delay(struct lock_table *t, const struct path_node *n, bool add);
+void digest_receipt(struct lock_table *t, uint64_t key, uint64_t until_ns, bool add);
+/* Return the key of the receipt for a request of type `op`, which `id` and `number` identify. */
+uint64_t digest_request(enum lock_op op, struct bytes owner, struct bytes id, uint64_t number);
 void digest_record(struct lock_table *t, const struct registry_record *r, bool add);
 void digest_alias(struct lock_table *t, uint64_t token, uint64_t hold_token, bool add);
 void digest_info(struct lock_table *t, const struct node_info *i, bool add);
@@ -108,5 +111,18 @@ void file_join(struct lock_table *t, struct hold *h, struct hold *made);
 void file_leave(struct lock_table *t, struct hold *h);
 void file_renumber(struct lock_table *t, const struct hold *h, uint64_t token);
 const char *file_check(const struct lock_table *t, const struct hold *h);
+
+/* receipt.c */
+struct lock_row;
+bool receipt_exists(struct lock_table *t, uint64_t key);
+void receipt_add(struct lock_table *t, uint64_t key);
+/* Remove a bounded number of old receipts.  They have no deadline, so they cause no log entry. */
+void receipts_expire(struct lock_table *t);
+int receipts_export(const struct lock_table *t,
+                    int (*visit)(void *arg, const struct lock_row *row),
+                    void *arg);
+int receipt_import(struct lock_table *t, const struct lock_row *row);
+void receipts_digest(struct lock_table *sum, const struct lock_table *t);
+void receipts_free(struct lock_table *t);
 
 #endif

@@ -78,11 +78,10 @@ struct hold *hold_alloc(
     return h;
 }
 
-/* Copy a hold without indexing the copy.  The copy gets `note` and any requested optional parts. */
-struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note)
+static struct hold *
+copy_hold(const struct hold *h, bool extra, bool file, struct bytes note, struct lock_holder holder)
 {
     extra = extra || h->has_extra;
-    struct lock_holder holder = hold_holder(h);
     struct hold *d = hold_alloc(extra, file || h->has_file, hold_owner(h), note, &holder);
     d->token = h->token;
     d->since_ns = h->since_ns;
@@ -107,6 +106,18 @@ struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes 
         x->limit = hold_limit(h);
     }
     return d;
+}
+
+/* Copy a hold without indexing the copy.  The copy gets `note` and any requested optional parts. */
+struct hold *hold_dup(const struct hold *h, bool extra, bool file, struct bytes note)
+{
+    return copy_hold(h, extra, file, note, hold_holder(h));
+}
+
+/* Likewise, with another holder. */
+struct hold *hold_dup_for(const struct hold *h, const struct lock_holder *holder)
+{
+    return copy_hold(h, false, false, hold_note(h), *holder);
 }
 
 static const unsigned char *waiter_tail(const struct waiter *w)

@@ -182,6 +182,11 @@ struct lock_command {
      * had the holds.  Only the history uses them. */
     uint32_t outcome;
     uint64_t run_ms;
+    uint32_t handover;    /* RENEW with a token: enum lock_handover. */
+    struct bytes adopter; /* With `handover`: the sender's unique name for its adoption, if any. */
+    /* RELEASE and LOCK_HANDOVER_FINISH with a token: a command with the same ID succeeds again, in any
+     * session, without an effect. */
+    struct bytes request_id;
     /* SESSION_OPEN: the number that the client expects for its session, or 0 for a plain open.
      *
      * If the new session gets this number and the command has paths, the command also runs

@@ -20,8 +20,10 @@
  * yield therefore has a minimum duration, which grows with the patience. Such holders then run for
  * about half of the time, instead of one step in each period.
  *
- * A waiter for k of n locks is stuck only while n - k + 1 of them stay held. It yields until any of
- * those holds ends, so a permanent holder of one lock does not let others starve it of the rest.
+ * A waiter yields only to holds whose end it needs.  Every request is for k of n locks, and is stuck
+ * only while n - k + 1 of them stay unavailable.  It yields until any of those holds ends, so a
+ * permanent holder of one member or one slot does not let others starve it of the rest.  Below
+ * LOCK_LEVEL_JOBS, a waiter without a count yields until the oldest hold ends.
  *
  * All waiters are reviewed together, REVIEW_MS after a change and when a patience expires. An
  * unchanged table is not reviewed, so idle waiters cost no log entries. */
@@ -90,10 +92,10 @@ static uint64_t
 find_blocker_among(const struct lock_table *t, const struct waiter *w, unsigned first, unsigned end)
 {
     struct blocker_search s = {.claim = waiter_claim(w)};
-    bool needs_several = w->count != 0 || (w->n_paths > 1 && (w->flags & WAITER_F_ANY) == 0);
+    bool skips_saturated = t->level < LOCK_LEVEL_JOBS && waiter_paths_needed(w) == 1;
     for (unsigned i = first; i < end; i++) {
         const struct path_node *n = w->links[i].node;
-        if (!needs_several && node_is_saturated(n))
+        if (skips_saturated && node_is_saturated(n))
             continue;
         struct around x = node_around(n);
         keep_oldest(&s, node_first_conflict(n, &s.claim));
@@ -112,7 +114,7 @@ find_blocker_among(const struct lock_table *t, const struct waiter *w, unsigned 
     return s.token;
 }
 
-/* Return the token of the hold that made one lock of the waiter's pool unavailable, or 0. For a
+/* Return the token of the hold that made one of the waiter's locks unavailable, or 0. For a
  * semaphore this is the hold that took the last slot, because the oldest alone blocks nothing. */
 static uint64_t find_member_blocker(const struct lock_table *t, const struct waiter *w, unsigned i)
 {
@@ -132,14 +134,24 @@ static int compare_tokens(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Return the result of find_blocker_among() for all paths or, for k of n locks, the token of the
- * hold that left fewer than k. */
+/* Could another request be granted by overtaking the waiter? */
+static bool may_block_others(const struct waiter *w)
+{
+    unsigned i = 0;
+    while (i < w->n_paths && node_is_saturated(w->links[i].node))
+        i++;
+    return i < w->n_paths || waiter_paths_needed(w) > 1;
+}
+
+/* Return the token of the hold that left fewer locks than the waiter needs, or 0. */
 static uint64_t find_blocker(const struct lock_table *t, const struct waiter *w)
 {
-    if (w->count == 0)
+    if (w->count == 0 && t->level < LOCK_LEVEL_JOBS)
         return find_blocker_among(t, w, 0, w->n_paths);
+    if (!may_block_others(w))
+        return 0;
     uint64_t tokens[LOCK_POOL_MAX];
-    unsigned n_blocked = 0, n_spare = w->n_paths - w->count;
+    unsigned n_blocked = 0, n_spare = w->n_paths - waiter_paths_needed(w);
     for (unsigned i = 0; i < w->n_paths; i++) {
         tokens[n_blocked] = find_member_blocker(t, w, i);
         n_blocked += tokens[n_blocked] != 0;
@@ -166,7 +178,9 @@ static bool hold_blocks(const struct lock_table *t, const struct hold *h, const 
  * shrunk, downgraded or moved. */
 static bool blocker_persists(const struct lock_table *t, const struct waiter *w)
 {
-    if (w->count != 0)
+    /* A waiter that has no choice of members or slots needs the end of every conflicting hold. */
+    bool has_choice = w->limit != 0 || (w->flags & WAITER_F_ANY) != 0;
+    if (t->level >= LOCK_LEVEL_JOBS ? has_choice : w->count != 0)
         return w->blocker != 0 && find_blocker(t, w) == w->blocker;
     if (w->blocker == BLOCKER_UNKNOWN)
         return (w->flags & WAITER_F_YIELDS) == 0 && find_blocker(t, w) == BLOCKER_UNKNOWN;

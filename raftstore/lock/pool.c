@@ -68,8 +68,31 @@ static uint64_t eligible_paths(const struct op *o)
     return awaited != 0 ? awaited : UINT64_MAX;
 }
 
-/* Try to acquire each of the command's paths in order, until one is granted.  A path that cannot be
- * a lock, such as a directory, fails the request.
+bool pool_may_skip(const struct lock_table *t, enum lock_code code)
+{
+    return t->level >= LOCK_LEVEL_JOBS && (code == LOCK_IS_DIR || code == LOCK_NOT_DIR);
+}
+
+enum lock_code pool_acquire_without(const struct op *o, unsigned skipped)
+{
+    struct lock_command rest = *o->c;
+    uint64_t *tokens = o->t->set_tokens;
+    size_t n_after = --rest.n_paths - skipped;
+    memmove(&rest.paths[skipped], &rest.paths[skipped + 1], n_after * sizeof rest.paths[0]);
+    o->r->path_index = 0;
+    enum lock_code code = op_acquire(&(struct op){o->t, &rest, o->s, o->r, &rest});
+    if (code == LOCK_OK) {
+        memmove(&tokens[skipped + 1], &tokens[skipped], n_after * sizeof tokens[0]);
+        tokens[skipped] = 0;
+        o->r->n_tokens++;
+    } else if (o->r->path_index >= skipped) {
+        o->r->path_index++;
+    }
+    return code;
+}
+
+/* Try to acquire each of the command's paths in order, until one is granted.  Paths that cannot be
+ * locks, such as directories, fail the request only if there is no other.
  *
  * @busy: receives the paths that are worth waiting for.
  * Return: LOCK_OK if one was granted, LOCK_CONFLICT if any is held or awaited, LOCK_DELAYED if all
@@ -84,15 +107,17 @@ static enum lock_code try_each(const struct op *o, struct lock_command *busy)
         if ((eligible >> i & 1) == 0)
             continue;
         enum lock_code code = acquire_one(o, i, 0);
-        if (code != LOCK_CONFLICT && code != LOCK_DELAYED) {
+        bool is_busy = code == LOCK_CONFLICT || code == LOCK_DELAYED;
+        if (!is_busy && !pool_may_skip(o->t, code)) {
             busy->n_paths = 0;
             return code;
         }
-        if (best == LOCK_OK || code == LOCK_CONFLICT) {
+        if (busy->n_paths == 0 || code == LOCK_CONFLICT) {
             best = code;
             best_index = i;
         }
-        add_if_independent(busy, o->c->paths[i]);
+        if (is_busy)
+            add_if_independent(busy, o->c->paths[i]);
     }
     *o->r = (struct lock_result){.stamp_ns = o->t->stamp_ns, .path_index = best_index};
     return best;

@@ -76,7 +76,7 @@ static void describe(const struct lock_table *t,
                   [RECORD_OWNER] = hold_owner(h),
                   [RECORD_HOST] = host_of(t, h),
                   [RECORD_USER] = holder.names.user,
-                  [RECORD_PROGRAM] = holder.names.program,
+                  [RECORD_PROGRAM] = holder_program(&holder),
                   [RECORD_NOTE] = note,
                   [RECORD_MODES] = bytes_of(room->modes, (size_t)(end - room->modes))},
     };

@@ -3,7 +3,7 @@
  * The caller stores the rows (the node uses SQLite).  An imported table has the same digest and
  * produces the same results and effects as the exported one.  Rows are exported, and must be
  * imported, in this order: meta, directories (parents first), sessions, results, holds, waiters,
- * delays, nodes, names of small files, reissued tokens, records of identities. */
+ * delays, nodes, names of small files, reissued tokens, records of identities, receipts. */
 #ifndef HOLDFAST_LOCK_RESTORE_H
 #define HOLDFAST_LOCK_RESTORE_H
 
@@ -23,6 +23,7 @@ enum lock_row_type {
     LOCK_ROW_FILE = 9,
     LOCK_ROW_ALIAS = 10,
     LOCK_ROW_RECORD = 11,
+    LOCK_ROW_RECEIPT = 12,
 };
 
 /* One row.  Only the member named by `type` is valid.  Bytes are borrowed for the call. */
@@ -105,6 +106,9 @@ struct lock_row {
             uint64_t token, hold_token;
         } alias;
         struct registry_record record;
+        struct {
+            uint64_t key, until_ns;
+        } receipt;
     };
 };
 

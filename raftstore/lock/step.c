@@ -19,6 +19,7 @@ struct lock_table *lock_table_new(void)
     t->next_queue_number = 1;
     t->limits = lock_limits_default();
     TAILQ_INIT(&t->waiters);
+    STAILQ_INIT(&t->receipts_by_age);
     tokens_init(&t->tokens);
     digest_directory(t, t->root, true);
     digest_changed(t, t->root, true);
@@ -58,6 +59,7 @@ void lock_table_free(struct lock_table *t)
         return;
     aliases_free(t);
     registry_free(t);
+    receipts_free(t);
     accounts_free(t);
     removed_deinit(t);
     free_tree(t->removed);
@@ -184,6 +186,18 @@ static enum lock_code run_break(struct op *o)
     return code;
 }
 
+static enum lock_code run_with_receipt(struct op *o, enum lock_code (*handler)(struct op *o))
+{
+    const struct lock_command *c = o->unresolved;
+    if (c->request_id.size == 0 || c->token == 0)
+        return handler(o);
+    uint64_t key = digest_request(LOCK_OP_RELEASE, c->owner, c->request_id, c->token);
+    enum lock_code code = receipt_exists(o->t, key) ? LOCK_OK : handler(o);
+    if (code == LOCK_OK)
+        receipt_add(o->t, key);
+    return code;
+}
+
 static enum lock_code resolve_and_run(const struct op *o)
 {
     struct lock_resolved storage;
@@ -212,9 +226,11 @@ static enum lock_code run(struct op *o)
     case LOCK_OP_CANCEL:
         return op_cancel(o);
     case LOCK_OP_RENEW:
-        return op_renew(o);
+        if (o->c->handover == LOCK_HANDOVER_FINISH)
+            return run_with_receipt(o, op_handover);
+        return o->c->handover != LOCK_HANDOVER_NONE ? op_handover(o) : op_renew(o);
     case LOCK_OP_RELEASE:
-        return op_release(o);
+        return run_with_receipt(o, op_release);
     case LOCK_OP_CONVERT:
         return op_convert(o);
     case LOCK_OP_NOTE:
@@ -432,6 +448,7 @@ void lock_step(struct lock_table *t,
     uint64_t stamp_ns = command->stamp_ns < LOCK_STAMP_MAX ? command->stamp_ns : LOCK_STAMP_MAX;
     t->stamp_ns = stamp_ns > t->stamp_ns ? stamp_ns : t->stamp_ns;
     bool changed = expire_due(t, command);
+    receipts_expire(t);
     if (t->review_ns != 0 && t->review_ns <= t->stamp_ns)
         waiters_review(t);
     t->exceeded = (struct lock_exceeded){0};

@@ -442,6 +442,7 @@ RB_HEAD(directory_tree, directory);
 RB_HEAD(alias_tree, alias);
 RB_HEAD(hold_alias_tree, alias);
 RB_HEAD(registry_tree, registry_entry);
+RB_HEAD(receipt_tree, receipt);
 
 RB_PROTOTYPE(account_tree, account, entry, account_order)
 RB_PROTOTYPE(directory_tree, directory, entry, directories_order)
@@ -493,6 +494,9 @@ struct lock_table {
     struct directory_tree directories; /* All directories except the root, by id. */
     struct alias_tree aliases;         /* Fencing tokens reissued for renamed holds (fencing.c). */
     struct hold_alias_tree hold_aliases;
+    struct receipt_tree receipts; /* Finished requests, by key (receipt.c). */
+    STAILQ_HEAD(, receipt) receipts_by_age;
+    size_t n_receipts;
     struct registry_tree registry; /* Records of identities, by name and key (registry.c). */
     unsigned n_records;
     /* Hidden directory that stores the locks of unlinked files (removed.c). */

@@ -61,13 +61,26 @@ static bool command_valid(const struct op *o)
            c->wait_ms == 0 && c->agent == 0 && (c->wait_ttl_ms == 0 || ttl_valid(c->wait_ttl_ms));
 }
 
+/* Does the command's owner hold as many of its locks as it requests? */
+static bool is_granted(const struct op *o)
+{
+    const struct lock_command *c = o->c;
+    unsigned n_held = 0;
+    for (unsigned i = 0; i < c->n_paths && i < LOCK_POOL_MAX; i++) {
+        struct path_node *n =
+            path_valid(o->t, c->paths[i]) ? node_lock(node_find(o->t, c->paths[i])) : NULL;
+        n_held += pool_find_owned(&n, 1, c->owner) == 0;
+    }
+    return n_held >= (c->count != 0 ? c->count : command_is_pool(c) ? 1 : c->n_paths);
+}
+
 /* Run the command as an ordinary ACQUIRE.  queue_up() moves its waiter to the wait lease. */
-static enum lock_code acquire(const struct op *o)
+static enum lock_code acquire(const struct op *o, bool may_wait)
 {
     struct lock_command c = *o->unresolved;
     struct op waiting = {.t = o->t, .s = o->s, .r = o->r, .unresolved = &c};
     struct lock_resolved storage;
-    c.wait_ms = c.wait_ttl_ms != 0 ? LOCK_WAIT_FOREVER : 0;
+    c.wait_ms = may_wait ? LOCK_WAIT_FOREVER : 0;
     /* The removal of a waiter can change the name at which a linked file is locked. */
     enum lock_code code = lock_resolve(o->t, &c, &storage, &waiting.c);
     if (code != LOCK_OK)
@@ -88,8 +101,14 @@ enum lock_code op_with_ticket(struct op *o)
             waiter_refuse(o->t, w, LOCK_CANCELED);
             settle(o->t);
         }
+        uint64_t key = digest_request(LOCK_OP_WAIT, o->c->owner, o->c->wait_id, o->c->ticket);
+        bool is_finished = receipt_exists(o->t, key);
+        bool may_wait = !is_finished && o->c->wait_ttl_ms != 0;
+        /* No client waits for a late copy of a request, so it can only repeat the original grant. */
         if (o->c->op == LOCK_OP_ACQUIRE)
-            code = acquire(o);
+            code = is_finished && !is_granted(o) ? LOCK_CONFLICT : acquire(o, may_wait);
+        if (code == LOCK_OK || code == LOCK_CONFLICT || code == LOCK_DELAYED)
+            receipt_add(o->t, key);
     }
     struct session *s = wait_lease_find(o->t, o->c->wait_id);
     if (code == LOCK_QUEUED) {

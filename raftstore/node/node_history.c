@@ -79,7 +79,7 @@ void node_history_effects(struct node *n,
     }
     if (command->outcome != LOCK_OUTCOME_UNKNOWN && command->op == LOCK_OP_RENEW &&
         result->code == LOCK_OK &&
-        lock_describe(replica_table(n->replica), result->token, &room, &present))
+        lock_describe(replica_table(n->replica), command->token, &room, &present))
         add_with_outcome(h->history, index, present, command);
 }
 

@@ -85,7 +85,7 @@ hold_make(struct gather *g, const struct lock_hold_view *v, const struct lock_fi
     if (v->host.size == 0)
         h->origin_host = pack_binary(v->origin_host);
     h->user = pack_binary(v->holder.names.user);
-    h->program = pack_binary(v->holder.names.program);
+    h->program = pack_binary(holder_program(&v->holder));
     h->pid = v->holder.pid;
     h->uid = v->holder.uid;
     h->gid = v->holder.gid;

@@ -77,6 +77,9 @@ static const struct command_member {
     [59] = MEMBER(U32, job),
     [60] = MEMBER(U32, outcome),
     [61] = MEMBER(U64, run_ms),
+    [62] = MEMBER(U32, handover),
+    [63] = MEMBER(BYTES, adopter),
+    [64] = MEMBER(BYTES, request_id),
 };
 
 _Static_assert(sizeof(enum lock_op) == 4 && sizeof(enum lock_mode) == 4 &&

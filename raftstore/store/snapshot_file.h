@@ -12,7 +12,7 @@
  *   8  adds user_name and program to lock and waiter
  *   9  adds broken_index and user to session, the quota on sessions, and the table identity
  *  10  adds wait_id and poller_id to session, and pool_count to waiter
- *  11  adds pinned to lock
+ *  11  adds pinned to lock; job, handover and adopter to lock and waiter; and the table receipt
  *
  * All versions can be read; programs that wrote versions 1 and 2 never created hard-linked lock
  * files. A table at feature level 0 is written as version 3, so that programs of that level can

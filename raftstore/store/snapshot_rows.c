@@ -409,6 +409,12 @@ static void row_record(struct snapshot_cursor *c, struct lock_row *r)
     u32(c, "state", &r->record.state);
 }
 
+static void row_receipt(struct snapshot_cursor *c, struct lock_row *r)
+{
+    u64(c, "request_hash", &r->receipt.key);
+    u64(c, "until_ns", &r->receipt.until_ns);
+}
+
 static void row_alias(struct snapshot_cursor *c, struct lock_row *r)
 {
     u64(c, "token", &r->alias.token);
@@ -426,6 +432,7 @@ const struct snapshot_table snapshot_tables[SNAPSHOT_TABLES] = {
     {LOCK_ROW_FILE, "file", row_file},
     {LOCK_ROW_ALIAS, "token_alias", row_alias},
     {LOCK_ROW_RECORD, "identity", row_record},
+    {LOCK_ROW_RECEIPT, "receipt", row_receipt},
 };
 
 int snapshot_columns(const struct snapshot_table *t, int version, struct buf *sql)

@@ -125,6 +125,9 @@ static const uint8_t field_levels[] = {
     [59] = SINCE(9), /* Command.job: the requester is a job. */
     [60] = SINCE(9), /* Command.outcome: the result of that job. */
     [61] = SINCE(9), /* Command.run_ms: the duration of that job. */
+    [62] = SINCE(9), /* Command.handover: adopt, detach or finish a lease. */
+    [63] = SINCE(9), /* Command.adopter: the process that has adopted it. */
+    [64] = SINCE(9), /* Command.request_id: recognizes a repeated release. */
 };
 
 static uint32_t look_up(const uint8_t *levels, size_t n, uint64_t at)

@@ -262,6 +262,7 @@ static int visit_row(void *arg, const struct lock_row *row)
         y->same &= same_delay(y, row);
         y->n_delays++;
         break;
+    case LOCK_ROW_RECEIPT:
     case LOCK_ROW_RECORD:
     case LOCK_ROW_ALIAS: /* The model stays below the level at which tokens are reissued. */
         y->same = false;

@@ -466,6 +466,9 @@ static void client_act(struct world *w, struct client *c)
     struct belief *b = &c->beliefs[path];
     if (c->beliefs[TREE].token != 0 || may_lock_tree(w, c))
         act_on_tree(w, c);
+    else if (w->options.seed % 3 == 0 && !w->healed && world_chance(w, 200) &&
+             has_level(w, LOCK_LEVEL_LIVENESS))
+        pool_ask(w, c);
     else if (w->meddles && world_chance(w, 50))
         ask_meddle(w, c, world_chance(w, 100) ? TREE : path);
     else if (world_chance(w, 150) && may_use_files(w, c, path, to))

@@ -41,6 +41,8 @@ static void send_ticket(struct world *w, struct client *c, unsigned path)
         m.wait_ttl_ms = t->intent == TICKET_WAIT ? c->waits.ttl_ms : 0;
     }
     t->generation = 0;
+    t->may_be_finished |= t->is_uncertain;
+    t->is_uncertain = true;
     send_with_wait_id(w, c, m, path);
 }
 
@@ -121,9 +123,10 @@ void waits_reply(struct world *w, struct client *c, const struct event *e)
     } else if (code == LOCK_WAITING && t->intent == TICKET_WAIT) {
         t->generation = e->result.session_id;
         t->finished_index = 0;
+        t->is_uncertain = false;
         w->n_tickets++;
     } else if (code == LOCK_OK || code == LOCK_IS_DIR ||
-               (code == LOCK_CONFLICT && t->intent == TICKET_LAST_TRY)) {
+               (code == LOCK_CONFLICT && (t->intent == TICKET_LAST_TRY || t->may_be_finished))) {
         *t = (struct ticket){0};
     } else if (code != LOCK_SESSION_ENDED) { /* That grant has ended, so the client asks again. */
         world_fail(w, "client %u: command %u of its wait lease fails: %s", c->number, q->op,

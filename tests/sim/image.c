@@ -70,6 +70,7 @@ static int image_visit(void *arg, const struct lock_row *row)
         r->record.key = keep(i, r->record.key);
         r->record.certificate = keep(i, r->record.certificate);
         break;
+    case LOCK_ROW_RECEIPT:
     case LOCK_ROW_ALIAS:
     case LOCK_ROW_META:
     case LOCK_ROW_RESULT:

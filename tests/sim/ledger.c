@@ -370,6 +370,8 @@ static bool is_told_again(struct ledger *l,
 {
     if (c->op == LOCK_OP_CANCEL && c->cancel_seq == 0)
         return true; /* It revokes a change, and the client ignores its result. */
+    if (c->count != 0 && t->code == LOCK_QUEUED)
+        return true; /* The ledger does not follow the waiters for a pool. */
     /* A WRITE returns a file ID, which may equal the token of a former lease. */
     const struct token_record *token =
         t->code == LOCK_OK && c->op != LOCK_OP_WRITE ? token_find(l, t->token) : NULL;
@@ -746,6 +748,12 @@ static void effect_check(struct world *w,
     struct ledger *l = w->ledger;
     struct told *told;
     trace(w, e, stamp_ns);
+    /* A request for a pool has several places and tokens.  client_pool.c checks its grants. */
+    if (pool_has_member(e->path) && e->type != LOCK_EFFECT_ENDED) {
+        if (e->type == LOCK_EFFECT_GRANTED)
+            token_granted(w, e);
+        return;
+    }
     switch (e->type) {
     case LOCK_EFFECT_QUEUED:
         if (c->ticket != 0 && bytes_equal(c->owner, e->owner))
@@ -844,8 +852,10 @@ void ledger_add(struct world *w,
                     (unsigned long long)command->file_id, command->flags,
                     (unsigned long long)command->token, (int)command->owner.size,
                     (const char *)command->owner.data, lock_code_name(effects->result.code));
-    for (size_t i = 0; i < effects->n; i++)
+    for (size_t i = 0; i < effects->n; i++) {
         effect_check(w, t, command, &effects->list[i], command->stamp_ns);
+        pool_check_grant(w, command->stamp_ns, effects, &effects->list[i]);
+    }
     if (command->op == LOCK_OP_RENAME || command->op == LOCK_OP_REMOVE)
         lock_list_prefix(t, bytes_str(""), bytes_str(""), follow_waiters, NULL,
                          &(struct line){.world = w, .table = t});

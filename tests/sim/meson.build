@@ -20,6 +20,7 @@ sim_exe = executable(
     'cable.c',
     'check.c',
     'client.c',
+    'client_pool.c',
     'client_probe.c',
     'client_wait.c',
     'closed.c',

@@ -182,6 +182,8 @@ struct request {
 enum ticket_intent { TICKET_WAIT, TICKET_LAST_TRY, TICKET_CANCEL, TICKET_INTENTS };
 
 /* A waiter of a wait lease. */
+#define POOL_MEMBERS 4u
+
 struct ticket {
     uint64_t number;         /* 0 = none. */
     uint64_t generation;     /* The wait lease that has queued it; 0 = its request is due. */
@@ -189,6 +191,8 @@ struct ticket {
     uint64_t ttl_ms;
     enum lock_mode mode;
     enum ticket_intent intent;
+    bool is_uncertain;    /* Its latest request has not been reported as queued. */
+    bool may_be_finished; /* An earlier request may have ended the wait. */
 };
 
 struct waits {
@@ -353,6 +357,7 @@ struct world {
 
     /* Statistics. */
     uint64_t n_overtakings;
+    uint64_t pool_free_ns[POOL_MEMBERS]; /* Cluster time from which each member may be granted. */
     uint64_t n_tickets, n_cut_off, n_dead;
     uint64_t n_shared_slots; /* Times that clients held slots of one semaphore together. */
     uint64_t n_events, n_crashes, n_elections, n_images, n_snapshots, n_transfers, n_entries,
@@ -426,6 +431,14 @@ void waits_act(struct world *w, struct client *c);
 void waits_reply(struct world *w, struct client *c, const struct event *e);
 void waits_on_effect(struct world *w, uint64_t index, const struct lock_effect *e);
 bool waits_are_pending(const struct client *c);
+
+/* client_pool.c */
+bool pool_has_member(struct bytes path);
+void pool_ask(struct world *w, struct client *c);
+void pool_check_grant(struct world *w,
+                      uint64_t stamp_ns,
+                      const struct lock_effects *effects,
+                      const struct lock_effect *e);
 
 /* client_probe.c */
 void probe_act(struct world *w, struct client *c);

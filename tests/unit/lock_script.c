@@ -188,6 +188,14 @@ static void set_value(struct lock_command *c, const char *name, const char *valu
         set_fence(c, value);
     else if (strcmp(name, "wait_id") == 0)
         c->wait_id = bytes_str(value);
+    else if (strcmp(name, "request") == 0)
+        c->request_id = bytes_str(value);
+    else if (strcmp(name, "adopter") == 0)
+        c->adopter = bytes_str(value);
+    else if (strcmp(name, "handover") == 0)
+        c->handover = strcmp(value, "adopt") == 0    ? LOCK_HANDOVER_ADOPT
+                      : strcmp(value, "detach") == 0 ? LOCK_HANDOVER_DETACH
+                                                     : LOCK_HANDOVER_FINISH;
     else if (strcmp(name, "as") == 0)
         set_credentials(c, (uint8_t)number(value));
     else if (strcmp(name, "needs") == 0)

@@ -17,6 +17,8 @@
  *
  * Pinned leases: pin | unpinned.
  *
+ * Handovers and receipts: handover=adopt, detach or finish | adopter= | request=.
+ *
  * Wait leases: wait_id= | ticket= | wait_ttl= | cursor= | confirm.
  *
  * Preconditions: after= (after_seq) | known= (known_index) | held_by= | held_token= | entry= |

@@ -278,6 +278,7 @@ foreach name : [
   'file',
   'files',
   'identity',
+  'jobs',
   'lapsed',
   'links',
   'preconditions',

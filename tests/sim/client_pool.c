@@ -1,0 +1,68 @@
+/* Modelled requests for k of n locks, and the checks of their grants.
+ *
+ * The pool has its own names, which the tree lock covers.  Its leases have a lock-delay and are never
+ * released, so a member is unavailable until its deadline plus that delay. */
+#include "tests/sim/sim.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define DELAY_MS 100u
+
+static const char *const members[POOL_MEMBERS] = {"pool0", "pool1", "pool2", "pool3"};
+
+static unsigned member_index(struct bytes path)
+{
+    unsigned i = 0;
+    while (i < POOL_MEMBERS && !bytes_equal(path, bytes_str(members[i])))
+        i++;
+    return i;
+}
+
+bool pool_has_member(struct bytes path)
+{
+    return member_index(path) < POOL_MEMBERS;
+}
+
+void pool_ask(struct world *w, struct client *c)
+{
+    Hf__Command m = HF__COMMAND__INIT;
+    ProtobufCBinaryData paths[POOL_MEMBERS];
+    uint64_t first = world_below(w, POOL_MEMBERS);
+    char owner[48];
+    m.op = LOCK_OP_ACQUIRE;
+    m.flags = LOCK_F_ANY | LOCK_F_NO_LESS;
+    m.count = 2 + (uint32_t)world_below(w, 2);
+    m.n_paths = POOL_MEMBERS - (size_t)world_below(w, 2);
+    m.paths = paths;
+    for (unsigned i = 0; i < POOL_MEMBERS; i++)
+        paths[i] = pack_binary(bytes_str(members[(first + i) % POOL_MEMBERS]));
+    /* The last digit tells pool_check_grant() how many locks the owner has requested. */
+    snprintf(owner, sizeof owner, "c%u-%llu-%u", c->number, (unsigned long long)c->serial, m.count);
+    m.owner = pack_binary(bytes_str(owner));
+    m.mode = LOCK_EXCLUSIVE;
+    m.ttl_ms = world_lasting(w, 20, 200);
+    m.lock_delay_ms = DELAY_MS;
+    m.wait_ms = world_chance(w, 600) ? world_lasting(w, 200, 1500) : 0;
+    client_send(w, c, &m, 0);
+    c->requests[SLOT_OP].meddles = true; /* The client does not rely on the result. */
+}
+
+void pool_check_grant(struct world *w,
+                      uint64_t stamp_ns,
+                      const struct lock_effects *effects,
+                      const struct lock_effect *e)
+{
+    unsigned member = member_index(e->path), n_granted = 0;
+    if (e->type != LOCK_EFFECT_GRANTED || member == POOL_MEMBERS)
+        return;
+    if (stamp_ns < w->pool_free_ns[member])
+        world_fail(w, "%s is granted during an earlier lease or its lock-delay", members[member]);
+    w->pool_free_ns[member] = e->deadline_ns + DELAY_MS * MS;
+    for (size_t i = 0; i < effects->n; i++)
+        n_granted += effects->list[i].type == LOCK_EFFECT_GRANTED &&
+                     bytes_equal(effects->list[i].owner, e->owner);
+    if ('0' + n_granted != ((const uint8_t *)e->owner.data)[e->owner.size - 1])
+        world_fail(w, "%.*s is granted %u locks of the pool", (int)e->owner.size,
+                   (const char *)e->owner.data, n_granted);
+}
