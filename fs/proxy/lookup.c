@@ -52,6 +52,7 @@ static void learn_place(struct proxy_fact *f, const Hf__Node *node)
     f->uid = node->uid;
     f->gid = node->gid;
     f->perm = node->perm;
+    f->is_implicit = node->implicit;
     if (node->type == LOCK_NODE_DIRECTORY)
         return;
     f->stands = node->file != NULL || node->n_holds > 0;

@@ -177,7 +177,9 @@ static bool authorize_path(const struct access_user *u,
         return false;
     }
     bool tree = whole && lock_name_is_tree(path);
-    if (tree && (directory->perm & S_ISVTX) != 0 && u->uid != 0 && u->uid != directory->uid) {
+    /* An implicit directory comes and goes with its locks, so it counts as missing. */
+    if (tree && !directory->is_implicit && (directory->perm & S_ISVTX) != 0 && u->uid != 0 &&
+        u->uid != directory->uid) {
         *ret_why = "the directory has the sticky bit, so only its owner can lock the tree";
         return false;
     }
@@ -274,7 +276,8 @@ bool proxy_allows_command(const Hf__Command *c, const char **ret_why)
                            LOCK_F_NO_LESS | LOCK_F_ANY | LOCK_F_RELEASE | LOCK_F_CONFIRM;
     size_t n_paths_max = (c->flags & LOCK_F_ANY) != 0 ? LOCK_POOL_MAX : LOCK_PATHS_MAX;
     bool known = c->base.n_unknown_fields == 0 && (c->flags & ~flags) == 0 && names_only_paths(c) &&
-                 c->subject.len == 0 && c->wait_id.len == 0;
+                 c->subject.len == 0 && c->wait_id.len == 0 && c->handover == 0 &&
+                 c->adopter.len == 0 && c->request_id.len == 0;
     *ret_why = "through a mount's socket, only root or the mount's owner may send this request";
     switch (c->op) {
     case LOCK_OP_SESSION_OPEN:

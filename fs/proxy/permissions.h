@@ -74,8 +74,9 @@ struct proxy_fact {
     uint32_t type; /* PROXY_LOOKUP_PATH: enum lock_node_type. */
     bool stands;   /* PROXY_LOOKUP_PATH: a stored file or a held lock exists at the path. */
     uint32_t uid, gid, perm;
-    bool is_there; /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */
-    bool is_own;   /* All matching holds and waiters belong to the requesting user. */
+    bool is_implicit; /* The directory exists only for the locks in it. */
+    bool is_there;    /* PROXY_LOOKUP_OWNER, PROXY_LOOKUP_HOLD: a matching hold or waiter exists. */
+    bool is_own;      /* All matching holds and waiters belong to the requesting user. */
 };
 
 struct proxy_facts {
