@@ -155,6 +155,7 @@ def what_they_may(t, g, issuer):
     for more in ({}, {"token": token}):
         problem(g.release("deploy/web", "me", headers=rival, **more), 403, "other-subject", f"stolen release {more}")
         problem(g.renew("deploy/web", "me", headers=rival, **more), 403, "other-subject", f"stolen renew {more}")
+    problem(g.renew("deploy/web", "me", headers=rival, token=token - 1), 409, "not-held", "renewal of an ended hold")
     equal(g.acquire("deploy/web", "me", headers=rival).status, 409, "acquire under a stolen owner_id")
     equal(g.acquire("deploy/web", "me", ttl=600, headers=ci).json["token"], token, "acquire again")
     equal(g.renew("deploy/web", "me", headers=ci).status, 200, "renew")

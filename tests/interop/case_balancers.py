@@ -217,6 +217,14 @@ def graceful_stop_fails_no_request(g, fronts, direct):
         check(set(lost.values()) <= {None, 502, 503, 504}, f"{what}: {lost}")
 
 
+def quota_of_one_user_does_not_affect_another(signer, ports):
+    for port in ports:
+        greedy, other = (Client(port, signer.token(name)) for name in ("greedy", "other"))
+        for i in range(10):
+            equal(greedy.acquire("/".join("d" * 15), "me").status, 503, "an acquire beyond the quota of directories")
+            equal(other.acquire(f"quota-{port}-{i}", "me").status, 200, "another user's acquire")
+
+
 def tls_ready(gateway, certificate):
     context = ssl.create_default_context(cafile=certificate)
     context.check_hostname = False  # The certificate names locks.example.
@@ -230,7 +238,7 @@ def tls_ready(gateway, certificate):
 
 
 def main(t):
-    c = t.cluster(1).start()
+    c = t.cluster(1, options=("--quota", "directories=13")).start()
     signer = Signer(t)
     cert, key = make_certificate(t.directory, "gateway", names="DNS:locks.example")
     plain = [Gateway(c, f"-plain{i}", options=signer.options) for i in range(2)]
@@ -277,6 +285,7 @@ def main(t):
             except Exception:
                 print("behind", name)
                 raise
+    quota_of_one_user_does_not_affect_another(signer, pages)
     packaged_configurations_work(
         signer, [(f"page-{i}", Client(port, signer.token("somebody"))) for i, port in enumerate(pages)],
         tls[0], direct)

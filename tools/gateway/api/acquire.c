@@ -282,6 +282,9 @@ bool acquire_check(struct http_request *request, const struct request_body *f)
     else if (f->limit != 0 && names_tree(f))
         problem_respond(request, &PROBLEM_BAD_REQUEST,
                         "a tree lock cannot be a semaphore: omit limit");
+    else if (f->job != LOCK_JOB_NONE && client_level(request->gw->client) < LOCK_LEVEL_JOBS &&
+             client_in_touch(request->gw->client))
+        request_body_refuse_level(request, "job");
     else if (f->wait_ms != 0 && request->gw->draining)
         problem_respond(
             request, &PROBLEM_STOPPING,
@@ -562,13 +565,13 @@ static const char *refusal_message(uint32_t code)
     }
 }
 
-static void respond_refusal(struct http_request *request,
-                            const struct problem *p,
-                            const char *message,
-                            struct bytes lock_id)
+static void respond_refusal(struct http_request *request, uint32_t code, struct bytes lock_id)
 {
-    struct buf o = problem_begin(p, "%s", message);
+    const struct problem *p = code == LOCK_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD;
+    struct buf o = problem_begin(p, "%s", refusal_message(code));
     json_add_bool(&o, "lock_acquired", false);
+    if (code == LOCK_DELAYED)
+        json_add_bool(&o, "delayed", true);
     if (lock_id.size > 0)
         (void)json_add_bytes(&o, "lock_id", lock_id);
     json_add_null(&o, "owner_id");
@@ -593,8 +596,7 @@ void acquire_respond_code(struct http_request *request,
     char message[QUOTA_MESSAGE_BYTES];
     uint32_t code = result->code;
     if (refusal_message(code) != NULL) {
-        respond_refusal(request, code == LOCK_DEADLOCK ? &PROBLEM_DEADLOCK : &PROBLEM_HELD,
-                        refusal_message(code), names_lock ? lock_id : bytes_of(NULL, 0));
+        respond_refusal(request, code, names_lock ? lock_id : bytes_of(NULL, 0));
         return;
     }
     switch (code) {

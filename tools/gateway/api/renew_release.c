@@ -5,6 +5,7 @@
  *                                   owner's holds, then RELEASE
  *     release with a token:         RELEASE, if the token is this owner's
  *     release with a ticket:        CANCEL the waiter, then one of the above
+ *     release with keep:            RENEW with LOCK_HANDOVER_FINISH
  *     renew:                        RENEW the owner's hold, or the token if it is this owner's
  *     renew with a note:            the same, after a NOTE if the RENEW cannot carry it
  *     no such hold:                 query all holds to choose 404 or 409, or 403 if another
@@ -31,8 +32,9 @@
 struct hold_op {
     struct gateway *gw;
     struct http_request *request; /* NULL after the client disconnects. */
-    struct buf path, owner, note;
-    uint64_t token; /* Fencing token, or 0 if unknown. */
+    struct buf path, owner, note, adopter, request_id;
+    uint32_t handover; /* enum lock_handover. */
+    uint64_t token;    /* Fencing token, or 0 if unknown. */
     uint64_t ttl_ms;
     uint32_t outcome; /* Of the job that had the lock, like `run_ms`. */
     uint64_t run_ms;
@@ -63,6 +65,8 @@ static void hold_op_free(struct hold_op *x)
     buf_deinit(&x->path);
     buf_deinit(&x->owner);
     buf_deinit(&x->note);
+    buf_deinit(&x->adopter);
+    buf_deinit(&x->request_id);
     free(x);
 }
 
@@ -88,7 +92,7 @@ static int send_command(struct hold_op *x)
 {
     Hf__Command c = HF__COMMAND__INIT;
     ProtobufCBinaryData path = pack_binary(buf_bytes(&x->path));
-    c.op = x->sends_note ? LOCK_OP_NOTE : x->renew ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
+    c.op = x->sends_note ? LOCK_OP_NOTE : x->ttl_ms != 0 ? LOCK_OP_RENEW : LOCK_OP_RELEASE;
     c.flags = x->token != 0 ? LOCK_F_OWNER : 0;
     /* A cached fencing token may be stale.  With LOCK_F_UNTOUCHED, the nodes do not record the
      * resulting failure in their audit log. */
@@ -101,6 +105,9 @@ static int send_command(struct hold_op *x)
     c.ttl_ms = x->ttl_ms;
     c.outcome = x->outcome;
     c.run_ms = x->run_ms;
+    c.handover = x->handover;
+    c.adopter = pack_binary(buf_bytes(&x->adopter));
+    c.request_id = pack_binary(buf_bytes(&x->request_id));
     c.note = pack_binary(buf_bytes(&x->note));
     x->n_attempts++;
     return client_command_traced(x->gw->client, &c, &x->request->trace, x->gw->options->timeout_ms,
@@ -121,7 +128,11 @@ static struct renew_release_error classify_failure(const struct hold_op *x, cons
 {
     for (size_t i = 0; n != NULL && i < n->n_holds; i++) {
         struct bytes owner = pack_bytes(n->holds[i]->owner);
-        if (!bytes_equal(owner, buf_bytes(&x->owner)) && owner_same_id(owner, buf_bytes(&x->owner)))
+        /* If the client's own token has ended, it has lost the lock, regardless of the next holder. */
+        bool is_named = x->token == 0 || x->token == n->holds[i]->token ||
+                        x->token == n->holds[i]->fencing_token;
+        if (is_named && !bytes_equal(owner, buf_bytes(&x->owner)) &&
+            owner_same_id(owner, buf_bytes(&x->owner)))
             return (struct renew_release_error){
                 &PROBLEM_OTHER_SUBJECT, n->holds[i],
                 "another subject acquired the lock with this owner_id"};
@@ -150,6 +161,8 @@ static void respond_refused(struct hold_op *x, const Hf__Node *n)
                           refusal.why);
     struct buf o = problem_begin(refusal.problem, "%s", refusal.why);
     json_add_bool(&o, x->renew ? "renewed" : "released", false);
+    if (x->request_id.size > 0 && !is_other)
+        json_add_bool(&o, "lost", true);
     if (refusal.holder != NULL && x->renew && !is_other) {
         add_owner(&o, pack_bytes(refusal.holder->owner));
         add_expiry(&o, x->gw, hold_deadline_ns(refusal.holder));
@@ -249,6 +262,13 @@ static void respond_done(struct hold_op *x, const struct client_result *r)
 static void respond_code(struct hold_op *x, uint32_t code)
 {
     switch (code) {
+    case LOCK_CONFLICT: {
+        struct buf o = problem_begin(
+            &PROBLEM_HELD, "another process has adopted the lock: it must detach the lock first");
+        json_add_bool(&o, "renewed", false);
+        problem_respond_json(x->request, &PROBLEM_HELD, &o);
+        break;
+    }
     /* The gateway validates the request, so the only remaining cause is a hold without a lease. */
     case LOCK_INVALID:
         problem_respond(x->request, &PROBLEM_NOT_HELD,
@@ -272,7 +292,11 @@ static void on_result(void *arg, const struct client_result *r)
     if (is_gone(x))
         return;
     uint32_t code = r->status == 0 ? r->result->code : 0;
-    if (r->status < 0) {
+    if (r->status == -EOPNOTSUPP && (x->handover != LOCK_HANDOVER_NONE || x->request_id.size > 0)) {
+        request_body_refuse_level(x->request, x->renew         ? "handover"
+                                              : x->ttl_ms != 0 ? "keep"
+                                                               : "request_id");
+    } else if (r->status < 0) {
         problem_respond_errno(x->request, r->status);
     } else if (code == LOCK_OK && x->sends_note) {
         x->sends_note = false;
@@ -380,18 +404,28 @@ static void handle_hold_op(struct http_request *request, bool renew)
     unsigned required = FIELD_BIT(FIELD_LOCK_ID) | FIELD_BIT(FIELD_OWNER_ID);
     if (renew)
         required |= FIELD_BIT(FIELD_TTL);
-    unsigned optional = FIELD_BIT(FIELD_TOKEN) | FIELD_BIT(FIELD_OUTCOME) |
-                        FIELD_BIT(FIELD_RUN_TIME) |
-                        (renew ? FIELD_BIT(FIELD_NOTE) : WAIT_TICKET_FIELDS);
-    if (!request_body_parse(request, required, optional, &f))
+    unsigned optional =
+        renew ? FIELD_BIT(FIELD_NOTE) | FIELD_BIT(FIELD_HANDOVER) | FIELD_BIT(FIELD_ADOPTER)
+              : WAIT_TICKET_FIELDS | FIELD_BIT(FIELD_KEEP) | FIELD_BIT(FIELD_REQUEST_ID) |
+                    FIELD_BIT(FIELD_OUTCOME) | FIELD_BIT(FIELD_RUN_TIME);
+    if (!request_body_parse(request, required, optional | FIELD_BIT(FIELD_TOKEN), &f))
         return;
-    if (wait_check(request, &f) && auth_require_change(request, f.lock_id, f.owner_id)) {
+    if (f.token == 0 && (f.handover != LOCK_HANDOVER_NONE || f.request_id.size > 0)) {
+        request_body_refuse(request, bytes_str("token"),
+                            "is required with handover, keep and request_id");
+    } else if (f.handover == (f.adopter.size == 0 ? LOCK_HANDOVER_ADOPT : LOCK_HANDOVER_NONE)) {
+        request_body_refuse(request, bytes_str("adopter"),
+                            "is required to adopt a lock, and not allowed without handover");
+    } else if (wait_check(request, &f) && auth_require_change(request, f.lock_id, f.owner_id)) {
         struct hold_op *x = hold_op_new(request, f.lock_id, f.owner_id);
         x->renew = renew;
         x->token = f.token;
         x->ttl_ms = f.ttl_ms;
         x->outcome = f.outcome;
         x->run_ms = f.run_ms;
+        x->handover = f.handover;
+        buf_set(&x->adopter, f.adopter);
+        buf_set(&x->request_id, f.request_id);
         buf_set(&x->note, f.note);
         x->has_note = (f.present & FIELD_BIT(FIELD_NOTE)) != 0;
         x->sends_note = x->has_note && (f.note.size == 0 ||

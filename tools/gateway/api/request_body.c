@@ -12,16 +12,29 @@
 #define INTEGER_EXACT 9007199254740991.0 /* 2^53 - 1 */
 
 static const char *const names[FIELDS] = {
-    [FIELD_LOCK_ID] = "lock_id",   [FIELD_OWNER_ID] = "owner_id",
-    [FIELD_TTL] = "ttl",           [FIELD_MODE] = "mode",
-    [FIELD_WAIT] = "wait",         [FIELD_LIMIT] = "limit",
-    [FIELD_NOTE] = "note",         [FIELD_LOCK_DELAY] = "lock_delay",
-    [FIELD_TOKEN] = "token",       [FIELD_REASON] = "reason",
-    [FIELD_LOCK_IDS] = "lock_ids", [FIELD_WAIT_ID] = "wait_id",
-    [FIELD_TICKET] = "ticket",     [FIELD_WAIT_TTL] = "wait_ttl",
-    [FIELD_CURSOR] = "cursor",     [FIELD_COUNT] = "count",
-    [FIELD_JOB] = "job",           [FIELD_OUTCOME] = "outcome",
+    [FIELD_LOCK_ID] = "lock_id",
+    [FIELD_OWNER_ID] = "owner_id",
+    [FIELD_TTL] = "ttl",
+    [FIELD_MODE] = "mode",
+    [FIELD_WAIT] = "wait",
+    [FIELD_LIMIT] = "limit",
+    [FIELD_NOTE] = "note",
+    [FIELD_LOCK_DELAY] = "lock_delay",
+    [FIELD_TOKEN] = "token",
+    [FIELD_REASON] = "reason",
+    [FIELD_LOCK_IDS] = "lock_ids",
+    [FIELD_WAIT_ID] = "wait_id",
+    [FIELD_TICKET] = "ticket",
+    [FIELD_WAIT_TTL] = "wait_ttl",
+    [FIELD_CURSOR] = "cursor",
+    [FIELD_COUNT] = "count",
+    [FIELD_JOB] = "job",
+    [FIELD_OUTCOME] = "outcome",
     [FIELD_RUN_TIME] = "run_time",
+    [FIELD_HANDOVER] = "handover",
+    [FIELD_ADOPTER] = "adopter",
+    [FIELD_KEEP] = "keep",
+    [FIELD_REQUEST_ID] = "request_id",
 };
 
 /* Parse a string of `size_min` to `size_max` bytes.  Returns NULL or an error message. */
@@ -164,6 +177,15 @@ static const char *parse_value(struct request_body *f,
         return parse_string(v, 0, LOCK_NOTE_BYTES_MAX, &f->note, error_buf, n);
     case FIELD_REASON:
         return parse_string(v, 0, LOCK_NOTE_BYTES_MAX, &f->reason, error_buf, n);
+    case FIELD_ADOPTER:
+    case FIELD_REQUEST_ID:
+        return parse_string(v, 1, LOCK_OWNER_BYTES_MAX,
+                            field == FIELD_ADOPTER ? &f->adopter : &f->request_id, error_buf, n);
+    case FIELD_HANDOVER:
+        return parse_choice(v, "adopt", "detach", &f->handover, error_buf, n);
+    case FIELD_KEEP:
+        f->handover = LOCK_HANDOVER_FINISH;
+        return parse_seconds(v, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &f->ttl_ms, error_buf, n);
     case FIELD_TTL:
         return parse_seconds(v, LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX, &f->ttl_ms, error_buf, n);
     case FIELD_WAIT:
@@ -208,6 +230,12 @@ void request_body_refuse(struct http_request *request, struct bytes field, const
                                  (const char *)field.data, error);
     (void)json_add_bytes(&o, "field", field);
     problem_respond_json(request, &PROBLEM_BAD_REQUEST, &o);
+}
+
+void request_body_refuse_level(struct http_request *request, const char *field)
+{
+    request_body_refuse(request, bytes_str(field),
+                        "needs feature level 9: upgrade all nodes first");
 }
 
 /* Look up and parse one member of the body.  Returns false after sending an error response. */

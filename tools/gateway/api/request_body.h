@@ -25,6 +25,10 @@ enum field {
     FIELD_JOB,
     FIELD_OUTCOME,
     FIELD_RUN_TIME,
+    FIELD_HANDOVER,
+    FIELD_ADOPTER,
+    FIELD_KEEP,
+    FIELD_REQUEST_ID,
     FIELDS,
 };
 #define FIELD_BIT(field)   (1u << (field))
@@ -54,6 +58,8 @@ struct request_body {
     uint32_t mode;         /* enum lock_mode; exclusive if absent. */
     uint32_t job, outcome; /* enum lock_job_type and enum lock_outcome. */
     uint64_t run_ms;
+    uint32_t handover; /* enum lock_handover.  The member `keep` sets this and `ttl_ms`. */
+    struct bytes adopter, request_id;
 };
 
 /* Parse the request's body, which must stay valid until request_body_deinit().
@@ -72,5 +78,8 @@ void request_body_deinit(struct request_body *f);
 /* Respond with 400 for one member of the body.  `error` continues a sentence that starts with the
  * member's name. */
 void request_body_refuse(struct http_request *request, struct bytes field, const char *error);
+
+/* Respond with 400 for a member that needs LOCK_LEVEL_JOBS. */
+void request_body_refuse_level(struct http_request *request, const char *field);
 
 #endif
