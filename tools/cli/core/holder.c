@@ -91,9 +91,9 @@ static void add_process(struct buf *out, const struct holder *h)
         buf_printf(out, " (%u)", h->pid);
 }
 
-/* Append the owner "http/SUBJECT/OWNER_ID" as "SUBJECT: OWNER_ID".  A gateway without
- * authentication leaves the subject empty. */
-static void add_http_client(struct buf *out, struct bytes owner)
+/* Append the owner "http/SUBJECT/OWNER_ID" as "SUBJECT: OWNER_ID" or "SUBJECT: ADOPTER".  A gateway
+ * without authentication leaves the subject empty. */
+static void add_http_client(struct buf *out, struct bytes owner, struct bytes adopter)
 {
     const char *subject = (const char *)owner.data + strlen("http/");
     const char *end = (const char *)owner.data + owner.size;
@@ -104,7 +104,7 @@ static void add_http_client(struct buf *out, struct bytes owner)
     }
     if (slash > subject)
         buf_printf(out, "%.*s: ", (int)(slash - subject), subject);
-    add(out, bytes_of(slash + 1, (size_t)(end - slash - 1)));
+    add(out, adopter.size > 0 ? adopter : bytes_of(slash + 1, (size_t)(end - slash - 1)));
 }
 
 void holder_describe(struct buf *out, const struct holder *h)
@@ -112,7 +112,7 @@ void holder_describe(struct buf *out, const struct holder *h)
     if (holder_is_process(h))
         add_process(out, h);
     else if (h->origin.is_gateway)
-        add_http_client(out, h->owner);
+        add_http_client(out, h->owner, h->program);
     else
         add(out, h->owner);
     if (h->origin.host.size > 0 && (h->origin.is_gateway || holder_is_process(h))) {

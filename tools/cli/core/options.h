@@ -41,9 +41,10 @@ struct cli_run_options {
     bool pgoptions;    /* Also pass the fencing tokens in $PGOPTIONS. */
     /* Hold the locks at least this long, even if the command exits earlier. */
     uint64_t at_least_ms;
-    uint64_t at_most_ms; /* Stop the command after this long. */
-    bool quiet;          /* Print no message if the locks are busy. */
-    int busy_status;     /* Exit status if the locks are busy; main.c sets the default. */
+    uint64_t at_most_ms;     /* Stop the command after this long. */
+    bool release_on_failure; /* A failed command does not keep the locks for `at_least_ms`. */
+    bool quiet;              /* Print no message if the locks are busy. */
+    int busy_status;         /* Exit status if the locks are busy; main.c sets the default. */
 };
 
 /* Options of history, which also takes cli_lock_options.limit. */

@@ -196,6 +196,8 @@ const struct option_row run_options[] = {
     {"count", "K", "with --any: take K locks, all or none (1)"},
     {"at-least", "DURATION", "hold the locks this long even if CMD exits", OPTION_DURATION,
      FIELD(run.at_least_ms), LOCK_TTL_MS_MIN, LOCK_TTL_MS_MAX},
+    {"release-on-failure", NULL, "with --at-least: release if CMD fails", OPTION_FLAG,
+     FIELD(run.release_on_failure)},
     {"at-most", "DURATION", "stop CMD after this long, and exit with 124", OPTION_DURATION,
      FIELD(run.at_most_ms), 1, LOCK_TTL_MS_MAX},
     {"shared", NULL, "take shared locks"},

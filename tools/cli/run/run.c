@@ -361,7 +361,7 @@ static int hold_and_run_it(struct run *r)
             run_release(r);
         return EXIT_LOST;
     }
-    if (ran)
+    if (ran && (code == 0 || !r->opt->release_on_failure))
         run_hold_end(r, code);
     else
         run_release_and_close(r);
