@@ -35,11 +35,11 @@ class Service:
         self.gateway = start_gateway(self.cluster, "plain")
 
 
-def check_hour_left(t, name):
+def check_hour_left(t, name, hours=1):
     response = t.gateway.get(f"/locks/{name}")
     equal(response.status, 200, f"status of {name}")
     left = datetime.fromisoformat(response.json["expires_at"]).timestamp() - time.time()
-    check(HOUR / 2 < left < HOUR * 1.1, f"the lease of {name} has {left} s left, expected about {HOUR} s")
+    check(0.5 < left / HOUR / hours < 1.1, f"the lease of {name} has {left} s left, expected about {hours} h")
 
 
 def tokens(t):
@@ -59,13 +59,108 @@ def granted(driver):
 
 
 def short_job_keeps_its_lock(t):
-    """A renewal with the longer TTL would make every host skip the next run."""
+    """The running job has its whole TTL, but keeping that afterwards would make every host skip the next run."""
     job = t.start(op="run_once", atLeast=HOUR, ttl=5 * HOUR).held()
-    check_hour_left(t, t.name)  # A crash would leave this lease.
+    check_hour_left(t, t.name, 5)
     job.set_note("renewed")
     job.release()
     t.start(op="run_once", atLeast=HOUR).expect("skipped")
     check_hour_left(t, t.name)
+
+
+def older_gateway(t):
+    """Return a proxy that rejects the fields of version 0.6."""
+    def reject(operation, n, forward):
+        new = [field for field in proxy.bodies(operation)[n - 1]
+               if field in ("job", "handover", "adopter", "keep", "request_id", "outcome", "run_time")]
+        return (400, {"field": new[0], "detail": f"{new[0]} is not a known field"}) if new else forward()
+
+    proxy = FaultyProxy(t.gateway, reject)
+    return proxy
+
+
+def results(t):
+    return [(r["job"], r["failed"], "run_ms" in r) for r in t.gateway.get(f"/history?path={t.name}").json["records"]]
+
+
+def older_gateway_serves_jobs_and_handovers(t):
+    url = older_gateway(t).url
+    first = t.start(url).held()
+    first.detach(HOUR)
+    t.start(url, op="adopt", owner=first.owner, fence=first.token).held().release()
+    t.start(url, op="run_once", atLeast=HOUR, ttl=5 * HOUR).held().release()
+    check_hour_left(t, t.name)
+
+
+def failed_job_can_release_its_lock(t):
+    job = {"op": "run_once", "atLeast": HOUR, "releaseOnFailure": True}
+    t.start(**job, fail=True).held().release("error busy")
+    t.start(**job).held().release()
+    t.start(**job).expect("skipped")
+    equal(results(t), [(True, False, True), (True, True, True)], "the history")
+
+
+def break_is_reported_when_the_job_returns(t):
+    for url in None, older_gateway(t).url:
+        job = t.start(url, op="run_once", atLeast=HOUR).held()
+        t.break_lock()
+        job.release("error lost")
+
+
+def at_most_ends_a_hold(t):
+    for job in {}, {"op": "run_once", "atLeast": HOUR, "releaseOnFailure": True}:
+        holder = t.start(**job, atMost=SHORT_TTL).held()
+        holder.expect("lost")
+        holder.release("error lost")
+
+
+def name_that_cannot_be_locked_is_an_error(t):
+    t.gateway.acquire(f"{t.name}/part", "rival")
+    for name in t.name, f"{t.name}/part/below":
+        t.start(name=name, op="run_once", atLeast=HOUR).expect("error 409")
+
+
+def repeated_release_is_no_loss(t):
+    twice = FaultyProxy(t.gateway, lambda operation, n, forward: forward() and forward())
+    t.start(twice.url).held().release()
+    t.start(twice.url, op="run_once", atLeast=HOUR).held().release()
+
+
+def retried_release_reports_a_break(t):
+    proxy = FaultyProxy(t.gateway, lambda operation, n, forward: (
+        forward() if operation == "acquire" or (operation == "release" and n > 1) else None))
+    holder = t.start(proxy.url, ttl=HOUR).held()
+    t.break_lock()
+    holder.release("error lost")
+
+
+def lock_has_one_adopter(t):
+    first = t.start().held()
+    first.detach(24 * HOUR)
+    job = {"op": "adopt", "owner": first.owner, "fence": first.token, "ttl": HOUR}
+    lossy = FaultyProxy(t.gateway, lambda operation, n, forward: forward() if n > 1 else forward() and None)
+    second = t.start(lossy.url, **job).held()
+    check_hour_left(t, t.name)
+    check(f"-{second.process.pid}-" in t.service.cluster.cli("show", t.name).stdout, "show does not name the adopter")
+    t.start(**job).expect("error busy")
+    second.detach(HOUR)
+    t.start(**job).held().release()
+    t.check_free()
+
+
+def adopter_gives_up_after_an_uncertain_detach(t):
+    def hide_detach(operation, n, forward):
+        if proxy.bodies(operation)[n - 1].get("handover") != "detach":
+            return forward()
+        attempts.append(forward())
+        return None if len(attempts) == 1 else (403, {})
+
+    proxy, attempts, token = FaultyProxy(t.gateway, hide_detach), [], t.gateway.acquire(t.name, "stage").json["token"]
+    first = t.start(proxy.url, op="adopt", owner="stage", fence=token).held()
+    first.detach(HOUR, outcome="error lost")
+    second = t.start(op="adopt", owner="stage", fence=token).held()
+    first.release("error lost")
+    second.release()
 
 
 def failed_job_keeps_its_lock(t):
@@ -223,7 +318,10 @@ SCENARIOS = (detached_lock_is_adopted, expired_lease_is_not_adopted, short_job_k
              failed_job_keeps_its_lock, long_job_is_renewed_and_released, job_notices_a_break,
              only_a_busy_lock_skips_the_job, detached_set_stays_held, failed_detach_keeps_the_lock,
              lost_lock_is_not_detached, adoption_needs_owner_and_token, pool_grants_a_free_lock, count_is_all_or_none,
-             retried_count_takes_no_more_locks, wrong_count_is_an_error, semaphore_shows_its_limit)
+             retried_count_takes_no_more_locks, wrong_count_is_an_error, semaphore_shows_its_limit,
+             older_gateway_serves_jobs_and_handovers, failed_job_can_release_its_lock, at_most_ends_a_hold,
+             break_is_reported_when_the_job_returns, name_that_cannot_be_locked_is_an_error, lock_has_one_adopter,
+             repeated_release_is_no_loss, retried_release_reports_a_break, adopter_gives_up_after_an_uncertain_detach)
 
 
 def main(t):

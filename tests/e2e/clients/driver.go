@@ -26,9 +26,9 @@ type jobFields struct {
 	Owner, Guard                                                 string
 	Fence                                                        int64
 	Count                                                        *int
-	TTL, Wait, Timeout, AtLeast                                  float64
+	TTL, Wait, Timeout, AtLeast, AtMost                          float64
 	Waits                                                        []float64
-	Shared, Prefix, Fail                                         bool
+	Shared, Prefix, Fail, ReleaseOnFailure                       bool
 	Limit                                                        int
 }
 
@@ -58,6 +58,7 @@ func run() error {
 	defer stop()
 	options := holdfast.Options{
 		TTL: seconds(job.TTL), Wait: seconds(job.Wait), Shared: job.Shared, Limit: job.Limit, Note: job.Note,
+		AtMost: seconds(job.AtMost),
 	}
 	switch job.Op {
 	case "get":
@@ -82,6 +83,7 @@ func run() error {
 		return nil
 	case "run_once":
 		once := holdfast.OnceOptions{AtLeast: seconds(job.AtLeast), TTL: options.TTL, Note: job.Note}
+		once.AtMost, once.ReleaseOnFailure = options.AtMost, job.ReleaseOnFailure
 		ran, err := client.RunOnce(ctx, job.Name, once, func(lock *holdfast.Lock) error {
 			if serve(lock, fmt.Sprint(lock.Token())); job.Fail {
 				return holdfast.ErrBusy

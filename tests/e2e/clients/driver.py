@@ -14,6 +14,8 @@ import holdfast
 
 JOB = json.loads(sys.argv[1])
 OPTIONS = {key: JOB[key] for key in ("ttl", "wait", "shared", "limit", "note") if key in JOB}
+OPTIONS.update({name: JOB[key] for key, name in (("atMost", "at_most"), ("releaseOnFailure", "release_on_failure"))
+                if key in JOB})
 CONFIG: dict[str, Any] = {
     "token": Path(JOB["tokenFile"]).read_text if "tokenFile" in JOB else JOB.get("token"),
     "basic_auth": (JOB["username"], JOB["password"]) if "username" in JOB else None,

@@ -25,6 +25,8 @@ type Options struct {
 	Limit int
 	// Note is text that other clients see with the lock (at most 256 bytes).
 	Note string
+	// AtMost, if set, ends the renewals and reports the lock as lost once it has been held this long.
+	AtMost time.Duration
 }
 
 // Lock acquires the lock name. Locks are not reentrant: each call is a new owner. ctx cancels the
@@ -124,15 +126,16 @@ func (c *Client) newLease(names []string, owner string, ttl time.Duration) (*lea
 	if !utf8.ValidString(strings.Join(names, " ")) { // JSON encoding would substitute another name.
 		return nil, errors.New("the name must be valid UTF-8")
 	}
-	if owner == "" { // The owner is never reused, so a delayed request cannot affect a later lock.
-		id, err := randomID()
-		if err != nil {
-			return nil, err
-		}
-		host, _ := os.Hostname()
-		owner = fmt.Sprintf("%.24s-%d-%s", host, os.Getpid(), id)
+	id, err := randomID()
+	if err != nil {
+		return nil, err
 	}
-	l := &lease{client: c, owner: owner, ttl: ttl, turn: make(chan struct{}, 1)}
+	host, _ := os.Hostname()
+	id = fmt.Sprintf("%.24s-%d-%s", host, os.Getpid(), id)
+	if owner == "" { // The owner is never reused, so a delayed request cannot affect a later lock.
+		owner = id
+	}
+	l := &lease{client: c, id: id, owner: owner, ttl: ttl, earlyTTL: ttl, turn: make(chan struct{}, 1)}
 	for _, name := range names {
 		l.members = append(l.members, &member{hold: request{LockID: name, OwnerID: owner}})
 	}
@@ -141,10 +144,10 @@ func (c *Client) newLease(names []string, owner string, ttl time.Duration) (*lea
 
 // acquire obtains a grant and records its tokens. Of a pool, only the granted members remain.
 func (l *lease) acquire(ctx context.Context, path string, body request, options Options) (*response, error) {
-	if options.Wait < 0 {
-		return nil, errors.New("Wait must be at least 0")
+	if options.Wait < 0 || options.AtMost < 0 {
+		return nil, errors.New("Wait and AtMost must be at least 0")
 	}
-	body.OwnerID = l.owner
+	body.OwnerID, l.atMost = l.owner, options.AtMost
 	grant, err := l.awaitGrant(ctx, path, body, options)
 	if err != nil {
 		return nil, err
@@ -229,7 +232,12 @@ func (l *lease) awaitGrant(ctx context.Context, path string, body request, optio
 				return r, nil
 			}
 			queue = false // A long wait or a slow response used up the lease. Acquiring again renews it.
-		case r.status != http.StatusConflict:
+		case body.Job != "" && r.rejects("job"):
+			// An older gateway or cluster cannot shorten a lease, so the renewals within the period use a short TTL.
+			body.Job, body.TTL, options.TTL = "", l.atLeast.Seconds(), l.atLeast
+			l.earlyTTL = clamp(clamp(l.atLeast/5, time.Second, forever), 0, clamp(l.ttl, 0, l.atLeast))
+		case r.status != http.StatusConflict, l.atLeast > 0 && r.Type != "" && !r.Delayed:
+			// A conflict with a problem type means that the name cannot be locked, so no other host runs the job.
 			return nil, r.err()
 		case now() < waitEnd:
 			if queue { // Some conflicts, such as a directory of that name, are reported without waiting.

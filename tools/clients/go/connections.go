@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"time"
 )
@@ -40,7 +40,10 @@ func (c *Client) loadCAs() error {
 }
 
 // isUntrusted reports whether certificate verification failed. Go 1.19 has no common type for these errors.
-func isUntrusted(err error) bool { return err != nil && strings.Contains(err.Error(), "x509: ") }
+func isUntrusted(err error) bool {
+	return err != nil && (errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.HostnameError)) ||
+		errors.As(err, new(x509.CertificateInvalidError)) || errors.As(err, new(x509.SystemRootsError)))
+}
 
 // connection serves one request at a time, and reconnects if its socket was closed while idle.
 //

@@ -92,6 +92,7 @@ type Client struct {
 	authorization atomic.Value // The header as a string; empty if tokenFunc must be called.
 	first         atomic.Int64 // Index of the gateway to try first.
 	waitMax       atomic.Int64 // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
+	oldUntil      atomic.Int64 // Until this time, releases omit the fields that an older gateway has rejected.
 	responded     atomic.Int64 // The time of the latest final response.
 	latency       atomic.Int64 // The duration of the latest successful attempt, without its wait.
 

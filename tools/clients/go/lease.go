@@ -35,16 +35,21 @@ func (s *LockSet) Tokens() map[string]int64 {
 // lease is one or more locks that are renewed, lost and released together.
 type lease struct {
 	client   *Client
+	id       string // Unique, also if the owner is that of an adopted lock.
+	adopter  string // Set if the cluster may have recorded this process as the only adopter.
 	owner    string
 	members  []*member
 	ttl      time.Duration
+	started  time.Duration
+	atMost   time.Duration // 0 = no limit.
 	ctx      context.Context
 	cancel   context.CancelFunc
 	starter  *time.Timer // Starts the renewals.
 	released atomic.Bool
+	inDoubt  atomic.Bool // Another process may have adopted the lock, so a release could take it away.
 
 	// RunOnce sets these. Before the time keepUntil, the lease is not released, and is renewed for earlyTTL.
-	keepUntil, earlyTTL time.Duration
+	atLeast, keepUntil, earlyTTL time.Duration
 
 	turn chan struct{} // Serializes renewals, so that an automatic one cannot overwrite a newer note.
 	note *string       // The last note that SetNote has set. Guarded by turn.
@@ -84,34 +89,45 @@ func (l *lease) Release() error {
 	if l.released.Swap(true) {
 		return nil
 	}
-	l.starter.Stop()
-	left, state := l.update(func() { l.err = ErrReleased })
-	if state == errDetached {
+	end, state := l.stop()
+	var err error
+	switch {
+	case state == errDetached:
 		return nil
-	}
-	if rest := l.keepUntil - now(); rest > 0 {
-		if rest < l.earlyTTL { // A renewal may have extended the lease beyond the minimum hold time.
-			time.AfterFunc(rest, func() { _ = l.releaseMembers(detached{l.ctx}, now()+cleanupTime) })
-		}
-		if state == ErrReleased {
-			return nil
-		}
-		return state
+	case now() < l.keepUntil:
+		l.releaseAfterPeriod()
+	case !l.inDoubt.Load():
+		err = l.releaseMembers(end, report{}, 0)
 	}
 	if state != ErrReleased {
-		_ = l.releaseMembers(detached{l.ctx}, now()+cleanupTime)
 		return state
 	}
-	return l.releaseMembers(detached{l.ctx}, now()+clamp(left, cleanupTime, l.client.timeout))
+	return err
 }
 
-func (l *lease) releaseMembers(ctx context.Context, end time.Duration) error {
+// stop ends the renewals. It returns the time limit of a release, and why the lock is no longer held.
+func (l *lease) stop() (time.Duration, error) {
+	l.starter.Stop()
+	left, state := l.update(func() { l.err = ErrReleased })
+	if state != ErrReleased {
+		return now() + cleanupTime, state
+	}
+	return now() + clamp(left, cleanupTime, l.client.timeout), state
+}
+
+// releaseMembers releases the locks immediately, or after keep. The lease must have stopped.
+func (l *lease) releaseMembers(end time.Duration, result report, keep time.Duration) error {
+	if result.RequestID = l.id[len(l.id)-16:]; now() < time.Duration(l.client.oldUntil.Load()) {
+		result = report{}
+	}
 	return l.each(func(m *member) error {
 		body := m.hold
-		r, err := l.client.call(ctx, "/locks/release", &body, end, callOptions{kind: kindRelease})
+		body.report, body.Keep = result, keep.Seconds()
+		r, err := l.client.call(detached{l.ctx}, "/locks/release", &body, end, callOptions{kind: kindRelease})
 		switch {
 		case err != nil:
-		case r.Released, r.Type == notHeld && r.retried:
+		// With Lost, no earlier attempt has released the lock. It may have expired during the retries.
+		case r.Released, r.Type == notHeld && r.retried && !(r.Lost && now() < m.deadline):
 			return nil
 		case r.Type == notHeld:
 			return m.loss(r.err())
@@ -126,7 +142,7 @@ func (l *lease) releaseMembers(ctx context.Context, end time.Duration) error {
 // or later. After ErrUnavailable or an error of ctx, the note may or may not have changed.
 func (l *lease) SetNote(ctx context.Context, note string) error {
 	return l.renewNow(ctx, "set the note of", func(ctx context.Context, m *member, end time.Duration) error {
-		r, err := l.renew(ctx, m, l.renewalTTL(), &note, end)
+		r, err := l.renew(ctx, m, l.renewalTTL(), request{Note: &note}, end)
 		if err == nil && r.Note == nil || r != nil && strings.Contains(r.Detail, "is not a known field") {
 			return errors.New("the gateway cannot change notes: upgrade the gateway")
 		}
@@ -163,6 +179,9 @@ func (l *lease) update(change func()) (time.Duration, error) {
 		}
 	}
 	left := first.deadline - now()
+	if l.err == nil && l.atMost > 0 && now()-l.started >= l.atMost {
+		l.err = first.loss(fmt.Errorf("it was held for longer than AtMost (%v)", l.atMost))
+	}
 	if l.err == nil && left <= 0 {
 		if l.renewalErr == nil {
 			l.renewalErr = errors.New("no response")

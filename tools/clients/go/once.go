@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 )
 
@@ -12,16 +13,20 @@ type OnceOptions struct {
 	// AtLeast is how long the lock stays held, even if the work is short or the process crashes: 100 ms
 	// to 30 days. Choose more than the spread of the hosts' start times, and less than the job's period.
 	AtLeast time.Duration
-	// TTL is the length of the lease if the work takes longer than AtLeast. The default is 30 seconds.
+	// TTL is the length of the lease while the work runs. The default is 30 seconds.
 	TTL time.Duration
 	// Note is text that other clients see with the lock (at most 256 bytes).
 	Note string
+	// AtMost is as in Options.
+	AtMost time.Duration
+	// ReleaseOnFailure releases the lock if the work fails, panics or exceeds AtMost, so that a retry can run.
+	ReleaseOnFailure bool
 }
 
-// RunOnce runs a scheduled job on one of several hosts. If the lock name is busy, it returns false
-// and no error. Otherwise it calls work, and returns true with the error of work, or else that of
-// Release. The lock stays held for options.AtLeast even if work fails, but RunOnce does not wait for
-// that. ctx cancels only the acquisition.
+// RunOnce runs a scheduled job on one of several hosts. If another client holds the lock name, it
+// returns false and no error. Otherwise it calls work, and returns true with the error of work, or else
+// that of Release. The lock stays held for options.AtLeast even if work fails, but RunOnce does not wait
+// for that. ctx cancels only the acquisition.
 func (c *Client) RunOnce(
 	ctx context.Context, name string, options OnceOptions, work func(*Lock) error,
 ) (ran bool, err error) {
@@ -31,16 +36,70 @@ func (c *Client) RunOnce(
 	} else if err != nil {
 		return false, fmt.Errorf("cannot acquire %q: %w", name, err)
 	}
+	failed := true // Until work returns, so that a panic counts as a failure.
 	defer func() {
-		if failure := l.Release(); err == nil {
+		if failure := l.finish(failed, options.ReleaseOnFailure); err == nil {
 			err = failure
 		}
 	}()
-	return true, work(&Lock{l})
+	err = work(&Lock{l})
+	failed = err != nil
+	return true, err
 }
 
-// acquireOnce takes a lease for the whole minimum hold time. A lease cannot be shortened, so the
-// renewals within that time use a short TTL: they detect a break, and barely extend the lease.
+// finish reports the end of a job, and otherwise acts like Release.
+func (l *lease) finish(failed, releaseOnFailure bool) (err error) {
+	wasReleased, rest := l.released.Swap(true), l.keepUntil-now()
+	end, state := l.stop()
+	if state == errDetached || wasReleased && rest <= 0 {
+		return nil
+	}
+	result := report{Outcome: "succeeded", RunTime: (now() - l.started).Seconds()}
+	if failed = failed || state != ErrReleased; failed {
+		result.Outcome = "failed"
+	}
+	if rest > 0 && !(failed && releaseOnFailure) {
+		err = l.keep(end, result, clamp(rest, 10*time.Millisecond, forever))
+	} else {
+		err = l.releaseMembers(end, result, 0)
+	}
+	if wasReleased {
+		return nil
+	} else if state != ErrReleased {
+		return state
+	}
+	return err
+}
+
+// keep shortens a finished job's lease to the rest of its period. Only a loss is an error.
+func (l *lease) keep(end time.Duration, result report, rest time.Duration) error {
+	err := l.releaseMembers(end, result, rest)
+	if err == nil || errors.Is(err, ErrLost) {
+		return err
+	}
+	defer l.releaseAfterPeriod()
+	if rejected := new(*StatusError); !errors.As(err, rejected) || (*rejected).Status != http.StatusBadRequest {
+		return nil
+	}
+	// An older gateway or cluster can only confirm that the job still has the lock.
+	m := l.members[0]
+	body := m.hold
+	body.TTL = clamp(l.earlyTTL, 0, time.Second).Seconds()
+	r, err := l.client.call(detached{l.ctx}, "/locks/renew", &body, end, callOptions{kind: kindRelease})
+	if err == nil && r.status == http.StatusConflict && now() < m.deadline {
+		return m.loss(r.err())
+	}
+	return nil
+}
+
+// releaseAfterPeriod ends a lease that a renewal may have extended beyond the minimum hold time.
+func (l *lease) releaseAfterPeriod() {
+	if rest := l.keepUntil - now(); rest < l.earlyTTL {
+		time.AfterFunc(rest, func() { _ = l.releaseMembers(now()+cleanupTime, report{}, 0) })
+	}
+}
+
+// acquireOnce takes a lease that covers the minimum hold time, so that a crash cannot free the lock early.
 func (c *Client) acquireOnce(ctx context.Context, name string, options OnceOptions) (*lease, error) {
 	if options.AtLeast < ttlMin || options.AtLeast > 30*24*time.Hour {
 		return nil, fmt.Errorf("invalid AtLeast %v: expected 100ms to 30 days", options.AtLeast)
@@ -49,11 +108,12 @@ func (c *Client) acquireOnce(ctx context.Context, name string, options OnceOptio
 	if err != nil {
 		return nil, err
 	}
-	grant, err := l.acquire(ctx, acquirePath, request{LockID: name}, Options{TTL: options.AtLeast, Note: options.Note})
+	l.atLeast = options.AtLeast
+	grant, err := l.acquire(ctx, acquirePath, request{LockID: name, Job: "scheduled"},
+		Options{TTL: clamp(l.ttl, l.atLeast, forever), Note: options.Note, AtMost: options.AtMost})
 	if err != nil {
 		return nil, err
 	}
 	l.keepUntil = now() + options.AtLeast
-	l.earlyTTL = clamp(clamp(options.AtLeast/5, time.Second, forever), 0, clamp(l.ttl, 0, options.AtLeast))
 	return l.start(ctx, grant), nil
 }

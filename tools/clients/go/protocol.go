@@ -9,6 +9,7 @@ import (
 
 const (
 	notHeld = "urn:holdfast:problem:not-held"
+	held    = "urn:holdfast:problem:held"
 	free    = "urn:holdfast:problem:free"
 
 	acquirePath = "/locks/acquire"
@@ -33,6 +34,20 @@ type request struct {
 	Ticket  int64   `json:"ticket,omitempty"`
 	WaitTTL float64 `json:"wait_ttl,omitempty"`
 	Cursor  uint64  `json:"cursor,omitempty"`
+
+	// These need version 0.6. Handover comes before Adopter for the same reason.
+	Job      string  `json:"job,omitempty"`
+	Handover string  `json:"handover,omitempty"`
+	Adopter  string  `json:"adopter,omitempty"`
+	Keep     float64 `json:"keep,omitempty"`
+	report
+}
+
+// report has the fields of a release that are omitted for an older gateway.
+type report struct {
+	RequestID string  `json:"request_id,omitempty"`
+	Outcome   string  `json:"outcome,omitempty"`
+	RunTime   float64 `json:"run_time,omitempty"`
 }
 
 // lockFields describes a lock or one of its holds in a response.
@@ -55,14 +70,14 @@ type pollFields struct {
 
 type response struct {
 	lockFields
-	Acquired            bool  `json:"lock_acquired"`
-	ExpiresMs           int64 `json:"expires_from_request_ms"`
-	Renewed, Released   bool
-	Locks               []lockFields
-	Cursor              string
-	Type, Detail, Field string
-	Queued              bool
-	Generation          string
+	Acquired              bool  `json:"lock_acquired"`
+	ExpiresMs             int64 `json:"expires_from_request_ms"`
+	Renewed, Released     bool
+	Locks                 []lockFields
+	Cursor                string
+	Type, Detail, Field   string
+	Queued, Delayed, Lost bool
+	Generation            string
 
 	poll             pollFields
 	status           int
@@ -78,8 +93,10 @@ func (r *response) hasLease() bool {
 func (r *response) renews(token int64) bool { return r.Renewed && r.hasLease() && r.Token == token }
 
 // lacksWaitLeases reports whether the gateway or the cluster is too old for a request with a WaitID.
-func (r *response) lacksWaitLeases() bool {
-	return r.status == http.StatusBadRequest && r.Field == "wait_id"
+func (r *response) lacksWaitLeases() bool { return r.rejects("wait_id") }
+
+func (r *response) rejects(field string) bool {
+	return r.status == http.StatusBadRequest && r.Field == field
 }
 
 func (r *response) expiry() time.Duration {

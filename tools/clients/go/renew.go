@@ -9,6 +9,7 @@ import (
 
 // start begins to renew a lease that has been granted or adopted.
 func (l *lease) start(ctx context.Context, grant *response) *lease {
+	l.started = now()
 	ttl := l.renewalTTL()
 	for _, m := range l.members {
 		m.deadline = grant.expiry() - ttl/10
@@ -101,22 +102,22 @@ func (l *lease) renewNow(
 
 // renewWithNote repeats the note, which corrects the effect of a delayed request. It requires lease.turn.
 func (l *lease) renewWithNote(ctx context.Context, m *member, ttl, end time.Duration) error {
-	r, err := l.renew(ctx, m, ttl, l.note, end)
+	r, err := l.renew(ctx, m, ttl, request{Note: l.note}, end)
 	if r != nil && r.status == http.StatusBadRequest && l.note != nil { // An older gateway rejects the field.
-		_, err = l.renew(ctx, m, ttl, nil, end)
+		_, err = l.renew(ctx, m, ttl, request{}, end)
 	}
 	return err
 }
 
-// renew renews one member, and records its new deadline or its loss.
+// renew renews one member, and records its new deadline or its loss. body has the optional fields.
 func (l *lease) renew(
-	ctx context.Context, m *member, ttl time.Duration, note *string, end time.Duration,
+	ctx context.Context, m *member, ttl time.Duration, body request, end time.Duration,
 ) (*response, error) {
-	body := m.hold
-	body.TTL, body.Note = ttl.Seconds(), note
+	body.LockID, body.OwnerID, body.Token, body.TTL = m.hold.LockID, m.hold.OwnerID, m.hold.Token, ttl.Seconds()
 	r, err := l.client.call(ctx, "/locks/renew", &body, end, callOptions{kind: renewalKind(l.renewalTTL())})
 	switch {
 	case err != nil:
+	case r.renews(body.Token) && body.Handover != "": // An adopter can shorten a detached lease.
 	case r.renews(body.Token):
 		_, err = l.update(func() { m.deadline = clamp(r.expiry()-ttl/10, m.deadline, 2*forever) })
 	case r.status == http.StatusConflict:

@@ -127,7 +127,11 @@ func (c *Client) retry(
 			c.authorization.Store("")
 			refreshed = true
 			continue
-		case r.status == http.StatusBadRequest && r.Field == "wait" && wait > 100*time.Millisecond:
+		case r.status == http.StatusBadRequest && body != nil && body.RequestID != "":
+			body.report = report{}
+			c.oldUntil.Store(int64(now() + time.Minute))
+			continue
+		case r.rejects("wait") && wait > 100*time.Millisecond:
 			c.waitMax.Store(int64(wait / 2))
 			continue
 		case r.status != http.StatusTooManyRequests && r.status < 500:

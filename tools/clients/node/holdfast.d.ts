@@ -48,19 +48,23 @@ export interface LockOptions {
   limit?: number;
   /** Text that other clients see with the lock (at most 256 bytes). */
   note?: string;
+  /** After holding the lock this long, stop renewing it and report it as lost. */
+  atMost?: number;
   /** Cancels the acquisition.  It has no effect once the lock is held. */
   signal?: AbortSignal;
 }
 
-export interface OnceOptions extends Pick<LockOptions, "ttl" | "note" | "signal"> {
+export interface OnceOptions extends Pick<LockOptions, "ttl" | "note" | "atMost" | "signal"> {
   /**
    * The minimum time for which the lock stays held (0.1 seconds to 30 days).  Choose more than the spread of the hosts'
    * start times and less than the job's period.
    */
   atLeast: number;
+  /** Release the lock if the work throws or exceeds `atMost`, so that a retry can run. */
+  releaseOnFailure?: boolean;
 }
 
-export type AdoptOptions = Pick<LockOptions, "ttl" | "signal">;
+export type AdoptOptions = Pick<LockOptions, "ttl" | "atMost" | "signal">;
 
 /** The members common to Lock and LockSet.  The process stays alive until a lease is released, detached or lost. */
 export interface Lease {
@@ -81,7 +85,8 @@ export interface Lease {
   release(): Promise<void>;
   /**
    * Renews the lease for `ttl` (default: the lock's) and leaves it held for Client.adopt().  This object then behaves
-   * as if released.  After an error other than LockLostError, the lock is still held and renewed.
+   * as if released.  After an error other than LockLostError, the lock is still held and renewed.  An adopted lock is
+   * lost if the request gets no response.
    */
   detach(options?: { ttl?: number }): Promise<void>;
   /**
@@ -168,16 +173,15 @@ export class Client {
    */
   lockAny(names: readonly string[], options: LockOptions & { count: number }): Promise<LockSet>;
   /**
-   * Runs `work` as withLock() does and resolves to true, or resolves to false if the lock is busy.  The lock stays held
-   * for `atLeast`, even if `work` fails, calls release() or crashes, and until `work` finishes if that is later.  If
-   * the process exits near or after the end of `atLeast`, the lock expires within `ttl`.  Blocking the event loop
-   * across the end of `atLeast` can lose the lock.
+   * Runs `work` as withLock() does and resolves to true, or resolves to false if another client holds the lock.  The
+   * lock stays held for `atLeast`, even if `work` fails, calls release() or crashes, and until `work` finishes if that
+   * is later.  After a crash, it also stays held for up to `ttl`.
    */
   runOnce(name: string, options: OnceOptions, work: (lock: Lock) => unknown): Promise<boolean>;
   /**
    * Takes over a lock that a client of the same gateway user has detached, with its token, mode and note.  Never
-   * acquires: rejects with LockLostError unless `owner` still holds the lock with `token`.  Adoption does not exclude
-   * another process that has the same three values.
+   * acquires: rejects with LockLostError unless `owner` still holds the lock with `token`, and with LockBusyError if
+   * another call has adopted it and not detached it.  This process can repeat a failed call.
    */
   adopt(name: string, owner: string, token: number, options?: AdoptOptions): Promise<Lock>;
   /** Reads the holders of a lock.  Resolves to null if it is free. */

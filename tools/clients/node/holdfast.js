@@ -20,19 +20,20 @@ const { Watch } = require("./lib/watch");
 /**
  * Runs `work`, and then releases `lock`.
  * @template T
- * @param {PublicLock} lock @param {(lock: PublicLock) => T | Promise<T>} work @returns {Promise<T>}
+ * @param {PublicLock} lock @param {(lock: PublicLock) => T | Promise<T>} work
+ * @param {(threw: boolean) => Promise<void>} release @returns {Promise<T>}
  */
-async function runLocked(lock, work) {
+async function runLocked(lock, work, release = () => lock.release()) {
   let result;
   try {
     result = await work(lock);
   } catch (error) {
     // Node.js functions reject with an AbortError whose cause is the signal's reason.
     const reason = lock.signal.reason;
-    await lock.release().catch(() => {});
+    await release(true).catch(() => {});
     throw reason && Object(error).cause === reason ? reason : error;
   }
-  await dispose(lock);
+  await dispose(release(false));
   return result;
 }
 
@@ -85,19 +86,19 @@ class Client {
   /** @param {string} name @param {OnceOptions} options @param {(lock: PublicLock) => unknown} work */
   async runOnce(name, options, work) {
     if (typeof work !== "function") throw new TypeError("invalid arguments: expected runOnce(name, options, work)");
-    checkOptions(options, ["atLeast", "ttl", "note", "signal"]);
-    const { atLeast, ttl = 30, note, signal } = options, failed = `cannot acquire "${name}"`;
+    checkOptions(options, ["atLeast", "atMost", "releaseOnFailure", "ttl", "note", "signal"]);
+    const { atLeast, ttl = 30, releaseOnFailure = false, ...rest } = options, failed = `cannot acquire "${name}"`;
     checkDuration(failed, "atLeast", atLeast);
     checkDuration(failed, "ttl", ttl);
     let grant;
     try {
-      // The first lease covers the period, so a crash cannot free the lock early.
-      grant = await acquire(this._gateways, { lock_id: name }, { ttl: atLeast, note, signal });
+      grant = await acquire(this._gateways, { lock_id: name }, { ttl, ...rest }, atLeast);
     } catch (error) {
       if (error instanceof LockBusyError) return false;
       throw error;
     }
-    await runLocked(new Lock(this._gateways, { ...grant, ttl, atLeast }), work);
+    const lock = new Lock(this._gateways, grant);
+    await runLocked(lock, work, (threw) => lock._finish(threw, releaseOnFailure));
     return true;
   }
 

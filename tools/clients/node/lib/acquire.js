@@ -4,15 +4,17 @@
 const { randomUUID } = require("node:crypto");
 const os = require("node:os");
 const { now, sleep } = require("./clock");
-const { HoldfastError, LockBusyError, UnavailableError, checkOptions } = require("./errors");
-const { CLEANUP, detailOf, lacksWaitLeases } = require("./gateways");
+const { HoldfastError, LockBusyError, UnavailableError, checkAtMost, checkOptions } = require("./errors");
+const { CLEANUP, detailOf, lacksWaitLeases, rejects } = require("./gateways");
 const { expiryOf, quote } = require("./lease");
 const { Waiter } = require("./wait");
 
 /** @typedef {{lock_id: string} | {lock_ids: string[], count?: number}} Target A list with a count is a pool. */
 
 const PROCESS = `${os.hostname().slice(0, 24)}-${process.pid}`;
-const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "signal"];
+const LOCK_OPTIONS = ["ttl", "wait", "shared", "limit", "note", "atMost", "signal"];
+
+const uniqueId = () => `${PROCESS}-${randomUUID()}`;
 
 /**
  * Removes a failed acquisition from the queue, and releases what it may have been granted.  Ignores failures.
@@ -45,11 +47,12 @@ function holdsOf(body, names, count, owner_id) {
 
 /**
  * @param {import("./gateways").Gateways} gateways @param {Target} target
- * @param {import("../holdfast").LockOptions} options @returns {Promise<import("./lease").Grant>}
+ * @param {import("../holdfast").LockOptions} options @param {number} atLeast The period of a job, or 0.
+ * @returns {Promise<import("./lease").Grant>}
  */
-async function acquire(gateways, target, options) {
+async function acquire(gateways, target, options, atLeast = 0) {
   checkOptions(options, LOCK_OPTIONS);
-  const { ttl = 30, wait = 0, shared = false, limit, note, signal } = options;
+  const { ttl = 30, wait = 0, shared = false, limit, note, atMost, signal } = options;
   const names = "lock_ids" in target ? target.lock_ids : [target.lock_id];
   const count = "count" in target ? target.count : undefined;
   const path = count ? "/locks/acquire-any" : "lock_ids" in target ? "/locks/acquire-all" : "/locks/acquire";
@@ -57,12 +60,15 @@ async function acquire(gateways, target, options) {
   if (!(Number.isFinite(ttl) && ttl >= 0.1 && typeof wait === "number" && wait >= 0)) {
     throw new RangeError(`${failed}: ttl must be at least 0.1 seconds and wait at least 0`);
   }
+  checkAtMost(failed, atMost);
   if (signal) signal.throwIfAborted();
   // The owner is never reused, so a delayed request cannot affect a later lock.
-  const owner_id = `${PROCESS}-${randomUUID()}`;
+  const owner_id = uniqueId();
   /** @type {import("./gateways").Fields} */
   const request = { owner_id, ttl, mode: shared ? "shared" : "exclusive", limit, note, ...target };
   if (count === 1) delete request.count; // An older gateway rejects the field.
+  // The first lease of a job covers its period, so a crash cannot free the lock early.
+  if (atLeast) Object.assign(request, { ttl: Math.max(atLeast, ttl), job: "scheduled" });
   const waitEnd = now() + wait, end = waitEnd + gateways.timeout;
   /** @type {Waiter | undefined} */
   let waiter;
@@ -80,10 +86,14 @@ async function acquire(gateways, target, options) {
       const expiry = expiryOf(reply, "lock_acquired");
       const holds = holdsOf(reply.body, names, count, owner_id);
       if (expiry !== undefined && holds) {
-        if (expiry - now() >= ttl / 2) return { holds, ttl, expiry };
+        const canShorten = Boolean(request.job);
+        if (expiry - now() >= Number(request.ttl) / 2) return { holds, ttl, expiry, atMost, atLeast, canShorten };
         queue = false; // A long wait or a slow response used up the lease.  Acquiring again renews it.
         confirm = true;
-      } else if (reply.status !== 409) {
+      } else if (request.job && rejects(reply, "job")) { // The gateway or the cluster is older than 0.6.
+        Object.assign(request, { ttl: atLeast, job: undefined });
+      } else if (reply.status !== 409 || (atLeast && reply.body.type && !reply.body.delayed)) {
+        // A conflict with a problem type means that the name cannot be locked, so no other host runs the job.
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
       } else if (now() >= waitEnd) {
         const member = reply.body.lock_id ? `"${reply.body.lock_id}" is ` : "";
@@ -108,4 +118,4 @@ async function acquire(gateways, target, options) {
   }
 }
 
-module.exports = { LOCK_OPTIONS, acquire };
+module.exports = { LOCK_OPTIONS, acquire, uniqueId };

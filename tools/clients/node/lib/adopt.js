@@ -1,32 +1,58 @@
 // Adoption of a lease that another process has detached.
 "use strict";
 
+const { uniqueId } = require("./acquire");
 const { now } = require("./clock");
-const { HoldfastError, LockLostError, UnavailableError, checkDuration, checkOptions } = require("./errors");
-const { detailOf } = require("./gateways");
+const {
+  HoldfastError, LockBusyError, LockLostError, UnavailableError, checkAtMost, checkDuration, checkOptions,
+} = require("./errors");
+const { detailOf, rejects } = require("./gateways");
 const { expiryOf, renewalOptions } = require("./lease");
 
+const UNCERTAIN_MAX = 1024;
+
+/** @type {Map<string, string>} The IDs of failed adoptions.  Only the same ID can repeat one that took effect. */
+const uncertain = new Map();
+
 /**
- * Verifies a hold by renewing it.  A failure releases nothing, so the caller can try again.
+ * Takes over a hold with a renewal.  A failure releases nothing, so the caller can try again.
  * @param {import("./gateways").Gateways} gateways @param {import("./lease").Hold} hold
  * @param {import("../holdfast").AdoptOptions} options @returns {Promise<import("./lease").Grant>}
  */
 async function adopt(gateways, hold, options) {
-  checkOptions(options, ["ttl", "signal"]);
-  const { ttl = 30, signal } = options, failed = `cannot adopt "${hold.lock_id}"`;
+  checkOptions(options, ["ttl", "atMost", "signal"]);
+  const { ttl = 30, atMost, signal } = options, failed = `cannot adopt "${hold.lock_id}"`;
   checkDuration(failed, "ttl", ttl);
+  checkAtMost(failed, atMost);
   // A renewal without a token would match any hold of the owner.
   if (!(typeof hold.owner_id === "string" && hold.owner_id && Number.isSafeInteger(hold.token) && hold.token > 0)) {
     throw new TypeError(`${failed}: expected the owner as a non-empty string and the token as a positive integer`);
   }
-  for (const end = now() + gateways.timeout; now() < end; ) {
-    const reply = await gateways.request(failed, "/locks/renew", { ...hold, ttl }, end, signal, renewalOptions(ttl));
-    if (reply.status === 409) throw new LockLostError(`${failed}: ${detailOf(reply)}`, 409);
-    const expiry = reply.body.token === hold.token ? expiryOf(reply, "renewed") : undefined;
-    if (expiry === undefined) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
-    if (expiry - now() >= ttl / 2) return { holds: [hold], ttl, expiry };
+  const key = `${hold.token} ${hold.lock_id}`;
+  let adopter = uncertain.get(key) || uniqueId();
+  uncertain.delete(key);
+  /** @type {import("./gateways").Fields} */
+  let body = { ...hold, ttl, handover: "adopt", adopter };
+  try {
+    for (const end = now() + gateways.timeout; now() < end; ) {
+      const reply = await gateways.request(failed, "/locks/renew", body, end, signal, renewalOptions(ttl));
+      if (body.handover && rejects(reply, "handover")) { // The gateway or the cluster is older than 0.6.
+        body = { ...hold, ttl };
+        if (!reply.retried) adopter = "";
+        continue;
+      }
+      const Refusal = reply.body.type === "urn:holdfast:problem:held" ? LockBusyError : LockLostError;
+      if (reply.status === 409) throw new Refusal(`${failed}: ${detailOf(reply)}`, 409);
+      const expiry = reply.body.token === hold.token ? expiryOf(reply, "renewed") : undefined;
+      if (expiry === undefined) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+      if (expiry - now() >= ttl / 2) return { holds: [hold], ttl, expiry, atMost, adopter };
+    }
+    throw new UnavailableError(`${failed}: each renewal arrived with under half of its lease left: use a longer ttl`);
+  } catch (error) {
+    if (uncertain.size >= UNCERTAIN_MAX) uncertain.clear();
+    if (Object(error).status !== 409 && !uncertain.has(key)) uncertain.set(key, adopter);
+    throw error;
   }
-  throw new UnavailableError(`${failed}: each renewal arrived with under half of its lease left: use a longer ttl`);
 }
 
 module.exports = { adopt };

@@ -39,6 +39,13 @@ function checkDuration(failed, option, seconds) {
   }
 }
 
+/** @param {string} failed @param {number | undefined} atMost */
+function checkAtMost(failed, atMost) {
+  if (atMost !== undefined && !(typeof atMost === "number" && atMost > 0)) {
+    throw new RangeError(`${failed}: atMost must be a positive number of seconds`);
+  }
+}
+
 module.exports = {
-  HoldfastError, LockBusyError, LockLostError, UnavailableError, checkDuration, checkOptions, messageOf,
+  HoldfastError, LockBusyError, LockLostError, UnavailableError, checkAtMost, checkDuration, checkOptions, messageOf,
 };

@@ -31,11 +31,14 @@ const CALLS = 32; // Most concurrent requests of one kind.
 const detailOf = ({ body, status }) =>
   String(body.detail || `unexpected response (HTTP ${status}): check the gateway URL`);
 
+/** @param {Reply} reply @param {string} field */
+const rejects = ({ body, status }, field) => status === 400 && body.field === field;
+
 /**
  * Returns whether the gateway or the cluster is too old for a request with a wait_id.
  * @param {Reply} reply
  */
-const lacksWaitLeases = ({ body, status }) => status === 400 && body.field === "wait_id";
+const lacksWaitLeases = (reply) => rejects(reply, "wait_id");
 
 /** @param {unknown} error */
 const isUntrusted = (error) => /CERT|UNABLE_TO_VERIFY/.test(Object(error).code);
@@ -74,6 +77,7 @@ class Gateways {
       this.authorization = "Basic " + Buffer.from(`${basicAuth.username}:${basicAuth.password}`).toString("base64");
     }
     this.first = 0; // Index of the gateway to try first.
+    this.oldUntil = -Infinity; // Until this time, releases omit the fields that an older gateway has rejected.
     this.waitMax = 3600; // Longest wait of one request; lowered if a gateway's --wait-max is smaller.
     this.responded = -Infinity; // The time of the latest final response.
     this.latency = 0; // The duration of the latest successful attempt, without its wait.
@@ -132,7 +136,12 @@ class Gateways {
           refreshed = true;
           continue;
         }
-        if (reply.status === 400 && reply.body.field === "wait" && wait > 0.1) {
+        if (reply.status === 400 && body && body.request_id) {
+          body = { ...body, request_id: undefined, outcome: undefined, run_time: undefined };
+          this.oldUntil = now() + 60;
+          continue;
+        }
+        if (rejects(reply, "wait") && wait > 0.1) {
           this.waitMax = wait / 2;
           continue;
         }
@@ -250,4 +259,4 @@ class Gateways {
   }
 }
 
-module.exports = { CHECK_CA, CLEANUP, FREE, Gateways, detailOf, isUntrusted, lacksWaitLeases };
+module.exports = { CHECK_CA, CLEANUP, FREE, Gateways, detailOf, isUntrusted, lacksWaitLeases, rejects };

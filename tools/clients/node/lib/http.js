@@ -49,6 +49,7 @@ class Pool {
     this.port = Number(port || this.defaultPort);
     this.base = pathname.replace(/\/$/, "");
     this.module = secure ? https : http;
+    this.trust = secure && ca !== undefined ? { ca } : {};
     this.secureContext = secure && tls.createSecureContext({ ca });
     /** @type {{socket: Socket, expiry: number}[]} The most recently used connection is last. */
     this.idle = [];
@@ -154,7 +155,7 @@ class Exchange {
     if (this.finished) return;
     const { pool, path, data } = this, { host, port, defaultPort } = pool, method = data ? "POST" : "GET", sent = now();
     /** @type {Record<string, string>} */
-    const headers = { Connection: "keep-alive" };
+    const headers = { Connection: "keep-alive", "User-Agent": "holdfast-node/0.6.0" };
     if (data) headers["Content-Type"] = "application/json";
     if (authorization) headers.Authorization = authorization;
     let mayResend = false;
@@ -165,7 +166,8 @@ class Exchange {
       else this.cancelConnect = pool.open(done);
       return socket;
     };
-    const options = { host, port, defaultPort, method, path, headers, createConnection };
+    // A library or runtime that supplies an agent ignores createConnection, and needs `ca` instead.
+    const options = { host, port, defaultPort, method, path, headers, createConnection, ...pool.trust };
     const request = (this.request = pool.module.request(options));
     // The peer can close an idle connection at any time.  All requests of the client are safe to repeat.
     const resend = () => {

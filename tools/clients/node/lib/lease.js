@@ -3,11 +3,21 @@
 
 const { TICK, now } = require("./clock");
 const { HoldfastError, LockLostError, checkDuration, checkOptions, messageOf } = require("./errors");
-const { CLEANUP, detailOf } = require("./gateways");
+const { CLEANUP, detailOf, rejects } = require("./gateways");
 
 /** @typedef {import("./gateways").Gateways} Gateways */
 /** @typedef {{lock_id: string, owner_id: string, token: number}} Hold */
-/** @typedef {{holds: Hold[], ttl: number, expiry: number, atLeast?: number}} Grant */
+/** @typedef {import("./gateways").Fields} Fields */
+/**
+ * @typedef {object} Grant
+ * @property {Hold[]} holds
+ * @property {number} ttl
+ * @property {number} expiry
+ * @property {number} [atMost]
+ * @property {number} [atLeast] The period of a job.
+ * @property {boolean} [canShorten] The cluster can shorten the lease when the job has finished.
+ * @property {string} [adopter] Set if the cluster may have recorded this process as the lease's only adopter.
+ */
 /** @typedef {LockLostError | "released" | "detached"} Outcome */
 
 const RENEWAL = 10; // Longest interval between renewals, which bounds the time to notice a break.
@@ -42,11 +52,11 @@ async function finishAll(requests) {
 }
 
 /**
- * Releases a lock at the end of a block.  Only a loss is an error: after any other failure, the lease expires.
- * @param {{release(): Promise<void>}} lock
+ * Awaits the release at the end of a block.  Only a loss is an error: after any other failure, the lease expires.
+ * @param {Promise<void>} release
  */
-async function dispose(lock) {
-  await lock.release().catch((error) => {
+async function dispose(release) {
+  await release.catch((error) => {
     if (error instanceof LockLostError) throw error;
     process.emitWarning(error);
   });
@@ -55,7 +65,7 @@ async function dispose(lock) {
 /** One or more locks that are renewed, lost and released together. */
 class Lease {
   /** @param {Gateways} gateways @param {Grant} grant */
-  constructor(gateways, { holds, ttl, expiry, atLeast }) {
+  constructor(gateways, { holds, ttl, expiry, atMost = Infinity, atLeast, canShorten, adopter }) {
     this.owner = holds[0].owner_id;
     // These are not enumerable: logging a lock must not print credentials, and JSON.stringify() fails on a timer.
     for (const key of ["_gateways", "_timer"]) Object.defineProperty(this, key, { writable: true });
@@ -63,10 +73,14 @@ class Lease {
     this._holds = holds;
     this._label = quote(holds.map((hold) => hold.lock_id));
     this._ttl = ttl;
-    // With `atLeast`, the grant covers that whole period.  A lease cannot be shortened, so the renewals within the
+    this._adopter = adopter || undefined;
+    this._mayRelease = true;
+    this._started = now();
+    this._atMost = atMost;
+    // With `atLeast`, the grant covers that whole period.  If the lease cannot be shortened, the renewals within the
     // period use a short TTL: they detect a break, and extend the lease only near the end.
-    this._periodEnd = atLeast ? now() + atLeast : -Infinity;
-    this._periodTtl = atLeast ? Math.min(ttl, atLeast, Math.max(1, atLeast / 5)) : ttl;
+    this._periodEnd = atLeast ? this._started + atLeast : -Infinity;
+    this._periodTtl = atLeast && !canShorten ? Math.min(ttl, atLeast, Math.max(1, atLeast / 5)) : ttl;
     this._renewedTtl = this._periodTtl; // The TTL of the latest automatic renewal.
     this._deadlines = holds.map(() => expiry - this._renewedTtl / 10);
     /** @type {Outcome | undefined} Why the lock is no longer held. */
@@ -102,7 +116,7 @@ class Lease {
     await this._serialize(async () => {
       const end = this._callEnd();
       await finishAll(this._holds.map(async (_, index) => {
-        const reply = await this._renew(failed, index, note, end);
+        const reply = await this._renew(failed, index, { note }, end);
         if (reply.renewed ? reply.body.note === undefined : detailOf(reply).includes("is not a known field")) {
           throw new HoldfastError(`${failed}: the gateway cannot change notes: upgrade the gateway`);
         }
@@ -120,45 +134,103 @@ class Lease {
     await this._serialize(async () => {
       if (this._outcome === "detached") return;
       const end = this._callEnd();
-      await finishAll(this._holds.map(async (_, index) => {
-        const reply = await this._renew(failed, index, undefined, end, ttl);
-        if (!reply.renewed) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
-      })).finally(() => this.check());
+      await finishAll(this._holds.map((_, i) => this._sendDetach(failed, i, end, ttl))).finally(() => this.check());
       this._released = true;
       this._stop("detached");
     });
   }
 
+  /** @param {string} failed @param {number} index @param {number} end @param {number} ttl */
+  async _sendDetach(failed, index, end, ttl) {
+    let certain = false;
+    this.check();
+    try {
+      let reply = await this._renew(failed, index, { handover: "detach", adopter: this._adopter }, end, ttl);
+      if (rejects(reply, "handover") && !this._adopter) reply = await this._renew(failed, index, {}, end, ttl);
+      certain = reply.renewed || (reply.status >= 400 && !reply.retried);
+      if (!reply.renewed) throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
+    } finally {
+      if (this._adopter && !certain) { // Another process can adopt the lock, and a release would take it away.
+        this._mayRelease = false;
+        this._lose("a detach got no response, so another process may have adopted it");
+      }
+    }
+  }
+
   async release() {
     if (this._released) return;
-    this._released = true;
-    const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this._gateways.timeout));
-    const loss = this._outcome, early = this._periodEnd - now();
-    this._stop("released");
-    if (early <= 0) {
-      await this._releaseHolds(end).catch((error) => Promise.reject(loss || error));
-    } else if (early < this._periodTtl) {
-      // A renewal may have extended the lease beyond the period.  If this release fails, the lease expires.
-      setTimeout(() => this._releaseHolds(now() + CLEANUP).catch(() => {}), Math.ceil(early * 1000)).unref();
-    }
+    const { end, loss } = this._beginRelease();
+    if (now() < this._periodEnd) this._releaseAfterPeriod();
+    else if (this._mayRelease) await this._releaseHolds(end).catch((error) => Promise.reject(loss || error));
     if (loss) throw loss;
   }
 
-  /** @param {number} end */
-  _releaseHolds(end) {
-    return finishAll(this._holds.map(async (hold) => {
+  /**
+   * Reports the end of a job, and otherwise acts like release().
+   * @param {boolean} threw @param {boolean} releaseOnFailure
+   */
+  async _finish(threw, releaseOnFailure) {
+    const wasHeld = !this._released, keep = this._periodEnd - now();
+    if (this._outcome === "detached" || (!wasHeld && keep <= 0)) return;
+    const { end, loss } = this._beginRelease(), failed = threw || Boolean(loss);
+    const result = { outcome: failed ? "failed" : "succeeded", run_time: now() - this._started };
+    const keeps = keep > 0 && !(failed && releaseOnFailure);
+    const error = await (keeps ? this._keep(end, result, keep) : this._releaseHolds(end, result)).catch((e) => e);
+    if (wasHeld && (loss || error)) throw loss || error;
+  }
+
+  _beginRelease() {
+    this._released = true;
+    const end = now() + Math.max(CLEANUP, Math.min(this._remaining(), this._gateways.timeout));
+    this._stop("released");
+    return { end, loss: this._outcome instanceof LockLostError && this._outcome };
+  }
+
+  /** A renewal may have extended the lease beyond the period.  If this release fails, the lease expires. */
+  _releaseAfterPeriod() {
+    const rest = Math.max(0, this._periodEnd - now());
+    if (rest >= this._periodTtl) return;
+    setTimeout(() => this._releaseHolds(now() + CLEANUP).catch(() => {}), Math.ceil(rest * 1000)).unref();
+  }
+
+  /**
+   * Shortens a finished job's lease to the rest of its period.
+   * @param {number} end @param {Fields} result @param {number} keep
+   */
+  async _keep(end, result, keep) {
+    try {
+      return await this._releaseHolds(end, result, Math.max(0.01, keep));
+    } catch (error) {
+      this._releaseAfterPeriod();
+      if (Object(error).status !== 400) throw error;
+    }
+    // An older gateway or cluster can only confirm that the job still has the lock.
+    const body = { ...this._holds[0], ttl: Math.min(this._periodTtl, 1) };
+    const reply = await this._gateways.request(`cannot finish the job ${this._label}`, "/locks/renew", body, end);
+    if (reply.status === 409 && now() < this._deadlines[0]) {
+      throw new LockLostError(`lost lock ${this._label}: ${detailOf(reply)}`);
+    }
+  }
+
+  /** @param {number} end @param {Fields} [result] @param {number} [keep] */
+  _releaseHolds(end, result, keep) {
+    const request_id = (this._adopter || this.owner).slice(-16), isOld = now() < this._gateways.oldUntil;
+    return finishAll(this._holds.map(async (hold, index) => {
       const failed = `cannot release "${hold.lock_id}"`;
-      const reply = await this._gateways.request(failed, "/locks/release", hold, end, undefined, { kind: "release" });
+      const body = isOld ? { keep, ...hold } : { keep, ...hold, request_id, ...result };
+      const reply = await this._gateways.request(failed, "/locks/release", body, end, undefined, { kind: "release" });
       if (reply.body.released === true) return;
       if (reply.body.type !== "urn:holdfast:problem:not-held") {
         throw new HoldfastError(`${failed}: ${detailOf(reply)}`, reply.status);
       }
-      if (!reply.retried) throw new LockLostError(`lost lock "${hold.lock_id}": ${detailOf(reply)}`);
+      // With "lost", no earlier attempt has released the lock.  It may have expired during the retries.
+      const confirmed = reply.body.lost === true && now() < this._deadlines[index];
+      if (confirmed || !reply.retried) throw new LockLostError(`lost lock "${hold.lock_id}": ${detailOf(reply)}`);
     }));
   }
 
   [Symbol.asyncDispose]() {
-    return dispose(this);
+    return dispose(this.release());
   }
 
   /** Returns the time limit of a renewal that the caller requests.  A failure must leave time for an automatic one. */
@@ -173,12 +245,15 @@ class Lease {
   /** Returns the time until the deadline, or 0 if the lock is not held.  A passed deadline is final. */
   _remaining() {
     if (this._outcome) return 0;
-    const left = Math.min(...this._deadlines) - now();
-    if (left <= 0) {
-      const cause = `the lease was not renewed in time: ${this._renewalError}`;
-      this._stop(new LockLostError(`lost lock ${this._label}: ${cause}`));
-    }
-    return Math.max(0, left);
+    const time = now(), left = Math.min(...this._deadlines) - time;
+    if (time - this._started >= this._atMost) this._lose(`it was held for longer than atMost (${this._atMost} s)`);
+    else if (left <= 0) this._lose(`the lease was not renewed in time: ${this._renewalError}`);
+    return this._outcome ? 0 : left;
+  }
+
+  /** @param {string} cause */
+  _lose(cause) {
+    this._stop(new LockLostError(`lost lock ${this._label}: ${cause}`));
   }
 
   /**
@@ -204,15 +279,17 @@ class Lease {
 
   /**
    * Renews one member, and records its new deadline or its loss.
-   * @param {string} failed @param {number} index @param {string | undefined} note @param {number} end
+   * @param {string} failed @param {number} index @param {Fields} fields @param {number} end
    */
-  async _renew(failed, index, note, end, ttl = this._renewalTtl()) {
-    const body = { ...this._holds[index], ttl, note };
+  async _renew(failed, index, fields, end, ttl = this._renewalTtl()) {
+    const body = { ...this._holds[index], ttl, ...fields };
     const reply = await this._gateways.request(failed, "/locks/renew", body, end, this.signal, renewalOptions(ttl));
     this.check();
     if (reply.status === 409) this._stop(new LockLostError(`lost lock "${body.lock_id}": ${detailOf(reply)}`));
     const expiry = reply.body.token === body.token ? expiryOf(reply, "renewed") : undefined;
-    if (expiry !== undefined) this._deadlines[index] = Math.max(this._deadlines[index], expiry - ttl / 10);
+    if (expiry !== undefined && !fields.handover) { // An adopter can shorten a detached lease.
+      this._deadlines[index] = Math.max(this._deadlines[index], expiry - ttl / 10);
+    }
     return { ...reply, renewed: expiry !== undefined };
   }
 
@@ -242,8 +319,8 @@ class Lease {
       await finishAll(this._holds.map(async (hold, index) => {
         const failed = `cannot renew "${hold.lock_id}"`, end = this._deadlines[index];
         // Repeating the note corrects the effect of a delayed request.  An older gateway rejects the field.
-        let reply = await this._renew(failed, index, this._note, end);
-        if (reply.status === 400 && this._note !== undefined) reply = await this._renew(failed, index, undefined, end);
+        let reply = await this._renew(failed, index, { note: this._note }, end);
+        if (reply.status === 400 && this._note !== undefined) reply = await this._renew(failed, index, {}, end);
         if (!reply.renewed) throw new Error(detailOf(reply));
       }));
       this._renewedTtl = ttl;

@@ -14,11 +14,15 @@ from . import _scheduler
 from ._gateways import CLEANUP, Gateways, Request, Response
 from ._lease import Lease
 from ._registry import Registry
-from ._tasks import T, now, spawn
+from ._tasks import T, now, process_id, spawn
 from ._types import LockBusy, LockLost, Unavailable
 from ._wait import Waiter
 
 _PERIOD_MAX = 30 * 86400
+_UNCERTAIN_MAX = 1024
+
+# The adopter IDs of failed adoptions, by process, name and token.  Only the same ID can repeat one that took effect.
+_uncertain: dict[tuple[int, str, int], str] = {}
 
 
 def _name_list(method: str, names: Iterable[str]) -> list[str]:
@@ -39,13 +43,17 @@ class Acquisition:
     _maybe_granted = False
 
     def __init__(self, gateways: Gateways, path: str, target: str | list[str], count: int, ttl: float, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> None:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None) -> None:
         self._failed = f"cannot {self._verb} {target!r}"
         if not wait >= 0:
             raise ValueError(f"{self._failed}: wait must be at least 0 seconds")
         # The owner is never reused, so a delayed request cannot affect a later lock.
         owner = f"{socket.gethostname()[:24]}-{os.getpid()}-{os.urandom(16).hex()}"
         self.lease = Lease(self._failed, gateways, target, owner, ttl)
+        if at_most is not None:
+            if not at_most > 0:
+                raise ValueError(f"{self._failed}: at_most must be a positive number of seconds")
+            self.lease.at_most = at_most
         self._path, self._count, self._wait = path, count, wait
         self._body: dict[str, Any] = {"lock_id" if isinstance(target, str) else "lock_ids": target, "owner_id": owner,
                                       "ttl": ttl, "mode": "shared" if shared else "exclusive", "note": note}
@@ -75,14 +83,16 @@ class Acquisition:
         return acquisition
 
     @staticmethod
-    def once(gateways: Gateways, name: str, work: object, at_least: float, ttl: float, note: str) -> Acquisition:
+    def once(gateways: Gateways, name: str, work: object, at_least: float, ttl: float, note: str,
+             at_most: float | None) -> Acquisition:
         if not callable(work):
             raise TypeError(f"cannot run {name!r}: work must be a function that takes the lock")
         if not 0.1 <= at_least <= _PERIOD_MAX:
             raise ValueError(f"cannot run {name!r}: at_least must be between 0.1 seconds and 30 days")
-        acquisition = Acquisition.one(gateways, name, ttl, 0, False, None, note)
+        acquisition = Acquisition.one(gateways, name, ttl, 0, False, None, note, at_most)
         # The first lease covers the whole period, so a crash does not free the lock early.
-        acquisition._body["ttl"] = acquisition.lease.at_least = at_least
+        acquisition._body.update(ttl=max(at_least, ttl), job="scheduled")
+        acquisition.lease.at_least = at_least
         return acquisition
 
     async def run(self, wrap: Callable[[Lease], T]) -> T:
@@ -184,10 +194,14 @@ class Acquisition:
         self._queued = response.status == 409
         if expiry is not None and (tokens := self._parse_tokens(response.body)):
             return self.lease.grant(tokens, expiry)
+        if response.rejects("job") and self._body.pop("job", None):  # The gateway or the cluster is older than 0.6.
+            self._body["ttl"], self.lease.can_shorten = self.lease.at_least, False
+            return False
         if self._queued and now() < self._wait_end:
             return False
         self.lease.needs_release = self._maybe_granted
-        if not self._queued:
+        # A problem document means that the name cannot be locked, so no other host runs the job.
+        if not self._queued or (self.lease.at_least and "type" in response.body and not response.body.get("delayed")):
             raise response.error(self._failed)
         holder = response.body.get("owner_id") or "another client"
         raise LockBusy(f"{self._failed}: {response.body.get('detail') or f'held by {holder}'}", 409)
@@ -206,29 +220,42 @@ class Acquisition:
 
 
 class Adoption(Acquisition):
-    """A renewal that takes over an existing lease.  A failure leaves the lease as it is, for another attempt."""
+    """A renewal that takes over an existing lease.  A failure releases nothing, so the caller can try again."""
 
     _verb = "adopt"
 
-    def __init__(self, gateways: Gateways, name: str, owner: str, token: int, ttl: float) -> None:
-        super().__init__(gateways, "/locks/renew", name, 1, ttl)
+    def __init__(self, gateways: Gateways, name: str, owner: str, token: int, ttl: float,
+                 at_most: float | None) -> None:
+        super().__init__(gateways, "/locks/renew", name, 1, ttl, at_most=at_most)
         if not (isinstance(name, str) and isinstance(owner, str) and owner and _is_positive_integer(token)):
             raise ValueError(f"{self._failed}: pass the lock's name and owner as non-empty strings, and its token as "
                              "a positive integer")
-        self.lease.owner = owner
-        self._body = {"lock_id": name, "owner_id": owner, "token": token, "ttl": ttl}
+        self._key = process_id(), name, token
+        self.lease.adopter, self.lease.owner = _uncertain.pop(self._key, self.lease.owner), owner
+        self._body = {"lock_id": name, "owner_id": owner, "token": token, "ttl": ttl, "handover": "adopt",
+                      "adopter": self.lease.adopter}
 
     def _request(self) -> Request:
         return Request(self._path, self._body, self.lease.renewal_kind(), self.lease.check)
 
     def _fail(self) -> bool:
         self.lease.needs_release = False
+        if self.lease.adopter:
+            if len(_uncertain) >= _UNCERTAIN_MAX:
+                _uncertain.clear()
+            _uncertain.setdefault(self._key, self.lease.adopter)
         return super()._fail()
 
     def _accept(self, response: Response) -> bool:
         expiry, token = response.expiry("renewed"), self._body["token"]
+        if response.rejects("handover") and self._body.pop("handover", None):
+            adopter = self._body.pop("adopter")  # The gateway or the cluster is older than 0.6.
+            self.lease.adopter = adopter if response.retried else ""
+            return False
         if response.status == 409:
-            raise LockLost(f"{self._failed}: {response.detail()}", 409)
+            self.lease.adopter = ""
+            kind = LockBusy if response.body.get("type") == "urn:holdfast:problem:held" else LockLost
+            raise kind(f"{self._failed}: {response.detail()}", 409)
         if expiry is None or response.body.get("token") != token:
             raise response.error(self._failed)
         return self.lease.grant({self.lease.names[0]: token}, expiry)

@@ -35,49 +35,58 @@ class AsyncClient:
         self._watchers: weakref.WeakSet[Watcher] = weakref.WeakSet()
 
     def lock(self, name: str, *, ttl: float = 30, wait: float = 0, shared: bool = False, limit: int | None = None,
-             note: str = "") -> _Acquisition[AsyncLock]:
+             note: str = "", at_most: float | None = None) -> _Acquisition[AsyncLock]:
         """Acquire a lock like Client.lock().  Use the result with `async with`, or await it and call release().
 
         A task that is cancelled during the acquisition, the block or the release does not leave the lock held.
         Without `async with`, call release() in a `finally` clause, because the lock can outlive its task.
         """
-        return _Acquisition(AsyncLock, Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note))
+        return _Acquisition(AsyncLock, Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most))
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
-                 limit: int | None = None, note: str = "") -> _Acquisition[AsyncLockSet]:
+                 limit: int | None = None, note: str = "", at_most: float | None = None) -> _Acquisition[AsyncLockSet]:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
-        return _Acquisition(AsyncLockSet, Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note))
+        return _Acquisition(AsyncLockSet, Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most))
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> _Acquisition[AsyncLock]:
+                 shared: bool = False, limit: int | None = None, note: str = "",
+                 at_most: float | None = None) -> _Acquisition[AsyncLock]:
         ...
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> _Acquisition[AsyncLockSet]:
+                 shared: bool = False, limit: int | None = None, note: str = "",
+                 at_most: float | None = None) -> _Acquisition[AsyncLockSet]:
         ...
 
     def lock_any(self, names: Iterable[str], *, count: int | None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> _Acquisition[Any]:
+                 shared: bool = False, limit: int | None = None, note: str = "",
+                 at_most: float | None = None) -> _Acquisition[Any]:
         """Acquire one lock of a pool, or `count` of them, like Client.lock_any().  Use the result as with lock()."""
-        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note)
+        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note, at_most)
         return _Acquisition(AsyncLock if count is None else AsyncLockSet, acquisition)
 
-    def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30) -> _Acquisition[AsyncLock]:
+    def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30,
+              at_most: float | None = None) -> _Acquisition[AsyncLock]:
         """Take over a detached lock like Client.adopt().  Use the result as with lock()."""
-        return _Acquisition(AsyncLock, Adoption(self._gateways, name, owner, token, ttl))
+        return _Acquisition(AsyncLock, Adoption(self._gateways, name, owner, token, ttl, at_most))
 
     async def run_once(self, name: str, work: Callable[[AsyncLock], object], *, at_least: float, ttl: float = 30,
-                       note: str = "") -> bool:
+                       note: str = "", at_most: float | None = None, release_on_failure: bool = False) -> bool:
         """Call work(lock) like Client.run_once(), and await its result if that is awaitable."""
         try:
-            lock = await Acquisition.once(self._gateways, name, work, at_least, ttl, note).run(AsyncLock)
+            lock = await Acquisition.once(self._gateways, name, work, at_least, ttl, note, at_most).run(AsyncLock)
         except LockBusy:
             return False
-        async with lock:
+        try:
+            lock.check()
             if inspect.isawaitable(result := work(lock)):
                 await result
+        except BaseException as error:
+            await lock._lease.finish(error, release_on_failure)
+            raise
+        await lock._lease.finish(None, release_on_failure)
         return True
 
     async def get(self, name: str) -> LockInfo | None:

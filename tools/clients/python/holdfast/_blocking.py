@@ -45,73 +45,83 @@ class Client:
         self._gateways = Gateways(url, token, basic_auth, ca_file, timeout)
 
     def lock(self, name: str, *, ttl: float = 30, wait: float = 0, shared: bool = False, limit: int | None = None,
-             note: str = "") -> Lock:
+             note: str = "", at_most: float | None = None) -> Lock:
         """Acquire the lock `name` and return it.  Locks are not reentrant: each call is a new owner.
 
-        ttl:    Length of the lease (at least 0.1).  The lock outlives a crashed holder by at most this long.
-        wait:   How long to wait in the lock's queue.  math.inf waits indefinitely.
-        shared: Take a shared lock instead of an exclusive one.
-        limit:  Take one of this many semaphore slots.
-        note:   Text that other clients see with the lock (at most 256 bytes).
+        ttl:     Length of the lease (at least 0.1).  The lock outlives a crashed holder by at most this long.
+        wait:    How long to wait in the lock's queue.  math.inf waits indefinitely.
+        shared:  Take a shared lock instead of an exclusive one.
+        limit:   Take one of this many semaphore slots.
+        note:    Text that other clients see with the lock (at most 256 bytes).
+        at_most: After holding the lock this long, stop renewing it and report it as lost.
 
         Raises LockBusy, Unavailable, or Error if the gateway rejects the request.
         """
         reject_async_caller(name)
-        return Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note).run_blocking(Lock)
+        return Acquisition.one(self._gateways, name, ttl, wait, shared, limit, note, at_most).run_blocking(Lock)
 
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
-                 limit: int | None = None, note: str = "") -> LockSet:
+                 limit: int | None = None, note: str = "", at_most: float | None = None) -> LockSet:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
         reject_async_caller(names)
-        return Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note).run_blocking(LockSet)
+        return Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most).run_blocking(LockSet)
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> Lock:
+                 shared: bool = False, limit: int | None = None, note: str = "", at_most: float | None = None) -> Lock:
         ...
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: int, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> LockSet:
+                 shared: bool = False, limit: int | None = None, note: str = "",
+                 at_most: float | None = None) -> LockSet:
         ...
 
     def lock_any(self, names: Iterable[str], *, count: int | None = None, ttl: float = 30, wait: float = 0,
-                 shared: bool = False, limit: int | None = None, note: str = "") -> Lock | LockSet:
+                 shared: bool = False, limit: int | None = None, note: str = "",
+                 at_most: float | None = None) -> Lock | LockSet:
         """Acquire one free lock of a pool of up to 64.  The options and errors are those of lock().
 
         With `count` (at most 16), acquire that many locks, all or none, and return a LockSet.
         """
         reject_async_caller(names)
-        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note)
+        acquisition = Acquisition.any(self._gateways, names, count, ttl, wait, shared, limit, note, at_most)
         return acquisition.run_blocking(Lock) if count is None else acquisition.run_blocking(LockSet)
 
-    def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30) -> Lock:
+    def adopt(self, name: str, owner: str, token: int, *, ttl: float = 30, at_most: float | None = None) -> Lock:
         """Take over a lock that a process with the same gateway user has detached.  The token stays the same.
 
-        Raises LockLost if that grant no longer exists.  A failed call does not release the lock.
+        Raises LockBusy if another call has adopted the lock and not detached it, and LockLost if that grant no longer
+        exists.  A failed call does not release the lock, and this process can repeat it.
         """
         reject_async_caller(name)
-        return Adoption(self._gateways, name, owner, token, ttl).run_blocking(Lock)
+        return Adoption(self._gateways, name, owner, token, ttl, at_most).run_blocking(Lock)
 
     def run_once(self, name: str, work: Callable[[Lock], object], *, at_least: float, ttl: float = 30,
-                 note: str = "") -> bool:
-        """Call work(lock) and return True, or return False if the lock `name` is busy.
+                 note: str = "", at_most: float | None = None, release_on_failure: bool = False) -> bool:
+        """Call work(lock) and return True, or return False if another client holds the lock `name`.
 
         The lock stays held for `at_least` seconds, even if `work` fails or the process exits, so other hosts skip the
-        same scheduled run.  If `work` takes longer, the lock is renewed with `ttl` until it returns.
+        same scheduled run.  With `release_on_failure`, an exception or a loss releases it, so that a retry can run.
+        The other options are those of lock().  Raises LockLost if the lock was lost before `work` returned.
         """
         reject_async_caller(name)
         misuse = f"cannot run {name!r}: holdfast.Client does not await the work: use holdfast.AsyncClient"
         if inspect.iscoroutinefunction(work):
             raise TypeError(misuse)
         try:
-            lock = Acquisition.once(self._gateways, name, work, at_least, ttl, note).run_blocking(Lock)
+            lock = Acquisition.once(self._gateways, name, work, at_least, ttl, note, at_most).run_blocking(Lock)
         except LockBusy:
             return False
-        with lock:
+        try:
+            lock.check()
             if inspect.iscoroutine(result := work(lock)):
                 result.close()
                 raise TypeError(misuse)
+        except BaseException as error:
+            _scheduler.run(lock._lease.finish(error, release_on_failure))
+            raise
+        _scheduler.run(lock._lease.finish(None, release_on_failure))
         return True
 
     def get(self, name: str) -> LockInfo | None:
@@ -166,7 +176,8 @@ class _Held:
         """Stop renewing the lock without releasing it, so that another process can call Client.adopt().
 
         The lock stays held for at least `ttl`, by default its own.  Afterwards, release() does nothing.
-        Raises LockLost if the lock is lost.  After any other Error, the lock is still renewed.
+        Raises LockLost if the lock is lost, or if it was adopted and the request got no response.  After any other
+        Error, the lock is still renewed.
         """
         _scheduler.run(self._lease.detach(ttl))
 

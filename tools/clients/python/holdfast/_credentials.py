@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from ._tasks import STALLED, bounded, in_thread, now, spawn
+from ._tasks import STALLED, TimedOut, bounded, in_thread, now, spawn
 from ._types import Error
 
 _VARIABLES = "HOLDFAST_BASIC_AUTH", "HOLDFAST_ACCESS_TOKEN", "HOLDFAST_ACCESS_TOKEN_FILE"
@@ -52,7 +52,7 @@ class Credentials:
             self._started = now()
         await asyncio.wait([task], timeout=end - now())
         if not task.done() or task.cancelled():
-            raise TimeoutError("the token function timed out")
+            raise TimedOut("the token function timed out")
         return task.result()
 
     async def _fetch(self) -> str:

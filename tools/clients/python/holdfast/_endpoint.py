@@ -8,7 +8,7 @@ import socket
 import urllib.parse
 from typing import Any
 
-from ._tasks import bounded, in_thread, now, spawn
+from ._tasks import TimedOut, bounded, in_thread, now, spawn
 
 _STAGGER = 0.25  # Delay before the next address is also tried (RFC 8305).
 
@@ -41,7 +41,8 @@ class Endpoint:
         # connections, and the renewal of a short lease has no time to wait for an unreachable one.
         self.failures: dict[Address, float] = {}
         self._port, self._prefix = url.port or (443 if self.secure else 80), url.path
-        self._headers = f"Host: {url.netloc.encode('idna').decode()}\r\nAccept-Encoding: identity\r\n"
+        self._headers = (f"Host: {url.netloc.encode('idna').decode()}\r\nAccept-Encoding: identity\r\n"
+                         "User-Agent: holdfast-python/0.6.0\r\n")
 
     def encode(self, path: str, headers: str, body: str) -> bytes:
         """Return a POST request, or GET if `body` is empty.  The body must be ASCII."""
@@ -68,7 +69,7 @@ class Endpoint:
         try:
             while addresses or attempts:
                 if (left := end - now()) <= 0:
-                    raise TimeoutError("timed out")
+                    raise TimedOut("timed out")
                 if addresses:
                     address = addresses.pop(0)
                     attempts[spawn(_connect(address))] = address

@@ -9,7 +9,6 @@ import os
 import random
 import ssl
 import time
-import traceback
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
@@ -19,13 +18,14 @@ from ._endpoint import Endpoint
 from ._http import Connection
 from ._registry import Registry
 from ._sockets import INHERITED, BlockingConnection, LoopConnection
-from ._tasks import now, run_inline, spawn, uninterrupted
+from ._tasks import TimedOut, now, run_inline, spawn, uninterrupted
 from ._types import Error, Unavailable
 
 ATTEMPT = 5.0  # Longest time that one gateway may take to respond, in addition to a wait.
 CLEANUP = 1.0  # Longest time that a caller waits for the release of a lock that is probably not held.
 _PROBE = 2.0  # Interval and timeout of the readiness probes during a wait without a wait lease.
 _BLOCKING_CALLS = 32  # Most threads that send their own requests.  The scheduler thread queues any further requests.
+_REPORT = "request_id", "outcome", "run_time"  # The optional fields of a release that need version 0.6.
 
 _encode = json.JSONEncoder(check_circular=False).encode
 _decode = json.JSONDecoder().raw_decode
@@ -62,9 +62,12 @@ class Response(NamedTuple):
         valid = self.status == 200 and self.body.get(flag) is True
         return self.sent + ms / 1000 if valid and isinstance(ms, int) else None
 
+    def rejects(self, field: str) -> bool:
+        return self.status == 400 and self.body.get("field") == field
+
     def lacks_wait_leases(self) -> bool:
         """Return whether the gateway or the cluster is too old for a request with a wait_id."""
-        return self.status == 400 and self.body.get("field") == "wait_id"
+        return self.rejects("wait_id")
 
 
 def parse_object(data: bytes) -> dict[str, Any]:
@@ -83,8 +86,7 @@ def _unavailable(failed: str, cause: str) -> Unavailable:
 def _is_interruption(error: BaseException) -> bool:
     """Return whether an exception comes from the application.  A SIGALRM handler often raises TimeoutError."""
     if isinstance(error, (TimeoutError, InterruptedError)) and error.errno is None:
-        *_, (frame, _line) = traceback.walk_tb(error.__traceback__)
-        return frame.f_globals.get("__package__") != __package__
+        return not isinstance(error, TimedOut)
     return not isinstance(error, OSError)
 
 
@@ -117,6 +119,7 @@ class Gateways:
                 raise ValueError(f"invalid HOLDFAST_CA_FILE {path!r}: {error}: expected a PEM file") from error
         self.timeout = timeout
         self.preferred = 0  # Index of the gateway to try first.
+        self.old_until = 0.0  # Until this time, releases omit the fields that an older gateway has rejected.
         self._wait_max = 3600.0  # Longest wait of one request; lowered if a gateway's --wait-max is smaller.
         self._responded = 0.0  # The time of the latest final response.
         self._latency = 0.0  # The duration of the latest successful attempt, without its wait.
@@ -196,7 +199,11 @@ class Gateways:
                 if response.status == 401 and self._credentials.refreshable and not refreshed:
                     self._credentials.header, refreshed = None, True
                     continue
-                if response.status == 400 and response.body.get("field") == "wait" and wait > 0.1:
+                if response.status == 400 and request.body and "request_id" in request.body:
+                    request = request._replace(body={k: v for k, v in request.body.items() if k not in _REPORT})
+                    self.old_until = now() + 60
+                    continue
+                if response.rejects("wait") and wait > 0.1:
                     self._wait_max = wait / 2
                     continue
                 if response.status != 429 and response.status < 500:
@@ -230,7 +237,7 @@ class Gateways:
         try:
             await asyncio.wait([task, probes], return_when=asyncio.FIRST_COMPLETED)
             if not task.done():
-                raise TimeoutError("timed out")
+                raise TimedOut("timed out")
             return task.result()
         finally:
             task.cancel()
@@ -261,7 +268,7 @@ class Gateways:
             return await self._exchange(registry, index, request, data, end, blocking)
         key = endpoint.url, request.kind
         if not (registry.connections.take(key) or await registry.connections.wait(key, lambda: end)):
-            raise TimeoutError("timed out")
+            raise TimedOut("timed out")
         try:
             return await self._exchange(registry, index, request, data, end, False)
         finally:

@@ -3,12 +3,11 @@ from __future__ import annotations
 
 import abc
 import functools
-import os
 import re
 import ssl
 
 from ._endpoint import Address, Endpoint
-from ._tasks import now
+from ._tasks import now, process_id
 
 BODY_MAX = 32 << 20
 _HEAD_MAX = 64 << 10
@@ -45,7 +44,7 @@ class Connection(abc.ABC):
         self.awaiting = False  # No byte of the latest request's response has been read.
         self.reusable = False  # The latest response is complete, and the server keeps the connection open.
         self._endpoint, self._tls = endpoint, tls
-        self._pid = os.getpid()
+        self._pid = process_id()
         self._left: int | None = None  # Unread bytes of the body or chunk; None if the body ends at EOF.
         self._chunked = self._persistent = False
         self._input = self._line = b""

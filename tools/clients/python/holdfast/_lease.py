@@ -7,14 +7,13 @@ import contextvars
 import itertools
 import logging
 import math
-import os
 from collections.abc import Callable, Coroutine
 from typing import Any
 
 from . import _scheduler
 from ._gateways import ATTEMPT, CLEANUP, Gateways, Request, Response
 from ._registry import Registry
-from ._tasks import now, spawn, uninterrupted
+from ._tasks import now, process_id, spawn, uninterrupted
 from ._types import Error, LockLost, Unavailable
 from ._wait import Waiter
 
@@ -56,9 +55,14 @@ class Lease:
     on_loss: Callable[[], object] | None = None
     at_least = 0.0  # The minimum hold time of run_once().
     period_end = 0.0  # The end of the minimum hold time.
+    at_most = math.inf
+    can_shorten = True  # The cluster can shorten the lease when the job has finished.
+    adopter = ""  # Set if the cluster may have recorded this process as the lease's only adopter.
     task: asyncio.Task[None] | None = None  # The wait or the latest renewal.
     waiter: Waiter | None = None
     _registered = _detached = False
+    _started = math.inf
+    _result: dict[str, Any] | None = None  # The fields that report the end of a job.
     _note: str | None = None  # Renewals repeat the latest note, in case a delayed request replaces it.
     _renewal_error = "no response"
     _timer: asyncio.TimerHandle | None = None
@@ -73,7 +77,8 @@ class Lease:
         self.needs_release = False  # The cluster may have a grant or a waiter of this owner.
         self.released = False
         self._target = target
-        self._pid = os.getpid()
+        self._request_id = owner[-16:]  # Random, also if an adoption replaces the owner.
+        self._pid = process_id()
         self._context = contextvars.copy_context()  # Renewals can call the application's token function.
         self._term = ttl  # The TTL of the latest renewal.
         self._deadlines: dict[str, float] = {}
@@ -91,16 +96,20 @@ class Lease:
             self.registry.unscheduled.pop(self, None)
 
     def is_inherited(self) -> bool:
-        return os.getpid() != self._pid
+        return process_id() != self._pid
 
     def remaining(self) -> float:
         """Return the time until the deadline, or 0 if the lock is not held.  A passed deadline is final."""
-        if os.getpid() != self._pid and not (self.released or self._loss):
+        if process_id() != self._pid and not (self.released or self._loss):
             # on_loss is not called, because another thread may have held its mutex during the fork.
             self._loss = f"lost lock {self._target!r}: it belongs to the parent process: acquire it after the fork"
         if self.released or self._loss or not self._deadlines:
             return 0
-        left = min(self._deadlines.values()) - now()
+        time = now()
+        if time - self._started >= self.at_most:
+            self._lose(f"it was held for longer than at_most ({self.at_most} s)")
+            return 0
+        left = min(self._deadlines.values()) - time
         if left <= 0:
             self._lose(f"the lease was not renewed in time: {self._renewal_error}")
             return 0
@@ -137,10 +146,9 @@ class Lease:
 
     def grant(self, tokens: dict[str, int], expiry: float) -> bool:
         """Record a grant.  Return False if a wait or a slow response has used up half of the lease."""
-        if expiry - now() < (self.at_least or self.ttl) / 2:
+        if expiry - now() < (self.ttl if self.can_shorten else self.at_least) / 2:
             return False
-        if self.at_least:
-            # A renewal cannot shorten a lease.  During the period, a short TTL keeps renewals from extending it much.
+        if not self.can_shorten:  # During the period, a short TTL keeps renewals from extending the lease much.
             self._term = min(self.ttl, self.at_least, max(1, self.at_least / 5))
         if len(tokens) < len(self.names):
             self._target = self.names = list(tokens)
@@ -152,9 +160,9 @@ class Lease:
         """Complete the acquisition, unless the client was closed during it."""
         if self.released:
             self.check()
-        self.needs_release = True
+        self.needs_release, self._started = True, now()
         if self.at_least:
-            self.period_end = now() + self.at_least
+            self.period_end = self._started + self.at_least
         self.registry.schedule(self, self._pause(self.remaining()))
 
     def _pause(self, left: float) -> float:
@@ -200,21 +208,28 @@ class Lease:
             except Error as error:  # The lease outlives an error such as 401, so renewals continue.
                 self._renewal_error = str(error)
 
-    async def _renew(self, failed: str, name: str, note: str | None, timeout: float, ttl: float = 0) -> Response:
+    async def _send_renewal(self, failed: str, name: str, fields: dict[str, Any], timeout: float) -> Response:
+        request = Request("/locks/renew", {**self._hold(name), **fields}, self.renewal_kind(), self.check)
+        return await self.gateways.call(failed, request, now() + min(timeout, self.remaining()))
+
+    async def _renew(self, failed: str, name: str, note: str | None, timeout: float) -> Response:
         term = self._term if now() < self.period_end else self.ttl
-        body: dict[str, Any] = {**self._hold(name), "ttl": ttl or term, **({} if note is None else {"note": note})}
-        request = Request("/locks/renew", body, self.renewal_kind(), self.check)
-        response = await self.gateways.call(failed, request, now() + min(timeout, self.remaining()))
+        fields = {"ttl": term} if note is None else {"ttl": term, "note": note}
+        response = await self._send_renewal(failed, name, fields, timeout)
+        if response.status == 400 and "is not a known field" in response.detail():
+            raise Error(f"{failed}: {_NO_NOTES}", 400)
+        expiry = self._check_renewal(failed, name, response)
+        self._term, self._deadlines[name] = term, max(self._deadlines[name], expiry - term / 10)
+        return response
+
+    def _check_renewal(self, failed: str, name: str, response: Response) -> float:
         expiry = response.expiry("renewed")
         if self.remaining() and response.status == 409:
             self._lose(response.detail())
         self.check()
-        if response.status == 400 and "is not a known field" in response.detail():
-            raise Error(f"{failed}: {_NO_NOTES}", 400)
         if expiry is None or response.body.get("token") != self.tokens[name]:
             raise response.error(failed)
-        self._term, self._deadlines[name] = term, max(self._deadlines[name], expiry - term / 10)
-        return response
+        return expiry
 
     async def set_note(self, note: str) -> None:
         async def send(name: str) -> None:
@@ -233,6 +248,21 @@ class Lease:
                 raise
             self._note = note
 
+    async def _send_detach(self, failed: str, name: str, ttl: float) -> None:
+        fields, certain = {"ttl": ttl, "handover": "detach", "adopter": self.adopter or None}, False
+        self.check()
+        try:
+            response = await self._send_renewal(failed, name, fields, self.gateways.timeout)
+            if response.rejects("handover") and not self.adopter:
+                response = await self._send_renewal(failed, name, {"ttl": ttl}, self.gateways.timeout)
+            certain = response.status >= 400 and not response.retried
+            self._check_renewal(failed, name, response)
+        except BaseException:
+            if self.adopter and not certain:  # Another process can adopt the lock, and a release would take it away.
+                self._lose("a detach got no response, so another process may have adopted it")
+                self.forget()
+            raise
+
     async def detach(self, ttl: float | None) -> None:
         failed, term = f"cannot detach {self._target!r}", self.ttl if ttl is None else ttl
         _check_ttl(failed, term)
@@ -242,7 +272,7 @@ class Lease:
             if self._detached:
                 return
             try:
-                await _each(self.names, lambda name: self._renew(failed, name, None, self.gateways.timeout, term))
+                await _each(self.names, lambda name: self._send_detach(failed, name, term))
             except Error:
                 self.check()
                 raise
@@ -258,13 +288,56 @@ class Lease:
         if left and loss:
             self._lose(loss)
         self.released = True
-        if self.period_end and (rest := self.period_end - now()) > 0:
-            loop = self.registry.loop
-            if self.needs_release and rest < self._term and not loop.is_closed():  # A renewal may outlast the period.
-                loop.call_soon_threadsafe(loop.call_later, rest,
-                                          lambda: spawn(self.send_releases(now() + self._term, True)))
+        if self.period_end and now() < self.period_end:
+            self._release_after_period()
             self.forget()
         return max(CLEANUP, min(left, timeout))
+
+    def _release_after_period(self) -> None:
+        loop, rest = self.registry.loop, self.period_end - now()
+        if self.needs_release and rest < self._term and not loop.is_closed():  # A renewal may outlast the period.
+            loop.call_soon_threadsafe(loop.call_later, rest,
+                                      lambda: spawn(self.send_releases(now() + self._term, True)))
+
+    async def _keep(self, end: float) -> None:
+        """Shorten a finished job's lease to the rest of its period."""
+        name, shortened = self.names[0], False
+        failed = f"cannot finish the job {name!r}"
+        try:
+            body = {"keep": max(0.01, self.period_end - now()), **self._release_body(name)}
+            response = await self.gateways.call(failed, Request("/locks/release", body, "release"), end)
+            if shortened := response.status != 400:
+                self._check_release(failed, response, False)
+                return
+            # An older gateway or cluster can only confirm that the job still has the lock.
+            request = Request("/locks/renew", {**self._hold(name), "ttl": min(self._term, 1)}, "release")
+            response = await self.gateways.call(failed, request, end)
+            if response.status == 409 and now() < self._deadlines[name]:
+                self._lose(response.detail())
+        finally:
+            if not shortened:
+                self._release_after_period()
+
+    async def finish(self, exception: BaseException | None, release_on_failure: bool) -> None:
+        """Report the end of a job, and handle errors as the end of a `with` block does."""
+        if self.is_inherited() or self._detached or (self.released and now() >= self.period_end):
+            return
+        succeeded = exception is None or (isinstance(exception, SystemExit) and not exception.code)
+        raised = None if exception is None else type(exception)
+        was_held, failed = next(self._stops) == 0, self.is_lost() or not succeeded
+        keeps = now() < self.period_end and not (failed and release_on_failure)
+        end = now() + max(CLEANUP, min(self.remaining(), self.gateways.timeout))
+        self._result = {"outcome": "failed" if failed else "succeeded", "run_time": now() - self._started}
+        self.released = True
+        self._cancel()
+        try:
+            await uninterrupted(lambda: self._keep(end) if keeps else self.send_releases(end, False))
+        except Error as error:
+            report_release_error(error, raised)
+        finally:
+            self.forget()
+        if self._loss and was_held:
+            report_release_error(LockLost(self._loss), raised)
 
     async def release(self) -> None:
         if self.is_inherited() or next(self._stops) > 0:  # A child must not release its parent's lock.
@@ -294,7 +367,7 @@ class Lease:
             if self.needs_release:
                 failed, response = f"cannot release {self.names[0]!r}", None
                 if len(self.names) == 1:  # The scheduler thread releases the members of a set concurrently.
-                    request = Request("/locks/release", self._hold(self.names[0]))
+                    request = Request("/locks/release", self._release_body(self.names[0]))
                     response = self.gateways.call_blocking(self.registry, failed, request, end)
                 if response is None:
                     _scheduler.run(self.send_releases(end, False))
@@ -353,10 +426,17 @@ class Lease:
         finally:
             self.forget()
 
+    def _release_body(self, name: str) -> dict[str, Any]:
+        body = self._hold(name)
+        if self.tokens and now() >= self.gateways.old_until:
+            body.update(self._result or (), request_id=self._request_id)
+        return body
+
     async def send_releases(self, end: float, retried: bool) -> None:
         async def send(name: str) -> None:
             failed = f"cannot release {name!r}"
-            request = Request("/locks/release", {**self._hold(name), **waiter}, "release" if self.tokens else "abandon")
+            request = Request("/locks/release", {**self._release_body(name), **waiter},
+                              "release" if self.tokens else "abandon")
             response = await self.gateways.call(failed, request, end)
             if waiter and response.lacks_wait_leases():
                 response = await self.gateways.call(failed, request._replace(body=self._hold(name)), end)
@@ -372,5 +452,7 @@ class Lease:
         if response.body.get("released") is not True:
             if response.body.get("type") != "urn:holdfast:problem:not-held":
                 raise response.error(failed)
-            if not (retried or response.retried):
+            # With "lost", no earlier attempt has released the lock.  It may have expired during the retries.
+            confirmed = response.body.get("lost") is True and now() < min(self._deadlines.values(), default=0)
+            if not retried and (confirmed or not response.retried):
                 self._lose(response.detail())

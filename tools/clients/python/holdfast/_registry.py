@@ -5,7 +5,6 @@ import asyncio
 import atexit
 import contextlib
 import math
-import os
 import sys
 import time
 from collections.abc import AsyncGenerator, Iterable
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from . import _scheduler
 from ._pool import Pool, Slots
-from ._tasks import run_inline
+from ._tasks import process_id, run_inline
 
 if TYPE_CHECKING:
     from ._lease import Lease
@@ -46,7 +45,7 @@ class Registry:
 
     @staticmethod
     def current() -> Registry:
-        key = os.getpid(), asyncio.get_running_loop()
+        key = process_id(), asyncio.get_running_loop()
         if registry := _registries.get(key):
             return registry
         for other, registry in list(_registries.items()):
@@ -57,7 +56,7 @@ class Registry:
 
     @staticmethod
     def of_scheduler() -> Registry:
-        pid = os.getpid()
+        pid = process_id()
         return _schedulers.get(pid) or _schedulers.setdefault(pid, _scheduler.run(_current()))
 
     def schedule(self, lease: Lease, delay: float) -> None:
@@ -84,11 +83,11 @@ class Registry:
 
     async def _until_shutdown(self) -> AsyncGenerator[None, None]:
         """asyncio.run() closes generators after all tasks have finished, so a task's cleanup still has its locks."""
-        pid = os.getpid()
+        pid = process_id()
         try:
             yield
         finally:
-            if os.getpid() == pid:
+            if process_id() == pid:
                 await abandon(self.leases)
                 self.pool.close()
                 _registries.pop((pid, self.loop), None)
@@ -107,13 +106,13 @@ async def abandon(leases: Iterable[Lease]) -> None:
 
 
 def _release_at_exit() -> None:
-    leases = [lease for (pid, _), registry in list(_registries.items()) if pid == os.getpid()
+    leases = [lease for (pid, _), registry in list(_registries.items()) if pid == process_id()
               for lease in list(registry.leases)]
     if leases and _scheduler.is_started():
         _scheduler.run(abandon(leases))
     elif leases:
         asyncio.run(abandon(leases))
-    if registry := _schedulers.get(os.getpid()):
+    if registry := _schedulers.get(process_id()):
         registry.pool.close()
 
 

@@ -10,7 +10,8 @@ import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from ._tasks import T, loop_hidden, spawn
+from ._tasks import T, loop_hidden, process_id, spawn
+from ._types import Error
 
 # Both are keyed by process ID, because a forked child inherits the loop but not its thread.
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
@@ -22,11 +23,17 @@ class _Thread(threading.Thread):
 
 
 def is_started() -> bool:
-    return os.getpid() in _loops
+    return process_id() in _loops
 
 
 def is_current() -> bool:
     return isinstance(threading.current_thread(), _Thread)
+
+
+def _is_threadless_uwsgi_master() -> bool:
+    """Such a process never releases the GIL, and its workers hang if another thread requests the GIL before a fork."""
+    uwsgi = sys.modules.get("uwsgi")
+    return uwsgi is not None and not getattr(uwsgi, "has_threads", True) and uwsgi.masterpid() == os.getpid()
 
 
 def _new_loop(pid: int) -> asyncio.AbstractEventLoop:
@@ -40,7 +47,7 @@ def _new_loop(pid: int) -> asyncio.AbstractEventLoop:
         def select(self, timeout: float | None = None) -> Any:
             with loop_hidden():
                 events = super().select(timeout)
-                while os.getpid() != pid:  # A greenlet survives a fork, and must not read its parent's sockets.
+                while process_id() != pid:  # A greenlet survives a fork, and must not read its parent's sockets.
                     time.sleep(3600)
                 return events
 
@@ -58,12 +65,16 @@ def submit(work: Coroutine[Any, Any, T], done: Callable[[asyncio.Future[T]], Non
             outcome.set_exception(error)
         outcome.add_done_callback(done)
 
-    pid = os.getpid()
+    pid = process_id()
     with _mutexes.setdefault(pid, threading.RLock()):
         if pid not in _loops:
+            if _is_threadless_uwsgi_master():
+                work.close()
+                raise Error("cannot start the Holdfast client in uWSGI's master process: threads are disabled: "
+                            "add the uWSGI option --enable-threads")
             loop = _new_loop(pid)
             loop.set_exception_handler(
-                lambda loop, context: loop.default_exception_handler(context) if os.getpid() == pid else None)
+                lambda loop, context: loop.default_exception_handler(context) if process_id() == pid else None)
             with loop_hidden():
                 _Thread(target=loop.run_forever, name="holdfast-scheduler", daemon=True).start()
             _loops[pid] = loop

@@ -4,7 +4,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import os
 import select
 import socket
 import ssl
@@ -13,7 +12,7 @@ from typing import Any
 
 from . import _scheduler
 from ._http import BODY_MAX, Connection
-from ._tasks import T, bounded, now
+from ._tasks import T, TimedOut, bounded, now, process_id, running_loop
 from ._types import Error
 
 INHERITED = "the request belongs to the parent process: repeat the call after the fork"
@@ -87,7 +86,7 @@ class LoopConnection(Connection, asyncio.BufferedProtocol):
         while not (self._received or self._closed):
             if self.end < self._timer_end:  # Otherwise the timer of an earlier request fires in time.
                 if (left := self.end - now()) <= 0:
-                    raise TimeoutError("timed out")
+                    raise TimedOut("timed out")
                 if self._timer:
                     self._timer.cancel()
                 self._timer, self._timer_end = self._loop.call_later(left, self._on_timer), self.end
@@ -103,9 +102,9 @@ class LoopConnection(Connection, asyncio.BufferedProtocol):
 
     def close(self) -> None:
         transport, self._transport, self._closed = self._transport, None, True
-        if transport and os.getpid() == self._pid:
+        if transport and process_id() == self._pid:
             with contextlib.suppress(RuntimeError):  # The loop may be closed.
-                if asyncio._get_running_loop() is self._loop:
+                if running_loop() is self._loop:
                     self._abort(transport)
                 else:
                     self._loop.call_soon_threadsafe(self._abort, transport)
@@ -123,11 +122,10 @@ class BlockingConnection(Connection):
     async def open(self) -> None:
         self._socket, self.address = _scheduler.run(self._endpoint.connect(self.end))
         self._poll = select.poll() if hasattr(select, "poll") else None  # Windows and eventlet have only select().
-        if self._tls:
-            self._socket = secured = self._tls.wrap_socket(self._socket, server_hostname=self._endpoint.host,
-                                                           do_handshake_on_connect=False)
-            secured.setblocking(False)
-            self._complete(False, secured.do_handshake)
+        if self._tls:  # wrap_socket() fails if gevent has patched the ssl module since the context was created.
+            self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+            self._secured = self._tls.wrap_bio(self._incoming, self._outgoing, server_hostname=self._endpoint.host)
+            self._complete(self._secured.do_handshake)
 
     def _is_ready(self, writing: bool, timeout: float) -> bool:
         if self._poll is None:
@@ -138,33 +136,63 @@ class BlockingConnection(Connection):
     def _wait(self, writing: bool) -> None:
         left = self.end - now()
         ready = left > 0 and self._is_ready(writing, left)
-        if os.getpid() != self._pid:  # A greenlet survives a fork, and must not read its parent's response.
+        if process_id() != self._pid:  # A greenlet survives a fork, and must not read its parent's response.
             raise Error(INHERITED)
         if not ready:
-            raise TimeoutError("timed out")
+            raise TimedOut("timed out")
 
-    def _complete(self, writing: bool, operation: Callable[..., T], *arguments: Any) -> T:
+    def _send(self, data: bytes) -> None:
+        while data:
+            try:
+                data = data[self._socket.send(data):]
+            except BlockingIOError:
+                self._wait(True)
+
+    def _receive(self) -> bytes:
+        while True:
+            self._wait(False)
+            try:
+                return self._socket.recv(_READ)
+            except BlockingIOError:
+                continue
+
+    def _receive_records(self) -> None:
+        if data := self._receive():
+            self._incoming.write(data)
+        else:
+            self._incoming.write_eof()
+
+    def _complete(self, operation: Callable[..., T], *arguments: Any) -> T:
+        """Run a TLS operation, and exchange the records that it needs."""
         while True:
             try:
-                return operation(*arguments)
-            except BlockingIOError:
-                self._wait(writing)
-            except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
-                self._wait(isinstance(error, ssl.SSLWantWriteError))
+                result = operation(*arguments)
+                self._send(self._outgoing.read())
+                return result
+            except ssl.SSLWantReadError:
+                self._send(self._outgoing.read())
+            self._receive_records()
 
     def write(self, data: bytes) -> None:
-        while data := data[self._complete(True, self._socket.send, data):]:
-            self._wait(True)
+        while self._tls and data:
+            data = data[self._complete(self._secured.write, data):]
+        self._send(data)
 
     async def receive(self) -> bytes:
-        self._wait(False)
-        return self._complete(False, self._socket.recv, _READ)
+        if not self._tls:
+            return self._receive()
+        if not (self._incoming.pending or self._incoming.eof):
+            self._receive_records()
+        try:
+            return self._complete(self._secured.read, _READ)
+        except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+            return b""
 
     def is_stale(self) -> bool:
         return now() - self.sent > _JUST_USED and self._is_ready(False, 0)
 
     def close(self) -> None:
-        if self.address and os.getpid() == self._pid:
+        if self.address and process_id() == self._pid:
             with contextlib.suppress(OSError):
                 self._socket.shutdown(socket.SHUT_RDWR)  # A forked child may have a copy of the descriptor.
             self._socket.close()

@@ -1,4 +1,4 @@
-"""The clock, and timeouts and cancellation for asyncio."""
+"""The clock, the identity of the process, and timeouts and cancellation for asyncio."""
 from __future__ import annotations
 
 import asyncio
@@ -26,6 +26,26 @@ _displaced = threading.local()  # `state` is what loop_hidden() restores for the
 now: Callable[[], float] = time.monotonic
 if sys.platform != "win32":
     now = functools.partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+_forks: list[None] = []  # One item for each fork between the import and this process.
+if sys.platform != "win32":
+    os.register_at_fork(after_in_child=lambda: _forks.append(None))
+
+
+class TimedOut(TimeoutError):
+    """A timeout of the client.  An application's SIGALRM handler often raises a plain TimeoutError."""
+
+
+def process_id() -> int:
+    """Return a number that differs from that of each ancestor.  PIDs are reused, and uWSGI runs no fork handlers."""
+    return len(_forks) << 32 | os.getpid()
+
+
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 def run_inline(work: Any) -> Any:
@@ -56,7 +76,7 @@ async def bounded(work: Coroutine[Any, Any, T], timeout: float) -> T:
     try:
         await asyncio.wait([task], timeout=timeout)
         if not task.done():
-            raise TimeoutError("timed out")
+            raise TimedOut("timed out")
         return task.result()
     finally:
         task.cancel()
@@ -108,8 +128,8 @@ def loop_hidden() -> Iterator[None]:
     the scheduler's loop, asyncio.run() and Django's database calls fail.
     """
     def swap(loop: asyncio.AbstractEventLoop | None, hooks: Any) -> Any:
-        previous = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
-        asyncio._set_running_loop(loop)
+        previous = running_loop(), sys.get_asyncgen_hooks()
+        asyncio._set_running_loop(loop)  # asyncio exports this for other event loops, and has no public equivalent.
         sys.set_asyncgen_hooks(*hooks)
         return previous
 
@@ -135,7 +155,7 @@ async def in_thread(key: Hashable, function: Callable[[], T]) -> T:
         except Exception as error:
             result.set_exception(error)
 
-    key = os.getpid(), key
+    key = process_id(), key
     shared = _calls.get(key)
     result: futures.Future[T]
     if shared and now() - shared[0] < STALLED:

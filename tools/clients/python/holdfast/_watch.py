@@ -4,7 +4,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import os
 import random
 from collections.abc import Callable
 from typing import Any
@@ -13,7 +12,7 @@ from urllib.parse import quote
 from . import _scheduler
 from ._gateways import ATTEMPT, Gateways, Request, Response, parse_object
 from ._registry import Registry
-from ._tasks import TICK, bounded, now, spawn
+from ._tasks import TICK, TimedOut, bounded, now, process_id, spawn
 from ._types import Error, Holder, LockInfo, State, Unavailable
 
 _CONFIRM = 2.0  # Interval of the reads that confirm contact with the cluster.
@@ -130,7 +129,7 @@ class _Subscription:
     async def _get(self, path: str) -> Response:
         response = await self._gateways.call(self._failed, Request(path), now() + _READ, [self._stream.gateway])
         if _STALE < now() - self._confirmed < math.inf:  # After a pause, the stream may be dead or far behind.
-            raise TimeoutError("timed out")
+            raise TimedOut("timed out")
         self._confirmed = response.sent
         return response
 
@@ -172,7 +171,7 @@ class Watcher:
         self.closed = False
         self._gateways, self._name, self._prefix = gateways, name, prefix
         self._failed = f"cannot watch {name!r}"
-        self._pid = os.getpid()
+        self._pid = process_id()
         self._task: asyncio.Task[None] | None = None
         self._latest: tuple[State | None, float] = None, math.inf  # A state and the time of its confirmation.
         self._delivered: State | None = None
@@ -185,7 +184,7 @@ class Watcher:
 
     def take(self) -> State | None:
         """Return the newest state if it differs from the previous one.  Raise the error that stopped the watch."""
-        if os.getpid() != self._pid:
+        if process_id() != self._pid:
             raise Error(f"{self._failed}: the watch belongs to the parent process: start a new one after the fork")
         if self._task and self._task.done():
             self.closed = True
@@ -208,13 +207,13 @@ class Watcher:
 
     def close(self) -> None:
         self.closed = True
-        if self._task and os.getpid() == self._pid:
+        if self._task and process_id() == self._pid:
             with contextlib.suppress(RuntimeError):  # The loop may be closed.
                 self._task.get_loop().call_soon_threadsafe(self._task.cancel)
 
     async def aclose(self) -> None:
         self.close()
-        if self._task and os.getpid() == self._pid:
+        if self._task and process_id() == self._pid:
             await asyncio.wait([self._task])
 
     def _publish(self, state: State, confirmed: float) -> None:
