@@ -72,9 +72,9 @@ fuzz_targets = {
   'join': {
     'sources': [
       files(
-        '../../tools/cli/setup/cert_files.c',
-        '../../tools/cli/setup/cert_rejoin.c',
-        '../../tools/cli/setup/join_request.c',
+        '../../tools/cli/cert/cert_files.c',
+        '../../tools/cli/cert/cert_rejoin.c',
+        '../../tools/cli/join/join_request.c',
         'join.c',
       ),
       fuzz_json,
