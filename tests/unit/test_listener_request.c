@@ -169,7 +169,7 @@ static void test_every_request_is_counted(void **state)
     struct raw r;
     Hf__ClientFrame frame = HF__CLIENT_FRAME__INIT;
     Hf__Query query = HF__QUERY__INIT;
-    static const int32_t whats[] = {-1, -20, -21, -1000, 9, 23, 1000, INT32_MIN, INT32_MAX};
+    static const int32_t whats[] = {-1, -20, -21, -1000, 19, 23, 1000, INT32_MIN, INT32_MAX};
     (void)state;
     lt_begin(&t);
     lt_greet(&t, &r);

@@ -73,7 +73,7 @@ def resent_release_reports_no_loss(t):
     proxy = KeepAliveProxy(t.gateway, lambda operation, n, forward: (
         forward() and None if (operation, n) == ("release", 1) else forward()))
     t.start(proxy.url).held().release()
-    check(("release", 404) in proxy.statuses, f"the release was not resent: {proxy.statuses}")
+    check(proxy.statuses.count(("release", 200)) == 2, f"the release was not resent: {proxy.statuses}")
 
 
 def retry_uses_a_new_connection(t):

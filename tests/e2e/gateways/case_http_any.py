@@ -196,7 +196,9 @@ def malformed_requests_are_rejected(g):
     problem(g.post("acquire", {"lock_ids": ["a"], "owner_id": "me", "ttl": 1}), 400, "bad-request", "lock_ids")
     problem(take(g, ["a"], "me", mode="shared", limit=2), 400, "bad-request", "a shared semaphore")
     equal(take(g, [f"m/{i}" for i in range(64)], "me").json["lock_id"], "m/0", "64 locks")
-    document = problem(take(g, ["m", "m/1"], "you"), 409, "held", "a directory")
+    equal(take(g, ["m", "m/1"], "third").json["lock_id"], "m/1", "a pool with a directory")
+    equal(g.release("m/1", "third").status, 200, "release")
+    document = problem(take(g, ["m"], "you"), 409, "held", "a directory")
     equal((document["lock_id"], document["lock_acquired"]), ("m", False), "which can't be one")
     equal(g.release("m/0", "me").status, 200, "release")
 
