@@ -557,17 +557,20 @@ static void on_certificates(struct conn *c, uint64_t frame_id, const Hf__Admin *
     free(response);
 }
 
-/* Any node can admit hosts, whatever the policy allows it, so it can list and record identities. */
-static bool is_recording_by_node(const struct conn *c, const Hf__Admin *a)
+/* Whatever the policy says, any node can admit hosts, so it can list and record identities, and any
+ * other host can give up its own key. */
+static bool needs_no_admin_right(const struct conn *c, const Hf__Admin *a)
 {
     const struct identity *peer = stream_identity(c->stream);
-    if (a->what != HF__ADMIN__WHAT__IDENTITIES || peer == NULL || peer->kind != IDENTITY_NODE)
+    if (a->what != HF__ADMIN__WHAT__IDENTITIES || peer == NULL)
         return false;
     json_t *request = json_loadb((const char *)a->request.data, a->request.len, 0, NULL);
     const char *action = json_string_value(json_object_get(request, "action"));
-    bool is_recording = action != NULL && strcmp(action, "revoke") != 0;
+    bool is_allowed =
+        action != NULL && (peer->kind == IDENTITY_NODE ? strcmp(action, "revoke") != 0
+                                                       : strcmp(action, "leave") == 0);
     json_decref(request);
-    return is_recording;
+    return is_allowed;
 }
 
 static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
@@ -581,7 +584,7 @@ static void on_admin(struct conn *c, uint64_t frame_id, const Hf__Admin *a)
         on_certificates(c, frame_id, a);
         return;
     }
-    if (!is_recording_by_node(c, a) && !conn_may_admin(c, &message)) {
+    if (!needs_no_admin_right(c, a) && !conn_may_admin(c, &message)) {
         deny(c, frame_id, &message);
         return;
     }

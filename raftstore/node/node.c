@@ -181,6 +181,7 @@ static void on_sweep(uv_timer_t *timer)
     node_snapshot_sweep(n);
     admin_sweep(n);
     node_identities_sweep(n);
+    node_certificates_sweep(n);
     node_history_sweep(n);
     node_level_report(n);
 }
@@ -451,6 +452,7 @@ static void maybe_free(struct node *n)
     free(n->failure);
     json_decref(n->certificates);
     json_decref(n->trust.unrecorded);
+    json_decref(n->trust.revoked_keys);
     free(n->data);
     free(n);
     if (stopped != NULL)

@@ -13,6 +13,7 @@
  *   authority  a member's certificate    `authority`: the CA with its key, if the client's is older
  *   list       a member or administrator `certificates`: those checked since this node started
  *                                        `unrecorded`: other clients that the registry lacks
+ *                                        `now_s`, `watched_s`: the clock, and the list's age
  *
  * If a list has more pages, the response has `next`, which the following request sends as `from`.
  *
@@ -33,8 +34,9 @@
 #define RECORDS_MAX         (REGISTRY_RECORDS_MAX + 10000u) /* Unrecorded keys also report. */
 #define PAGE_RECORDS        2048u
 #define PAGE_PEM_BYTES      (2u * 1024u * 1024u) /* A page must fit in one response frame. */
-#define LAG_ENTRIES_MAX     64u  /* A busy follower is always a few entries behind. */
-#define REQUESTS_PER_SECOND 100u /* A request takes about a millisecond of the event loop. */
+#define NOTE_MS             10000u /* Interval at which open connections count as contacts. */
+#define LAG_ENTRIES_MAX     64u    /* A busy follower is always a few entries behind. */
+#define REQUESTS_PER_SECOND 100u   /* A request takes about a millisecond of the event loop. */
 
 struct certificate_call {
     struct node *node;
@@ -152,6 +154,47 @@ static void record(const struct certificate_call *c)
                                         (json_int_t)wall_s()));
 }
 
+void node_certificates_note(struct node *n, const struct stream *s)
+{
+    char uri[IDENTITY_URI_BYTES_MAX + 1], id[sizeof uri + TLS_KEY_BYTES];
+    const struct identity *peer = stream_identity(s);
+    if (peer == NULL || (peer->kind != IDENTITY_MOUNT && peer->kind != IDENTITY_GATEWAY))
+        return;
+    const char *name = identity_name(peer, uri);
+    (void)snprintf(id, sizeof id, "%s %s", name, stream_key(s));
+    json_t *known = json_object_get(n->certificates, id);
+    if (known != NULL) {
+        (void)json_integer_set(json_object_get(known, "seen_s"), wall_s());
+    } else if (registry_find(replica_table(n->replica), bytes_str(name),
+                             bytes_str(stream_key(s))) != NULL) {
+        char *pem = stream_certificate(s);
+        struct certificate_call c = {
+            .node = n, .request = &(struct listener_certificates){.certificate = pem}};
+        if (certificate_parse(pem, &c.peer) == 0)
+            record(&c);
+        free(pem);
+    }
+}
+
+/* A callback for stream_hub_refuse() that refuses nothing. */
+static const char *note_stream(void *arg, const struct stream *s)
+{
+    node_certificates_note(arg, s);
+    return NULL;
+}
+
+static void note_connected(struct node *n)
+{
+    n->trust.noted_ms = uv_now(n->config.loop);
+    stream_hub_refuse(&n->hub, note_stream, n);
+}
+
+void node_certificates_sweep(struct node *n)
+{
+    if (uv_now(n->config.loop) >= n->trust.noted_ms + NOTE_MS)
+        note_connected(n);
+}
+
 /* An administrator issues a certificate for less than the cluster's lifetime to limit access
  * without a CRL. Such a certificate must not extend itself. */
 static bool is_short_lived(const struct certificate_call *c)
@@ -197,6 +240,13 @@ static const char *list(const struct certificate_call *c)
 {
     if (!is_member(c) && !c->request->is_admin)
         return "listing certificates requires the admin right";
+    if (c->from[0] == '\0' && c->node->trust.is_loaded) {
+        uint64_t watched_ms = uv_now(c->node->config.loop) - c->node->trust.loaded_ms;
+        (void)json_object_set_new(c->response, "now_s", json_integer(wall_s()));
+        (void)json_object_set_new(c->response, "watched_s",
+                                  json_integer((json_int_t)(watched_ms / 1000)));
+        note_connected(c->node);
+    }
     json_t *all = c->node->certificates, *page = json_object();
     void *at = json_object_iter_at(all, c->from);
     if (at == NULL) /* If that record was dropped, so were all records before it. */

@@ -5,7 +5,8 @@
  *   action               other fields          effect
  *   list                 name, key, only       returns a JSON array of the records after that key
  *   import, issue, join  certificate, node     see enum registry_action
- *   revoke               certificate or name   revokes one key, or all keys of a name */
+ *   revoke               certificate or name   revokes one key, or all keys of a name
+ *   leave                                      revokes the key of the calling mount or gateway */
 #include "raftstore/node/node_trust.h"
 
 #include "raftstore/base/log.h"
@@ -265,6 +266,22 @@ change(struct node *n, uint64_t request_id, const json_t *request, const char **
                   (uint64_t)json_integer_value(json_object_get(request, "node")));
 }
 
+static enum replica_status leave(struct node *n, uint64_t request_id, const char **ret_text)
+{
+    const struct stream *caller = listener_request_stream(n->listener, request_id);
+    const struct identity *own = stream_identity(caller);
+    if (own == NULL || (own->kind != IDENTITY_MOUNT && own->kind != IDENTITY_GATEWAY)) {
+        *ret_text = "only a mount or a gateway can leave";
+        return REPLICA_REFUSED;
+    }
+    char *pem = stream_certificate(caller);
+    json_t *request = json_pack("{s:s, s:s}", "action", "revoke", "certificate", pem);
+    enum replica_status status = change(n, request_id, request, ret_text);
+    json_decref(request);
+    free(pem);
+    return status;
+}
+
 enum replica_status
 node_identities(struct node *n, uint64_t request_id, struct bytes json, const char **ret_text)
 {
@@ -277,6 +294,8 @@ node_identities(struct node *n, uint64_t request_id, struct bytes json, const ch
     json_t *request = json_loadb(json.data, json.size, 0, NULL);
     if (strcmp(field(request, "action"), "list") == 0)
         list(n, request_id, request);
+    else if (strcmp(field(request, "action"), "leave") == 0)
+        status = leave(n, request_id, ret_text);
     else
         status = change(n, request_id, request, ret_text);
     json_decref(request);

@@ -118,10 +118,13 @@ struct node_readiness {
 
 /* See node_trust.h. */
 struct node_trust {
-    uint64_t recheck_ms; /* uv_now() at which to check the open connections; 0 = none is due. */
-    bool is_urgent;      /* Check them before the next request is read. */
-    bool is_loaded;      /* The log from before the start has been applied. */
-    json_t *unrecorded;  /* Certificates without a record that have connected; or NULL. */
+    uint64_t recheck_ms;  /* uv_now() at which to check the open connections; 0 = none is due. */
+    bool is_urgent;       /* Check them before the next request is read. */
+    bool is_loaded;       /* The log from before the start has been applied. */
+    json_t *unrecorded;   /* Certificates without a record that have connected; or NULL. */
+    json_t *revoked_keys; /* Index of the registry; NULL = to be built. */
+    uint64_t loaded_ms;   /* uv_now() at which `is_loaded` was set. */
+    uint64_t noted_ms;    /* uv_now() at which the connected hosts were last noted. */
     char swept_name[IDENTITY_URI_BYTES_MAX + 1],
         swept_key[TLS_KEY_BYTES]; /* Last record examined. */
     char refusal[200];            /* Result buffer of node_trust_refusal(). */

@@ -58,7 +58,22 @@ static bool has_wrong_key(const struct node *n, const struct stream *s)
     return is_wrong;
 }
 
-static enum trust_verdict verdict_of(const struct node *n, const struct stream *s)
+/* Return true if the key is revoked under any name.  A joined node shares its key with its mount. */
+static bool is_key_revoked(struct node *n, const char *key)
+{
+    const struct lock_table *t = replica_table(n->replica);
+    if (n->trust.revoked_keys == NULL) {
+        n->trust.revoked_keys = json_object();
+        for (const struct registry_record *r = registry_next(t, bytes_str(""), bytes_str(""));
+             r != NULL; r = registry_next(t, r->name, r->key))
+            if (r->state == REGISTRY_REVOKED && r->key.size > 0)
+                (void)json_object_setn_new(n->trust.revoked_keys, r->key.data, r->key.size,
+                                           json_true());
+    }
+    return json_object_get(n->trust.revoked_keys, key) != NULL;
+}
+
+static enum trust_verdict verdict_of(struct node *n, const struct stream *s)
 {
     const struct identity *peer = s != NULL ? stream_identity(s) : NULL;
     if (peer == NULL || peer->kind == IDENTITY_NONE || n->replica == NULL)
@@ -70,7 +85,9 @@ static enum trust_verdict verdict_of(const struct node *n, const struct stream *
     if (peer->kind == IDENTITY_NODE && state >= REGISTRY_REMOVED &&
         !node_is_member(n, peer->node_id))
         return TRUST_REMOVED;
-    if (state == REGISTRY_REVOKED)
+    /* Revoking a mount must not cost the cluster a voter. */
+    if (state == REGISTRY_REVOKED ||
+        (!node_is_member(n, peer->node_id) && is_key_revoked(n, stream_key(s))))
         return TRUST_REVOKED;
     return peer->kind == IDENTITY_NODE && has_wrong_key(n, s) ? TRUST_WRONG_KEY : TRUST_ACCEPTED;
 }
@@ -119,14 +136,16 @@ const char *node_trust_admit_client(void *arg, const struct stream *s)
 {
     struct node *n = arg;
     const char *why = node_trust_refusal(n, s);
-    if (why == NULL && stream_identity(s) != NULL && n->replica != NULL)
+    if (why == NULL && stream_identity(s) != NULL && n->replica != NULL) {
         note_unrecorded(n, s);
+        node_certificates_note(n, s);
+    }
     return why;
 }
 
 enum peers_standing node_trust_peer_standing(void *arg, const struct stream *s)
 {
-    const struct node *n = arg;
+    struct node *n = arg;
     enum trust_verdict verdict = verdict_of(n, s);
     /* The stored log may record a newer key, and the node needs its peers to apply that log. */
     if (verdict == TRUST_WRONG_KEY && !n->trust.is_loaded)
@@ -158,10 +177,13 @@ bool node_trust_is_stale(struct node *n)
 
 void node_trust_changed(struct node *n, bool is_urgent)
 {
-    if (is_urgent)
+    if (is_urgent) {
         n->trust.is_urgent = true;
-    else if (n->trust.recheck_ms == 0)
+        json_decref(n->trust.revoked_keys);
+        n->trust.revoked_keys = NULL;
+    } else if (n->trust.recheck_ms == 0) {
         n->trust.recheck_ms = uv_now(n->config.loop) + RECHECK_MS;
+    }
 }
 
 static const char *refusal_of_open_stream(void *arg, const struct stream *s)
@@ -181,8 +203,11 @@ static bool has_applied_stored_log(const struct node *n)
 
 void node_trust_enforce(struct node *n)
 {
-    if (!n->trust.is_loaded && node_is_alive(n) && has_applied_stored_log(n))
-        n->trust.is_loaded = n->trust.is_urgent = true;
+    if (!n->trust.is_loaded && node_is_alive(n) && has_applied_stored_log(n)) {
+        n->trust.is_loaded = true;
+        n->trust.loaded_ms = uv_now(n->config.loop);
+        node_trust_changed(n, true);
+    }
     bool is_due = n->trust.recheck_ms != 0 && uv_now(n->config.loop) >= n->trust.recheck_ms;
     /* A node that requests its own removal gets the response before it is disconnected. */
     if (!n->trust.is_urgent &&

@@ -63,4 +63,8 @@ void node_identities_sweep(struct node *n);
 /* Return true if this node has the key of the cluster's CA, and that CA issued the certificate. */
 bool node_certificates_issued(const struct node *n, const char *pem);
 
+/* Count a connected mount or gateway as seen now, or all of them if that is due. */
+void node_certificates_note(struct node *n, const struct stream *s);
+void node_certificates_sweep(struct node *n);
+
 #endif
