@@ -115,7 +115,7 @@ def invalid_joins_are_refused(typist, for_nodes, for_mounts):
 
     equal(typist.ask("cluster join", "b", for_nodes)["id"], 2, "again, with nothing missing")
     check(len(roles(typist, "b")) == 3, "a machine came twice")
-    equal(len(typist.ask("cluster create", "a", "holdfast cluster create")["invitations"]), 2, "again")
+    equal(len(typist.ask("cluster create", "a", "holdfast cluster create")["invitations"]), 0, "again")
 
     # Reusing the join token neither readmits a node that has lost its data nor reports success.
     typist.type("c", "systemctl stop holdfastd; mv /var/lib/holdfast/node /root/kept")

@@ -38,7 +38,7 @@ def read_page():
 
 SHAPES = read_page()
 # case_backup.py, case_join.py, case_cert_renewal.py and case_cert_revoke.py check these.
-MACHINES = ["gateway add-user", "backup save", "backup check",
+MACHINES = ["gateway add-user", "backup save", "backup check", "cluster leave",
             "cluster create", "cluster join", "cluster invite", "invitation", "cert renew", "cert list", "cert rotate",
             "cert revoke", "known certificate", "rotation key", "break --host", "broken hold"]
 SEEN = set()

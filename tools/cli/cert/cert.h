@@ -102,6 +102,7 @@ int cert_enable_renewal(struct cli *cli);
  * node IDs to joining hosts.  That directory is imported into the registry, so from feature level 7
  * on, the caller removes the unrecorded certificates from the "list" responses first. */
 int cert_record(json_t *responses);
+int cert_record_one(const char *pem);
 
 int cert_list(struct cli *cli);
 

@@ -29,7 +29,11 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
     const struct cli_admin_options *opt = &options->admin;
     const char *verb = words[0];
     bool is_revoke = strcmp(verb, "revoke") == 0, is_rotate = strcmp(verb, "rotate") == 0;
-    if (is_revoke && n == 1)
+    if (is_revoke && opt->unseen_ms > 0 && (n > 1 || opt->force))
+        return cli_fail(EXIT_USAGE, "cert revoke --unseen takes no names and no --force");
+    if (opt->dry_run && opt->unseen_ms == 0)
+        return cli_fail(EXIT_USAGE, "cert revoke --dry-run needs --unseen");
+    if (is_revoke && n == 1 && opt->unseen_ms == 0)
         return cli_fail(EXIT_USAGE, "cert revoke needs a name, such as client/ann or mount/web1");
     if (!is_revoke && n > 1)
         return cli_fail(EXIT_USAGE, "cert %s takes no arguments (for a CA directory, write ./%s)",
@@ -46,8 +50,9 @@ int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, cha
     if (code != EXIT_DONE)
         return code;
     if (is_revoke) {
-        code = cert_revoke(cli, opt->force, n - 1, words + 1);
-        if (code == EXIT_DONE)
+        code =
+            n == 1 ? cert_revoke_unseen(cli, opt) : cert_revoke(cli, opt->force, n - 1, words + 1);
+        if (code == EXIT_DONE && !opt->dry_run)
             revocations_sync(NULL);
         return code;
     }

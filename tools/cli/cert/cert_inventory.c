@@ -116,6 +116,8 @@ static void add_record(struct cert_inventory *v, json_t *record)
     struct cert_entry *e = add(v, cert_string(record, "certificate"), NULL);
     if (e != NULL) {
         e->record = record;
+        if (strcmp(cert_string(record, "state"), "revoked") == 0)
+            (void)json_object_set(v->revoked_keys, e->crt.key, record);
         e->is_in_crl |= json_is_true(json_object_get(record, "crl"));
     } else if (cert_string(record, "key")[0] == '\0') {
         (void)json_object_set(v->closed_names, cert_string(record, "name"), record);
@@ -175,7 +177,8 @@ void cert_inventory_init(struct cert_inventory *v, struct cli *cli, const char *
     json_t *unreachable = json_object(), *response;
     const char *address;
     char *message = NULL;
-    *v = (struct cert_inventory){.positions = json_object(), .closed_names = json_object()};
+    *v = (struct cert_inventory){
+        .positions = json_object(), .closed_names = json_object(), .revoked_keys = json_object()};
     (void)tls_context_load(dir, &v->tls, &message); /* The request reports the same failure. */
     free(message);
     cert_client_init(&client, cli, dir, unreachable);
@@ -218,6 +221,7 @@ void cert_inventory_deinit(struct cert_inventory *v)
     json_decref(v->responses);
     json_decref(v->records);
     json_decref(v->closed_names);
+    json_decref(v->revoked_keys);
     identities_close(v->registry);
     tls_context_unref(v->tls);
 }
@@ -247,6 +251,9 @@ enum cert_state cert_state_of(const struct cert_inventory *v, const struct cert_
         return CERT_REVOKED;
     if (strcmp(recorded, "removed") == 0 && !cert_inventory_has_member(v, e->crt.identity.node_id))
         return CERT_REMOVED;
+    if (json_object_get(v->revoked_keys, e->crt.key) != NULL &&
+        !cert_inventory_has_member(v, e->crt.identity.node_id))
+        return CERT_REVOKED;
     if (e->crt.expires_s < cert_now_s())
         return CERT_EXPIRED;
     /* An external CA can sign through intermediate CAs, which are not in the bundle. */

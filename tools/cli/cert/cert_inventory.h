@@ -42,6 +42,7 @@ struct cert_inventory {
     int status;                  /* Result of reading the registry; see identities.h. */
     json_t *records;             /* The registry's rows. */
     json_t *closed_names;        /* Maps each revoked or removed name to its row. */
+    json_t *revoked_keys;        /* Maps each revoked key to a row. */
     char *trust;                 /* The cluster's CA bundle. */
     struct tls_context *tls;     /* For this host's CRL; may be NULL. */
 };

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-static int record_one(const char *pem)
+int cert_record_one(const char *pem)
 {
     struct certificate crt, old;
     if (certificate_parse(pem, &crt) < 0 || crt.identity.kind == IDENTITY_NONE)
@@ -38,7 +38,7 @@ int cert_record(json_t *responses)
             if (code != EXIT_DONE || json_equal(json_object_get(done, id), pem) ||
                 cert_integer(entry, "seen_s") <= cert_now_s() - 2 * CERT_INTERVAL_S)
                 continue;
-            code = record_one(json_string_value(pem));
+            code = cert_record_one(json_string_value(pem));
             (void)json_object_set(done, id, pem);
         }
     }
@@ -71,8 +71,9 @@ static json_t *rows_of(const struct cert_inventory *v)
     }
     for (size_t i = 0; i < v->n; i++) {
         const struct cert_entry *e = &v->entries[i];
-        /* A file that only this host's CA directory has would make the nodes' lists differ. */
-        if (v->status != 0 || e->record != NULL || e->seen_s > 0 || e->directory != NULL)
+        /* A file that only this host's CA directory has matters only while the nodes accept it. */
+        if (v->status != 0 || e->record != NULL || e->seen_s > 0 || e->directory != NULL ||
+            cert_state_of(v, e) <= CERT_UNRECORDED)
             add_row(rows, e->name, e, cert_state_of(v, e));
     }
     return rows;

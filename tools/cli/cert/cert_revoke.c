@@ -40,11 +40,33 @@ static int check_name(const struct cert_inventory *v, const char *name, bool for
         name);
 }
 
-/* Revocation is by name, so another name for the caller's key does not affect the caller. */
 static bool is_caller(const struct cert_inventory *v, const char *name)
 {
     char uri[IDENTITY_URI_BYTES_MAX + 1];
     return strcmp(identity_name(tls_context_identity(v->tls), uri), name) == 0;
+}
+
+/* The nodes refuse a revoked key under every name but a member's.  A record for each name also
+ * makes older nodes refuse it. */
+static int revoke_other_names(const struct cli *cli,
+                              const struct cert_inventory *v,
+                              const struct cert_entry *revoked)
+{
+    int rv = 0;
+    for (const struct cert_entry *e = v->entries; e < v->entries + v->n && rv == 0; e++) {
+        if (e == revoked || strcmp(e->crt.key, revoked->crt.key) != 0 ||
+            cert_state_of(v, e) > CERT_UNRECORDED)
+            continue;
+        bool is_member = cert_inventory_has_member(v, e->crt.identity.node_id);
+        if (!is_member && !is_caller(v, e->name))
+            rv = identities_record(v->registry, "revoke", e->pem, 0);
+        if (rv == 0 && !cli->json)
+            cli_report("%s has the same key as %s, and %s", e->name, revoked->name,
+                       is_member
+                           ? "stays valid while it is a member: see 'holdfast help member remove'"
+                           : "is revoked too");
+    }
+    return rv;
 }
 
 static int revoke_name(const struct cli *cli, const struct cert_inventory *v, const char *name)
@@ -53,8 +75,12 @@ static int revoke_name(const struct cli *cli, const struct cert_inventory *v, co
     /* A revoked key cannot be recorded later, when the name is in use again. */
     for (size_t i = 0; i < v->n && rv == 0; i++) {
         const struct cert_entry *e = &v->entries[i];
-        if (e->record == NULL && strcmp(e->name, name) == 0 && !is_caller(v, name))
+        if (strcmp(e->name, name) != 0 || is_caller(v, name))
+            continue;
+        if (e->record == NULL)
             rv = identities_record(v->registry, "revoke", e->pem, 0);
+        if (rv == 0)
+            rv = revoke_other_names(cli, v, e);
     }
     if (rv < 0)
         return cert_inventory_fail(v, rv, "revoke", name);

@@ -241,7 +241,8 @@ static int check_hosts(const struct cert_inventory *v, const json_t *authority)
             "the previous step.  Run these commands, and retry:%.*s" ADVICE_TEXT
             "Running hosts that have joined do this automatically within five minutes." ADVICE_TEXT
             "Each copy of a certificate from 'holdfast cert' needs 'holdfast --tls DIR cert "
-            "renew'." ADVICE_TEXT "For a host that is gone, run 'holdfast cert revoke NAME' or "
+            "renew'." ADVICE_TEXT "For hosts that are gone, run 'holdfast cert revoke NAME', "
+            "'holdfast cert revoke --unseen 1d' or "
             "'holdfast member remove ID'." ADVICE_TEXT
             "--force continues and locks these certificates out.",
             (int)behind.size, (const char *)behind.data);

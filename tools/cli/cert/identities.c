@@ -147,3 +147,8 @@ int identities_revoke(struct identities *c, const char *name)
 {
     return send_request(c, json_pack("{s:s, s:s}", "action", "revoke", "name", name), NULL);
 }
+
+int identities_leave(struct identities *c)
+{
+    return send_request(c, json_pack("{s:s}", "action", "leave"), NULL);
+}

@@ -34,4 +34,7 @@ int identities_record(struct identities *c, const char *action, const char *pem,
 /* Revoke all keys of KIND/NAME, including those without a record. */
 int identities_revoke(struct identities *c, const char *name);
 
+/* Revoke the key of the calling mount or gateway.  This needs no admin right. */
+int identities_leave(struct identities *c);
+
 #endif

@@ -68,6 +68,8 @@ struct cli_admin_options {
     bool force;    /* cert --force: override the safety check of the operation. */
     const char *keep[CLI_KEEP_MAX]; /* cert rotate --keep: names or paths of certificates. */
     unsigned n_keep;
+    uint64_t unseen_ms; /* cert revoke --unseen. */
+    bool dry_run;
     const char *roles[CLI_ROLES_MAX];
     unsigned n_roles;
     bool certificate; /* The policy subject is a certificate name. */

@@ -199,6 +199,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     if (n != 0)
         return cli_fail(EXIT_USAGE,
                         "doctor takes no arguments, except a node's options after '--'");
+    doctor_identities(&d);
     doctor_options(&d, &node);
     if (node.there)
         doctor_host(&d, &node);
@@ -214,6 +215,7 @@ int cli_doctor(struct cli *cli, const struct cli_options *options, int n, char *
     else
         report_no_cluster(&d, &node, &route);
     cli_disconnect(cli); /* The client borrows from `node` and `route`, so close it first. */
+    doctor_services(&d, &node);
     bool well = json_array_size(d.findings) == 0;
     if (cli->json)
         (void)print_json(json_pack("{s:b, s:O, s:O}", "well", (int)well, "findings", d.findings,

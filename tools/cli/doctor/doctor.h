@@ -6,6 +6,7 @@
  *     check_host.c      the node's user, certificates, policy and data directory
  *     check_mounts.c    active mounts, and those configured in /etc/fstab or as services
  *     check_gateway.c   the gateway that is configured on this host
+ *     check_services.c  whether this host is a clone, and its services run
  *     check_access.c    whether the cluster accepts and renews this host's certificates
  *     check_addresses.c the node addresses with which clients start
  *     check_cluster.c   node status, connectivity and clocks
@@ -149,6 +150,13 @@ char *doctor_reissue_remedy(const char *dir);
 
 /* Check this host's gateway, if any.  An empty `route` receives the gateway's way to the cluster. */
 void doctor_gateway(struct doctor *d, struct doctor_route *route);
+
+/* ---- check_services.c ------------------------------------------------------------------------ */
+
+void doctor_identities(struct doctor *d);
+
+/* Check that this host's node and renewal service run.  Call it after the other checks. */
+void doctor_services(struct doctor *d, const struct doctor_node *node);
 
 /* ---- check_cluster.c ------------------------------------------------------------------------- */
 

@@ -250,7 +250,8 @@ const struct command_row commands[] = {
             "Create a cluster with this host as its first node: a private CA in /etc/holdfast/ca, "
             "certificates, /etc/holdfast/node.conf, the service 'holdfastd', and a mount on "
             "/locks.  Then print the commands to run on the other hosts.  Requires root.\n"
-            "No file is overwritten.  After a failure, run the same command again to resume.",
+            "No file is overwritten.  After a failure, run the same command again to resume.  Only "
+            "the first complete run issues join tokens.",
         .instead = " new init bootstrap start setup found make ",
         .options = create_options,
         .refused = NO_CLUSTER,
@@ -270,7 +271,10 @@ const struct command_row commands[] = {
             "creates a private key that never leaves the host, obtains certificates from the "
             "host named in TOKEN, and starts the services.  Requires root.\n"
             "To hide the token from 'ps', pass a FILE that contains it, or '-' to read it from "
-            "standard input.\n"
+            "standard input.  The input may have up to 32 tokens, one on each line, which are "
+            "tried in turn.\n"
+            "A repeated join changes nothing.  Existing configuration files are kept, and get the "
+            "options that they lack.  A clone of a joined host gets a new key and name.\n"
             "Nodes are promoted so that the number of voters stays odd: the second node is a "
             "standby until a third joins.  With --standby, the node stays a standby until "
             "'holdfast member promote' is run.\n"
@@ -286,6 +290,22 @@ const struct command_row commands[] = {
             "already be a member.  In either case, fix the cause and run the same command again.",
         .instead = " join enter connect add ",
         .options = join_options,
+        .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),
+    },
+    {
+        .name = "cluster",
+        .verb = "leave",
+        .run = cli_cluster_leave,
+        .group = CLUSTER,
+        .arguments = "[mount|gateway]",
+        .summary = "take this host's mount and gateway out of the cluster",
+        .text = "Stop this host's mount and gateway, or only the named one, and revoke and delete "
+                "their keys.  "
+                "Another host can then join under the same name.  The command is refused while the "
+                "host "
+                "holds locks.  A clone does not revoke the key that it has copied.  Requires root.",
+        .instead = " quit exit deregister ",
+        .options = no_options,
         .refused = OPTION_BIT(OPTION_CLUSTER) | OPTION_BIT(OPTION_MOUNT) | OPTION_BIT(OPTION_TLS),
     },
     {
@@ -571,11 +591,12 @@ const struct command_row commands[] = {
         .verb = "revoke",
         .run = cli_cert_verb,
         .group = CLUSTER,
-        .arguments = "KIND/NAME...",
+        .arguments = "[KIND/NAME...]",
         .summary = "revoke certificates on all nodes",
         .text = "Permanently revoke all certificates with these names, including their renewals.  "
                 "All nodes close their connections.  Run it on a node, or with an administrator's "
-                "certificate in --tls.",
+                "certificate in --tls.  A revoked key is refused under all its names, except as a "
+                "member node.",
         .instead = "",
         .options = cert_revoke_options,
         .is_offline = true,
@@ -678,6 +699,7 @@ const struct exit_row command_exits[] = {
     {"1", "cluster join",
      "The join was refused: the token is used up or has expired, or this host has a conflicting "
      "setup."},
+    {"1", "cluster leave", "This host holds locks, its mount is busy, or it is a node."},
     {"1", "member list", "The cluster refused the request."},
     {"1", "cluster take-over",
      "The old cluster still responds, another node has a newer log, or you did not confirm."},

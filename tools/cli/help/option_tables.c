@@ -237,6 +237,10 @@ const struct option_row cert_renew_options[] = {
 
 const struct option_row cert_revoke_options[] = {
     {"force", NULL, "revoke a name that the cluster does not know"},
+    {"unseen", "DURATION", "revoke the hosts not seen for this long", OPTION_DURATION,
+     FIELD(admin.unseen_ms), 1000, CERT_LIFETIME_MS_MAX, "not a duration from 1s to 825d"},
+    {"dry-run", NULL, "only list the hosts that --unseen would revoke", OPTION_FLAG,
+     FIELD(admin.dry_run)},
     {0},
 };
 
@@ -300,7 +304,7 @@ const struct option_row create_options[] = {
 };
 
 const struct option_row join_options[] = {
-    {"name", "HOST", "advertise this name or address (the host name)"},
+    {"name", "HOST", "join under this name or address (the host name)"},
     {"port", "N", "use port N for Raft, N+100 for clients (7000)"},
     {"standby", NULL, "join as a non-voter, e.g. in another region", OPTION_FLAG,
      FIELD(setup.standby)},

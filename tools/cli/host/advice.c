@@ -309,8 +309,13 @@ char *advice_leave(void)
 char *advice_join_again(void)
 {
     char host[256] = "";
+    struct identity mount;
     (void)gethostname(host, sizeof host - 1);
-    char *leave = advice_leave(), *name = advice_quote(host);
+    char *leave = advice_leave();
+    char *name = advice_quote(host_identity_read(HOST_MOUNT_TLS, &mount) &&
+                                      !host_identity_is_copy(HOST_MOUNT_TLS)
+                                  ? mount.name
+                                  : host);
     char *text = xasprintf(
         "stop the programs that use " HOST_MOUNT_POINT ", and move the old setup away:" ADVICE_RUN
         "%s" ADVICE_TEXT "to join again with a new id, run this on a node, and the command that it "

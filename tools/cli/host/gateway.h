@@ -22,6 +22,9 @@ int host_write_gateway(const char *clients);
 /* Enable and start the gateway's service.  Without systemd, print the command that starts it. */
 int host_start_gateway(void);
 
+/* Stop the gateway's service.  @purpose: completes "cannot ..." in the error message. */
+int host_stop_gateway(const char *purpose);
+
 /* Add HTTPS and authentication to gateway.conf, start the gateway, and print how to use it.
  *
  * @names: the comma-separated names in the gateway's certificate.

@@ -3,6 +3,7 @@
 #include "tools/cli/core/subprocess.h"
 #include "tools/cli/host/advice.h"
 
+#include "raftstore/base/config_file.h"
 #include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
 #include "raftstore/tls/ca.h"
@@ -41,6 +42,42 @@ int host_write_file(const char *path, const char *text, size_t size, mode_t mode
     rv = durable_file_replace(path, bytes_of(text, size), mode, NULL);
     return rv == 0 ? EXIT_DONE
                    : cli_fail(EXIT_CANT_WRITE, "cannot write %s: %s", path, strerror(-rv));
+}
+
+static bool has_option(const struct config_file *config, const char *name, size_t size)
+{
+    for (unsigned i = 0; i < config->n_lines; i++)
+        if (bytes_equal(bytes_str(config->lines[i].name), bytes_of(name, size)))
+            return true;
+    return false;
+}
+
+int host_complete_config(const char *path, const char *text)
+{
+    struct config_file config;
+    struct buf out = BUF_INIT;
+    char *message = NULL;
+    if (access(path, F_OK) < 0)
+        return host_write_file(path, text, strlen(text), 0644);
+    int rv = strcmp(path, HOST_MOUNT_CONF) == 0 ? config_file_read_mount(path, &config, &message)
+                                                : config_file_read(path, &config, &message);
+    if (rv == 0)
+        rv = text_file_read(path, FILE_BYTES_MAX, &out);
+    if (out.size > 0 && out.data[out.size - 1] != '\n')
+        buf_printf(&out, "\n");
+    size_t old_size = out.size;
+    for (const char *line = text; *line != '\0'; line += strcspn(line, "\n") + 1)
+        if (line[0] != '#' && !has_option(&config, line, strcspn(line, " \n")))
+            buf_add(&out, line, strcspn(line, "\n") + 1);
+    if (rv == 0 && out.size > old_size)
+        rv = durable_file_replace(path, bytes_of(out.data, out.size), 0644, NULL);
+    int code = rv == 0 ? EXIT_DONE
+                       : cli_fail(EXIT_CANT_WRITE, "cannot add the cluster's options to %s: %s",
+                                  path, message != NULL ? message : strerror(-rv));
+    config_file_deinit(&config);
+    buf_deinit(&out);
+    free(message);
+    return code;
 }
 
 static int make_dir(const char *path, mode_t mode)

@@ -28,6 +28,9 @@ int host_need_root(const char *what);
  * Return: EXIT_REFUSED if it exists with other contents; EXIT_CANT_WRITE if the write fails. */
 int host_write_file(const char *path, const char *text, size_t size, mode_t mode);
 
+/* Write a configuration file.  An existing file is kept, and gets the options that it lacks. */
+int host_complete_config(const char *path, const char *text);
+
 /* Create a directory and any missing parents. */
 int host_make_dir(const char *path, mode_t mode);
 
@@ -65,6 +68,38 @@ int host_need_user(const char *name);
  * failure. */
 void host_exec(const char *const *argv) __attribute__((noreturn));
 
+/* ---- host_changes.c -------------------------------------------------------------------------- */
+
+/* Remember the host's files and services at the start of a command. */
+void host_watch_changes(void);
+
+/* Record a change that those do not show, such as one of the cluster. */
+void host_note_change(void);
+
+/* Keep a command's JSON result until its last step has run.  Takes ownership of `result`. */
+void host_set_result(json_t *result);
+
+/* Print that result, if any, with the field "changed".  Nothing is printed after a failure `code`. */
+int host_print_result(int code);
+
+/* ---- host_identity.c: `dir` is HOST_MOUNT_TLS or HOST_GATEWAY_TLS ---------------------------- */
+
+#define HOST_MACHINE_FILE "machine" /* Two lines: the host name and the machine ID at the join. */
+
+int host_identity_record(const char *dir);
+
+/* Return false unless `dir` has a certificate from a CA that Holdfast created. */
+bool host_identity_read(const char *dir, struct identity *ret);
+
+/* Return true if several hosts use the certificate on purpose, each with host=:NAME. */
+bool host_identity_is_shared(const char *dir);
+
+/* Return true if the certificate was issued to another machine. */
+bool host_identity_is_copy(const char *dir);
+
+/* Remove the key, the certificates and their state, but not the directory. */
+int host_identity_remove(const char *dir);
+
 /* ---- host_node.c ----------------------------------------------------------------------------- */
 
 /* This host's node, as configured in node.conf. */
@@ -86,6 +121,12 @@ struct host_node {
 int host_read_node(struct host_node *ret);
 int host_read_node_file(const char *path, struct host_node *ret);
 void host_node_deinit(struct host_node *node); /* Accepts a zeroed struct. */
+
+/* Return true if node.conf defines a node, and does not only have options for a future one. */
+bool host_has_node_config(void);
+
+/* Return true if the node can listen on this host. */
+bool host_has_address(const struct host_node *node);
 
 /* Choose the node's Raft and client addresses.
  *
@@ -172,6 +213,16 @@ bool host_data_swap_done(void);
  *
  * @source: comma-separated client addresses of the nodes. */
 int host_mount(const char *source);
+
+bool host_is_mounted(void);
+
+/* Unmount /locks and stop its service.  Fail without a change if the mount holds locks or is busy.
+ *
+ * @purpose: completes "cannot ..." in the error message. */
+int host_unmount_idle(const char *purpose);
+
+/* Remove the mount's configuration, unless that was edited by hand. */
+void host_mount_remove_config(void);
 
 /* Fail if the administrator's own mount on /locks belongs, or may belong, to another cluster. */
 int host_mount_check(const char *source);

@@ -19,12 +19,18 @@
 
 int host_write_gateway(const char *clients)
 {
+    struct config_file config;
+    int code = host_read_gateway(&config);
+    bool authenticates = config_file_value(&config, "passwords") != NULL ||
+                         config_file_value(&config, "issuer") != NULL ||
+                         config_file_value(&config, "policy") != NULL;
     char *text = xasprintf(HEADING "cluster %s\n"
                                    "tls " HOST_GATEWAY_TLS "\n"
-                                   "listen " HOST_GATEWAY_LISTEN "\n"
-                                   "no-auth\n",
-                           clients);
-    int code = host_write_file(HOST_GATEWAY_CONF, text, strlen(text), 0644);
+                                   "listen " HOST_GATEWAY_LISTEN "\n%s",
+                           clients, authenticates ? "" : "no-auth\n");
+    if (code == EXIT_DONE)
+        code = host_complete_config(HOST_GATEWAY_CONF, text);
+    config_file_deinit(&config);
     free(text);
     return code;
 }
@@ -35,6 +41,18 @@ int host_start_gateway(void)
         return host_start_service("holdfast-gateway");
     advice_print_start(SERVICE_GATEWAY, "start the gateway");
     return EXIT_DONE;
+}
+
+int host_stop_gateway(const char *purpose)
+{
+    (void)service_control(SERVICE_GATEWAY, "stop", NULL); /* The process is checked next. */
+    pid_t pid = service_pid(SERVICE_GATEWAY);
+    return pid == 0
+               ? EXIT_DONE
+               : cli_fail(
+                     EXIT_REFUSED,
+                     "cannot %s: holdfast-gateway still runs, as process %d.  Stop it, and retry",
+                     purpose, (int)pid);
 }
 
 int host_read_gateway(struct config_file *ret)
@@ -164,27 +182,25 @@ static void print_curl(const char *url, bool has_cluster_ca, const char *passwor
     free(pair);
 }
 
-static int print_access(const struct cli *cli,
-                        const struct config_file *config,
-                        const char *names,
-                        struct address address)
+static void print_access(const struct cli *cli,
+                         const struct config_file *config,
+                         const char *names,
+                         struct address address)
 {
     char text[300], *field = gateway_password(config, FIRST_USER);
     const char *password = field != NULL && field[0] != '$' ? field : NULL; /* '$' starts a hash. */
     const char *crt = config_file_value(config, "tls-cert");
     bool has_cluster_ca = crt != NULL && strcmp(crt, CRT_FILE) == 0;
-    int code = EXIT_DONE;
     (void)snprintf(address.host, sizeof address.host, "%.*s", (int)strcspn(names, ","), names);
     char *url = xasprintf("https://%s", address_format(&address, text, sizeof text));
     if (cli->json)
-        code = print_json(json_pack("{s:s, s:s, s:s*, s:s*, s:s*}", "gateway", HOST_GATEWAY_CONF,
-                                    "url", url, "ca_file", has_cluster_ca ? CA_FILE : NULL, "user",
-                                    password != NULL ? FIRST_USER : NULL, "password", password));
+        host_set_result(json_pack("{s:s, s:s, s:s*, s:s*, s:s*}", "gateway", HOST_GATEWAY_CONF,
+                                  "url", url, "ca_file", has_cluster_ca ? CA_FILE : NULL, "user",
+                                  password != NULL ? FIRST_USER : NULL, "password", password));
     else
         print_curl(url, has_cluster_ca, password);
     free(url);
     free(field);
-    return code;
 }
 
 int host_serve_https(const struct cli *cli, const char *names, unsigned port, const char *clients)
@@ -205,7 +221,7 @@ int host_serve_https(const struct cli *cli, const char *names, unsigned port, co
     if (code == EXIT_DONE)
         code = start_https(changed || clients != NULL);
     if (code == EXIT_DONE)
-        code = print_access(cli, &config, names, listen);
+        print_access(cli, &config, names, listen);
     config_file_deinit(&config);
     return code;
 }

@@ -11,6 +11,7 @@
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mount.h>
 #include <unistd.h>
 
 #define FILE_BYTES_MAX 65536u
@@ -135,19 +136,50 @@ int host_mount(const char *source)
         code = host_mount_check(source);
     if (code == EXIT_DONE)
         code = host_make_dir("/etc/holdfast/mounts", 0755);
-    if (code == EXIT_DONE && access(HOST_MOUNT_CONF, F_OK) < 0) {
+    if (code == EXIT_DONE && source != NULL &&
+        (access(HOST_MOUNT_CONF, F_OK) < 0 || !host_is_mounted())) {
         char *text = xasprintf(HEAD "%s" TAIL, source);
-        code = host_write_file(HOST_MOUNT_CONF, text, strlen(text), 0644);
+        code = host_complete_config(HOST_MOUNT_CONF, text);
         free(text);
     }
     if (code == EXIT_DONE)
         code = host_make_dir(HOST_MOUNT_POINT, 0755);
-    if (code != EXIT_DONE)
-        return code;
+    return code != EXIT_DONE || host_is_mounted() ? code : start_mount();
+}
+
+bool host_is_mounted(void)
+{
     char *cluster = cli_cluster_of(HOST_MOUNT_POINT);
-    bool mounted = cluster != NULL;
+    bool found = cluster != NULL;
     free(cluster);
-    return mounted ? EXIT_DONE : start_mount();
+    return found;
+}
+
+int host_unmount_idle(const char *purpose)
+{
+    if (host_is_mounted()) {
+        char *status = NULL;
+        (void)probe_finish(probe_file(HOST_MOUNT_POINT "/.holdfast/status"), &status, NULL);
+        bool has_holds = status != NULL && strstr(status, "\nholds=") != NULL &&
+                         strstr(status, "\nholds=0\n") == NULL;
+        free(status);
+        if (has_holds || umount2(HOST_MOUNT_POINT, 0) < 0)
+            return cli_fail(EXIT_REFUSED,
+                            "cannot %s: " HOST_MOUNT_POINT
+                            " cannot be unmounted (%s).  Stop the programs that use it "
+                            "('fuser -vm " HOST_MOUNT_POINT "'), and retry",
+                            purpose, has_holds ? "this host holds locks" : strerror(errno));
+    }
+    (void)service_control(SERVICE_MOUNT, "stop", NULL); /* The mount need not be a service. */
+    return EXIT_DONE;
+}
+
+void host_mount_remove_config(void)
+{
+    char *source = read_source();
+    if (source != NULL)
+        (void)unlink(HOST_MOUNT_CONF); /* Without a certificate, the file mounts nothing. */
+    free(source);
 }
 
 static void write_source(const char *source)

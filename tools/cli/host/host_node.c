@@ -99,6 +99,23 @@ int host_read_node_file(const char *path, struct host_node *ret)
     return rv;
 }
 
+bool host_has_node_config(void)
+{
+    static const char *const defining[] = {"id", "member", "data", "bootstrap", "found"};
+    struct config_file file;
+    char *message = NULL;
+    int rv = config_file_read(HOST_NODE_CONF, &file, &message);
+    const char *tls = config_file_value(&file, "tls");
+    bool has = rv < 0 ? rv != -ENOENT
+                      : host_has_option("--id") || (tls != NULL && strcmp(tls, HOST_NODE_TLS) != 0);
+    for (unsigned i = 0; i < file.n_lines; i++)
+        for (unsigned k = 0; k < sizeof defining / sizeof defining[0]; k++)
+            has |= strcmp(file.lines[i].name, defining[k]) == 0;
+    config_file_deinit(&file);
+    free(message);
+    return has;
+}
+
 void host_node_deinit(struct host_node *node)
 {
     free(node->raft);
@@ -124,7 +141,8 @@ int host_write_node(uint64_t id, const char *const *members, bool has_policy, bo
         buf_printf(&text, "standby\n");
     buf_printf(&text, "# With an empty disk, wait to be added instead of bootstrapping a second "
                       "cluster.\njoin\n");
-    int code = host_write_file(HOST_NODE_CONF, (const char *)text.data, text.size, 0644);
+    buf_add(&text, "", 1);
+    int code = host_complete_config(HOST_NODE_CONF, (const char *)text.data);
     buf_deinit(&text);
     return code;
 }
@@ -211,6 +229,25 @@ static bool is_found_by_others(const char *name)
     if (list != NULL)
         freeaddrinfo(list);
     return found;
+}
+
+bool host_has_address(const struct host_node *node)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
+    struct address address;
+    bool is_own = node->has_listen;
+    if (address_parse(node->raft, &address) < 0 ||
+        getaddrinfo(address.host, NULL, &hints, &list) != 0)
+        return is_own;
+    for (const struct addrinfo *i = list; i != NULL; i = i->ai_next) {
+        int fd = socket(i->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        if (fd < 0)
+            continue;
+        is_own |= bind(fd, i->ai_addr, i->ai_addrlen) == 0;
+        (void)close(fd);
+    }
+    freeaddrinfo(list);
+    return is_own;
 }
 
 /* Find the network interface of the default route; "" if there is none. */

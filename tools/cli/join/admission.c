@@ -185,8 +185,12 @@ static bool is_token_stale(const struct join_request *q, const json_t *hosts)
 {
     for (size_t i = 0; i < json_array_size(hosts); i++) {
         const json_t *host = json_array_get(hosts, i);
-        if ((q->kind == IDENTITY_NODE || strcmp(field(host, "name"), q->name) == 0) &&
-            has_barred_row(q->rows, q->kind == IDENTITY_NODE ? NULL : q->name, field(host, "key")))
+        const json_t *row = admission_find(q->rows, q->name, field(host, "key"), "revoked");
+        /* An administrator revokes the whole name.  A host that has left has lost only its key. */
+        bool is_shut_out = row != NULL && (json_is_true(json_object_get(row, "crl")) ||
+                                           has_barred_row(q->rows, q->name, ""));
+        if (q->kind == IDENTITY_NODE ? has_barred_row(q->rows, NULL, field(host, "key"))
+                                     : is_shut_out)
             return true;
     }
     return false;
@@ -294,13 +298,15 @@ static char *claim_name(const struct admission *a, const struct join_request *q)
         why = xstrdup(too_short);
     else if (has_old && !is_own && !is_holder && !is_old_barred)
         why = refuse("another host has joined as '%s'.  If this host was reinstalled, %s%s%sremove "
-                     "%s/%s-%s on the inviting host; otherwise rename this host.  Then retry",
+                     "%s/%s-%s on the inviting host; otherwise rename this host, or give a mount "
+                     "or gateway another --name.  Then retry",
                      q->host, q->rows != NULL ? "run 'holdfast cert revoke " : "",
                      q->rows != NULL ? q->name : "", q->rows != NULL ? "' or " : "", a->dir,
                      identity_kind_name(q->identity.kind), q->host);
     else if (holder != NULL && !is_holder && (has_old || !is_replaceable(a, q, holder)))
         why = refuse("another host has joined as '%s'.  If this host was reinstalled, run "
-                     "'holdfast cert revoke %s' on a node; otherwise rename this host.  Then retry",
+                     "'holdfast cert revoke %s' on a node; otherwise rename this host, or give a "
+                     "mount or gateway another --name.  Then retry",
                      q->host, q->name);
     else if (has_old && !is_own)
         (void)unlink(path); /* On failure, ca_sign() reports the conflict. */

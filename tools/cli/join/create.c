@@ -8,6 +8,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,7 +33,6 @@ static bool is_empty(const char *dir)
  * of this command. */
 static int check_traces(void)
 {
-    static const char *const traces[] = {HOST_NODE_CONF, HOST_NODE_TLS "/tls.crt"};
     if (access(HOST_CA_DIR "/node-1/tls.crt", F_OK) == 0 &&
         access(HOST_NODE_TLS "/tls.key", F_OK) < 0)
         return cli_fail(EXIT_REFUSED,
@@ -40,10 +40,9 @@ static int check_traces(void)
                         "create a new cluster, move the CA directory " HOST_CA_DIR " elsewhere");
     if (access(HOST_CA_DIR "/ca.key", F_OK) == 0)
         return EXIT_DONE;
-    for (unsigned i = 0; i < sizeof traces / sizeof traces[0]; i++)
-        if (access(traces[i], F_OK) == 0)
-            return cli_fail(EXIT_REFUSED, "this host belongs to a cluster already: it has %s",
-                            traces[i]);
+    if (access(HOST_NODE_TLS "/tls.crt", F_OK) == 0)
+        return cli_fail(EXIT_REFUSED,
+                        "this host belongs to a cluster already: it has " HOST_NODE_TLS "/tls.crt");
     if (!is_empty(HOST_NODE_DATA))
         return cli_fail(EXIT_REFUSED, "node data already exists in " HOST_NODE_DATA
                                       ": move it elsewhere if it is no longer needed");
@@ -104,6 +103,8 @@ static int make_certificates(void)
         code = make_certificate("mount", host, HOST_MOUNT_TLS);
     if (code == EXIT_DONE)
         code = make_certificate("client", root, HOST_ROOT_TLS);
+    if (code == EXIT_DONE)
+        code = host_identity_record(HOST_MOUNT_TLS);
     free(root);
     return code;
 }
@@ -140,6 +141,17 @@ static int make_cluster(const struct cli_setup_options *opt)
     return code;
 }
 
+/* Return true if an earlier run has issued the first tokens.  A backup omits the invitations, so
+ * the certificate of a second host counts too. */
+static bool has_invited(void)
+{
+    glob_t mounts = {0};
+    (void)glob(HOST_CA_DIR "/mount-*", 0, NULL, &mounts);
+    bool has = mounts.gl_pathc > 1 || access(HOST_CA_DIR "/invitations", F_OK) == 0;
+    globfree(&mounts);
+    return has;
+}
+
 static int invite(const struct cli *cli,
                   const struct cli_setup_options *opt,
                   const struct host_node *node,
@@ -147,6 +159,13 @@ static int invite(const struct cli *cli,
 {
     static const enum identity_kind kinds[] = {IDENTITY_NODE, IDENTITY_MOUNT};
     int code = EXIT_DONE;
+    if (has_invited()) {
+        if (!cli->json)
+            (void)printf(
+                "To add a host, run 'holdfast cluster invite node', 'mount' or 'gateway'.\n");
+        return EXIT_DONE;
+    }
+    host_note_change();
     for (unsigned i = 0; i < 2 && code == EXIT_DONE; i++) {
         json_t *one = NULL;
         code = invite_make(opt, node, kinds[i], "", &one);
@@ -171,7 +190,8 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     if (code == EXIT_DONE)
         code = local_mount_need_idle();
     int rv = code == EXIT_DONE ? host_read_node(&node) : 0;
-    if (code == EXIT_DONE && rv < 0) {
+    host_watch_changes();
+    if (code == EXIT_DONE && rv < 0 && !host_has_node_config()) {
         code = make_cluster(opt);
         rv = code == EXIT_DONE ? host_read_node(&node) : 0;
     }
@@ -195,9 +215,10 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     if (code == EXIT_DONE)
         code = invite(cli, opt, &node, invitations);
     if (code == EXIT_DONE && cli->json)
-        code = print_json(json_pack("{s:I, s:s, s:s, s:O}", "id", (json_int_t)node.id,
-                                    "raft_address", node.raft, "client_address", node.client,
-                                    "invitations", invitations));
+        host_set_result(json_pack("{s:I, s:s, s:s, s:O}", "id", (json_int_t)node.id, "raft_address",
+                                  node.raft, "client_address", node.client, "invitations",
+                                  invitations));
+    code = host_print_result(code);
     json_decref(invitations);
     host_node_deinit(&node);
     return code != EXIT_DONE ? code : mounted;

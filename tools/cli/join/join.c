@@ -27,16 +27,17 @@
 
 #define CONNECT_MS 5000
 /* Timeout of the join request; the server may have to wait for its cluster. */
-#define RESPONSE_MS          40000
-#define KEY_BYTES_MAX        65536
-#define TOKEN_FILE_BYTES_MAX 65536
-#define BEHIND               "try again"
+#define RESPONSE_MS   40000
+#define KEY_BYTES_MAX 65536
+#define BEHIND        "try again"
 
 struct join {
     struct cli *cli;
     const struct cli_setup_options *opt;
-    struct join_token token;
-    char *inviter;   /* Owned: HOST:PORT of the join server. */
+    struct join_tokens tokens;
+    struct join_token token; /* The one that is being tried. */
+    char inviter[300];       /* HOST:PORT of its join server. */
+    bool replaces_identity;
     bool renews;     /* The current request is only for renewed certificates. */
     json_t *renewal; /* Owned: the response to that request; NULL if none was needed. */
 };
@@ -101,13 +102,25 @@ static int dial(const struct join *j, int *ret_fd, char **ret_near)
 
 /* ---- Join request ---------------------------------------------------------------------------- */
 
+/* Return the directory of the key that a retry needs.  A node has the key of its host's mount. */
+static const char *key_dir(const struct join *j)
+{
+    return j->token.kind == IDENTITY_GATEWAY ? HOST_GATEWAY_TLS : HOST_MOUNT_TLS;
+}
+
 static json_t *make_join_request(const struct join *j,
                                  const struct buf *request,
                                  const char *raft,
                                  const char *client)
 {
     char secret[2 * JOIN_SECRET_BYTES + 1], host[256] = "";
-    (void)gethostname(host, sizeof host - 1);
+    struct identity own;
+    if (host_identity_read(key_dir(j), &own))
+        (void)snprintf(host, sizeof host, "%s", own.name);
+    else if (j->token.kind != IDENTITY_NODE && j->opt->name != NULL)
+        (void)snprintf(host, sizeof host, "%s", j->opt->name);
+    else
+        (void)gethostname(host, sizeof host - 1);
     for (unsigned i = 0; i < JOIN_SECRET_BYTES; i++)
         (void)snprintf(secret + 2 * i, 3, "%02x", j->token.secret[i]);
     json_t *o = json_pack("{s:i, s:s, s:s%, s:s, s:I}", "format", ADMISSION_FORMAT, "secret",
@@ -145,12 +158,6 @@ static int fail_refused(const struct join *j, const char *error)
     }
     free(advice);
     return code;
-}
-
-/* Return the directory of the key that a retry needs.  A node has the key of its host's mount. */
-static const char *key_dir(const struct join *j)
-{
-    return j->token.kind == IDENTITY_GATEWAY ? HOST_GATEWAY_TLS : HOST_MOUNT_TLS;
 }
 
 /* Return false if the response shows that the cluster has not recorded this host's key. */
@@ -216,7 +223,7 @@ static int make_request(const struct join *j, struct buf *ret_request)
 
 /* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
  * PEM. */
-static int request_join(const struct join *j,
+static int request_once(const struct join *j,
                         json_t **ret_response,
                         struct buf *ret_authority,
                         char **ret_raft,
@@ -253,8 +260,11 @@ static int request_join(const struct join *j,
     if (listener >= 0)
         (void)close(listener);
     /* The request is sent only after the server has presented its CA. */
-    if (ret_authority->size > 0 && may_be_recorded(&response))
+    if (ret_authority->size > 0 && may_be_recorded(&response)) {
         join_keep_key(key_dir(j));
+        if (j->replaces_identity)
+            join_commit(); /* The old certificate does not match the kept key. */
+    }
     if (code == EXIT_DONE && j->cli->interrupted)
         code = cli_fail(EXIT_SIGNAL, "interrupted");
     if (code == EXIT_DONE)
@@ -267,6 +277,29 @@ static int request_join(const struct join *j,
     free(near);
     buf_deinit(&request);
     buf_deinit(&response);
+    return code;
+}
+
+/* Call request_once() with each token, until a node admits this host. */
+static int request_join(struct join *j,
+                        json_t **ret_response,
+                        struct buf *ret_authority,
+                        char **ret_raft,
+                        char **ret_client)
+{
+    int code = EXIT_UNAVAILABLE;
+    for (unsigned i = 0; i < j->tokens.n && (code == EXIT_UNAVAILABLE || code == EXIT_REFUSED);
+         i++) {
+        j->token = j->tokens.list[i];
+        (void)address_format(&j->token.address, j->inviter, sizeof j->inviter);
+        if (i > 0)
+            cli_report("trying the next join token, from %s", j->inviter);
+        free(*ret_raft);
+        free(*ret_client);
+        *ret_raft = *ret_client = NULL;
+        ret_authority->size = 0;
+        code = request_once(j, ret_response, ret_authority, ret_raft, ret_client);
+    }
     return code;
 }
 
@@ -297,6 +330,8 @@ static int write_certificate(const json_t *response,
         free(trust);
         trust = cert_read(dir, "ca.crt"); /* It may also contain external CAs. */
     }
+    if (code == EXIT_DONE && strcmp(kind, "node") != 0)
+        code = host_identity_record(dir);
     if (code == EXIT_DONE)
         code = host_write_tls(dir, bytes_str(crt), bytes_str(trust != NULL ? trust : ""));
     free(trust);
@@ -465,11 +500,13 @@ static int join_as_mount(struct join *j, bool is_there)
 {
     char *clients = NULL;
     int code = is_there ? EXIT_DONE : join_as_client(j, &clients);
+    if (code == EXIT_DONE && j->replaces_identity)
+        host_mount_set_nodes(clients);
     if (code == EXIT_DONE)
         code = host_mount(clients);
     free(clients);
     if (code == EXIT_DONE && j->cli->json)
-        code = print_json(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
+        host_set_result(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
     else if (code == EXIT_DONE)
         (void)printf("The locks are in " HOST_MOUNT_POINT ".\n");
     return code;
@@ -478,6 +515,7 @@ static int join_as_mount(struct join *j, bool is_there)
 static int join_as_gateway(struct join *j, bool is_there)
 {
     char *clients = NULL;
+    bool has_config = access(HOST_GATEWAY_CONF, F_OK) == 0;
     int code = is_there ? EXIT_DONE : join_as_client(j, &clients);
     if (code == EXIT_DONE && !is_there)
         code = host_write_gateway(clients);
@@ -485,8 +523,8 @@ static int join_as_gateway(struct join *j, bool is_there)
     if (code == EXIT_DONE)
         code = host_start_gateway();
     if (code == EXIT_DONE && j->cli->json)
-        code = print_json(json_pack("{s:s}", "gateway", HOST_GATEWAY_CONF));
-    else if (code == EXIT_DONE && is_there)
+        host_set_result(json_pack("{s:s}", "gateway", HOST_GATEWAY_CONF));
+    else if (code == EXIT_DONE && has_config)
         (void)printf("The gateway is configured in " HOST_GATEWAY_CONF ".\n");
     else if (code == EXIT_DONE)
         (void)printf("The web UI is at http://" HOST_GATEWAY_LISTEN "/ui, for every user of this "
@@ -509,11 +547,13 @@ static int request_names(struct join *j, bool is_there, json_t *state, char **re
                         "cannot join through %s: an older version of 'holdfast cluster serve' runs "
                         "there.  Restart it, and create a new join token",
                         j->inviter);
-    if (code == EXIT_DONE && is_there)
+    bool is_same = is_there && strcmp(names, cert_string(state, "names")) == 0;
+    if (code == EXIT_DONE && is_there && !is_same)
         code = cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644);
     if (code == EXIT_DONE && !is_there)
         code = write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority);
-    free_members(members_of(response, NULL, 0, ret_clients), NULL);
+    if (!is_same)
+        free_members(members_of(response, NULL, 0, ret_clients), NULL);
     (void)json_object_set_new(state, "names", json_string(names));
     json_decref(response);
     buf_deinit(&authority);
@@ -527,11 +567,17 @@ static int join_as_https_gateway(struct join *j, bool is_there)
     char *clients = NULL;
     int code = EXIT_DONE;
     json_t *state = cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);
-    invitation_set_name(&invitation, j->token.secret);
-    if (!is_there || strcmp(cert_string(state, "invitation"), invitation.name) != 0) {
-        json_decref(state);
-        state = json_pack("{s:s}", "invitation", invitation.name);
+    bool is_repeat = false;
+    if (state == NULL)
+        state = json_object();
+    for (unsigned i = 0; i < j->tokens.n && is_there; i++) {
+        invitation_set_name(&invitation, j->tokens.list[i].secret);
+        is_repeat |= strcmp(cert_string(state, "invitation"), invitation.name) == 0;
+    }
+    if (!is_repeat) {
         code = request_names(j, is_there, state, &clients);
+        invitation_set_name(&invitation, j->token.secret);
+        (void)json_object_set_new(state, "invitation", json_string(invitation.name));
     }
     if (code == EXIT_DONE)
         code = host_serve_https(j->cli, cert_string(state, "names"), j->opt->port, clients);
@@ -588,59 +634,26 @@ static int renew_certificates(struct join *j)
 
 /* ---- The command ----------------------------------------------------------------------------- */
 
-/* Read a join token from a file, or from standard input if `path` is "-". */
-static int read_token(const char *path, struct join_token *ret)
+static int give_up_identity(const struct join *j)
 {
-    struct buf text = BUF_INIT;
-    bool is_stdin = strcmp(path, "-") == 0;
-    FILE *file = is_stdin ? stdin : fopen(path, "re");
-    if (file == NULL)
-        return cli_fail(EXIT_USAGE, "cannot read the join token from %s: %s", path,
-                        strerror(errno));
-    int last = isatty(fileno(file)) ? '\n' : EOF;
-    if (last != EOF)
-        (void)fputs("Join token: ", stderr);
-    for (int c; text.size <= TOKEN_FILE_BYTES_MAX && (c = getc(file)) != EOF && c != last;)
-        buf_add(&text, &(char){(char)c}, 1);
-    const char *why = ferror(file)                       ? strerror(errno)
-                      : text.size > TOKEN_FILE_BYTES_MAX ? "the input is larger than 64 KiB"
-                      : text.size == 0                   ? "the input is empty"
-                                                         : text_file_clean(&text);
-    buf_add(&text, "", 1);
-    if (why == NULL)
-        why = join_token_find((char *)text.data, ret);
-    explicit_bzero(text.data, text.size);
-    buf_deinit(&text);
-    if (!is_stdin)
-        (void)fclose(file);
-    return why == NULL ? EXIT_DONE
-                       : cli_fail(EXIT_USAGE, "cannot read the join token from %s: %s",
-                                  is_stdin ? "standard input" : path, why);
-}
-
-/* Get the join token from an argument, which is the token, "-" or the name of a file. */
-static int get_token(const char *word, struct join_token *ret)
-{
-    const char *why = join_token_parse(word, ret);
-    if (why == NULL)
-        return EXIT_DONE;
-    if (strcmp(word, "-") == 0 || word[0] == '/' || word[0] == '.' || access(word, F_OK) == 0)
-        return read_token(word, ret);
-    return cli_fail(EXIT_USAGE, "invalid join token: %s", why);
+    static const char purpose[] = "replace this host's identity";
+    struct identity old;
+    (void)host_identity_read(key_dir(j), &old);
+    cli_report("this host has the identity %s/%s, and requests a new one",
+               identity_kind_name(old.kind), old.name);
+    int code =
+        old.kind == IDENTITY_GATEWAY ? host_stop_gateway(purpose) : host_unmount_idle(purpose);
+    return code == EXIT_DONE ? host_identity_remove(key_dir(j)) : code;
 }
 
 static int join_with_token(struct join *j)
 {
     enum identity_kind kind = j->token.kind;
     bool is_node = kind == IDENTITY_NODE, is_mount = kind == IDENTITY_MOUNT;
-    const char *conf = is_node ? HOST_NODE_CONF : is_mount ? HOST_MOUNT_CONF : HOST_GATEWAY_CONF;
-    bool is_there = access(conf, F_OK) == 0;
+    bool is_there = join_is_complete(kind) && !j->replaces_identity;
     int code = EXIT_DONE;
-    if (is_there && kind == IDENTITY_GATEWAY && access(HOST_GATEWAY_TLS "/tls.crt", F_OK) < 0)
-        code = cli_fail(EXIT_REFUSED,
-                        "a gateway is already configured in %s: to replace it, stop "
-                        "it, move that file away and retry",
-                        conf);
+    if (j->replaces_identity)
+        code = give_up_identity(j);
     else if (join_needs_renewal(&j->token, is_there))
         code = renew_certificates(j);
     else if (is_there && join_is_barred(kind, NULL))
@@ -657,27 +670,28 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
 {
     const struct cli_setup_options *opt = &options->setup;
     struct join j = {.cli = cli, .opt = opt};
-    char text[300];
+    host_watch_changes();
     if (n != 2)
         return cli_fail(EXIT_USAGE,
                         "usage: holdfast cluster join TOKEN|FILE|- (create a token with "
                         "'holdfast cluster invite node|mount|gateway' on a node)");
     if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
-        return rejoin_cluster(cli, opt, words[1]);
-    int code = get_token(words[1], &j.token);
+        return host_print_result(rejoin_cluster(cli, opt, words[1]));
+    int code = join_get_tokens(words[1], &j.tokens);
     if (code != EXIT_DONE)
         return code;
+    j.token = j.tokens.list[0];
     if (j.token.kind != IDENTITY_NODE && opt->standby)
         return cli_fail(EXIT_USAGE,
                         "--standby applies only to nodes, but this join token is for a %s",
                         identity_kind_name(j.token.kind));
-    code = join_check_host(&j.token);
+    code = join_check_host(&j.token, opt->name);
     if (code == EXIT_DONE)
         code = join_begin(cli);
     if (code != EXIT_DONE)
         return code;
     (void)umask(022); /* The services run as other users, and must read the new files. */
-    j.inviter = xstrdup(address_format(&j.token.address, text, sizeof text));
+    j.replaces_identity = join_needs_new_identity(j.token.kind, opt->name);
     code = join_with_token(&j);
     if (code == EXIT_DONE) {
         join_commit();
@@ -688,6 +702,5 @@ int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, 
         join_rollback();
     }
     json_decref(j.renewal);
-    free(j.inviter);
-    return code;
+    return host_print_result(code);
 }

@@ -29,7 +29,18 @@ char *join_inviting_node(const struct join_token *token);
 
 /* Check that this host can take the token's role.
  * Return: EXIT_DONE, or another exit code after printing an error. */
-int join_check_host(const struct join_token *token);
+int join_check_host(const struct join_token *token, const char *name);
+
+/* Get the join tokens from an argument, which is a token, "-" or the name of a file.
+ * Return: as join_check_host(). */
+int join_get_tokens(const char *word, struct join_tokens *ret);
+
+/* Return true if this host has the configuration and the certificate of a role. */
+bool join_is_complete(enum identity_kind kind);
+
+/* Return true if this host must give up the mount's or gateway's identity that it has, because it
+ * is a clone or `name` asks for another one. */
+bool join_needs_new_identity(enum identity_kind kind, const char *name);
 
 /* Check that a new node's ports are free.  Return: as join_check_host().
  *

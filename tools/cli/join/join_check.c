@@ -5,6 +5,8 @@
 #include "tools/cli/host/advice.h"
 #include "tools/cli/join/join.h"
 
+#include "raftstore/base/config_file.h"
+
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -134,7 +136,18 @@ static bool has_role(enum identity_kind kind)
 {
     struct certificate crt;
     return read_certificate(join_tls_dir(kind), &crt) &&
-           (kind != IDENTITY_NODE || access(HOST_NODE_CONF, F_OK) == 0);
+           (kind != IDENTITY_NODE || host_has_node_config());
+}
+
+/* Return true if the certificate has followed a rotation, so that only the token is out of date. */
+static bool has_current_ca(const struct join_token *token, const char *dir)
+{
+    char *pem = cert_read(dir, "tls.crt"), *trust = cert_read(dir, "ca.crt");
+    bool has = own_generation(dir) > 1 && certificate_issuer(pem, trust) == 0 &&
+               query_generation(token, dir) == own_generation(dir);
+    free(trust);
+    free(pem);
+    return has;
 }
 
 bool join_needs_renewal(const struct join_token *token, bool is_configured)
@@ -143,7 +156,7 @@ bool join_needs_renewal(const struct join_token *token, bool is_configured)
     if (!has_role(token->kind))
         return is_configured && !has_same_ca(token, dir);
     for (unsigned i = 0, n = cert_dirs(&(struct cli){0}, dirs); i < n; i++)
-        if (is_outdated(token, dirs[i]))
+        if (is_outdated(token, dirs[i]) && !has_current_ca(token, dirs[i]))
             return true;
     /* A cluster that was restored from before a rotation has a lower generation. */
     json_int_t own = own_generation(dir), generation = own > 1 ? query_generation(token, dir) : own;
@@ -175,6 +188,102 @@ static int check_new_role(const struct join_token *token)
     return is_barred ? join_fail_barred(kinds[i]) : EXIT_DONE;
 }
 
+/* ---- Existing files -------------------------------------------------------------------------- */
+
+static const char *config_of(enum identity_kind kind)
+{
+    return kind == IDENTITY_NODE    ? HOST_NODE_CONF
+           : kind == IDENTITY_MOUNT ? HOST_MOUNT_CONF
+                                    : HOST_GATEWAY_CONF;
+}
+
+static bool has_certificate(enum identity_kind kind)
+{
+    char *pem = cert_read(join_tls_dir(kind), "tls.crt");
+    bool has = pem != NULL;
+    free(pem);
+    return has;
+}
+
+/* Return a copy of the option `tls` of a mount or gateway, or NULL if it has none. */
+static char *configured_tls(enum identity_kind kind)
+{
+    struct config_file config;
+    char *message = NULL;
+    (void)(kind == IDENTITY_MOUNT ? config_file_read_mount : config_file_read)(config_of(kind),
+                                                                               &config, &message);
+    const char *value = config_file_value(&config, "tls");
+    char *tls = value != NULL ? xstrdup(value) : NULL;
+    config_file_deinit(&config);
+    free(message);
+    return tls;
+}
+
+bool join_is_complete(enum identity_kind kind)
+{
+    char *tls = kind != IDENTITY_NODE ? configured_tls(kind) : NULL;
+    bool is_configured = kind == IDENTITY_NODE ? host_has_node_config() : tls != NULL;
+    free(tls);
+    return is_configured && has_certificate(kind);
+}
+
+/* A configuration that was written before the join must not describe another setup. */
+static int check_config(enum identity_kind kind)
+{
+    if (has_certificate(kind) || access(config_of(kind), F_OK) < 0)
+        return EXIT_DONE;
+    char *tls = kind != IDENTITY_NODE ? configured_tls(kind) : NULL;
+    for (size_t n = tls != NULL ? strlen(tls) : 0; n > 1 && tls[n - 1] == '/'; n--)
+        tls[n - 1] = '\0';
+    bool conflicts = kind == IDENTITY_NODE
+                         ? host_has_node_config()
+                         : (tls != NULL && strcmp(tls, join_tls_dir(kind)) != 0) ||
+                               (kind == IDENTITY_GATEWAY && service_pid(SERVICE_GATEWAY) != 0);
+    free(tls);
+    if (!conflicts)
+        return EXIT_DONE;
+    return cli_fail(
+        EXIT_REFUSED,
+        "cannot join: a %s is already configured in %s, without a certificate in %s.  Stop it, "
+        "remove %s from that file, and retry",
+        identity_kind_name(kind), config_of(kind), join_tls_dir(kind),
+        kind == IDENTITY_NODE ? "the options id, member, data, bootstrap and tls"
+                              : "the option tls");
+}
+
+bool join_needs_new_identity(enum identity_kind kind, const char *name)
+{
+    struct identity own;
+    const char *dir = kind == IDENTITY_GATEWAY ? HOST_GATEWAY_TLS : HOST_MOUNT_TLS;
+    return host_identity_is_copy(dir) ||
+           (kind != IDENTITY_NODE && name != NULL && host_identity_read(dir, &own) &&
+            strcmp(own.name, name) != 0);
+}
+
+static int check_identity(enum identity_kind kind, const char *name)
+{
+    char *uri = xasprintf(IDENTITY_SCHEME "mount/%s",
+                          name != NULL && kind != IDENTITY_NODE ? name : "host");
+    int rv = identity_parse(bytes_str(uri), &(struct identity){0});
+    free(uri);
+    if (rv < 0)
+        return cli_fail(
+            EXIT_USAGE,
+            "cannot join: --name is not a valid host name.  Use only letters, digits, '.' and '-'");
+    if (kind == IDENTITY_GATEWAY || !host_has_node_config() || !join_needs_new_identity(kind, name))
+        return EXIT_DONE;
+    if (!host_identity_is_copy(HOST_MOUNT_TLS))
+        return cli_fail(EXIT_REFUSED,
+                        "cannot rename the mount of a node's host: retry without --name");
+    char *advice = advice_leave();
+    int code = cli_fail(EXIT_REFUSED,
+                        "cannot join: this host is a clone of a node, with its keys and data.  "
+                        "Move them away, and retry:" ADVICE_RUN "%s",
+                        advice);
+    free(advice);
+    return code;
+}
+
 /* ---- Requirements ---------------------------------------------------------------------------- */
 
 static int check_machine(enum identity_kind kind)
@@ -193,12 +302,16 @@ static int check_machine(enum identity_kind kind)
     return code == EXIT_DONE && kind == IDENTITY_NODE ? host_need_user(HOST_NODE_USER) : code;
 }
 
-int join_check_host(const struct join_token *token)
+int join_check_host(const struct join_token *token, const char *name)
 {
     char *address = join_inviting_node(token);
     int code = check_machine(token->kind);
     bool is_new = !has_role(token->kind);
-    if (code == EXIT_DONE && is_new)
+    if (code == EXIT_DONE)
+        code = check_identity(token->kind, name);
+    if (code == EXIT_DONE)
+        code = check_config(token->kind);
+    if (code == EXIT_DONE && is_new && !join_needs_new_identity(token->kind, name))
         code = check_new_role(token);
     if (code == EXIT_DONE && is_new && token->kind != IDENTITY_GATEWAY)
         code = host_mount_check(address);

@@ -50,7 +50,7 @@ static unsigned find_standbys(struct cli *cli,
 /* Promote standby nodes so that the number of voters is odd: two at a time, or one after an
  * interrupted attempt.  If this node was promoted, make it the leader: running mounts do not know
  * it yet, and an unknown leader makes them fetch the full member list. */
-static int promote_standbys(struct cli *cli, uint64_t own_id)
+static int promote_standbys(struct cli *cli, uint64_t own_id, bool is_voter)
 {
     struct members all;
     uint64_t standbys[MEMBERS_MAX];
@@ -59,8 +59,9 @@ static int promote_standbys(struct cli *cli, uint64_t own_id)
     if (status != 0)
         return cli_fail_status(cli, status, "cluster join", NULL);
     unsigned n = find_standbys(cli, &all, standbys, &n_voters), n_more = n_voters % 2 == 0 ? 1 : 2;
-    if (n < n_more || n_voters + n_more > VOTERS_MAX)
+    if (n < n_more || n_voters + n_more > VOTERS_MAX || (is_voter && n_more == 2))
         return EXIT_DONE;
+    host_note_change();
     for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
         code = members_promote(cli, standbys[n - 1 - i]);
     for (unsigned i = 0; i < n_more && code == EXIT_DONE; i++)
@@ -142,13 +143,27 @@ static int need_new_node(struct cli *cli, const struct host_node *node)
     return code;
 }
 
+/* Return the addresses at which to look for the leader, which the caller frees.  node.conf lacks
+ * the nodes that joined later, so a node that is already a member also serves as a start. */
+static char *cluster_addresses(struct cli *cli, const struct host_node *node)
+{
+    struct nodes_report *s = query_nodes_at(cli, node->client);
+    bool is_member = s->nodes[0].reply != NULL && s->nodes[0].reply->n_members > 0;
+    query_nodes_free(s);
+    return xstrdup(is_member || node->others == NULL ? node->clients : node->others);
+}
+
 static int
 become_member(struct cli *cli, const struct host_node *node, bool promotes, bool *ret_votes)
 {
     struct member own;
-    free(cli->cluster);
-    cli->cluster = xstrdup(node->others != NULL ? node->others : node->clients);
+    char *message = NULL;
     cli->tls_dir = node->tls;
+    if (cli->tls == NULL) /* cli_connect() reports a failure. */
+        (void)tls_context_load(node->tls, &cli->tls, &message);
+    free(message);
+    free(cli->cluster);
+    cli->cluster = cluster_addresses(cli, node);
     if (!cli->timeout_given)
         cli->timeout_ms = CHANGE_MS;
     int code = cli_connect(cli, false);
@@ -163,6 +178,7 @@ become_member(struct cli *cli, const struct host_node *node, bool promotes, bool
     if (code == EXIT_DONE && own.role != -1)
         code = wait_until_applied(cli, node);
     if (code == EXIT_DONE && own.role == -1) {
+        host_note_change();
         code = members_add(cli, &own);
         if (code == EXIT_NOT_ALLOWED)
             return fail_policy(&own);
@@ -170,7 +186,7 @@ become_member(struct cli *cli, const struct host_node *node, bool promotes, bool
     if (code == EXIT_DONE)
         code = members_wait(cli, node->id);
     if (code == EXIT_DONE && promotes && !node->standby)
-        code = promote_standbys(cli, node->id);
+        code = promote_standbys(cli, node->id, own.role == HF__MEMBER__ROLE__VOTER);
     if (code == EXIT_NOT_ALLOWED)
         /* The policy denied the promotion.  That was reported, and the node works as a standby. */
         code = EXIT_DONE;
@@ -182,10 +198,9 @@ become_member(struct cli *cli, const struct host_node *node, bool promotes, bool
 
 static void print_node(const struct host_node *node, bool votes)
 {
-    const char *what = votes ? ""
-                       : node->standby
-                           ? ", a standby, which is not promoted automatically"
-                           : ", a standby: both standbys become voters when one more node joins";
+    const char *what = votes           ? ""
+                       : node->standby ? ", a standby, which is not promoted automatically"
+                                       : ", a standby: it becomes a voter when one more node joins";
     (void)printf("This host is node %" PRIu64 "%s.  Its locks are in " HOST_MOUNT_POINT ".\n",
                  node->id, what);
 }
@@ -212,8 +227,8 @@ static int start_node(struct cli *cli, const struct cli_setup_options *opt, bool
     if (code == EXIT_DONE && !cli->json)
         print_node(&node, votes);
     if (code == EXIT_DONE && cli->json)
-        code = print_json(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node.id, "voter",
-                                    (int)votes, "mount", HOST_MOUNT_POINT));
+        host_set_result(json_pack("{s:I, s:b, s:s}", "id", (json_int_t)node.id, "voter", (int)votes,
+                                  "mount", HOST_MOUNT_POINT));
     cli->tls_dir = NULL; /* Borrowed from `node`, which is freed next. */
     host_node_deinit(&node);
     return code;

@@ -3,6 +3,7 @@
 #include "tools/cli/cert/cert.h"
 #include "tools/cli/host/advice.h"
 #include "tools/cli/host/gateway.h"
+#include "tools/cli/join/join.h"
 
 #include "raftstore/base/durable_file.h"
 #include "raftstore/base/text_file.h"
@@ -16,7 +17,8 @@
 #include <unistd.h>
 
 #define TLS_PATHS(dir)                                                                             \
-    dir, dir "/tls.key", dir "/ca.crt", dir "/ca.crl", dir "/tls.crt", dir "/" CERT_STATE_FILE
+    dir, dir "/tls.key", dir "/ca.crt", dir "/ca.crl", dir "/tls.crt", dir "/" CERT_STATE_FILE,    \
+        dir "/" HOST_MACHINE_FILE
 
 /* A directory precedes its entries, because the paths are restored in reverse order. */
 static const char *const paths[] = {
@@ -42,11 +44,12 @@ static const char *const paths[] = {
 
 static const struct joined_service {
     enum host_service service;
+    enum identity_kind kind;
     const char *conf;
 } services[] = {
-    {SERVICE_GATEWAY, HOST_GATEWAY_CONF},
-    {SERVICE_MOUNT, HOST_MOUNT_CONF},
-    {SERVICE_NODE, HOST_NODE_CONF},
+    {SERVICE_GATEWAY, IDENTITY_GATEWAY, HOST_GATEWAY_CONF},
+    {SERVICE_MOUNT, IDENTITY_MOUNT, HOST_MOUNT_CONF},
+    {SERVICE_NODE, IDENTITY_NODE, HOST_NODE_CONF},
 };
 #define N_SERVICES (sizeof services / sizeof services[0])
 
@@ -70,14 +73,6 @@ static bool exists(const char *path)
 {
     char first;
     return readlink(path, &first, 1) >= 0 || errno == EINVAL;
-}
-
-static bool is_mounted(void)
-{
-    char *cluster = cli_cluster_of(HOST_MOUNT_POINT);
-    bool found = cluster != NULL;
-    free(cluster);
-    return found;
 }
 
 /* Return true if the node's data directory has files.  @removes: also remove them. */
@@ -148,12 +143,13 @@ int join_begin(struct cli *cli)
     saved.is_active = true;
     /* A host without certificates runs no renewal, and must not get a lock file. */
     saved.lock_fd = cert_dirs(&(struct cli){0}, dirs) > 0 ? cert_lock() : -1;
-    saved.has_data = exists(HOST_NODE_CONF) || scan_data(false);
+    saved.has_data = host_has_node_config() || scan_data(false);
     saved.has_mount_point = exists(HOST_MOUNT_POINT);
-    saved.is_mounted = is_mounted();
+    saved.is_mounted = host_is_mounted();
     saved.gateway_pid = service_pid(SERVICE_GATEWAY);
     for (unsigned i = 0; i < N_SERVICES; i++)
-        saved.has_service[i] = exists(services[i].conf) || service_pid(services[i].service) != 0;
+        saved.has_service[i] =
+            join_is_complete(services[i].kind) || service_pid(services[i].service) != 0;
     for (unsigned i = 0; i < N_PATHS; i++) {
         int rv = save(paths[i], &saved.paths[i]);
         if (rv < 0) {
@@ -203,10 +199,12 @@ void join_rollback(void)
     /* In an ordinary directory, programs would get locks that exclude no other host. */
     if (!saved.has_mount_point)
         (void)rmdir(HOST_MOUNT_POINT);
-    if (saved.is_mounted && !is_mounted() &&
-        host_run((const char *const[]){"mount", HOST_MOUNT_POINT, NULL}) != 0)
-        (void)cli_fail(EXIT_DONE, "warning: cannot restore the local mount on " HOST_MOUNT_POINT
-                                  ": mount it again");
+    if (saved.is_mounted && !host_is_mounted() &&
+        (join_is_complete(IDENTITY_MOUNT)
+             ? host_mount(NULL)
+             : host_run((const char *const[]){"mount", HOST_MOUNT_POINT, NULL})) != 0)
+        (void)cli_fail(EXIT_DONE,
+                       "warning: cannot restore the mount on " HOST_MOUNT_POINT ": mount it again");
     if (saved.gateway_pid != 0 && service_pid(SERVICE_GATEWAY) != saved.gateway_pid)
         (void)service_control(SERVICE_GATEWAY, "restart", NULL);
     join_commit();

@@ -125,20 +125,31 @@ const char *join_token_parse(const char *text, struct join_token *ret)
     return NULL;
 }
 
-const char *join_token_find(char *text, struct join_token *ret)
+static const char *add_token(struct join_tokens *all, const struct join_token *token)
 {
-    const char *why = BAD_FORMAT, *found = NULL;
-    for (const char *word; (word = strsep(&text, " \t\n'\"`=")) != NULL;) {
+    const struct join_token *first = all->n > 0 ? &all->list[0] : token;
+    if (token->kind != first->kind || token->is_https != first->is_https)
+        return "there are tokens for several kinds of host: keep only those for this host";
+    if (memcmp(token->fingerprint, first->fingerprint, sizeof token->fingerprint) != 0)
+        return "there are tokens of several clusters or CAs: keep only the current ones of one "
+               "cluster";
+    if (all->n == JOIN_TOKENS_MAX)
+        return "there are more than 32 tokens: keep one from each node";
+    all->list[all->n++] = *token;
+    return NULL;
+}
+
+const char *join_token_find(char *text, struct join_tokens *ret)
+{
+    const char *why = BAD_FORMAT, *conflict = NULL;
+    ret->n = 0;
+    for (const char *word; conflict == NULL && (word = strsep(&text, " \t\n'\"`=")) != NULL;) {
         struct join_token token;
         const char *error = join_token_parse(word, &token);
-        if (error == NULL && found != NULL && strcmp(found, word) != 0)
-            return "there are several tokens: keep only the one for this host";
-        if (error == NULL) {
-            found = word;
-            *ret = token;
-        } else if (strcmp(error, BAD_FORMAT) != 0) {
+        if (error == NULL)
+            conflict = add_token(ret, &token);
+        else if (strcmp(error, BAD_FORMAT) != 0)
             why = error;
-        }
     }
-    return found != NULL ? NULL : why;
+    return ret->n > 0 ? conflict : why;
 }

@@ -28,9 +28,17 @@ char *join_token_format(const struct join_token *token, char out[JOIN_TOKEN_BYTE
 /* Parse a join token.  Return: NULL on success, or a static error message. */
 const char *join_token_parse(const char *text, struct join_token *ret);
 
-/* Find the only join token in a text, such as the output of `cluster invite`.  Modifies `text`.
+#define JOIN_TOKENS_MAX 32u
+
+/* Alternative tokens for one kind of host and one cluster. */
+struct join_tokens {
+    struct join_token list[JOIN_TOKENS_MAX];
+    unsigned n;
+};
+
+/* Find the join tokens in a text, such as the output of `cluster invite`.  Modifies `text`.
  * Return: NULL on success, or a static error message. */
-const char *join_token_find(char *text, struct join_token *ret);
+const char *join_token_find(char *text, struct join_tokens *ret);
 
 /* Return the kind of host named "node", "mount" or "gateway"; IDENTITY_NONE for any other name. */
 enum identity_kind join_token_kind(const char *name);

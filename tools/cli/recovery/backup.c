@@ -6,9 +6,14 @@
 #include "tools/cli/cert/cert.h"
 #include "tools/cli/cert/identities.h"
 #include "tools/cli/core/subprocess.h"
+#include "tools/cli/host/advice.h"
+#include "tools/cli/recovery/secret_dir.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
+#include <regex.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -73,16 +78,16 @@ json_t *backup_inspect_data(const char *dir)
 
 static int make_directory(struct backup *b)
 {
-    char dir[] = "/tmp/holdfast-backup.XXXXXX";
     int code = backup_need_gnu_option("tar", "--force-local", "tar");
     if (code == EXIT_DONE)
         code = host_need_program("gzip");
     if (code != EXIT_DONE)
         return code;
-    if (mkdtemp(dir) == NULL)
+    b->scratch = secret_dir_create();
+    if (b->scratch == NULL)
         return cli_fail(EXIT_CANT_WRITE, "cannot create a directory in /tmp: %s", strerror(errno));
-    b->dir = xstrdup(dir);
-    (void)snprintf(b->snapshot, sizeof b->snapshot, "%s/" SNAPSHOT, dir);
+    b->dir = b->scratch->path;
+    (void)snprintf(b->snapshot, sizeof b->snapshot, "%s/" SNAPSHOT, b->dir);
     return EXIT_DONE;
 }
 
@@ -121,7 +126,7 @@ static int unpack(const char *file, struct backup *b)
 int backup_open(const char *file, struct backup *ret)
 {
     char magic[sizeof SQLITE_MAGIC] = "";
-    *ret = (struct backup){0};
+    *ret = (struct backup){.file = file};
     int fd = open(file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     int code = fd >= 0 && pread(fd, magic, sizeof magic - 1, 0) >= 0
                    ? host_need_program("holdfastd")
@@ -144,11 +149,58 @@ int backup_open(const char *file, struct backup *ret)
 
 void backup_close(struct backup *b)
 {
-    if (b->dir != NULL)
-        (void)host_run((const char *const[]){"rm", "-rf", "--", b->dir, NULL});
-    free(b->dir);
+    secret_dir_remove(b->scratch);
     host_node_deinit(&b->node);
     json_decref(b->state);
+}
+
+static int drop_owner(const struct backup *b, const char *user, const char *group, const char *name)
+{
+    bool has_user = getpwnam(user) != NULL, has_group = getgrnam(group) != NULL;
+    if (has_user && has_group)
+        return EXIT_DONE;
+    char *path = xasprintf("%s/%s", b->dir, name), *owner = xasprintf("%s:%s", user, group);
+    char *quoted_owner = advice_quote(owner), *quoted_name = advice_quote(name);
+    int code = EXIT_DONE;
+    if (lchown(path, has_user ? (uid_t)-1 : 0, has_group ? (gid_t)-1 : 0) < 0)
+        code =
+            cli_fail(EXIT_CANT_WRITE, "cannot give %s to root: %s.  Create its owner %s, and retry",
+                     name, strerror(errno), owner);
+    else
+        cli_report("warning: /%s goes to root, because its %s does not exist here.  Once it does, "
+                   "run:" ADVICE_RUN "chown %s /%s",
+                   name, has_user ? "group" : "user", quoted_owner, quoted_name);
+    free(quoted_name);
+    free(quoted_owner);
+    free(owner);
+    free(path);
+    return code;
+}
+
+int backup_drop_unknown_owners(const struct backup *b)
+{
+    const char *const argv[] = {"tar",   "--force-local", "--quoting-style=literal",
+                                "-tvzf", b->file,         NULL};
+    regex_t entry; /* MODE USER/GROUP SIZE DATE TIME NAME */
+    regmatch_t m[4];
+    char line[2 * PATH_MAX];
+    if (regcomp(&entry, "^[-d][^ ]+ ([^/]+)/([^/]*[^/ ]) +[0-9]+ [-0-9]+ [:0-9]+ (.+)$",
+                REG_EXTENDED | REG_NEWLINE) != 0)
+        return cli_fail(EXIT_OS, "cannot list the backup %s: out of memory", b->file);
+    FILE *list = tmpfile();
+    int code = list != NULL && run_to_file(argv, fileno(list)) && fseek(list, 0, SEEK_SET) == 0
+                   ? EXIT_DONE
+                   : fail_invalid(b->file, "its files cannot be listed");
+    while (code == EXIT_DONE && list != NULL && fgets(line, sizeof line, list) != NULL) {
+        if (regexec(&entry, line, 4, m, 0) != 0)
+            continue; /* A link has no access rights of its own. */
+        line[m[1].rm_eo] = line[m[2].rm_eo] = line[m[3].rm_eo] = '\0';
+        code = drop_owner(b, line + m[1].rm_so, line + m[2].rm_so, line + m[3].rm_so);
+    }
+    if (list != NULL)
+        (void)fclose(list);
+    regfree(&entry);
+    return code;
 }
 
 static int print_summary(const struct cli *cli, const char *file, const struct backup *b)
@@ -191,14 +243,28 @@ int cli_backup_check(struct cli *cli, const struct cli_options *options, int n, 
 
 /* ---- Saving ---------------------------------------------------------------------------------- */
 
+/* List the links without a target, such as an editor's lock, at which tar would fail. */
+static bool list_dangling_links(const char *file)
+{
+    const char *const argv[] = {
+        "sh", "-c", "cd / && find -L \"$0\" -type l >\"$1\"", &BACKUP_CONFIG_DIR[1], file, NULL};
+    return host_run(argv) == 0;
+}
+
 /* Write the archive to `fd`.  Links are followed, because their targets can be lost with the host.
  * Join tokens are omitted, so that a restore does not revive a revoked one. */
 static bool pack(const struct backup *b, int fd)
 {
-    char target[8] = "";
-    const char *argv[16] = {"tar", "-czhf-", "--hard-dereference",
+    char target[8] = "", dangling[64];
+    const char *argv[20] = {"tar", "-czhf-", "--hard-dereference",
                             "--exclude=etc/holdfast/ca/invitations"};
     unsigned n = 4;
+    (void)snprintf(dangling, sizeof dangling, "%s/dangling", b->dir);
+    if (list_dangling_links(dangling)) {
+        argv[n++] = "--no-wildcards";
+        argv[n++] = "--exclude-from";
+        argv[n++] = dangling;
+    }
     if (readlink(HOST_ROOT_TLS, target, sizeof target - 1) > 0 && strcmp(target, "tls") == 0)
         argv[n++] = "--exclude=etc/holdfast/tls-root"; /* The restore creates this link. */
     argv[n++] = "-C";

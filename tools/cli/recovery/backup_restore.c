@@ -14,14 +14,12 @@
 #include "tools/cli/join/join.h"
 #include "tools/cli/recovery/backup.h"
 
-#include "raftstore/base/address.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
-#include <netdb.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -64,26 +62,6 @@ static bool is_same_cluster(const struct backup_restore *r)
     return is_same;
 }
 
-/* Return true if the backup's node can listen on this host. */
-static bool has_address(const struct backup *b)
-{
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
-    struct address address;
-    bool is_own = b->node.has_listen;
-    if (address_parse(b->node.raft, &address) < 0 ||
-        getaddrinfo(address.host, NULL, &hints, &list) != 0)
-        return is_own;
-    for (const struct addrinfo *i = list; i != NULL; i = i->ai_next) {
-        int fd = socket(i->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        if (fd < 0)
-            continue;
-        is_own |= bind(fd, i->ai_addr, i->ai_addrlen) == 0;
-        (void)close(fd);
-    }
-    freeaddrinfo(list);
-    return is_own;
-}
-
 static int choose_node(struct backup_restore *r)
 {
     struct tls_context *tls = NULL;
@@ -97,7 +75,7 @@ static int choose_node(struct backup_restore *r)
         return cli_fail(EXIT_REFUSED,
                         "cannot restore: the file is only a snapshot, and this host has no node "
                         "with certificates.  Put a node's " BACKUP_CONFIG_DIR " back, and retry");
-    if (r->own.id == 0 && !has_address(&r->backup))
+    if (r->own.id == 0 && !host_has_address(&r->backup.node))
         return cli_fail(
             EXIT_REFUSED,
             "cannot restore: the backup is of the node at %s, which is not an address of this "
@@ -183,7 +161,8 @@ static int confirm(const struct backup_restore *r)
 /* Copy an unpacked file or directory into place.  Replaced files are kept as NAME.~N~. */
 static int install(const char *from, const char *to)
 {
-    const char *const argv[] = {"cp", "-aT", "--backup=numbered", "--", from, to, NULL};
+    /* Unlike -a, these options do not copy the SELinux labels of /tmp. */
+    const char *const argv[] = {"cp", "-dpRT", "--backup=numbered", "--", from, to, NULL};
     char *parent = xstrdup(to);
     int code = host_make_dir(dirname(parent), 0755);
     free(parent);
@@ -220,13 +199,32 @@ static int install_configuration(const struct backup *b)
     return code == EXIT_DONE ? install(conf, HOST_NODE_CONF) : code;
 }
 
+/* The restored registry omits the former members, whose certificates stay valid.  Copies in the CA
+ * directory let `cert list` and `cert revoke` find them. */
+static int record_former_members(const struct backup *b)
+{
+    const json_t *rows = json_object_get(b->state, "identities");
+    int code = EXIT_DONE;
+    for (size_t i = 0; i < json_array_size(rows) && code == EXIT_DONE; i++) {
+        const json_t *row = json_array_get(rows, i);
+        if (strncmp(cert_string(row, "name"), "node/", strlen("node/")) == 0 &&
+            access(HOST_CA_DIR, F_OK) == 0)
+            code = cert_record_one(cert_string(row, "certificate"));
+    }
+    return code;
+}
+
 static int replace_data(struct backup_restore *r)
 {
     char wait[32];
     (void)snprintf(wait, sizeof wait, "%" PRIu64 "ms", r->opt->wait_ms);
     int code = host_stop_node(r->node); /* Also keeps the node from starting at boot. */
     if (code == EXIT_DONE && r->own.id == 0)
+        code = backup_drop_unknown_owners(&r->backup);
+    if (code == EXIT_DONE && r->own.id == 0)
         code = install_configuration(&r->backup);
+    if (code == EXIT_DONE)
+        code = record_former_members(&r->backup);
     if (code == EXIT_DONE && host_data_swap_begun())
         code = host_data_swap_keeping_old();
     if (code == EXIT_DONE)
@@ -286,7 +284,7 @@ static int start_services(struct backup_restore *r)
         code = host_mount(NULL);
     }
     if (code == EXIT_DONE && access(HOST_GATEWAY_TLS, F_OK) == 0 &&
-        host_has_program("holdfast-gateway"))
+        host_has_program("holdfast-gateway") && getpwnam(HOST_GATEWAY_USER) != NULL)
         code = host_start_gateway();
     return code == EXIT_DONE ? cert_enable_renewal(cli) : code;
 }
@@ -321,6 +319,7 @@ int cli_backup_restore(struct cli *cli, const struct cli_options *options, int n
                      "On each other node, run as root:\n\n"
                      "    holdfast cluster join %s\n\n"
                      "A host that was reinstalled or has a newer CA needs a join token instead.\n"
+                     "For each node that does not return, run 'holdfast cert revoke node/ID'.\n"
                      "Then check 'holdfast cert list', and take a new backup.\n",
                      r.node->client);
     }
