@@ -84,6 +84,8 @@ install_subdir('../docs', install_dir: doc)
 install_data(
   'README.md',
   'UPGRADING.md',
+  'automation/cloud-init.yaml',
+  'automation/playbook.yml',
   'container/README.md',
   'postgresql/README.md',
   'proxy/README.md',
