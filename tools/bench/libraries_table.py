@@ -87,8 +87,7 @@ def cycles_row(row: Comparison, seconds: float, results: list[Samples]) -> list[
         return f"{pair} ({ratio(ours, baseline, metric, **target)})"
 
     return [row.label, *(cell(samples, rate, least=row.rate_min) for samples in results),
-            cell(results[0], cpu_us, most=row.cpu_max),
-            f"cycles ≥ {row.rate_min}" if row.rate_min else f"CPU ≤ {row.cpu_max}"]
+            cell(results[0], cpu_us, most=row.cpu_max)]
 
 
 def waiters_row(load: Load, tasks: list[int], samples: Samples) -> list[str]:
@@ -105,11 +104,11 @@ def tables(options: argparse.Namespace, results: dict[str, Samples]) -> str:
     if rows := comparisons(options):
         text += f"\nOne client; medians of {options.rounds} rounds of {options.seconds:g} s, and of their ratios:\n\n"
         text += markdown(["library / baseline", *(f"cycles/s, {NETWORKS[name]}" for name in results),
-                          "client CPU per cycle, us", "target ratio"],
+                          "client CPU per cycle, us"],
                          [cycles_row(row, options.seconds, list(results.values())) for row in rows])
     if loads := waiting_clients(options):
         text += f"\nTime until all tasks have used one semaphore; medians of {options.task_rounds} rounds:\n\n"
         text += markdown(["library", *(f"{n:,} tasks".replace(",", " ") for n in options.tasks),
-                          f"growth of the time per task (target ≤ {GROWTH_MAX})", "peak descriptors"],
+                          "growth of the time per task", "peak descriptors"],
                          [waiters_row(load, options.tasks, results["loopback"]) for load in loads])
     return text

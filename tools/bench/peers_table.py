@@ -188,7 +188,7 @@ def slow_table(r: Results) -> str:
     rows = [line(label, *common_cells(r["slow_rows"][side], side, peers_limits.limits(side, *delays)))
             for side, label in SLOW_LABELS.items() if side in r["slow_rows"]]
     return (f"On the 1 ms network (measured: {r['round_trip_ms']:.2f} ms per round trip, {r['sync_ms']:.2f} ms per "
-            f"sync), with limits in parentheses:\n\n{SLOW_HEAD}{''.join(rows)}")
+            f"sync), with the theoretical best in parentheses:\n\n{SLOW_HEAD}{''.join(rows)}")
 
 
 def other_work(r: Results) -> str:
