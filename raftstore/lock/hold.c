@@ -95,6 +95,7 @@ static void session_list_insert(struct session *s, struct hold *h, struct hold *
     struct hold_extra *x = hold_extra(h);
     struct hold *first = s->holds;
     s->n_holds++;
+    owner_holds_add(s, h);
     if (first == NULL) {
         x->session_next = NULL;
         x->session_prev = h;
@@ -128,6 +129,7 @@ static void session_list_remove(struct session *s, struct hold *h)
     struct hold *first = s->holds;
     assert(first != NULL && s->n_holds > 0);
     s->n_holds--;
+    owner_holds_remove(s, h);
     if (x->session_next != NULL)
         hold_extra(x->session_next)->session_prev = x->session_prev;
     else

@@ -8,6 +8,14 @@
 #include "raftstore/lock/small_file.h"
 #include "raftstore/lock/table.h"
 
+/* owner_holds.c */
+
+void owner_holds_add(struct session *s, const struct hold *h);
+void owner_holds_remove(struct session *s, const struct hold *h);
+/* Return true if the holds of one owner in the session have more than `span` bytes together. */
+bool owner_holds_span(struct session *s, uint64_t owner_hash, uint64_t span);
+void owner_holds_free(struct session *s);
+
 /* path.c */
 
 /* Move the first component of *rest to *ret_name. Return: false if *rest is empty. */

@@ -44,6 +44,7 @@ lock_lib = static_library(
     'move.c',
     'node_query.c',
     'overtake.c',
+    'owner_holds.c',
     'owner_user.c',
     'path.c',
     'path_node.c',

@@ -86,28 +86,14 @@ static bool may_access_all(const struct op *o)
     return true;
 }
 
-/* Subtract the bytes of `h` from the fence if it is the owner's.  Return: true if none remain. */
-static bool completes_fence(const struct hold *h, struct fence_entry *fence)
-{
-    uint64_t span = hold_extra(h)->end - hold_extra(h)->start;
-    if (bytes_hash(BYTES_HASH_BEGIN, hold_owner(h)) != fence->owner_hash)
-        return false;
-    if (span >= fence->span)
-        return true;
-    fence->span -= span + 1;
-    return false;
-}
-
 static bool fence_is_held(const struct op *o, struct fence_entry fence)
 {
     const struct hold *h = tokens_find(&o->t->tokens, token_canonical(o->t, fence.token));
-    struct fence_entry rest = fence;
-    if (h != NULL && hold_session(h) == o->s && completes_fence(h, &rest))
-        return true;
-    h = o->s->holds;
-    while (h != NULL && !completes_fence(h, &fence))
-        h = hold_extra(h)->session_next;
-    return h != NULL;
+    /* The usual fence is one intact hold, and needs no index. */
+    return (h != NULL && hold_session(h) == o->s &&
+            bytes_hash(BYTES_HASH_BEGIN, hold_owner(h)) == fence.owner_hash &&
+            hold_extra(h)->end - hold_extra(h)->start >= fence.span) ||
+           owner_holds_span(o->s, fence.owner_hash, fence.span);
 }
 
 /* Return true if `n` is a name of the file that an entry with FENCE_LOST describes. */

@@ -4,7 +4,16 @@
  *     alive  -> ended   CLOSE, BREAK, or the deadline passes with no holds or with a needed hold
  *     lapsed -> alive   KEEPALIVE, if the quota allows it
  *     lapsed -> ended   CLOSE, BREAK, a request needs a hold or changes what it locks (lapsed.c),
- *                       the last hold ends, or a limit on sessions forces an eviction */
+ *                       the last hold ends, or a limit on sessions forces an eviction
+ *
+ * A session id includes 23 random bits from the client.  Otherwise a mount that outlives a wiped
+ * cluster could find another client's session under its id.  A session's holds are limited
+ * because they are all released in one step, which must be shorter than an election timeout.
+ *
+ * A client never retries a keepalive, because a new one gives a later local deadline.  It does
+ * not resume a session that it was closing, because the close may still arrive.  A lease's
+ * events go to the session that acquired it and, after that has ended, to the next one that
+ * renews it. */
 #include "raftstore/lock/layer_grant.h"
 
 #include <assert.h>
@@ -118,6 +127,7 @@ static void session_remove(struct lock_table *t, struct session *s)
 
 void session_free(struct session *s)
 {
+    owner_holds_free(s);
     free(s->kept);
     free(s);
 }

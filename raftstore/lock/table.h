@@ -402,6 +402,7 @@ struct session {
     struct account *account; /* NULL for a session from below LOCK_LEVEL_SESSION_QUOTA. */
     /* The holds that last as long as this session, sorted by token and range start. */
     struct hold *holds;
+    struct owned_tree *by_owner; /* Index of `holds` (owner_holds.c), or NULL. */
     struct waiter_list waiters;
     struct waiter_tree waiters_by_seq;
     size_t n_holds;

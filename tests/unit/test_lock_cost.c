@@ -1,4 +1,4 @@
-/* The cost of tree locks and directory renames does not grow with the number of entries.
+/* The cost of tree locks, directory renames and fences does not grow with the number of entries.
  *
  *     test_lock_cost [ENTRIES]
  *
@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "raftstore/base/fence_list.h"
 #include "raftstore/lock/view.h"
 #include "tests/unit/lock_script.h"
 
@@ -24,6 +25,7 @@ struct fixture {
     struct lock_table *table;
     uint64_t index, now_ns;
     uint64_t session_id;   /* The session that sends the commands. */
+    uint64_t filler_id;    /* The session that has added the entries. */
     uint64_t directory_id; /* The directory that is being filled. */
 };
 
@@ -162,6 +164,28 @@ static void rename_twice(struct fixture *f)
     rename_entry(f, "other/a-much-longer-name", "d");
 }
 
+/* The fence lacks its token, as after the unlock of the newest range, so only its owner finds it. */
+static void write_before_and_after_a_break(struct fixture *f)
+{
+    uint64_t breaker_id = f->session_id;
+    struct fence_list list = {0};
+    struct lock_command lock = command(LOCK_OP_ACQUIRE, "job", 0),
+                        end = command(LOCK_OP_BREAK, "job", 0);
+    struct lock_command write = command(LOCK_OP_WRITE, "state", LOCK_F_MAKE);
+    fence_list_add(
+        &list, (struct fence_entry){bytes_hash(BYTES_HASH_BEGIN, lock.owner), LOCK_RANGE_END, 0});
+    write.fences = fence_list_bytes(&list);
+    lock.mode = LOCK_EXCLUSIVE;
+    f->session_id = f->filler_id;
+    end.token = submit(f, lock, LOCK_OK).token;
+    (void)submit(f, write, LOCK_OK);
+    f->session_id = breaker_id;
+    (void)submit(f, end, LOCK_OK);
+    f->session_id = f->filler_id;
+    (void)submit(f, write, LOCK_BROKEN);
+    f->session_id = breaker_id;
+}
+
 /* ---- Measurement ---- */
 
 static uint64_t cpu_ns(void)
@@ -187,6 +211,7 @@ static struct fixture fill(const struct scenario *s, unsigned n)
         (void)snprintf(path, sizeof path, "%s/%u", s->directory, i);
         s->add_entry(&f, path);
     }
+    f.filler_id = f.session_id;
     f.now_ns += 1000 * NS_PER_MS;
     open_session(&f, LOCK_TTL_MS_MAX);
     return f;
@@ -228,6 +253,7 @@ int main(int argc, char **argv)
         {"a conflict report skips idle files", "d", add_file, false, try_busy_tree},
         {"a conflict report skips compatible holds", "d", add_held_links, false, try_busy_tree},
         {"a listing skips lapsed holds", "d", add_hold, true, list_empty_directory},
+        {"a fence skips other owners' holds", "d", add_hold, false, write_before_and_after_a_break},
         {"a rename skips files", "d", add_file, false, rename_twice},
         {"a rename skips links", "d", add_links, false, rename_twice},
         {"a rename skips subdirectories", "d", add_directory, false, rename_twice},
