@@ -53,6 +53,7 @@ fs_pure_sources = files(
 fs_lib = static_library(
   'fs',
   [fs_pure_sources, files('supervisor/watchdog.c', 'sys/blocked_threads.c', 'sys/kernel_lookup.c',
+                          'sys/exit_set.c',
                           'sys/descriptors.c', 'sys/job.c', 'sys/open_files.c', 'sys/process.c', 'sys/user_names.c')],
   dependencies: [auth_dep, telemetry_audit_dep, wire_dep],
 )
@@ -105,6 +106,7 @@ fs_logic_sources = files(
   'lease/lease_record.c',
   'lease/lease_table.c',
   'lease/loss_log.c',
+  'flock/owner_index.c',
   'flock/related_lock.c',
   'flock/stale_hold.c',
   'loss/lock_lost.c',

@@ -141,6 +141,8 @@ struct fs {
     struct poller_list pollers;       /* One for each open file that was polled. */
     struct lock_file *lock_files;     /* uthash: files and names with local flock or fcntl locks. */
     struct lock_owner *lock_owners_by_text; /* uthash: lock owners, by owner string. */
+    struct owner_index *owner_index;        /* Attached lock owners, by process. */
+    struct lock_owner_list lost_owners;     /* Attached lock owners that are `lost`. */
     struct lock_release *releases_by_text;  /* uthash: releases in flight, by owner string. */
     /* Number of lock owners that hold a lock in the cluster, counted separately for flock and
      * fcntl. */

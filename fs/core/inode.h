@@ -101,7 +101,8 @@ struct inode {
     LIST_ENTRY(inode) sibling;
     uint64_t serial;      /* Order of insertion into the table. Not saved. */
     struct inode *parent; /* The directory it was last found in, with a reference; or NULL. */
-    unsigned n_open;      /* Number of open files that the kernel has not released. */
+    LIST_HEAD(, handle) handles; /* Its open files, newest first. */
+    unsigned n_open;             /* Number of open files that the kernel has not released. */
     /* Loop time at which fs/watch/inotify.c queued the inode to check whether a process watches
      * it, or 0. Not saved. */
     uint64_t known_ms;

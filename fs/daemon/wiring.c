@@ -11,6 +11,7 @@
 #include "fs/file/handle.h"
 #include "fs/flock/lease_lock.h"
 #include "fs/flock/lease_rename.h"
+#include "fs/flock/owner_index.h"
 #include "fs/flock/request.h"
 #include "fs/loss/fence.h"
 #include "fs/loss/freeze.h"
@@ -102,6 +103,7 @@ void fs_init(struct fs *fs,
     fs->grace.on_session_end = lock_lost_grace_ended;
     signal_queue_init(&fs->signals, loop);
     fs->processes = process_table_new();
+    fs->owner_index = owner_index_new(fs->processes);
     fs->user_names = user_names_new();
     fs->control = control_new(fs);
     inode_table_init(&fs->inodes, &fs->saved);
@@ -156,6 +158,7 @@ void fs_deinit(struct fs *fs)
     request_progress_free(fs);
     free(fs->revalidations);
     free(fs->fences);
+    free(fs->owner_index);
     lost_walk_free_all(fs);
     free(fs->dir_refresh);
     inotify_free(fs->inotify_state);

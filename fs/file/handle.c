@@ -21,6 +21,7 @@ struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, s
     h->ownership = inode_ownership(inode);
     inode_ref(inode);
     inode->n_open++;
+    LIST_INSERT_HEAD(&inode->handles, h, in_inode);
     h->lease = l;
     if (l != NULL) {
         lease_ref(l);
@@ -111,5 +112,6 @@ void handle_closed(struct handle *h)
     h->closed = true;
     handle_drop_snapshot(h);
     h->inode->n_open--;
+    LIST_REMOVE(h, in_inode);
     saved_end(&h->fs->saved, &h->saved);
 }

@@ -73,6 +73,7 @@ struct handle {
     uint64_t kill_boot_ns; /* The end of the grace period of a lost lock, or 0. */
     uint32_t kill_uid;     /* The user who held that lock. */
     struct lock_owner_list lock_owners; /* Lock owners that first locked through this handle. */
+    LIST_ENTRY(handle) in_inode;        /* In inode.handles, unless `closed`. */
     LIST_ENTRY(handle) link;            /* In fs.handles. */
     UT_hash_handle hh;                  /* In fs.handles_by_number. */
 };

@@ -49,16 +49,12 @@ static uid_t uid_of(const struct buf *credentials)
 
 /* Return true if the user has a descriptor that created the inode's name and has the access
  * `granted`. */
-static bool has_created(const struct fs *fs, const struct inode *inode, uid_t uid, uint32_t granted)
+static bool has_created(const struct inode *inode, uid_t uid, uint32_t granted)
 {
-    unsigned n = inode->n_open;
-    for (const struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0;
-         h = LIST_NEXT(h, link)) {
-        if (h->inode != inode || h->closed)
-            continue;
+    const struct handle *h;
+    LIST_FOREACH(h, &inode->handles, in_inode) {
         if (h->is_creator && uid_of(&h->credentials) == uid && (h->granted & granted) == granted)
             return true;
-        n--;
     }
     return false;
 }
@@ -101,7 +97,7 @@ void name_access_caller(fuse_req_t req, const struct inode *inode, uint32_t need
         user_access_credentials(&(struct access_user){.uid = inode->uid, .gid = inode->gid}, out);
     /* A creator that has given its file away passes the kernel's check only by a capability. */
     else if (inode->type != S_IFDIR && !is_checked(inode) &&
-             !has_created(fuse_request_fs(req), inode, fuse_req_ctx(req)->uid, NEEDS_OWNER))
+             !has_created(inode, fuse_req_ctx(req)->uid, NEEDS_OWNER))
         read_credentials(req, inode, needs, out);
 }
 
@@ -112,8 +108,8 @@ struct ownership name_access_creator(fuse_req_t req, const struct inode *inode)
     if (inode->uid == uid || inode->n_open == 0 || is_checked(inode))
         return inode_ownership(inode);
     /* The kernel does not report which descriptor fchmod(2) or futimens(2) uses. */
-    LIST_FOREACH(h, &fuse_request_fs(req)->handles, link) {
-        if (h->inode == inode && h->ownership.uid == uid)
+    LIST_FOREACH(h, &inode->handles, in_inode) {
+        if (h->ownership.uid == uid)
             return h->ownership;
     }
     return inode_ownership(inode);
@@ -147,16 +143,10 @@ void name_access_granted(struct handle *h, uint32_t needs)
     handle_changed(h);
 }
 
-void name_access_keep(const struct fs *fs,
-                      const struct inode *inode,
-                      struct ownership before,
-                      const struct buf *owner)
+void name_access_keep(const struct inode *inode, struct ownership before, const struct buf *owner)
 {
-    unsigned n = inode->n_open;
-    for (struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0; h = LIST_NEXT(h, link)) {
-        if (h->inode != inode || h->closed)
-            continue;
-        n--;
+    struct handle *h;
+    LIST_FOREACH(h, &inode->handles, in_inode) {
         uid_t uid = uid_of(&h->credentials);
         if (uid == uid_of(owner) && uid != inode->uid)
             name_access_granted(h, NEEDS_READ | NEEDS_WRITE | NEEDS_OWNER);
@@ -169,7 +159,7 @@ bool name_access_checks_parent(fuse_req_t req, const struct inode *inode, const 
 {
     const struct fs *fs = fuse_request_fs(req);
     uid_t uid = h != NULL ? uid_of(&h->credentials) : fuse_req_ctx(req)->uid;
-    return inode->file_id == 0 && !cluster_lacks_name_rules(fs) && !has_created(fs, inode, uid, 0);
+    return inode->file_id == 0 && !cluster_lacks_name_rules(fs) && !has_created(inode, uid, 0);
 }
 
 void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command)
@@ -180,14 +170,14 @@ void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *co
     command->needs = needs | ((h->granted & needs) == needs ? NEEDS_IF_REPLACED : 0);
 }
 
-bool name_access_excludes(const struct fs *fs, const struct inode *inode, const Hf__Node *node)
+bool name_access_excludes(const struct inode *inode, const Hf__Node *node)
 {
     const struct handle *h;
     if (node == NULL || inode->n_open == 0 || is_checked(inode) ||
         (node->file->perm & 044u) == 044u)
         return false;
-    LIST_FOREACH(h, &fs->handles, link) {
-        if (h->inode == inode && !h->closed && !name_access_may_read(h, node))
+    LIST_FOREACH(h, &inode->handles, in_inode) {
+        if (!name_access_may_read(h, node))
             return true;
     }
     return false;

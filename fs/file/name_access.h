@@ -41,10 +41,7 @@ void name_access_granted(struct handle *h, uint32_t needs);
 /* Let the descriptors of a file keep their access after a chmod(2) or chown(2).
  * @before: the inode's ownership before the change.
  * @owner: credentials that the cluster has accepted as the owner's; may be empty. */
-void name_access_keep(const struct fs *fs,
-                      const struct inode *inode,
-                      struct ownership before,
-                      const struct buf *owner);
+void name_access_keep(const struct inode *inode, struct ownership before, const struct buf *owner);
 
 /* Return true if a change may store a file in a directory that the kernel has not checked.
  * @h: the descriptor, or NULL. */
@@ -54,6 +51,6 @@ bool name_access_checks_parent(fuse_req_t req, const struct inode *inode, const 
 void name_access_require(const struct handle *h, uint32_t needs, Hf__Command *command);
 
 /* Return true if the inode has a descriptor that may not read the file in a response. */
-bool name_access_excludes(const struct fs *fs, const struct inode *inode, const Hf__Node *node);
+bool name_access_excludes(const struct inode *inode, const Hf__Node *node);
 
 #endif

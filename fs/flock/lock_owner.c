@@ -7,6 +7,7 @@
 #include "fs/flock/lease_lock.h"
 #include "fs/flock/lock_owner_ranges.h"
 #include "fs/flock/lock_owner_record.h"
+#include "fs/flock/owner_index.h"
 #include "raftstore/base/buf.h"
 
 #include <assert.h>
@@ -173,6 +174,19 @@ void lock_owner_attach(struct lock_owner *l)
     assert(l->handle != NULL);
     file_join(l);
     LIST_INSERT_HEAD(&l->handle->lock_owners, l, in_handle);
+    owner_index_add(l);
+    if (l->lost)
+        LIST_INSERT_HEAD(&l->file->fs->lost_owners, l, in_lost);
+}
+
+void lock_owner_set_lost(struct lock_owner *l, bool is_lost)
+{
+    if (l->handle != NULL && is_lost && !l->lost)
+        LIST_INSERT_HEAD(&l->file->fs->lost_owners, l, in_lost);
+    if (l->handle != NULL && !is_lost && l->lost)
+        LIST_REMOVE(l, in_lost);
+    l->lost = is_lost;
+    lock_owner_changed(l);
 }
 
 struct lock_owner *
@@ -293,6 +307,9 @@ void lock_owner_detach(struct lock_owner *l)
     byte_ranges_uncount(&l->ranges);
     file_leave(l);
     LIST_REMOVE(l, in_handle);
+    owner_index_remove(l);
+    if (l->lost)
+        LIST_REMOVE(l, in_lost);
     l->handle = NULL;
     lock_owner_changed(l);
     lock_owner_unref(l);
@@ -359,16 +376,16 @@ void lock_owner_set_process(struct lock_owner *l, uid_t uid, struct process_id p
         return;
     l->process = process;
     free(l->successors);
-    l->successors = NULL;
-    l->n_successors = 0;
-    if (process.pid == 0)
-        return;
     /* Even if the ancestors cannot be read, the process itself must get the signal for a lost lock
      * (mount option lost=). */
-    if (!process_lineage(l->file->fs->processes, process, &lineage))
-        lineage = (struct lineage){.n = 1, .n_successors = 1, .ids = {process}};
+    if (process.pid == 0 || !process_lineage(l->file->fs->processes, process, &lineage))
+        lineage = (struct lineage){.n_successors = process.pid != 0, .ids = {process}};
     l->n_successors = lineage.n_successors;
-    l->successors = xmemdup(lineage.ids, lineage.n_successors * sizeof l->successors[0]);
+    l->successors = process.pid != 0
+                        ? xmemdup(lineage.ids, lineage.n_successors * sizeof l->successors[0])
+                        : NULL;
+    if (l->handle != NULL)
+        owner_index_update(l);
 }
 
 bool lock_owner_holds(const struct lock_owner *l)

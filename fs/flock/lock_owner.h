@@ -119,6 +119,12 @@ struct lock_owner {
      * in progress in the cluster. */
     unsigned n_orphans;
     struct lock_request_list requests; /* All pending requests of this owner. */
+    /* The owner's place in the index by process (owner_index.h).  Not saved. */
+    struct actor *actor;
+    unsigned n_exited; /* Number of `successors` before the actor. */
+    LIST_ENTRY(lock_owner) in_actor;
+    LIST_ENTRY(lock_owner) in_inherited;
+    LIST_ENTRY(lock_owner) in_lost; /* In fs.lost_owners; see lock_owner_set_lost(). */
     LIST_ENTRY(lock_owner) in_file;
     LIST_ENTRY(lock_owner) in_fcntl; /* In lock_file.fcntl. */
     LIST_ENTRY(lock_owner) in_handle;
@@ -217,6 +223,8 @@ void lock_owner_changed(struct lock_owner *l);
 
 /* Record that the program holds the bytes start..end in `mode` (RANGE_NONE: not at all). */
 void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode);
+
+void lock_owner_set_lost(struct lock_owner *l, bool is_lost);
 
 /* Detach all lock owners of a handle after unmount, without releasing their locks. */
 void lock_owners_forget(struct handle *h);

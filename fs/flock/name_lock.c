@@ -101,13 +101,12 @@ void name_lock_bind_shown(struct fs *fs, const Hf__Node *node, uint64_t index)
 
 void name_lock_forget_name(const struct fs *fs, const struct inode *inode)
 {
-    unsigned n = fs->options->files ? 0 : inode->n_open;
-    for (struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0; h = LIST_NEXT(h, link)) {
-        if (h->inode != inode || h->closed)
-            continue;
+    struct handle *h;
+    if (fs->options->files)
+        return;
+    LIST_FOREACH(h, &inode->handles, in_inode) {
         h->is_of_file = true;
         handle_changed(h);
-        n--;
     }
 }
 
@@ -146,14 +145,12 @@ static bool has_other_holder(const struct lock_owner *l)
 
 static bool has_unlinked_handle(const struct fs *fs, const struct inode *inode)
 {
-    unsigned n = fs->options->files && inode->file_id != 0 ? 0 : inode->n_open;
-    for (const struct handle *h = LIST_FIRST(&fs->handles); h != NULL && n > 0;
-         h = LIST_NEXT(h, link)) {
-        if (h->inode != inode || h->closed)
-            continue;
+    const struct handle *h;
+    if (fs->options->files && inode->file_id != 0)
+        return false;
+    LIST_FOREACH(h, &inode->handles, in_inode) {
         if (h->is_unlinked)
             return true;
-        n--;
     }
     return false;
 }

@@ -3,6 +3,7 @@
 #include "fs/compat/core/features.h"
 #include "fs/core/path.h"
 #include "fs/file/tree_lock.h"
+#include "fs/flock/owner_index.h"
 #include "fs/flock/request.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/sys/blocked_threads.h"
@@ -31,7 +32,6 @@ struct blocked_thread {
 };
 
 struct fence_state {
-    bool may_have_lost;                    /* False if no lock owner is lost. */
     struct recent_loss losses[LOSSES_MAX]; /* Newest first. */
     uint64_t forgotten_unique;             /* `unique` of the newest loss that `losses` lacks. */
     uint64_t loss_ms;                      /* Loop time of the latest loss. */
@@ -84,7 +84,6 @@ void fence_note_loss(const struct lock_owner *l, struct process_id holder)
 {
     struct fs *fs = l->file->fs;
     struct fence_state *s = fs->fences;
-    s->may_have_lost = true;
     if (fs->current.unique > fs->newest_unique) /* The rate limit may be delaying that request. */
         fs->newest_unique = fs->current.unique;
     mount_record_note_loss(fs);
@@ -208,32 +207,18 @@ static bool is_fence(const struct lock_owner *l)
     return l->lost ? !l->is_dismissed : lock_owner_holds(l);
 }
 
-/* Return the lock owner of the mount that follows `l`, or the first one if `l` is NULL. */
-static struct lock_owner *next_owner(const struct fs *fs, const struct lock_owner *l)
-{
-    if (l != NULL && LIST_NEXT(l, in_file) != NULL)
-        return LIST_NEXT(l, in_file);
-    const struct lock_file *f = l != NULL ? l->file->hh.next : fs->lock_files;
-    while (f != NULL && LIST_EMPTY(&f->lock_owners))
-        f = f->hh.next;
-    return f != NULL ? LIST_FIRST(&f->lock_owners) : NULL;
-}
-
-/* Like next_owner(), for the owners whose lost locks still refuse changes. */
+/* Return the next owner whose lost lock still refuses changes, or the first if `after` is NULL. */
 static struct lock_owner *next_lost(const struct fs *fs, const struct lock_owner *after)
 {
-    struct lock_owner *l = fs->fences->may_have_lost ? next_owner(fs, after) : NULL;
-    while (l != NULL && !(l->lost && is_fence(l)))
-        l = next_owner(fs, l);
-    if (after == NULL)
-        fs->fences->may_have_lost = l != NULL;
+    struct lock_owner *l = after != NULL ? LIST_NEXT(after, in_lost) : LIST_FIRST(&fs->lost_owners);
+    while (l != NULL && !is_fence(l))
+        l = LIST_NEXT(l, in_lost);
     return l;
 }
 
 void fence_restored(struct fs *fs)
 {
     fs->fences->forgotten_unique = fs->life.loss_unique;
-    fs->fences->may_have_lost = true;
     for (const struct lock_owner *l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l))
         fence_note_loss(l, successors_first_alive(fs->processes, l->successors, l->n_successors));
 }
@@ -325,16 +310,24 @@ static bool list_lock(struct fence_list *list, const struct lock_owner *l)
     return true;
 }
 
+struct fence_listing {
+    struct caller *caller;
+    struct fence_list *list;
+};
+
+static bool list_if_relied_on(void *arg, const struct lock_owner *l)
+{
+    const struct fence_listing *s = arg;
+    return !lock_owner_holds(l) || l->lost || !may_rely_on(s->caller, l) || list_lock(s->list, l);
+}
+
 /* List all valid locks of the caller.  Return: false if the list is incomplete. */
 static bool list_all_locks(struct caller *c, struct fence_list *list)
 {
-    const struct fs *fs = c->request->fs;
-    const struct lock_owner *l = next_owner(fs, NULL);
-    for (unsigned n = 0; l != NULL && n < SEARCH_MAX; l = next_owner(fs, l), n++) {
-        if (lock_owner_holds(l) && !l->lost && may_rely_on(c, l) && !list_lock(list, l))
-            return false;
-    }
-    return l == NULL;
+    struct fs *fs = c->request->fs;
+    return fs->lock_files == NULL ||
+           owner_index_visit(fs, lineage_of(c), SEARCH_MAX, list_if_relied_on,
+                             &(struct fence_listing){c, list});
 }
 
 /* List the caller's lost locks that may be on the changed file under another name, because the

@@ -32,7 +32,8 @@ static void lose_handle(struct handle *h)
 /* Make the loss final: the owner's handles return ESTALE from now on. */
 static void lose(struct lock_owner *l)
 {
-    l->lost = l->loss_reported = true;
+    lock_owner_set_lost(l, true);
+    l->loss_reported = true;
     lock_owner_each_handle(l, lose_handle);
     lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     lock_owner_each_handle(l, l->file->fs->loss.wake_pollers);
@@ -102,8 +103,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
         pass->has_lost = true;
         client_revoke_changes(fs->client);
     }
-    l->lost = true;
-    lock_owner_changed(l);
+    lock_owner_set_lost(l, true);
     fence_note_loss(l, process);
     fs->loss.on_lock_lost(fs, l);
     lock_owner_each_handle(l, fs->loss.wake_pollers);
@@ -123,8 +123,7 @@ static void release_if_notified(struct pass *pass, struct lock_owner *l)
 static void on_resumed(struct pass *pass, struct lock_owner *l)
 {
     if (!l->loss_reported) {
-        l->lost = false;
-        lock_owner_changed(l);
+        lock_owner_set_lost(l, false);
     } else if (!grace_session_pending(pass->fs)) {
         release_if_notified(pass, l);
     }
@@ -298,11 +297,9 @@ bool lock_lost_during(const struct fuse_request *r)
     if (!fence_saw_loss(r))
         return false;
     fuse_request_lineage(r, &caller);
-    for (const struct lock_file *f = r->fs->lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lock_owners, in_file) {
-            if (l->lost && lock_owner_authorized(l, r->caller.uid, &caller))
-                return true;
-        }
+    LIST_FOREACH(l, &r->fs->lost_owners, in_lost) {
+        if (lock_owner_authorized(l, r->caller.uid, &caller))
+            return true;
     }
     return false;
 }

@@ -256,7 +256,7 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     file_change_take_id(c);
     if ((c->to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0 &&
         c->handle == NULL && c->inode->file_id == c->file_id)
-        name_access_keep(c->request.fs, c->inode, before, &c->credentials);
+        name_access_keep(c->inode, before, &c->credentials);
     reply_attr(c);
 }
 

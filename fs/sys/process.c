@@ -20,10 +20,6 @@
 #include <unistd.h>
 #include <uthash.h>
 
-/* Each cached process costs a descriptor, so the cache uses at most an eighth of the limit. */
-#define TABLE_MAX     256u
-#define TABLE_DIVISOR 8u
-
 #define PID_REUSE_TICKS 5u /* The kernel cannot cycle through all pids in so few clock ticks. */
 
 /* exec(2) changes a process's name without notice, so a cached name expires.  It is valid for
@@ -359,8 +355,8 @@ static int process_read(struct process_table *t, uint32_t pid, struct process_en
     if (fd == -ESRCH)
         return fd;
     /* If descriptors are short, the next process_trim() frees those of the cache. */
-    unsigned share = fd < 0 ? 0 : process_descriptor_limit() / TABLE_DIVISOR;
-    t->n_max = share < TABLE_MAX ? share : TABLE_MAX;
+    unsigned share = fd < 0 ? 0 : process_descriptor_limit() / PROCESS_CACHE_DIVISOR;
+    t->n_max = share < PROCESS_CACHE_MAX ? share : PROCESS_CACHE_MAX;
     int status_error = read_status(pid, &status);
     int r = read_running(pid, fd, &s);
     if (r == 0)

@@ -24,6 +24,10 @@
 
 #define LINEAGE_MAX 32u /* Maximum number of processes in a lineage. */
 
+/* Each cached process costs a descriptor, so the cache uses at most an eighth of the limit. */
+#define PROCESS_CACHE_MAX     256u
+#define PROCESS_CACHE_DIVISOR 8u
+
 struct process_id {
     uint32_t pid;   /* 0: none, or outside the daemon's PID namespace. */
     uint64_t start; /* Start time in clock ticks since boot. */

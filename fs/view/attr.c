@@ -207,7 +207,7 @@ struct inode *attr_file_inode(struct fs *fs,
     struct target name = target_of_name(directory, path);
     name_lock_bind(fs, &name, file_id, index);
     /* All descriptors of an inode share its page cache, which sendfile(2) reads without a request. */
-    if (name_access_excludes(fs, inode, node)) {
+    if (name_access_excludes(inode, node)) {
         fs_notify_attr_changed(fs, inode->number); /* The reply updates only the new inode. */
         inode_retire(&fs->inodes, inode);
         inode_unref(&fs->inodes, inode);

@@ -3,6 +3,7 @@
 
 #include "fs/control/control.h"
 #include "fs/sys/blocked_threads.h"
+#include "fs/sys/exit_set.h"
 #include "fs/sys/job.h"
 #include "fs/sys/kernel_lookup.h"
 #include "fs/sys/open_files.h"
@@ -83,6 +84,29 @@ bool blocked_threads_has_unread(int fuse_fd)
 bool process_alive(struct process_table *t, struct process_id id)
 {
     return id.pid != 0 && t->kernel->is_alive(t->kernel->arg, id.pid);
+}
+
+/* One process in four cannot be watched, as when the daemon has no descriptor to spare. */
+bool exit_set_add(struct exit_set *s, struct exit_member *m)
+{
+    if (m->id.pid % 4 == 0)
+        return false;
+    LIST_INSERT_HEAD(&s->members, m, link);
+    return true;
+}
+
+void exit_set_remove(struct exit_set *s, struct exit_member *m)
+{
+    (void)s;
+    LIST_REMOVE(m, link);
+}
+
+struct exit_member *exit_set_find(const struct exit_set *s)
+{
+    struct exit_member *m = LIST_FIRST(&s->members);
+    while (m != NULL && process_alive(s->processes, m->id))
+        m = LIST_NEXT(m, link);
+    return m;
 }
 
 struct process_id process_of_thread(struct process_table *t, uint32_t tid)

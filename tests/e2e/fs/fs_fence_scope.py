@@ -199,12 +199,55 @@ def test_cluster_refuses_a_daemons_change_after_its_inherited_lock_is_broken():
         a, b = hosts_with_files(race)
         with Shell(a, f"flock lock setsid --fork bash -c '{LOOP}'") as shell:
             shell.process.wait(60)
-            race.gate.hold(COMMAND)
-            shell.send("echo stale >> data")
-            wait_until(race.gate.held_requests)
-            race.break_lock(b, "lock")
-            race.gate.deliver()
-            assert not shell.succeeded() and b.read("data") == b"start"
+            check_write_in_flight_at_a_break_fails(race, shell, b)
+
+
+def check_write_in_flight_at_a_break_fails(race, shell, other_host):
+    race.gate.hold(COMMAND)
+    shell.send("echo stale >> data")
+    wait_until(race.gate.held_requests)
+    race.break_lock(other_host, "lock")
+    race.gate.deliver()
+    assert not shell.succeeded() and other_host.read("data") == b"start"
+
+
+def test_lock_fences_its_holder_after_a_change_by_another_process():
+    """That change files the lock under the process that acts for it, which can exit later."""
+    def check(script, locker_exits):
+        a, b = hosts_with_files(race)
+        with Shell(a, script) as shell:
+            a.write("unrelated", b"text")
+            assert not locker_exits or shell.run("kill $PPID; while [ -e /proc/$PPID/cwd ]; do sleep 0.01; done")
+            check_write_in_flight_at_a_break_fails(race, shell, b)
+
+    with racing("files") as race:
+        check_all(check, [(f"flock lock bash -c '{LOOP}'", False), (f"exec 9>>lock; flock 9; {LOOP}", False),
+                          (f"flock lock bash -c '{LOOP}'", True)])
+
+
+def test_write_reads_nothing_about_other_holders():
+    def reads_for_writes():
+        counts = []
+        for _ in range(2):
+            for _ in range(20):
+                os.pwrite(fd, b"x", 0)
+            counts.append(int(Path(f"/proc/{daemon_pid(race.mounts[0])}/io").read_text("utf-8").split()[5]))
+        return counts[1] - counts[0]
+
+    with racing("files") as race:
+        a, _ = hosts_with_files(race)
+        fd = a.open("data")
+        alone = reads_for_writes()
+        # More holders than the process cache has entries.
+        holders = [subprocess.Popen(["flock", "-sF", a.path("lock"), "sh", "-c", "echo; exec sleep 600"],
+                                    stdout=subprocess.PIPE) for _ in range(300)]
+        try:
+            assert all(holder.stdout.readline() for holder in holders)
+            assert reads_for_writes() < alone + 20 * 30
+        finally:
+            for holder in holders:
+                holder.kill()
+                holder.communicate()
 
 
 def test_every_descriptor_that_locked_is_lost():
