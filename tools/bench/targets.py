@@ -4,9 +4,9 @@
     tools/bench/targets.py BASELINE BUILDDIR [--rows LIST] [--networks LIST] [--rounds N] [--seconds N] [--dir DIR]
 
 Each build runs its own three nodes and a mount, and the measurements alternate between the builds.  Prints Markdown
-tables: the throughput on each network, and the round trips and syncs of common commands.  Needs root and takes
-about four minutes.  Both builds must have the same optimization level; docs/internals/benchmarking.md shows how
-to build a release.
+tables: the throughput on each network, the round trips and syncs of common commands, and the mount's CPU time on an
+idle and a crowded host.  Needs root and takes about five minutes.  Both builds must have the same optimization level;
+docs/internals/benchmarking.md shows how to build a release.
 
 Exit: 0 done; 1 a measurement failed; 2 usage error.
 """
@@ -17,11 +17,12 @@ import sys
 
 import harness
 import slow_network
+import targets_crowd
 import targets_rates
 import targets_trips
 
 NETWORKS = ["loopback", "1ms"]
-ALL_ROWS = [*targets_rates.ROWS, *targets_trips.COMMANDS]
+ALL_ROWS = [*targets_rates.ROWS, *targets_trips.COMMANDS, *targets_crowd.ROWS]
 EXTRA_ROWS = [name for name, row in targets_rates.ROWS.items() if not row.default]
 
 
@@ -90,6 +91,8 @@ def main() -> int:
                                           slow_network.MEMORY, options)
         if set(options.rows) & set(targets_trips.COMMANDS):
             problems += targets_trips.compare(options)
+        if set(options.rows) & set(targets_crowd.ROWS):
+            problems += targets_crowd.compare(options)
     except harness.FAILURES as e:
         problems.append(str(e))
     for problem in problems:
