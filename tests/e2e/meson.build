@@ -38,3 +38,13 @@ if get_option('b_sanitize') == 'none'
   test('catalog', find_program('test_catalog.py'), suite: 'unit')
   test('pages', find_program('test_pages.py'), suite: 'unit')
 endif
+
+test(
+  'smoke',
+  find_program('smoke'),
+  args: meson.project_build_root(),
+  depends: [holdfast, holdfastd, holdfast_gateway, mount_holdfast],
+  suite: 'smoke',
+  is_parallel: false,
+  timeout: 900,
+)
