@@ -1,3 +1,7 @@
+/* Retries have a budget of 20% of the requests of the last ten seconds, plus 100.  Without
+ * budget, a request that was rejected for load fails with EBUSY, and one with an unknown outcome
+ * waits.  Keepalives, renewals, releases and cancels are exempt.  So is resending after a
+ * reconnect or leader change, unless it recurs within 0.5 s. */
 #include "raftstore/client/bulkhead.h"
 
 #include <assert.h>

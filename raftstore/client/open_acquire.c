@@ -7,7 +7,10 @@
  *     not granted          it is sent as usual, and may wait
  *     response is lost     each retry of SESSION_OPEN carries the number and the owner, but no
  *                          paths.  It returns the first session if that has the locks, and the
- *                          command then fetches its cached result. */
+ *                          command then fetches its cached result.
+ *
+ * An open has no session that could deduplicate it.  A session number is issued once, so a
+ * duplicate acquires nothing, even after the session was closed. */
 #include "raftstore/client/internal.h"
 
 #include <assert.h>

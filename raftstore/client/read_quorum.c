@@ -1,4 +1,15 @@
-/* Plans and confirms reads that take one round trip. See read_quorum.h. */
+/* Plans and confirms reads that take one round trip. See read_quorum.h.
+ *
+ * Only a leader that has applied an entry of its own term, and everything committed, responds
+ * without confirmation.  Voters are identified by cluster id and incarnation, so a wiped node, a
+ * node of another cluster and a second address of one node confirm nothing.  Frames that arrive
+ * behind an unconfirmed response wait for it, so a caller never receives a response that is
+ * older than an event or result on the same connection.
+ *
+ * A read uses ReadIndex if too few voters respond, if the leader may reach them sooner, or if
+ * the confirmation is late.  So does a read through a mount's proxy or one that the policy
+ * denies, because a denial must be based on confirmed state.  When many clients read, one round
+ * for all costs less CPU than a probe from each. */
 #include "raftstore/client/internal.h"
 
 #include "raftstore/wire/frame.h"

@@ -13,7 +13,10 @@
  * timeouts open it; any response closes it, even "not leader" or "busy". Queries avoid a node with
  * an open breaker, and while there is a leader that node is probed once per backoff. Breakers never
  * isolate the client: without a leader the backoff is capped, and if all are open the best node is
- * tried. They do not affect traffic on established connections, such as keepalives. */
+ * tried. They do not affect traffic on established connections, such as keepalives.
+ *
+ * A node's name is resolved at every connect and once a minute, so that the last good addresses
+ * serve a failover during a DNS outage. */
 #include "raftstore/client/internal.h"
 
 #include <assert.h>

@@ -1,7 +1,12 @@
 /* Deadlock detection: search the wait-for graph of agents (client threads) for a cycle.
  *
  * A semaphore waiter needs any one holder to release.  A cycle through such a wait is a deadlock
- * only if enough of those holders are themselves stuck. */
+ * only if enough of those holders are themselves stuck.
+ *
+ * The search follows only holds, because a queue position never blocks permanently.  It gives up
+ * after LOCK_EDGES_MAX objects and lets the request wait.  Mounts request it for fcntl but not
+ * for flock: two threads that each open the file would get a false EDEADLK, and Linux does not
+ * check flock either.  Of two shared holders that both wait to upgrade, the second is rejected. */
 #include "raftstore/lock/layer_conflict.h"
 
 #include <assert.h>

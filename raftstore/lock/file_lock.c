@@ -1,4 +1,17 @@
-/* Locate the lock of a small file, and move it when the file's names change. */
+/* Locate the lock of a small file, and move it when the file's names change.
+ *
+ * A rename moves the caller's holds and the waiters.  It is refused if another session holds the
+ * file, or a mount without ids awaits it.  All names of a file share one lock and one queue,
+ * which stay with the file when one of several names goes.  That is refused if an API client
+ * holds or awaits the name, or another mount holds it.
+ *
+ * When the last name goes, the file's lock moves to /removed/ID, and the name's lock stays.  A
+ * removed file can still be locked by id, and never blocks its successor.  The table does not
+ * know which files are open, so each node caches the contents of the last 256 removed files.
+ * That cache is not replicated: only queries read it.
+ *
+ * A file exists independently of its locks, and unlocking never creates one.  Only a file that
+ * was created as a lease is removed when that lease ends. */
 #include "raftstore/lock/layer_object.h"
 
 #include <assert.h>

@@ -3,7 +3,14 @@
  * The holds stay in the table, so that the session can resume.  A ghost is a node that exists only
  * for them: a lock without a file, or an implicit directory that contains only ghosts.  Views skip
  * the holds and the ghosts.  A command that would meet either ends their sessions first, and so has
- * the same result as after a release. */
+ * the same result as after a release.
+ *
+ * A query by token, session or owner still finds a lapsed hold, so that its client does not
+ * forget a hold that can return.  Other subscribers receive `ended` at the deadline, and
+ * `granted` with the same token on a resume.  The session's own subscriber receives only
+ * `ended`, when the session ends.  Lapsed holds and ghosts count toward the quotas.  A session
+ * does not stay lapsed with a hold inside an ended lock directory, because that release removes
+ * files. */
 #include "raftstore/lock/layer_grant.h"
 
 static const struct claim any_hold = {.end = LOCK_RANGE_END, .exclusive = true};

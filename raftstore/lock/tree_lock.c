@@ -1,4 +1,16 @@
-/* Conflicts between tree locks and the holds above and below them.  See tree_lock.h. */
+/* Conflicts between tree locks and the holds above and below them.  See tree_lock.h.
+ *
+ * The owner of a tree lock can lock inside the tree, but must take the tree first.  An upgrade
+ * considers only holds, not waiters.  A link or rename cannot move a hold into a tree that
+ * another owner holds or awaits.  Directories and small files are not locks, so other clients
+ * can still change them, and the lease of an empty directory with an ordinary name blocks no
+ * tree lock.
+ *
+ * Deadlock detection and the eviction of lapsed sessions work across a tree lock and the locks
+ * that it covers, but only the holders of the requested lock are notified of a waiter.  A
+ * covered lock is shown as free.  A conflict reports the nearest tree lock above, or else the
+ * first lock below.  A tree lock leaves no file behind, and the root's is never listed, because
+ * the control directory has that name. */
 #include "raftstore/lock/layer_conflict.h"
 
 #include <assert.h>

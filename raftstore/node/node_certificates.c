@@ -18,7 +18,11 @@
  * If a list has more pages, the response has `next`, which the following request sends as `from`.
  *
  * The CA is read from CERTIFICATE_AUTHORITY_FILE for each request, because the renewal service
- * replaces that file. */
+ * replaces that file.
+ *
+ * The CA key is a file on every node, not replicated state, so snapshots do not contain it.  A
+ * renewal keeps the serial number, or for a gateway a digest of it, so a CRL entry covers all
+ * renewals. */
 #include "raftstore/node/node_internal.h"
 #include "raftstore/node/node_trust.h"
 

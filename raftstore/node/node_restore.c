@@ -1,3 +1,11 @@
+/* A restore ends all sessions and waits, because a resumed session could rely on locks that the
+ * backup lacks.  It renews all leases, because their holders may have done so.
+ *
+ * The new cluster id is derived from the members and the state, so the initial members compute
+ * it without communicating.  A sole member adds the time, so that two restores of one backup
+ * differ, and merges the registry from its old data and revoked.json.  Several members must
+ * compute the same state, so they merge nothing; their hosts repeat the missing revocations
+ * (tools/cli/cert/revocations.c). */
 #include "raftstore/node/node_restore.h"
 
 #include "raftstore/base/clock.h"

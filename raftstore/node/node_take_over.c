@@ -3,7 +3,11 @@
  * A takeover assumes that the old cluster is down. If it is running or returns, both clusters grant
  * the same locks, and resources that check fencing tokens reject the old cluster's. An old node
  * learns of the takeover from a former member and stops. It also persists that fact, because it may
- * be restarted where it cannot reach that member. */
+ * be restarted where it cannot reach that member.
+ *
+ * The log index encodes the era, so that needs no further replicated state.  Tokens advance by
+ * one year per era, and stay above the old cluster's even if it elects new leaders during that
+ * year.  One member of a later era is sufficient evidence, since an operator has decided. */
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/log.h"

@@ -1,4 +1,13 @@
-/* Refuses revoked identities, removed nodes, and certificates that impersonate a member. */
+/* Refuses revoked identities, removed nodes, and certificates that impersonate a member.
+ *
+ * Revocation is by name and key, so it covers renewals and outlasts a CA.  The leader logs a
+ * node's removal just before the membership change.  That record has no effect while the node is
+ * a member, so a failure between the two entries is harmless.
+ *
+ * A node checks its own copy of the registry.  A partitioned node can accept a revoked client,
+ * but can serve it neither a command nor a linearizable read.  A node accepts Raft messages from
+ * an unknown id with a valid certificate, because it may have missed the addition of the leader.
+ * Only the end of a rotation therefore excludes a host that has the CA key. */
 #include "raftstore/node/node_trust.h"
 
 #include <inttypes.h>

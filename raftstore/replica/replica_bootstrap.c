@@ -5,7 +5,11 @@
  * the third node's data. A node or log is called blank if it has only the bootstrap entry. A blank
  * node votes for a blank candidate, and counts votes, only after every initial member has requested
  * a vote with a blank log. A candidate with a longer log proves that the cluster exists, and normal
- * voting applies. */
+ * voting applies.
+ *
+ * The wait uses pre-votes, so no term changes, and a restart can still correct the member list.
+ * --bootstrap disables it on one node.  If all initial members lose their disks, no node can
+ * detect that, and they form a new cluster unless they run with --join. */
 #include "raftstore/replica/replica_impl.h"
 
 /* Return true if this node has only the bootstrap entry and has never voted in a later term. */

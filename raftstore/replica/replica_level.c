@@ -3,7 +3,11 @@
  * The leader proposes the new level after every member has been connected and supported it for
  * level_wait_ms. The wait restarts if a member disconnects, runs too old a version, or has an
  * operator's hold on the level. During the wait, an upgraded cluster can still be rolled back. A
- * cluster younger than level_wait_ms was bootstrapped with the new version and does not wait. */
+ * cluster younger than level_wait_ms was bootstrapped with the new version and does not wait.
+ *
+ * A leader of 0.3.0 can promise a mount of that release that a directory keeps its name for 250
+ * ms (a name grant).  At level 6, a new leader therefore rejects rmdir and rename as busy for
+ * that long, and does not raise the level sooner. */
 #include "raftstore/replica/replica_impl.h"
 
 #include "raftstore/base/protocol.h"
