@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#define UNSORTED_MAX 128u /* Beyond this number, new owners are sorted at once. */
+#define FEW_OWNERS 128u /* Beyond this number, owners are sorted before a search needs it. */
 
 struct actor {
     struct exit_member process; /* Must be first.  Its PID is the hash key. */
@@ -117,8 +117,10 @@ void owner_index_update(struct lock_owner *l)
     struct owner_index *x = l->file->fs->owner_index;
     owner_index_remove(l);
     owner_index_add(l);
-    if (x->n_unsorted > UNSORTED_MAX)
-        (void)sort(x, l, &no_caller);
+    /* Sorting two owners for each new one also clears the backlog. */
+    for (unsigned i = 0; i < 2 && x->n_unsorted + HASH_COUNT(x->actors) > FEW_OWNERS; i++)
+        if (LIST_EMPTY(&x->unsorted) || !sort(x, LIST_FIRST(&x->unsorted), &no_caller))
+            break;
 }
 
 bool owner_index_visit(struct fs *fs,
