@@ -40,10 +40,28 @@ static int check_name(const struct cert_inventory *v, const char *name, bool for
         name);
 }
 
+/* Return true if revoking the name also revokes the caller, and so closes its connection. */
 static bool is_caller(const struct cert_inventory *v, const char *name)
 {
     char uri[IDENTITY_URI_BYTES_MAX + 1];
-    return strcmp(identity_name(tls_context_identity(v->tls), uri), name) == 0;
+    const struct identity *own = tls_context_identity(v->tls);
+    char *id = xasprintf("%s %s", name, tls_context_key(v->tls));
+    /* Nodes before 0.6.0, which lack this field, revoke a key only under the given name. */
+    bool shares_key =
+        json_object_get(v->positions, id) != NULL && !cert_inventory_has_member(v, own->node_id) &&
+        json_object_get(json_object_get(v->responses, cert_newest(v->responses)), "now_s") != NULL;
+    free(id);
+    return shares_key || strcmp(identity_name(own, uri), name) == 0;
+}
+
+/* Revoke the keys of a name other than the caller's, which the last revocation covers. */
+static int revoke_other_keys(const struct cert_inventory *v, const char *name)
+{
+    int rv = 0;
+    for (const struct cert_entry *e = v->entries; e < v->entries + v->n && rv == 0; e++)
+        if (strcmp(e->name, name) == 0 && strcmp(e->crt.key, tls_context_key(v->tls)) != 0)
+            rv = identities_record(v->registry, "revoke", e->pem, 0);
+    return rv == 0 ? EXIT_DONE : cert_inventory_fail(v, rv, "revoke", name);
 }
 
 /* The nodes refuse a revoked key under every name but a member's.  A record for each name also
@@ -90,6 +108,16 @@ static int revoke_name(const struct cli *cli, const struct cert_inventory *v, co
     return EXIT_DONE;
 }
 
+static int revoke_own_key(const struct cli *cli, const struct cert_inventory *v, const char *dir)
+{
+    char *pem = cert_read(dir, "tls.crt");
+    int rv = identities_record(v->registry, "revoke", pem, 0);
+    free(pem);
+    if (rv == 0 && !cli->json)
+        (void)printf("revoked the key in %s under all its names\n", dir);
+    return rv == 0 ? EXIT_DONE : cert_inventory_fail(v, rv, "revoke the key in", dir);
+}
+
 int cert_revoke(struct cli *cli, bool force, int n, char **names)
 {
     const char *dirs[CERT_DIRS_MAX], *own = NULL;
@@ -111,16 +139,20 @@ int cert_revoke(struct cli *cli, bool force, int n, char **names)
         code = check_name(&v, names[i], force);
     json_t *revoked = json_array();
     bool has_host = false;
+    unsigned n_own = 0;
     for (int i = 0; i < n && code == EXIT_DONE; i++) {
         (void)json_array_append_new(revoked, json_string(names[i]));
         has_host |= strncmp(names[i], "client/", strlen("client/")) != 0;
-        if (is_caller(&v, names[i]))
-            own = names[i]; /* It comes last, because its revocation closes the connection. */
-        else
+        if (!is_caller(&v, names[i])) {
             code = revoke_name(cli, &v, names[i]);
+            continue;
+        }
+        own = names[i]; /* It comes last, because its revocation closes the connection. */
+        n_own++;
+        code = revoke_other_keys(&v, own);
     }
     if (code == EXIT_DONE && own != NULL)
-        code = revoke_name(cli, &v, own);
+        code = n_own == 1 ? revoke_name(cli, &v, own) : revoke_own_key(cli, &v, dirs[0]);
     if (code == EXIT_DONE && cli->json)
         code = print_json(json_pack("{s:O}", "revoked", revoked));
     else if (code == EXIT_DONE && has_host && access(HOST_CA_DIR, F_OK) == 0)

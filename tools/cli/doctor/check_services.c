@@ -40,6 +40,18 @@ static void check_service(struct doctor *d, enum host_service service, const cha
     free(log);
 }
 
+/* Return false if the node may run without its service, since it responds at a local address. */
+static bool needs_node_service(void)
+{
+    struct host_node node;
+    bool needs =
+        host_read_node(&node) == 0 &&
+        (access("/etc/systemd/system/multi-user.target.wants/holdfastd.service", F_OK) == 0 ||
+         !host_has_address(&node));
+    host_node_deinit(&node);
+    return needs;
+}
+
 void doctor_services(struct doctor *d, const struct doctor_node *node)
 {
     /* Another finding can be the cause, or a reason not to start the service. */
@@ -48,7 +60,7 @@ void doctor_services(struct doctor *d, const struct doctor_node *node)
             return;
     if (!host_has_systemd() || geteuid() != 0)
         return;
-    if (node->is_service && node->there && host_has_node_config())
+    if (node->is_service && node->there && needs_node_service())
         check_service(d, SERVICE_NODE,
                       "The service holdfastd does not run on this host, although a node responds "
                       "at its address");

@@ -299,14 +299,14 @@ static char *claim_name(const struct admission *a, const struct join_request *q)
     else if (has_old && !is_own && !is_holder && !is_old_barred)
         why = refuse("another host has joined as '%s'.  If this host was reinstalled, %s%s%sremove "
                      "%s/%s-%s on the inviting host; otherwise rename this host, or give a mount "
-                     "or gateway another --name.  Then retry",
+                     "another --name.  Then retry",
                      q->host, q->rows != NULL ? "run 'holdfast cert revoke " : "",
                      q->rows != NULL ? q->name : "", q->rows != NULL ? "' or " : "", a->dir,
                      identity_kind_name(q->identity.kind), q->host);
     else if (holder != NULL && !is_holder && (has_old || !is_replaceable(a, q, holder)))
         why = refuse("another host has joined as '%s'.  If this host was reinstalled, run "
                      "'holdfast cert revoke %s' on a node; otherwise rename this host, or give a "
-                     "mount or gateway another --name.  Then retry",
+                     "mount another --name.  Then retry",
                      q->host, q->name);
     else if (has_old && !is_own)
         (void)unlink(path); /* On failure, ca_sign() reports the conflict. */

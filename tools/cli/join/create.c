@@ -141,13 +141,14 @@ static int make_cluster(const struct cli_setup_options *opt)
     return code;
 }
 
-/* Return true if an earlier run has issued the first tokens.  A backup omits the invitations, so
+/* Return true if an earlier run has succeeded.  A backup omits the invitations, so
  * the certificate of a second host counts too. */
-static bool has_invited(void)
+static bool is_complete(void)
 {
     glob_t mounts = {0};
     (void)glob(HOST_CA_DIR "/mount-*", 0, NULL, &mounts);
-    bool has = mounts.gl_pathc > 1 || access(HOST_CA_DIR "/invitations", F_OK) == 0;
+    bool has = mounts.gl_pathc > 1 || (access(HOST_MOUNT_CONF, F_OK) == 0 && host_is_mounted() &&
+                                       access(HOST_CA_DIR "/invitations", F_OK) == 0);
     globfree(&mounts);
     return has;
 }
@@ -159,12 +160,6 @@ static int invite(const struct cli *cli,
 {
     static const enum identity_kind kinds[] = {IDENTITY_NODE, IDENTITY_MOUNT};
     int code = EXIT_DONE;
-    if (has_invited()) {
-        if (!cli->json)
-            (void)printf(
-                "To add a host, run 'holdfast cluster invite node', 'mount' or 'gateway'.\n");
-        return EXIT_DONE;
-    }
     host_note_change();
     for (unsigned i = 0; i < 2 && code == EXIT_DONE; i++) {
         json_t *one = NULL;
@@ -202,6 +197,7 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
         host_node_deinit(&node);
         return code;
     }
+    bool was_complete = is_complete();
     json_t *invitations = json_array();
     int mounted = EXIT_DONE; /* Other hosts can join even if this mount fails. */
     code = host_start_node(&node);
@@ -212,8 +208,10 @@ int cli_cluster_create(struct cli *cli, const struct cli_options *options, int n
     if (code == EXIT_DONE && !cli->json)
         (void)printf("The cluster is running, with this host as node %" PRIu64 ".%s\n", node.id,
                      mounted == EXIT_DONE ? "  Its locks are in " HOST_MOUNT_POINT "." : "");
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE && !was_complete)
         code = invite(cli, opt, &node, invitations);
+    else if (code == EXIT_DONE && !cli->json)
+        (void)printf("To add a host, run 'holdfast cluster invite node', 'mount' or 'gateway'.\n");
     if (code == EXIT_DONE && cli->json)
         host_set_result(json_pack("{s:I, s:s, s:s, s:O}", "id", (json_int_t)node.id, "raft_address",
                                   node.raft, "client_address", node.client, "invitations",

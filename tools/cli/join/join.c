@@ -117,7 +117,7 @@ static json_t *make_join_request(const struct join *j,
     struct identity own;
     if (host_identity_read(key_dir(j), &own))
         (void)snprintf(host, sizeof host, "%s", own.name);
-    else if (j->token.kind != IDENTITY_NODE && j->opt->name != NULL)
+    else if (j->token.kind == IDENTITY_MOUNT && j->opt->name != NULL)
         (void)snprintf(host, sizeof host, "%s", j->opt->name);
     else
         (void)gethostname(host, sizeof host - 1);

@@ -256,20 +256,24 @@ bool join_needs_new_identity(enum identity_kind kind, const char *name)
     struct identity own;
     const char *dir = kind == IDENTITY_GATEWAY ? HOST_GATEWAY_TLS : HOST_MOUNT_TLS;
     return host_identity_is_copy(dir) ||
-           (kind != IDENTITY_NODE && name != NULL && host_identity_read(dir, &own) &&
+           (kind == IDENTITY_MOUNT && name != NULL && host_identity_read(dir, &own) &&
             strcmp(own.name, name) != 0);
 }
 
 static int check_identity(enum identity_kind kind, const char *name)
 {
     char *uri = xasprintf(IDENTITY_SCHEME "mount/%s",
-                          name != NULL && kind != IDENTITY_NODE ? name : "host");
+                          name != NULL && kind == IDENTITY_MOUNT ? name : "host");
     int rv = identity_parse(bytes_str(uri), &(struct identity){0});
     free(uri);
     if (rv < 0)
         return cli_fail(
             EXIT_USAGE,
             "cannot join: --name is not a valid host name.  Use only letters, digits, '.' and '-'");
+    /* Earlier releases accept the option, and scripts rely on their output. */
+    if (kind == IDENTITY_GATEWAY && name != NULL && isatty(STDERR_FILENO))
+        cli_report("warning: --name has no effect on a gateway: give its names to 'holdfast "
+                   "cluster invite gateway'");
     if (kind == IDENTITY_GATEWAY || !host_has_node_config() || !join_needs_new_identity(kind, name))
         return EXIT_DONE;
     if (!host_identity_is_copy(HOST_MOUNT_TLS))
