@@ -220,8 +220,9 @@ def graceful_stop_fails_no_request(g, fronts, direct):
 def quota_of_one_user_does_not_affect_another(signer, ports):
     for port in ports:
         greedy, other = (Client(port, signer.token(name)) for name in ("greedy", "other"))
+        equal(greedy.acquire("/".join("c" * 15), "me", ttl=600).status, 200, "an acquire that uses up the quota")
         for i in range(10):
-            equal(greedy.acquire("/".join("d" * 20), "me").status, 503, "an acquire beyond the quota of directories")
+            equal(greedy.acquire("/".join("d" * 15), "me").status, 503, "an acquire beyond the quota of directories")
             equal(other.acquire(f"quota-{port}-{i}", "me").status, 200, "another user's acquire")
 
 

@@ -121,7 +121,8 @@ def only_vanished_hosts_are_revoked(op):
 
 def interrupted_restore_leaves_no_keys(op):
     for name in ("TERM", "KILL"):
-        op.type("a", f"""sleep 60 | script -qc 'echo $$ >/pid; exec holdfast backup restore /backup' /dev/null >/{name} &
+        op.type("a", f"""sleep 60 |
+                         script -qc 'echo $$ >/pid; exec holdfast backup restore /backup' /dev/null >/{name} &
                          until grep -qs 'A new cluster' /{name}; do sleep 0.1; done
                          ls /tmp/holdfast-backup.*/etc/holdfast/ca/ca.key && kill -{name} $(cat /pid) &&
                          while ls /tmp/holdfast-backup.*; do sleep 0.1; done""")

@@ -52,7 +52,8 @@ def each_ending_is_recorded(c, m, audit):
         equal(columns(records(c, "released"), "end", "pid", "kind"), [("held", os.getpid(), "flock")], "present holds")
     for name, event in (("expired", "expire"), ("broken", "break"), ("released", "release")):
         line = audit.one(["1"], event=event, path=name)
-        equal(columns(records(c, name), "end", "failed", "token"), [(name, name != "released", int(line["token"]))], name)
+        equal(columns(records(c, name), "end", "failed", "token"),
+              [(name, name != "released", int(line["token"]))], name)
     check(socket.gethostname() in records(c, "broken")[0]["broken_by"], "the record does not say who broke the lock")
 
 
@@ -78,7 +79,7 @@ def waiters_name_their_blocker(c, g, metric):
 def at_most_stops_all_descendants(c):
     reader, writer = os.pipe()
     script = f"trap '' TERM; exec >/proc/{os.getpid()}/fd/{writer}; setsid sleep 600 & sleep 600"
-    equal(start_run(c, "--at-most=500ms", "--grace=200ms", "hangs", "--", "sh", "-c", script).wait(60), 124, "exit status")
+    equal(start_run(c, "--at-most=500ms", "--grace=200ms", "hangs", "--", "sh", "-c", script).wait(60), 124, "status")
     os.close(writer)
     os.set_blocking(reader, False)
     equal(os.read(reader, 1), b"", "the pipe that the descendants had open")

@@ -47,7 +47,8 @@ def main(t):
     check_visible([cli, "history", "--mount", m.dir], ["closed/inside", "web/private", "web/public"])
     check_visible(as_user(4711, cli, "history", "--mount", m.dir), ["web/public"])
     check_visible(as_user(4711, cli, "history", "--mount", m.dir, "closed/inside"), [])
-    check_visible([cli, "history", "--cluster", c.addresses(), "--tls", c.tls("client/alice")], ["web/private", "web/public"])
+    check_visible([cli, "history", "--cluster", c.addresses(), "--tls", c.tls("client/alice")],
+                  ["web/private", "web/public"])
 
     tls = ("--tls", c.tls("client/test"))
     body = Gateway(c, "open", options=("--no-auth", *tls)).wait_ready().get("/history").body

@@ -46,7 +46,8 @@ class AsyncClient:
     def lock_all(self, names: Iterable[str], *, ttl: float = 30, wait: float = 0, shared: bool = False,
                  limit: int | None = None, note: str = "", at_most: float | None = None) -> _Acquisition[AsyncLockSet]:
         """Acquire up to 16 locks, all or none, in any order.  The options and errors are those of lock()."""
-        return _Acquisition(AsyncLockSet, Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most))
+        return _Acquisition(AsyncLockSet,
+                            Acquisition.all(self._gateways, names, ttl, wait, shared, limit, note, at_most))
 
     @overload
     def lock_any(self, names: Iterable[str], *, count: None = None, ttl: float = 30, wait: float = 0,

@@ -214,7 +214,7 @@ class Lease:
 
     async def _renew(self, failed: str, name: str, note: str | None, timeout: float) -> Response:
         term = self._term if now() < self.period_end else self.ttl
-        fields = {"ttl": term} if note is None else {"ttl": term, "note": note}
+        fields: dict[str, Any] = {"ttl": term} if note is None else {"ttl": term, "note": note}
         response = await self._send_renewal(failed, name, fields, timeout)
         if response.status == 400 and "is not a known field" in response.detail():
             raise Error(f"{failed}: {_NO_NOTES}", 400)
