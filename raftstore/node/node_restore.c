@@ -5,7 +5,7 @@
  * it without communicating.  A sole member adds the time, so that two restores of one backup
  * differ, and merges the registry from its old data and revoked.json.  Several members must
  * compute the same state, so they merge nothing; their hosts repeat the missing revocations
- * (tools/cli/cert/revocations.c). */
+ * (tools/cli/setup/cert/revocations.c). */
 #include "raftstore/node/node_restore.h"
 
 #include "raftstore/base/clock.h"

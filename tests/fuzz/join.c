@@ -5,8 +5,8 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "tests/fuzz/pki.h"
-#include "tools/cli/cert/cert.h"
-#include "tools/cli/join/join_request.h"
+#include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/join/join_request.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

@@ -72,9 +72,9 @@ fuzz_targets = {
   'join': {
     'sources': [
       files(
-        '../../tools/cli/cert/cert_files.c',
-        '../../tools/cli/cert/cert_rejoin.c',
-        '../../tools/cli/join/join_request.c',
+        '../../tools/cli/setup/cert/cert_files.c',
+        '../../tools/cli/setup/cert/cert_rejoin.c',
+        '../../tools/cli/setup/join/join_request.c',
         'join.c',
       ),
       fuzz_json,

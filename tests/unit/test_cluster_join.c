@@ -16,7 +16,7 @@
 
 #include "raftstore/base/clock.h"
 #include "raftstore/tls/ca.h"
-#include "tools/cli/join/admission.h"
+#include "tools/cli/setup/join/admission.h"
 
 static char base[64];
 

@@ -2,10 +2,10 @@
  *
  * To a host that is refused, a healthy cluster looks like one without a quorum.  The cluster checks
  * therefore run only with a certificate that is accepted. */
-#include "tools/cli/cert/cert.h"
-#include "tools/cli/cert/cert_origin.h"
-#include "tools/cli/cert/identities.h"
 #include "tools/cli/doctor/doctor.h"
+#include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/cert/cert_origin.h"
+#include "tools/cli/setup/cert/identities.h"
 
 #include "raftstore/tls/ca.h"
 

@@ -1,7 +1,7 @@
 /* Address checks of `holdfast doctor`: mounts, the gateway and commands must find the cluster when
  * they start.  A running client discovers new nodes, so an outdated list goes unnoticed until then. */
-#include "tools/cli/cert/cert.h"
 #include "tools/cli/doctor/doctor.h"
+#include "tools/cli/setup/cert/cert.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 /* Cluster checks of `holdfast doctor`: node health, connectivity and clocks. */
 #include "tools/cli/doctor/doctor.h"
-#include "tools/cli/join/join.h"
+#include "tools/cli/setup/join/join.h"
 
 #include <inttypes.h>
 #include <stdio.h>

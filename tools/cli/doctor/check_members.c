@@ -1,6 +1,6 @@
 /* Membership checks of `holdfast doctor`: the number of voters, and this host's node. */
 #include "tools/cli/doctor/doctor.h"
-#include "tools/cli/join/join.h"
+#include "tools/cli/setup/join/join.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Checks of `holdfast doctor` that the cluster cannot answer for this host: another machine may
  * respond at the node's address, or use the same certificate. */
-#include "tools/cli/cert/cert.h"
 #include "tools/cli/doctor/doctor.h"
+#include "tools/cli/setup/cert/cert.h"
 
 #include <stdlib.h>
 #include <unistd.h>

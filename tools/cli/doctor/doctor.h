@@ -15,7 +15,7 @@
 #define HOLDFAST_TOOLS_CLI_DOCTOR_DOCTOR_H
 
 #include "tools/cli/core/probe.h"
-#include "tools/cli/host/advice.h"
+#include "tools/cli/setup/host/advice.h"
 #include "tools/cli/status/query_nodes.h"
 
 struct doctor {
@@ -33,7 +33,7 @@ struct doctor {
 /* Record a finding, before those that it may have caused.  Takes ownership of `text` and `remedy`.
  *
  * @word: machine-readable type of the finding.
- * @remedy: instructions that fix the problem, with commands as described in host/advice.h. */
+ * @remedy: instructions that fix the problem, with commands as described in advice.h. */
 void doctor_report(struct doctor *d, const char *word, char *text, char *remedy);
 
 bool doctor_has_finding(const struct doctor *d, const char *word);

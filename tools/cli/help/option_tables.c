@@ -1,6 +1,6 @@
 #include "tools/cli/help/option_tables.h"
 #include "tools/cli/help/commands.h"
-#include "tools/cli/host/host.h"
+#include "tools/cli/setup/host/host.h"
 
 #include <stdlib.h>
 

@@ -1,0 +1,68 @@
+/* `holdfast cert`: checks the arguments of its subcommands. */
+#include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/cert/cert_revoke.h"
+#include "tools/cli/setup/cert/revocations.h"
+#include "tools/cli/setup/setup.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+/* Refuse to create a CA on a host of a cluster, which would reject that CA's certificates. */
+static int check_new_ca(const char *dir)
+{
+    const char *dirs[CERT_DIRS_MAX];
+    char *path = xasprintf("%s/ca.crt", dir);
+    bool exists = access(path, F_OK) == 0;
+    free(path);
+    /* Users other than root cannot search the certificate directories. */
+    if (exists || (cert_dirs(&(struct cli){0}, dirs) == 0 && access(HOST_MOUNT_TLS, F_OK) < 0))
+        return EXIT_DONE;
+    return cli_fail(EXIT_REFUSED,
+                    "cannot issue certificates: %s has no CA, and this host's cluster would not "
+                    "trust a new one.  Use the cluster's CA directory (" HOST_CA_DIR
+                    " on a node), or --force to create a CA for another cluster",
+                    dir);
+}
+
+int cli_cert_verb(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    const struct cli_admin_options *opt = &options->admin;
+    const char *verb = words[0];
+    bool is_revoke = strcmp(verb, "revoke") == 0, is_rotate = strcmp(verb, "rotate") == 0;
+    if (is_revoke && opt->unseen_ms > 0 && (n > 1 || opt->force))
+        return cli_fail(EXIT_USAGE, "cert revoke --unseen takes no names and no --force");
+    if (opt->dry_run && opt->unseen_ms == 0)
+        return cli_fail(EXIT_USAGE, "cert revoke --dry-run needs --unseen");
+    if (is_revoke && n == 1 && opt->unseen_ms == 0)
+        return cli_fail(EXIT_USAGE, "cert revoke needs a name, such as client/ann or mount/web1");
+    if (!is_revoke && n > 1)
+        return cli_fail(EXIT_USAGE, "cert %s takes no arguments (for a CA directory, write ./%s)",
+                        verb, verb);
+    /* A script for an earlier release can mean a CA directory with this name. */
+    if (is_revoke && access("revoke/ca.key", F_OK) == 0)
+        return cli_fail(EXIT_USAGE, "cert revoke is ambiguous here: write ./revoke to issue from "
+                                    "that CA directory, or revoke from another working directory");
+    if (opt->watch && (opt->force || cli->json))
+        return cli_fail(EXIT_USAGE, "cert renew --watch cannot be used with --force or --json");
+    if (is_rotate)
+        cli->tls_dir = NULL; /* Rotation always uses the node's certificate. */
+    int code = cli->tls_dir == NULL ? host_need_root("cert") : EXIT_DONE;
+    if (code != EXIT_DONE)
+        return code;
+    if (is_revoke) {
+        code =
+            n == 1 ? cert_revoke_unseen(cli, opt) : cert_revoke(cli, opt->force, n - 1, words + 1);
+        if (code == EXIT_DONE && !opt->dry_run)
+            revocations_sync(NULL);
+        return code;
+    }
+    return is_rotate                   ? cert_rotate(cli, opt)
+           : strcmp(verb, "list") == 0 ? cert_list(cli)
+                                       : cert_renew(cli, opt);
+}
+
+int cli_cert_command(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    int code = n < 2 || options->admin.force ? EXIT_DONE : check_new_ca(words[0]);
+    return code == EXIT_DONE ? cli_cert(cli, options, n, words) : code;
+}

@@ -1,0 +1,155 @@
+#include "tools/cli/setup/cert/revocations.h"
+
+#include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/recovery/backup.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define COPY       HOST_NODE_TLS "/" CERTIFICATE_REVOKED_FILE
+#define REQUEST_MS 3000
+
+static bool has_state(const json_t *row, const char *state)
+{
+    return strcmp(cert_string(row, "state"), state) == 0;
+}
+
+static bool is_barred(const json_t *row)
+{
+    return has_state(row, "revoked") || has_state(row, "removed");
+}
+
+/* Add rows to `names`, which maps names to keys to rows.  A barred row is never replaced.
+ * Return: `names`. */
+static json_t *add_rows(json_t *names, const json_t *rows)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        const char *name = cert_string(row, "name"), *key = cert_string(row, "key");
+        if (json_object_get(names, name) == NULL)
+            (void)json_object_set_new(names, name, json_object());
+        json_t *keys = json_object_get(names, name);
+        if (!is_barred(json_object_get(keys, key)))
+            (void)json_object_set(keys, key, row);
+    }
+    return names;
+}
+
+static size_t count_recorded(json_t *keys)
+{
+    const char *key;
+    json_t *row;
+    size_t n = 0;
+    json_object_foreach(keys, key, row) {
+        n += has_state(row, "recorded");
+    }
+    return n;
+}
+
+static json_t *read_copy(void)
+{
+    json_t *rows = json_load_file(COPY, 0, NULL), *names = add_rows(json_object(), rows);
+    json_decref(rows);
+    return names;
+}
+
+static void write_copy(json_t *names)
+{
+    json_t *rows = json_array(), *keys, *row;
+    const char *name, *key;
+    json_object_foreach(names, name, keys) {
+        size_t first = json_array_size(rows);
+        if (count_recorded(keys) == json_object_size(keys))
+            continue;
+        /* As in the registry, the record of a whole name precedes its keys. */
+        json_object_foreach(keys, key, row) {
+            (void)json_array_insert(rows, key[0] == '\0' ? first : json_array_size(rows), row);
+        }
+    }
+    char *text = json_dumps(rows, JSON_COMPACT);
+    if (json_array_size(rows) > 0 || access(COPY, F_OK) == 0)
+        (void)cert_write(HOST_NODE_TLS, CERTIFICATE_REVOKED_FILE, text, 0644);
+    free(text);
+    json_decref(rows);
+}
+
+/* Revoke the keys of a name that are barred in `known` but not in `current`, and update `current`.
+ * Return: as the functions in identities.h. */
+static int repeat(struct identities *registry, const char *name, json_t *known, json_t *current)
+{
+    const char *key;
+    json_t *row;
+    int rv = 0;
+    bool is_changed = false;
+    json_object_foreach(known, key, row) {
+        if (rv < 0 || key[0] == '\0' || !is_barred(row) || is_barred(json_object_get(current, key)))
+            continue;
+        rv = identities_record(registry, "revoke", cert_string(row, "certificate"), 0);
+        if (rv == 0)
+            is_changed = json_object_set(current, key, row) == 0;
+    }
+    /* Revoking the whole name would also revoke a key that was issued later. */
+    row = json_object_get(known, "");
+    if (rv == 0 && is_barred(row) && !is_barred(json_object_get(current, "")) &&
+        count_recorded(known) + count_recorded(current) == 0) {
+        rv = identities_revoke(registry, name);
+        if (rv == 0)
+            is_changed = json_object_set(current, "", row) == 0;
+    }
+    if (rv < 0)
+        cli_report("warning: a restore has undone the revocation or removal of %s, and repeating "
+                   "it failed: %s",
+                   name, registry->error);
+    else if (is_changed)
+        cli_report("revoked %s again, because a restore had undone its revocation or removal",
+                   name);
+    return rv;
+}
+
+void revocations_reconcile(struct identities *registry, const json_t *rows)
+{
+    json_t *known = read_copy(), *current = add_rows(json_object(), rows), *keys;
+    const char *name;
+    bool is_available = true;
+    json_object_foreach(known, name, keys) {
+        if (json_object_get(current, name) == NULL)
+            (void)json_object_set_new(current, name, json_object());
+        int rv = repeat(registry, name, keys, json_object_get(current, name));
+        is_available = rv == 0 || rv == -EPERM;
+        if (!is_available)
+            break;
+        /* The key of a member is refused for good.  Other refusals can concern the caller. */
+        if (rv < 0 && strncmp(name, "node/", strlen("node/")) != 0)
+            (void)json_object_set(current, name, keys);
+    }
+    if (is_available)
+        write_copy(current);
+    json_decref(current);
+    json_decref(known);
+}
+
+void revocations_sync(const char *addresses)
+{
+    json_t *rows = NULL;
+    if (geteuid() != 0 || access(HOST_NODE_CONF, F_OK) < 0 || access(HOST_NODE_TLS, W_OK) < 0)
+        return;
+    int fd = cert_lock();
+    struct identities *registry = identities_open(NULL, addresses, REQUEST_MS);
+    if (identities_list(registry, NULL, &rows) == 0)
+        revocations_reconcile(registry, rows);
+    identities_close(registry);
+    json_decref(rows);
+    cert_unlock(fd);
+}
+
+void revocations_recover(const char *data)
+{
+    json_t *state = backup_inspect_data(data);
+    int fd = cert_lock();
+    json_t *names = add_rows(read_copy(), json_object_get(state, "identities"));
+    write_copy(names);
+    cert_unlock(fd);
+    json_decref(names);
+    json_decref(state);
+}

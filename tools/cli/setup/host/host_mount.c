@@ -1,0 +1,218 @@
+/* Configures and starts this host's mount on /locks. */
+#include "tools/cli/setup/host/host.h"
+
+#include "tools/cli/core/probe.h"
+#include "tools/cli/setup/host/advice.h"
+
+#include "raftstore/base/durable_file.h"
+#include "raftstore/base/text_file.h"
+
+#include <errno.h>
+#include <mntent.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mount.h>
+#include <unistd.h>
+
+#define FILE_BYTES_MAX 65536u
+#define HEAD           "# The locks on " HOST_MOUNT_POINT ": see holdfast.conf(5).\nsource "
+#define TAIL           "\ntls " HOST_MOUNT_TLS "\n"
+
+/* Read the node addresses from the mount's generated configuration.
+ *
+ * Return: an owned string; NULL if the file is missing or was edited by hand and must not be
+ * changed. */
+static char *read_source(void)
+{
+    struct buf old = BUF_INIT;
+    size_t head = strlen(HEAD);
+    char *source = NULL;
+    if (text_file_read(HOST_MOUNT_CONF, FILE_BYTES_MAX, &old) == 0 && old.size > head &&
+        memcmp(old.data, HEAD, head) == 0) {
+        buf_add(&old, "", 1);
+        char *begin = (char *)old.data + head, *tail = strchr(begin, '\n');
+        if (tail != NULL && strcmp(tail, TAIL) == 0) {
+            *tail = '\0';
+            source = xstrdup(begin);
+        }
+    }
+    buf_deinit(&old);
+    return source;
+}
+
+static bool is_in_fstab(void)
+{
+    bool found = false;
+    FILE *f = setmntent("/etc/fstab", "re");
+    for (const struct mntent *m; f != NULL && !found && (m = getmntent(f)) != NULL;)
+        found = strcmp(m->mnt_fsname, "local") != 0 &&
+                (strcmp(m->mnt_dir, HOST_MOUNT_POINT) == 0 ||
+                 strcmp(m->mnt_dir, HOST_MOUNT_POINT "/") == 0) &&
+                (strcmp(m->mnt_type, "holdfast") == 0 || strcmp(m->mnt_type, "fuse.holdfast") == 0);
+    if (f != NULL)
+        (void)endmntent(f);
+    return found;
+}
+
+int host_mount_check(const char *source)
+{
+    char *generated = read_source(), *mounted = cli_cluster_of(HOST_MOUNT_POINT);
+    int code = EXIT_DONE;
+    /* host_mount() replaces a local mount. */
+    bool is_remote = mounted != NULL && strncmp(mounted, "unix:", strlen("unix:")) != 0;
+    if (generated == NULL && is_remote && !probe_mount_has_node(HOST_MOUNT_POINT, source, false))
+        code = cli_fail(
+            EXIT_REFUSED,
+            HOST_MOUNT_POINT
+            " is a mount of another cluster (%s), or does not respond.  Stop the programs "
+            "that use it, unmount it, remove it from /etc/fstab or " HOST_MOUNT_CONF ", and retry",
+            mounted);
+    else if (generated == NULL && !is_remote && is_in_fstab())
+        code = cli_fail(EXIT_REFUSED,
+                        "/etc/fstab has a line for " HOST_MOUNT_POINT
+                        ", which could mount another cluster at the next boot.  "
+                        "Remove the line, or mount it if it is for this cluster, and retry");
+    free(mounted);
+    free(generated);
+    return code;
+}
+
+char *host_mount_denial(const char *source, const char *tls)
+{
+    struct cli cli = {.tls_dir = tls, .timeout_ms = PROBE_MS, .own_signals = true};
+    Hf__Query query = HF__QUERY__INIT;
+    char uri[IDENTITY_URI_BYTES_MAX + 1], *text = NULL, *message = NULL;
+    if (uv_loop_init(&cli.loop) < 0)
+        return NULL;
+    cli.cluster = xstrdup(source);
+    query.what = HF__QUERY__WHAT__SHOW; /* Of the root directory: a mount's first request. */
+    query.brief = true;
+    if (tls_context_load(tls, &cli.tls, &message) == 0 && cli_connect(&cli, false) == EXIT_DONE &&
+        cli_query(&cli, &query, NULL, NULL) == -EACCES)
+        text = xasprintf("add the binding {\"certificate\": \"%s\", \"roles\": [...]} to the "
+                         "policy file on every node, and send SIGHUP to each holdfastd",
+                         strchr(identity_format(tls_context_identity(cli.tls), uri), ':') + 1);
+    cli_disconnect(&cli);
+    (void)uv_loop_close(&cli.loop);
+    tls_context_unref(cli.tls);
+    free(cli.cluster);
+    free(message);
+    return text;
+}
+
+static int start_mount(void)
+{
+    const char *const argv[] = {"mount.holdfast", "--config", HOST_MOUNT_CONF, HOST_MOUNT_POINT,
+                                NULL};
+    char *source = read_source();
+    char *denial = source != NULL ? host_mount_denial(source, HOST_MOUNT_TLS) : NULL;
+    char *command = advice_mount(HOST_MOUNT_CONF, HOST_MOUNT_POINT);
+    int code = EXIT_DONE;
+    if (denial != NULL)
+        code = cli_fail(EXIT_OS,
+                        "cannot mount " HOST_MOUNT_POINT
+                        ": the cluster's policy gives this host no access: %s.  Then retry",
+                        denial);
+    else if (host_has_systemd())
+        code = host_start_service("holdfast-mount@locks");
+    else if (host_run(argv) != 0)
+        code =
+            cli_fail(EXIT_OS, HOST_MOUNT_POINT " cannot be mounted: fix the error above and retry");
+    else
+        (void)fprintf(stderr,
+                      "systemd does not run here.  " HOST_MOUNT_POINT
+                      " is mounted; to mount it again, run this at every boot:" ADVICE_RUN "%s\n",
+                      command);
+    free(command);
+    free(denial);
+    free(source);
+    return code;
+}
+
+int host_mount(const char *source)
+{
+    int code = local_mount_retire();
+    if (code == EXIT_DONE && source != NULL)
+        code = host_mount_check(source);
+    if (code == EXIT_DONE)
+        code = host_make_dir("/etc/holdfast/mounts", 0755);
+    if (code == EXIT_DONE && source != NULL &&
+        (access(HOST_MOUNT_CONF, F_OK) < 0 || !host_is_mounted())) {
+        char *text = xasprintf(HEAD "%s" TAIL, source);
+        code = host_complete_config(HOST_MOUNT_CONF, text);
+        free(text);
+    }
+    if (code == EXIT_DONE)
+        code = host_make_dir(HOST_MOUNT_POINT, 0755);
+    return code != EXIT_DONE || host_is_mounted() ? code : start_mount();
+}
+
+bool host_is_mounted(void)
+{
+    char *cluster = cli_cluster_of(HOST_MOUNT_POINT);
+    bool found = cluster != NULL;
+    free(cluster);
+    return found;
+}
+
+int host_unmount_idle(const char *purpose)
+{
+    if (host_is_mounted()) {
+        char *status = NULL;
+        (void)probe_finish(probe_file(HOST_MOUNT_POINT "/.holdfast/status"), &status, NULL);
+        bool has_holds = status != NULL && strstr(status, "\nholds=") != NULL &&
+                         strstr(status, "\nholds=0\n") == NULL;
+        free(status);
+        if (has_holds || umount2(HOST_MOUNT_POINT, 0) < 0)
+            return cli_fail(EXIT_REFUSED,
+                            "cannot %s: " HOST_MOUNT_POINT
+                            " cannot be unmounted (%s).  Stop the programs that use it "
+                            "('fuser -vm " HOST_MOUNT_POINT "'), and retry",
+                            purpose, has_holds ? "this host holds locks" : strerror(errno));
+    }
+    (void)service_control(SERVICE_MOUNT, "stop", NULL); /* The mount need not be a service. */
+    return EXIT_DONE;
+}
+
+void host_mount_remove_config(void)
+{
+    char *source = read_source();
+    if (source != NULL)
+        (void)unlink(HOST_MOUNT_CONF); /* Without a certificate, the file mounts nothing. */
+    free(source);
+}
+
+static void write_source(const char *source)
+{
+    char *text = xasprintf(HEAD "%s" TAIL, source);
+    int rv = durable_file_replace(HOST_MOUNT_CONF, bytes_str(text), 0644, NULL);
+    if (rv < 0)
+        (void)cli_fail(EXIT_DONE,
+                       "warning: cannot write " HOST_MOUNT_CONF ": %s.  Set its source to %s",
+                       strerror(-rv), source);
+    free(text);
+}
+
+void host_mount_add_node(const char *client)
+{
+    char *source = read_source();
+    if (source == NULL)
+        return;
+    char *others = xasprintf(",%s,", source), *own = xasprintf(",%s,", client);
+    if (strstr(others, own) == NULL) {
+        char *all = xasprintf("%s,%s", source, client);
+        write_source(all);
+        free(all);
+    }
+    free(own);
+    free(others);
+    free(source);
+}
+
+void host_mount_set_nodes(const char *source)
+{
+    char *old = read_source();
+    if (old != NULL)
+        write_source(source);
+    free(old);
+}

@@ -1,0 +1,706 @@
+/* `holdfast cluster join TOKEN`: sets up this host as a node, a mount-only client or a gateway.
+ *
+ * The command checks the host (join_check.c), obtains certificates, writes the files and starts the
+ * services.  If a step fails, join_rollback.h undoes the earlier ones. */
+#include "tools/cli/setup/join/join.h"
+#include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/host/advice.h"
+#include "tools/cli/setup/host/gateway.h"
+#include "tools/cli/setup/host/host.h"
+#include "tools/cli/setup/join/admission.h"
+#include "tools/cli/setup/join/join_rollback.h"
+#include "tools/cli/setup/setup.h"
+
+#include "raftstore/base/text_file.h"
+#include "raftstore/net/connect.h"
+#include "raftstore/net/resolver.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define CONNECT_MS 5000
+/* Timeout of the join request; the server may have to wait for its cluster. */
+#define RESPONSE_MS   40000
+#define KEY_BYTES_MAX 65536
+#define BEHIND        "try again"
+
+struct join {
+    struct cli *cli;
+    const struct cli_setup_options *opt;
+    struct join_tokens tokens;
+    struct join_token token; /* The one that is being tried. */
+    char inviter[300];       /* HOST:PORT of its join server. */
+    bool replaces_identity;
+    bool renews;     /* The current request is only for renewed certificates. */
+    json_t *renewal; /* Owned: the response to that request; NULL if none was needed. */
+};
+
+/* ---- Connecting ------------------------------------------------------------------------------ */
+
+struct dial {
+    bool done;
+    int status, fd;
+};
+
+static void on_reached(void *arg, int status, int fd)
+{
+    struct dial *d = arg;
+    *d = (struct dial){.done = true, .status = status, .fd = fd};
+}
+
+static int fail_dial(const struct join *j, int status)
+{
+    const char *host = j->token.address.host;
+    if (status == UV_ECONNREFUSED)
+        return cli_fail(
+            EXIT_UNAVAILABLE,
+            "connection to %s refused: the join token has expired, or 'holdfast cluster serve' is "
+            "not running there.  Create a new token with 'holdfast cluster invite %s' on %s",
+            j->inviter, identity_kind_name(j->token.kind), host);
+    if (status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH || status == UV_ENETUNREACH)
+        return cli_fail(
+            EXIT_UNAVAILABLE,
+            "%s does not respond: check that no firewall blocks port %u and that %s is running",
+            j->inviter, j->token.address.port, host);
+    return cli_fail(EXIT_UNAVAILABLE,
+                    "cannot reach %s: %s.  If the name does not resolve, add it to /etc/hosts",
+                    j->inviter, resolver_error_text(status));
+}
+
+/* Connect to the join server.  Return: an exit code; errors are printed.
+ *
+ * @ret_near: receives the local address of the connection, which the caller frees. */
+static int dial(const struct join *j, int *ret_fd, char **ret_near)
+{
+    struct dial d = {.fd = -1};
+    struct sockaddr_storage own;
+    socklen_t size = sizeof own;
+    char near[INET6_ADDRSTRLEN + 1];
+    struct connector *r =
+        connector_start(&j->cli->loop, &j->token.address, CONNECT_MS, on_reached, &d);
+    (void)cli_run(j->cli, &d.done);
+    connector_close(r);
+    (void)uv_run(&j->cli->loop, UV_RUN_NOWAIT);
+    if (!d.done)
+        return cli_fail(EXIT_SIGNAL, "interrupted");
+    if (d.status != 0)
+        return fail_dial(j, d.status);
+    *ret_fd = d.fd;
+    if (getsockname(d.fd, (struct sockaddr *)&own, &size) == 0 &&
+        getnameinfo((const struct sockaddr *)&own, size, near, sizeof near, NULL, 0,
+                    NI_NUMERICHOST) == 0)
+        *ret_near = xstrdup(near);
+    return EXIT_DONE;
+}
+
+/* ---- Join request ---------------------------------------------------------------------------- */
+
+/* Return the directory of the key that a retry needs.  A node has the key of its host's mount. */
+static const char *key_dir(const struct join *j)
+{
+    return j->token.kind == IDENTITY_GATEWAY ? HOST_GATEWAY_TLS : HOST_MOUNT_TLS;
+}
+
+static json_t *make_join_request(const struct join *j,
+                                 const struct buf *request,
+                                 const char *raft,
+                                 const char *client)
+{
+    char secret[2 * JOIN_SECRET_BYTES + 1], host[256] = "";
+    struct identity own;
+    if (host_identity_read(key_dir(j), &own))
+        (void)snprintf(host, sizeof host, "%s", own.name);
+    else if (j->token.kind == IDENTITY_MOUNT && j->opt->name != NULL)
+        (void)snprintf(host, sizeof host, "%s", j->opt->name);
+    else
+        (void)gethostname(host, sizeof host - 1);
+    for (unsigned i = 0; i < JOIN_SECRET_BYTES; i++)
+        (void)snprintf(secret + 2 * i, 3, "%02x", j->token.secret[i]);
+    json_t *o = json_pack("{s:i, s:s, s:s%, s:s, s:I}", "format", ADMISSION_FORMAT, "secret",
+                          secret, "request", (const char *)request->data, request->size, "host",
+                          host, "clock_s", (json_int_t)(clock_wall_ns(clock_system()) / NS_PER_S));
+    if (j->token.kind == IDENTITY_GATEWAY)
+        (void)json_object_set_new(o, "gateway", json_true());
+    if (j->renews)
+        (void)json_object_set_new(o, "certificates", cert_rejoin_request(&(struct cli){0}));
+    if (raft != NULL) {
+        (void)json_object_set_new(o, "raft", json_string(raft));
+        (void)json_object_set_new(o, "client", json_string(client));
+    }
+    return o;
+}
+
+/* Report the join server's refusal.  A host that has joined before may have to leave first, which
+ * only the text of the refusal shows. */
+static int fail_refused(const struct join *j, const char *error)
+{
+    char *advice = NULL;
+    int code = strstr(error, ADMISSION_NO_ROUTE) != NULL ? EXIT_UNAVAILABLE : EXIT_REFUSED;
+    if (j->renews && strstr(error, "another cluster") != NULL) {
+        advice = advice_leave();
+        (void)cli_fail(EXIT_REFUSED,
+                       "cannot join through %s: %s.  To abandon that cluster and this host's locks "
+                       "in it, run this, and retry:" ADVICE_RUN "%s",
+                       j->inviter, error, advice);
+    } else if (strstr(error, ADMISSION_NEW_KEY) != NULL) {
+        advice = advice_new_key(j->token.kind);
+        (void)cli_fail(EXIT_REFUSED, "cannot join through %s: %s:" ADVICE_TEXT "%s", j->inviter,
+                       error, advice);
+    } else {
+        (void)cli_fail(code, "%s: %s", j->inviter, error);
+    }
+    free(advice);
+    return code;
+}
+
+/* Return false if the response shows that the cluster has not recorded this host's key. */
+static bool may_be_recorded(const struct buf *response)
+{
+    json_t *o = json_loadb((const char *)response->data, response->size, 0, NULL);
+    const char *error = cert_string(o, "error");
+    bool may = error[0] == '\0' || strstr(error, ADMISSION_NO_RECORD) != NULL ||
+               strstr(error, ADMISSION_NO_UPDATE) != NULL;
+    json_decref(o);
+    return may;
+}
+
+static int parse_response(const struct join *j, struct buf *response, json_t **ret)
+{
+    const char *error = NULL;
+    json_t *o = json_loadb((const char *)response->data, response->size, 0, NULL);
+    if (o == NULL)
+        return cli_fail(EXIT_UNAVAILABLE, "invalid response from %s: " BEHIND, j->inviter);
+    if (json_unpack(o, "{s:s}", "error", &error) == 0) {
+        int code = fail_refused(j, error);
+        json_decref(o);
+        return code;
+    }
+    *ret = o;
+    return EXIT_DONE;
+}
+
+/* Copy the private key between two certificate directories.  A host's node and mount share one key,
+ * which is safe because a node has all the rights of a mount.  A key in `to` that has no
+ * certificate is left over from an interrupted join and is replaced. */
+static int share_key(const char *from, const char *to)
+{
+    struct buf key = BUF_INIT;
+    char *source = xasprintf("%s/tls.key", from), *target = xasprintf("%s/tls.key", to);
+    char *crt = xasprintf("%s/tls.crt", to);
+    int code = host_make_dir(to, 0700);
+    if (access(crt, F_OK) < 0)
+        (void)unlink(target); /* On failure, host_write_file() reports the error. */
+    if (code == EXIT_DONE && text_file_read(source, KEY_BYTES_MAX, &key) < 0)
+        code = cli_fail(EXIT_CANT_WRITE, "cannot read %s", source);
+    if (code == EXIT_DONE)
+        code = host_write_file(target, (const char *)key.data, key.size, 0600);
+    if (key.size > 0)
+        explicit_bzero(key.data, key.size);
+    buf_deinit(&key);
+    free(crt);
+    free(target);
+    free(source);
+    return code;
+}
+
+/* Create the certificate signing request, and a key if the host has none. */
+static int make_request(const struct join *j, struct buf *ret_request)
+{
+    if (j->token.kind != IDENTITY_NODE || j->renews ||
+        (access(HOST_NODE_TLS "/tls.key", F_OK) == 0 &&
+         access(HOST_MOUNT_TLS "/tls.key", F_OK) < 0))
+        return host_make_csr(join_tls_dir(j->token.kind), ret_request);
+    int code = host_make_csr(HOST_MOUNT_TLS, ret_request);
+    return code == EXIT_DONE ? share_key(HOST_MOUNT_TLS, HOST_NODE_TLS) : code;
+}
+
+/* Send the join request.  The caller owns the response.  @ret_authority: the CA certificate, in
+ * PEM. */
+static int request_once(const struct join *j,
+                        json_t **ret_response,
+                        struct buf *ret_authority,
+                        char **ret_raft,
+                        char **ret_client)
+{
+    struct buf request = BUF_INIT, response = BUF_INIT;
+    char *near = NULL, *message = NULL;
+    unsigned port = j->opt->port != 0 ? j->opt->port : HOST_PORT;
+    bool is_new_node = j->token.kind == IDENTITY_NODE && !j->renews;
+    int fd = -1, listener = -1;
+    int code = is_new_node ? join_reserve_ports(j->opt->name, port, &listener) : EXIT_DONE;
+    if (code == EXIT_DONE)
+        code = dial(j, &fd, &near);
+    if (code == EXIT_DONE && is_new_node)
+        code = host_addresses(j->opt->name, near, port, ret_raft, ret_client);
+    if (code == EXIT_DONE)
+        code = make_request(j, &request);
+    if (code == EXIT_DONE) {
+        json_t *o = make_join_request(j, &request, *ret_raft, *ret_client);
+        (void)json_object_set_new(o, "listens", json_boolean(listener >= 0));
+        char *text = json_dumps(o, JSON_COMPACT);
+        if (exchange_request(fd, j->token.fingerprint, bytes_str(text), RESPONSE_MS, &response,
+                             ret_authority, &message) < 0)
+            code = cli_fail(
+                EXIT_UNAVAILABLE,
+                "cannot join through %s: %s (check that this is the join port, by default 7101)",
+                j->inviter, message);
+        explicit_bzero(text, strlen(text));
+        free(text);
+        json_decref(o);
+    }
+    if (fd >= 0)
+        (void)close(fd);
+    if (listener >= 0)
+        (void)close(listener);
+    /* The request is sent only after the server has presented its CA. */
+    if (ret_authority->size > 0 && may_be_recorded(&response)) {
+        join_keep_key(key_dir(j));
+        if (j->replaces_identity)
+            join_commit(); /* The old certificate does not match the kept key. */
+    }
+    if (code == EXIT_DONE && j->cli->interrupted)
+        code = cli_fail(EXIT_SIGNAL, "interrupted");
+    if (code == EXIT_DONE)
+        code = parse_response(j, &response, ret_response);
+    if (code == EXIT_DONE && cert_string(*ret_response, "trust")[0] != '\0') {
+        ret_authority->size = 0;
+        buf_printf(ret_authority, "%s", cert_string(*ret_response, "trust"));
+    }
+    free(message);
+    free(near);
+    buf_deinit(&request);
+    buf_deinit(&response);
+    return code;
+}
+
+/* Call request_once() with each token, until a node admits this host. */
+static int request_join(struct join *j,
+                        json_t **ret_response,
+                        struct buf *ret_authority,
+                        char **ret_raft,
+                        char **ret_client)
+{
+    int code = EXIT_UNAVAILABLE;
+    for (unsigned i = 0; i < j->tokens.n && (code == EXIT_UNAVAILABLE || code == EXIT_REFUSED);
+         i++) {
+        j->token = j->tokens.list[i];
+        (void)address_format(&j->token.address, j->inviter, sizeof j->inviter);
+        if (i > 0)
+            cli_report("trying the next join token, from %s", j->inviter);
+        free(*ret_raft);
+        free(*ret_client);
+        *ret_raft = *ret_client = NULL;
+        ret_authority->size = 0;
+        code = request_once(j, ret_response, ret_authority, ret_raft, ret_client);
+    }
+    return code;
+}
+
+/* ---- Applying the response ------------------------------------------------------------------- */
+
+static int write_certificate(const json_t *response,
+                             const char *kind,
+                             const char *dir,
+                             const struct buf *authority)
+{
+    const char *crt = json_string_value(json_object_get(response, kind));
+    if (crt == NULL)
+        return cli_fail(EXIT_UNAVAILABLE, "the join response has no certificate for a %s", kind);
+    struct certificate old, new;
+    char *pem = cert_read(dir, "tls.crt"),
+         *trust = xasprintf("%.*s", (int)authority->size, (const char *)authority->data);
+    int code = EXIT_DONE;
+    /* Only this cluster's certificate for the same role is replaced. */
+    if (certificate_parse(pem, &old) == 0 && certificate_parse(crt, &new) == 0 &&
+        old.identity.kind == new.identity.kind && certificate_issuer(pem, trust) >= 0) {
+        /* The inviting host's copy can predate this host's last renewal. */
+        if (old.expires_s > new.expires_s && strcmp(old.identity.name, new.identity.name) == 0 &&
+            strcmp(old.key, new.key) == 0 && json_object_get(response, "names") == NULL)
+            crt = pem;
+        code = cert_write_trust(dir, trust);
+        if (code == EXIT_DONE)
+            code = cert_write(dir, "tls.crt", crt, 0644);
+        free(trust);
+        trust = cert_read(dir, "ca.crt"); /* It may also contain external CAs. */
+    }
+    if (code == EXIT_DONE && strcmp(kind, "node") != 0)
+        code = host_identity_record(dir);
+    if (code == EXIT_DONE)
+        code = host_write_tls(dir, bytes_str(crt), bytes_str(trust != NULL ? trust : ""));
+    free(trust);
+    free(pem);
+    return code;
+}
+
+/* Return the members in a join response as a NULL-terminated array of "ID=RAFT,CLIENT" strings.
+ * The caller frees the array and *ret_clients with free_members().
+ *
+ * @own: the string for this host's node, which is appended; NULL if this host runs no node.
+ * @own_id: the ID of this host's node, whose entry in the response is skipped.
+ * @ret_clients: receives the other members' client addresses, comma-separated. */
+static char **
+members_of(const json_t *response, const char *own, json_int_t own_id, char **ret_clients)
+{
+    const json_t *list = json_object_get(response, "members");
+    size_t n = 0, i;
+    json_t *member;
+    struct buf clients = BUF_INIT;
+    char **ret = xcalloc(json_array_size(list) + 2, sizeof *ret);
+    json_array_foreach(list, i, member) {
+        json_int_t id = 0;
+        const char *raft = "", *client = "";
+        if (json_unpack(member, "{s:I, s:s, s:s}", "id", &id, "raft", &raft, "client", &client) <
+                0 ||
+            id == own_id)
+            continue;
+        ret[n++] = xasprintf("%lld=%s,%s", (long long)id, raft, client);
+        buf_printf(&clients, "%s%s", clients.size > 0 ? "," : "", client);
+    }
+    if (own != NULL)
+        ret[n++] = xstrdup(own);
+    buf_add(&clients, "", 1);
+    *ret_clients = (char *)clients.data;
+    return ret;
+}
+
+static void free_members(char **members, char *clients)
+{
+    for (char **m = members; *m != NULL; m++)
+        free(*m);
+    free(members);
+    free(clients);
+}
+
+/* Write a file that all nodes share, if the response includes it. */
+static int write_shared(const json_t *response, const char *name, const char *path)
+{
+    const char *text = json_string_value(json_object_get(response, name));
+    return text != NULL ? host_write_file(path, text, strlen(text), 0644) : EXIT_DONE;
+}
+
+/* Write the node's certificates, shared files, data directory and node.conf. */
+static int write_node(const json_t *response,
+                      const struct buf *authority,
+                      const char *raft,
+                      const char *client,
+                      bool standby)
+{
+    json_int_t id = json_integer_value(json_object_get(response, "id"));
+    char *own = xasprintf("%lld=%s,%s", (long long)id, raft, client), *clients;
+    char **members = members_of(response, own, id, &clients);
+    int code = id > 0 ? EXIT_DONE
+                      : cli_fail(EXIT_UNAVAILABLE, "the join response has no id for this node");
+    if (code == EXIT_DONE)
+        code = write_certificate(response, "node", HOST_NODE_TLS, authority);
+    if (code == EXIT_DONE)
+        code = share_key(HOST_NODE_TLS, HOST_MOUNT_TLS);
+    if (code == EXIT_DONE)
+        code = write_certificate(response, "mount", HOST_MOUNT_TLS, authority);
+    if (code == EXIT_DONE && symlink("tls", HOST_ROOT_TLS) < 0 && errno != EEXIST)
+        code = cli_fail(EXIT_CANT_WRITE, HOST_ROOT_TLS ": %s", strerror(errno));
+    if (code == EXIT_DONE)
+        code = host_make_data();
+    if (code == EXIT_DONE)
+        code = write_shared(response, "revoked", HOST_NODE_TLS "/ca.crl");
+    if (code == EXIT_DONE)
+        code = write_shared(response, "policy", HOST_POLICY);
+    if (code == EXIT_DONE)
+        code = host_write_node((uint64_t)id, (const char *const *)(uintptr_t)members,
+                               json_object_get(response, "policy") != NULL, standby);
+    free_members(members, clients);
+    free(own);
+    return code;
+}
+
+/* ---- Joining as a node, a mount or a gateway ------------------------------------------------- */
+
+/* Start the node and the mount before the node becomes a member, while a failure can be undone. */
+static int start_new_node(const struct join *j)
+{
+    struct host_node node;
+    if (!host_has_systemd()) {
+        join_commit(); /* The administrator needs the files to start the node. */
+        return EXIT_DONE;
+    }
+    if (host_read_node(&node) < 0)
+        return cli_fail(EXIT_REFUSED, HOST_NODE_CONF " is invalid or incomplete");
+    int code = host_start_node(&node);
+    if (code == EXIT_DONE)
+        code = host_mount(node.clients);
+    host_node_deinit(&node);
+    return code == EXIT_DONE && j->cli->interrupted ? cli_fail(EXIT_SIGNAL, "interrupted") : code;
+}
+
+/* Bring back a node whose certificates were renewed.  After a restore, it is not a member. */
+static int return_as_node(const struct join *j)
+{
+    struct host_node node;
+    if (!json_is_true(json_object_get(j->renewal, "moves"))) {
+        join_commit(); /* A running member already uses the new certificates. */
+        return join_restart_node(j->cli, j->opt);
+    }
+    (void)host_read_node(&node); /* rejoin_cluster() reports an invalid file. */
+    const struct cli_setup_options opt = {.standby = j->opt->standby || node.standby};
+    char *address = join_inviting_node(&j->token);
+    int code = rejoin_cluster(j->cli, &opt, address);
+    free(address);
+    host_node_deinit(&node);
+    return code;
+}
+
+/* Join as a node.  @is_there: the host is already admitted, so only the remaining steps are run. */
+static int join_as_node(struct join *j, bool is_there)
+{
+    if (j->renewal != NULL)
+        return return_as_node(j);
+    struct buf authority = BUF_INIT;
+    json_t *response = NULL;
+    char *raft = NULL, *client = NULL;
+    int code = is_there ? EXIT_DONE : request_join(j, &response, &authority, &raft, &client);
+    if (code == EXIT_DONE && !is_there)
+        code = write_node(response, &authority, raft, client, j->opt->standby);
+    if (code == EXIT_DONE && !is_there)
+        code = start_new_node(j);
+    if (code == EXIT_DONE)
+        code = join_start_node(j->cli, j->opt);
+    json_decref(response);
+    buf_deinit(&authority);
+    free(raft);
+    free(client);
+    return code;
+}
+
+/* Obtain and write the certificate of a mount or gateway.
+ *
+ * @ret_clients: receives the nodes' client addresses, comma-separated, which the caller frees. */
+static int join_as_client(struct join *j, char **ret_clients)
+{
+    struct buf authority = BUF_INIT;
+    json_t *response = NULL;
+    char *raft = NULL, *client = NULL;
+    int code = request_join(j, &response, &authority, &raft, &client);
+    if (code == EXIT_DONE)
+        code = write_certificate(response, identity_kind_name(j->token.kind),
+                                 join_tls_dir(j->token.kind), &authority);
+    if (code == EXIT_DONE)
+        free_members(members_of(response, NULL, 0, ret_clients), NULL);
+    json_decref(response);
+    buf_deinit(&authority);
+    return code;
+}
+
+static int join_as_mount(struct join *j, bool is_there)
+{
+    char *clients = NULL;
+    int code = is_there ? EXIT_DONE : join_as_client(j, &clients);
+    if (code == EXIT_DONE && j->replaces_identity)
+        host_mount_set_nodes(clients);
+    if (code == EXIT_DONE)
+        code = host_mount(clients);
+    free(clients);
+    if (code == EXIT_DONE && j->cli->json)
+        host_set_result(json_pack("{s:s}", "mount", HOST_MOUNT_POINT));
+    else if (code == EXIT_DONE)
+        (void)printf("The locks are in " HOST_MOUNT_POINT ".\n");
+    return code;
+}
+
+static int join_as_gateway(struct join *j, bool is_there)
+{
+    char *clients = NULL;
+    bool has_config = access(HOST_GATEWAY_CONF, F_OK) == 0;
+    int code = is_there ? EXIT_DONE : join_as_client(j, &clients);
+    if (code == EXIT_DONE && !is_there)
+        code = host_write_gateway(clients);
+    free(clients);
+    if (code == EXIT_DONE)
+        code = host_start_gateway();
+    if (code == EXIT_DONE && j->cli->json)
+        host_set_result(json_pack("{s:s}", "gateway", HOST_GATEWAY_CONF));
+    else if (code == EXIT_DONE && has_config)
+        (void)printf("The gateway is configured in " HOST_GATEWAY_CONF ".\n");
+    else if (code == EXIT_DONE)
+        (void)printf("The web UI is at http://" HOST_GATEWAY_LISTEN "/ui, for every user of this "
+                     "host.  To serve other hosts, join again with a token from 'holdfast cluster "
+                     "invite gateway --name NAME'.\n");
+    return code;
+}
+
+/* Obtain a certificate with the invitation's names, and add them to `state`.  A gateway that has
+ * joined before keeps its key. */
+static int request_names(struct join *j, bool is_there, json_t *state, char **ret_clients)
+{
+    struct buf authority = BUF_INIT;
+    json_t *response = NULL;
+    char *raft = NULL, *client = NULL;
+    int code = request_join(j, &response, &authority, &raft, &client);
+    const char *crt = cert_string(response, "gateway"), *names = cert_string(response, "names");
+    if (code == EXIT_DONE && (crt[0] == '\0' || names[0] == '\0'))
+        code = cli_fail(EXIT_REFUSED,
+                        "cannot join through %s: an older version of 'holdfast cluster serve' runs "
+                        "there.  Restart it, and create a new join token",
+                        j->inviter);
+    bool is_same = is_there && strcmp(names, cert_string(state, "names")) == 0;
+    if (code == EXIT_DONE && is_there && !is_same)
+        code = cert_write(HOST_GATEWAY_TLS, "tls.crt", crt, 0644);
+    if (code == EXIT_DONE && !is_there)
+        code = write_certificate(response, "gateway", HOST_GATEWAY_TLS, &authority);
+    if (!is_same)
+        free_members(members_of(response, NULL, 0, ret_clients), NULL);
+    (void)json_object_set_new(state, "names", json_string(names));
+    json_decref(response);
+    buf_deinit(&authority);
+    return code;
+}
+
+/* Repeating a completed join sends no request, so it also works after the token has expired. */
+static int join_as_https_gateway(struct join *j, bool is_there)
+{
+    struct invitation invitation;
+    char *clients = NULL;
+    int code = EXIT_DONE;
+    json_t *state = cert_read_json(HOST_GATEWAY_TLS, JOIN_STATE_FILE);
+    bool is_repeat = false;
+    if (state == NULL)
+        state = json_object();
+    for (unsigned i = 0; i < j->tokens.n && is_there; i++) {
+        invitation_set_name(&invitation, j->tokens.list[i].secret);
+        is_repeat |= strcmp(cert_string(state, "invitation"), invitation.name) == 0;
+    }
+    if (!is_repeat) {
+        code = request_names(j, is_there, state, &clients);
+        invitation_set_name(&invitation, j->token.secret);
+        (void)json_object_set_new(state, "invitation", json_string(invitation.name));
+    }
+    if (code == EXIT_DONE)
+        code = host_serve_https(j->cli, cert_string(state, "names"), j->opt->port, clients);
+    char *text = json_dumps(state, JSON_COMPACT);
+    if (code == EXIT_DONE)
+        code = cert_write(HOST_GATEWAY_TLS, JOIN_STATE_FILE, text, 0600);
+    free(text);
+    free(clients);
+    json_decref(state);
+    return code;
+}
+
+/* ---- Returning hosts ------------------------------------------------------------------------- */
+
+static bool is_renewed(const struct join *j, const char *dir)
+{
+    return json_object_get(json_object_get(j->renewal, "certificates"), dir) != NULL;
+}
+
+/* Make a running service load its renewed certificate without waiting for its next poll. */
+static void reload(const struct join *j, const char *dir, enum host_service service)
+{
+    pid_t pid = is_renewed(j, dir) ? service_pid(service) : 0;
+    if (pid != 0)
+        (void)kill(pid, SIGHUP);
+}
+
+/* Start an enabled service that could not start with its old certificate.  systemctl prints any
+ * error, which does not affect the role that the join token is for. */
+static void resume(const struct join *j, const char *dir, enum host_service service)
+{
+    if (is_renewed(j, dir) && service_pid(service) == 0 &&
+        service_control(service, "is-enabled", NULL))
+        (void)service_control(service, "start", NULL);
+}
+
+static int renew_certificates(struct join *j)
+{
+    struct buf authority = BUF_INIT;
+    char *raft = NULL, *client = NULL;
+    j->renews = true;
+    int code = request_join(j, &j->renewal, &authority, &raft, &client);
+    j->renews = false;
+    if (code == EXIT_DONE)
+        code = cert_rejoin_install(j->renewal);
+    if (code == EXIT_DONE) {
+        reload(j, HOST_NODE_TLS, SERVICE_NODE);
+        reload(j, HOST_MOUNT_TLS, SERVICE_MOUNT);
+        reload(j, HOST_GATEWAY_TLS, SERVICE_GATEWAY);
+    }
+    buf_deinit(&authority);
+    return code;
+}
+
+/* ---- The command ----------------------------------------------------------------------------- */
+
+static int give_up_identity(const struct join *j)
+{
+    static const char purpose[] = "replace this host's identity";
+    struct identity old;
+    (void)host_identity_read(key_dir(j), &old);
+    cli_report("this host has the identity %s/%s, and requests a new one",
+               identity_kind_name(old.kind), old.name);
+    int code =
+        old.kind == IDENTITY_GATEWAY ? host_stop_gateway(purpose) : host_unmount_idle(purpose);
+    return code == EXIT_DONE ? host_identity_remove(key_dir(j)) : code;
+}
+
+static int join_with_token(struct join *j)
+{
+    enum identity_kind kind = j->token.kind;
+    bool is_node = kind == IDENTITY_NODE, is_mount = kind == IDENTITY_MOUNT;
+    bool is_there = join_is_complete(kind) && !j->replaces_identity;
+    int code = EXIT_DONE;
+    if (j->replaces_identity)
+        code = give_up_identity(j);
+    else if (join_needs_renewal(&j->token, is_there))
+        code = renew_certificates(j);
+    else if (is_there && join_is_barred(kind, NULL))
+        code = join_fail_barred(kind);
+    if (code != EXIT_DONE)
+        return code;
+    return is_node             ? join_as_node(j, is_there)
+           : is_mount          ? join_as_mount(j, is_there)
+           : j->token.is_https ? join_as_https_gateway(j, is_there)
+                               : join_as_gateway(j, is_there);
+}
+
+int cli_cluster_join(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    const struct cli_setup_options *opt = &options->setup;
+    struct join j = {.cli = cli, .opt = opt};
+    host_watch_changes();
+    if (n != 2)
+        return cli_fail(EXIT_USAGE,
+                        "usage: holdfast cluster join TOKEN|FILE|- (create a token with "
+                        "'holdfast cluster invite node|mount|gateway' on a node)");
+    if (strchr(words[1], '/') == NULL && strrchr(words[1], ':') != NULL)
+        return host_print_result(rejoin_cluster(cli, opt, words[1]));
+    int code = join_get_tokens(words[1], &j.tokens);
+    if (code != EXIT_DONE)
+        return code;
+    j.token = j.tokens.list[0];
+    if (j.token.kind != IDENTITY_NODE && opt->standby)
+        return cli_fail(EXIT_USAGE,
+                        "--standby applies only to nodes, but this join token is for a %s",
+                        identity_kind_name(j.token.kind));
+    code = join_check_host(&j.token, opt->name);
+    if (code == EXIT_DONE)
+        code = join_begin(cli);
+    if (code != EXIT_DONE)
+        return code;
+    (void)umask(022); /* The services run as other users, and must read the new files. */
+    j.replaces_identity = join_needs_new_identity(j.token.kind, opt->name);
+    code = join_with_token(&j);
+    if (code == EXIT_DONE) {
+        join_commit();
+        resume(&j, HOST_MOUNT_TLS, SERVICE_MOUNT);
+        resume(&j, HOST_GATEWAY_TLS, SERVICE_GATEWAY);
+        code = cert_enable_renewal(cli);
+    } else {
+        join_rollback();
+    }
+    json_decref(j.renewal);
+    return host_print_result(code);
+}

@@ -1,0 +1,179 @@
+/* `holdfast cluster leave`: takes this host's mount and gateway out of the cluster.
+ *
+ *     check for locks --> stop the service --> check again --> revoke the key --> remove the files
+ *
+ * The second check finds a lock that was granted before the service stopped.  A command that is
+ * interrupted resumes when it is repeated. */
+#include "tools/cli/setup/cert/cert.h"
+#include "tools/cli/setup/cert/identities.h"
+#include "tools/cli/setup/host/advice.h"
+#include "tools/cli/setup/host/gateway.h"
+#include "tools/cli/setup/join/join.h"
+#include "tools/cli/setup/setup.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define PURPOSE "leave the cluster"
+
+struct leaving_role {
+    struct identity identity;
+    const char *dir;
+    bool revokes; /* The key is valid, and belongs to this host alone. */
+    uint64_t timeout_ms;
+    size_t n_holds;
+};
+
+static void count_holds(void *arg, const Hf__Node *node)
+{
+    struct leaving_role *role = arg;
+    size_t size = strlen(role->identity.name);
+    for (size_t i = 0; i < node->n_holds; i++) {
+        struct wire_origin origin = wire_hold_origin(node->holds[i]);
+        /* A certificate also speaks for the hosts NAME:SUFFIX. */
+        if (origin.host.size > size && ((const char *)origin.host.data)[size] == ':')
+            origin.host.size = size;
+        role->n_holds += !node->holds[i]->lapsed &&
+                         bytes_equal(origin.host, bytes_str(role->identity.name)) &&
+                         origin.is_gateway == (role->identity.kind == IDENTITY_GATEWAY);
+    }
+}
+
+static int need_no_holds(struct leaving_role *role)
+{
+    struct cli cli = {.tls_dir = role->dir, .timeout_ms = role->timeout_ms, .own_signals = true};
+    if (!role->revokes)
+        return EXIT_DONE; /* Holds under this name are another host's. */
+    if (uv_loop_init(&cli.loop) < 0)
+        return cli_fail(EXIT_OS, "cannot " PURPOSE ": out of file descriptors");
+    cli.cluster = identities_known_addresses(role->dir);
+    int code = cli_connect(&cli, false);
+    int status = code == EXIT_DONE ? cli_walk(&cli, "", count_holds, role) : 0;
+    /* If the policy hides the root directory, host_unmount_idle() still knows the mount's locks. */
+    if (status != 0 && status != -EACCES)
+        code = cli_fail_status(&cli, status, "cluster leave", NULL);
+    else if (role->n_holds > 0)
+        code =
+            cli_fail(EXIT_REFUSED,
+                     "cannot " PURPOSE ": the %s %s holds %zu lock%s (see 'holdfast ls').  Let the "
+                     "holders finish or release them, and retry",
+                     identity_kind_name(role->identity.kind), role->identity.name, role->n_holds,
+                     role->n_holds == 1 ? "" : "s");
+    cli_disconnect(&cli);
+    (void)uv_loop_close(&cli.loop);
+    tls_context_unref(cli.tls);
+    free(cli.cluster);
+    return code;
+}
+
+static int revoke_own_key(const struct leaving_role *role)
+{
+    struct identities *registry = identities_open(role->dir, NULL, role->timeout_ms);
+    int rv = identities_leave(registry), code = EXIT_DONE;
+    /* The revocation closes the connection, possibly before the response arrives. */
+    if (rv < 0 && !join_is_barred(role->identity.kind, NULL))
+        code = cli_fail(rv == -EPERM || rv == -ENOTSUP ? EXIT_REFUSED : EXIT_UNAVAILABLE,
+                        "cannot " PURPOSE
+                        ": %s.  Retry when all nodes run 0.6.0 or later and have a quorum",
+                        registry->error);
+    identities_close(registry);
+    return code;
+}
+
+static int leave_role(struct leaving_role *role)
+{
+    bool is_mount = role->identity.kind == IDENTITY_MOUNT;
+    bool was_running = is_mount ? host_is_mounted() : service_pid(SERVICE_GATEWAY) != 0;
+    int code = is_mount ? host_unmount_idle(PURPOSE) : host_stop_gateway(PURPOSE);
+    if (code != EXIT_DONE)
+        return code;
+    code = need_no_holds(role);
+    if (code == EXIT_DONE && role->revokes)
+        code = revoke_own_key(role);
+    if (code != EXIT_DONE) {
+        if (was_running) /* These print their own errors. */
+            (void)(is_mount ? host_mount(NULL) : host_start_gateway());
+        return code;
+    }
+    (void)service_control(is_mount ? SERVICE_MOUNT : SERVICE_GATEWAY, "disable", NULL);
+    code = host_identity_remove(role->dir);
+    (void)rmdir(role->dir); /* It stays if it has files of the administrator. */
+    if (is_mount)
+        host_mount_remove_config();
+    return code;
+}
+
+/* Add the role `kind` to `roles` if this host has it, and check that it can leave. */
+static int
+add_role(const struct cli *cli, enum identity_kind kind, struct leaving_role *roles, unsigned *n)
+{
+    struct leaving_role *role = &roles[*n];
+    *role = (struct leaving_role){.dir = join_tls_dir(kind), .timeout_ms = cli->timeout_ms};
+    if (!host_identity_read(role->dir, &role->identity))
+        return !join_is_complete(kind)
+                   ? EXIT_DONE
+                   : cli_fail(EXIT_REFUSED,
+                              "cannot " PURPOSE ": the cluster's CA did not issue %s/tls.crt.  "
+                              "Stop the %s, and run 'holdfast cert revoke' on a node",
+                              role->dir, identity_kind_name(kind));
+    char *key = xasprintf("%s/tls.key", role->dir);
+    role->revokes = access(key, F_OK) == 0 && !host_identity_is_copy(role->dir) &&
+                    !host_identity_is_shared(role->dir) && !join_is_barred(kind, NULL);
+    free(key);
+    (*n)++;
+    return need_no_holds(role);
+}
+
+static int leave_roles(const struct cli *cli, enum identity_kind only, json_t *left)
+{
+    struct leaving_role roles[2];
+    unsigned n = 0;
+    int code = only != IDENTITY_GATEWAY ? add_role(cli, IDENTITY_MOUNT, roles, &n) : EXIT_DONE;
+    if (code == EXIT_DONE && only != IDENTITY_MOUNT)
+        code = add_role(cli, IDENTITY_GATEWAY, roles, &n);
+    for (unsigned i = 0; i < n && code == EXIT_DONE; i++) {
+        char uri[IDENTITY_URI_BYTES_MAX + 1];
+        const char *name = identity_name(&roles[i].identity, uri);
+        code = leave_role(&roles[i]);
+        (void)json_array_append_new(left, json_string(name));
+        if (code == EXIT_DONE && !cli->json)
+            (void)printf("This host is no longer %s.  %s\n", name,
+                         roles[i].revokes ? "Its key is revoked, and the name is free."
+                                          : "Its key was revoked before, or stays valid because "
+                                            "another host has it too.");
+    }
+    return code;
+}
+
+int cli_cluster_leave(struct cli *cli, const struct cli_options *options, int n, char **words)
+{
+    const char *dirs[CERT_DIRS_MAX];
+    enum identity_kind only = n == 2 ? join_token_kind(words[1]) : IDENTITY_NONE;
+    (void)options;
+    if (n != 1 && only != IDENTITY_MOUNT && only != IDENTITY_GATEWAY)
+        return cli_fail(EXIT_USAGE, "usage: holdfast cluster leave [mount|gateway]");
+    int code = host_need_root("cluster leave");
+    if (code != EXIT_DONE)
+        return code;
+    if (only != IDENTITY_GATEWAY && host_has_node_config())
+        return cli_fail(EXIT_REFUSED,
+                        "cannot " PURPOSE
+                        ": this host is a node.  Remove it with 'holdfast member remove ID', "
+                        "or only its gateway with 'holdfast cluster leave gateway'");
+    json_t *left = json_array();
+    int fd = cert_dirs(&(struct cli){0}, dirs) > 0 ? cert_lock() : -1;
+    code = leave_roles(cli, only, left);
+    cert_unlock(fd);
+    bool changed = json_array_size(left) > 0;
+    if (changed && cert_dirs(&(struct cli){0}, dirs) == 0)
+        (void)service_control(SERVICE_RENEWAL, "disable", "--now");
+    if (code == EXIT_DONE && cli->json)
+        code = print_json(json_pack("{s:O, s:b}", "left", left, "changed", (int)changed));
+    else if (code == EXIT_DONE && !changed)
+        (void)printf("This host has no %s that has joined a cluster.\n",
+                     n == 2 ? words[1] : "mount or gateway");
+    json_decref(left);
+    return code;
+}
