@@ -51,7 +51,7 @@ static void exec(struct history_db *d, const char *sql)
         check(d, sqlite3_exec(d->sqlite, sql, NULL, NULL, NULL));
 }
 
-sqlite3_stmt *db_query(struct history_db *d, const char *sql, const struct db_value *values)
+sqlite3_stmt *db_query(struct history_db *d, const char *sql, const struct db_value *values, int n)
 {
     unsigned at = 0;
     while (at < STATEMENTS_MAX && d->statements[at].sql != sql && d->statements[at].sql != NULL)
@@ -64,7 +64,9 @@ sqlite3_stmt *db_query(struct history_db *d, const char *sql, const struct db_va
         return NULL;
     d->statements[at].sql = sql;
     (void)sqlite3_reset(*stmt); /* db_row() has reported any error. */
-    for (int i = 0; i < sqlite3_bind_parameter_count(*stmt); i++) {
+    int n_parameters = sqlite3_bind_parameter_count(*stmt);
+    assert(n_parameters <= n);
+    for (int i = 0; i < n_parameters; i++) {
         const struct bytes *b = values[i].blob;
         check(d, b == NULL ? sql_bind_u64(*stmt, i + 1, MIN(values[i].number, INT64_MAX))
                            : sqlite3_bind_blob64(*stmt, i + 1, b->size > 0 ? b->data : "", b->size,

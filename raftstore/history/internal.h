@@ -62,9 +62,11 @@ struct db_value {
 
 /* Bind the parameters of the statement `sql`, a string constant.  DB_QUERY() returns the statement
  * for db_row().  DB_RUN() runs it, and returns the first column of its first row, or 0. */
-#define DB_QUERY(d, sql, ...) db_query(d, sql, (const struct db_value[]){__VA_ARGS__})
-#define DB_RUN(d, sql, ...)   db_run(d, DB_QUERY(d, sql, __VA_ARGS__))
-sqlite3_stmt *db_query(struct history_db *d, const char *sql, const struct db_value *values);
+#define DB_QUERY(d, sql, ...)                                                                      \
+    db_query(d, sql, (const struct db_value[]){__VA_ARGS__},                                       \
+             sizeof((const struct db_value[]){__VA_ARGS__}) / sizeof(struct db_value))
+#define DB_RUN(d, sql, ...) db_run(d, DB_QUERY(d, sql, __VA_ARGS__))
+sqlite3_stmt *db_query(struct history_db *d, const char *sql, const struct db_value *values, int n);
 uint64_t db_run(struct history_db *d, sqlite3_stmt *stmt);
 bool db_row(struct history_db *d, sqlite3_stmt *stmt);
 

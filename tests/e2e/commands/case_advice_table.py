@@ -101,10 +101,10 @@ def restored(op):
 
 # The state, and the first finding on the node, the mount host, the gateway and the administrator's host.
 TABLE = (
-    (revoked, "revoked", "revoked", "revoked", "revoked"),
     (moved_without_notice, "member-address", None, None, None),
     (moved, "mount-nodes", "mount-nodes", "gateway-nodes", "cluster-nodes"),
     (removed, "no-member", "mount-nodes", "gateway-nodes", "cluster-nodes"),
+    (revoked, "revoked", "revoked", "revoked", "revoked"),
     (expired, "certificate-time", "certificate-time", "certificate-time", "certificate-time"),
     (no_quorum, "away", "away", "away", "away"),
     (missed_rotation, "other-ca", "other-ca", "other-ca", "other-ca"),
