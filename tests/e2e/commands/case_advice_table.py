@@ -124,7 +124,11 @@ def follow(op, host, remedy):
         with PASTING:
             output = op.paste(place, script)
         for join in commands(output):
-            op.type(host, join)
+            # The node keeps the key of its revoked mount, which is valid only while the node is a member.
+            result = op.type(host, f"{join} 2>refusal || {{ cat refusal; grep -q 'key cannot be reused' refusal; }}")
+            if "key cannot be reused" in result:
+                equal(host, NODE, "the host that needs a new key")
+                follow(op, host, result)
         if script.split()[0] == "export":  # Each command of the test has its own shell.
             op.type(host, f"echo {script.strip()} >>.profile")
     for target, source in re.findall(r"replace (\S+) with a copy of (\S+)", remedy):
