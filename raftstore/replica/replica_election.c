@@ -6,8 +6,6 @@
  * and several round trips to hear from a winner.  None of this affects safety, which rests on the votes. */
 #include "raftstore/replica/replica_impl.h"
 
-#include "raftstore/base/random.h"
-
 static uint64_t timeout_ns(const struct replica *r)
 {
     return replica_election_ms(r) * NS_PER_MS;
@@ -79,15 +77,26 @@ bool election_on_timeout(struct replica *r)
     return true;
 }
 
+/* Return this node's position among the voters, in an order that rotates with the term. */
+static uint64_t turn(const struct replica *r)
+{
+    uint64_t n_before = 0, n_voters = 1;
+    for (unsigned i = 0; i < r->core.configuration.n; i++) {
+        const struct raft_server *s = &r->core.configuration.servers[i];
+        n_voters += s->role == RAFT_VOTER && s->id != r->config.id;
+        n_before += s->role == RAFT_VOTER && s->id < r->config.id;
+    }
+    return (n_before + r->core.current_term) % n_voters;
+}
+
 /* Return true if the last election had had time to finish, on both nodes, when the vote was asked. */
 static bool is_calm(const struct replica *r, const Hf__RequestVoteResult *m)
 {
     if (m->asked_ns == 0 || m->asked_ns > r->now_ns)
         return !is_storing_vote(r);
-    /* Two to six round trips, which differ by node and term, so that candidates do not tie again. */
-    struct random dice = {r->config.seed ^ r->core.current_term};
+    /* Turns are further apart than a vote request travels.  Random delays can tie many times. */
     uint64_t trip_ns = r->now_ns - m->asked_ns;
-    uint64_t needed_ns = timeout_ns(r) / 2 + trip_ns / 16 * (32 + random_below(&dice, 64));
+    uint64_t needed_ns = timeout_ns(r) / 2 + trip_ns / 2 * (4 + 3 * turn(r));
     return m->calm_ns >= needed_ns && election_calm_ns(r) >= trip_ns + needed_ns;
 }
 
