@@ -43,6 +43,7 @@ def repeated_setup_changes_nothing(op):
     check(not changes(op, "a", "holdfast cluster create"), "the second create reports a change")
     equal(op.type("a", "holdfast cluster invite --list"), tokens, "the join tokens")
     op.type("b", "systemctl stop holdfast-renew")
+    op.machines["b"].write("/etc/systemd/system/multi-user.target.wants/holdfast-renew.service", "")
     op.expect("b", "service-down")
     check(changes(op, "b", join), "a join that starts a service reports no change")
     return join

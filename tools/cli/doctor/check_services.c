@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#define ENABLED(name) "/etc/systemd/system/multi-user.target.wants/" name ".service"
+
 void doctor_identities(struct doctor *d)
 {
     static const char *const dirs[] = {HOST_MOUNT_TLS, HOST_GATEWAY_TLS};
@@ -44,10 +46,8 @@ static void check_service(struct doctor *d, enum host_service service, const cha
 static bool needs_node_service(void)
 {
     struct host_node node;
-    bool needs =
-        host_read_node(&node) == 0 &&
-        (access("/etc/systemd/system/multi-user.target.wants/holdfastd.service", F_OK) == 0 ||
-         !host_has_address(&node));
+    bool needs = host_read_node(&node) == 0 &&
+                 (access(ENABLED("holdfastd"), F_OK) == 0 || !host_has_address(&node));
     host_node_deinit(&node);
     return needs;
 }
@@ -64,8 +64,8 @@ void doctor_services(struct doctor *d, const struct doctor_node *node)
         check_service(d, SERVICE_NODE,
                       "The service holdfastd does not run on this host, although a node responds "
                       "at its address");
-    if (access(HOST_MOUNT_TLS "/" CERT_STATE_FILE, F_OK) == 0 ||
-        access(HOST_GATEWAY_TLS "/" CERT_STATE_FILE, F_OK) == 0)
+    /* An administrator who has disabled the service renews in another way. */
+    if (access(ENABLED("holdfast-renew"), F_OK) == 0)
         check_service(
             d, SERVICE_RENEWAL,
             "The service holdfast-renew does not run, so this host's certificates are not renewed");
