@@ -159,8 +159,8 @@ def password_login_works(c, b):
     equal(g.process.end(), 0, "exit status")
 
 
-def certificate_expiry_is_shown(b):
-    """The health bar names an expiring or expired certificate, and does not call an unknown node unreachable."""
+def problems_of_nodes_are_shown(b):
+    """The health bar names an expiring certificate and a sick node, and does not call an unknown node unreachable."""
     def verdict(node=(), **cluster):
         nodes = [{"node_id": 2, "address": "b:7100", "role": "voter", "reachable": True, **dict(node)}]
         return b.run("return import('./ui/health.js').then((m) => m.verdict(arguments[0]))",
@@ -169,6 +169,7 @@ def certificate_expiry_is_shown(b):
     expiring, expired = ({"expired": x, "expires_at": "2030-01-01T00:00:00.000Z"} for x in (False, True))
     for (tone, title, _), wanted in ((verdict({"certificate": expiring}), ("warn", "node 2 expires")),
                                      (verdict(gateway_certificate=expired), ("bad", "certificate has expired")),
+                                     (verdict({"health": "stalled", "problem": "hangs"}), ("warn", "2 hangs")),
                                      (verdict({"reachable": False, "unknown": True}), ("good", "healthy"))):
         check(tone == wanted[0] and wanted[1] in title, f"{wanted}: {tone} {title}")
 
@@ -177,7 +178,7 @@ def main(t):
     c = t.cluster(3).start()
     g = Gateway(c).wait_ready()
     b = open_page(t, g)
-    certificate_expiry_is_shown(b)
+    problems_of_nodes_are_shown(b)
     token_is_kept_only_in_memory(c, b)
     password_login_works(c, b)
     proxy_timeout_is_not_an_outage(t, g, b)

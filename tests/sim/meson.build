@@ -88,6 +88,7 @@ foreach name, args : {
   'sim-quick': ['--seeds', '101-104'],
   'sim-quick-members': ['--seeds', '41-42', '--members'],
   'sim-quick-mounts': ['--seeds', '33-35', '--mounts'],
+  'sim-quick-split-votes': ['--seeds', '911737-911737', '--lasting'],
   'sim-quick-lasting': ['--seeds', '1-30', '--lasting'],
 }
   test(name, sim_exe, args: args, suite: 'sim', priority: 10, timeout: 180)
