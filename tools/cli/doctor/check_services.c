@@ -65,7 +65,9 @@ void doctor_services(struct doctor *d, const struct doctor_node *node)
                       "The service holdfastd does not run on this host, although a node responds "
                       "at its address");
     /* An administrator who has disabled the service renews in another way. */
-    if (access(ENABLED("holdfast-renew"), F_OK) == 0)
+    if (access(ENABLED("holdfast-renew"), F_OK) == 0 &&
+        (access(HOST_MOUNT_TLS "/" CERT_STATE_FILE, F_OK) == 0 ||
+         access(HOST_GATEWAY_TLS "/" CERT_STATE_FILE, F_OK) == 0))
         check_service(
             d, SERVICE_RENEWAL,
             "The service holdfast-renew does not run, so this host's certificates are not renewed");
