@@ -145,8 +145,9 @@ def unmatched_glob_is_rejected(bench):
     bench.code(2, "--any", bench.a.path("free"), bench.a.path("devices/phone?"), "--", "true")
     open(bench.a.path("devices/*"), "w").close()
     bench.code(0, *pool, "--", "true")
+    bench.code(0, "--any", bench.a.path("devices"), bench.a.path("free"), "--", "true")
     # The error identifies the invalid name.
-    done = bench.code(1, "--any", bench.a.path("devices"), bench.a.path("free"), "--", "echo", "ran")
+    done = bench.code(1, "--any", bench.a.path("devices"), "--", "echo", "ran")
     named = [mentions(done.stderr, bench.a.path(name)) for name in ("devices", "free")]
     equal((done.stdout, named, "directory" in done.stderr), ("", [True, False], True), done.stderr)
 
