@@ -136,8 +136,7 @@ int host_mount(const char *source)
         code = host_mount_check(source);
     if (code == EXIT_DONE)
         code = host_make_dir("/etc/holdfast/mounts", 0755);
-    if (code == EXIT_DONE && source != NULL &&
-        (access(HOST_MOUNT_CONF, F_OK) < 0 || !host_is_mounted())) {
+    if (code == EXIT_DONE && source != NULL) {
         char *text = xasprintf(HEAD "%s" TAIL, source);
         code = host_complete_config(HOST_MOUNT_CONF, text);
         free(text);
