@@ -298,7 +298,7 @@ const struct command_row commands[] = {
         .run = cli_cluster_leave,
         .group = CLUSTER,
         .arguments = "[mount|gateway]",
-        .summary = "take this host's mount and gateway out of the cluster",
+        .summary = "take a mount or gateway out of the cluster",
         .text = "Stop this host's mount and gateway, or only the named one, and revoke and delete "
                 "their keys.  "
                 "Another host can then join under the same name.  The command is refused while the "
