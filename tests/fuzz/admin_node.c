@@ -247,5 +247,6 @@ void admin_node_run(struct bytes input,
     run_lines(n, input, handle);
     replica_free(n->replica);
     json_decref(n->certificates);
+    json_decref(n->trust.revoked_keys);
     free(n);
 }
