@@ -51,7 +51,7 @@ class Help(unittest.TestCase):
         for typed, wanted in {
             "lock": "'acquire'.*'run'", "unlock": "'release'", "sttus": "'status'", "relase x": "'release'",
             "promote 4": "'member promote'", "member rm 4": "'remove'", "member lst": "'list'",
-            "cluster remove": "mean 'member remove'[?]",
+            "cluster delete": "mean 'member remove'[?]",
             "help unlock": "'release'", "acquire x --tttl 3": "'--ttl'", "status --chekc": "'--check'",
             "acquire x --token 3": "--token", "nonsense": "'nonsense'",
             "ls -x": "'-x'", "acquire --ttl": "--ttl", "status --check=3": "--check",
