@@ -91,6 +91,7 @@ fs_logic_sources = files(
   'core/request_progress.c',
   'file/handle.c',
   'file/handle_record.c',
+  'file/referent.c',
   'recovery/detached_calls.c',
   'recovery/inflight.c',
   'recovery/reply_replay.c',

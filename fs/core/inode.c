@@ -180,12 +180,6 @@ void inode_set_links(struct inode *i, nlink_t n_links)
     inode_changed(i);
 }
 
-void inode_set_leased(struct inode *i, bool is_leased)
-{
-    i->is_leased = is_leased;
-    inode_changed(i);
-}
-
 void inode_set_api_lock(struct inode *i, bool is_api_lock)
 {
     i->is_api_lock = is_api_lock;

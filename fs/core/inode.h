@@ -195,7 +195,6 @@ void inode_set_times(struct inode *i, uint64_t mtime_ns, uint64_t ctime_ns);
 void inode_set_type(struct inode *i, mode_t type);
 void inode_set_size(struct inode *i, off_t size);
 void inode_set_links(struct inode *i, nlink_t n_links);
-void inode_set_leased(struct inode *i, bool is_leased);
 void inode_set_api_lock(struct inode *i, bool is_api_lock);
 
 /* Give the inode of a new hard link the attributes of `from`, and count the link in both. */
@@ -204,8 +203,7 @@ void inode_link(struct inode *i, struct inode *from);
 /* Return the group of an entry that a caller with group `gid` creates in a directory. */
 gid_t inode_group_for(const struct inode *directory, gid_t gid);
 
-/* Set the file ID of an inode that has none. Prefer bind_inode_to_file(), which also moves the
- * inode's locks to the file. */
+/* Set the file ID of an inode that has none. Only referent_bind() calls this. */
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id);
 
 /* Make stat(2) show the internal number `file`, whatever the inode is bound to later; 0 ends that.

@@ -15,8 +15,8 @@ struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, s
     h->number = number;
     h->n_refs = 1;
     h->fs = fs;
-    LIST_INIT(&h->lock_owners);
     h->inode = inode;
+    h->referent = (struct referent_state){REFERENT_NAME, SCOPE_FILE_OR_NAME};
     h->opened_ino = inode_st_ino(inode);
     h->ownership = inode_ownership(inode);
     inode_ref(inode);
@@ -31,6 +31,7 @@ struct handle *handle_new(struct fs *fs, uint64_t number, struct inode *inode, s
     LIST_INSERT_HEAD(&fs->handles, h, link);
     HASH_ADD(hh, fs->handles_by_number, number, sizeof h->number, h);
     saved_begin(&fs->saved, &h->saved, &handle_saved_type, 0);
+    referent_apply(h, ON_BIND);
     return h;
 }
 
@@ -87,24 +88,10 @@ void handle_drop_snapshot(struct handle *h)
     handle_changed(h);
 }
 
-void handle_set_unlinked(struct handle *h, bool is_unlinked)
-{
-    if (h->closed || h->is_unlinked == is_unlinked)
-        return;
-    h->is_unlinked = is_unlinked;
-    h->is_new = h->is_released = false;
-    handle_changed(h);
-    if (!is_unlinked)
-        inode_reattach(h->inode);
-}
-
 void handle_end_conversion(struct handle *h, bool is_lost)
 {
-    if (!h->is_converting)
-        return;
-    h->is_converting = false;
-    h->lost |= is_lost;
-    handle_changed(h);
+    h->lost |= is_lost && referent_is(h, REFERENT_CONVERTING);
+    referent_apply(h, ON_REFUSE);
 }
 
 void handle_closed(struct handle *h)

@@ -7,6 +7,7 @@
 
 #include "fs/core/fs.h"
 #include "fs/file/open_line.h"
+#include "fs/file/referent.h"
 #include "fs/file/tree_lock.h"
 #include "fs/sys/process_tree.h"
 #include "raftstore/base/buf.h"
@@ -25,6 +26,7 @@ struct handle {
     unsigned n_refs;
     struct fs *fs;
     struct inode *inode; /* Holds a reference. */
+    struct referent_state referent;
     /* The lease that this open acquired (holds a reference), or NULL. See handle_lease(). */
     struct lease *lease;
     struct buf report; /* Content captured by the read at offset 0, and served to later offsets. */
@@ -34,26 +36,15 @@ struct handle {
     uint64_t line_writer; /* The kernel's lock owner of the process that wrote `line`. */
     bool has_report;      /* `report` is valid. */
     bool closed;          /* The kernel has sent RELEASE. */
-    /* The open created a new name, which becomes a small file in the cluster unless the caller
-     * locks it first. */
-    bool is_new;
-    /* PID of the process that created the name, if `is_new`; 0 if unknown. Not saved. */
+    /* PID of the process that created a REFERENT_NEW_NAME; 0 if unknown. Not saved. */
     uint32_t maker;
-    bool is_making; /* The command that creates the small file is in flight. */
-    /* Locks taken through this handle apply to the file itself; if false, to its name
-     * (LOCK_F_OR_NAME). */
-    bool is_of_file;
     bool is_creator; /* The open found the name free, so the kernel has checked the directory. */
-    /* A holder has removed the name, so writes fail until a lock is granted. */
-    bool is_unlinked;
-    bool is_released; /* That removal has released this handle's lock, so fsync(2) fails too. */
     /* The opener's credentials, or empty if no check is needed (fs/file/name_access.h). */
     struct buf credentials;
     uint32_t granted;           /* NEEDS_*: the access to the inode's file that was checked. */
     struct ownership ownership; /* For a lock or file that is created through this handle. */
     bool was_locked;            /* A lock was requested through this handle. */
-    bool lost;          /* A lock taken through this handle was lost: ESTALE from then on. */
-    bool is_converting; /* A lock request may have ended `lease`, and has not returned. */
+    bool lost; /* A lock taken through this handle was lost: ESTALE from then on. */
     /* Hash of the lock's holders (attr_lock_state()) at the last read or at open; 0 if the lock was
      * free. poll(2) compares it with the current state. */
     uint64_t seen;
@@ -99,12 +90,10 @@ static inline void handle_changed(struct handle *h)
 /* Mark a handle as closed once its locks are released. Requests may still refer to it. */
 void handle_closed(struct handle *h);
 
-void handle_set_unlinked(struct handle *h, bool is_unlinked);
-
 /* Stop using the inode's report snapshot, if the handle does. */
 void handle_drop_snapshot(struct handle *h);
 
-/* Clear `is_converting`.  @is_lost: the lease may have ended, and the caller has got no lock. */
+/* Record that a lock request has failed.  @is_lost: it may have ended the lease nevertheless. */
 void handle_end_conversion(struct handle *h, bool is_lost);
 
 /* Return true if reads and writes always access the file's content, even while it is locked. */

@@ -12,15 +12,15 @@ static void pack(const struct saved *s, struct buf *out)
     m.inode = h->inode->number;
     m.lease = h->lease != NULL ? h->lease->token : 0;
     /* If the file's creation was in flight, the restarted daemon replays that request. */
-    m.makes = h->is_new || h->is_making;
+    m.makes = referent_is(h, REFERENT_NEW_NAME) || referent_is(h, REFERENT_STORING);
     m.was_locked = h->was_locked;
     m.lost = h->lost;
-    m.converts = h->is_converting;
-    m.of_file = h->is_of_file;
+    m.converts = referent_is(h, REFERENT_CONVERTING);
+    m.of_file = h->referent.scope == SCOPE_FILE;
     m.credentials = pack_binary(bytes_of(h->credentials.data, h->credentials.size));
     m.creator = h->is_creator;
-    m.unlinked = h->is_unlinked;
-    m.released = h->is_released;
+    m.unlinked = referent_is_removed(h);
+    m.released = referent_is(h, REFERENT_RELEASED);
     m.granted = h->granted;
     m.has_ownership = true;
     m.uid = h->ownership.uid;
@@ -64,15 +64,17 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
         return false;
     struct handle *h = handle_new(fs, m->number, inode, lease);
     h->saved.place = place;
-    h->is_new = m->makes;
+    const bool has_occurred[] = {
+        [ON_TRUNCATE] = m->makes,  [ON_USE] = m->was_locked,   [ON_CONVERT] = m->converts,
+        [ON_UNLINK] = m->unlinked, [ON_RELEASE] = m->released, [ON_NARROW] = m->of_file};
+    for (enum referent_event event = ON_BIND; event <= ON_NARROW; event++) {
+        if (has_occurred[event])
+            referent_apply(h, event);
+    }
     h->was_locked = m->was_locked;
-    h->is_of_file = m->of_file;
-    h->is_converting = m->converts;
     h->lost = m->lost || (m->lease != 0 && lease == NULL); /* A missing lease counts as lost. */
     buf_add(&h->credentials, m->credentials.data, m->credentials.len);
     h->is_creator = m->creator;
-    h->is_unlinked = m->unlinked;
-    h->is_released = m->released;
     h->granted = m->granted;
     if (m->has_ownership)
         h->ownership = (struct ownership){m->uid, m->gid, m->perm};

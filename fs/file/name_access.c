@@ -74,7 +74,7 @@ int name_access_open(fuse_req_t req, struct handle *h, int flags)
     uint32_t needs = ((flags & O_ACCMODE) != O_WRONLY ? NEEDS_READ : 0) |
                      ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY ? NEEDS_WRITE : 0);
     h->credentials.size = 0;
-    if (is_checked(i) && h->is_of_file)
+    if (is_checked(i) && h->referent.scope == SCOPE_FILE)
         return 0;
     read_credentials(req, i, needs, &h->credentials);
     bool is_allowed = is_checked(i) || allows(&h->credentials, inode_ownership(i), needs);

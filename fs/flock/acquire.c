@@ -43,7 +43,9 @@ void lock_command_fill(Hf__Command *command,
      * name. The removed file itself can be locked only with `-o files`, because other programs rely
      * on the lock's name. */
     if (command->file_id != 0)
-        command->flags = !l->is_of_file ? LOCK_F_OR_NAME : fs->options->files ? LOCK_F_REMOVED : 0;
+        command->flags = l->scope == SCOPE_FILE_OR_NAME ? LOCK_F_OR_NAME
+                         : fs->options->files           ? LOCK_F_REMOVED
+                                                        : 0;
     command->owner = pack_binary(bytes_str(l->text));
     command->kind = l->kind == LOCK_OWNER_FLOCK ? LOCK_KIND_FLOCK : LOCK_KIND_POSIX;
     command->start = start;
@@ -77,8 +79,8 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     lease_ref(lease);
     r->lease = lease;
     leases_leaving(lease);
-    r->handle->is_converting |= r->handle->lease == lease;
-    handle_changed(r->handle);
+    if (r->handle->lease == lease)
+        referent_apply(r->handle, ON_CONVERT);
     command->token = lease->token;
     command->flags |= LOCK_F_LEAVE | (cluster_lacks_pins(fs) ? 0 : LOCK_F_UNPINNED);
     /* The creator relies on holding the name without a gap. */
@@ -100,7 +102,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
  * result of a request by path never has a file ID. */
 static bool needs_file_of_lease(const struct lock_request *r, const Hf__Result *grant)
 {
-    return grant->file_id != 0 || r->handle->is_converting || r->lock_owner->by_path;
+    return grant->file_id != 0 || is_converting(r) || r->lock_owner->by_path;
 }
 
 /* Finish an attempt to replace the caller's O_EXCL lease with a flock or fcntl lock. Mark the lease
@@ -130,7 +132,7 @@ static void settle_lease(struct lock_request *r, const Hf__Result *grant, bool u
         fs_notify_attr_changed(lock_request_fs(r), i->number);
     } else if (granted && i != NULL && needs_file_of_lease(r, grant)) {
         bind_inode_to_file(lock_request_fs(r), i, lease->file_id);
-        inode_set_leased(i, false);
+        referent_set_leased(i, false);
     }
     lease_unref(lease);
 }
@@ -175,9 +177,9 @@ bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command
         return false;
     }
     r->sent = true;
-    r->is_granted |= r->handle->is_converting && r->lease == NULL; /* Before a daemon restart. */
+    r->is_granted |= is_converting(r) && r->lease == NULL; /* Before a daemon restart. */
     if (step == STEP_ACQUIRE &&
-        (r->lease != NULL || r->handle->is_converting || r->has_downgraded || is_downgrade(r)))
+        (r->lease != NULL || is_converting(r) || r->has_downgraded || is_downgrade(r)))
         fuse_request_commit(&r->request, lock_request_try_cancel);
     return true;
 }
@@ -204,14 +206,14 @@ void lock_request_send_step(struct lock_request *r, enum step step)
         command.perm = r->handle->ownership.perm;
         name_access_require(r->handle, NEEDS_LOCK, &command);
         r->by_name = command.file_id == 0;
-        if (r->by_name && l->is_of_file && !l->by_name) {
-            l->by_name = true;
+        if (r->by_name && l->scope == SCOPE_FILE) {
+            l->scope = SCOPE_FILE_BY_NAME;
             lock_owner_changed(l);
         }
         r->began_idle = l->ranges.n == 0;
         take_lease(r, &command);
         /* A restarted daemon does not know what happened after the first attempt. */
-        r->is_doubted = lock_request_fs(r)->pending_commands != NULL && !r->handle->is_converting;
+        r->is_doubted = lock_request_fs(r)->pending_commands != NULL && !is_converting(r);
         bool may_overtake = command.wait_ms != 0 && !cluster_lacks_overtaking(lock_request_fs(r));
         if (command.token == 0 && !may_overtake)
             command.token =
@@ -373,7 +375,7 @@ void lock_request_granted(struct lock_request *r)
             flock_send_release(l, r->want.start, r->want.end);
         (void)lock_owner_check(l); /* A resumed session must not make the ranges valid again. */
         lock_request_finish(r, ESTALE);
-    } else if (r->handle->is_converting && !client_session_live(lock_request_fs(r)->client)) {
+    } else if (is_converting(r) && !client_session_live(lock_request_fs(r)->client)) {
         lock_request_fail(r, ETIMEDOUT);
     } else if (!client_session_live(lock_request_fs(r)->client)) {
         lock_request_set_step(r, STEP_SESSION);
@@ -497,7 +499,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
     if (inode->vacant_index < result->index)
         inode->vacant_index = result->index;
     if (inode->is_leased)
-        inode_set_leased(inode, false);
+        referent_set_leased(inode, false);
     l->token = result->token;
     /* The file may have another name than the one under which the mount saw it last. */
     l->has_moved |= result->file_id != 0 && result->file_id == inode->file_id &&
@@ -560,9 +562,9 @@ static void on_response(void *arg, const struct client_result *result)
     bool has_left = code == LOCK_OK && r->lease != NULL &&
                     (result->result->file_id == 0 || result->result->file_id == r->lease->file_id);
     /* The lock may have replaced the lease, and then ended with its session. */
-    bool may_have_left = client_is_session_loss(code) &&
-                         (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED
-                                           : r->handle->is_converting);
+    bool may_have_left =
+        client_is_session_loss(code) &&
+        (r->lease != NULL ? result->may_have_run || code == LOCK_SESSION_ENDED : is_converting(r));
     bool has_lost_lease = locks && (code == LOCK_NOT_HELD || lease_check_finds_loss(r, result));
     uint64_t pinned_token = code == LOCK_EXISTS && r->lease != NULL ? r->lease->token : 0;
     settle_lease(r, has_left && !has_lost_lease ? result->result : NULL,

@@ -62,8 +62,8 @@ static bool is_elsewhere(const struct lock_request *r, uint64_t file_id)
         return false;
     if (now.file_id == 0)
         return lock_file_find(fs, &now) != l->file;
-    return (r->by_name || l->is_of_file) && !l->by_path && !cluster_lacks_ids(fs) &&
-           file_id != now.file_id;
+    return (r->by_name || l->scope != SCOPE_FILE_OR_NAME) && !l->by_path &&
+           !cluster_lacks_ids(fs) && file_id != now.file_id;
 }
 
 /* Return true if binding the inode to a renamed file would also affect another descriptor or
@@ -104,7 +104,7 @@ void lock_request_release_grant(struct lock_request *r, uint64_t token)
 static void withdraw(struct lock_request *r, uint64_t token)
 {
     cluster_release(lock_request_fs(r), r->lock_owner->path, token);
-    if (r->handle->is_converting)
+    if (is_converting(r))
         lock_request_fail(r, ETIMEDOUT);
     else
         flock_release_owner(r->lock_owner);
@@ -142,8 +142,8 @@ static bool shows_grant(const Hf__Node *node, uint64_t token)
 static bool was_bound_in_queue(const struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner;
-    return r->by_name && r->want.sleep && l->ranges.n == 0 && !l->is_of_file && !l->by_path &&
-           !r->orphan && is_alone(r) && !r->handle->is_converting &&
+    return r->by_name && r->want.sleep && l->ranges.n == 0 && l->scope == SCOPE_FILE_OR_NAME &&
+           !l->by_path && !r->orphan && is_alone(r) && !is_converting(r) &&
            target_of_inode(r->handle->inode).file_id != 0;
 }
 
@@ -205,7 +205,7 @@ static void query_place(struct lock_request *r, uint64_t token, bool own, client
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
     target_query(fs, &target, &query);
-    query.or_name = !l->is_of_file;
+    query.or_name = l->scope == SCOPE_FILE_OR_NAME;
     query.owner = pack_binary(bytes_str(own ? l->text : ""));
     query.own = own;
     query.brief = true;
@@ -246,7 +246,7 @@ static void on_name_shown(void *arg, const struct client_reply *reply)
 bool lock_request_doubts_grant(struct lock_request *r, const Hf__Result *result)
 {
     /* The cluster repeats a result as long as the owner has any part of the range. */
-    r->is_doubted |= result->repeated_ && !r->handle->is_converting;
+    r->is_doubted |= result->repeated_ && !is_converting(r);
     r->is_doubted |= result->file_id != 0 && inode_outdates(r->handle->inode, result->index);
     if (is_elsewhere(r, result->file_id) && was_bound_in_queue(r))
         query_place(r, result->token, false, on_name_shown);

@@ -150,8 +150,7 @@ bool lock_owners_stay_at(const struct fs *fs,
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         bool is_other = f->file_id != 0 && f->file_id != file->file_id;
         LIST_FOREACH(l, &f->lock_owners, in_file) {
-            bool stays =
-                l->by_path || (is_other && !l->has_moved && (!l->is_of_file || l->by_name));
+            bool stays = l->by_path || (is_other && !l->has_moved && l->scope != SCOPE_FILE);
             if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||
                 !target_same_name(lock_owner_target(l), *name))
                 continue;

@@ -194,7 +194,7 @@ lock_owner_new(struct handle *h, enum lock_owner_kind kind, uint64_t kernel_owne
 {
     struct target target = target_of_inode(h->inode);
     struct lock_owner *l = lock_owner_alloc(h->fs, &target, kind, kernel_owner);
-    l->is_of_file = h->is_of_file;
+    l->scope = h->referent.scope;
     l->handle = h;
     lock_owner_set_text(l, make_text(h->fs, kind));
     l->number = h->fs->n_lock_owners_made;
@@ -283,7 +283,7 @@ void lock_owner_cover(struct lock_owner *l, struct lock_owner *on)
     l->parent_id = on->parent_id;
     l->granted_file_id = on->granted_file_id;
     l->by_path = on->by_path;
-    l->by_name = on->by_name;
+    l->scope = on->scope == SCOPE_FILE_BY_NAME ? on->scope : l->scope;
     l->token = on->token;
     lock_owner_changed(l);
 }
@@ -429,12 +429,12 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
     if (f == NULL)
         return NULL;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
-        if (!lock_owner_holds(l) || (l->is_of_file && of_file != NULL) ||
-            (name != NULL && ((l->is_of_file && !l->by_name) || l->has_moved ||
+        if (!lock_owner_holds(l) || (l->scope != SCOPE_FILE_OR_NAME && of_file != NULL) ||
+            (name != NULL && (l->scope == SCOPE_FILE || l->has_moved ||
                               !target_same_name(lock_owner_target(l), *name))) ||
             !lock_owner_authorized(l, uid, caller))
             continue;
-        if (!l->is_of_file)
+        if (l->scope == SCOPE_FILE_OR_NAME)
             return l;
         of_file = l;
     }
@@ -574,8 +574,8 @@ void lock_owners_leave_name(struct lock_file *name)
 {
     struct lock_owner *l;
     LIST_FOREACH(l, &name->lock_owners, in_file) {
-        if (l->by_name && moves_with_rename(l)) {
-            l->by_name = false;
+        if (l->scope == SCOPE_FILE_BY_NAME && moves_with_rename(l)) {
+            l->scope = SCOPE_FILE;
             lock_owner_changed(l);
         }
     }
@@ -590,7 +590,7 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
     lock_file_ref(f);
     LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (moves_with_rename(l) && l->handle->inode->file_id == 0) {
-            inode_bind(&fs->inodes, l->handle->inode, file->file_id);
+            referent_bind(l->handle->inode, file->file_id);
             fs_notify_attr_changed(fs, l->handle->inode->number);
         }
     }
@@ -629,16 +629,16 @@ void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
     l->has_moved = l->is_restored = false;
-    if (l->is_of_file == h->is_of_file && l->parent_id == target.parent_id &&
-        l->granted_file_id == 0 && !l->by_path && !l->by_name &&
-        l->file->file_id == target.file_id && strcmp(l->path, target.path) == 0)
+    if (l->scope == h->referent.scope && l->parent_id == target.parent_id &&
+        l->granted_file_id == 0 && !l->by_path && l->file->file_id == target.file_id &&
+        strcmp(l->path, target.path) == 0)
         return;
     l->granted_file_id = 0;
-    l->by_path = l->by_name = false;
+    l->by_path = false;
     free(l->path);
     l->path = xstrdup(target.path);
     l->parent_id = target.parent_id;
-    l->is_of_file = h->is_of_file;
+    l->scope = h->referent.scope;
     follow(l, &target);
 }
 
@@ -648,7 +648,8 @@ bool handle_lost(const struct handle *h)
     if (h->lost || (handle_lease(h) != NULL && !lease_is_live(h->lease)))
         return true;
     /* The cluster has either the lease or the lock, so both must be valid. */
-    if (h->is_converting && (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
+    if (referent_is(h, REFERENT_CONVERTING) &&
+        (lease_is_over(h->lease) || !client_session_live(h->fs->client)))
         return true;
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
         if (l->ranges.n > 0 && !lock_owner_check(l))
@@ -681,7 +682,7 @@ void bind_inode_to_file(struct fs *fs, struct inode *inode, uint64_t file_id)
     if (inode->file_id != 0 || file_id == 0)
         return;
     struct target name = target_of_inode(inode);
-    inode_bind(&fs->inodes, inode, file_id);
+    referent_bind(inode, file_id);
     struct target file = target_of_inode(inode);
     lock_owners_bind(fs, &name, &file);
 }

@@ -90,11 +90,10 @@ struct lock_owner {
      * otherwise 0. The two can differ because a request by name waits for the file that has the
      * name, and follows that file when it is renamed. */
     uint64_t granted_file_id;
-    bool is_of_file; /* The owner locks the file itself; if false, it locks the file's name. */
+    enum lock_scope scope; /* That of the descriptor when the owner was last idle. */
     /* The lock began below feature level 4.  It is tied to its path, also after an upgrade. */
     bool by_path;
-    bool by_name;   /* The lock was requested by name, so it stays there if the file is removed. */
-    bool has_moved; /* The lock has left `path` together with its file. Not saved. */
+    bool has_moved;   /* The lock has left `path` together with its file. Not saved. */
     bool is_restored; /* The owner has held its lock since before the daemon started. */
     bool by_text;     /* The owner is in fs.lock_owners_by_text. */
     UT_hash_handle hh;

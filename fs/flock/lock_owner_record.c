@@ -30,9 +30,9 @@ static void pack(const struct saved *s, struct buf *out)
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.leans = l->covered_by != NULL ? l->covered_by->number : 0;
     m.replaces_lease = l->replaces_lease;
-    m.of_file = l->is_of_file;
+    m.of_file = l->scope != SCOPE_FILE_OR_NAME;
     m.by_path = l->by_path;
-    m.by_name = l->by_name;
+    m.by_name = l->scope == SCOPE_FILE_BY_NAME;
     m.used = l->used;
     m.n_used = l->n_used;
     m.lost = l->lost;

@@ -39,7 +39,7 @@ void name_lock_bind_ended_lease(struct fs *fs,
     if (leases_find(&fs->leases, inode->id) != NULL || lock_owners_on_inode(fs, inode))
         return;
     bind_inode_to_file(fs, inode, file_id);
-    inode_set_leased(inode, false);
+    referent_set_leased(inode, false);
 }
 
 void name_lock_bind_inode(struct fs *fs, struct inode *inode, uint64_t file_id)
@@ -104,10 +104,8 @@ void name_lock_forget_name(const struct fs *fs, const struct inode *inode)
     struct handle *h;
     if (fs->options->files)
         return;
-    LIST_FOREACH(h, &inode->handles, in_inode) {
-        h->is_of_file = true;
-        handle_changed(h);
-    }
+    LIST_FOREACH(h, &inode->handles, in_inode)
+        referent_apply(h, ON_NARROW);
 }
 
 uint32_t name_lock_follow_flag(const struct fs *fs,
@@ -149,7 +147,7 @@ static bool has_unlinked_handle(const struct fs *fs, const struct inode *inode)
     if (fs->options->files && inode->file_id != 0)
         return false;
     LIST_FOREACH(h, &inode->handles, in_inode) {
-        if (h->is_unlinked)
+        if (referent_is_removed(h))
             return true;
     }
     return false;
@@ -175,7 +173,7 @@ bool name_lock_hide_unlinked(const struct fs *fs, struct inode *inode)
 
 static void mark_unlinked(struct handle *h)
 {
-    handle_set_unlinked(h, true);
+    referent_apply(h, ON_UNLINK);
     if (h->inode->file_id == 0)
         hide_inode(h->inode);
 }
@@ -183,8 +181,7 @@ static void mark_unlinked(struct handle *h)
 static void mark_released(struct handle *h)
 {
     mark_unlinked(h);
-    h->is_released = true;
-    handle_changed(h);
+    referent_apply(h, ON_RELEASE);
 }
 
 void name_lock_unlink(const struct lock_owner *l)

@@ -29,9 +29,8 @@ bool lock_request_doubts_removal(struct lock_request *r)
     struct fs *fs = lock_request_fs(r);
     const struct lock_owner *l = r->lock_owner;
     struct target target = lock_owner_target(l);
-    /* `r->by_name` would be more exact, but does not survive a daemon restart. */
-    bool may_be_by_name = !l->is_of_file || l->by_name;
-    if (!r->want.sleep || r->orphan || l->lost || !may_be_by_name || target.file_id == 0)
+    /* `r->by_name` would be more exact than the scope, but does not survive a daemon restart. */
+    if (!r->want.sleep || r->orphan || l->lost || l->scope == SCOPE_FILE || target.file_id == 0)
         return false;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;

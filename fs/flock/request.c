@@ -111,7 +111,7 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
 {
     /* A replayed request may have ended the lease itself, or have a grant to roll back. */
     bool is_replay = h->fs->pending_commands != NULL && want->mode != RANGE_NONE;
-    bool is_lost = !(is_replay && h->is_converting) && handle_lost(h) &&
+    bool is_lost = !(is_replay && referent_is(h, REFERENT_CONVERTING)) && handle_lost(h) &&
                    !unlocks_released_lease(h, owner, want);
     if (is_lost && !is_replay) {
         (void)fs_reply_err(req, ESTALE);
@@ -137,10 +137,11 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
     handle_ref(h);
     if (!h->was_locked) {
         h->was_locked = true;
+        referent_apply(h, ON_USE);
         if (h->inode->pinned == 0)
             inode_pin_number(h->inode, h->inode->file);
         /* The kernel may still cache the number that the inode had as a name. */
-        if (h->inode->pinned != h->inode->number && !h->is_of_file)
+        if (h->inode->pinned != h->inode->number && h->referent.scope == SCOPE_FILE_OR_NAME)
             fs_notify_attr_changed(h->fs, h->inode->number);
         /* The cached status report still shows the previous holder. */
         handle_drop_snapshot(h);
@@ -271,14 +272,14 @@ void lock_request_finish(struct lock_request *r, int error)
     struct lock_owner *l = r->lock_owner;
     bool was_orphan = r->orphan;
     bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
-    if (grants && r->handle->is_converting) {
+    if (grants && is_converting(r)) {
         l->replaces_lease = true;
         lock_owner_changed(l);
     }
     if (grants)
-        handle_set_unlinked(r->handle, false);
-    if (grants || error != 0)
-        handle_end_conversion(r->handle, !grants);
+        referent_apply(r->handle, ON_GRANT);
+    else if (error != 0)
+        handle_end_conversion(r->handle, true);
     fuse_request_reply_errno(&r->request, error);
     if (grants)
         fuse_request_set_grant(&r->request, (struct reply_grant){.lock_owner = l->number});

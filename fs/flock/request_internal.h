@@ -91,6 +91,12 @@ static inline bool lock_request_is_dropped(const struct lock_request *r)
     return r->lock_owner->handle == NULL;
 }
 
+/* Return true if a request through this descriptor may have ended the lease that it acquired. */
+static inline bool is_converting(const struct lock_request *r)
+{
+    return referent_is(r->handle, REFERENT_CONVERTING);
+}
+
 /* ---- request_state.c ---- */
 
 /* Enter state `step`. Aborts if the transition is illegal. */

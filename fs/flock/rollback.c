@@ -132,7 +132,7 @@ void lock_request_abandon(struct lock_request *r, int error)
 void lock_request_fail(struct lock_request *r, int error)
 {
     /* If a lease or an exclusive range has ended, the call has had an effect. */
-    if ((r->handle->is_converting || r->has_downgraded) && error != ESTALE)
+    if ((is_converting(r) || r->has_downgraded) && error != ESTALE)
         error = ETIMEDOUT;
     if (!r->may_hold) {
         lock_request_finish(r, error);

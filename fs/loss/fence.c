@@ -267,7 +267,8 @@ static struct lock_owner *lock_on_target(struct caller *c, struct target file)
     struct target former = {.file_id = shown != NULL && has_name ? shown->former_file_id : 0};
     const struct lock_file *f = former.file_id != 0 ? lock_file_find(fs, &former) : NULL;
     for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
-        if (!l->is_of_file && !l->has_moved && target_same_name(lock_owner_target(l), name))
+        if (l->scope == SCOPE_FILE_OR_NAME && !l->has_moved &&
+            target_same_name(lock_owner_target(l), name))
             consider(c, l, &best);
     }
     /* The next holder may have replaced the file. */

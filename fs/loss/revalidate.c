@@ -82,7 +82,7 @@ static bool build_lock_query(struct revalidation *d, Hf__Query *query)
     query->what = HF__QUERY__WHAT__SHOW;
     struct target target = lock_owner_target(l);
     target_query(d->fs, &target, query);
-    query->or_name = !l->is_of_file;
+    query->or_name = l->scope == SCOPE_FILE_OR_NAME;
     d->file_id = target.file_id;
     query->owner = pack_binary(bytes_str(d->owner));
     query->own = query->brief = true;

@@ -215,7 +215,7 @@ static int send_query(struct getlk *g)
     struct target target =
         l != NULL && lock_owner_holds(l) ? lock_owner_target(l) : target_of_inode(g->handle->inode);
     target_query(fs, &target, &query);
-    query.or_name = !g->handle->is_of_file;
+    query.or_name = g->handle->referent.scope == SCOPE_FILE_OR_NAME;
     query.brief = true;
     query.against = (uint32_t)g->want.mode;
     query.start = g->want.start;

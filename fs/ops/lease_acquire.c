@@ -91,7 +91,7 @@ static void acquired(struct lease_acquire *a, const struct client_result *r)
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->parent), a->path);
     bind_inode_to_file(fs, inode, r->result->file_id);
     inode->is_local = true;
-    inode_set_leased(inode, true);
+    referent_set_leased(inode, true);
     inode_set_type(inode, attr_type_of_kind(a->kind));
     inode_set_links(inode, inode->type == S_IFDIR ? 2 : 1);
     if (l->is_provisional_dir)

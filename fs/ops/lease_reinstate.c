@@ -96,7 +96,7 @@ static void add_lease(struct handle *h, const struct client_result *r)
     inode_set_type(inode, S_IFREG);
     inode_unref(&fs->inodes, inode);
     file->id = h->lease->token;
-    inode_set_leased(file, true);
+    referent_set_leased(file, true);
     inode_changed(file);
     free(path);
 }

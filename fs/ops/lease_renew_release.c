@@ -289,7 +289,7 @@ static void lease_change_send(struct lease_change *a)
         command.owner = pack_binary(bytes_str(a->lock_owner->text));
     command.ttl_ms = a->command.ttl_ms;
     command.mtime_ns = a->command.mtime_ns;
-    if (a->lock_owner != NULL && command.file_id != 0 && !a->lock_owner->is_of_file)
+    if (a->lock_owner != NULL && command.file_id != 0 && a->lock_owner->scope == SCOPE_FILE_OR_NAME)
         command.flags |= LOCK_F_OR_NAME;
     if (command.op == LOCK_OP_RENEW && command.mtime_ns == 0 && !cluster_lacks_ids(fs))
         /* An explicit renewal updates the file's mtime, unlike an automatic one. */

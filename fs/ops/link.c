@@ -65,7 +65,7 @@ static void linked(struct lease_change *a)
     inode_link(inode, from);
     inode_found(&fs->inodes, inode, inode_get(&fs->inodes, a->context), a->to);
     bind_inode_to_file(fs, inode, from->file_id);
-    inode_set_leased(inode, true);
+    referent_set_leased(inode, true);
     l->file_id = a->lease != NULL ? a->lease->file_id : a->token;
     /* Invalidate the source's cached link count before replying. */
     fs_notify_attr_changed(fs, from->number);

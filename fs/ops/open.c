@@ -42,11 +42,13 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
     struct handle *handle = handle_new(fs, a->request.unique, inode, l);
     /* Opening a name stores no file in the cluster, but opening it with O_TRUNC (`: >FILE`) stores
      * an empty one on close. */
-    handle->is_new = l == NULL && (a->fi.flags & O_TRUNC) != 0 && fs_has_files_at(fs, inode->path);
-    handle->is_of_file = fs->options->files;
-    name_access_create(request, handle);
-    if (handle->is_new)
+    if (l == NULL && (a->fi.flags & O_TRUNC) != 0 && fs_has_files_at(fs, inode->path)) {
+        referent_apply(handle, ON_TRUNCATE);
         handle->maker = fuse_request_process(&a->request).pid;
+    }
+    if (fs->options->files)
+        referent_apply(handle, ON_NARROW);
+    name_access_create(request, handle);
     handle_changed(handle);
     struct fuse_entry_param entry = {.ino = inode->number};
     attr_inode(inode, &entry.attr);
@@ -114,7 +116,8 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         fence_note_call(req);
     inode_reattach(inode); /* The name may have been removed since the lookup. */
     struct handle *handle = handle_new(fs, fs->current.unique, inode, NULL);
-    handle->is_of_file = fs->options->files || !inode->is_name_lock;
+    if (fs->options->files || !inode->is_name_lock)
+        referent_apply(handle, ON_NARROW);
     int error = name_access_open(req, handle, fi->flags);
     if (error != 0) {
         handle_unref(fs, handle);
@@ -178,7 +181,7 @@ void ops_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_in
     fence_note_call(req);
     if (h == NULL)
         return;
-    int error = handle_lost(h) || h->is_released ? ESTALE : 0;
+    int error = handle_lost(h) || referent_is(h, REFERENT_RELEASED) ? ESTALE : 0;
     if (error != 0 || !write_on_fsync(req, h))
         (void)fs_reply_err(req, error);
 }

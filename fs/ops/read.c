@@ -42,7 +42,7 @@ static void note_read(const struct handle *h, const Hf__QueryReply *reply)
 {
     const Hf__File *file = reply->nodes[0]->file;
     struct inode *inode = h->inode;
-    if (file == NULL || h->is_unlinked)
+    if (file == NULL || referent_is_removed(h))
         return;
     if (inode->kind == INODE_FREE && file->hold_token == 0 &&
         !inode_outdates(inode, reply->index) && !flock_may_have_left(h->fs, inode, reply->nodes[0]))

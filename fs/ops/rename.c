@@ -106,7 +106,7 @@ static void follow_rename(struct file_change *c)
         return;
     if (c->inode->type != S_IFDIR) {
         bind_inode_to_file(fs, c->inode, renamed_file_id(c));
-        inode_set_leased(c->inode, false);
+        referent_set_leased(c->inode, false);
         name_lock_bind_new_name(fs, &c->to, c->file_id, c->index);
     }
     /* The file's creator may have the original lease's inode open, which differs from the inode

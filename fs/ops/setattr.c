@@ -102,7 +102,7 @@ void ops_setattr(
         (void)fs_reply_err(req, ESTALE);
         return;
     }
-    if (handle != NULL ? handle->is_unlinked : inode_is_detached(inode)) {
+    if (handle != NULL ? referent_is_removed(handle) : inode_is_detached(inode)) {
         (void)fs_reply_err(req, file_change_lost_errno(fuse_request_fs(req)));
         return;
     }

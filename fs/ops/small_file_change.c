@@ -192,7 +192,7 @@ void file_change_take_id(struct file_change *c)
         bind_inode_to_file(c->request.fs, i, c->file_id);
     if (c->target.file_id == 0 && i->kind == INODE_FREE)
         name_lock_bind(c->request.fs, &c->target, c->file_id, c->index);
-    inode_set_leased(i, is_lease);
+    referent_set_leased(i, is_lease);
 }
 
 void file_change_check_overwrite(struct inode *inode)

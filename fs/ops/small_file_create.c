@@ -60,7 +60,7 @@ static void reply(struct creation *c, struct inode *inode)
         return;
     }
     struct handle *handle = handle_new(fs, c->request.unique, inode, NULL);
-    handle->is_of_file = true;
+    referent_apply(handle, ON_NARROW);
     if (inode->is_api_lock)
         handle->ownership = (struct ownership){c->request.caller.uid, c->gid, c->perm};
     name_access_create(request, handle);

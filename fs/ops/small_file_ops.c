@@ -251,7 +251,7 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     if (was_lease) {
         leases_ended(left);
         bind_inode_to_file(c->request.fs, c->inode, c->file_id);
-        inode_set_leased(c->inode, false);
+        referent_set_leased(c->inode, false);
     }
     file_change_take_id(c);
     if ((c->to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0 &&
@@ -481,28 +481,18 @@ bool small_file_ops_setattr(
 
 static void on_made(struct file_change *c, int error)
 {
-    c->handle->is_making = false;
-    handle_changed(c->handle);
+    referent_apply(c->handle, ON_STORED);
     if (error == 0)
         file_change_take_id(c);
     /* The caller of close(2) could not handle an error. */
     fuse_request_reply_errno(&c->request, 0);
 }
 
-/* Return true if closing the handle must store an empty file in the cluster: the open created the
- * name, and the handle never locked it. */
-static bool makes_file(const struct handle *h)
-{
-    const struct inode *i = h->inode;
-    return h->is_new && !h->was_locked && !h->lost && i->kind == INODE_FREE && i->file_id == 0 &&
-           !cluster_lacks_files(h->fs);
-}
-
 bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
 {
     struct inode *i = handle->inode;
     Hf__Command command = HF__COMMAND__INIT;
-    if (!makes_file(handle))
+    if (!referent_is(handle, REFERENT_NEW_NAME) || cluster_lacks_files(handle->fs))
         return false;
     /* Do not store the file while the program that opened it still has it open. A shell's `exec
      * 9>FILE` closes a duplicate of the descriptor immediately and locks the file later. Each
@@ -511,9 +501,7 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
     if ((handle->maker != 0 && !process_has_thread(handle->maker, tid)) ||
         open_files_has(tid, i->path))
         return false;
-    handle->is_new = false;
-    handle->is_making = true;
-    handle_changed(handle);
+    referent_apply(handle, ON_CLOSE);
     struct target target = target_of_inode(i);
     struct file_change *c = file_change_new(req, &target, i, handle, on_made);
     c->request.is_flush = true;
@@ -536,7 +524,8 @@ void small_file_ops_release(const struct handle *handle)
     Hf__Command command = HF__COMMAND__INIT;
     struct target target = target_of_inode(i);
     ProtobufCBinaryData path;
-    if (!makes_file(handle) || handle->fs->closed)
+    if (!referent_is(handle, REFERENT_NEW_NAME) || cluster_lacks_files(handle->fs) ||
+        handle->fs->closed)
         return;
     command.op = LOCK_OP_WRITE;
     command.flags = LOCK_F_MAKE | (cluster_lacks_ids(handle->fs) ? 0 : LOCK_F_CREATE);

@@ -35,8 +35,9 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name,
         return NULL;
     (void)process_identify(fs->processes, (uint32_t)ctx->pid, &caller);
     struct lock_owner *l = lock_owner_find_authorized(fs, &file, ctx->uid, &caller);
-    struct lock_owner *of_name =
-        l == NULL || l->is_of_file ? lock_owner_find_authorized(fs, name, ctx->uid, &caller) : NULL;
+    struct lock_owner *of_name = l == NULL || l->scope != SCOPE_FILE_OR_NAME
+                                     ? lock_owner_find_authorized(fs, name, ctx->uid, &caller)
+                                     : NULL;
     if (of_name != NULL)
         l = of_name;
     return l != NULL && l->covered_by != NULL ? l->covered_by : l;
@@ -46,7 +47,8 @@ static struct lock_owner *find_holder(fuse_req_t req, const struct target *name,
  * lock on the file stays with the removed file. */
 static bool is_on_name(const struct lock_owner *l)
 {
-    return !l->is_of_file || l->file->file_id == 0 || l->by_path || cluster_lacks_ids(l->file->fs);
+    return l->scope == SCOPE_FILE_OR_NAME || l->file->file_id == 0 || l->by_path ||
+           cluster_lacks_ids(l->file->fs);
 }
 
 static void on_removed(struct file_change *c, int error)

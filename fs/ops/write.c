@@ -159,7 +159,7 @@ static void run(struct write_call *w, const struct lease *former)
     struct lock_owner *l =
         former != NULL && plan->renews ? lease_reinstate_find(&w->request, h) : NULL;
     bool has_no_step = error != 0 || (plan->n_steps == 0 && plan->next.state == LINE_WAITING);
-    h->is_new = false; /* `echo renew >LOCK` must not store an empty file on close. */
+    referent_apply(h, ON_USE); /* `echo renew >LOCK` must not store an empty file on close. */
     handle_changed(h);
     w->skips_notes = former != NULL && l == NULL && plan->renews;
     if (has_no_step && (error != 0 ? is_stale(h, &(struct written_command){0}) : handle_lost(h)))
@@ -187,9 +187,8 @@ static bool is_others_lease(const struct write_call *w)
 {
     const struct handle *h = w->handle;
     const struct lease *lease = lease_of(h);
-    if (!inode_is_lease(h->inode) || h->lease != NULL)
-        return false;
-    if (lease != NULL && fuse_request_owns(&w->request, lease))
+    if (!referent_is(h, REFERENT_OTHER_LEASE) ||
+        (lease != NULL && fuse_request_owns(&w->request, lease)))
         return false;
     struct target target = target_of_inode(h->inode);
     return (lease != NULL || !h->inode->is_local) &&
@@ -204,7 +203,8 @@ write_contents(struct write_call *w, const struct lease *former, struct bytes da
     /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
     bool begins_command = former != NULL && !former->left && h->inode->file_id == 0 &&
                           w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
-    h->is_new &= !begins_command;
+    if (begins_command)
+        referent_apply(h, ON_USE);
     h->report_start = 0;
     handle_changed(h);
     if (begins_command || handle_lost(h)) {
@@ -236,7 +236,7 @@ void ops_write(fuse_req_t req,
     /* A note that the previous daemon has sent must not be repeated as the contents of a file. */
     bool was_note = !cluster_lacks_files(fs) &&
                     client_claimable_of_call(fs->client, fs->current.unique, LOCK_OP_NOTE) != 0;
-    if (h->is_unlinked || (was_note && lease_of(h) == NULL)) {
+    if (referent_is_removed(h) || (was_note && lease_of(h) == NULL)) {
         (void)fs_reply_err(req, file_change_lost_errno(fs));
         return;
     }

@@ -84,10 +84,9 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     lock_owner_set_text(l, text_of(m->text));
     l->token = m->token;
     l->granted_file_id = m->granted_file_id;
-    l->is_of_file = m->of_file;
+    l->scope = !m->of_file ? SCOPE_FILE_OR_NAME : m->by_name ? SCOPE_FILE_BY_NAME : SCOPE_FILE;
     l->replaces_lease = m->replaces_lease;
     l->by_path = m->by_path;
-    l->by_name = m->by_name;
     l->n_used = m->n_used;
     l->used = m->n_used > 0 ? xmemdup(m->used, m->n_used * sizeof m->used[0]) : NULL;
     l->lost = m->lost;

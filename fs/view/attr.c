@@ -95,7 +95,7 @@ void attr_update_file(struct fs *fs, struct inode *inode, const Hf__Node *node)
      * bound to that file. */
     if (!is_leased || fs->options->files || f->hold_token == 0)
         bind_inode_to_file(fs, inode, f->id);
-    inode_set_leased(inode, is_leased);
+    referent_set_leased(inode, is_leased);
     if (inode->kind == INODE_FREE)
         inode_set_type(inode, f->symlink ? S_IFLNK : S_IFREG);
     inode_set_links(inode, f->n_links);
@@ -212,7 +212,7 @@ struct inode *attr_file_inode(struct fs *fs,
         inode_retire(&fs->inodes, inode);
         inode_unref(&fs->inodes, inode);
         inode = inode_new_free(&fs->inodes, directory, path);
-        inode_bind(&fs->inodes, inode, file_id);
+        referent_bind(inode, file_id);
     }
     return inode;
 }

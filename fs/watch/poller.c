@@ -133,7 +133,7 @@ static void query_lock(struct poller *p)
     query.what = HF__QUERY__WHAT__SHOW;
     struct target target = target_of_inode(h->inode);
     target_query(fs, &target, &query);
-    query.or_name = !h->is_of_file;
+    query.or_name = h->referent.scope == SCOPE_FILE_OR_NAME;
     query.brief = h->lease == NULL && !holds_by_session(h);
     if (client_query(fs->client, &query, fs->options->timeout_ms, false, on_response, h) < 0) {
         subscriptions_again(&fs->subscriptions, &p->subscriber);

@@ -152,7 +152,7 @@ static void check_locker(struct hold_check *s, const struct lock_owner *l)
     struct mount *m = s->mount;
     struct target own = lock_owner_target(l);
     struct lock_target target = {bytes_str(own.path), own.parent_id, own.file_id,
-                                 bytes_str(l->text), !l->is_of_file};
+                                 bytes_str(l->text), l->scope == SCOPE_FILE_OR_NAME};
     char buffer[LOCK_PATH_BYTES_MAX];
     struct bytes path = target.path;
     if (!cluster_lacks_ids(&m->daemon->fs) &&

@@ -33,6 +33,7 @@ unit_tests = {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
     'sources': [
       '../../fs/file/handle.c',
+      '../../fs/file/referent.c',
       '../../fs/file/handle_record.c',
       '../../fs/core/inode.c',
       '../../fs/core/inode_record.c',

@@ -135,7 +135,7 @@ static void open_files_are_found_by_number(void **state)
     fs = go_on(fs, false);
     h = ask(fs, 10);
     assert_non_null(h);
-    assert_true(h->was_locked && !h->lost && !h->is_new);
+    assert_true(h->was_locked && !h->lost && referent_is(h, REFERENT_NAME));
     assert_string_equal(h->inode->path, "f");
     assert_int_equal(h->inode->n_open, 1);
     assert_memory_equal(h->report.data, "text", 4);

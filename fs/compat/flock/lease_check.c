@@ -16,7 +16,7 @@ bool lease_check_finds_loss(const struct lock_request *r, const struct client_re
         return false;
     uint32_t code = result->result->code;
     if (code == LOCK_TIMEOUT) /* Unlike `checks_lease`, this flag survives a daemon restart. */
-        return r->handle->is_converting;
+        return is_converting(r);
     if (!r->checks_lease || r->lease == NULL)
         return false;
     if (r->lease->lost || code == LOCK_NOT_FOUND)
