@@ -53,23 +53,30 @@ struct inode *inode_get(struct inode_table *t, uint64_t number)
     return i;
 }
 
-struct inode *inode_directory_at(const struct inode_table *t, const char *path)
+static struct inode *find_path(const struct inode_table *t, const char *path, size_t size)
 {
     struct inode *i;
-    HASH_FIND(hh_path, t->directory_by_path, path, strlen(path), i);
+    HASH_FIND(hh_path, t->by_path, path, size, i);
     return i;
+}
+
+bool inode_has_path(const struct inode *i)
+{
+    return find_path(i->table, i->path, strlen(i->path)) == i;
+}
+
+struct inode *inode_directory_at(const struct inode_table *t, const char *path)
+{
+    struct inode *i = find_path(t, path, strlen(path));
+    return i != NULL && i->kind != INODE_FREE ? i : NULL;
 }
 
 /* Return the inode of the directory that contains `path`, or NULL if it is unknown. */
 static struct inode *parent_of(struct inode_table *t, const char *path)
 {
     const char *slash = strrchr(path, '/');
-    struct inode *i;
-    size_t n = slash != NULL ? (size_t)(slash - path) : 0;
-    if (*path == '\0')
-        return NULL;
-    HASH_FIND(hh_path, t->directory_by_path, path, n, i);
-    return i;
+    struct inode *i = find_path(t, path, slash != NULL ? (size_t)(slash - path) : 0);
+    return *path != '\0' && i != NULL && i->kind != INODE_FREE ? i : NULL;
 }
 
 void inode_set_parent(struct inode_table *t, struct inode *i, struct inode *parent)
@@ -86,35 +93,20 @@ void inode_set_parent(struct inode_table *t, struct inode *i, struct inode *pare
         inode_unref(t, old);
 }
 
-/* Remove `path` from both by-path tables.  Together they hold one inode per path: the one that was
- * seen there last. */
 static void vacate(struct inode_table *t, const char *path)
 {
-    struct inode *directory = inode_directory_at(t, path), *file = inode_free_lock_at(t, path);
-    if (directory != NULL) {
-        HASH_DELETE(hh_path, t->directory_by_path, directory);
-        directory->by_path = false;
-        inode_changed(directory);
-    }
-    if (file != NULL) {
-        HASH_DELETE(hh_path, t->free_by_path, file);
-        file->by_path = false;
-        inode_changed(file);
+    struct inode *i = find_path(t, path, strlen(path));
+    if (i != NULL) {
+        assert(t->by_path != NULL);
+        HASH_DELETE(hh_path, t->by_path, i);
+        inode_changed(i);
     }
 }
 
-static void directory_add(struct inode_table *t, struct inode *i)
+static void occupy(struct inode_table *t, struct inode *i)
 {
     vacate(t, i->path);
-    i->by_path = true;
-    HASH_ADD_KEYPTR(hh_path, t->directory_by_path, i->path, strlen(i->path), i);
-}
-
-static void free_add(struct inode_table *t, struct inode *i)
-{
-    vacate(t, i->path);
-    i->by_path = true;
-    HASH_ADD_KEYPTR(hh_path, t->free_by_path, i->path, strlen(i->path), i);
+    HASH_ADD_KEYPTR(hh_path, t->by_path, i->path, strlen(i->path), i);
 }
 
 struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id)
@@ -126,8 +118,7 @@ struct inode *inode_of_file(const struct inode_table *t, uint64_t file_id)
 
 static void index_file(struct inode_table *t, struct inode *i)
 {
-    i->by_file = i->kind == INODE_FREE && i->file_id != 0 && inode_of_file(t, i->file_id) == NULL;
-    if (i->by_file)
+    if (i->kind == INODE_FREE && i->file_id != 0 && inode_of_file(t, i->file_id) == NULL)
         HASH_ADD(hh_file, t->free_by_file, file_id, sizeof i->file_id, i);
 }
 
@@ -224,7 +215,7 @@ void inode_pin_number(struct inode *i, uint64_t file)
 
 void inode_detach(struct inode *i)
 {
-    if (i->by_path)
+    if (inode_has_path(i))
         vacate(i->table, i->path);
     inode_set_links(i, 0);
 }
@@ -234,16 +225,15 @@ void inode_reattach(struct inode *i)
     if (!inode_is_detached(i))
         return;
     inode_set_links(i, 1);
-    const struct inode *other = inode_free_lock_at(i->table, i->path);
-    if (other == NULL && inode_directory_at(i->table, i->path) == NULL)
-        free_add(i->table, i);
+    if (find_path(i->table, i->path, strlen(i->path)) == NULL)
+        occupy(i->table, i);
 }
 
 void inode_retire(struct inode_table *t, struct inode *i)
 {
-    assert(i->by_file && t->free_by_file != NULL);
+    if (t->free_by_file == NULL || inode_of_file(t, i->file_id) != i)
+        return;
     HASH_DELETE(hh_file, t->free_by_file, i);
-    i->by_file = false;
     i->file = inode_hold_number(i->file_id); /* stat(2) of the path shows this number. */
     inode_changed(i);
 }
@@ -272,11 +262,8 @@ void inode_insert(struct inode_table *t, struct inode *i, bool by_path)
     i->table = t;
     i->serial = ++t->n_inserted;
     HASH_ADD(hh, t->by_number, number, sizeof i->number, i);
-    if (by_path && i->kind == INODE_FREE) {
-        free_add(t, i);
-    } else if (by_path) {
-        directory_add(t, i);
-    }
+    if (by_path)
+        occupy(t, i);
     index_file(t, i);
     index_renumbered(t, i);
 }
@@ -310,17 +297,10 @@ static void inode_delete(struct inode_table *t, struct inode *i)
 {
     assert(t->by_number != NULL);
     HASH_DELETE(hh, t->by_number, i);
-    if (i->by_path && i->kind == INODE_FREE) {
-        assert(t->free_by_path != NULL);
-        HASH_DELETE(hh_path, t->free_by_path, i);
-    } else if (i->by_path) {
-        assert(t->directory_by_path != NULL);
-        HASH_DELETE(hh_path, t->directory_by_path, i);
-    }
-    if (i->by_file) {
-        assert(t->free_by_file != NULL);
-        HASH_DELETE(hh_file, t->free_by_file, i);
-    } else if (is_renumbered(i)) {
+    if (inode_has_path(i))
+        vacate(t, i->path);
+    inode_retire(t, i);
+    if (is_renumbered(i)) {
         assert(t->renumbered_by_id != NULL);
         HASH_DELETE(hh_file, t->renumbered_by_id, i);
     }
@@ -381,7 +361,7 @@ void inode_set_provisional_dir(struct inode_table *t, struct inode *i)
     if (i->is_provisional_dir)
         return;
     i->is_provisional_dir = true;
-    directory_add(t, i);
+    occupy(t, i);
     inode_changed(i);
 }
 
@@ -400,8 +380,8 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
     index_renumbered(t, i);
     i->n_links = 1;
     i->is_provisional_dir = false;
-    if (!i->by_path)
-        directory_add(t, i);
+    if (!inode_has_path(i))
+        occupy(t, i);
     inode_changed(i);
 }
 
@@ -429,9 +409,8 @@ struct inode *inode_hold(struct inode_table *t, uint64_t token, const char *path
 
 struct inode *inode_free_lock_at(const struct inode_table *t, const char *path)
 {
-    struct inode *i;
-    HASH_FIND(hh_path, t->free_by_path, path, strlen(path), i);
-    return i;
+    struct inode *i = find_path(t, path, strlen(path));
+    return i != NULL && i->kind == INODE_FREE ? i : NULL;
 }
 
 struct inode *inode_new_free(struct inode_table *t, struct inode *directory, const char *path)
@@ -464,21 +443,12 @@ struct inode *inode_name(struct inode_table *t, struct inode *directory, const c
 
 static void set_path(struct inode_table *t, struct inode *i, const char *path)
 {
-    bool is_directory = i->kind == INODE_DIRECTORY || i->is_provisional_dir;
     char *old = i->path; /* `path` may point into this string. */
-    if (i->by_path && is_directory) {
-        assert(t->directory_by_path != NULL);
-        HASH_DELETE(hh_path, t->directory_by_path, i);
-    } else if (i->by_path) {
-        assert(t->free_by_path != NULL);
-        HASH_DELETE(hh_path, t->free_by_path, i);
-    }
-    i->by_path = false;
+    if (inode_has_path(i))
+        vacate(t, old);
     i->path = xstrdup(path);
-    if (is_directory)
-        directory_add(t, i);
-    else if (i->kind == INODE_FREE)
-        free_add(t, i);
+    if (i->kind != INODE_HOLD || i->is_provisional_dir)
+        occupy(t, i);
     inode_changed(i);
     free(old);
 }
@@ -512,7 +482,7 @@ static int serial_order(const void *left, const void *right)
 }
 
 /* Update the paths below a directory that moves to `to`.  The oldest inode goes first, so that the
- * by-path tables keep the newest of several inodes with one path. */
+ * table by path keeps the newest of several inodes with one path. */
 static void move_descendants(struct inode_table *t, const struct inode *top, const char *to)
 {
     struct descendant *list = NULL;
@@ -550,9 +520,9 @@ void inode_moved(struct inode_table *t, struct inode *i, const char *path)
 void inode_found(struct inode_table *t, struct inode *i, struct inode *directory, const char *path)
 {
     inode_moved(t, i, path);
-    if (!i->by_path && (i->kind != INODE_HOLD || i->is_provisional_dir))
+    if (!inode_has_path(i) && (i->kind != INODE_HOLD || i->is_provisional_dir))
         set_path(t, i, path); /* Another inode had the path in the meantime. */
-    else if (!i->by_path)
+    else if (!inode_has_path(i))
         vacate(t, path);
     /* Parent pointers can be outdated after a remote rename, so refuse one that would form a
      * cycle. */

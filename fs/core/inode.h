@@ -84,9 +84,8 @@ struct inode {
     bool report_was_read; /* A lock holder read the lock's status instead of the file's contents. */
     /* Log index at which a program last opened or locked the name while it had no file. */
     uint64_t vacant_index;
-    bool is_moving; /* This mount is renaming the inode. */
-    bool by_file;   /* The inode is in inode_table.free_by_file. */
-    UT_hash_handle hh_file;
+    bool is_moving;         /* This mount is renaming the inode. */
+    UT_hash_handle hh_file; /* In inode_table.free_by_file or .renumbered_by_id. */
     /* Hash of the lock's holders at the last lookup (attr_lock_state()), for detecting changes. */
     uint64_t state;
     off_t size; /* File size; for a symlink, the length of its target. */
@@ -112,8 +111,7 @@ struct inode {
     bool name_dropped;
     unsigned n_refs;        /* References from handles, requests and child inodes. */
     UT_hash_handle hh;      /* By number. */
-    bool by_path;           /* The inode is in one of the by-path tables. */
-    UT_hash_handle hh_path; /* In inode_table.free_by_path or .directory_by_path. */
+    UT_hash_handle hh_path; /* In inode_table.by_path, if inode_has_path(). */
 
     /* Copy of the lock's status text, for sendfile(2) and splice(2). It is saved for a restarted
      * daemon with the handles that read it. */
@@ -128,15 +126,13 @@ struct inode_table {
     bool (*holds_lease)(void *arg, uint64_t token);
     void *arg;
     struct inode *by_number; /* uthash. */
-    /* uthash: the inode of the file or unlocked name (INODE_FREE) seen last at each path. */
-    struct inode *free_by_path;
+    /* uthash: the inode seen last at each path.  Of the leases, only provisional directories count. */
+    struct inode *by_path;
     struct inode *free_by_file;
     struct inode *renumbered_by_id; /* uthash (hh_file): see inode_first_directory_id(). */
-    /* uthash: the newest directory at each path, provisional or not. */
-    struct inode *directory_by_path;
-    uint64_t n_inserted;   /* Counter for inode.serial. */
-    uint64_t n_free_made;  /* Counter that numbers the inodes of kind INODE_FREE. */
-    uint64_t vacant_index; /* The highest log index at which a lookup has found no file. */
+    uint64_t n_inserted;            /* Counter for inode.serial. */
+    uint64_t n_free_made;           /* Counter that numbers the inodes of kind INODE_FREE. */
+    uint64_t vacant_index;          /* The highest log index at which a lookup has found no file. */
 };
 
 /* Initialize the table with the root inode, which is never removed. */
@@ -213,15 +209,19 @@ void inode_pin_number(struct inode *i, uint64_t file);
 /* Leave the inode of a removed name to its descriptor, with a link count of 0. */
 void inode_detach(struct inode *i);
 
+/* Return true if the inode is the one that was seen last at its path. */
+bool inode_has_path(const struct inode *i);
+
 static inline bool inode_is_detached(const struct inode *i)
 {
-    return i->kind == INODE_FREE && i->file_id == 0 && i->n_links == 0 && !i->by_path;
+    return i->kind == INODE_FREE && i->file_id == 0 && i->n_links == 0 && !inode_has_path(i);
 }
 
 /* Let a detached inode stand for its name again.  Does nothing to other inodes. */
 void inode_reattach(struct inode *i);
 
-/* Leave a bound inode to its open descriptors, so that its file can get another one. */
+/* Leave an inode to its open descriptors, so that its file can get another one.  Does nothing unless
+ * it is the result of inode_of_file(). */
 void inode_retire(struct inode_table *t, struct inode *i);
 
 /* Return the inode (kind INODE_FREE) that is bound to this file ID, or NULL. Takes no reference. */

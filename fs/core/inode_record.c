@@ -18,7 +18,7 @@ static void pack(const struct saved *s, struct buf *out)
     m.path = pack_binary(bytes_str(i->path));
     m.parent = i->parent != NULL ? i->parent->number : 0;
     m.lookups = i->n_lookups;
-    m.by_path = i->by_path;
+    m.by_path = inode_has_path(i);
     m.type = i->type;
     m.perm = i->perm;
     m.uid = i->uid;

@@ -60,7 +60,7 @@ static void take_lease(struct lock_request *r, Hf__Command *command)
     struct fs *fs = lock_request_fs(r);
     struct lineage caller;
     struct lease *lease = handle_lease(r->handle);
-    if (lease == NULL && r->ignores_lease)
+    if (lease == NULL && r->lease_handling == LEASE_IGNORED)
         return;
     if (lease == NULL) {
         struct target target = target_of_inode(r->handle->inode);
@@ -115,7 +115,7 @@ static void settle_lease(struct lock_request *r, const Hf__Result *grant, bool u
     if (lease == NULL)
         return;
     r->lease = NULL;
-    if (r->orphan)
+    if (is_orphan(r))
         lock_owner_changed(r->lock_owner);
     if (!granted)
         handle_end_conversion(r->handle, unknown);
@@ -166,7 +166,7 @@ static bool is_downgrade(const struct lock_request *r)
 
 bool lock_request_send(struct lock_request *r, enum step step, const Hf__Command *command)
 {
-    if (r->orphan || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
+    if (is_orphan(r) || r->step == STEP_DROP_SHARED || step == STEP_DROP_SHARED)
         lock_owner_changed(r->lock_owner);
     lock_request_set_step(r, step);
     struct send_options options = {.timeout_ms = CLIENT_NO_TIMEOUT, .is_lock = true};
@@ -334,11 +334,8 @@ void lock_request_begin(struct lock_request *r)
      * must therefore be sent even if the mount's session may have expired, because the session may
      * resume. */
     bool late = !fuse_request_waiting(&r->request);
-    if (late) {
-        r->orphan = true;
-        l->n_orphans++;
-        lock_owner_changed(l);
-    }
+    if (late)
+        lock_request_set_orphan(r, ORPHAN_FINAL);
     if (!late && (has_lost_lease || r->handle->lost || !lock_owner_check(l))) {
         lock_request_fail(r, ESTALE);
     } else if (l->adopted != NULL) {
@@ -363,10 +360,10 @@ void lock_request_granted(struct lock_request *r)
     struct lock_owner *l = r->lock_owner;
     if (lock_request_fs(r)->closed) {
         lock_request_finish(r, EIO); /* Closing the session releases the lock. */
-    } else if (r->orphan && r->in_place) {
+    } else if (r->orphan == ORPHAN_IN_PLACE) {
         lock_request_set_step(r, STEP_AWAIT_RESTART);
         lock_owner_changed(l);
-    } else if (r->orphan) {
+    } else if (is_orphan(r)) {
         lock_request_undo(r);
     } else if (l->lost) {
         /* The owner has lost its locks, so release the new range, unless it may overlap a hold that
@@ -406,7 +403,7 @@ static bool retry_conflict(struct lock_request *r, const Hf__Result *result)
         return false;
     f = f != NULL ? f : r->lock_owner->file;
     bool is_closed = result->holder_deadline_ns == 0 && lock_owner_is_closed(f->fs, holder);
-    if (r->orphan || r->retried || (LIST_EMPTY(&f->releases) && !is_closed))
+    if (is_orphan(r) || r->retried || (LIST_EMPTY(&f->releases) && !is_closed))
         return false;
     r->retried = true;
     if (LIST_EMPTY(&f->releases)) {
@@ -424,7 +421,7 @@ static void handle_upgrade_failure(struct lock_request *r, const Hf__Result *res
     uint32_t code = result->code;
     if (code != LOCK_CONFLICT && code != LOCK_DELAYED) {
         lock_request_fail(r, errno_of_code(ERRNO_LOCK, code));
-    } else if (r->orphan) {
+    } else if (is_orphan(r)) {
         lock_request_fail(r, EAGAIN);
     } else if (byte_ranges_all(&r->lock_owner->ranges)) {
         lock_request_granted(r); /* Another thread has upgraded the lock since. */
@@ -448,7 +445,7 @@ static void retry_deadlock(struct lock_request *r)
 
 static void handle_shared_dropped(struct lock_request *r)
 {
-    if (r->orphan)
+    if (is_orphan(r))
         lock_request_finish(r, 0);
     else if (!r->want.sleep)
         lock_request_finish(r, EAGAIN);
@@ -462,7 +459,7 @@ static void handle_session_loss(struct lock_request *r)
 {
     if (r->step == STEP_UNLOCK) /* An unlocked range must not be reported as lost. */
         lock_owner_set(r->lock_owner, r->want.start, r->want.end, RANGE_NONE);
-    if (r->orphan) /* The session may resume, with what the request was granted earlier. */
+    if (is_orphan(r)) /* The session may resume, with what the request was granted earlier. */
         lock_request_fail(r, ESTALE);
     else if (r->step == STEP_UNLOCK)
         lock_request_finish(r, r->lock_owner->lost ? ESTALE : 0);
@@ -502,9 +499,9 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
         referent_set_leased(inode, false);
     l->token = result->token;
     /* The file may have another name than the one under which the mount saw it last. */
-    l->has_moved |= result->file_id != 0 && result->file_id == inode->file_id &&
-                    result->holder_path.len > 0 &&
-                    !bytes_equal(pack_bytes(result->holder_path), bytes_str(l->path));
+    if (result->file_id != 0 && result->file_id == inode->file_id && result->holder_path.len > 0 &&
+        !bytes_equal(pack_bytes(result->holder_path), bytes_str(l->path)))
+        l->place = PLACE_MOVED;
     lock_owner_changed(l);
     invalidate_attributes(r);
     if (path_check_is_needed(r))
@@ -516,7 +513,7 @@ static void handle_grant(struct lock_request *r, const Hf__Result *result)
 /* Return true if the cluster has ended a wait for a reason that does not apply to its caller. */
 static bool must_wait_again(const struct lock_request *r, uint32_t code)
 {
-    if (r->orphan || r->request.grace != NULL)
+    if (is_orphan(r) || r->request.grace != NULL)
         return false;
     /* A restarted daemon cannot tell this command from that of another, interrupted thread. */
     if (code == LOCK_CANCELED)
@@ -533,7 +530,7 @@ static void handle_pin(struct lock_request *r, uint64_t token)
     struct lease *lease = leases_find(&lock_request_fs(r)->leases, token);
     if (lease != NULL)
         leases_pin(lease);
-    if (r->orphan || handle_lost(r->handle))
+    if (is_orphan(r) || handle_lost(r->handle))
         lock_request_fail(r, ESTALE);
     else
         lock_request_restart(r);
@@ -552,7 +549,7 @@ static void on_response(void *arg, const struct client_result *result)
         fs->take_requests(fs->take_arg);
     r->sent = false;
     if (code == LOCK_TIMEOUT) { /* Only take_lease() limits a wait. */
-        r->ignores_lease = true;
+        r->lease_handling = LEASE_IGNORED;
         code = LOCK_CANCELED;
     }
     if (locks && code != LOCK_OK)
@@ -605,9 +602,9 @@ static void on_response(void *arg, const struct client_result *result)
     } else if (code == LOCK_CONFLICT || code == LOCK_DELAYED) {
         if (!retry_conflict(r, result->result))
             lock_request_fail(r, EAGAIN);
-    } else if (code == LOCK_DEADLOCK && !r->orphan && !r->retried) {
+    } else if (code == LOCK_DEADLOCK && !is_orphan(r) && !r->retried) {
         retry_deadlock(r);
-    } else if (code == LOCK_LIMIT && !r->orphan && r->lock_owner->by_path &&
+    } else if (code == LOCK_LIMIT && !is_orphan(r) && r->lock_owner->by_path &&
                r->lock_owner->ranges.n == 0 && !cluster_lacks_ids(fs)) {
         /* The level has risen, and a path cannot wait for a file with several names. */
         flock_release_owner(r->lock_owner); /* Restarts the request, which then names the file. */

@@ -125,7 +125,7 @@ static struct target place_of(const struct lock_request *r)
 static bool is_query_outdated(const struct lock_request *r)
 {
     return r->lock_owner->ranges.n > 0 &&
-           (r->queried_idle || r->queried_file_id != place_of(r).file_id);
+           (r->began_idle || r->queried_file_id != place_of(r).file_id);
 }
 
 static bool shows_grant(const Hf__Node *node, uint64_t token)
@@ -143,7 +143,7 @@ static bool was_bound_in_queue(const struct lock_request *r)
 {
     const struct lock_owner *l = r->lock_owner;
     return r->by_name && r->want.sleep && l->ranges.n == 0 && l->scope == SCOPE_FILE_OR_NAME &&
-           !l->by_path && !r->orphan && is_alone(r) && !is_converting(r) &&
+           !l->by_path && !is_orphan(r) && is_alone(r) && !is_converting(r) &&
            target_of_inode(r->handle->inode).file_id != 0;
 }
 
@@ -162,7 +162,7 @@ static void take_shown(struct lock_request *r, const Hf__Node *node, uint64_t to
         lock_owner_granted_on(l, file_id);
         bind_inode_to_file(lock_request_fs(r), r->handle->inode, file_id);
     }
-    if (r->orphan || l->lost)
+    if (is_orphan(r) || l->lost)
         lock_request_granted(r); /* Rolls back or fails the request. */
     else
         lock_request_send_step(r, STEP_ACQUIRE); /* The lock may have ended during the query. */
@@ -213,7 +213,7 @@ static void query_place(struct lock_request *r, uint64_t token, bool own, client
     r->is_doubted = false;
     r->doubted_token = token;
     r->queried_file_id = target.file_id;
-    r->queried_idle = l->ranges.n == 0;
+    r->began_idle = l->ranges.n == 0;
     lock_owner_changed(r->lock_owner);
     int error = client_query(fs->client, &query, fs->options->timeout_ms, false, cb, r);
     if (error < 0)

@@ -36,11 +36,9 @@ static bool is_release(const struct lock_request *r)
 
 void lock_request_cancel_orphan(struct lock_request *r)
 {
-    if (r->in_place) {
+    if (r->orphan == ORPHAN_IN_PLACE)
         stop_timer(r);
-        lock_owner_changed(r->lock_owner);
-    }
-    r->in_place = false;
+    lock_request_set_orphan(r, ORPHAN_FINAL);
     if (r->step == STEP_AWAIT_RESTART)
         lock_request_undo(r);
     else if (r->sent && !is_release(r))
@@ -79,9 +77,7 @@ static bool become_orphan(struct lock_request *r)
     }
     if (lock_request_is_dropped(r))
         return false; /* lock_request_restart() will finish the request. */
-    r->orphan = true;
-    r->lock_owner->n_orphans++;
-    lock_owner_changed(r->lock_owner);
+    lock_request_set_orphan(r, ORPHAN_FINAL);
     if (r->lease != NULL)
         leases_for_request(r->lease, false);
     if (r->step == STEP_SESSION) {
@@ -126,7 +122,7 @@ void lock_request_watch_tree(struct lock_request *r)
 static void on_timer(uv_timer_t *timer)
 {
     struct lock_request *r = timer->data;
-    if (r->orphan) {
+    if (is_orphan(r)) {
         lock_request_cancel_orphan(r);
     } else if (r->awaited_lease != NULL) {
         flock_run_queue(r->lock_owner);
@@ -158,7 +154,7 @@ void lock_request_interrupted(struct fuse_request *request)
     if (!become_orphan(r))
         return;
     if (waits) {
-        r->in_place = true;
+        lock_request_set_orphan(r, ORPHAN_IN_PLACE);
         lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
     } else {
         lock_request_cancel_orphan(r);
@@ -170,9 +166,9 @@ lock_request_find_interrupted(struct lock_owner *l, const struct lock_want *want
 {
     struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link) {
-        if (r->in_place && r->want.mode == want->mode && r->want.start == want->start &&
-            r->want.end == want->end && r->want.sleep == want->sleep &&
-            r->request.caller.pid == thread)
+        if (r->orphan == ORPHAN_IN_PLACE && r->want.mode == want->mode &&
+            r->want.start == want->start && r->want.end == want->end &&
+            r->want.sleep == want->sleep && r->request.caller.pid == thread)
             return r;
     }
     return NULL;
@@ -191,10 +187,8 @@ void lock_request_resume(struct lock_request *r, fuse_req_t req, struct handle *
 {
     struct lock_owner *l = r->lock_owner;
     stop_timer(r);
-    assert(r->orphan && l->n_orphans > 0);
-    r->in_place = r->orphan = false;
-    l->n_orphans--;
-    lock_owner_changed(l);
+    assert(is_orphan(r) && l->n_orphans > 0);
+    lock_request_set_orphan(r, ORPHAN_NO);
     if (r->lease != NULL)
         leases_for_request(r->lease, true);
     handle_ref(h);

@@ -137,7 +137,7 @@ was_renamed_from(const struct lock_owner *l, const struct target *name, const st
 {
     const struct inode *i = l->handle->inode;
     /* A lookup that is newer than the lock shows whether the lock is still at the name. */
-    bool is_absent = l->is_restored && file->is_looked_up && file->former_file_id == 0;
+    bool is_absent = l->place == PLACE_UNKNOWN && file->is_looked_up && file->former_file_id == 0;
     return (is_absent || !i->had_links) && !target_same_name(target_of_inode(i), *name);
 }
 
@@ -150,7 +150,8 @@ bool lock_owners_stay_at(const struct fs *fs,
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         bool is_other = f->file_id != 0 && f->file_id != file->file_id;
         LIST_FOREACH(l, &f->lock_owners, in_file) {
-            bool stays = l->by_path || (is_other && !l->has_moved && l->scope != SCOPE_FILE);
+            bool stays =
+                l->by_path || (is_other && l->place != PLACE_MOVED && l->scope != SCOPE_FILE);
             if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||
                 !target_same_name(lock_owner_target(l), *name))
                 continue;

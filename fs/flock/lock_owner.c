@@ -21,10 +21,16 @@ struct lock_file *lock_owner_releasing(const struct fs *fs, struct bytes owner)
     return release != NULL ? release->file : NULL;
 }
 
-struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text)
+static struct lock_owner *find_text(const struct fs *fs, struct bytes text)
 {
     struct lock_owner *l;
     HASH_FIND(hh, fs->lock_owners_by_text, text.data, text.size, l);
+    return l;
+}
+
+struct lock_owner *lock_owner_with_text(const struct fs *fs, struct bytes text)
+{
+    struct lock_owner *l = find_text(fs, text);
     return l != NULL && l->handle == NULL ? l->covers : l;
 }
 
@@ -45,19 +51,15 @@ struct lock_owner *lock_owner_find_holder(const struct fs *fs, struct bytes text
 void lock_owner_set_text(struct lock_owner *l, char *text)
 {
     struct fs *fs = l->file->fs;
-    struct lock_owner *other = NULL;
-    if (l->by_text) {
+    if (l->text != NULL && find_text(fs, bytes_str(l->text)) == l) {
         assert(fs->lock_owners_by_text != NULL);
         HASH_DELETE(hh, fs->lock_owners_by_text, l);
     }
     free(l->text);
     l->text = text;
-    if (text != NULL)
-        HASH_FIND(hh, fs->lock_owners_by_text, text, strlen(text), other);
     /* An owner that shares another's hold also shares its owner string, so only that other owner is
      * in the hash table. */
-    l->by_text = text != NULL && other == NULL && l->covered_by == NULL;
-    if (l->by_text)
+    if (text != NULL && l->covered_by == NULL && find_text(fs, bytes_str(text)) == NULL)
         HASH_ADD_KEYPTR(hh, fs->lock_owners_by_text, l->text, strlen(l->text), l);
 }
 
@@ -94,8 +96,8 @@ static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t
     if (f == NULL)
         return NULL;
     LIST_FOREACH(l, &f->fcntl, in_fcntl) {
-        bool is_lost =
-            (l->lost && l->loss_reported) || (lease_lock_is_held(l) && lease_is_over(l->adopted));
+        bool is_lost = (l->lost && l->notice != NOTICE_NONE) ||
+                       (lease_lock_is_held(l) && lease_is_over(l->adopted));
         if (l->kernel_owner == kernel_owner && (has_used(l, h) || !(h->lost || is_lost)))
             return l;
     }
@@ -121,7 +123,8 @@ void lock_owner_changed(struct lock_owner *l)
 void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode)
 {
     lock_owner_ranges_set(l, start, end, mode);
-    l->replaces_lease &= l->ranges.n > 0;
+    if (l->ranges.n == 0 && l->replacement == REPLACEMENT_DONE)
+        l->replacement = REPLACEMENT_NONE;
     lock_owner_changed(l);
 }
 
@@ -186,6 +189,12 @@ void lock_owner_set_lost(struct lock_owner *l, bool is_lost)
     if (l->handle != NULL && !is_lost && l->lost)
         LIST_REMOVE(l, in_lost);
     l->lost = is_lost;
+    lock_owner_changed(l);
+}
+
+void lock_owner_notify(struct lock_owner *l, enum loss_notice notice)
+{
+    l->notice = notice > l->notice ? notice : l->notice;
     lock_owner_changed(l);
 }
 
@@ -272,11 +281,10 @@ void lock_owner_cover(struct lock_owner *l, struct lock_owner *on)
     l->covered_by = on;
     lock_owner_ref(on);
     on->covers = l;
-    bool has_text = l->by_text;
     lock_owner_set_text(l, xstrdup(on->text));
     /* After a daemon restart, `l` may have been restored before `on` and have taken the hash table
      * entry of their shared owner string. Give the entry to `on`. */
-    if (has_text && !on->by_text)
+    if (find_text(l->file->fs, bytes_str(on->text)) == NULL)
         lock_owner_set_text(on, xstrdup(on->text));
     free(l->path);
     l->path = xstrdup(on->path);
@@ -403,8 +411,7 @@ bool lock_owner_check(struct lock_owner *l)
         return !l->lost && (l->covers == NULL || lock_owner_check(l->covers));
     if (!l->lost && client_session_live(l->file->fs->client))
         return true;
-    l->loss_reported = true;
-    lock_owner_changed(l);
+    lock_owner_notify(l, NOTICE_REPORTED);
     return false;
 }
 
@@ -430,7 +437,7 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
         return NULL;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
         if (!lock_owner_holds(l) || (l->scope != SCOPE_FILE_OR_NAME && of_file != NULL) ||
-            (name != NULL && (l->scope == SCOPE_FILE || l->has_moved ||
+            (name != NULL && (l->scope == SCOPE_FILE || l->place == PLACE_MOVED ||
                               !target_same_name(lock_owner_target(l), *name))) ||
             !lock_owner_authorized(l, uid, caller))
             continue;
@@ -628,7 +635,7 @@ bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, cons
 void lock_owner_retarget(struct lock_owner *l, const struct handle *h)
 {
     struct target target = target_of_inode(h->inode);
-    l->has_moved = l->is_restored = false;
+    l->place = PLACE_SAME;
     if (l->scope == h->referent.scope && l->parent_id == target.parent_id &&
         l->granted_file_id == 0 && !l->by_path && l->file->file_id == target.file_id &&
         strcmp(l->path, target.path) == 0)

@@ -22,6 +22,18 @@
 
 enum lock_owner_kind { LOCK_OWNER_FLOCK, LOCK_OWNER_FCNTL };
 
+/* What the program knows of the loss of its locks.  A loss that was reported, or for which the program
+ * will be killed, is final.  An unlock dismisses it, which ends the fence. */
+enum loss_notice { NOTICE_NONE, NOTICE_REPORTED, NOTICE_DISMISSED };
+
+/* Whether a lock is still at the path where it was granted.  That is unknown for a lock from before
+ * the daemon started. */
+enum lock_place { PLACE_SAME, PLACE_UNKNOWN, PLACE_MOVED };
+
+/* Whether an owner has held a range ever since it replaced the lease of its descriptor, and whether
+ * a command that turns the lock into a lease again is in flight. */
+enum replacement { REPLACEMENT_NONE, REPLACEMENT_DONE, REPLACEMENT_UNDOING };
+
 struct lock_request;
 TAILQ_HEAD(lock_request_list, lock_request);
 
@@ -77,9 +89,7 @@ struct lock_owner {
     uint64_t token;            /* Fencing token of the latest grant. */
     /* The O_EXCL lease that backs this owner's locks (holds a reference), or NULL. */
     struct lease *adopted;
-    /* The owner has held a range ever since it replaced the lease that `handle` acquired. */
-    bool replaces_lease;
-    bool is_reinstating; /* A command that turns the lock into a lease again is in flight. */
+    enum replacement replacement;
     /* The owner whose whole-file lock this one shares (holds a reference), or NULL. */
     struct lock_owner *covered_by;
     struct lock_owner *covers; /* The owner that shares this one's whole-file lock, or NULL. */
@@ -93,14 +103,10 @@ struct lock_owner {
     enum lock_scope scope; /* That of the descriptor when the owner was last idle. */
     /* The lock began below feature level 4.  It is tied to its path, also after an upgrade. */
     bool by_path;
-    bool has_moved;   /* The lock has left `path` together with its file. Not saved. */
-    bool is_restored; /* The owner has held its lock since before the daemon started. */
-    bool by_text;     /* The owner is in fs.lock_owners_by_text. */
-    UT_hash_handle hh;
+    enum lock_place place; /* Not saved. */
+    UT_hash_handle hh;     /* In fs.lock_owners_by_text, unless the owner shares another's hold. */
     bool lost; /* The owner's locks are lost: the session expired, or an operator broke the lock. */
-    /* The program was notified that its locks are lost, or will be killed, so the loss is final. */
-    bool loss_reported;
-    bool is_dismissed; /* The program has unlocked after the loss, which ends the fence. */
+    enum loss_notice notice;
     /* lock_request_agent() of the thread that requested all current locks; 0 if several did. */
     uint64_t agent;
     uid_t uid;                 /* User of the latest lock request. */
@@ -224,6 +230,9 @@ void lock_owner_changed(struct lock_owner *l);
 void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum range_mode mode);
 
 void lock_owner_set_lost(struct lock_owner *l, bool is_lost);
+
+/* Raise `notice` to at least this value. */
+void lock_owner_notify(struct lock_owner *l, enum loss_notice notice);
 
 /* Detach all lock owners of a handle after unmount, without releasing their locks. */
 void lock_owners_forget(struct handle *h);

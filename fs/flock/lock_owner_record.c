@@ -29,15 +29,15 @@ static void pack(const struct saved *s, struct buf *out)
     m.token = l->token;
     m.adopted = l->adopted != NULL ? l->adopted->token : 0;
     m.leans = l->covered_by != NULL ? l->covered_by->number : 0;
-    m.replaces_lease = l->replaces_lease;
+    m.replaces_lease = l->replacement != REPLACEMENT_NONE && l->ranges.n > 0;
     m.of_file = l->scope != SCOPE_FILE_OR_NAME;
     m.by_path = l->by_path;
     m.by_name = l->scope == SCOPE_FILE_BY_NAME;
     m.used = l->used;
     m.n_used = l->n_used;
     m.lost = l->lost;
-    m.dismissed = l->is_dismissed;
-    m.told = l->loss_reported;
+    m.dismissed = l->notice == NOTICE_DISMISSED;
+    m.told = l->notice != NOTICE_NONE;
     m.agent = l->agent;
     m.uid = l->uid;
     m.process = &process;

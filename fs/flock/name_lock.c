@@ -62,7 +62,7 @@ static void bind_holders(
         bind_inode_to_file(fs, i, file_id);
         /* After an invalidation, the kernel would discard the attributes in the reply, and check a
          * sticky directory against the name's former owner. */
-        if (!is_lookup || !i->by_file)
+        if (!is_lookup || inode_of_file(&fs->inodes, file_id) != i)
             fs_notify_attr_changed(fs, i->number);
     }
 }
@@ -159,8 +159,7 @@ static void hide_inode(struct inode *inode)
     nlink_t n_links = inode->n_links;
     inode_detach(inode);
     inode_set_links(inode, n_links);
-    if (inode->by_file)
-        inode_retire(inode->table, inode);
+    inode_retire(inode->table, inode);
 }
 
 bool name_lock_hide_unlinked(const struct fs *fs, struct inode *inode)
@@ -194,7 +193,7 @@ void name_lock_unlink(const struct lock_owner *l)
         return;
     struct inode *inode = l->handle->inode;
     bool is_vacant = inode->file_id == 0 && !has_other_holder(l);
-    bool had_name = inode->by_path;
+    bool had_name = inode_has_path(inode);
     lock_owner_each_handle(l, mark_released);
     if (!is_vacant)
         return;

@@ -97,7 +97,7 @@ bool flock_is_unlocking(const struct lock_owner *l)
             return true;
     }
     l = l->covered_by != NULL ? l->covered_by : l;
-    return l->n_unlinks > 0 || l->is_reinstating;
+    return l->n_unlinks > 0 || l->replacement == REPLACEMENT_UNDOING;
 }
 
 bool flock_keeps_range(const struct lock_owner *l)
@@ -132,9 +132,8 @@ static void reconcile(struct lock_owner *l)
     r->handle = l->handle;
     handle_ref(r->handle);
     r->want = (struct lock_want){.kind = l->kind, .mode = RANGE_EXCLUSIVE, .end = RANGE_END};
-    r->orphan = true;
-    l->n_orphans++;
     lock_request_join(r, l);
+    lock_request_set_orphan(r, ORPHAN_FINAL);
     lock_request_undo(r);
 }
 
@@ -173,15 +172,15 @@ static void drop(struct lock_owner *l)
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next) {
         if (r->doubted_token != 0)
             lock_request_release_grant(r, r->doubted_token);
-        if (!r->orphan && !r->sent)
+        if (!is_orphan(r) && !r->sent)
             lock_request_restart(r);
-        else if (!r->orphan)
+        else if (!is_orphan(r))
             client_cancel(lock_request_fs(r)->client, r->command);
     }
     TAILQ_FOREACH_SAFE(r, &l->requests, link, next) {
-        if (r->orphan && r->sent)
+        if (is_orphan(r) && r->sent)
             lock_request_cancel_orphan(r);
-        else if (r->orphan && r->step != STEP_UNDO)
+        else if (is_orphan(r) && r->step != STEP_UNDO)
             lock_request_finish(r, 0);
     }
     lock_owner_unref(l);

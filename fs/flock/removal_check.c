@@ -18,7 +18,7 @@ static void on_shown(void *arg, const struct client_reply *reply)
     r->sent = false;
     if (lock_request_is_dropped(r))
         lock_request_restart(r);
-    else if (exists && !r->orphan && !r->lock_owner->lost)
+    else if (exists && !is_orphan(r) && !r->lock_owner->lost)
         lock_request_send_step(r, STEP_ACQUIRE);
     else if (error != ETIMEDOUT || !lock_request_doubts_removal(r))
         lock_request_fail(r, ESTALE);
@@ -30,7 +30,7 @@ bool lock_request_doubts_removal(struct lock_request *r)
     const struct lock_owner *l = r->lock_owner;
     struct target target = lock_owner_target(l);
     /* `r->by_name` would be more exact than the scope, but does not survive a daemon restart. */
-    if (!r->want.sleep || r->orphan || l->lost || l->scope == SCOPE_FILE || target.file_id == 0)
+    if (!r->want.sleep || is_orphan(r) || l->lost || l->scope == SCOPE_FILE || target.file_id == 0)
         return false;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;

@@ -43,7 +43,7 @@ static bool waits_by_former_name(const struct lock_owner *l)
 {
     const struct lock_request *r;
     TAILQ_FOREACH(r, &l->requests, link) {
-        if (r->sent && r->by_name && r->want.sleep && !r->orphan && r->step == STEP_ACQUIRE)
+        if (r->sent && r->by_name && r->want.sleep && !is_orphan(r) && r->step == STEP_ACQUIRE)
             return l->ranges.n == 0 && l->file->file_id != 0 && !cluster_lacks_ids(l->file->fs);
     }
     return false;
@@ -91,7 +91,7 @@ static void cancel_interrupted_waits(struct lock_owner *l)
     struct lock_request *r;
     do {
         TAILQ_FOREACH(r, &l->requests, link) {
-            if (r->in_place)
+            if (r->orphan == ORPHAN_IN_PLACE)
                 break;
         }
         if (r != NULL)
@@ -247,7 +247,7 @@ bool flock_has_sent_command(const struct lock_owner *l)
 bool flock_may_begin(const struct lock_owner *l)
 {
     return l->n_orphans == 0 && !l->file->is_moving &&
-           !(l->covered_by != NULL ? l->covered_by : l)->is_reinstating;
+           (l->covered_by != NULL ? l->covered_by : l)->replacement != REPLACEMENT_UNDOING;
 }
 
 void flock_run_queue(struct lock_owner *l)
@@ -270,10 +270,10 @@ void flock_run_queue(struct lock_owner *l)
 void lock_request_finish(struct lock_request *r, int error)
 {
     struct lock_owner *l = r->lock_owner;
-    bool was_orphan = r->orphan;
+    bool was_orphan = is_orphan(r);
     bool grants = error == 0 && r->want.mode != RANGE_NONE && fuse_request_waiting(&r->request);
     if (grants && is_converting(r)) {
-        l->replaces_lease = true;
+        l->replacement = REPLACEMENT_DONE;
         lock_owner_changed(l);
     }
     if (grants)
@@ -354,7 +354,7 @@ uint64_t flock_n_waiting(const struct fs *fs)
     const struct lock_request *r;
     uint64_t n = 0;
     LIST_FOREACH(r, &fs->lock_requests, in_fs)
-        n += !r->orphan && r->want.sleep && r->want.mode != RANGE_NONE;
+        n += !is_orphan(r) && r->want.sleep && r->want.mode != RANGE_NONE;
     return n;
 }
 

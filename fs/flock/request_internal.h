@@ -34,18 +34,27 @@ enum step {
     STEP_UNDO, /* Rolls back a grant that the caller no longer waits for. */
 };
 
+/* An orphan is a request that is still in progress, although the kernel has its reply. */
+enum orphan_state {
+    ORPHAN_NO,
+    /* A signal has interrupted the wait.  The request keeps its position in the cluster's queue until
+     * its timer fires, in case the system call is restarted. */
+    ORPHAN_IN_PLACE,
+    ORPHAN_FINAL,
+};
+
+/* How a request treats the caller's lease: with a precondition, with a later check instead
+ * (compat/flock/lease_check.h), or not at all after it has failed to replace another descriptor's. */
+enum lease_handling { LEASE_REQUIRED, LEASE_CHECKED, LEASE_IGNORED };
+
 struct lock_request {
     struct fuse_request request;
     struct handle *handle;         /* Holds a reference. */
     struct lock_owner *lock_owner; /* Holds a reference. */
     struct lock_want want;
-    enum step step; /* Only lock_request_set_step() assigns it. */
-    bool sent;      /* A command or query is awaiting its response. */
-    /* The kernel already has its reply (such as EINTR), but the request is still in progress. */
-    bool orphan;
-    /* A signal interrupted the wait, but the request keeps its position in the cluster's queue
-     * until `timer` fires, in case the system call is restarted. */
-    bool in_place;
+    enum step step;           /* Only lock_request_set_step() assigns it. */
+    bool sent;                /* A command or query is awaiting its response. */
+    enum orphan_state orphan; /* Only lock_request_set_orphan() assigns it. */
     /* The request was already retried after a conflict or deadlock, which happens only once. */
     bool retried;
     /* The owner may hold the range without the program's knowledge: through an earlier command, one
@@ -55,16 +64,14 @@ struct lock_request {
     bool is_granted;
     bool has_downgraded; /* That grant has made an exclusive range shared, which is final. */
     bool by_name;    /* The last command addressed a name; the result identifies the locked file. */
-    bool began_idle; /* The owner held nothing when that command was sent. */
+    bool began_idle; /* The owner held nothing when the last command or query was sent. */
     bool is_doubted; /* Another command may have moved or reduced that command's grant. */
     uint64_t doubted_token;   /* The token of a grant that grant_check.c is checking, or 0. */
     uint64_t queried_file_id; /* The file that its query addressed; 0 for a name. */
-    bool queried_idle;        /* The owner held nothing when that query was sent. */
     /* The session in which the locked path was checked to be the open file's only name, or 0. Only
      * clusters without file IDs (below feature level 4) need this check. */
     uint64_t checked_session_id;
-    bool checks_lease;  /* The command lacks its precondition (compat/flock/lease_check.h). */
-    bool ignores_lease; /* A command has failed to replace the lease of another descriptor. */
+    enum lease_handling lease_handling;
     struct lock_file *retry_file; /* STEP_RETRY: the file whose `retry` list has the request. */
     unsigned n_undo;              /* STEP_UNDO: number of commands in flight. */
     uint64_t command;             /* Identifies the command in flight, for client_cancel(). */
@@ -97,7 +104,15 @@ static inline bool is_converting(const struct lock_request *r)
     return referent_is(r->handle, REFERENT_CONVERTING);
 }
 
+static inline bool is_orphan(const struct lock_request *r)
+{
+    return r->orphan != ORPHAN_NO;
+}
+
 /* ---- request_state.c ---- */
+
+/* Change the state, and count the request in its owner's `n_orphans`. */
+void lock_request_set_orphan(struct lock_request *r, enum orphan_state state);
 
 /* Enter state `step`. Aborts if the transition is illegal. */
 void lock_request_set_step(struct lock_request *r, enum step step);

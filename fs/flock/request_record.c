@@ -26,7 +26,7 @@ enum saved_step {
 
 bool lock_request_outlives(const struct lock_request *r)
 {
-    return r->orphan || r->step == STEP_DROP_SHARED || r->doubted_token != 0 ||
+    return is_orphan(r) || r->step == STEP_DROP_SHARED || r->doubted_token != 0 ||
            (r->want.mode == RANGE_NONE && !fuse_request_waiting(&r->request));
 }
 
@@ -55,8 +55,8 @@ static void fill(const struct lock_request *r, Saved__Orphan *m, Saved__Range *w
     m->want = want;
     m->sleeps = r->want.sleep && r->step != STEP_TRY_UPGRADE;
     /* A downgrade cannot be rolled back, so the replayed call must continue its check. */
-    m->in_place =
-        r->doubted_token != 0 ? r->has_downgraded && (!r->orphan || r->in_place) : r->in_place;
+    m->in_place = r->doubted_token != 0 ? r->has_downgraded && r->orphan != ORPHAN_FINAL
+                                        : r->orphan == ORPHAN_IN_PLACE;
     m->thread = (uint32_t)r->request.caller.pid;
     m->doubted_token = r->doubted_token;
     m->lease = r->lease != NULL ? r->lease->token : 0;
@@ -137,7 +137,7 @@ static void reattach_command(struct lock_request *r)
     }
     if (!lock_request_send(r, STEP_ACQUIRE, &command))
         return;
-    if (r->in_place)
+    if (r->orphan == ORPHAN_IN_PLACE)
         lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
     else
         lock_request_cancel_orphan(r);
@@ -177,17 +177,15 @@ void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
         r->want.start = m->want->start;
         r->want.end = UINT64_MAX - m->want->end_inverted;
     }
-    r->orphan = true;
-    r->in_place = m->in_place;
-    l->n_orphans++;
     lock_request_join(r, l);
+    lock_request_set_orphan(r, m->in_place ? ORPHAN_IN_PLACE : ORPHAN_FINAL);
     r->lease = m->lease != 0 ? leases_find(&fs->leases, m->lease) : NULL;
     if (r->lease != NULL)
         lease_ref(r->lease);
     if (m->doubted_token != 0) {
         lock_request_set_step(r, STEP_ACQUIRE);
-        r->has_downgraded = r->in_place;
-        if (r->in_place)
+        r->has_downgraded = r->orphan == ORPHAN_IN_PLACE;
+        if (r->orphan == ORPHAN_IN_PLACE)
             lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);
         lock_request_check_place(r, m->doubted_token);
     } else if (m->step == SAVED_STEP_RELEASE) {
@@ -196,7 +194,7 @@ void flock_orphan_restore(struct lock_owner *l, const Saved__Orphan *m)
         lock_request_send_step(r, STEP_UNLOCK);
     } else if (m->step == SAVED_STEP_ACQUIRE) {
         reattach_command(r);
-    } else if (m->step == SAVED_STEP_AWAIT_RESTART && r->in_place) {
+    } else if (m->step == SAVED_STEP_AWAIT_RESTART && r->orphan == ORPHAN_IN_PLACE) {
         lock_request_set_step(r, STEP_ACQUIRE); /* The previous daemon received the grant. */
         lock_request_set_step(r, STEP_AWAIT_RESTART);
         lock_request_set_timer(r, FLOCK_RESTART_WAIT_MS);

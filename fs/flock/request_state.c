@@ -32,6 +32,14 @@ void lock_request_set_step(struct lock_request *r, enum step step)
     r->step = step;
 }
 
+void lock_request_set_orphan(struct lock_request *r, enum orphan_state state)
+{
+    r->lock_owner->n_orphans -= is_orphan(r);
+    r->orphan = state;
+    r->lock_owner->n_orphans += is_orphan(r);
+    lock_owner_changed(r->lock_owner);
+}
+
 static bool is_in(const struct lock_request *r, unsigned steps)
 {
     return (steps & 1u << r->step) != 0;
@@ -55,12 +63,13 @@ static void check_caller(const struct lock_request *r)
 {
     bool is_queued_unlock = r->step == STEP_WAIT_FOR_CANCEL && r->want.mode == RANGE_NONE;
     if (fuse_request_waiting(&r->request))
-        assert(!r->orphan);
+        assert(!is_orphan(r));
     else
-        assert(r->orphan || is_queued_unlock || lock_request_is_dropped(r));
-    assert(r->sent || r->orphan == is_in(r, STEP(AWAIT_RESTART) | STEP(UNDO)));
-    assert(!r->in_place || (r->orphan && r->timer.data != NULL));
-    assert(r->step == STEP_ACQUIRE || r->in_place == (r->step == STEP_AWAIT_RESTART));
+        assert(is_orphan(r) || is_queued_unlock || lock_request_is_dropped(r));
+    assert(r->sent || is_orphan(r) == is_in(r, STEP(AWAIT_RESTART) | STEP(UNDO)));
+    assert(r->orphan != ORPHAN_IN_PLACE || r->timer.data != NULL);
+    assert(r->step == STEP_ACQUIRE ||
+           (r->orphan == ORPHAN_IN_PLACE) == (r->step == STEP_AWAIT_RESTART));
 }
 
 /* Check the flags that describe a grant which the caller has not received. */
@@ -79,7 +88,7 @@ static void check_owner(const struct lock_owner *l)
     unsigned n_orphans = 0;
     TAILQ_FOREACH(r, &l->requests, link) {
         assert(r->lock_owner == l);
-        n_orphans += r->orphan;
+        n_orphans += is_orphan(r);
     }
     assert(l->n_orphans == n_orphans);
 }

@@ -19,7 +19,7 @@ static void on_undone(void *arg, const struct client_result *result)
 static bool may_be_granted(const struct lock_request *r)
 {
     return r->want.mode != RANGE_NONE && r->step != STEP_WAIT_FOR_CANCEL &&
-           (!r->orphan || r->in_place);
+           r->orphan != ORPHAN_FINAL;
 }
 
 /* Return the mode in which the owner must keep the bytes from `at` to *ret_end.  The cluster merges
@@ -115,8 +115,8 @@ void flock_resume_rollbacks(struct fs *fs)
 void lock_request_undo(struct lock_request *r)
 {
     lock_request_set_step(r, STEP_UNDO);
-    r->in_place = false; /* A restarted call must not mistake this request for a grant. */
-    lock_owner_changed(r->lock_owner);
+    /* A restarted call must not mistake this request for a grant. */
+    lock_request_set_orphan(r, ORPHAN_FINAL);
     if (lock_request_fs(r)->pending_commands == NULL && may_undo(r->lock_owner))
         send_undo(r);
 }
@@ -125,8 +125,8 @@ void lock_request_abandon(struct lock_request *r, int error)
 {
     handle_end_conversion(r->handle, true);
     fuse_request_reply_errno(&r->request, error);
-    r->lock_owner->n_orphans += !r->orphan;
-    r->orphan = true;
+    if (!is_orphan(r))
+        lock_request_set_orphan(r, ORPHAN_FINAL);
 }
 
 void lock_request_fail(struct lock_request *r, int error)

@@ -204,7 +204,7 @@ static bool may_rely_on(struct caller *c, const struct lock_owner *l)
 
 static bool is_fence(const struct lock_owner *l)
 {
-    return l->lost ? !l->is_dismissed : lock_owner_holds(l);
+    return l->lost ? l->notice != NOTICE_DISMISSED : lock_owner_holds(l);
 }
 
 /* Return the next owner whose lost lock still refuses changes, or the first if `after` is NULL. */
@@ -267,14 +267,14 @@ static struct lock_owner *lock_on_target(struct caller *c, struct target file)
     struct target former = {.file_id = shown != NULL && has_name ? shown->former_file_id : 0};
     const struct lock_file *f = former.file_id != 0 ? lock_file_find(fs, &former) : NULL;
     for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
-        if (l->scope == SCOPE_FILE_OR_NAME && !l->has_moved &&
+        if (l->scope == SCOPE_FILE_OR_NAME && l->place != PLACE_MOVED &&
             target_same_name(lock_owner_target(l), name))
             consider(c, l, &best);
     }
     /* The next holder may have replaced the file. */
     for (l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l)) {
         if (target_same_name(target_of_inode(l->handle->inode), name) ||
-            (!l->has_moved && target_same_name(lock_owner_target(l), name)))
+            (l->place != PLACE_MOVED && target_same_name(lock_owner_target(l), name)))
             consider(c, l, &best);
     }
     const struct lease *lease =

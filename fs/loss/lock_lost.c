@@ -33,7 +33,7 @@ static void lose_handle(struct handle *h)
 static void lose(struct lock_owner *l)
 {
     lock_owner_set_lost(l, true);
-    l->loss_reported = true;
+    lock_owner_notify(l, NOTICE_REPORTED);
     lock_owner_each_handle(l, lose_handle);
     lock_owner_set(l, 0, RANGE_END, RANGE_NONE);
     lock_owner_each_handle(l, l->file->fs->loss.wake_pollers);
@@ -86,7 +86,7 @@ static void signal_session(struct fs *fs)
                 continue;
             l->signaled = process_of(l);
             if (job_signal_lock(&s, l) && !fs->options->lost_freeze)
-                l->loss_reported = true;
+                lock_owner_notify(l, NOTICE_REPORTED);
         }
     }
     job_signal_end(&s);
@@ -113,7 +113,7 @@ static void on_lost(struct pass *pass, struct lock_owner *l)
 static void release_if_notified(struct pass *pass, struct lock_owner *l)
 {
     (void)pass;
-    if (!l->loss_reported)
+    if (l->notice == NOTICE_NONE)
         return;
     lose(l);
     flock_release_owner(l);
@@ -122,7 +122,7 @@ static void release_if_notified(struct pass *pass, struct lock_owner *l)
 /* Handle a resumed session, whose holds are all intact in the cluster. */
 static void on_resumed(struct pass *pass, struct lock_owner *l)
 {
-    if (!l->loss_reported) {
+    if (l->notice == NOTICE_NONE) {
         lock_owner_set_lost(l, false);
     } else if (!grace_session_pending(pass->fs)) {
         release_if_notified(pass, l);
@@ -192,7 +192,7 @@ void lock_lost(struct fs *fs, struct lock_owner *l, struct loss_cause cause)
     }
     /* The session may have timed out before the cluster shows that the lock is gone.  A holder that
      * knows of that loss no longer relies on the lock, except during its grace period. */
-    if (!l->lost || !l->loss_reported || grace_session_pending(fs)) {
+    if (!l->lost || l->notice == NOTICE_NONE || grace_session_pending(fs)) {
         loss_log_lock(bytes_str(l->path), l->token, process.pid, cause);
         fs->loss.on_lock_lost(fs, l);
         fence_note_loss(l, process);
@@ -216,8 +216,8 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name)
             lock_lost(fs, l, loss_cause(LOSS_UNCONFIRMED));
             continue;
         }
-        l->loss_reported = true; /* A resumed session must not make the lock valid again. */
-        lock_owner_changed(l);
+        /* A resumed session must not make the lock valid again. */
+        lock_owner_notify(l, NOTICE_REPORTED);
     }
     lock_file_unref(f);
 }
@@ -251,7 +251,8 @@ static void on_moved_with_file(struct fs *fs, struct lock_owner *l, const Hf__Ev
             revalidate_lock_owner(fs, l, LOSS_RENAMED);
         return;
     }
-    l->has_moved |= lock_owner_holds(l);
+    if (lock_owner_holds(l))
+        l->place = PLACE_MOVED;
     /* A lock held on a name attaches to whichever file takes that name, which may not be the file
      * that the owner opened. */
     if (lock_owner_holds(l) || l->covers != NULL)

@@ -22,10 +22,8 @@
 /* The unlock of a lost lock fails, but shows that the program no longer relies on the lock. */
 static void dismiss_if_lost(struct lock_owner *l)
 {
-    if (l != NULL && l->adopted == NULL && !lock_owner_check(l)) {
-        l->is_dismissed = true;
-        lock_owner_changed(l);
-    }
+    if (l != NULL && l->adopted == NULL && !lock_owner_check(l))
+        lock_owner_notify(l, NOTICE_DISMISSED);
 }
 
 /* Start a flock or fcntl request. If the mount signals processes that lose a lock (option lost=),

@@ -37,7 +37,7 @@ struct lock_owner *lease_reinstate_find(const struct fuse_request *r, const stru
     if (f == NULL || cluster_lacks_pins(r->fs))
         return NULL;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
-        if (l->replaces_lease && l->handle->lease != NULL &&
+        if (l->replacement != REPLACEMENT_NONE && l->ranges.n > 0 && l->handle->lease != NULL &&
             (l->handle == h ||
              (lock_owner_of_handle(h) == NULL && fuse_request_owns(r, l->handle->lease))))
             return l;
@@ -54,7 +54,8 @@ static void finish(struct reinstatement *s, int error)
 {
     struct fs *fs = s->request->fs;
     struct lock_owner *l = s->lock_owner;
-    l->is_reinstating = false;
+    l->replacement = lock_owner_holds(l) ? REPLACEMENT_DONE : REPLACEMENT_NONE;
+    lock_owner_changed(l);
     s->request->until_mono_ns = s->until_mono_ns;
     if (error == ESTALE || error == EBUSY)
         lease_change_log_file(s->request, l->path);
@@ -116,7 +117,6 @@ static int take_grant(struct reinstatement *s, const struct client_result *r)
         lock_owner_uncover(covered);
         lease_lock_adopt(covered, s->handle->lease);
     }
-    l->replaces_lease = false;
     lock_owner_reset_text(l);
     if (l->ranges.n > 0) /* Another thread may have closed the file. */
         lease_lock_adopt(l, s->handle->lease);
@@ -201,7 +201,7 @@ void lease_reinstate(struct fuse_request *r,
                                 .on_done = on_done};
     lock_owner_ref(l);
     handle_ref(s->handle);
-    l->is_reinstating = true;
+    l->replacement = REPLACEMENT_UNDOING;
     (void)uv_timer_init(r->fs->loop, &s->timer); /* Never fails. */
     s->timer.data = s;
     fuse_request_commit(r, NULL); /* A canceled grant would take the lock with it. */

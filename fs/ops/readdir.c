@@ -78,19 +78,16 @@ static bool add_entry(struct readdir *r, const char *name, ino_t number, mode_t 
 }
 
 /* Return the inode number that stat(2) would show for a hold. */
-static ino_t hold_number(const struct fs *fs, const Hf__Node *node, const Hf__Hold *hold)
+static ino_t hold_number(const struct fs *fs, const char *path, const Hf__Hold *hold)
 {
-    struct inode *i = NULL;
-    if (hold->session_bound)
-        HASH_FIND(hh_path, fs->inodes.free_by_path, node->path.data, node->path.len, i);
+    const struct inode *i = hold->session_bound ? inode_free_lock_at(&fs->inodes, path) : NULL;
     return i != NULL && i->file_id == 0 ? inode_st_ino(i)
                                         : inode_public_number(attr_file_number(hold));
 }
 
-static ino_t directory_number(const struct fs *fs, const Hf__Node *node)
+static ino_t directory_number(const struct fs *fs, const char *path, const Hf__Node *node)
 {
-    const struct inode *i = NULL;
-    HASH_FIND(hh_path, fs->inodes.directory_by_path, node->path.data, node->path.len, i);
+    const struct inode *i = inode_directory_at(&fs->inodes, path);
     return i != NULL && i->kind == INODE_DIRECTORY && i->id == node->directory_id
                ? inode_st_ino(i)
                : inode_public_number(node->directory_id);
@@ -103,17 +100,15 @@ static void take_entries(struct fs *fs, struct dir_handle *d, const Hf__QueryRep
         const Hf__Node *node = reply->nodes[i];
         const Hf__Hold *hold = attr_hold(fs, node);
         struct dir_entry *e = &entries[i];
+        char *path = pack_text(node->path);
         if (node->file != NULL &&
             (hold == NULL || hold->session_bound || attr_type_of_kind(hold->kind) == S_IFREG))
             *e = (struct dir_entry){node->file->id, node->file->symlink ? S_IFLNK : S_IFREG, NULL};
         else if (node->type == LOCK_NODE_DIRECTORY && hold == NULL)
-            *e = (struct dir_entry){directory_number(fs, node), S_IFDIR, NULL};
+            *e = (struct dir_entry){directory_number(fs, path, node), S_IFDIR, NULL};
         else
-            *e = (struct dir_entry){hold != NULL ? hold_number(fs, node, hold) : 0,
+            *e = (struct dir_entry){hold != NULL ? hold_number(fs, path, hold) : 0,
                                     hold != NULL ? attr_type_of_kind(hold->kind) : S_IFREG, NULL};
-        char *path = xmalloc(node->path.len + 1);
-        memcpy(path, node->path.data, node->path.len);
-        path[node->path.len] = '\0';
         e->name = xstrdup(path_name(path));
         if (strcmp(path, LOCK_COMPONENT_RESERVED) == 0)
             /* Omit the root's tree lock: the control directory `.holdfast` has the same name. */

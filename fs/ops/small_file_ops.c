@@ -391,7 +391,7 @@ static bool has_lost_lock(fuse_req_t req, const struct inode *inode)
         return false;
     (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
     LIST_FOREACH(l, &f->lock_owners, in_file) {
-        if (l->lost && !l->is_dismissed && l->handle->inode == inode &&
+        if (l->lost && l->notice != NOTICE_DISMISSED && l->handle->inode == inode &&
             lock_owner_authorized(l, fuse_req_ctx(req)->uid, &caller))
             return !lock_owner_check(l);
     }

@@ -85,13 +85,12 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     l->token = m->token;
     l->granted_file_id = m->granted_file_id;
     l->scope = !m->of_file ? SCOPE_FILE_OR_NAME : m->by_name ? SCOPE_FILE_BY_NAME : SCOPE_FILE;
-    l->replaces_lease = m->replaces_lease;
+    l->replacement = m->replaces_lease ? REPLACEMENT_DONE : REPLACEMENT_NONE;
     l->by_path = m->by_path;
     l->n_used = m->n_used;
     l->used = m->n_used > 0 ? xmemdup(m->used, m->n_used * sizeof m->used[0]) : NULL;
     l->lost = m->lost;
-    l->is_dismissed = m->dismissed;
-    l->loss_reported = m->told;
+    l->notice = m->dismissed ? NOTICE_DISMISSED : m->told ? NOTICE_REPORTED : NOTICE_NONE;
     l->agent = m->agent;
     l->uid = m->uid;
     l->process = saved_process_id(m->process);
@@ -104,7 +103,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
         lock_owner_unref(l);
         return false;
     }
-    l->is_restored = lock_owner_holds(l);
+    l->place = lock_owner_holds(l) ? PLACE_UNKNOWN : PLACE_SAME;
     if (l->handle != NULL) {
         lock_owner_attach(l);
         lock_owner_ref(l); /* finish() drops this reference. */

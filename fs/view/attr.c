@@ -185,7 +185,7 @@ struct inode *attr_file_inode(struct fs *fs,
 {
     name_lock_bind_shown(fs, node, index);
     struct inode *inode = inode_of_file(&fs->inodes, file_id);
-    if (inode != NULL && (inode->by_path || !name_lock_hide_unlinked(fs, inode))) {
+    if (inode != NULL && (inode_has_path(inode) || !name_lock_hide_unlinked(fs, inode))) {
         struct inode *other = inode_free_lock_at(&fs->inodes, path);
         inode_ref(inode);
         if (other != NULL && other->n_open > 0 && other->parent == directory && !other->is_moving &&

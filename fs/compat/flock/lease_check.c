@@ -5,7 +5,7 @@
 
 void lease_check_prepare(struct lock_request *r, Hf__Command *command)
 {
-    r->checks_lease = true;
+    r->lease_handling = LEASE_CHECKED;
     command->flags &= ~LOCK_F_REMOVED; /* A lock on the removed file would not protect the name. */
 }
 
@@ -15,9 +15,9 @@ bool lease_check_finds_loss(const struct lock_request *r, const struct client_re
     if (result->status != 0)
         return false;
     uint32_t code = result->result->code;
-    if (code == LOCK_TIMEOUT) /* Unlike `checks_lease`, this flag survives a daemon restart. */
+    if (code == LOCK_TIMEOUT) /* Unlike `lease_handling`, this state survives a daemon restart. */
         return is_converting(r);
-    if (!r->checks_lease || r->lease == NULL)
+    if (r->lease_handling != LEASE_CHECKED || r->lease == NULL)
         return false;
     if (r->lease->lost || code == LOCK_NOT_FOUND)
         return true;

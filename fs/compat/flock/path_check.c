@@ -27,7 +27,7 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
         lock_request_restart(r);
         return;
     }
-    if (reply->status == -ETIMEDOUT && r->want.sleep && !r->orphan) {
+    if (reply->status == -ETIMEDOUT && r->want.sleep && !is_orphan(r)) {
         r->checked_session_id = 0; /* A blocking call keeps waiting, and checks its next grant. */
         lock_request_send_step(r, STEP_ACQUIRE);
         return;
@@ -36,7 +36,7 @@ static void on_file_checked(void *arg, const struct client_reply *reply)
         /* During the query, an operator may have broken the granted lock, or it may have expired
          * with its session. The mount would not have noticed, because no program held the lock yet.
          * Acquire it again to confirm it. */
-        if (r->orphan || r->lock_owner->lost || lock_request_fs(r)->closed)
+        if (is_orphan(r) || r->lock_owner->lost || lock_request_fs(r)->closed)
             lock_request_granted(r); /* Rolls back or fails the request; never reports success. */
         else
             lock_request_send_step(r, STEP_ACQUIRE);
