@@ -220,9 +220,7 @@ void control_locks_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     l->parent = parent;
     l->path = path;
     fuse_request_init(&l->request, req, NULL);
-    r = cluster_show(&l->request, &(struct target){.path = path}, on_looked_up, l);
-    if (r != 0)
-        lookup_done(l, r);
+    cluster_show(&l->request, (struct target){.path = path}, SHOW_BRIEF, on_looked_up);
 }
 
 /* ---- READDIR ------------------------------------------------------------------------------ */
@@ -331,7 +329,6 @@ static void on_page(void *arg, const struct client_reply *reply)
 
 static void query_page(struct view_readdir *r)
 {
-    struct fs *fs = r->request.fs;
     const struct control_page *p = r->handle->page;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__LIST;
@@ -339,13 +336,7 @@ static void query_page(struct view_readdir *r)
     query.after = pack_binary(bytes_str(p->last != NULL ? p->last : ""));
     query.limit = PAGE_MAX;
     query.brief = true;
-    int error =
-        fs->failed
-            ? EIO
-            : errno_of_status(client_query(fs->client, &query, fuse_request_timeout_ms(&r->request),
-                                           false, on_page, r));
-    if (error != 0)
-        readdir_done(r, error);
+    cluster_query(&r->request, &query, on_page);
 }
 
 /* Fill the reply buffer; called again after each page is fetched. Seeking back before the current

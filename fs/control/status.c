@@ -291,9 +291,7 @@ static void on_lock(void *arg, const struct client_reply *reply)
 
 static void query_lock(struct text_request *a)
 {
-    int error = cluster_show(&a->request, &(struct target){.path = a->handle->path}, on_lock, a);
-    if (error != 0)
-        text_request_done(a, error);
+    cluster_show(&a->request, (struct target){.path = a->handle->path}, SHOW_BRIEF, on_lock);
 }
 
 static void start(fuse_req_t req, struct control_handle *h, size_t size, off_t off, bool is_open)

@@ -88,12 +88,6 @@ static int send_command(struct cluster_command *c, const Hf__Command *command)
     return cluster_send(c->fs, &fenced, options, on_result, c, &c->handle);
 }
 
-static void ignore_result(void *arg, const struct client_result *r)
-{
-    (void)arg;
-    (void)r;
-}
-
 /* Release the lease that an acquire with an unknown outcome may have got.  Its owner is unique. */
 static void release_by_owner(struct fs *fs, const Hf__Command *acquire)
 {
@@ -104,7 +98,7 @@ static void release_by_owner(struct fs *fs, const Hf__Command *acquire)
     command.parent_id = acquire->parent_id;
     command.owner = acquire->owner;
     /* After a failure, the lease expires at its deadline. */
-    (void)cluster_command(fs, &command, CLIENT_NO_TIMEOUT, ignore_result, NULL);
+    (void)cluster_command(fs, &command, CLIENT_NO_TIMEOUT, NULL, NULL);
 }
 
 /* Handle the end of a command's session.
@@ -152,7 +146,8 @@ static void on_result(void *arg, const struct client_result *r)
     void *cb_arg = c->arg;
     buf_deinit(&c->packed);
     free(c);
-    cb(cb_arg, &result);
+    if (cb != NULL)
+        cb(cb_arg, &result);
 }
 
 /* Send the first attempt.  Return: 0, or a positive errno after freeing `c`. */
@@ -280,50 +275,26 @@ void cluster_leave(struct fs *fs, const char *path, uint64_t token)
     release_hold(fs, path, token, LOCK_F_LEAVE);
 }
 
-enum show_detail { SHOW_BRIEF, SHOW_TEXT, SHOW_WAITERS };
+void cluster_query(struct fuse_request *r, const Hf__Query *query, client_reply_cb cb)
+{
+    uint64_t timeout_ms = fuse_request_timeout_ms(r);
+    int status =
+        r->fs->failed ? -EIO : client_query(r->fs->client, query, timeout_ms, false, cb, r);
+    if (status != 0)
+        cb(r, &(struct client_reply){.status = status});
+}
 
-static int show(const struct fuse_request *request,
-                const struct target *target,
-                enum show_detail detail,
-                client_reply_cb cb,
-                void *arg)
+void cluster_show(struct fuse_request *r, struct target t, enum show_detail d, client_reply_cb cb)
 {
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__SHOW;
-    target_query(request->fs, target, &query);
-    query.brief = detail != SHOW_WAITERS;
-    query.with_text = detail == SHOW_TEXT;
-    if (request->fs->failed)
-        return EIO;
-    if (request->walk == WALK_TIMED_OUT)
-        return ETIMEDOUT;
-    int r =
-        client_query(request->fs->client, &query, fuse_request_timeout_ms(request), false, cb, arg);
-    return errno_of_status(r);
-}
-
-int cluster_show(const struct fuse_request *request,
-                 const struct target *target,
-                 client_reply_cb cb,
-                 void *arg)
-{
-    return show(request, target, SHOW_BRIEF, cb, arg);
-}
-
-int cluster_show_text(const struct fuse_request *request,
-                      const struct target *target,
-                      client_reply_cb cb,
-                      void *arg)
-{
-    return show(request, target, SHOW_TEXT, cb, arg);
-}
-
-int cluster_show_waiters(const struct fuse_request *request,
-                         const struct target *target,
-                         client_reply_cb cb,
-                         void *arg)
-{
-    return show(request, target, SHOW_WAITERS, cb, arg);
+    target_query(r->fs, &t, &query);
+    query.brief = d != SHOW_WAITERS;
+    query.with_text = d == SHOW_TEXT;
+    if (r->walk == WALK_TIMED_OUT && !r->fs->failed)
+        cb(r, &(struct client_reply){.status = -ETIMEDOUT});
+    else
+        cluster_query(r, &query, cb);
 }
 
 bool cluster_event_is_of_file(const Hf__Event *e)

@@ -43,7 +43,7 @@ int cluster_request(struct fuse_request *request,
                     client_result_cb cb,
                     void *arg);
 
-/* Send a command for which no FUSE request waits.  Return: as cluster_request(). */
+/* Send a command for which no FUSE request waits.  `cb` may be NULL.  Return: as cluster_request(). */
 int cluster_command(
     struct fs *fs, const Hf__Command *command, uint64_t timeout_ms, client_result_cb cb, void *arg);
 
@@ -54,27 +54,16 @@ void cluster_release(struct fs *fs, const char *path, uint64_t token);
  * file. Retries until the cluster responds. */
 void cluster_leave(struct fs *fs, const char *path, uint64_t token);
 
-/* Look up a target with a linearizable read on behalf of a FUSE request.  `cb` receives the result
- * of client_query(); on status 0, reply->query->nodes[0] describes the target.
- *
- * Return: 0, or a positive errno if nothing was sent, in which case `cb` is not called. */
-int cluster_show(const struct fuse_request *request,
-                 const struct target *target,
-                 client_reply_cb cb,
-                 void *arg);
+/* Send a linearizable query on behalf of a FUSE request.  `cb` is called exactly once, and before
+ * this function returns if the query cannot be sent.  Its argument is `r`, so `r` must be the first
+ * member of the operation's struct. */
+void cluster_query(struct fuse_request *r, const Hf__Query *query, client_reply_cb cb);
 
-/* Look up a target with a linearizable read, including the contents of a small file. The callback
- * and the return value are those of cluster_show(). */
-int cluster_show_text(const struct fuse_request *request,
-                      const struct target *target,
-                      client_reply_cb cb,
-                      void *arg);
+/* What a lookup returns besides the holds: nothing, a small file's contents, or the waiters. */
+enum show_detail { SHOW_BRIEF, SHOW_TEXT, SHOW_WAITERS };
 
-/* Look up a target as cluster_show() does, including the waiters for its lock. */
-int cluster_show_waiters(const struct fuse_request *request,
-                         const struct target *target,
-                         client_reply_cb cb,
-                         void *arg);
+/* Look up a target with cluster_query().  See cluster_shown_node() for the response. */
+void cluster_show(struct fuse_request *r, struct target t, enum show_detail d, client_reply_cb cb);
 
 /* cluster_event_is_of_file() returns whether an event reports a change to a small file.
  * cluster_did_to_file() returns whether this mount made that change. */

@@ -204,7 +204,7 @@ static void on_getlk(void *arg, const struct client_reply *reply)
     free(g);
 }
 
-static int send_query(struct getlk *g)
+static void send_query(struct getlk *g)
 {
     struct fs *fs = g->request.fs;
     const struct lock_owner *l = lock_owner_find(g->handle, LOCK_OWNER_FCNTL, g->owner);
@@ -220,10 +220,7 @@ static int send_query(struct getlk *g)
     query.end_inverted = UINT64_MAX - g->want.end;
     if (l != NULL)
         query.owner = pack_binary(bytes_str(l->text));
-    if (fs->failed)
-        return EIO;
-    return errno_of_status(
-        client_query(fs->client, &query, fuse_request_timeout_ms(&g->request), false, on_getlk, g));
+    cluster_query(&g->request, &query, on_getlk);
 }
 
 /* Reply from memory if the caller owns a pinned lease.  Return: false if it does not. */
@@ -262,10 +259,5 @@ void ops_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct
     handle_ref(h);
     g->owner = fi->lock_owner;
     g->want = lock_want_of_fcntl(lock, false);
-    int error = send_query(g);
-    if (error == 0)
-        return;
-    fuse_request_reply_errno(&g->request, error);
-    handle_unref(g->request.fs, h);
-    free(g);
+    send_query(g);
 }

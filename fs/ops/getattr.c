@@ -187,22 +187,16 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     bool confirms = fi == NULL && own_lookup_must_confirm(req, inode);
     struct target target =
         confirms ? target_of_name(inode->parent, inode->path) : target_of_inode(inode);
-    int r = cluster_show(&g->request, &target, confirms ? on_confirmation : on_getattr, g);
-    if (r != 0)
-        getattr_done(g, r, 0);
+    cluster_show(&g->request, target, SHOW_BRIEF, confirms ? on_confirmation : on_getattr);
 }
 
 /* Find a file by its ID, under any name that it still has. On older clusters (below feature level
  * 4), no other query accepts a file ID. */
 static void query_by_id(struct getattr *g)
 {
-    struct fs *fs = g->request.fs;
     Hf__Query query = HF__QUERY__INIT;
     query.what = HF__QUERY__WHAT__TOKEN;
     query.token = g->inode->file_id;
     g->by_id = true;
-    int r = errno_of_status(
-        client_query(fs->client, &query, fuse_request_timeout_ms(&g->request), false, on_found, g));
-    if (r != 0)
-        getattr_done(g, r, 0);
+    cluster_query(&g->request, &query, on_found);
 }

@@ -413,13 +413,6 @@ static void on_shown(void *arg, const struct client_reply *reply)
     lease_change_done(a, refusal(a, node));
 }
 
-static void lease_change_show(struct lease_change *a)
-{
-    int error = cluster_show(&a->request, &a->target, on_shown, a);
-    if (error != 0)
-        lease_change_done(a, error);
-}
-
 /* Run a request that supplies the hold's fencing token, which the cluster verifies. The caller's
  * ancestry is needed only to start automatic renewal, or to decide whether a release must notify
  * the holder. */
@@ -433,7 +426,7 @@ static void lease_change_by_token(struct lease_change *a)
     a->others = releases &&
                 !leases_authorised(&a->request.fs->leases, h, a->request.caller.uid, &a->lineage);
     if (keeps && h == NULL)
-        lease_change_show(a);
+        cluster_show(&a->request, a->target, SHOW_BRIEF, on_shown);
     else
         lease_change_send(a);
 }
@@ -517,9 +510,7 @@ static void lease_change_by_lock_owner(struct lease_change *a, struct lock_owner
         lease_change_done(a, a->command.verb == COMMAND_RENAME ? EBUSY : EPERM);
     } else if (a->command.verb == COMMAND_NOTE && a->command.only != 0 &&
                a->command.only != l->token) {
-        int error = cluster_show(&a->request, &a->target, on_other_lease_shown, a);
-        if (error != 0)
-            lease_change_done(a, error);
+        cluster_show(&a->request, a->target, SHOW_BRIEF, on_other_lease_shown);
     } else if (a->command.verb == COMMAND_NOTE) {
         a->by_handle = true;
         /* The range of the latest grant may be unlocked, so the owner identifies an fcntl lock. */
@@ -581,8 +572,8 @@ static void lease_change_by_process(struct lease_change *a)
         return;
     }
     if (h == NULL || !leases_authorised(&fs->leases, h, a->request.caller.uid, &a->lineage)) {
-        if (!lease_change_inherit(a))
-            lease_change_show(a); /* The caller may own another hold at the path. */
+        if (!lease_change_inherit(a)) /* The caller may own another hold at the path. */
+            cluster_show(&a->request, a->target, SHOW_BRIEF, on_shown);
         return;
     }
     a->lease = h;
@@ -631,9 +622,7 @@ static void lease_change_check_token(struct lease_change *a, const struct handle
     } else if (!lease_change_inherit(a)) {
         if ((h->granted & NEEDS_WRITE) == 0)
             buf_add(&a->credentials, h->credentials.data, h->credentials.size);
-        int error = cluster_show(&a->request, &a->target, on_token_shown, a);
-        if (error != 0)
-            lease_change_done(a, error);
+        cluster_show(&a->request, a->target, SHOW_BRIEF, on_token_shown);
     }
 }
 

@@ -149,10 +149,7 @@ static void lookup_query(struct lookup *l)
 {
     l->asked_mono_ns = clock_mono_ns(clock_system());
     struct target name = target_of_name(l->directory, l->path);
-    int r =
-        (l->has_waiters ? cluster_show_waiters : cluster_show)(&l->request, &name, on_lookup, l);
-    if (r != 0)
-        lookup_done(l, r);
+    cluster_show(&l->request, name, l->has_waiters ? SHOW_WAITERS : SHOW_BRIEF, on_lookup);
 }
 
 /* Continue a lookup in the root directory once the cluster has responded with the root's current
@@ -196,13 +193,10 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     l->directory = directory;
     inode_ref(directory);
     fuse_request_init(&l->request, req, on_interrupt);
-    if (parent != INODE_ROOT || !fs->root_stale) {
+    if (parent != INODE_ROOT || !fs->root_stale)
         lookup_query(l);
-        return;
-    }
-    r = root_confirm(&l->request, &l->root, on_root, l);
-    if (r != 0)
-        lookup_done(l, r);
+    else
+        root_confirm(&l->request, &l->root, on_root);
 }
 
 void ops_forget(fuse_req_t req, fuse_ino_t ino, uint64_t n_lookups)

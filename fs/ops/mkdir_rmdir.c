@@ -132,8 +132,7 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
 static void dir_show(struct dir_op *d)
 {
     d->asked_mono_ns = clock_mono_ns(clock_system());
-    if (cluster_show(&d->request, &d->target, on_dir_shown, d) != 0)
-        dir_not_shown(d);
+    cluster_show(&d->request, d->target, SHOW_BRIEF, on_dir_shown);
 }
 
 static void on_dir_changed(void *arg, const struct client_result *r)

@@ -122,13 +122,7 @@ static void query_text(fuse_req_t req, struct handle *handle, size_t size, off_t
     r->off = off;
     r->file_id = handle->inode->file_id;
     fuse_request_init(&r->request, req, NULL);
-    struct target target = target_of_inode(handle->inode);
-    int error = cluster_show_text(&r->request, &target, on_read, r);
-    if (error != 0) {
-        fuse_request_reply_errno(&r->request, error);
-        handle_unref(r->request.fs, handle);
-        free(r);
-    }
+    cluster_show(&r->request, target_of_inode(handle->inode), SHOW_TEXT, on_read);
 }
 
 /* Handle READ. A lock's status report is fetched at offset 0, and later offsets are served from

@@ -1,6 +1,7 @@
 /* FUSE handlers for OPENDIR, READDIR and RELEASEDIR. */
 #include "fs/ops/ops.h"
 
+#include "fs/core/cluster_rpc.h"
 #include "fs/core/errno_table.h"
 #include "fs/core/fuse_request.h"
 #include "fs/core/path.h"
@@ -148,13 +149,7 @@ static void load_page(struct readdir *r, size_t index)
     query.after = pack_binary(bytes_str(d->pages[index].after));
     query.limit = PAGE_ENTRIES;
     query.brief = true;
-    int error = r->request.fs->failed
-                    ? EIO
-                    : errno_of_status(client_query(r->request.fs->client, &query,
-                                                   fuse_request_timeout_ms(&r->request), false,
-                                                   on_page, r));
-    if (error != 0)
-        readdir_done(r, error);
+    cluster_query(&r->request, &query, on_page);
 }
 
 /* Fill the reply buffer from the handle's pages. Called again after each page is fetched. */

@@ -82,9 +82,6 @@ bool snapshot_open(fuse_req_t req, struct handle *handle, const struct fuse_file
     q->handle = handle;
     q->fi = *fi;
     fuse_request_init(&q->request, req, on_interrupt);
-    struct target target = target_of_inode(inode);
-    int error = cluster_show_text(&q->request, &target, on_report, q);
-    if (error != 0)
-        finish(q, error);
+    cluster_show(&q->request, target_of_inode(inode), SHOW_TEXT, on_report);
     return true;
 }

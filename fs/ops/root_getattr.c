@@ -68,7 +68,8 @@ static void on_response(void *arg, const struct client_reply *r)
         attr_update_directory(root, node, g->asked_mono_ns);
         fs->root_stale = false;
         reply(g, attr_timeout_s(fs, root));
-    } else if (error == ETIMEDOUT && fuse_request_waiting(&g->request)) {
+    } else if (error == ETIMEDOUT && fuse_request_waiting(&g->request) &&
+               g->request.walk != WALK_TIMED_OUT) {
         send_query(g);
     } else {
         fail(g, error);
@@ -93,9 +94,7 @@ static void send_query(struct root_getattr *g)
     g->query_timeout_ms *= 2;
     if (g->request.until_mono_ns > g->end_mono_ns)
         g->request.until_mono_ns = g->end_mono_ns;
-    int error = cluster_show(&g->request, &(struct target){.path = ""}, on_response, g);
-    if (error != 0)
-        fail(g, error);
+    cluster_show(&g->request, (struct target){.path = ""}, SHOW_BRIEF, on_response);
 }
 
 void root_assume(struct fs *fs)
@@ -121,10 +120,7 @@ void root_getattr(fuse_req_t req)
     send_query(g);
 }
 
-int root_confirm(const struct fuse_request *request,
-                 struct root_cached *ret_cached,
-                 client_reply_cb cb,
-                 void *arg)
+void root_confirm(struct fuse_request *request, struct root_cached *ret_cached, client_reply_cb cb)
 {
     const struct inode *root = inode_get(&request->fs->inodes, INODE_ROOT);
     *ret_cached = (struct root_cached){
@@ -133,7 +129,7 @@ int root_confirm(const struct fuse_request *request,
         .gid = root->gid,
         .perm = root->perm,
     };
-    return cluster_show(request, &(struct target){.path = ""}, cb, arg);
+    cluster_show(request, (struct target){.path = ""}, SHOW_BRIEF, cb);
 }
 
 int root_confirmed(struct fs *fs, const struct client_reply *r, const struct root_cached *cached)

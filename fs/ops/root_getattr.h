@@ -28,11 +28,8 @@ struct root_cached {
  *
  * @ret_cached: receives the cached attributes against which the kernel checked the caller's access.
  * They are copied because a concurrent revalidation may update the inode.
- * Return: 0; a positive errno, in which case `cb` is not called. */
-int root_confirm(const struct fuse_request *request,
-                 struct root_cached *ret_cached,
-                 client_reply_cb cb,
-                 void *arg);
+ * @cb: as for cluster_query(). */
+void root_confirm(struct fuse_request *request, struct root_cached *ret_cached, client_reply_cb cb);
 
 /* Update the root directory from the response to root_confirm(), and compare it with `cached`.
  *

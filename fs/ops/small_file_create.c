@@ -182,12 +182,10 @@ static void on_created(void *arg, const struct client_result *r)
     bool may_open = c->link_text == NULL && (c->fi.flags & O_EXCL) == 0;
     if (error == 0)
         created(c, r->result);
-    if (error == EEXIST && may_open && fuse_request_waiting(&c->request)) {
-        error = cluster_show(&c->request, &c->name, on_existing, c);
-        if (error == 0)
-            return;
-    }
-    finish(c, error);
+    if (error == EEXIST && may_open && fuse_request_waiting(&c->request))
+        cluster_show(&c->request, c->name, SHOW_BRIEF, on_existing);
+    else
+        finish(c, error);
 }
 
 static void send_create(struct creation *c)

@@ -168,9 +168,7 @@ static void on_emptied(struct file_change *c, int error)
                                                 c->inode, c->handle, reply_open);
     query->fi = c->fi;
     fuse_request_commit(&query->request, NULL);
-    error = cluster_show(&query->request, &query->target, on_size_shown, query);
-    if (error != 0)
-        file_change_end(query, error);
+    cluster_show(&query->request, query->target, SHOW_BRIEF, on_size_shown);
 }
 
 bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
@@ -512,12 +510,6 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle)
     return true;
 }
 
-static void on_made_late(void *arg, const struct client_result *r)
-{
-    (void)arg;
-    (void)r; /* The file is closed, so an error cannot be reported. */
-}
-
 void small_file_ops_release(const struct handle *handle)
 {
     const struct inode *i = handle->inode;
@@ -534,6 +526,6 @@ void small_file_ops_release(const struct handle *handle)
     command.uid = handle->ownership.uid;
     command.gid = handle->ownership.gid;
     command.perm = handle->ownership.perm;
-    (void)cluster_command(handle->fs, &command, handle->fs->options->timeout_ms, on_made_late,
-                          NULL);
+    /* The file is closed, so an error cannot be reported. */
+    (void)cluster_command(handle->fs, &command, handle->fs->options->timeout_ms, NULL, NULL);
 }

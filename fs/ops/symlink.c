@@ -81,11 +81,6 @@ void ops_readlink(fuse_req_t req, fuse_ino_t ino)
     }
     struct readlink *r = xcalloc(1, sizeof *r);
     r->token = inode->kind == INODE_HOLD ? inode->id : inode->file_id;
-    struct target target = target_of_inode(inode);
     fuse_request_init(&r->request, req, NULL);
-    int error = cluster_show_text(&r->request, &target, on_readlink, r);
-    if (error != 0) {
-        fuse_request_reply_errno(&r->request, error);
-        free(r);
-    }
+    cluster_show(&r->request, target_of_inode(inode), SHOW_TEXT, on_readlink);
 }

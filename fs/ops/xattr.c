@@ -214,12 +214,7 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
     g->what = what;
     g->size = size;
     fuse_request_init(&g->request, req, NULL);
-    struct target target = target_of_inode(inode);
-    int error = cluster_show(&g->request, &target, on_getxattr, g);
-    if (error != 0) {
-        fuse_request_reply_errno(&g->request, error);
-        getxattr_free(g);
-    }
+    cluster_show(&g->request, target_of_inode(inode), SHOW_BRIEF, on_getxattr);
 }
 
 static void add_names(struct buf *out, const char *const *names, size_t n)
