@@ -15,9 +15,9 @@ uint64_t inode_hold_number(uint64_t token)
     return INODE_HOLD_BIT | token;
 }
 
-uint64_t inode_directory_number(uint64_t directory_id)
+struct inode *inode_of_lease(struct inode_table *t, uint64_t token)
 {
-    return directory_id;
+    return inode_get(t, inode_hold_number(token));
 }
 
 /* The st_ino range of inodes that are numbered by a counter. Leases use their token, which counts
@@ -195,7 +195,7 @@ gid_t inode_group_for(const struct inode *directory, gid_t gid)
 
 void inode_bind(struct inode_table *t, struct inode *i, uint64_t file_id)
 {
-    const struct inode *lease = inode_get(t, inode_hold_number(file_id));
+    const struct inode *lease = inode_of_lease(t, file_id);
     assert(i->file_id == 0 && file_id != 0);
     i->file_id = file_id;
     i->has_name_ownership = i->n_lookups > 0;
@@ -387,9 +387,8 @@ void inode_entered(struct inode_table *t, struct inode *i, uint64_t directory_id
 
 struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, const char *path)
 {
-    uint64_t number = inode_directory_number(directory_id);
     struct inode *i = (directory_id & LOCK_LEASE_DIRECTORY) != 0
-                          ? inode_get(t, inode_hold_number(directory_id & ~LOCK_LEASE_DIRECTORY))
+                          ? inode_of_lease(t, directory_id & ~LOCK_LEASE_DIRECTORY)
                           : NULL;
     if (i == NULL)
         i = inode_directory_at(t, path);
@@ -399,7 +398,7 @@ struct inode *inode_directory(struct inode_table *t, uint64_t directory_id, cons
         inode_ref(i);
         return i;
     }
-    return find_or_add(t, number, INODE_DIRECTORY, directory_id, path);
+    return find_or_add(t, directory_id, INODE_DIRECTORY, directory_id, path);
 }
 
 struct inode *inode_hold(struct inode_table *t, uint64_t token, const char *path)

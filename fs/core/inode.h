@@ -142,9 +142,8 @@ void inode_table_deinit(struct inode_table *t);
 /* Replace an inode's parent, which may free the old one.  `parent` may be NULL. */
 void inode_set_parent(struct inode_table *t, struct inode *i, struct inode *parent);
 
-/* Return the FUSE node number of a lease or of a directory. */
+/* Return the FUSE node number of a lease. */
 uint64_t inode_hold_number(uint64_t token);
-uint64_t inode_directory_number(uint64_t directory_id);
 
 /* Return the st_ino for an internal number.  It is below 2^53, so a double holds it exactly. */
 uint64_t inode_public_number(uint64_t number);
@@ -240,8 +239,9 @@ void inode_found(struct inode_table *t, struct inode *i, struct inode *directory
  * that one of its threads has already locked the file. */
 void inode_show_file(struct inode *i, uint64_t file_id);
 
-/* Return the inode with this node number without taking a reference, or NULL if it is unknown. */
+/* Return the inode with this node number or token, or NULL.  Takes no reference. */
 struct inode *inode_get(struct inode_table *t, uint64_t number);
+struct inode *inode_of_lease(struct inode_table *t, uint64_t token);
 
 /* Find or create the inode of a directory, a lease or an unlocked name, and return a reference to
  * it. */

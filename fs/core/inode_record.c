@@ -144,7 +144,7 @@ void inodes_restored(struct fs *fs)
     for (; i != NULL; i = next) {
         /* After a live upgrade, an open file keeps the 64-bit st_ino that version 0.2.0 gave it,
          * because programs compare it with the value that they saw before. */
-        const struct inode *lease = inode_get(&fs->inodes, inode_hold_number(i->file_id));
+        const struct inode *lease = inode_of_lease(&fs->inodes, i->file_id);
         if (i->is_wide && i->n_open == 0 && (lease == NULL || lease->n_open == 0)) {
             i->is_wide = false;
             inode_changed(i);

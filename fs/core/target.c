@@ -100,7 +100,7 @@ struct lease *target_lease(struct fs *fs, const struct target *target)
     struct lease *h = leases_find_live(&fs->leases, target->path);
     if (h == NULL)
         return NULL;
-    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(h->token));
+    const struct inode *i = inode_of_lease(&fs->inodes, h->token);
     if (target->file_id == 0) {
         /* A descriptor keeps its path after another mount has renamed its directory. */
         uint64_t parent_id =

@@ -93,7 +93,7 @@ static struct inode *own_lease_at(const struct fuse_request *r, const char *path
     const struct lease *lease = leases_find_live(&r->fs->leases, path);
     if (lease == NULL || !fuse_request_owns(r, lease))
         return NULL;
-    struct inode *inode = inode_get(&r->fs->inodes, inode_hold_number(lease->token));
+    struct inode *inode = inode_of_lease(&r->fs->inodes, lease->token);
     if (inode != NULL && (inode->file_id == 0 || inode->file_id == lease->file_id))
         return inode;
     /* The holder has renamed another file onto its lease. */

@@ -34,12 +34,11 @@ static bool signal_all(struct fs *fs, bool kills)
 {
     int number = fs->options->lost_signal != 0 ? fs->options->lost_signal : SIGTERM;
     struct shutdown_pass p;
-    struct lock_owner *l;
     bool is_held = false, is_connected = poll(&(struct pollfd){.fd = fs->fuse_fd}, 1, 0) == 0;
     job_signal_begin(&p.first, fs, kills ? SIGKILL : number);
     job_signal_begin(&p.later, fs, kills ? SIGKILL : 0);
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lock_owners, in_file) {
+        FOREACH_OWNER(l, f) {
             /* While the kernel reports closes, a lock proves that its job exists. */
             if (lock_owner_holds(l))
                 is_held |=

@@ -58,7 +58,7 @@ static void on_lease_lost(void *arg, struct lease *h, struct loss_cause cause)
 {
     lease_report_loss(arg, h, cause);
     poll_wake_lease(arg, h);
-    struct inode *inode = inode_get(&((struct fs *)arg)->inodes, inode_hold_number(h->token));
+    struct inode *inode = inode_of_lease(&((struct fs *)arg)->inodes, h->token);
     if (inode != NULL) /* Notify inotify watchers when the cluster confirms the loss. */
         inotify_add_candidate(arg, inode);
 }

@@ -125,7 +125,7 @@ static void settle_lease(struct lock_request *r, const Hf__Result *grant, bool u
         leases_ended(lease);
     else
         leases_not_released(lease);
-    struct inode *i = inode_get(&lock_request_fs(r)->inodes, inode_hold_number(lease->token));
+    struct inode *i = inode_of_lease(&lock_request_fs(r)->inodes, lease->token);
     if (granted && i != NULL && tree_lock_is_at(i->path)) {
         /* A tree lock (a lock on a whole directory) has no file to bind the inode to. stat(2) now
          * shows the new lock under another inode number, so drop the cached attributes. */

@@ -10,7 +10,7 @@
 void lease_renamed(struct fs *fs, uint64_t token, struct bytes to, uint64_t index, bool event)
 {
     struct lease *h = leases_find(&fs->leases, token);
-    struct inode *inode = inode_get(&fs->inodes, inode_hold_number(token));
+    struct inode *inode = inode_of_lease(&fs->inodes, token);
     char *path = xmalloc(to.size + 1);
     memcpy(path, to.data, to.size);
     path[to.size] = '\0';

@@ -37,24 +37,27 @@ struct lock_file *lock_file_find(const struct fs *fs, const struct target *targe
     return f;
 }
 
-struct lock_file *lock_file_at(const struct fs *fs, const char *path)
+struct lock_file *lock_file_of(const struct fs *fs, const struct inode *inode)
 {
-    const struct inode *i = inode_free_lock_at(&fs->inodes, path);
-    if (i == NULL)
+    if (inode == NULL)
         return NULL;
-    struct target target = target_of_inode(i);
+    struct target target = target_of_inode(inode);
     return lock_file_find(fs, &target);
+}
+
+struct lock_owner *lock_file_first(const struct lock_file *f)
+{
+    return f != NULL ? LIST_FIRST(&f->lock_owners) : NULL;
 }
 
 /* Return the inode of the directory with this cluster ID, or NULL if the kernel does not know it.
  */
 static struct inode *directory_inode(struct fs *fs, uint64_t id)
 {
-    struct inode *lease =
-        (id & LOCK_LEASE_DIRECTORY) != 0
-            ? inode_get(&fs->inodes, inode_hold_number(id & ~LOCK_LEASE_DIRECTORY))
-            : NULL;
-    return lease != NULL ? lease : inode_get(&fs->inodes, inode_directory_number(id));
+    struct inode *lease = (id & LOCK_LEASE_DIRECTORY) != 0
+                              ? inode_of_lease(&fs->inodes, id & ~LOCK_LEASE_DIRECTORY)
+                              : NULL;
+    return lease != NULL ? lease : inode_get(&fs->inodes, id);
 }
 
 struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
@@ -73,9 +76,6 @@ struct lock_file *lock_file_get(struct fs *fs, const struct target *target)
     if (f->file_id == 0)
         f->inode = directory != NULL ? inode_name(&fs->inodes, directory, f->path)
                                      : inode_free_lock(&fs->inodes, f->path);
-    LIST_INIT(&f->lock_owners);
-    LIST_INIT(&f->fcntl);
-    LIST_INIT(&f->releases);
     TAILQ_INIT(&f->retry);
     HASH_ADD_KEYPTR(hh, fs->lock_files, f->key, size, f);
     return f;
@@ -103,11 +103,10 @@ void lock_file_unref(struct lock_file *f)
 
 bool lock_file_may_move(const struct lock_file *f)
 {
-    const struct lock_owner *l;
     const struct lock_request *r;
     if (f == NULL || (f->file_id != 0 && !cluster_lacks_ids(f->fs)))
         return true;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, f) {
         if (cluster_lacks_ids(f->fs) && lock_owner_holds(l))
             return false;
         /* A holder's request by name could arrive after the rename, and lock a second file. */
@@ -121,10 +120,9 @@ bool lock_file_may_move(const struct lock_file *f)
 
 void lock_file_begin_move(struct lock_file *f)
 {
-    struct lock_owner *l;
     struct lock_request *r;
     f->is_moving = true;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, f) {
         TAILQ_FOREACH(r, &l->requests, link)
             r->is_doubted = true;
     }
@@ -146,10 +144,9 @@ bool lock_owners_stay_at(const struct fs *fs,
                          const struct inode *file,
                          struct buf *unsure)
 {
-    const struct lock_owner *l;
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
         bool is_other = f->file_id != 0 && f->file_id != file->file_id;
-        LIST_FOREACH(l, &f->lock_owners, in_file) {
+        FOREACH_OWNER(l, f) {
             bool stays =
                 l->by_path || (is_other && l->place != PLACE_MOVED && l->scope != SCOPE_FILE);
             if (!stays || (!lock_owner_holds(l) && TAILQ_EMPTY(&l->requests)) ||

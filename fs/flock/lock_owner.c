@@ -90,8 +90,7 @@ static bool has_used(const struct lock_owner *l, const struct handle *h)
  * whose locks survive the close of the lost descriptors. */
 static struct lock_owner *lock_owner_find_fcntl(const struct handle *h, uint64_t kernel_owner)
 {
-    struct target target = target_of_inode(h->inode);
-    struct lock_file *f = lock_file_find(h->fs, &target);
+    struct lock_file *f = lock_file_of(h->fs, h->inode);
     struct lock_owner *l;
     if (f == NULL)
         return NULL;
@@ -130,12 +129,9 @@ void lock_owner_set(struct lock_owner *l, uint64_t start, uint64_t end, enum ran
 
 static char *make_text(struct fs *fs, enum lock_owner_kind kind)
 {
-    struct buf text = BUF_INIT;
-    buf_printf(&text, "%s/%s/s%08" PRIx32 "/%s/%" PRIx64, fs->namer.host, fs->namer.boot,
-               fs->namer.nonce, kind == LOCK_OWNER_FLOCK ? "flock" : "fcntl",
-               ++fs->n_lock_owners_made);
-    buf_add(&text, "", 1);
-    return (char *)text.data;
+    return xasprintf("%s/%s/s%08" PRIx32 "/%s/%" PRIx64, fs->namer.host, fs->namer.boot,
+                     fs->namer.nonce, kind == LOCK_OWNER_FLOCK ? "flock" : "fcntl",
+                     ++fs->n_lock_owners_made);
 }
 
 /* Add a lock owner to the lists of its file. */
@@ -432,10 +428,8 @@ static struct lock_owner *find_authorized(const struct lock_file *f,
                                           uid_t uid,
                                           const struct lineage *caller)
 {
-    struct lock_owner *l, *of_file = NULL;
-    if (f == NULL)
-        return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    struct lock_owner *of_file = NULL;
+    FOREACH_OWNER(l, f) {
         if (!lock_owner_holds(l) || (l->scope != SCOPE_FILE_OR_NAME && of_file != NULL) ||
             (name != NULL && (l->scope == SCOPE_FILE || l->place == PLACE_MOVED ||
                               !target_same_name(lock_owner_target(l), *name))) ||
@@ -472,8 +466,8 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
                                               const struct lineage *caller)
 {
     struct lock_file *f = lock_file_find(fs, target);
-    if (target->file_id == 0 && (f == NULL || LIST_EMPTY(&f->lock_owners)))
-        f = lock_file_at(fs, target->path);
+    if (target->file_id == 0 && lock_file_first(f) == NULL)
+        f = lock_file_of(fs, inode_free_lock_at(&fs->inodes, target->path));
     /* These come first, because releasing any other owner can hide the inode that leads to them. */
     struct lock_owner *l =
         target->file_id == 0 ? find_authorized_former(fs, target, uid, caller) : NULL;
@@ -488,6 +482,16 @@ struct lock_owner *lock_owner_find_authorized(struct fs *fs,
     return l;
 }
 
+/* Return an fcntl owner that holds a lock through `h`, but is attached to another descriptor. */
+static struct lock_owner *holder_that_used(const struct handle *h)
+{
+    FOREACH_OWNER(l, lock_file_of(h->fs, h->inode)) {
+        if (lock_owner_holds(l) && !l->lost && has_used(l, h))
+            return l;
+    }
+    return NULL;
+}
+
 struct lock_owner *lock_owner_of_handle(const struct handle *h)
 {
     struct lock_owner *l;
@@ -497,32 +501,25 @@ struct lock_owner *lock_owner_of_handle(const struct handle *h)
     }
     /* A descriptor of a lease refers to the name once it has locked it, also if its fcntl owner is
      * attached to another descriptor. */
-    struct target target = target_of_inode(h->inode);
-    const struct lock_file *f = inode_is_lease(h->inode) ? lock_file_find(h->fs, &target) : NULL;
-    for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
-        if (lock_owner_holds(l) && !l->lost && has_used(l, h))
-            return l;
-    }
-    return NULL;
+    return inode_is_lease(h->inode) ? holder_that_used(h) : NULL;
 }
 
 struct lock_owner *lock_owner_of_change(const struct fuse_request *r,
                                         const struct inode *inode,
                                         const struct handle *h)
 {
-    struct target target = target_of_inode(inode);
-    struct lock_file *f = lock_file_find(r->fs, &target);
+    struct lock_file *f = lock_file_of(r->fs, inode);
     struct lock_owner *l = h != NULL ? lock_owner_of_handle(h) : NULL;
     struct lineage caller;
     if (l != NULL || f == NULL)
         return l;
-    if (h == NULL)
-        fuse_request_lineage(r, &caller);
-    if (h == NULL && (l = lock_owner_of_lease_inode(r->fs, inode, r->caller.uid, &caller)) != NULL)
+    if (h != NULL)
+        return holder_that_used(h);
+    fuse_request_lineage(r, &caller);
+    if ((l = lock_owner_of_lease_inode(r->fs, inode, r->caller.uid, &caller)) != NULL)
         return l;
     LIST_FOREACH(l, &f->lock_owners, in_file) {
-        if (lock_owner_holds(l) && !l->lost &&
-            (h != NULL ? has_used(l, h) : lock_owner_authorized(l, r->caller.uid, &caller)))
+        if (lock_owner_holds(l) && !l->lost && lock_owner_authorized(l, r->caller.uid, &caller))
             return l;
     }
     return NULL;
@@ -543,12 +540,7 @@ struct lock_owner *lock_owner_of_lease_inode(struct fs *fs,
                                              uid_t uid,
                                              const struct lineage *caller)
 {
-    struct target target = target_of_inode(inode);
-    const struct lock_file *f = inode_is_lease(inode) ? lock_file_find(fs, &target) : NULL;
-    struct lock_owner *l;
-    if (f == NULL)
-        return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, inode_is_lease(inode) ? lock_file_of(fs, inode) : NULL) {
         if (lock_owner_holds(l) && lock_owner_uses_inode(l, inode) &&
             lock_owner_authorized(l, uid, caller))
             return l;
@@ -579,8 +571,7 @@ static bool moves_with_rename(const struct lock_owner *l)
 
 void lock_owners_leave_name(struct lock_file *name)
 {
-    struct lock_owner *l;
-    LIST_FOREACH(l, &name->lock_owners, in_file) {
+    FOREACH_OWNER(l, name) {
         if (l->scope == SCOPE_FILE_BY_NAME && moves_with_rename(l)) {
             l->scope = SCOPE_FILE;
             lock_owner_changed(l);
@@ -614,12 +605,7 @@ void lock_owners_bind(struct fs *fs, const struct target *name, const struct tar
 
 bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode)
 {
-    struct target target = target_of_inode(inode);
-    const struct lock_file *f = lock_file_find(fs, &target);
-    const struct lock_owner *l;
-    if (f == NULL)
-        return false;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, lock_file_of(fs, inode)) {
         if (lock_owner_holds(l) && (l->handle->inode == inode || inode->file_id != 0))
             return true;
     }
@@ -662,8 +648,7 @@ bool handle_lost(const struct handle *h)
         if (l->ranges.n > 0 && !lock_owner_check(l))
             return true;
     }
-    struct target target = target_of_inode(h->inode);
-    const struct lock_file *f = h->was_locked ? lock_file_find(h->fs, &target) : NULL;
+    const struct lock_file *f = h->was_locked ? lock_file_of(h->fs, h->inode) : NULL;
     for (l = f != NULL ? LIST_FIRST(&f->fcntl) : NULL; l != NULL; l = LIST_NEXT(l, in_fcntl)) {
         if (l->ranges.n > 0 && has_used(l, h) && !lock_owner_check(l))
             return true;

@@ -139,8 +139,13 @@ struct lock_owner {
 /* Return the lock_file of a file or name, or NULL if the mount has no locks there. */
 struct lock_file *lock_file_find(const struct fs *fs, const struct target *target);
 
-/* Return the lock_file of the file or name last seen at `path`, or NULL. */
-struct lock_file *lock_file_at(const struct fs *fs, const char *path);
+/* The same for the file or name that an inode, which may be NULL, stands for. */
+struct lock_file *lock_file_of(const struct fs *fs, const struct inode *inode);
+
+/* Iterate over the owners of a lock_file, which may be NULL. */
+struct lock_owner *lock_file_first(const struct lock_file *f);
+#define FOREACH_OWNER(l, f)                                                                        \
+    for (struct lock_owner *l = lock_file_first(f); (l) != NULL; (l) = LIST_NEXT(l, in_file))
 
 /* Find or create a lock_file. Does not take a reference for the caller. */
 struct lock_file *lock_file_get(struct fs *fs, const struct target *target);

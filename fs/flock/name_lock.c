@@ -9,11 +9,8 @@
 static const struct lock_owner *
 active_owner(const struct fs *fs, const struct target *target, bool or_waiter)
 {
-    const struct lock_file *f = lock_file_find(fs, target);
-    const struct lock_owner *l, *waiter = NULL;
-    if (f == NULL)
-        return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    const struct lock_owner *waiter = NULL;
+    FOREACH_OWNER(l, lock_file_find(fs, target)) {
         if (lock_owner_holds(l))
             return l;
         if (or_waiter && !TAILQ_EMPTY(&l->requests))
@@ -133,8 +130,7 @@ uint64_t name_lock_former_file(const struct fs *fs, const Hf__Node *node)
 
 static bool has_other_holder(const struct lock_owner *l)
 {
-    const struct lock_owner *other;
-    LIST_FOREACH(other, &l->file->lock_owners, in_file) {
+    FOREACH_OWNER(other, l->file) {
         if (other->handle != l->handle && lock_owner_holds(other))
             return true;
     }

@@ -192,8 +192,7 @@ static bool is_shown(const struct lock_owner *l, const Hf__Node *node)
 
 bool flock_may_have_left(const struct fs *fs, const struct inode *inode, const Hf__Node *node)
 {
-    struct target name = target_of_inode(inode);
-    const struct lock_file *f = inode->file_id == 0 ? lock_file_find(fs, &name) : NULL;
+    const struct lock_file *f = inode->file_id == 0 ? lock_file_of(fs, inode) : NULL;
     const struct lock_owner *l, *oldest = NULL;
     if (f == NULL || cluster_lacks_ids(fs))
         return false;

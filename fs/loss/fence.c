@@ -253,26 +253,21 @@ static struct lock_owner *lock_on_target(struct caller *c, struct target file)
         file.file_id = fs_entry_at(fs, path);
     /* A new lock of a name that the file has left does not replace a lost lock of the file. */
     bool has_name = file.file_id == fs_entry_at(fs, path);
-    const struct lock_file *files[] = {has_name ? lock_file_find(fs, &name) : NULL,
-                                       lock_file_find(fs, &file)};
     struct nearest best = {NULL, 2 * UNRELATED};
-    struct lock_owner *l;
-    for (unsigned i = 0; i < 2; i++) {
-        l = files[i] != NULL ? LIST_FIRST(&files[i]->lock_owners) : NULL;
-        for (; l != NULL; l = LIST_NEXT(l, in_file))
-            consider(c, l, &best);
-    }
+    FOREACH_OWNER(l, has_name ? lock_file_find(fs, &name) : NULL)
+        consider(c, l, &best);
+    FOREACH_OWNER(l, lock_file_find(fs, &file))
+        consider(c, l, &best);
     /* A descriptor of a removed file can hold the name. */
     const struct inode *shown = inode_free_lock_at(&fs->inodes, path);
     struct target former = {.file_id = shown != NULL && has_name ? shown->former_file_id : 0};
-    const struct lock_file *f = former.file_id != 0 ? lock_file_find(fs, &former) : NULL;
-    for (l = f != NULL ? LIST_FIRST(&f->lock_owners) : NULL; l != NULL; l = LIST_NEXT(l, in_file)) {
+    FOREACH_OWNER(l, former.file_id != 0 ? lock_file_find(fs, &former) : NULL) {
         if (l->scope == SCOPE_FILE_OR_NAME && l->place != PLACE_MOVED &&
             target_same_name(lock_owner_target(l), name))
             consider(c, l, &best);
     }
     /* The next holder may have replaced the file. */
-    for (l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l)) {
+    for (struct lock_owner *l = next_lost(fs, NULL); l != NULL; l = next_lost(fs, l)) {
         if (target_same_name(target_of_inode(l->handle->inode), name) ||
             (l->place != PLACE_MOVED && target_same_name(lock_owner_target(l), name)))
             consider(c, l, &best);

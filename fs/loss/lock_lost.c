@@ -76,12 +76,11 @@ static struct loss_cause session_loss_cause(const struct fs *fs)
 static void signal_session(struct fs *fs)
 {
     struct job_signal s;
-    struct lock_owner *l;
     if (!job_signal_is_enabled(fs) || fs->lock_files == NULL)
         return;
     job_signal_begin_loss(&s, fs, GRACE_SESSION, client_session_grace_end_boot_ns(fs->client));
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        LIST_FOREACH(l, &f->lock_owners, in_file) {
+        FOREACH_OWNER(l, f) {
             if (!lock_owner_holds(l) || l->lost)
                 continue;
             l->signaled = process_of(l);

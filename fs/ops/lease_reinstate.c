@@ -31,12 +31,7 @@ struct reinstatement {
 
 struct lock_owner *lease_reinstate_find(const struct fuse_request *r, const struct handle *h)
 {
-    struct target target = target_of_inode(h->inode);
-    const struct lock_file *f = lock_file_find(r->fs, &target);
-    struct lock_owner *l;
-    if (f == NULL || cluster_lacks_pins(r->fs))
-        return NULL;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, cluster_lacks_pins(r->fs) ? NULL : lock_file_of(r->fs, h->inode)) {
         if (l->replacement != REPLACEMENT_NONE && l->ranges.n > 0 && l->handle->lease != NULL &&
             (l->handle == h ||
              (lock_owner_of_handle(h) == NULL && fuse_request_owns(r, l->handle->lease))))

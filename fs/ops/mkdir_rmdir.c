@@ -116,9 +116,9 @@ static void on_dir_shown(void *arg, const struct client_reply *reply)
         dir_not_shown(d);
         return;
     }
-    bool other = node->type != LOCK_NODE_DIRECTORY ||
-                 (d->number != 0 && (d->number & INODE_HOLD_BIT) == 0 &&
-                  inode_directory_number(node->directory_id) != d->number);
+    bool other =
+        node->type != LOCK_NODE_DIRECTORY ||
+        (d->number != 0 && (d->number & INODE_HOLD_BIT) == 0 && node->directory_id != d->number);
     if (other || attr_entry(fs, inode_get(&fs->inodes, d->parent), reply->query, d->asked_mono_ns,
                             &entry, &inode) < 0) {
         dir_not_shown(d); /* The directory was removed concurrently. */

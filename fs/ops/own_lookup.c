@@ -37,7 +37,7 @@ struct inode *own_lookup_find(fuse_req_t req, const struct inode *directory, con
     const struct lease *lease = leases_find_live(&fs->leases, path);
     if (lease == NULL || lease->is_provisional_dir || lease->moves_to != NULL)
         return NULL;
-    struct inode *inode = inode_get(&fs->inodes, inode_hold_number(lease->token));
+    struct inode *inode = inode_of_lease(&fs->inodes, lease->token);
     if (inode == NULL || inode->n_lookups == 0 || inode->parent != directory ||
         is_open(fs, inode) || strcmp(inode->path, path) != 0 ||
         process_identify(fs->processes, thread, &lineage) < 0 ||

@@ -49,7 +49,7 @@ static void on_renamed(struct lease_change *a, int error)
 {
     struct fs *fs = a->request.fs;
     int done = outcome(a, error);
-    struct inode *inode = inode_get(&fs->inodes, inode_hold_number(a->token));
+    struct inode *inode = inode_of_lease(&fs->inodes, a->token);
     if (done > 0)
         lease_renamed(fs, a->token, bytes_str(a->to), a->result->result->index, false);
     if (done > 0 && inode != NULL)
@@ -111,9 +111,8 @@ static void follow_rename(struct file_change *c)
     }
     /* The file's creator may have the original lease's inode open, which differs from the inode
      * that later lookups found. Update both. */
-    struct inode *made = c->inode->file_id != 0
-                             ? inode_get(&fs->inodes, inode_hold_number(c->inode->file_id))
-                             : NULL;
+    struct inode *made =
+        c->inode->file_id != 0 ? inode_of_lease(&fs->inodes, c->inode->file_id) : NULL;
     if (made != NULL) {
         made->had_links |= c->inode->had_links;
         inode_changed(made);
@@ -174,7 +173,7 @@ static struct lease *own_lease(fuse_req_t req, const char *path, mode_t type)
     struct lease *lease = fs->options->files ? leases_find_live(&fs->leases, path) : NULL;
     if (lease == NULL || lease->n_adopters > 0)
         return NULL;
-    const struct inode *i = inode_get(&fs->inodes, inode_hold_number(lease->token));
+    const struct inode *i = inode_of_lease(&fs->inodes, lease->token);
     return (i != NULL ? i->type : S_IFREG) == type && permission_for_lease(req, lease) ? lease
                                                                                        : NULL;
 }
@@ -206,8 +205,7 @@ static struct inode *source_inode(struct fs *fs, const struct names *n, const st
 {
     struct inode *directory = inode_directory_at(&fs->inodes, n->from.path);
     struct inode *file = inode_free_lock_at(&fs->inodes, n->from.path);
-    struct inode *made =
-        lease != NULL ? inode_get(&fs->inodes, inode_hold_number(lease->token)) : NULL;
+    struct inode *made = lease != NULL ? inode_of_lease(&fs->inodes, lease->token) : NULL;
     if (made != NULL && (made->file_id == 0 || made->file_id == lease->file_id))
         return made;
     return directory != NULL ? directory : file;

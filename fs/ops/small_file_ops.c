@@ -381,14 +381,12 @@ static bool has_locked(fuse_req_t req, const struct inode *inode, const struct h
 static bool has_lost_lock(fuse_req_t req, const struct inode *inode)
 {
     struct fs *fs = fuse_request_fs(req);
-    struct target name = target_of_inode(inode);
-    const struct lock_file *f = lock_file_find(fs, &name);
-    struct lock_owner *l;
+    const struct lock_file *f = lock_file_of(fs, inode);
     struct lineage caller;
     if (f == NULL)
         return false;
     (void)process_identify(fs->processes, (uint32_t)fuse_req_ctx(req)->pid, &caller);
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, f) {
         if (l->lost && l->notice != NOTICE_DISMISSED && l->handle->inode == inode &&
             lock_owner_authorized(l, fuse_req_ctx(req)->uid, &caller))
             return !lock_owner_check(l);

@@ -8,23 +8,12 @@
 static struct lock_owner *find_locker(const struct fs *fs, uint64_t number)
 {
     for (const struct lock_file *f = fs->lock_files; f != NULL; f = f->hh.next) {
-        struct lock_owner *l;
-        LIST_FOREACH(l, &f->lock_owners, in_file) {
+        FOREACH_OWNER(l, f) {
             if (l->number == number)
                 return l;
         }
     }
     return NULL;
-}
-
-static struct handle *find_acquiring_handle(const struct fs *fs, uint64_t token)
-{
-    struct handle *h;
-    LIST_FOREACH(h, &fs->handles, link) {
-        if (h->lease != NULL && h->lease->token == token && !h->closed)
-            break;
-    }
-    return h;
 }
 
 int reply_replay_error(struct fs *fs, const struct reply_grant *grant)
@@ -49,8 +38,9 @@ void reply_replay_undo(struct fs *fs, const struct reply_grant *grant)
         (void)lock_owner_check(l);
     if (grant->lease == 0)
         return;
-    struct handle *h = find_acquiring_handle(fs, grant->lease);
-    if (h != NULL) {
+    const struct lease *lease = leases_find(&fs->leases, grant->lease);
+    struct handle *h = lease != NULL ? handle_find(fs, lease->handle_number) : NULL;
+    if (h != NULL && !h->closed) {
         flock_release_handle(h);
         handle_closed(h);
         handle_unref(fs, h);

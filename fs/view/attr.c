@@ -139,10 +139,9 @@ bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *re
 {
     if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lock_owners_on_inode(fs, inode))
         return false;
-    struct target name = target_of_inode(inode);
-    const struct inode *shown = inode_free_lock_at(&fs->inodes, name.path);
+    const struct inode *shown = inode_free_lock_at(&fs->inodes, inode->path);
     if (shown == NULL || shown->file_id != 0)
-        shown = lock_file_find(fs, &name)->inode;
+        shown = lock_file_of(fs, inode)->inode;
     /* The name's inode has no owner or mode before its first lookup. */
     attr_inode(shown->n_lookups > 0 ? shown : inode, ret_stat);
     ret_stat->st_nlink = 1;
@@ -222,7 +221,7 @@ struct inode *attr_file_inode(struct fs *fs,
 static bool
 is_shown_as_lease(struct fs *fs, const char *path, const Hf__Hold *hold, const Hf__File *file)
 {
-    struct inode *known = inode_get(&fs->inodes, inode_hold_number(hold->token));
+    struct inode *known = inode_of_lease(&fs->inodes, hold->token);
     uint64_t file_id = file != NULL ? file->id : 0;
     if (hold->session_bound ||
         (known != NULL && known->file_id != 0 && known->file_id != file_id) ||

@@ -150,12 +150,9 @@ static bool exists_locally(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
     const struct lock_file *f = lock_file_at(fs, path);
-    const struct lock_owner *l;
     if (i != NULL && i->n_lookups > 0 && i->file_id != 0)
         return true;
-    if (f == NULL)
-        return false;
-    LIST_FOREACH(l, &f->lock_owners, in_file) {
+    FOREACH_OWNER(l, f) {
         if (lock_owner_holds(l))
             return true;
     }
