@@ -297,9 +297,7 @@ static void take_page(const struct fs *fs, struct control_page *p, const Hf__Que
     for (size_t i = 0; i < reply->n_nodes; i++) {
         const Hf__Node *node = reply->nodes[i];
         struct control_entry *e = &p->entries[p->n];
-        char *path = xmalloc(node->path.len + 1);
-        memcpy(path, node->path.data, node->path.len);
-        path[node->path.len] = '\0';
+        char *path = pack_text(node->path);
         free(p->last);
         p->last = xstrdup(path_name(path));
         free(path);

@@ -489,10 +489,7 @@ static void move_descendants(struct inode_table *t, const struct inode *top, con
     for (struct inode *i = next_below(top, top); i != NULL; i = next_below(top, i)) {
         if (strncmp(i->path, top->path, size) != 0 || i->path[size] != '/')
             continue;
-        if (n == n_alloc) {
-            n_alloc = n_alloc > 0 ? 2 * n_alloc : 64;
-            list = xrealloc(list, n_alloc * sizeof *list);
-        }
+        list = xgrow(list, n, &n_alloc, sizeof *list);
         list[n++] = (struct descendant){i->serial, i};
     }
     if (n > 1)

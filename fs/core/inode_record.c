@@ -92,15 +92,6 @@ static void set(struct inode *i, const Saved__Inode *m)
     buf_add(&i->snapshot.text, m->snapshot.data, m->snapshot.len);
 }
 
-static void add_found(struct restoring *r, struct inode *i, uint64_t parent)
-{
-    if (r->n == r->n_alloc) {
-        r->n_alloc = r->n_alloc > 0 ? 2 * r->n_alloc : 64;
-        r->found = xrealloc(r->found, r->n_alloc * sizeof r->found[0]);
-    }
-    r->found[r->n++] = (struct found){i, parent};
-}
-
 static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
 {
     struct restoring *r = arg;
@@ -123,7 +114,8 @@ static bool take(void *arg, const ProtobufCMessage *message, uint64_t place)
     set(i, m);
     inode_insert(r->table, i, m->by_path);
     saved_begin(r->table->saved, &i->saved, &inode_saved_type, place);
-    add_found(r, i, m->parent);
+    r->found = xgrow(r->found, r->n, &r->n_alloc, sizeof r->found[0]);
+    r->found[r->n++] = (struct found){i, m->parent};
     return true;
 }
 

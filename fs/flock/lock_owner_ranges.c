@@ -114,10 +114,7 @@ int range_records_load(struct fs *fs, struct range_records *ret)
             error = -EBADMSG;
             break;
         }
-        if (ret->n == n_alloc) {
-            n_alloc = n_alloc > 0 ? 2 * n_alloc : 64;
-            ret->list = xrealloc(ret->list, n_alloc * sizeof ret->list[0]);
-        }
+        ret->list = xgrow(ret->list, ret->n, &n_alloc, sizeof ret->list[0]);
         ret->list[ret->n++] = (struct range_record){
             m->locker, m->range->start, m->range->end_inverted, r.place, m->range->mode};
         arena_reset(&arena);

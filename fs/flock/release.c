@@ -81,10 +81,7 @@ void flock_restore_release(struct fs *fs, const char *path, const Hf__Command *c
         return;
     }
 
-    if (is_whole) {
-        release->text = xcalloc(1, command->owner.len + 1);
-        memcpy(release->text, command->owner.data, command->owner.len);
-    }
+    release->text = is_whole ? pack_text(command->owner) : NULL;
     release_add(release, lock_file_get(fs, &(struct target){path, command->parent_id,
                                                             command->file_id, false}));
 }

@@ -312,11 +312,6 @@ bool lock_lost_stops_walk(const struct fuse_request *r, uint64_t inode)
     return true;
 }
 
-void lock_lost_gap(struct fs *fs)
-{
-    each(fs, revalidate);
-}
-
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause)
 {
     if (job_signal_is_enabled(fs)) {
@@ -353,7 +348,7 @@ void fs_on_gap(struct fs *fs)
     if (fs->pending_commands != NULL)
         return; /* fs_restored() revalidates all holds later. */
     revalidate_clear(fs->revalidations);
-    lock_lost_gap(fs);
+    each(fs, revalidate);
     HASH_ITER(hh, fs->leases.by_token, h, next)
     {
         if (h->state == LEASE_LIVE)

@@ -36,9 +36,6 @@ void lock_lost_by_rename(struct fs *fs, const struct target *name);
 /* Handle an event that reports a lock of this mount as broken, renamed or released. */
 void lock_lost_on_event(struct fs *fs, const Hf__Event *event);
 
-/* Revalidate all flock and fcntl locks after missed events. */
-void lock_lost_gap(struct fs *fs);
-
 /* Report a lost lease, and signal its process if the mount option `lost=` is set. */
 void lease_report_loss(struct fs *fs, struct lease *h, struct loss_cause cause);
 

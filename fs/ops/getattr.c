@@ -14,6 +14,7 @@
 #include "fs/watch/inotify_replies.h"
 #include "raftstore/base/buf.h"
 #include "raftstore/base/protocol.h"
+#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -37,8 +38,7 @@ static void getattr_done(struct getattr *g, int error, nlink_t n_links)
     fuse_req_t request = fuse_request_take(&g->request);
     struct stat st;
     if (request != NULL && error != 0) {
-        attr_inode(g->inode, &st);
-        (void)fs_reply_attr(request, &st, 0);
+        attr_reply(request, g->inode, 0);
     } else if (request != NULL && n_links == 0 && attr_inode_locked(g->request.fs, g->inode, &st)) {
         (void)fs_reply_attr(request, &st, 0);
     } else if (request != NULL) {
@@ -119,9 +119,7 @@ static void on_found(void *arg, const struct client_reply *reply)
         return;
     }
     const Hf__Node *node = reply->query->nodes[0];
-    char *path = xmalloc(node->path.len + 1);
-    memcpy(path, node->path.data, node->path.len);
-    path[node->path.len] = '\0';
+    char *path = pack_text(node->path);
     inode_moved(&fs->inodes, g->inode, path);
     free(path);
     attr_update_file(fs, g->inode, node);
@@ -168,9 +166,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (inode->kind == INODE_DIRECTORY && attr_directory_fresh_s(fs, inode) > 0) {
         /* The kernel drops a directory's attributes on every local change, long before dircache=
          * expires. Without this cache, each O_EXCL open would need an extra query. */
-        struct stat st;
-        attr_inode(inode, &st);
-        (void)fs_reply_attr(req, &st, attr_timeout_s(fs, inode));
+        attr_reply(req, inode, attr_timeout_s(fs, inode));
         return;
     }
     struct getattr *g = xcalloc(1, sizeof *g);

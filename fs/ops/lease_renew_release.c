@@ -482,9 +482,7 @@ static void on_other_lease_shown(void *arg, const struct client_reply *reply)
     struct lease_change *a = arg;
     int error;
     const Hf__Node *node = cluster_shown_node(reply, &error);
-    bool exists = false;
-    for (size_t i = 0; node != NULL && i < node->n_holds; i++)
-        exists |= node->holds[i]->token == a->command.only;
+    bool exists = node != NULL && attr_has_hold(node, a->command.only);
     lease_change_done(a, node == NULL ? error : exists ? EPERM : ENOENT);
 }
 

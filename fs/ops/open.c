@@ -24,11 +24,21 @@
 #include <errno.h>
 #include <fcntl.h>
 
-static void set_flags(struct fuse_file_info *fi)
+bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi, double timeout_s)
 {
-    /* Bypass the page cache. Only sendfile and splice still use it (fs/core/report_snapshot.h). */
-    fi->direct_io = 1;
-    fi->keep_cache = 0;
+    struct fs *fs = h->fs;
+    struct fuse_entry_param entry = {.ino = h->inode->number, .attr_timeout = timeout_s};
+    name_access_create(req, h);
+    handle_changed(h);
+    attr_inode(h->inode, &entry.attr);
+    fi.fh = h->number;
+    fi.direct_io = 1;
+    inode_looked_up(h->inode);
+    if (fs_reply_create(req, &entry, &fi) == 0)
+        return true;
+    handle_unref(fs, h); /* No RELEASE follows a failed CREATE. */
+    inode_forget(&fs->inodes, entry.ino, 1);
+    return false;
 }
 
 /* Reply to CREATE with a new handle. Return: false if the kernel no longer waits for the reply. */
@@ -38,7 +48,6 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
     fuse_req_t request = fuse_request_take(&a->request);
     if (request == NULL)
         return false;
-    struct fuse_file_info fi = a->fi;
     struct handle *handle = handle_new(fs, a->request.unique, inode, l);
     /* Opening a name stores no file in the cluster, but opening it with O_TRUNC (`: >FILE`) stores
      * an empty one on close. */
@@ -48,19 +57,7 @@ static bool reply_create(struct lease_acquire *a, struct inode *inode, struct le
     }
     if (fs->options->files)
         referent_apply(handle, ON_NARROW);
-    name_access_create(request, handle);
-    handle_changed(handle);
-    struct fuse_entry_param entry = {.ino = inode->number};
-    attr_inode(inode, &entry.attr);
-    entry.attr_timeout = attr_timeout_s(fs, inode);
-    fi.fh = handle->number;
-    set_flags(&fi);
-    inode_looked_up(inode);
-    if (fs_reply_create(request, &entry, &fi) == 0)
-        return true;
-    handle_unref(fs, handle); /* No RELEASE follows a failed CREATE. */
-    inode_forget(&fs->inodes, inode->number, 1);
-    return false;
+    return ops_reply_create(request, handle, a->fi, attr_timeout_s(fs, inode));
 }
 
 /* Handle O_CREAT without O_EXCL: open the name without locking it. Nothing is sent to the cluster
@@ -131,7 +128,8 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;
-    set_flags(fi);
+    /* Bypass the page cache. Only sendfile and splice still use it (fs/core/report_snapshot.h). */
+    fi->direct_io = 1;
     if (!small_file_ops_truncate(req, handle, fi) && !snapshot_open(req, handle, fi) &&
         fs_reply_open(req, fi) < 0)
         handle_unref(fs, handle);

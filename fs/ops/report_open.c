@@ -4,7 +4,6 @@
 #include "fs/core/fuse_request.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
-#include "fs/file/tree_lock.h"
 #include "fs/view/attr.h"
 #include "fs/view/lock_report.h"
 
@@ -72,11 +71,10 @@ static void on_interrupt(struct fuse_request *request)
 bool snapshot_open(fuse_req_t req, struct handle *handle, const struct fuse_file_info *fi)
 {
     const struct inode *inode = handle->inode;
-    bool shows_contents = handle->fs->options->files && !tree_lock_is_at(inode->path);
     /* A lock that is not held has no status report. It needs a new snapshot only to replace an old
      * one that still has readers. */
     bool has_report = inode->state != 0 || inode->snapshot.n_readers > 0;
-    if ((fi->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY || !has_report || shows_contents)
+    if ((fi->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY || !has_report || handle_is_plain(handle))
         return false;
     struct snapshot_query *q = xcalloc(1, sizeof *q);
     q->handle = handle;

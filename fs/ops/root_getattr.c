@@ -1,7 +1,6 @@
 #include "fs/ops/root_getattr.h"
 
 #include "fs/core/cluster_rpc.h"
-#include "fs/core/reply.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
@@ -25,10 +24,7 @@ struct root_getattr {
 static void send_attributes(struct root_getattr *g, double timeout_s)
 {
     fuse_req_t request = fuse_request_take(&g->request);
-    struct stat st;
-    attr_inode(inode_get(&g->request.fs->inodes, INODE_ROOT), &st);
-    if (request != NULL)
-        (void)fs_reply_attr(request, &st, timeout_s);
+    attr_reply(request, inode_get(&g->request.fs->inodes, INODE_ROOT), timeout_s);
     free(g);
 }
 

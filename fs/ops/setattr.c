@@ -5,6 +5,7 @@
 #include "fs/compat/ops/lease_touch.h"
 #include "fs/core/reply.h"
 #include "fs/file/name_access.h"
+#include "fs/file/permission.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/ops/lease_renew_release.h"
 #include "fs/ops/small_file_change.h"
@@ -12,13 +13,6 @@
 #include "fs/view/attr.h"
 
 #include <errno.h>
-
-static void reply_attr(fuse_req_t req, const struct inode *inode)
-{
-    struct stat st;
-    attr_inode(inode, &st);
-    (void)fs_reply_attr(req, &st, 0);
-}
 
 /* Return true if stat(2) of a lease shows the mtime of its file instead of the lease's. */
 static bool has_own_mtime(const struct fs *fs, const struct inode *inode)
@@ -47,7 +41,7 @@ static void on_touched(struct lease_change *a, int error)
     if (has_own_mtime(fs, inode) && !a->command.touches_file)
         lease_touch_file(request, inode);
     else
-        reply_attr(request, inode);
+        attr_reply(request, inode, 0);
 }
 
 /* Return the errno (or 0) for truncating a lock. A lock has no content, so for its holder this is a
@@ -55,17 +49,13 @@ static void on_touched(struct lease_change *a, int error)
 static int truncate_error(fuse_req_t req, const struct inode *inode, const struct handle *handle)
 {
     struct fs *fs = fuse_request_fs(req);
-    const struct fuse_ctx *caller = fuse_req_ctx(req);
-    struct lineage lineage;
-    if (handle_lease(handle) != NULL)
-        return handle_lost(handle) ? ESTALE : 0;
     if (handle != NULL && handle_lost(handle))
         return ESTALE;
-    if (inode->kind == INODE_FREE || (handle != NULL && lock_owner_of_handle(handle) != NULL))
+    if (inode->kind == INODE_FREE || handle_lease(handle) != NULL ||
+        (handle != NULL && lock_owner_of_handle(handle) != NULL))
         return 0;
     const struct lease *h = leases_find(&fs->leases, inode->id);
-    (void)process_identify(fs->processes, (uint32_t)caller->pid, &lineage);
-    bool allowed = h != NULL && leases_authorised(&fs->leases, h, caller->uid, &lineage);
+    bool allowed = h != NULL && permission_for_lease(req, h);
     return !allowed ? EPERM : h->state == LEASE_ENDED ? ESTALE : 0;
 }
 
@@ -76,15 +66,11 @@ static uint64_t
 mtime_of(const struct inode *inode, const struct stat *attr, int to_set, bool is_stored)
 {
     bool named = (to_set & FUSE_SET_ATTR_MTIME) != 0 && (to_set & FUSE_SET_ATTR_MTIME_NOW) == 0;
-    int64_t s = attr->st_mtim.tv_sec;
     if ((to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) == 0 && inode->type == S_IFDIR)
         return inode->time_ns; /* Only atime is being set. */
     if (!named)
         return inode->type == S_IFDIR || is_stored ? clock_wall_ns(clock_system()) : 0;
-    if (s < 0 || s > INT64_MAX / (int64_t)NS_PER_S - 1) /* Clamp, as local file systems do. */
-        return s < 0 ? 1 : (uint64_t)INT64_MAX;
-    uint64_t ns = (uint64_t)s * NS_PER_S + (uint64_t)attr->st_mtim.tv_nsec;
-    return ns > 0 ? ns : 1;
+    return small_file_ops_mtime(attr, to_set);
 }
 
 void ops_setattr(
@@ -141,5 +127,5 @@ void ops_setattr(
     if (error != 0)
         (void)fs_reply_err(req, error);
     else
-        reply_attr(req, inode);
+        attr_reply(req, inode, 0);
 }

@@ -9,8 +9,8 @@
 #include "fs/core/target.h"
 #include "fs/core/user_access.h"
 #include "fs/file/handle.h"
-#include "fs/file/name_access.h"
 #include "fs/file/permission.h"
+#include "fs/ops/ops.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/clock.h"
 #include "raftstore/base/protocol.h"
@@ -52,9 +52,9 @@ static void reply(struct creation *c, struct inode *inode)
     struct fuse_entry_param entry = {.ino = inode->number};
     if (request == NULL)
         return;
-    attr_inode(inode, &entry.attr);
-    inode_looked_up(inode);
     if (c->link_text != NULL) {
+        attr_inode(inode, &entry.attr);
+        inode_looked_up(inode);
         if (fs_reply_entry(request, &entry) < 0)
             inode_forget(&fs->inodes, inode->number, 1);
         return;
@@ -63,14 +63,7 @@ static void reply(struct creation *c, struct inode *inode)
     referent_apply(handle, ON_NARROW);
     if (inode->is_api_lock)
         handle->ownership = (struct ownership){c->request.caller.uid, c->gid, c->perm};
-    name_access_create(request, handle);
-    handle_changed(handle);
-    c->fi.fh = handle->number;
-    c->fi.direct_io = 1;
-    if (fs_reply_create(request, &entry, &c->fi) < 0) {
-        handle_unref(fs, handle); /* No RELEASE follows a failed CREATE. */
-        inode_forget(&fs->inodes, inode->number, 1);
-    }
+    (void)ops_reply_create(request, handle, c->fi, 0);
 }
 
 static void send_create(struct creation *c);

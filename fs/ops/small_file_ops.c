@@ -190,16 +190,6 @@ bool small_file_ops_truncate(fuse_req_t req, struct handle *handle, const struct
 
 /* ---- SETATTR ------------------------------------------------------------------------------ */
 
-static void reply_attr(struct file_change *c)
-{
-    struct stat st;
-    fuse_req_t request = fuse_request_take(&c->request);
-    if (request == NULL)
-        return;
-    attr_inode(c->inode, &st);
-    (void)fs_reply_attr(request, &st, 0);
-}
-
 /* Copy the attributes that the cluster has stored into the inode, for the reply. */
 static void apply_attributes(const struct file_change *c)
 {
@@ -255,7 +245,7 @@ void small_file_ops_setattr_done(struct file_change *c, int error)
     if ((c->to_set & (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) != 0 &&
         c->handle == NULL && c->inode->file_id == c->file_id)
         name_access_keep(c->inode, before, &c->credentials);
-    reply_attr(c);
+    attr_reply(fuse_request_take(&c->request), c->inode, 0);
 }
 
 /* A name that is free or leased has no contents to truncate. */
@@ -263,7 +253,7 @@ static void on_name_emptied(struct file_change *c, int error)
 {
     if (c->code == LOCK_NOT_FOUND || c->code == LOCK_NO_PARENT || c->code == LOCK_CONFLICT ||
         c->code == LOCK_IS_DIR)
-        reply_attr(c);
+        attr_reply(fuse_request_take(&c->request), c->inode, 0);
     else
         small_file_ops_setattr_done(c, error);
 }
@@ -278,17 +268,7 @@ static bool is_creator(const struct file_change *c, const struct lease *lease)
            process_equal(lease->successors[0], caller.ids[0]);
 }
 
-/* Return true if the caller may turn the lease into an ordinary file. */
-static bool may_convert_to_file(struct file_change *c, struct lease *lease)
-{
-    struct lineage caller;
-    if (handle_lease(c->handle) == lease)
-        return true;
-    fuse_request_lineage(&c->request, &caller);
-    return leases_authorised(&c->request.fs->leases, lease, c->request.caller.uid, &caller);
-}
-
-static uint64_t mtime_of(const struct stat *attr, int to_set)
+uint64_t small_file_ops_mtime(const struct stat *attr, int to_set)
 {
     int64_t s = attr->st_mtim.tv_sec;
     if ((to_set & FUSE_SET_ATTR_MTIME_NOW) != 0 ||
@@ -322,7 +302,7 @@ fill_attributes(struct file_change *c, const struct stat *attr, int to_set, Hf__
         file_change_require(c, NEEDS_OWNER, command);
     c->attr = *attr;
     c->to_set = to_set;
-    c->mtime_ns = command->mtime_ns = mtime_of(attr, to_set);
+    c->mtime_ns = command->mtime_ns = small_file_ops_mtime(attr, to_set);
 }
 
 static void on_lease_truncated(struct file_change *c, int error)
@@ -417,9 +397,7 @@ bool small_file_ops_setattr(
     /* A stored file still gets a new ctime. */
     if ((inode_is_lease(inode) || inode->file_id == 0 || inode->n_links == 0) &&
         is_no_op(fs, inode, attr, to_set)) {
-        struct stat st;
-        attr_inode(inode, &st);
-        (void)fs_reply_attr(req, &st, 0);
+        attr_reply(req, inode, 0);
         return true;
     }
     if (!is_file && lease == NULL && !cuts && (to_set & FUSE_SET_ATTR_SIZE) != 0 &&
@@ -454,7 +432,7 @@ bool small_file_ops_setattr(
         command.uid = command.gid = command.perm = UINT32_MAX;
     }
     if (prepares && lease != NULL) {
-        if (!may_convert_to_file(c, lease)) {
+        if (handle_lease(handle) != lease && !fuse_request_owns(&c->request, lease)) {
             file_change_end(c, EPERM);
             return true;
         }

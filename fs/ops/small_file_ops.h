@@ -45,4 +45,7 @@ bool small_file_ops_flush(fuse_req_t req, struct handle *handle);
  * because another descriptor was still open. Does not wait for the result. */
 void small_file_ops_release(const struct handle *handle);
 
+/* Return the mtime that a SETATTR request sets, or 0 if it sets none. */
+uint64_t small_file_ops_mtime(const struct stat *attr, int to_set);
+
 #endif

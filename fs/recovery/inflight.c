@@ -244,10 +244,7 @@ ssize_t inflight_reply(struct inflight *in, struct iovec *parts, int n)
     in->replied |= head->unique == current_request(in)->unique;
     if (in->records == NULL)
         return writev(in->fd, parts, n);
-    if (in->n_replies == in->n_replies_alloc) {
-        in->n_replies_alloc = in->n_replies_alloc > 0 ? 2 * in->n_replies_alloc : 16;
-        in->replies = xrealloc(in->replies, in->n_replies_alloc * sizeof in->replies[0]);
-    }
+    in->replies = xgrow(in->replies, in->n_replies, &in->n_replies_alloc, sizeof in->replies[0]);
     struct reply *a = &in->replies[in->n_replies++];
     *a = (struct reply){.unique = head->unique, .offset = in->out.size};
     for (int i = 0; i < n; i++)

@@ -43,8 +43,7 @@ static void restore_one(struct lease_table *t, const struct found_lease *f)
     const Saved__Lease *m = f->lease;
     struct client_lease_state state = {m->ttl_ms,      m->until_boot_ns, m->stamp_ns,
                                        m->cap_boot_ns, m->n_clusters,    m->cap_ttl_ms};
-    char *path = xcalloc(1, m->path.len + 1);
-    memcpy(path, m->path.data, m->path.len);
+    char *path = pack_text(m->path);
     struct lease *h = leases_add_again(t, path, m->token, (enum lease_state)m->state,
                                        m->state != LEASE_ENDED ? &state : NULL);
     free(path);
@@ -91,10 +90,7 @@ int leases_restore(struct fs *fs)
             records_remove(fs->saved.records, &place);
             continue;
         }
-        if (n == n_alloc) {
-            n_alloc = n_alloc > 0 ? 2 * n_alloc : 64;
-            found = xrealloc(found, n_alloc * sizeof found[0]);
-        }
+        found = xgrow(found, n, &n_alloc, sizeof found[0]);
         found[n++] = (struct found_lease){m, r.place};
     }
     if (n > 0)

@@ -42,13 +42,6 @@ static bool is_valid(const Saved__Locker *m)
            memchr(m->text.data, '\0', m->text.len) == NULL && m->n_heir_pids == m->n_heir_starts;
 }
 
-static char *text_of(ProtobufCBinaryData d)
-{
-    char *text = xcalloc(1, d.len + 1);
-    memcpy(text, d.data, d.len);
-    return text;
-}
-
 /* Resolve a lock owner's references to its handles and to the O_EXCL lease that backs its locks. */
 static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 {
@@ -70,7 +63,7 @@ static void refer(struct fs *fs, struct found_locker *f, const Saved__Locker *m)
 static bool
 restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_lockers *all)
 {
-    char *path = text_of(m->path);
+    char *path = pack_text(m->path);
     struct target target = {path, m->parent_id, m->file_id, false};
     const struct handle *h = m->parent_id == 0 ? handle_find(fs, m->handle) : NULL;
     if (h != NULL && strcmp(h->inode->path, path) == 0) /* Version 0.2.0 saved only the path. */
@@ -81,7 +74,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     free(path);
     l->saved.place = place;
     l->number = m->number;
-    lock_owner_set_text(l, text_of(m->text));
+    lock_owner_set_text(l, pack_text(m->text));
     l->token = m->token;
     l->granted_file_id = m->granted_file_id;
     l->scope = !m->of_file ? SCOPE_FILE_OR_NAME : m->by_name ? SCOPE_FILE_BY_NAME : SCOPE_FILE;
@@ -110,10 +103,7 @@ restore_one(struct fs *fs, const Saved__Locker *m, uint64_t place, struct found_
     }
     for (size_t i = 0; l->handle != NULL && i < m->n_orphans; i++)
         flock_orphan_restore(l, m->orphans[i]);
-    if (all->n == all->n_alloc) {
-        all->n_alloc = all->n_alloc > 0 ? 2 * all->n_alloc : 64;
-        all->list = xrealloc(all->list, all->n_alloc * sizeof all->list[0]);
-    }
+    all->list = xgrow(all->list, all->n, &all->n_alloc, sizeof all->list[0]);
     all->list[all->n++] = f;
     return true;
 }

@@ -50,10 +50,7 @@ add(struct holders *h, struct holder holder, const uint32_t *pids, const uint64_
 {
     if (n == 0)
         return;
-    if (h->n == h->n_alloc) {
-        h->n_alloc = h->n_alloc > 0 ? 2 * h->n_alloc : 64;
-        h->list = xrealloc(h->list, h->n_alloc * sizeof h->list[0]);
-    }
+    h->list = xgrow(h->list, h->n, &h->n_alloc, sizeof h->list[0]);
     holder.successors = saved_successors_take(pids, n, starts, &holder.n_successors);
     h->list[h->n++] = holder;
 }
@@ -103,10 +100,7 @@ static void add_lease(struct holders *h, const Saved__Lease *m)
  * the search for the position starts at the end. */
 static void schedule_kill(struct holders *h, struct scheduled_kill k)
 {
-    if (h->n_kills == h->n_kills_alloc) {
-        h->n_kills_alloc = h->n_kills_alloc > 0 ? 2 * h->n_kills_alloc : 64;
-        h->kills = xrealloc(h->kills, h->n_kills_alloc * sizeof h->kills[0]);
-    }
+    h->kills = xgrow(h->kills, h->n_kills, &h->n_kills_alloc, sizeof h->kills[0]);
     size_t i = h->n_kills++;
     for (; i > h->n_killed && h->kills[i - 1].due_boot_ns > k.due_boot_ns; i--)
         h->kills[i] = h->kills[i - 1];

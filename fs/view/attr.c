@@ -135,6 +135,14 @@ void attr_inode(const struct inode *inode, struct stat *ret_stat)
     *ret_stat = st;
 }
 
+void attr_reply(fuse_req_t req, const struct inode *inode, double timeout_s)
+{
+    struct stat st;
+    attr_inode(inode, &st);
+    if (req != NULL)
+        (void)fs_reply_attr(req, &st, timeout_s);
+}
+
 bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *ret_stat)
 {
     if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lock_owners_on_inode(fs, inode))

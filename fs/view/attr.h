@@ -48,6 +48,9 @@ int attr_entry(struct fs *fs,
 /* Get the cached attributes of an inode. */
 void attr_inode(const struct inode *inode, struct stat *ret_stat);
 
+/* Reply with those attributes, unless `req` is NULL. */
+void attr_reply(fuse_req_t req, const struct inode *inode, double timeout_s);
+
 /* Get the attributes for a descriptor whose lease has ended and that has since been locked with
  * flock or fcntl. fstat(2) must then match what stat(2) shows at the path.
  *

@@ -334,7 +334,8 @@ static void watch(struct fs *fs, const struct inode *i)
 static bool needs_events(struct fs *fs, const struct inode *i)
 {
     if (i->kind == INODE_FREE)
-        return !fs->options->dirwatch && lock_file_at(fs, i->path) == NULL;
+        return !fs->options->dirwatch &&
+               lock_file_of(fs, inode_free_lock_at(&fs->inodes, i->path)) == NULL;
     const struct lease *own = leases_find(&fs->leases, i->id);
     return own == NULL || own->state == LEASE_ENDED;
 }
@@ -346,7 +347,8 @@ static bool needs_events(struct fs *fs, const struct inode *i)
  * Return: false if the probe queue is full. */
 static bool consider(struct fs *fs, struct inode *i, bool probed)
 {
-    const struct lock_file *locks = i->kind == INODE_FREE ? lock_file_at(fs, i->path) : NULL;
+    const struct lock_file *locks =
+        i->kind == INODE_FREE ? lock_file_of(fs, inode_free_lock_at(&fs->inodes, i->path)) : NULL;
     if (locks != NULL && locks->inode == i && i->n_open == 0) {
         /* The release after close() is still in flight.  The later probe also evicts the name, which
          * saves the next open() a second LOOKUP. */

@@ -149,7 +149,7 @@ static void on_tracked_response(void *arg, const struct client_reply *reply)
 static bool exists_locally(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
-    const struct lock_file *f = lock_file_at(fs, path);
+    const struct lock_file *f = lock_file_of(fs, inode_free_lock_at(&fs->inodes, path));
     if (i != NULL && i->n_lookups > 0 && i->file_id != 0)
         return true;
     FOREACH_OWNER(l, f) {

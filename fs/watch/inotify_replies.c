@@ -106,13 +106,11 @@ void inotify_reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 void inotify_reply_getattr(fuse_req_t req, fuse_ino_t ino)
 {
     const struct inode *i = inode_get(&fuse_request_fs(req)->inodes, ino);
-    struct stat st;
     if (i == NULL) {
         (void)fs_reply_err(req, ESTALE);
         return;
     }
-    attr_inode(i, &st);
-    (void)fs_reply_attr(req, &st, 0);
+    attr_reply(req, i, 0);
 }
 
 void inotify_reply_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t type)

@@ -42,6 +42,9 @@ void *xrealloc(void *old, size_t size);
 char *xstrdup(const char *s);
 void *xmemdup(const void *data, size_t size);
 
+/* Return an array of `n` items, reallocated if its capacity *n_alloc has no room for one more. */
+void *xgrow(void *items, size_t n, size_t *n_alloc, size_t item_size);
+
 /* Return an allocated, formatted string. Aborts when out of memory. */
 char *xasprintf(const char *format, ...) __attribute__((format(printf, 1, 2)));
 char *xvasprintf(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
