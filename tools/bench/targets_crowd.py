@@ -14,7 +14,8 @@ from typing import Any
 import harness
 
 ROWS = {"cpu-acquire": "open and `flock`", "cpu-renew": "renewal of a lease", "cpu-write": "write to an unlocked file",
-        "cpu-release": "unlock and close", "cpu-loss": "loss of a lock"}
+        "cpu-release": "unlock and close", "cpu-loss": "loss of a lock",
+        "cpu-lease": "`O_EXCL` and `unlink` in the holders' directory"}
 CALLS = 30  # In each sample.
 HOLDERS = 1000
 CROWD = """
@@ -36,6 +37,7 @@ class Host:
         self.name = name
         self.mount = cluster.mount(name, options=f"ttl=10m,timeout=60s,{options.options}".rstrip(","))
         self.samples: dict[str, list[float]] = {row: [] for row in ROWS}
+        os.makedirs(self.mount.path("jobs"), exist_ok=True)
 
     def open(self, name: object, flags: int = 0) -> int:
         return os.open(self.mount.path(f"{self.name}-{name}"), os.O_CREAT | os.O_RDWR | flags)
@@ -59,6 +61,11 @@ class Host:
             fcntl.flock(held[-1], fcntl.LOCK_UN)
             os.close(held.pop())
 
+        def cycle(_: int) -> None:
+            os.close(os.open(self.mount.path("jobs/lease"), os.O_CREAT | os.O_EXCL))
+            os.unlink(self.mount.path("jobs/lease"))
+
+        self.measure("cpu-lease", cycle)
         lease, file = self.open("lease", os.O_EXCL), self.open("file")
         self.measure("cpu-renew", lambda _: os.write(lease, b"renew\n"))
         self.measure("cpu-write", lambda _: os.pwrite(file, b"x", 0))
@@ -75,7 +82,7 @@ class Host:
 
 @contextlib.contextmanager
 def crowd(host: Host) -> Iterator[None]:
-    commands = [["flock", "-F", f"held-{i}", "sh", "-c", "echo; exec sleep 3600"] for i in range(HOLDERS)]
+    commands = [["flock", "-F", f"jobs/held-{i}", "sh", "-c", "echo; exec sleep 3600"] for i in range(HOLDERS)]
     with contextlib.ExitStack() as stack:
         idle, unused = os.pipe()
         stack.callback(os.close, idle)
