@@ -39,6 +39,7 @@ sim_exe = executable(
     'mount_belief.c',
     'mount_cause.c',
     'mount_check.c',
+    'mount_invariant.c',
     'mount_daemon.c',
     'mount_effects.c',
     'mount_file.c',

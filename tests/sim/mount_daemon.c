@@ -24,7 +24,7 @@ static void process(struct mount *m, struct bytes bytes)
         mount_record_set_init(&m->daemon->fs, bytes);
     libfuse_process(&m->kernel, &message);
     inflight_done(m->kernel.inflight);
-    flock_check_requests(&m->daemon->fs);
+    mount_check_descriptors(m);
 }
 
 void daemon_read(void *arg)
@@ -63,7 +63,7 @@ static void on_turn(void *arg)
 {
     struct mount *m = arg;
     settle(m);
-    flock_check_requests(&m->daemon->fs);
+    mount_check_descriptors(m);
     if (m->daemon->client != NULL && !m->site.is_dead)
         m->daemon->saved_boot_ns = m->daemon->client->session.deadline_boot_ns;
     if (m->daemon->client != NULL && !m->kernel.is_down &&

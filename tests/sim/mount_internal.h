@@ -37,6 +37,10 @@ void mount_cut_off(struct mount *m);
 /* Kill the daemon and its supervisor, and mount again later. */
 void mount_end(struct mount *m);
 
+/* ---- mount_invariant.c ---- */
+
+void mount_check_descriptors(struct mount *m);
+
 /* ---- mount_check.c ---- */
 
 /* Check that the daemon and the kernel agree on the lookup count of each inode. */

@@ -178,12 +178,56 @@ static void handle_keeps_its_restored_lease(void **state)
     assert_int_equal(lease.n_refs, 0);
 }
 
+static void each_state_survives_a_restart(void **state)
+{
+    static const struct {
+        bool is_lease, is_own, is_bound;
+        enum referent_event events[3];
+        enum referent_kind before, after;
+    } cases[] = {
+        {.before = REFERENT_NAME},
+        {.events = {ON_BIND, ON_BIND, ON_TRUNCATE}, .before = REFERENT_NEW_NAME},
+        {.events = {ON_TRUNCATE, ON_USE, ON_CLOSE}, .before = REFERENT_NAME},
+        /* The restarted daemon replays the FLUSH. */
+        {.events = {ON_BIND, ON_TRUNCATE, ON_CLOSE},
+         .before = REFERENT_STORING,
+         .after = REFERENT_NEW_NAME},
+        {.is_lease = true, .is_own = true, .before = REFERENT_OWN_LEASE},
+        {.is_lease = true, .before = REFERENT_OTHER_LEASE},
+        {true, true, true, {ON_CONVERT}, REFERENT_CONVERTING},
+        {true, true, false, {ON_CONVERT, ON_REFUSE}, REFERENT_OWN_LEASE},
+        {.is_bound = true, .events = {ON_NARROW, ON_BIND, ON_TRUNCATE}, .before = REFERENT_FILE},
+        {.is_bound = true, .events = {ON_UNLINK}, .before = REFERENT_UNLINKED},
+        {.events = {ON_UNLINK, ON_RELEASE, ON_UNLINK}, .before = REFERENT_RELEASED},
+        {.events = {ON_UNLINK, ON_RELEASE, ON_GRANT}, .before = REFERENT_NAME},
+    };
+    (void)state;
+    for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+        struct fs *fs = make();
+        struct inode *i = cases[k].is_lease ? inode_hold(&fs->inodes, lease.token, "f")
+                                            : inode_free_lock(&fs->inodes, "f");
+        struct handle *h = handle_new(fs, 10, i, cases[k].is_own ? &lease : NULL);
+        for (size_t e = 0; e < 3; e++)
+            referent_apply(h, cases[k].events[e]);
+        if (cases[k].is_bound)
+            referent_bind(i, 5);
+        assert_int_equal(h->referent.kind, cases[k].before);
+        saved_write(&fs->saved);
+        fs = go_on(fs, true);
+        h = ask(fs, 10);
+        assert_int_equal(h->referent.kind, cases[k].after != 0 ? cases[k].after : cases[k].before);
+        assert_int_equal(h->referent.scope == SCOPE_FILE, cases[k].events[0] == ON_NARROW);
+        end(fs);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(open_files_are_found_by_number),
         cmocka_unit_test(handle_of_a_missing_object_is_stale),
         cmocka_unit_test(handle_keeps_its_restored_lease),
+        cmocka_unit_test(each_state_survives_a_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
