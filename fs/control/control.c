@@ -85,30 +85,30 @@ static void reply_entry(fuse_req_t req, enum control_file file)
 
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    if (lookup_repeat_must_fail(fuse_request_fs(req), (uint32_t)fuse_req_ctx(req)->pid, parent)) {
-        lost_walk_end(fuse_request_fs(req), fuse_req_ctx(req));
+    struct fs *fs = fuse_request_fs(req);
+    bool drops_name = lookup_repeat_drops_name(fs, parent, name);
+    if (lookup_repeat_must_fail(fs, (uint32_t)fuse_req_ctx(req)->pid, parent)) {
+        lost_walk_end(fs, fuse_req_ctx(req));
         (void)fs_reply_err(req, ETIMEDOUT);
-        return;
-    }
-    if (parent == INODE_ROOT && strcmp(name, LOCK_COMPONENT_RESERVED) == 0) {
+    } else if (drops_name) {
+        /* No program sees this error, so it must not look like a lost lock in the metrics. */
+        fuse_stats_reply(&fs->stats, fs->current.unique, ENOENT, clock_mono_ns(clock_system()));
+        (void)fs_reply_err(req, ESTALE);
+    } else if (parent == INODE_ROOT && strcmp(name, LOCK_COMPONENT_RESERVED) == 0) {
         reply_entry(req, CONTROL_DIRECTORY);
-        return;
-    }
-    if (!is_ours(parent)) {
+    } else if (!is_ours(parent)) {
         fs_ops.lookup(req, parent, name);
-        return;
-    }
-    if (file_of(parent) == CONTROL_LOCKS) {
+    } else if (file_of(parent) == CONTROL_LOCKS) {
         control_locks_lookup(req, parent, name);
-        return;
-    }
-    for (unsigned i = CONTROL_DIRECTORY + 1; i < CONTROL_FILES; i++) {
-        if (strcmp(name, names[i]) == 0) {
+    } else {
+        unsigned i = CONTROL_DIRECTORY + 1;
+        while (i < CONTROL_FILES && strcmp(name, names[i]) != 0)
+            i++;
+        if (i < CONTROL_FILES)
             reply_entry(req, (enum control_file)i);
-            return;
-        }
+        else
+            (void)fs_reply_err(req, ENOENT);
     }
-    (void)fs_reply_err(req, ENOENT);
 }
 
 static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)

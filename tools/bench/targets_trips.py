@@ -29,7 +29,6 @@ class Command(NamedTuple):
 
 COMMANDS = {
     "trips-flock": Command("`flock FILE true`", 'flock "$1/a" true'),
-    # The kernel revalidates a name that it has cached, which can cost an extra lookup.
     "trips-new": Command("`flock FILE true`, a new name each time", 'flock "$1/a.$$" true'),
     "trips-deep": Command("`flock DIR/DIR/FILE true`", 'flock "$1/one/two/b" true'),
     "trips-excl": Command("`set -C; echo $$ >FILE; rm FILE`", 'set -C; echo $$ >"$1/c"; rm "$1/c"'),
