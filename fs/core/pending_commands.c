@@ -3,7 +3,6 @@
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 TAILQ_HEAD(pending_commands_list, pending_command);

@@ -1,7 +1,6 @@
 #include "fs/daemon/daemon.h"
 
 #include "fs/control/control.h"
-#include "fs/core/errno_table.h"
 #include "fs/core/fs.h"
 #include "fs/daemon/fuse_session.h"
 #include "fs/daemon/heartbeat.h"

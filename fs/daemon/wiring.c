@@ -30,7 +30,6 @@
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -8,7 +8,6 @@
 #include "raftstore/base/lock_name.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 bool tree_lock_is_at(const char *path)
 {

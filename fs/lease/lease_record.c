@@ -5,9 +5,6 @@
 #include "raftstore/client/lease.h"
 #include "raftstore/wire/pack.h"
 
-#include <errno.h>
-#include <inttypes.h>
-#include <stdlib.h>
 
 static void pack_deadline(const struct lease *h, Saved__Lease *m)
 {

@@ -6,7 +6,6 @@
 #include "raftstore/base/protocol.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 
 #define SEARCH_MAX 16u /* Limits a search of ended leases: each may cost a read of /proc. */

@@ -8,7 +8,6 @@
 #include "fs/loss/job_signal.h"
 #include "fs/loss/lost_walk.h"
 #include "fs/loss/revalidate.h"
-#include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/client/resume.h"
 #include "raftstore/wire/pack.h"

@@ -2,7 +2,6 @@
 #include "fs/ops/ops.h"
 
 #include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
 #include "fs/core/reply.h"
 #include "fs/file/tree_lock.h"
 #include "fs/flock/lease_lock.h"

@@ -17,7 +17,6 @@
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 static struct lease *lease_change_hold(struct lease_change *a);

@@ -5,7 +5,6 @@
 
 #include "fs/compat/core/features.h"
 #include "fs/core/cluster_rpc.h"
-#include "fs/core/errno_table.h"
 #include "fs/core/reply.h"
 #include "fs/core/request_progress.h"
 #include "fs/file/name_access.h"

@@ -11,7 +11,6 @@
 #include "fs/sys/open_files.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/protocol.h"
-#include "raftstore/wire/pack.h"
 
 #include <errno.h>
 #include <fcntl.h>

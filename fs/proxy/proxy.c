@@ -4,7 +4,6 @@
 #include "raftstore/base/log.h"
 #include "raftstore/base/random.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,8 +7,6 @@
 #include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"
 
-#include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 
 struct found_lease {

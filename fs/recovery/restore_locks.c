@@ -7,7 +7,6 @@
 #include "fs/loss/lock_lost.h"
 #include "fs/recovery/restore_leases.h"
 #include "fs/state/record_fields.h"
-#include "raftstore/base/log.h"
 #include "raftstore/wire/pack.h"
 
 #include <errno.h>

@@ -4,7 +4,6 @@
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
-#include "raftstore/base/log.h"
 #include "raftstore/base/protocol.h"
 #include "raftstore/wire/pack.h"
 
