@@ -66,7 +66,8 @@ LOCKER_PROGRAM = """\
 #!/bin/bash
 exec 9>"$1"
 flock 9 || exit
-trap 'sleep 0.3; cat "$1" >"$2" 2>&1; exit' TERM
+# systemd also signals the processes that appear while it stops a unit.
+trap 'trap "" TERM; sleep 0.3; cat "$1" >"$2" 2>&1; exit' TERM
 touch /run/locker.$$
 while :; do sleep 0.1; done
 """
