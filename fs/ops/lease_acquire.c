@@ -193,17 +193,7 @@ void lease_acquire_start(struct lease_acquire *a)
 
 bool lease_acquire_reply_entry(struct lease_acquire *a, struct inode *inode, struct lease *l)
 {
-    struct fs *fs = a->request.fs;
-    fuse_req_t request = fuse_request_take(&a->request);
-    struct fuse_entry_param entry = {.ino = inode->number};
     (void)l;
-    if (request == NULL)
-        return false;
-    attr_inode(inode, &entry.attr);
-    entry.attr_timeout = attr_timeout_s(fs, inode);
-    inode_looked_up(inode);
-    if (fs_reply_entry(request, &entry) == 0)
-        return true;
-    inode_forget(&fs->inodes, inode->number, 1);
-    return false;
+    return attr_reply_entry(fuse_request_take(&a->request), inode,
+                            attr_timeout_s(a->request.fs, inode));
 }

@@ -34,22 +34,6 @@ static struct lineage owner_of(const struct lease_change *a)
     return lineage;
 }
 
-/* Reply with the new link. Return: false if the kernel no longer waits for the reply. */
-static bool reply_link(struct lease_change *a, struct inode *inode)
-{
-    struct fs *fs = a->request.fs;
-    struct fuse_entry_param entry = {.ino = inode->number};
-    attr_inode(inode, &entry.attr);
-    inode_looked_up(inode);
-    if (fs_reply_entry(fuse_request_take(&a->request), &entry) == 0) {
-        fuse_request_set_grant(&a->request,
-                               (struct reply_grant){.lease = a->result->result->token});
-        return true;
-    }
-    inode_forget(&fs->inodes, inode->number, 1);
-    return false;
-}
-
 static void linked(struct lease_change *a)
 {
     struct fs *fs = a->request.fs;
@@ -71,7 +55,9 @@ static void linked(struct lease_change *a)
     LOG_DEBUG("linked", "path=%s to=%s token=%" PRIu64, log_quote(bytes_str(a->path)),
               log_quote(bytes_str(a->to)), result->token);
     inode_entries_changed(&fs->inodes, a->context);
-    if (!reply_link(a, inode))
+    if (attr_reply_entry(fuse_request_take(&a->request), inode, 0))
+        fuse_request_set_grant(&a->request, (struct reply_grant){.lease = result->token});
+    else
         cluster_release(fs, a->to, result->token);
     inode_unref(&fs->inodes, from);
     inode_unref(&fs->inodes, inode);
@@ -111,7 +97,6 @@ static void on_linked(struct lease_change *a, int error)
 static void on_file_linked(struct file_change *c, int error)
 {
     struct fs *fs = c->request.fs;
-    struct fuse_entry_param entry = {.ino = c->inode->number};
     if (c->code == LOCK_LIMIT && c->inode->n_links >= LOCK_FILE_LINKS_MAX)
         fuse_request_reply_errno(&c->request, EMLINK);
     /* Below level 7, a link to the name that its file has just been renamed to is invalid. */
@@ -127,13 +112,7 @@ static void on_file_linked(struct file_change *c, int error)
         name_lock_bind(fs, &c->target, c->file_id, c->index);
     name_lock_bind_new_name(fs, &c->to, c->file_id, c->index);
     inode_entries_changed(&fs->inodes, c->context);
-    fuse_req_t request = fuse_request_take(&c->request);
-    if (request == NULL)
-        return;
-    attr_inode(c->inode, &entry.attr);
-    inode_looked_up(c->inode);
-    if (fs_reply_entry(request, &entry) < 0)
-        inode_forget(&fs->inodes, c->inode->number, 1);
+    (void)attr_reply_entry(fuse_request_take(&c->request), c->inode, 0);
 }
 
 static void

@@ -49,14 +49,8 @@ static void reply(struct creation *c, struct inode *inode)
 {
     struct fs *fs = c->request.fs;
     fuse_req_t request = fuse_request_take(&c->request);
-    struct fuse_entry_param entry = {.ino = inode->number};
-    if (request == NULL)
-        return;
-    if (c->link_text != NULL) {
-        attr_inode(inode, &entry.attr);
-        inode_looked_up(inode);
-        if (fs_reply_entry(request, &entry) < 0)
-            inode_forget(&fs->inodes, inode->number, 1);
+    if (request == NULL || c->link_text != NULL) {
+        (void)attr_reply_entry(request, inode, 0);
         return;
     }
     struct handle *handle = handle_new(fs, c->request.unique, inode, NULL);

@@ -143,6 +143,19 @@ void attr_reply(fuse_req_t req, const struct inode *inode, double timeout_s)
         (void)fs_reply_attr(req, &st, timeout_s);
 }
 
+bool attr_reply_entry(fuse_req_t req, struct inode *inode, double timeout_s)
+{
+    struct fuse_entry_param entry = {.ino = inode->number, .attr_timeout = timeout_s};
+    if (req == NULL)
+        return false;
+    attr_inode(inode, &entry.attr);
+    inode_looked_up(inode);
+    if (fs_reply_entry(req, &entry) == 0)
+        return true;
+    inode_forget(inode->table, inode->number, 1);
+    return false;
+}
+
 bool attr_inode_locked(struct fs *fs, const struct inode *inode, struct stat *ret_stat)
 {
     if (inode->kind != INODE_HOLD || inode->file_id != 0 || !lock_owners_on_inode(fs, inode))

@@ -51,6 +51,9 @@ void attr_inode(const struct inode *inode, struct stat *ret_stat);
 /* Reply with those attributes, unless `req` is NULL. */
 void attr_reply(fuse_req_t req, const struct inode *inode, double timeout_s);
 
+/* The same for a new directory entry.  Return: false if the kernel no longer waits for it. */
+bool attr_reply_entry(fuse_req_t req, struct inode *inode, double timeout_s);
+
 /* Get the attributes for a descriptor whose lease has ended and that has since been locked with
  * flock or fcntl. fstat(2) must then match what stat(2) shows at the path.
  *
