@@ -228,6 +228,7 @@ def main(t):
     wait_for("the file quota", 60, lambda: prometheus.query('holdfast_node_quota_used{of=~"file.*"}'), 0.5)
     for _ in range(30):  # Enough entries for a snapshot.
         traffic(c, m, g)
+    c.cli("run", "job", "--", "true")  # Only a name that has had a job has series for jobs.
     for where, expression in found:
         wait_for_selectors(prometheus, where, expression)
     check_panels(prometheus, found)
