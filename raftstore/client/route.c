@@ -381,7 +381,7 @@ static void peer_on_hello(void *arg, const Hf__NodeHello *hello)
         peer_on_lost(
             p, UV_EPROTONOSUPPORT,
             "another cluster has taken over from this node's cluster; use the new cluster's "
-            "addresses");
+            "addresses, or restart this client if that cluster is gone for good");
         return;
     }
     if (!p->direct)

@@ -52,6 +52,9 @@ def hosts_return_to_the_old_ca_with_tokens(typist):
     typist.type("b", STOP)
     typist.type("a", f"{RESTORE} backup && {use(CA + '/client-ann')}")
     join(typist)
+    # holdfastd(8), TAKE-OVER: the backup predates several restores, and the host has lost its data.
+    for host in HOSTS[1:]:
+        typist.type(host, "systemctl restart holdfast-mount@locks")
     renew_and_lock(typist)
     check("revoked" in typist.type("a", "! " + use(CA + "/client-ann")), "the key is refused for another reason")
 

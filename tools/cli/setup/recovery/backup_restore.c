@@ -147,7 +147,7 @@ static int confirm(const struct backup_restore *r)
                  "  - Later revocations and removals are undone, unless this host or a returning "
                  "node knows them.\n"
                  "  - Fencing tokens can decrease if there was a later restore or take-over, "
-                 "unless this host has its data.\n"
+                 "unless this host has its data.\n    Mounts and gateways may then need a restart.\n"
                  "%s\n",
                  r->node->id,
                  r->own.id != 0 ? ""
