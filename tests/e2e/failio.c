@@ -4,7 +4,8 @@
  * FAILIO_CALL   "write" (write, pwrite, pwritev) or "sync" (fsync, fdatasync)
  * FAILIO_AFTER  this many calls succeed, and all later ones fail with EIO
  * FAILIO_FILE   count calls only while this file exists, so that a test can choose the moment
- * FAILIO_HANG   if set, the call blocks until that file is removed instead of failing */
+ * FAILIO_HANG   if set, the call blocks until that file is removed instead of failing
+ * FAILIO_SLOW   while this file exists, each sync takes one millisecond longer for each byte in it */
 /* Define both the plain and the 64-bit name of each function, without aliasing. */
 #undef _FILE_OFFSET_BITS
 
@@ -16,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -44,8 +46,12 @@ static bool must_fail(const char *call, int fd)
     const char *wanted = getenv("FAILIO_CALL");
     const char *after = getenv("FAILIO_AFTER");
     const char *file = getenv("FAILIO_FILE");
+    const char *slow = getenv("FAILIO_SLOW");
     int saved = errno;
+    struct stat delay;
 
+    if (slow != NULL && strcmp(call, "sync") == 0 && stat(slow, &delay) == 0 && below_directory(fd))
+        (void)usleep((useconds_t)delay.st_size * 1000);
     bool fail = wanted != NULL && strcmp(wanted, call) == 0 &&
                 (file == NULL || access(file, F_OK) == 0) && below_directory(fd) &&
                 atomic_fetch_add(&n_calls, 1) >= (after != NULL ? strtol(after, NULL, 10) : 0);

@@ -463,6 +463,27 @@ class ClockRate(Fault):
             c.set(c.wall_ns, 0)
 
 
+class SlowDisk(Fault):
+    """Syncs take longer, on one node or on all."""
+
+    name = "slow-disk"
+    seconds = (2.0, 8.0)
+
+    def begin(self):
+        nodes = self.rig.node_alive() if self.rng.random() < 0.3 else list(filter(None, [self.node()]))
+        delay_ms = self.rng.choice((50, 300, 600))
+        self.files = [n.trigger + ".slow" for n in nodes]
+        for path in self.files:
+            with open(path, "wb") as f:
+                f.truncate(delay_ms)
+        return " ".join(f"node{n.id}+{delay_ms}ms" for n in nodes) or None
+
+    def end(self):
+        for path in self.files:
+            with contextlib.suppress(FileNotFoundError):  # An overlapping fault has removed it.
+                os.unlink(path)
+
+
 class DiskError(Fault):
     """A write or a sync fails: the node stops by itself.  It comes back on a good disk, or another
     node takes its place."""
@@ -600,7 +621,7 @@ class Snapshot(Command):
 KINDS = {c.name: c for c in (
     KillNode, KillAll, StopNode, KillMount, KillDaemon, StopDaemon, StopMount, KillGateway, StopGateway,
     KillClient, StopClient, CutNode, CutOneWay, CutBridge, CutHalves, CutClient, BadLink, Split, WallClock,
-    ClockRate, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute)}
+    ClockRate, SlowDisk, DiskError, DiskFull, Transfer, Member, Hup, Snapshot, CutRoute)}
 WEIGHTS = {"kill-node": 4, "stop-node": 2, "cut-node": 3, "kill-all": 1, "disk-full": 1,
            "disk-error": 1, "stop-daemon": 2}
 

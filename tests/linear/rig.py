@@ -70,7 +70,7 @@ class Rig:
         tls = self.uses_tls = getattr(options, "tls", False)
         self.c = test.cluster(0, tls=tls, options=[
             *([] if tls else ["--insecure"]), "--snapshot-log-entries",
-            str(options.snapshot_entries)])
+            str(options.snapshot_entries), *getattr(options, "node_options", [])])
         self.clocks = {}
         self.uid = FIRST_UID
         self.workers = []   # [Process, mount name, style]
@@ -157,7 +157,7 @@ class Rig:
         node.trigger = trigger
         failing = {"LD_PRELOAD": self.t.program("failio.so"), "FAILIO_DIR": node.data,
                    "FAILIO_CALL": self.rng.choice(("write", "sync")), "FAILIO_AFTER": "0",
-                   "FAILIO_FILE": trigger}
+                   "FAILIO_FILE": trigger, "FAILIO_SLOW": trigger + ".slow"}
         node.start(join_env(self.clocks[f"node{node.id}"].env, failing))
 
     def revive(self, node):
