@@ -1,8 +1,10 @@
 """Measure the throughput of several builds in alternation, for targets.py."""
 import argparse
 import contextlib
+import json
 import os
 import statistics
+import subprocess
 from typing import Any, NamedTuple, Optional
 
 import harness
@@ -32,6 +34,7 @@ ROWS = {
     "native-64": Row("native cycles, 64 clients", "native", "cycle", 64),
     "read-1": Row("native reads, 1 client", "native", "read", 1, default=False),
     "read-64": Row("native reads, 64 clients", "native", "read", 64),
+    "mix-32": Row("`holdfast-bench --clients 32 mix`", "native", "mix", 32),
 }
 
 Samples = list[Optional[float]]  # Operations per second in each round; None if the measurement failed.
@@ -46,7 +49,16 @@ class Installation:
         self.cluster = t.cluster(3).start()
         self.mount = self.cluster.mount("m", options=f"ttl=60s,timeout=20s,{options.options}".rstrip(","))
 
+    def mix_rate(self, row: Row) -> float:
+        nodes = ",".join(node.client_address for node in harness.leader_first(self.cluster))
+        argv = [os.path.join(self.build, "tools", "holdfast-bench"), "--cluster", nodes, "--clients", str(row.clients),
+                "--seconds", str(self.options.seconds), "--no-baseline", "--json", "mix"]
+        lines = subprocess.check_output(argv, timeout=self.options.seconds + 60).splitlines()
+        return float(json.loads(lines[-1])["per_second"])
+
     def rate(self, row: Row) -> float:
+        if row.mode == "mix":
+            return self.mix_rate(row)
         if row.service == "native":  # The client library is part of the build under test.
             build, targets = self.build, [node.client_address for node in harness.leader_first(self.cluster)]
         else:
