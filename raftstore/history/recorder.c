@@ -41,7 +41,7 @@ static void open_remove(struct history_db *d, struct open_hold *o)
     free(o);
 }
 
-/* Remember an open hold, instead of any earlier record of it.  Return: NULL if there is no room. */
+/* Remember an open hold, instead of any earlier record of it.  Return: NULL if the table is full. */
 static struct open_hold *open_add(struct history_db *d, const struct lock_record *r, bool has_row)
 {
     struct open_hold *earlier = open_find(d, r->token);

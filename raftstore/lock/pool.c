@@ -92,7 +92,7 @@ enum lock_code pool_acquire_without(const struct op *o, unsigned skipped)
 }
 
 /* Try to acquire each of the command's paths in order, until one is granted.  Paths that cannot be
- * locks, such as directories, fail the request only if there is no other.
+ * locks, such as directories, fail the request only if all paths are like that.
  *
  * @busy: receives the paths that are worth waiting for.
  * Return: LOCK_OK if one was granted, LOCK_CONFLICT if any is held or awaited, LOCK_DELAYED if all

@@ -23,7 +23,7 @@ static bool awaits_votes(const struct replica *r)
 
 uint64_t election_calm_ns(const struct replica *r)
 {
-    /* A disk like this one may still be storing the deciding vote.  One slow sync is no evidence. */
+    /* A voter with an equally slow disk may still be storing its vote.  Ignore one slow sync. */
     const uint64_t *took_ns = r->writes.took_ns;
     uint64_t from_ns =
         r->writes.vote_stored_ns + 2 * (took_ns[0] < took_ns[1] ? took_ns[0] : took_ns[1]);
