@@ -137,7 +137,6 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
     handle_ref(h);
     if (!h->was_locked) {
         h->was_locked = true;
-        referent_apply(h, ON_USE);
         if (h->inode->pinned == 0)
             inode_pin_number(h->inode, h->inode->file);
         /* The kernel may still cache the number that the inode had as a name. */
@@ -148,6 +147,8 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         handle_changed(h);
     }
     r->want = *want;
+    if (want->mode != RANGE_NONE)
+        referent_apply(h, ON_USE);
     if (want->mode != RANGE_NONE) /* An unlock does not need the process. */
         r->process = fuse_request_process(&r->request);
     else

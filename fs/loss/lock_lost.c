@@ -25,6 +25,7 @@ static struct process_id process_of(const struct lock_owner *l)
 static void lose_handle(struct handle *h)
 {
     h->lost = true;
+    referent_apply(h, ON_USE);
     handle_changed(h);
 }
 

@@ -34,7 +34,7 @@ static void check_handle(struct mount *m, const struct handle *h)
     case REFERENT_NAME:
         CHECK(i->kind == INODE_FREE && i->file_id == 0);
         CHECK(referent_is(h, REFERENT_NAME) || h->is_creator);
-        CHECK(!referent_is(h, REFERENT_NEW_NAME) || (!h->was_locked && !h->lost));
+        CHECK(!referent_is(h, REFERENT_NEW_NAME) || !h->lost);
         break;
     case REFERENT_OWN_LEASE:
     case REFERENT_OTHER_LEASE:
@@ -71,7 +71,7 @@ static void check_request(struct mount *m, const struct handle *h, const struct 
     CHECK(h->was_locked && r->want.kind == r->lock_owner->kind);
     if (!fuse_request_waiting(&r->request))
         return;
-    CHECK(!h->closed);
+    CHECK(!h->closed && (r->want.mode == RANGE_NONE || !referent_is(h, REFERENT_NEW_NAME)));
     CHECK(r->want.kind != LOCK_OWNER_FLOCK || lock_request_is_dropped(r) ||
           r->lock_owner->handle == h);
     CHECK(r->lease == NULL || r->lease != h->lease || h->lease->left);

@@ -50,6 +50,14 @@ def test_closed_name_shows_what_another_mount_has_put_there():
         os.close(held)
 
 
+def test_unlock_does_not_keep_a_truncating_open_from_storing_its_file():
+    with gated("dircache=1h") as (m, other, _gate):
+        with open(m.path("job"), "ab") as first, open(m.path("job"), "wb") as second:
+            fcntl.lockf(first, fcntl.LOCK_EX)
+            fcntl.lockf(second, fcntl.LOCK_UN)
+        assert os.listdir(other.path()) == ["job"]
+
+
 def test_open_name_keeps_its_path():
     with gated("dircache=1h") as (m, other, _gate):
         use(m, other, "job")
