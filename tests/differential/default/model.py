@@ -446,7 +446,8 @@ class Model:
     def rename_errors(self, process: Process, name: str, to: str) -> list[int]:
         file, replaced = self.names[name], self.names.get(to)
         is_linked = len(self.names_of(file)) > 1
-        stays_locked = replaced and self.names_of(replaced) == [to] and any(lock.is_of_name for lock in replaced.locks)
+        stays_locked = replaced and self.names_of(replaced) == [to] and any(
+            lock.is_of_name for lock in (*replaced.locks, *(replaced.waiters if is_linked else ())))
         conditions = {
             ESTALE: self.is_fenced_off(process, name, file) or self.is_fenced_off(process, to, replaced),
             EPERM: file.lease and not process.descends_from(file.lease.opener),
