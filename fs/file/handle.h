@@ -60,6 +60,7 @@ struct handle {
     struct poller *poller;                 /* NULL until the first poll. Not saved. */
     uint64_t poll_number;  /* The kernel's poll handle; 0 if the file was never polled. */
     struct id_list heirs;  /* Processes that may have inherited the descriptor (fs/sys/job.h). */
+    uint64_t fork_stamp;   /* job_fork_stamp() at the open, or 0.  Not saved. */
     uint64_t opened_ino;   /* st_ino at the open. */
     uint64_t kill_boot_ns; /* The end of the grace period of a lost lock, or 0. */
     uint32_t kill_uid;     /* The user who held that lock. */

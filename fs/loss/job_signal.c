@@ -121,6 +121,8 @@ void job_signal_on_flush(struct handle *h, uint32_t tid)
     LIST_FOREACH(l, &h->lock_owners, in_handle) {
         is_needed |= l->ranges.n > 0;
     }
-    if (is_needed && job_note_close(&h->heirs, tid, is_enabled))
+    /* The caller may have many children, but only one that is younger than the open is an heir. */
+    if (is_needed && (h->fork_stamp == 0 || h->fork_stamp != job_fork_stamp()) &&
+        job_note_close(&h->heirs, tid, is_enabled))
         handle_changed(h);
 }

@@ -15,6 +15,7 @@
 #include "fs/ops/small_file_change.h"
 #include "fs/ops/small_file_ops.h"
 #include "fs/ops/write.h"
+#include "fs/sys/job.h"
 #include "fs/view/attr.h"
 #include "fs/watch/inotify.h"
 #include "fs/watch/poller.h"
@@ -29,6 +30,7 @@ bool ops_reply_create(fuse_req_t req, struct handle *h, struct fuse_file_info fi
     struct fs *fs = h->fs;
     struct fuse_entry_param entry = {.ino = h->inode->number, .attr_timeout = timeout_s};
     name_access_create(req, h);
+    h->fork_stamp = job_fork_stamp();
     handle_changed(h);
     attr_inode(h->inode, &entry.attr);
     fi.fh = h->number;
@@ -126,6 +128,7 @@ void ops_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (inode->file_id != 0 && inode->n_open == 1)
         fs_notify_attr_changed(fs, inode->number);
     handle->seen = inode->state; /* From the lookup that preceded this open. */
+    handle->fork_stamp = job_fork_stamp();
     poll_on_open(handle, fi->flags);
     handle_changed(handle);
     fi->fh = handle->number;

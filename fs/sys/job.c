@@ -2,10 +2,12 @@
 
 #include "fs/sys/signaled.h"
 #include "raftstore/base/buf.h"
+#include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <uthash.h>
 
@@ -262,4 +264,15 @@ bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
     if (n > 0)
         compact(heirs);
     return true;
+}
+
+uint64_t job_fork_stamp(void)
+{
+    FILE *f = fopen("/proc/sys/kernel/ns_last_pid", "re");
+    uint32_t pid;
+    bool is_known = f != NULL && fscanf(f, "%u", &pid) == 1;
+    if (f != NULL)
+        (void)fclose(f);
+    /* PIDs are reused, so the stamp also changes every second. */
+    return is_known ? (uint64_t)pid << 32 | clock_mono_ns(clock_system()) / NS_PER_S : 0;
 }

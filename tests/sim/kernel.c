@@ -201,6 +201,11 @@ bool job_note_close(struct id_list *heirs, uint32_t tid, bool is_thorough)
     return false;
 }
 
+uint64_t job_fork_stamp(void)
+{
+    return 0;
+}
+
 bool job_search_add(struct job_search *s, const struct lock_job *job)
 {
     (void)s;
