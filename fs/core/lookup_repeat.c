@@ -82,8 +82,9 @@ bool lookup_repeat_drops_name(struct fs *fs, uint64_t parent, const char *name)
     free(path);
     if (i == NULL || i->name_cache != NAME_CREATED)
         return false;
+    /* If the rate limit has delayed this request past a loss, the next would look like a new call. */
     bool drops = i->parent == directory && i->n_lookups > 0 && i->n_open == 0 && i->file_id == 0 &&
-                 !fs->current.is_retry;
+                 !fs->current.is_retry && fs->current.unique > fs->life.loss_unique;
     i->name_cache = drops ? NAME_DROPPED : NAME_FOUND;
     return drops;
 }

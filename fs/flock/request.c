@@ -147,12 +147,12 @@ void flock_start(fuse_req_t req, struct handle *h, uint64_t owner, const struct 
         handle_changed(h);
     }
     r->want = *want;
-    if (want->mode != RANGE_NONE)
+    if (want->mode != RANGE_NONE) {
         referent_apply(h, ON_USE);
-    if (want->mode != RANGE_NONE) /* An unlock does not need the process. */
-        r->process = fuse_request_process(&r->request);
-    else
+        r->process = fuse_request_process(&r->request); /* An unlock does not need the process. */
+    } else {
         fuse_request_commit(&r->request, NULL);
+    }
     if (r->want.pid == 0)
         r->want.pid = r->process.pid;
     if (l != NULL)
