@@ -24,6 +24,16 @@ bool pool_has_member(struct bytes path)
     return member_index(path) < POOL_MEMBERS;
 }
 
+bool pool_is_busy(const struct lock_table *t)
+{
+    for (unsigned i = 0; i < POOL_MEMBERS; i++) {
+        struct lock_node_view node = lock_lookup(t, bytes_str(members[i]));
+        if (node.n_holds > 0 || node.delay_until_ns != 0)
+            return true;
+    }
+    return false;
+}
+
 void pool_ask(struct world *w, struct client *c)
 {
     Hf__Command m = HF__COMMAND__INIT;
