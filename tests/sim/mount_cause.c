@@ -516,8 +516,9 @@ static bool explains_operation(const struct refusal *r, int error)
     case FUSE_GETLK:
         return error == ESTALE && explains_lock(r, error);
     case FUSE_READ:
-        if (error == ENOENT) /* The lock was released between the open and the first read. */
-            return (r->object.ended & (FACT_LEASE | FACT_LOCK)) != 0;
+        if (error == ENOENT) /* The lock was released or renamed before the first read. */
+            return (r->object.ended & (FACT_LEASE | FACT_LOCK)) != 0 ||
+                   (r->object.file_id == 0 && __builtin_popcountll(r->object.names) > 1);
         return error == ESTALE && (may_have_lost_hold(r) || is_removed(r));
     case FUSE_WRITE:
     case FUSE_SETATTR:
