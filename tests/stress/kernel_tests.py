@@ -21,7 +21,7 @@ ALL = """
 
 # The tests of fences and outages, for .ci/run.
 SHORT = """
-    fs_command_order. fs_fence_scope. fs_fenced_writes. fs_kernel_retry. fs_lost_walk. fs_unmount.
+    fs_command_order. fs_fence_scope. fs_fenced_writes. fs_kernel_retry. fs_lost_walk. fs_reopen. fs_unmount.
     fs_timeouts.test_time_out lookup_outage release_outage wait_outage
 """.split()
 
