@@ -10,7 +10,6 @@
 
 #include "saved.pb-c.h"
 
-
 /* Number of bytes at the end of `.holdfast/events` that survive a daemon restart. A reader that is
  * further behind gets an "event=gap" line. */
 #define LAST_BYTES 8192u

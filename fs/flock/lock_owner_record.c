@@ -5,7 +5,6 @@
 #include "fs/state/record_fields.h"
 #include "raftstore/wire/pack.h"
 
-
 static void pack(const struct saved *s, struct buf *out)
 {
     const struct lock_owner *l = (const struct lock_owner *)s;

@@ -5,7 +5,6 @@
 #include "raftstore/client/lease.h"
 #include "raftstore/wire/pack.h"
 
-
 static void pack_deadline(const struct lease *h, Saved__Lease *m)
 {
     if (h->deadline == NULL)

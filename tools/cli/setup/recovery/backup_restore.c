@@ -140,19 +140,19 @@ static int check_old_nodes(struct backup_restore *r)
 
 static int confirm(const struct backup_restore *r)
 {
-    (void)printf("A new cluster will start here from the backup, with this host as node %" PRIu64
-                 ".\n"
-                 "  - Later changes to leases and files are lost.\n"
-                 "  - Locks of flock, fcntl and 'holdfast run' are released.\n"
-                 "  - Later revocations and removals are undone, unless this host or a returning "
-                 "node knows them.\n"
-                 "  - Fencing tokens can decrease if there was a later restore or take-over, "
-                 "unless this host has its data.\n    Mounts and gateways may then need a restart.\n"
-                 "%s\n",
-                 r->node->id,
-                 r->own.id != 0 ? ""
-                                : "  - Later CA rotations are undone.  To keep them, restore on a "
-                                  "surviving node instead.\n");
+    (void)printf(
+        "A new cluster will start here from the backup, with this host as node %" PRIu64 ".\n"
+        "  - Later changes to leases and files are lost.\n"
+        "  - Locks of flock, fcntl and 'holdfast run' are released.\n"
+        "  - Later revocations and removals are undone, unless this host or a returning "
+        "node knows them.\n"
+        "  - Fencing tokens can decrease if there was a later restore or take-over, "
+        "unless this host has its data.\n    Mounts and gateways may then need a restart.\n"
+        "%s\n",
+        r->node->id,
+        r->own.id != 0 ? ""
+                       : "  - Later CA rotations are undone.  To keep them, restore on a "
+                         "surviving node instead.\n");
     return take_over_confirm(r->opt);
 }
 
