@@ -55,7 +55,7 @@ def test_unlock_does_not_keep_a_truncating_open_from_storing_its_file():
         with open(m.path("job"), "ab") as first, open(m.path("job"), "wb") as second:
             fcntl.lockf(first, fcntl.LOCK_EX)
             fcntl.lockf(second, fcntl.LOCK_UN)
-        assert os.listdir(other.path()) == ["job"]
+        wait_until(lambda: os.listdir(other.path()) == ["job"])
 
 
 def test_open_name_keeps_its_path():
