@@ -228,10 +228,16 @@ def main(t):
     wait_for("the file quota", 60, lambda: prometheus.query('holdfast_node_quota_used{of=~"file.*"}'), 0.5)
     for _ in range(30):  # Enough entries for a snapshot.
         traffic(c, m, g)
-    c.cli("run", "job", "--", "true")  # Only a name that has had a job has series for jobs.
+    # Some series exist only after a job has run, or while one waits.
+    job = [t.program("holdfast"), "run", m.path("job"), "--", "true"]
+    subprocess.run(job, check=True, timeout=60)
+    os.close(m.acquire("job"))
+    waiter = subprocess.Popen(job, stderr=subprocess.DEVNULL)
     for where, expression in found:
         wait_for_selectors(prometheus, where, expression)
     check_panels(prometheus, found)
+    os.unlink(m.path("job"))
+    equal(waiter.wait(60), 0, "exit status of the waiting job")
     check_rules(prometheus)
     dies(prometheus, c)
     equal(prometheus.process.end(), 0, "exit code of Prometheus")
