@@ -10,4 +10,7 @@
  * @event: the report is a cluster event, and therefore arrives in log order. */
 void lease_renamed(struct fs *fs, uint64_t token, struct bytes path, uint64_t index, bool event);
 
+/* Move only the inode of a renamed lease, which may be NULL. */
+void lease_move_inode(struct fs *fs, struct inode *inode, const char *path);
+
 #endif

@@ -614,8 +614,15 @@ bool lock_owners_on_inode(const struct fs *fs, const struct inode *inode)
 
 bool lock_owners_keep_inode(const struct fs *fs, const struct inode *inode, const char *path)
 {
-    return inode != NULL && inode->file_id == 0 && strcmp(inode->path, path) != 0 &&
-           leases_find(&fs->leases, inode->id) == NULL && lock_owners_on_inode(fs, inode);
+    if (inode == NULL || inode->file_id != 0 || strcmp(inode->path, path) == 0 ||
+        leases_find(&fs->leases, inode->id) != NULL)
+        return false;
+    /* An owner keeps its token after an unlock, so its next lock is on the same name. */
+    FOREACH_OWNER(l, lock_file_of(fs, inode)) {
+        if ((lock_owner_holds(l) || l->token != 0) && lock_owner_uses_inode(l, inode))
+            return true;
+    }
+    return false;
 }
 
 void lock_owner_retarget(struct lock_owner *l, const struct handle *h)

@@ -1,6 +1,7 @@
 #include "fs/watch/inotify_internal.h"
 
 #include "fs/core/cluster_rpc.h"
+#include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
@@ -304,7 +305,7 @@ static void on_file_event(struct subscriber *f, const Hf__Event *e)
         unwatch(fs->inotify_state, one);
     } else if (e->token == i->id && e->type == LOCK_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
-        inode_moved(&fs->inodes, i, to);
+        lease_move_inode(fs, i, to);
         subscriptions_stop(&fs->subscriptions, f);
         subscriptions_start(&fs->subscriptions, f, to);
         free(to);

@@ -2,6 +2,7 @@
 #include "fs/watch/inotify_internal.h"
 
 #include "fs/core/cluster_rpc.h"
+#include "fs/flock/lease_rename.h"
 #include "fs/flock/lock_owner.h"
 #include "fs/view/attr.h"
 #include "raftstore/base/buf.h"
@@ -149,7 +150,7 @@ static void on_tracked_response(void *arg, const struct client_reply *reply)
 static bool exists_locally(struct fs *fs, const char *path)
 {
     const struct inode *i = inode_free_lock_at(&fs->inodes, path);
-    const struct lock_file *f = lock_file_of(fs, inode_free_lock_at(&fs->inodes, path));
+    const struct lock_file *f = lock_file_of(fs, i);
     if (i != NULL && i->n_lookups > 0 && i->file_id != 0)
         return true;
     FOREACH_OWNER(l, f) {
@@ -215,9 +216,7 @@ static void lease_event(struct fs *fs, const Hf__Event *e, const char *path)
             inotify_thread_created(fs->inotify_thread, path, number, mode, e->uid);
     } else if (e->type == LOCK_EFFECT_RENAMED) {
         char *to = pack_text(e->path2);
-        struct inode *i = inotify_inode(fs, number);
-        if (i != NULL)
-            inode_moved(&fs->inodes, i, to);
+        lease_move_inode(fs, inotify_inode(fs, number), to);
         if (inotify_directory_is_known(fs, path) && inotify_directory_is_known(fs, to))
             inotify_thread_renamed(fs->inotify_thread, path, to, number, mode);
         free(to);

@@ -337,6 +337,42 @@ def lock_name_of_renamed_lease(race, a, b, mode):
     return lease, locked, other
 
 
+def test_descriptor_keeps_the_vacated_name_between_its_locks():
+    def check(lock, restarts):
+        a, b = race.hosts()
+        b.open("job", EXCL)
+        fd = a.open("job")
+        waiter = race.queue(lock, fd, fcntl.LOCK_EX)
+        rename_away(b)
+        waiter.returned()
+        lock(fd, fcntl.LOCK_UN)
+        if restarts:
+            kill(race.mounts[0])
+        os.stat(a.path("job.done"))
+        b.unlink("job.done")
+        lock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert attempt(lock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+
+    with racing() as race:
+        check_all(check, itertools.product((fcntl.flock, fcntl.lockf), (False, True)))
+
+
+def test_late_rename_event_does_not_move_the_holder_of_a_vacated_name():
+    with racing("dirwatch", "") as race:
+        a, b = race.hosts()
+        b.open("job", EXCL)
+        fd = a.open("job")
+        race.gate.pause_events()
+        rename_away(b)
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        b.unlink("job.done")
+        race.gate.release()
+        race.settle()
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert attempt(fcntl.flock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+
+
 def test_holder_of_a_vacated_name_cannot_change_the_lease_through_a_second_descriptor():
     def check(mode, becomes_file):
         a, b = race.hosts()
