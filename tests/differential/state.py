@@ -46,7 +46,8 @@ class File:
     lease: Lease | None = None
     locks: set[Lock] = field(default_factory=set)
     waiters: list[Lock] = field(default_factory=list)
-    combined: Description | None = None  # The open file that got both kinds of locks and still holds one.
+    combined: Description | None = None  # The open file that got both kinds of locks and still holds the second.
+    first_op: str = ""  # The kind that it got first.
     was_locked: bool = False
     has_new_owner: bool = False
     moved_by: set[int] = field(default_factory=set)  # The mounts that have renamed it.
@@ -189,7 +190,7 @@ class State:
         file.attributes = Attributes.of(os.fstat(file.pin))
 
     def refresh_locks(self, file: File) -> None:
-        file.locks = set()
+        before, file.locks = file.locks, set()
         for process, descriptor in self.descriptors(file):
             for words in fdinfo(process, descriptor):
                 if words[0] == "lock:":  # lock: 1: POSIX ADVISORY WRITE PID DEVICE:INODE FIRST LAST
@@ -197,7 +198,10 @@ class State:
                     file.locks.add(Lock(LOCK_OPS[words[2]], words[4] == "WRITE", int(words[7]), end, process,
                                         descriptor.description))
         file.was_locked |= bool(file.locks)
-        if not any(lock.description is file.combined for lock in file.locks):
+        if not file.combined:
+            file.first_op = next((lock.op for lock in before), "")
+        elif (all(lock.description is not file.combined for lock in file.locks) or
+              all(lock.op == file.first_op for lock in file.locks)):
             file.combined = None
         for lock in file.locks:
             if any(not lock.same_family(other) and lock.conflicts(other) for other in file.locks):
