@@ -3,10 +3,10 @@ import fcntl
 import os
 import subprocess
 
-from mountlib import NOBODY, Helper, Mount, acquire, fails, in_child, say, show, take
+from mountlib import NOBODY, Helper, Mount, acquire, fails, in_child, say, show, take, wait_until
 
 # seconds: 5
-OPTIONS = ""
+OPTIONS = "ttl=10m"
 
 
 def directory(m, name, mode=0o755):
@@ -135,6 +135,23 @@ def test_lock_inside_blocks_the_tree_lock(m):
     os.unlink(lock)
     os.rmdir(d + "/deep")
     os.rmdir(d)
+
+
+def test_script_passes_the_tree_waiter_despite_locks_of_its_other_processes(m):
+    """The limit of 16 applies to the lock of an exited helper, but not to the script's own."""
+    for name, first, n_others in ("helper", "mkdir first.lock", 15), ("own", "set -C; : >first", 20):
+        d, lock = directory(m, name)
+        with Helper() as script:
+            script.ok(f"cd {d} && {first}")
+            script.ok(f"for i in $(seq {n_others}); do (set -C; : >other$i; exec sleep 600) & done")
+            wait_until(lambda: len(os.listdir(d)) == n_others + 1)
+            with subprocess.Popen(["flock", lock, "true"]) as waiter:
+                try:
+                    wait_until(lambda: show(m.path(".holdfast/status"))["waiters"] == "1")
+                    script.ok("mkdir second.lock")
+                finally:
+                    waiter.kill()
+                    script.ok("kill $(jobs -p); wait")
 
 
 def test_mktemp_in_a_locked_tree_fails_with_ebusy(m):
