@@ -24,14 +24,43 @@ bool pool_has_member(struct bytes path)
     return member_index(path) < POOL_MEMBERS;
 }
 
-bool pool_is_busy(const struct lock_table *t)
+struct oldest {
+    struct lock_waiter_view waiter;
+    const struct lock_table *table;
+    unsigned n_members; /* The members of the pool for which it waits. */
+    unsigned n_free;
+};
+
+static bool count_member(void *arg, const struct lock_waiter_view *v)
 {
+    struct oldest *o = arg;
+    o->n_members += v->opaque == o->waiter.opaque;
+    return true;
+}
+
+static bool find_oldest(void *arg, const struct lock_waiter_view *v)
+{
+    struct oldest *o = arg;
+    o->waiter = *v;
     for (unsigned i = 0; i < POOL_MEMBERS; i++) {
-        struct lock_node_view node = lock_lookup(t, bytes_str(members[i]));
-        if (node.n_holds > 0 || node.delay_until_ns != 0)
-            return true;
+        struct lock_node_view node = lock_lookup(o->table, bytes_str(members[i]));
+        unsigned before = o->n_members;
+        lock_node_waiters(o->table, &node, count_member, o);
+        o->n_free += o->n_members > before && node.n_holds == 0 && node.delay_until_ns == 0;
     }
-    return false;
+    return o->n_members == 0;
+}
+
+static unsigned n_requested(struct bytes owner)
+{
+    return ((const uint8_t *)owner.data)[owner.size - 1] - (unsigned)'0';
+}
+
+bool pool_is_short(const struct lock_table *t)
+{
+    struct oldest o = {.table = t};
+    lock_waiters(t, find_oldest, &o);
+    return o.n_members > 0 && o.n_free < n_requested(o.waiter.owner);
 }
 
 void pool_ask(struct world *w, struct client *c)
@@ -47,7 +76,7 @@ void pool_ask(struct world *w, struct client *c)
     m.paths = paths;
     for (unsigned i = 0; i < POOL_MEMBERS; i++)
         paths[i] = pack_binary(bytes_str(members[(first + i) % POOL_MEMBERS]));
-    /* The last digit tells pool_check_grant() how many locks the owner has requested. */
+    /* The last digit tells n_requested() how many locks the owner has requested. */
     snprintf(owner, sizeof owner, "c%u-%llu-%u", c->number, (unsigned long long)c->serial, m.count);
     m.owner = pack_binary(bytes_str(owner));
     m.mode = LOCK_EXCLUSIVE;
@@ -72,7 +101,7 @@ void pool_check_grant(struct world *w,
     for (size_t i = 0; i < effects->n; i++)
         n_granted += effects->list[i].type == LOCK_EFFECT_GRANTED &&
                      bytes_equal(effects->list[i].owner, e->owner);
-    if ('0' + n_granted != ((const uint8_t *)e->owner.data)[e->owner.size - 1])
+    if (n_granted != n_requested(e->owner))
         world_fail(w, "%.*s is granted %u locks of the pool", (int)e->owner.size,
                    (const char *)e->owner.data, n_granted);
 }

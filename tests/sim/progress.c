@@ -67,7 +67,7 @@ static bool visit_node(void *arg, const struct lock_node_view *node)
     lock_node_holds(s->table, node, visit_hold, s);
     lock_node_waiters(s->table, node, visit_waiter, s);
     /* A request for several members of the pool takes none until it can take all. */
-    if (pool_has_member(node->path) && pool_is_busy(s->table))
+    if (pool_has_member(node->path) && pool_is_short(s->table))
         return true;
     if (node->n_waiters > 0 && node->n_holds == 0 && node->delay_until_ns == 0 &&
         tree.n_holds + tree.n_waiters == 0)

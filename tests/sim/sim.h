@@ -434,7 +434,8 @@ bool waits_are_pending(const struct client *c);
 
 /* client_pool.c */
 bool pool_has_member(struct bytes path);
-bool pool_is_busy(const struct lock_table *t);
+/* Return true if the oldest waiter of the pool needs more members than are free. */
+bool pool_is_short(const struct lock_table *t);
 void pool_ask(struct world *w, struct client *c);
 void pool_check_grant(struct world *w,
                       uint64_t stamp_ns,
