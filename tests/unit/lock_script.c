@@ -46,7 +46,7 @@ static const struct {
     {"parents", LOCK_F_PARENTS},
     {"untouched", LOCK_F_UNTOUCHED},
     {"no_less", LOCK_F_NO_LESS},
-    {"his", LOCK_F_OWNER},
+    {"owned", LOCK_F_OWNER},
     {"anywhere", LOCK_F_ANYWHERE},
     {"leave", LOCK_F_LEAVE},
     {"append", LOCK_F_APPEND},

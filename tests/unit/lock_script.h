@@ -5,7 +5,7 @@
  *
  * A command: [@stamp_ms] [sN] op [path[,path]] {by=owner | X | S | ttl= | wait=ms or inf |
  * range=a-b | limit= | token= | delay= | agent= | kind=posix... | note= | mtime= | seq= | ack= |
- * cancel= | parents | anywhere | untouched | no_less | his (LOCK_F_OWNER) | uid= | gid= | perm= | pid= |
+ * cancel= | parents | anywhere | untouched | no_less | owned (LOCK_F_OWNER) | uid= | gid= | perm= | pid= |
  * host= | epoch= | level= | holds= waiters= sessions= dirs= persession= (limits) | leave | append |
  * cut | file | make | replace | text= (of a write: its note) | at= (where the text begins)}. Without
  * seq= the session's next number is taken, and a write keeps the attributes that it does not name.
