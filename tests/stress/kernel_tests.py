@@ -33,6 +33,7 @@ TOO_SLOW = {
     "fs_directories.test_seek": "creates and removes 1,500 leases",
     "fs_exhaustion.test_exited_helpers_use_no_descriptors": "starts more than 100 processes",
     "fs_exhaustion.test_one_user_cannot_use_up_the_descriptors": "starts more than 100 processes",
+    "fs_fence_scope.test_write_reads_nothing_about_other_holders": "starts 300 processes",
     "fs_files.test_close_during_a_rename_releases_the_lock": "repeats 200 times a race that needs two processors",
     "fs_ranges.test_cost_is_independent_of_held_ranges": "locks 10,000 ranges to measure processor time",
     "fs_ranges.test_cost_of_conflicts_is_independent_of_held_ranges": "locks 20,000 ranges to measure processor time",
