@@ -26,8 +26,8 @@ def main(t):
             old = machines["a"].copy(os.path.join(released, name), "/root")
             typist.type("a", f"mv {path} {path}.new && mv {old} {path} && {name} --version | grep -F ' 0.5.0'")
         typist.type("a", "holdfast cluster create && mkdir -m 750 /locks/dir && echo text >/locks/dir/file")
-        typist.type("a", f"holdfast cert {CA} client/kept && holdfast cert {CA} client/gone && cp -a {CA}/client-* . && "
-                         "holdfast cert revoke client/gone")
+        typist.type("a", f"holdfast cert {CA} client/kept && holdfast cert {CA} client/gone && "
+                         f"cp -a {CA}/client-* . && holdfast cert revoke client/gone")
         before = int(typist.type("a", "holdfast acquire before --ttl 1h"))
         typist.type("a", f"holdfast backup save backup && {REINSTALL}")
 
