@@ -223,6 +223,8 @@ static void call_return(struct kernel_call *c)
     struct world *w = c->kernel->site->world;
     c->state = CALL_ANSWERED;
     c->answer.outage_ms = outage_delay_ms(w, c->kernel->site->number);
+    c->answer.was_unbound = kernel_lookups(c->kernel, c->message.head.nodeid) > 0 &&
+                            *kernel_file_id(c->kernel, c->message.head.nodeid) == 0;
     /* A caller that is preempted after its lookup lets other hosts change the name first. */
     bool is_preempted = c->message.head.opcode == FUSE_LOOKUP && c->locked[0] != 0 &&
                         !world_is_healed(w) && world_chance(w, 100);

@@ -30,6 +30,7 @@ struct answer {
     uint64_t sent_ns;              /* kernel_call.sent_ns */
     uint64_t outage_ms;            /* outage_delay_ms() at the reply. */
     bool was_immediate;            /* The daemon replied without waiting for the cluster. */
+    bool was_unbound;              /* No lookup had shown a file for the inode at the reply. */
     const struct message *request; /* Valid during `done`. */
 };
 

@@ -585,6 +585,10 @@ static void find_operands(struct refusal *r)
         return;
     }
     r->object = process_referent(p, m->head.opcode == FUSE_LINK ? m->other : m->head.nodeid);
+    /* A lookup that returns before the waiter does can bind its inode after the refusal. */
+    if (r->call->is_blocking && r->object.file_id != 0 && r->call->was_unbound)
+        r->object.ended |=
+            process_follow(p, r->object.names, r->call->since_state).ended & FACT_FILE;
     if (r->object.file_id != 0 || p->cwd == 0)
         return;
     /* A free name moves with its directory, and can get its file afterwards. */

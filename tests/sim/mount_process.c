@@ -47,6 +47,7 @@ static void on_done(void *arg, const struct answer *a)
     if (a->outage_ms > p->call.outage_ms)
         p->call.outage_ms = a->outage_ms;
     p->call.request = *a->request;
+    p->call.was_unbound = a->was_unbound;
     p->then = NULL;
     m->counts.done_after_heal += world_is_healed(m->site.world);
     m->counts.timeouts += a->error == ETIMEDOUT;

@@ -15,6 +15,7 @@ static void on_returned(void *arg, const struct answer *a)
     p->thread.began_ns = a->sent_ns;
     p->thread.outage_ms = a->outage_ms;
     p->thread.request = *a->request;
+    p->thread.was_unbound = a->was_unbound;
     world_trace(p->mount->site.world, "process %u.%u: second thread: result %d",
                 p->mount->site.number, p->slot, a->error);
     if (a->error != 0 && a->error != EDEADLK && !process_has_cause(p, &p->thread, a->error))

@@ -114,9 +114,10 @@ struct call_record {
 
     struct message request; /* Set when the call returns. */
     size_t since_state;     /* timeline_now() when the system call began, before its lookups. */
-    bool continues; /* A lookup is returning, so the next request is part of its system call. */
-    bool had_locks; /* The caller had an flock or fcntl lock when the call began. */
-    bool had_file;  /* The file of its descriptors was known at that time. */
+    bool continues;   /* A lookup is returning, so the next request is part of its system call. */
+    bool had_locks;   /* The caller had an flock or fcntl lock when the call began. */
+    bool had_file;    /* The file of its descriptors was known at that time. */
+    bool was_unbound; /* answer.was_unbound */
 };
 
 enum change_kind {
