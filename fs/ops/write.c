@@ -31,6 +31,9 @@ struct write_call {
     size_t size;      /* Of a WRITE; otherwise 0. */
     uint64_t offset;  /* Of a WRITE. */
     bool skips_notes; /* The lease is gone, which the error of a command reports better. */
+    /* The data, if it is a note only because a lease has the descriptor's name. */
+    struct buf contents;
+    bool is_append;
 };
 
 static struct write_call *call_new(fuse_req_t req, struct handle *h)
@@ -46,6 +49,7 @@ static struct write_call *call_new(fuse_req_t req, struct handle *h)
 static void call_free(struct write_call *w)
 {
     write_plan_deinit(&w->plan);
+    buf_deinit(&w->contents);
     handle_unref(w->request.fs, w->handle);
     free(w);
 }
@@ -109,11 +113,21 @@ static void run_next(struct write_call *w, struct fuse_request *r);
 static void on_step_done(struct lease_change *a, int error)
 {
     struct write_call *w = (struct write_call *)(uintptr_t)a->context;
+    struct handle *h = w->handle;
+    /* The lease has left the name before any command was sent, so the data belongs in a file. */
+    bool is_free = error == ENOENT && w->n_done == 0 && a->token == 0 && lease_of(h) == NULL &&
+                   referent_is(h, REFERENT_NAME) && fuse_request_waiting(&a->request);
     w->n_done++;
-    if (error != 0)
+    if (is_free && w->contents.size > 0 && !handle_lost(h)) {
+        small_file_ops_write(fuse_request_hand_over(&a->request), h,
+                             bytes_of(w->contents.data, w->contents.size), (off_t)w->offset,
+                             w->is_append);
+        call_free(w);
+    } else if (error != 0) {
         finish(w, &a->request, error);
-    else
+    } else {
         run_next(w, &a->request);
+    }
 }
 
 static void run_next(struct write_call *w, struct fuse_request *r)
@@ -196,8 +210,7 @@ static bool is_others_lease(const struct write_call *w)
 }
 
 /* Store the data of a write that has no command in a small file. */
-static void
-write_contents(struct write_call *w, const struct lease *former, struct bytes data, bool is_append)
+static void write_contents(struct write_call *w, const struct lease *former, struct bytes data)
 {
     struct handle *h = w->handle;
     /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
@@ -216,7 +229,8 @@ write_contents(struct write_call *w, const struct lease *former, struct bytes da
         take_line(h, &w->plan);
     else if (former == NULL || w->plan.error != 0)
         discard_line(h);
-    small_file_ops_write(fuse_request_hand_over(&w->request), h, data, (off_t)w->offset, is_append);
+    small_file_ops_write(fuse_request_hand_over(&w->request), h, data, (off_t)w->offset,
+                         w->is_append);
     call_free(w);
 }
 
@@ -255,12 +269,16 @@ void ops_write(fuse_req_t req,
     if (w->plan.next.state == LINE_WAITING) /* Caches the caller for write_on_flush(). */
         fuse_request_lineage(&w->request, &(struct lineage){0});
     const struct lease *former = former_lease(w);
+    w->is_append = is_append;
+    if (lease_of(h) != NULL && !inode_is_lease(h->inode) && !w->plan.starts_with_command &&
+        !w->plan.renews && h->line.state == LINE_NONE && fs_has_files_at(fs, h->inode->path))
+        buf_add(&w->contents, data, size);
     if (lease_of(h) != NULL || w->plan.starts_with_command ||
         !fs_has_files_at(fs, h->inode->path) ||
         (w->plan.renews && (former != NULL || inode_is_lease(h->inode))))
         run(w, former);
     else
-        write_contents(w, former, bytes_of(data, size), is_append);
+        write_contents(w, former, bytes_of(data, size));
 }
 
 static bool end_line(fuse_req_t req, struct handle *h, bool is_flush)

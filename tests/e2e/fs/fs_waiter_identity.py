@@ -8,7 +8,7 @@ from fs_kernel_retry import OTHER_USER, USER, as_user
 from fs_survives import kill
 from fs_survives_locks import Call
 from gate import QUERY
-from mountlib import wait_until
+from mountlib import Helper, wait_until
 from races import EXCL, WINDOW_S, attempt, check_all, outcome, racing, snapshot
 
 # seconds: 5
@@ -371,6 +371,24 @@ def test_late_rename_event_does_not_move_the_holder_of_a_vacated_name():
         fcntl.flock(fd, fcntl.LOCK_UN)
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         assert attempt(fcntl.flock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
+
+
+def test_write_stores_a_file_if_another_process_vacates_the_name_meanwhile():
+    def check(command):
+        a, b = race.hosts()
+        fd = a.open("job", CREATE)
+        lessee.ok(f"cd {a.path('')}; set -C; : >job")
+        race.gate.hold(QUERY)
+        writer = Call(os.write, fd, b"text\n")
+        wait_until(lambda: any(a.lock_name("job").encode() in request[3] for request in race.gate.requests))
+        race.gate.hold()
+        lessee.ok(command)
+        race.gate.deliver()
+        assert outcome(writer) == "ok"
+        assert b.read("job") == b"text\n"
+
+    with racing("ttl=10m,timeout=10m,dircache=1h") as race, Helper(stranger=True) as lessee:
+        check_all(check, (("mv job job.done",), ("rm job",)))
 
 
 def test_holder_of_a_vacated_name_cannot_change_the_lease_through_a_second_descriptor():
