@@ -108,6 +108,42 @@ static bool is_stale(const struct handle *h, const struct written_command *comma
            (command->verb == COMMAND_NOTE && handle_lost(h));
 }
 
+static const struct lease *former_lease(const struct write_call *w)
+{
+    const struct handle *h = w->handle;
+    struct target target = target_of_inode(h->inode);
+    if (lease_of(h) != NULL)
+        return NULL;
+    return h->lease != NULL ? h->lease : lease_change_find_former(&w->request, &target);
+}
+
+/* Store the data of a write that has no command in a small file. */
+static void write_contents(struct write_call *w,
+                           struct fuse_request *r,
+                           const struct lease *former,
+                           struct bytes data)
+{
+    struct handle *h = w->handle;
+    /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
+    bool begins_command = former != NULL && !former->left && h->inode->file_id == 0 &&
+                          w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
+    if (begins_command)
+        referent_apply(h, ON_USE);
+    h->report_start = 0;
+    handle_changed(h);
+    if (begins_command || handle_lost(h)) {
+        finish(w, r, file_change_lost_errno(h->fs));
+        return;
+    }
+    /* A former holder's line may yet turn out to be a command. */
+    if (former != NULL && w->plan.error == 0 && h->fs->pending_commands == NULL)
+        take_line(h, &w->plan);
+    else if (former == NULL || w->plan.error != 0)
+        discard_line(h);
+    small_file_ops_write(fuse_request_hand_over(r), h, data, (off_t)w->offset, w->is_append);
+    call_free(w);
+}
+
 static void run_next(struct write_call *w, struct fuse_request *r);
 
 static void on_step_done(struct lease_change *a, int error)
@@ -118,16 +154,13 @@ static void on_step_done(struct lease_change *a, int error)
     bool is_free = error == ENOENT && w->n_done == 0 && a->token == 0 && lease_of(h) == NULL &&
                    referent_is(h, REFERENT_NAME) && fuse_request_waiting(&a->request);
     w->n_done++;
-    if (is_free && w->contents.size > 0 && !handle_lost(h)) {
-        small_file_ops_write(fuse_request_hand_over(&a->request), h,
-                             bytes_of(w->contents.data, w->contents.size), (off_t)w->offset,
-                             w->is_append);
-        call_free(w);
-    } else if (error != 0) {
+    if (is_free && w->contents.size > 0)
+        write_contents(w, &a->request, former_lease(w),
+                       bytes_of(w->contents.data, w->contents.size));
+    else if (error != 0)
         finish(w, &a->request, error);
-    } else {
+    else
         run_next(w, &a->request);
-    }
 }
 
 static void run_next(struct write_call *w, struct fuse_request *r)
@@ -187,15 +220,6 @@ static void run(struct write_call *w, const struct lease *former)
         run_next(w, &w->request);
 }
 
-static const struct lease *former_lease(const struct write_call *w)
-{
-    const struct handle *h = w->handle;
-    struct target target = target_of_inode(h->inode);
-    if (lease_of(h) != NULL)
-        return NULL;
-    return h->lease != NULL ? h->lease : lease_change_find_former(&w->request, &target);
-}
-
 /* Return true if the descriptor refers to a lease that the caller does not own. */
 static bool is_others_lease(const struct write_call *w)
 {
@@ -207,31 +231,6 @@ static bool is_others_lease(const struct write_call *w)
     struct target target = target_of_inode(h->inode);
     return (lease != NULL || !h->inode->is_local) &&
            lease_change_find_former(&w->request, &target) == NULL;
-}
-
-/* Store the data of a write that has no command in a small file. */
-static void write_contents(struct write_call *w, const struct lease *former, struct bytes data)
-{
-    struct handle *h = w->handle;
-    /* The first bytes of a renewal must not leave a file at the name of an expired lease. */
-    bool begins_command = former != NULL && !former->left && h->inode->file_id == 0 &&
-                          w->plan.n_steps == 0 && w->plan.next.state == LINE_WAITING;
-    if (begins_command)
-        referent_apply(h, ON_USE);
-    h->report_start = 0;
-    handle_changed(h);
-    if (begins_command || handle_lost(h)) {
-        finish(w, &w->request, file_change_lost_errno(h->fs));
-        return;
-    }
-    /* A former holder's line may yet turn out to be a command. */
-    if (former != NULL && w->plan.error == 0 && h->fs->pending_commands == NULL)
-        take_line(h, &w->plan);
-    else if (former == NULL || w->plan.error != 0)
-        discard_line(h);
-    small_file_ops_write(fuse_request_hand_over(&w->request), h, data, (off_t)w->offset,
-                         w->is_append);
-    call_free(w);
 }
 
 void ops_write(fuse_req_t req,
@@ -278,7 +277,7 @@ void ops_write(fuse_req_t req,
         (w->plan.renews && (former != NULL || inode_is_lease(h->inode))))
         run(w, former);
     else
-        write_contents(w, former, bytes_of(data, size));
+        write_contents(w, &w->request, former, bytes_of(data, size));
 }
 
 static bool end_line(fuse_req_t req, struct handle *h, bool is_flush)

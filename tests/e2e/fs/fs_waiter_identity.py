@@ -373,22 +373,40 @@ def test_late_rename_event_does_not_move_the_holder_of_a_vacated_name():
         assert attempt(fcntl.flock, b.open("job", CREATE), fcntl.LOCK_EX | fcntl.LOCK_NB) == "EAGAIN"
 
 
-def test_write_stores_a_file_if_another_process_vacates_the_name_meanwhile():
-    def check(command):
-        a, b = race.hosts()
-        fd = a.open("job", CREATE)
-        lessee.ok(f"cd {a.path('')}; set -C; : >job")
+def write_while_vacated(race, host, fd, data, command, restarts=False):
+    """Write to "job" while another process's lease leaves that name through a shell command."""
+    with Helper(stranger=True) as lessee:
+        lessee.ok(f"cd {host.path('')}; set -C; : >job")
         race.gate.hold(QUERY)
-        writer = Call(os.write, fd, b"text\n")
-        wait_until(lambda: any(a.lock_name("job").encode() in request[3] for request in race.gate.requests))
+        writer = Call(os.write, fd, data)
+        wait_until(lambda: any(host.lock_name("job").encode() in request[3] for request in race.gate.requests))
         race.gate.hold()
         lessee.ok(command)
+        if restarts:
+            kill(race.mounts[0])
         race.gate.deliver()
         assert outcome(writer) == "ok"
+
+
+def test_write_stores_a_file_if_another_process_vacates_the_name_meanwhile():
+    def check(command, flags, restarts):
+        a, b = race.hosts()
+        write_while_vacated(race, a, a.open("job", CREATE | flags), b"text\n", command, restarts)
         assert b.read("job") == b"text\n"
 
-    with racing("ttl=10m,timeout=10m,dircache=1h") as race, Helper(stranger=True) as lessee:
-        check_all(check, (("mv job job.done",), ("rm job",)))
+    with racing("ttl=10m,timeout=10m,dircache=1h") as race:
+        check_all(check, itertools.product(("mv job job.done", "rm job"), (0, os.O_APPEND), (False, True)))
+
+
+def test_former_holders_split_renewal_fails_if_another_process_vacates_the_name_meanwhile():
+    with racing("ttl=10m,timeout=10m,dircache=1h") as race:
+        a, _ = race.hosts()
+        os.write(a.open("job", EXCL), b"renew\n")
+        race.break_lock(a, "job")
+        race.settle()
+        fd = a.open("job", CREATE)
+        write_while_vacated(race, a, fd, b"text\nren", "rm job")
+        assert attempt(os.write, fd, b"ew\n") == "ESTALE"
 
 
 def test_holder_of_a_vacated_name_cannot_change_the_lease_through_a_second_descriptor():
