@@ -549,8 +549,7 @@ static const char *refusal_message(uint32_t code)
     case LOCK_DELAYED:
         return "the lock is free, but the lock-delay of an expired hold has not elapsed";
     case LOCK_IS_DIR:
-        return "cannot acquire: there are locks below this name; use NAME/.holdfast to lock "
-               "them all";
+        return "there are locks below this name: use NAME/.holdfast to lock them all";
     case LOCK_NOT_DIR:
         return "cannot lock this name because a parent component is a lock, not a directory";
     case LOCK_EXISTS:
