@@ -47,7 +47,7 @@ static void test_full_history_evicts_only_its_largest_share(void **state)
     assert_int_equal(n_records("orders/0"), 0);
     assert_int_equal(n_records("orders/14999"), 1);
     assert_int_equal(gaps("orders/0", HF__GAP__REASON__EVICTED), 1u << HF__SHARE__SHARE_SHORT);
-    assert_in_range(history_rig_bytes(&rig), 1, 2u << 20);
+    assert_uint_in_range(history_rig_bytes(&rig), 1, 2u << 20);
     history_rig_close(&rig);
 }
 
@@ -72,7 +72,7 @@ static void test_flood_of_expiring_names_is_counted_and_jobs_are_stored(void **s
     history_rig_hold(&rig, "nightly", NS_PER_US, job);
     assert_int_equal(n_records("nightly"), 1);
     assert_int_not_equal(gaps("orders/49999", HF__GAP__REASON__COUNTED), 0);
-    assert_in_range(history_status(rig.history).size_bytes, 1, 4u << 20);
+    assert_uint_in_range(history_status(rig.history).size_bytes, 1, 4u << 20);
     history_rig_close(&rig);
 }
 

@@ -132,7 +132,7 @@ static void test_corrected_clock_does_not_raise_tokens(void **state)
     rig.r->config.epoch = 9000;
     replica_limit_epoch(rig.r, 5000);
     rig_ready(&rig);
-    assert_in_range(lock_counts(replica_table(rig.r)).last_token, 4999, 5000);
+    assert_uint_in_range(lock_counts(replica_table(rig.r)).last_token, 4999, 5000);
     rig_close(&rig);
 }
 
