@@ -10,83 +10,102 @@ virtual_time_dep = declare_dependency(
 # Long tests start first, so that the run does not end with one of them running alone.
 long_tests = ['client', 'client_load', 'client_session', 'listener', 'node', 'store_crash', 'store_corruption']
 
-# A row builds test_NAME.c with cmocka.  The groups below the table have support code or timeouts.
+# A row builds test_NAME.c with cmocka.  It links a program's object files, so that they are compiled only once.
+# The groups below the table have support code or timeouts.
 unit_tests = {
   'audit': {'deps': [telemetry_audit_dep], 'link_args': '-Wl,--wrap=pthread_cond_timedwait'},
   'bench_histogram': {'deps': [base_dep, cc.find_library('m')], 'sources': ['../../tools/bench/histogram.c']},
   'cli_descendants': {
     'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
-    'sources': [cli_text_files, cli_run_files],
+    'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
   },
-  'cli_health': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_health_files, cli_text_files]},
-  'cli_run': {'deps': [client_dep, jansson_dep, uv_dep, unistring_dep], 'sources': [cli_text_files, cli_run_files]},
+  'cli_health': {
+    'deps': [client_dep, jansson_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_health_files, cli_text_files),
+  },
+  'cli_run': {
+    'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files, cli_run_files),
+  },
   'cli_run_acquire': {
     'deps': [client_dep, jansson_dep, uv_dep, unistring_dep],
-    'sources': [cli_text_files, cli_acquire_files, '../../tools/cli/core/wait.c'],
+    'objects': holdfast.extract_objects(cli_text_files, cli_acquire_files, 'cli/core/wait.c'),
   },
-  'cli_text': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_text_files]},
-  'cli_top': {'deps': [client_dep, jansson_dep, unistring_dep], 'sources': [cli_text_files, cli_top_files]},
-  'cluster_join': {'deps': [tls_dep, jansson_dep], 'sources': [cli_joining_files]},
+  'cli_text': {'deps': [client_dep, jansson_dep, unistring_dep], 'objects': holdfast.extract_objects(cli_text_files)},
+  'cli_top': {
+    'deps': [client_dep, jansson_dep, unistring_dep],
+    'objects': holdfast.extract_objects(cli_text_files, cli_top_files),
+  },
+  'cluster_join': {'deps': [tls_dep, jansson_dep], 'objects': holdfast.extract_objects(cli_joining_files)},
   'codes': {'deps': [lock_dep, wire_dep]},
   'config_file': {'deps': [base_dep]},
   'fs_handle': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
-    'sources': [
-      '../../fs/file/handle.c',
-      '../../fs/file/referent.c',
-      '../../fs/file/handle_record.c',
-      '../../fs/core/inode.c',
-      '../../fs/core/inode_record.c',
-      '../../fs/core/cached_size.c',
-      '../../fs/core/report_snapshot.c',
-    ],
+    'objects': mount_holdfast.extract_objects(
+      'file/handle.c',
+      'file/referent.c',
+      'file/handle_record.c',
+      'core/inode.c',
+      'core/inode_record.c',
+      'core/cached_size.c',
+      'core/report_snapshot.c',
+    ),
   },
   'fs_holder_probe': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
-    'sources': ['../../fs/flock/holder_probe.c'],
+    'objects': mount_holdfast.extract_objects('flock/holder_probe.c'),
   },
   'fs_inflight': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
-    'sources': ['../../fs/recovery/inflight.c'],
+    'objects': mount_holdfast.extract_objects('recovery/inflight.c'),
   },
   'fs_inode': {
     'deps': [fs_dep, saved_pb_dep, client_dep, fuse_dep, uv_dep],
-    'sources': ['../../fs/core/inode.c', '../../fs/core/inode_record.c'],
+    'objects': mount_holdfast.extract_objects('core/inode.c', 'core/inode_record.c'),
   },
   'fs_saved': {
     'deps': [wire_dep, saved_pb_dep],
     'sources': ['../../fs/state/record.c', '../../fs/state/record_check.c'],
     'c_args': '-DSAVED_CHECKED',
   },
-  'gateway': {'deps': [auth_dep, client_dep, gnutls_dep], 'sources': [gateway_core_files]},
+  'gateway': {
+    'deps': [auth_dep, client_dep, gnutls_dep],
+    'objects': holdfast_gateway.extract_objects(gateway_core_files),
+  },
   'gateway_bodies': {
     'deps': [base_dep, gnutls_dep, jansson_dep],
-    'sources': [
-      '../../tools/gateway/compat/fleetlock_body.c',
-      '../../tools/gateway/config/fleetlock_slots.c',
-      '../../tools/gateway/codec/json_write.c',
-      '../../tools/gateway/codec/owner_id.c',
-      '../../tools/gateway/compat/terraform_lock_info.c',
-    ],
+    'objects': holdfast_gateway.extract_objects(
+      'compat/fleetlock_body.c',
+      'config/fleetlock_slots.c',
+      'codec/json_write.c',
+      'codec/owner_id.c',
+      'compat/terraform_lock_info.c',
+    ),
   },
   'gateway_json': {
     'deps': [base_dep, gnutls_dep, jansson_dep],
-    'sources': [
-      '../../tools/gateway/codec/json_read.c',
-      '../../tools/gateway/codec/json_write.c',
-      '../../tools/gateway/codec/owner_id.c',
-    ],
+    'objects': holdfast_gateway.extract_objects(
+      'codec/json_read.c',
+      'codec/json_write.c',
+      'codec/owner_id.c',
+    ),
   },
   'gateway_options': {
     'deps': [auth_fetch_dep, client_dep, telemetry_otlp_dep],
-    'sources': ['../../tools/gateway/config/options.c', gateway_core_files],
+    'objects': holdfast_gateway.extract_objects('config/options.c', gateway_core_files),
   },
-  'gateway_query': {'deps': [auth_dep, client_dep, gnutls_dep], 'sources': [gateway_core_files]},
+  'gateway_query': {
+    'deps': [auth_dep, client_dep, gnutls_dep],
+    'objects': holdfast_gateway.extract_objects(gateway_core_files),
+  },
   'history': {'deps': [history_dep], 'sources': ['history_harness.c']},
   'level': {'deps': [lock_dep, wire_dep]},
   'lock_name': {
     'deps': [client_dep, fs_dep, jansson_dep, lock_dep, uv_dep, unistring_dep],
-    'sources': ['../../tools/gateway/codec/lock_id.c', cli_name_files, cli_text_files],
+    'objects': [
+      holdfast.extract_objects(cli_name_files, cli_text_files),
+      holdfast_gateway.extract_objects('codec/lock_id.c'),
+    ],
   },
   'log': {'deps': [base_dep, threads_dep]},
   'memory': {'deps': [base_dep]},
@@ -111,6 +130,7 @@ foreach name, row : unit_tests
       'test_' + name,
       'test_@0@.c'.format(name),
       row.get('sources', []),
+      objects: row.get('objects', []),
       c_args: row.get('c_args', []),
       link_args: row.get('link_args', []),
       dependencies: [row['deps'], cmocka_dep],
