@@ -20,6 +20,8 @@
 
 /* Each step is a command to the cluster, and some complete recursively. */
 #define STEPS_MAX 1024u
+/* The saved progress of a write of file contents whose data is already in the descriptor's line. */
+#define LINE_TAKEN (STEPS_MAX + 1)
 
 /* A WRITE, FSYNC or FLUSH that runs the steps of a plan in order.  The descriptor's line changes only
  * with the reply, so a restarted daemon arrives at the same plan. */
@@ -136,10 +138,12 @@ static void write_contents(struct write_call *w,
         return;
     }
     /* A former holder's line may yet turn out to be a command. */
-    if (former != NULL && w->plan.error == 0 && h->fs->pending_commands == NULL)
-        take_line(h, &w->plan);
-    else if (former == NULL || w->plan.error != 0)
+    if (former == NULL || (w->plan.error != 0 && w->n_done != LINE_TAKEN)) {
         discard_line(h);
+    } else if (w->n_done != LINE_TAKEN) {
+        take_line(h, &w->plan);
+        request_progress_set(h->fs, r->unique, LINE_TAKEN);
+    }
     small_file_ops_write(fuse_request_hand_over(r), h, data, (off_t)w->offset, w->is_append);
     call_free(w);
 }
@@ -272,9 +276,10 @@ void ops_write(fuse_req_t req,
     if (lease_of(h) != NULL && !inode_is_lease(h->inode) && !w->plan.starts_with_command &&
         !w->plan.renews && h->line.state == LINE_NONE && fs_has_files_at(fs, h->inode->path))
         buf_add(&w->contents, data, size);
-    if (lease_of(h) != NULL || w->plan.starts_with_command ||
-        !fs_has_files_at(fs, h->inode->path) ||
-        (w->plan.renews && (former != NULL || inode_is_lease(h->inode))))
+    if (w->n_done != LINE_TAKEN &&
+        (lease_of(h) != NULL || w->plan.starts_with_command ||
+         !fs_has_files_at(fs, h->inode->path) ||
+         (w->plan.renews && (former != NULL || inode_is_lease(h->inode)))))
         run(w, former);
     else
         write_contents(w, &w->request, former, bytes_of(data, size));

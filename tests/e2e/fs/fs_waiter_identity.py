@@ -398,14 +398,35 @@ def test_write_stores_a_file_if_another_process_vacates_the_name_meanwhile():
         check_all(check, itertools.product(("mv job job.done", "rm job"), (0, os.O_APPEND), (False, True)))
 
 
+def open_as_former_holder(race, host):
+    os.write(host.open("job", EXCL), b"renew\n")
+    race.break_lock(host, "job")
+    race.settle()
+    return host.open("job", CREATE)
+
+
 def test_former_holders_split_renewal_fails_if_another_process_vacates_the_name_meanwhile():
-    with racing("ttl=10m,timeout=10m,dircache=1h") as race:
+    def check(restarts):
         a, _ = race.hosts()
-        os.write(a.open("job", EXCL), b"renew\n")
-        race.break_lock(a, "job")
-        race.settle()
-        fd = a.open("job", CREATE)
-        write_while_vacated(race, a, fd, b"text\nren", "rm job")
+        fd = open_as_former_holder(race, a)
+        write_while_vacated(race, a, fd, b"text\nren", "rm job", restarts)
+        assert attempt(os.write, fd, b"ew\n") == "ESTALE"
+
+    with racing("ttl=10m,timeout=10m,dircache=1h") as race:
+        check_all(check, ((False,), (True,)))
+
+
+def test_replayed_write_does_not_repeat_a_part_of_a_former_holders_renewal():
+    with racing("ttl=10m,timeout=10m,dircache=1h") as race:
+        a, b = race.hosts()
+        fd = open_as_former_holder(race, a)
+        os.write(fd, b"text\nre")
+        writer = race.gate.start_held(os.write, fd, b"n")
+        race.gate.hold()
+        kill(race.mounts[0])
+        race.gate.deliver()
+        assert outcome(writer) == "ok"
+        assert b.read("job") == b"text\nren"
         assert attempt(os.write, fd, b"ew\n") == "ESTALE"
 
 
