@@ -18,10 +18,8 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-/* Each step is a command to the cluster, and some complete recursively. */
-#define STEPS_MAX 1024u
 /* The saved progress of a write of file contents whose data is already in the descriptor's line. */
-#define LINE_TAKEN (STEPS_MAX + 1)
+#define LINE_TAKEN (WRITE_STEPS_MAX + 1)
 
 /* A WRITE, FSYNC or FLUSH that runs the steps of a plan in order.  The descriptor's line changes only
  * with the reply, so a restarted daemon arrives at the same plan. */
@@ -206,7 +204,7 @@ static void run(struct write_call *w, const struct lease *former)
 {
     struct handle *h = w->handle;
     const struct write_plan *plan = &w->plan;
-    int error = plan->n_steps > STEPS_MAX ? EFBIG : plan->error;
+    int error = plan->n_steps > WRITE_STEPS_MAX ? EFBIG : plan->error;
     struct lock_owner *l =
         former != NULL && plan->renews ? lease_reinstate_find(&w->request, h) : NULL;
     bool has_no_step = error != 0 || (plan->n_steps == 0 && plan->next.state == LINE_WAITING);

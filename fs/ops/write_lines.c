@@ -218,15 +218,20 @@ static void add_lines(struct write_plan *p,
                       struct bytes done,
                       struct write_context context)
 {
-    size_t start = 0; /* Where the current note begins. */
+    size_t start = 0;      /* Where the current note begins. */
+    bool has_note = false; /* That note has more than blanks. */
     for (size_t at = 0, end; at < text.size; at = end + 1) {
+        if (p->n_steps > WRITE_STEPS_MAX && p->renews)
+            return; /* The rest cannot change the result. */
         struct bytes line = first_line(skip(text, at)), note = skip(bytes_of(text.data, at), start);
-        bool has_note = !consists_of(without_bom(note), " \t\r\n");
         end = at + line.size;
-        if (!is_command(line, has_note))
+        if (!is_command(line, has_note)) {
+            has_note = has_note || !consists_of(at == start ? without_bom(line) : line, " \t\r");
             continue;
+        }
         if (has_note)
             add_note(p, note, start < n_old);
+        has_note = false;
         p->renews |= verb_of(line) != COMMAND_RELEASE;
         if (end < text.size)
             add_command(p, line, at == 0 ? done : bytes_str(""));
@@ -270,6 +275,10 @@ void write_plan_of_write(const struct open_line *line,
                          struct write_plan *ret)
 {
     struct buf joined = BUF_INIT;
+    /* The beginning of an oversized write still shows whether it is the contents of a file. */
+    bool is_oversized = data.size > WRITE_BYTES_MAX;
+    if (is_oversized)
+        data.size = WRITE_BYTES_MAX;
     struct bytes text = data, done = bytes_str("");
     begin(ret, line);
     if (line->state == LINE_FLUSHED && !context.follows_seek && data.size <= 2 &&
@@ -286,6 +295,8 @@ void write_plan_of_write(const struct open_line *line,
     add_lines(ret, text, text.size - data.size, done, context);
     if (starts_with(text, bytes_str("\xff\xfe")) || starts_with(text, bytes_str("\xfe\xff")))
         ret->error = EINVAL; /* A command in UTF-16 must not become a note. */
+    if (is_oversized)
+        ret->error = EFBIG;
     ret->starts_with_command |= is_command(first_line(text), starts_with(text, bytes_str(BOM)));
     buf_deinit(&joined);
 }

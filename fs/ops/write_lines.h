@@ -17,6 +17,11 @@
 #include "fs/file/open_line.h"
 #include "fs/ops/write_command.h"
 
+/* Limits for one call, which otherwise fails with EFBIG.  Each step is a command to the cluster, and
+ * some complete recursively.  The size leaves room for that many notes and commands. */
+#define WRITE_STEPS_MAX 1024u
+#define WRITE_BYTES_MAX (160u * 1024u)
+
 struct write_context {
     bool follows_seek; /* The write does not continue a note. */
     bool needs_token;  /* A command of this caller is incomplete without a token. */
