@@ -154,8 +154,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct feed f = feed_of(data, size);
     static void (*const tries[])(struct bytes text) = {try_base64url, try_jwks, try_token,
                                                        try_policy, try_claims};
+    static const size_t limits[] = {JWS_BYTES_MAX, JWKS_BYTES_MAX, JWS_BYTES_MAX, POLICY_BYTES_MAX,
+                                    JWS_BYTES_MAX};
     unsigned what = feed_below(&f, 5);
-    struct bytes text = feed_rest(&f);
+    struct bytes text = fuzz_stretch(feed_rest(&f), limits[what]);
     if (text.size > 0)
         tries[what](text);
     return 0;

@@ -1,6 +1,8 @@
 /* Fuzz target for Admin.CERTIFICATES requests.  admin_node.h describes the input. */
 #include "tests/fuzz/fuzz.h"
 
+#include "raftstore/wire/frame.h"
+
 #include "tests/fuzz/admin_node.h"
 
 #include <stdlib.h>
@@ -45,6 +47,6 @@ static void handle(struct node *n, enum pki_host caller, struct bytes json)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    admin_node_run(bytes_of(data, size), handle);
+    admin_node_run(fuzz_stretch(bytes_of(data, size), FRAME_CLIENT_BYTES_MAX), handle);
     return 0;
 }

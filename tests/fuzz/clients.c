@@ -425,7 +425,7 @@ static void say_command(struct door *d, struct stream *s, struct feed *f)
 
 static void say_bytes(struct stream *s, struct feed *f, bool framed)
 {
-    struct bytes bytes = feed_bytes(f, 255);
+    struct bytes bytes = fuzz_stretch(feed_bytes(f, 255), FRAME_CLIENT_BYTES_MAX);
     if (is_root(s))
         return; /* Arbitrary operator commands could affect the mount's holds. */
     struct buf b = BUF_INIT;

@@ -26,6 +26,11 @@ _Noreturn void fuzz_fail(const char *format, ...) __attribute__((format(printf, 
             fuzz_fail(__VA_ARGS__);                                                                \
     } while (0)
 
+/* Let a short input reach the product's size limit.  If `text` has a part between two pairs of the
+ * bytes FE FD, that part is repeated until the text has `limit` bytes, or one more if the part has an
+ * even length.  Return: `text`, or its stretched copy, which is valid until the next call. */
+struct bytes fuzz_stretch(struct bytes text, size_t limit);
+
 /* Reads decisions from the fuzzer's input. After its end, every read returns 0. */
 struct feed {
     const uint8_t *next;

@@ -283,7 +283,7 @@ static void run(struct gateway *gw, struct feed *f)
     const char *method = head >= 192 && head % 4 == 3 ? "DELETE" : methods[head % 4];
     char *target = text_of(feed_bytes(f, 255));
     const char *wrong = head_problem(f, n_fields, target, n_fields == 0 || head >= 128);
-    struct bytes body = feed_bytes(f, 255);
+    struct bytes body = fuzz_stretch(feed_bytes(f, 255), REQUEST_BODY_BYTES_MAX);
     struct arena a;
     arena_init(&a);
     struct http_request *call = request_create(gw, target);

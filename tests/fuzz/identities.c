@@ -1,6 +1,8 @@
 /* Fuzz target for Admin.IDENTITIES requests.  admin_node.h describes the input. */
 #include "tests/fuzz/fuzz.h"
 
+#include "raftstore/wire/frame.h"
+
 #include "tests/fuzz/admin_node.h"
 
 static bool is_recorded(const struct node *n, enum pki_host host)
@@ -27,6 +29,6 @@ static void handle(struct node *n, enum pki_host caller, struct bytes json)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    admin_node_run(bytes_of(data, size), handle);
+    admin_node_run(fuzz_stretch(bytes_of(data, size), FRAME_CLIENT_BYTES_MAX), handle);
     return 0;
 }

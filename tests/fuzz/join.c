@@ -4,6 +4,7 @@
  * Input: one request, with the placeholders of pki.h.  It is sent twice, like a retry. */
 #include "tests/fuzz/fuzz.h"
 
+#include "raftstore/tls/exchange.h"
 #include "tests/fuzz/pki.h"
 #include "tools/cli/setup/cert/cert.h"
 #include "tools/cli/setup/join/join_request.h"
@@ -167,7 +168,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .arg = new_registry()};
     int cwd = open(".", O_PATH | O_CLOEXEC);
     fuzz_require(chdir(pki_get()->dir) == 0, "cannot change to %s", pki_get()->dir);
-    pki_expand(bytes_of(data, size), &expanded);
+    pki_expand(fuzz_stretch(bytes_of(data, size), EXCHANGE_REQUEST_BYTES_MAX), &expanded);
     struct bytes request = bytes_of(expanded.data, expanded.size);
     const struct token *token = find_token(request);
     if (token != NULL)

@@ -1,6 +1,6 @@
 # The fuzz targets: with libFuzzer where the option `fuzz` is set (tests/fuzz/run does that), else
 # as plain programs that run corpus/TARGET.  One block per target.
-fuzz_support = files('fail.c') + (get_option('fuzz') ? [] : files('main.c'))
+fuzz_support = files('fail.c', 'stretch.c') + (get_option('fuzz') ? [] : files('main.c'))
 fuzz_link_args = get_option('fuzz') ? ['-fsanitize=fuzzer'] : []
 fuzz_model = files(
   '../model/compare.c',

@@ -64,6 +64,7 @@ static void try_lines(struct bytes text, size_t size)
 static void try_command(struct bytes text)
 {
     try_lines(text, 1 + text.size % 7);
+    text = fuzz_stretch(text, WRITE_BYTES_MAX);
     try_lines(text, text.size);
     struct written_command c;
     int rv = command_parse(text, &c);
