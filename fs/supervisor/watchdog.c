@@ -95,7 +95,9 @@ uint64_t watchdog_due_boot_ns(const struct watchdog *w)
 static enum watchdog_verdict check_runnable(const struct watchdog *w, uint64_t cpu_ms)
 {
     uint64_t used_ms = cpu_ms - w->missed_cpu_ms;
-    if (used_ms >= w->timeout_ms && used_ms >= WATCHDOG_CPU_MIN_MS && used_ms >= w->restore_cpu_ms)
+    bool is_late = w->n_missed * w->timeout_ms / WATCHDOG_CHECKS >= WATCHDOG_LATE_MS;
+    if (used_ms >= (is_late ? WATCHDOG_CPU_LATE_MS : WATCHDOG_CPU_MIN_MS) &&
+        used_ms >= w->restore_cpu_ms)
         return WATCHDOG_STUCK;
     /* Replace a CPU-starved daemon early enough that the next daemon has two check intervals to
      * start and to renew the locks. */

@@ -29,6 +29,10 @@
 #define WATCHDOG_TIMEOUT_MAX_MS 5000u
 /* The daemon may use at least this much CPU time without a heartbeat before it counts as stuck. */
 #define WATCHDOG_CPU_MIN_MS 500u
+/* On a busy host, using that much takes longer than a session lasts.  After this long without a
+ * heartbeat, twice the CPU time of the longest normal turn is therefore enough. */
+#define WATCHDOG_LATE_MS     2500u
+#define WATCHDOG_CPU_LATE_MS 50u
 
 enum watchdog_verdict { WATCHDOG_OK, WATCHDOG_STOPPED, WATCHDOG_STUCK, WATCHDOG_STARVED };
 

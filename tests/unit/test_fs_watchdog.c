@@ -112,14 +112,25 @@ static void test_spinning_daemon_is_replaced(void **state)
     assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
 }
 
-/* Simulated time passes much faster than the child uses CPU time, as on an overloaded machine. */
+/* The daemon would need longer than the test runs to use CPU time for its whole timeout. */
+static void test_spinning_daemon_with_a_small_cpu_share_is_replaced(void **state)
+{
+    (void)state;
+    start_child(true);
+    struct watchdog w = serving(false, 3600 * 1000);
+    assert_int_equal(await_verdict(&w), WATCHDOG_STUCK);
+}
+
+/* The daemon has used less CPU time than a restart would cost, as on an overloaded machine. */
 static void test_slow_daemon_is_kept_unless_a_signal_is_due(void **state)
 {
     (void)state;
     start_child(true);
     struct watchdog w = serving(false, 5000);
+    w.restore_cpu_ms = UINT32_MAX;
     assert_int_equal(check_times(&w, 100), WATCHDOG_OK);
     w = serving(true, 5000);
+    w.restore_cpu_ms = UINT32_MAX;
     assert_int_equal(check_times(&w, 2 * WATCHDOG_CHECKS - 2), WATCHDOG_STARVED);
 }
 
@@ -141,6 +152,8 @@ int main(void)
         cmocka_unit_test_teardown(test_suspend_counts_as_one_check, end_child),
         cmocka_unit_test_teardown(test_blocked_daemon_is_replaced, end_child),
         cmocka_unit_test_teardown(test_spinning_daemon_is_replaced, end_child),
+        cmocka_unit_test_teardown(test_spinning_daemon_with_a_small_cpu_share_is_replaced,
+                                  end_child),
         cmocka_unit_test_teardown(test_slow_daemon_is_kept_unless_a_signal_is_due, end_child),
         cmocka_unit_test_teardown(test_restoring_daemon_is_replaced_only_if_stopped, end_child),
     };
