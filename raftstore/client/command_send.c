@@ -55,6 +55,12 @@ static struct bytes body_for(const struct client_peer *p, const struct command *
 void command_send(struct client *c, struct command *k, uint64_t now)
 {
     struct client_peer *p = c->route.primary;
+    /* The change may be what crashed the previous process, so the renewals must precede it. */
+    if (k->unclaimed && k->is_change) {
+        commands_set_state(c, k, COMMAND_PAUSED);
+        boot_timer_stop(&c->timers, &k->timer);
+        return;
+    }
     /* Do not send a command that needs a higher feature level than the cluster has: older nodes
      * would execute only part of it. The highest level that any node has reported also counts,
      * because a restarted node reports a lower one until it has read its log. */

@@ -1,6 +1,7 @@
 #include "raftstore/client/lease.h"
 
 #include "raftstore/client/internal.h"
+#include "raftstore/client/resume.h"
 #include "raftstore/client/session_retry.h"
 
 #include <errno.h>
@@ -153,6 +154,20 @@ static uint64_t renewal_due_ms(const struct client_lease *l)
     uint64_t fresh_ns = deadline_boot_ns(&now, now.stamp_ns + l->ttl_ms * NS_PER_MS);
     uint64_t age_ms = fresh_ns > l->until_boot_ns ? (fresh_ns - l->until_boot_ns) / NS_PER_MS : 0;
     return age_ms < l->ttl_ms / 3 ? l->ttl_ms / 3 - age_ms : 0;
+}
+
+bool client_has_due_renewal(struct client *c)
+{
+    const struct client_session *s = &c->session;
+    struct client_lease *l;
+    if (client_session_live(c) &&
+        clock_boot_ns(c->config.clock) >= s->acked_boot_ns + s->granted_ttl_ms * NS_PER_MS / 3)
+        return true;
+    RB_FOREACH(l, lease_tree, &c->leases[true]) {
+        if (renewal_due_ms(l) == 0)
+            return true;
+    }
+    return false;
 }
 
 static uint64_t retry_ms(const struct client_lease *l)

@@ -1,6 +1,6 @@
 #include "raftstore/client/resume.h"
 
-#include "raftstore/client/internal.h"
+#include "raftstore/client/command_internal.h"
 
 #include "resume.pb-c.h"
 
@@ -482,6 +482,10 @@ static void abandon(struct client *c, struct command *k)
     /* An internal command also cannot be claimed by the next process after another crash. */
     k->internal = !k->orphan;
     k->canceled |= k->waits && !k->orphan;
+    if (k->is_change && k->call_id != 0) /* The call has failed, as after a timeout. */
+        change_revoke(c, k, -ETIMEDOUT);
+    if (k->state == COMMAND_PAUSED)
+        command_set_timer(c, k, 0);
     client_record_command(c, k);
     if (k->waits && k->state == COMMAND_QUEUED && !k->cancel_sent)
         /* Cancel the waiter now.  One that is not queued yet is canceled later by on_queued(). */

@@ -66,12 +66,16 @@ int client_claim(
 /* Report CLIENT_SESSION_LOST synchronously if the session's local deadline has passed. */
 void client_check_session(struct client *c);
 
+/* Return true if a third of the TTL has passed without an acknowledged renewal, for a live session
+ * or a lease that the client keeps. */
+bool client_has_due_renewal(struct client *c);
+
 /* During CLIENT_SESSION_ENDED, return true if the session ended before its local deadline. */
 bool client_session_ended_early(const struct client *c);
 
 /* Abandon the previous process's commands that no caller has claimed: waiters are canceled, granted
- * locks are released by token, and releases continue. Until this call, an unclaimed ACQUIRE blocks
- * other acquires of its owner.
+ * locks are released by token, the changes of calls are revoked, and releases continue. Until this
+ * call, an unclaimed ACQUIRE blocks other acquires of its owner, and an unclaimed change is not sent.
  *
  * The caller must first claim any ACQUIRE whose owner may already have held the path. That acquire
  * may have been merged with the earlier hold, and releasing the token would release both. */
