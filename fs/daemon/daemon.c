@@ -5,6 +5,7 @@
 #include "fs/daemon/fuse_session.h"
 #include "fs/daemon/heartbeat.h"
 #include "fs/daemon/host_shutdown.h"
+#include "fs/daemon/restart_gate.h"
 #include "fs/loss/lock_lost.h"
 #include "fs/ops/root_getattr.h"
 #include "fs/proxy/proxy.h"
@@ -44,10 +45,10 @@
 /* With the mount option `bg`: how long to wait for the cluster before mounting anyway. */
 #define BACKGROUND_WAIT_MS 2000u
 #define WAITING_MS         100
-/* After this many consecutive crashes, the daemon replays pending requests one at a time. */
-#define CRASHES_CAREFUL 2u
-#define CLOSE_GRACE_MS  1000 /* Time allowed for closing the session. */
-#define CLOSE_LATE_MS   5000 /* A longer shutdown is a bug: log the open handles. */
+#define CRASHES_RECENT     2u /* Consecutive crashes after which ISOLATE_RECENT applies. */
+#define CRASHES_ALL        4u /* Consecutive crashes outside any request after which ISOLATE_ALL does. */
+#define CLOSE_GRACE_MS     1000 /* Time allowed for closing the session. */
+#define CLOSE_LATE_MS      5000 /* A longer shutdown is a bug: log the open handles. */
 
 struct daemon {
     const struct daemon_config *config;
@@ -67,6 +68,7 @@ struct daemon {
     struct spans *spans;       /* Span buffer, or NULL. */
     struct signals signals;
     struct heartbeat heartbeat;
+    struct restart_gate gate;
     struct host_shutdown shutdown;
     struct client_outage outage;
     struct buf warnings; /* Startup warnings for the user, separated by "; ". */
@@ -178,6 +180,7 @@ static void daemon_stop(struct daemon *d)
     fuse_channel_close(&d->channel);
     signals_close(&d->signals);
     uv_close((uv_handle_t *)&d->retry, NULL);
+    uv_close((uv_handle_t *)&d->gate.timer, NULL);
     uv_close((uv_handle_t *)&d->look, NULL);
     renewal_deinit(&d->renewal);
     client_outage_close(&d->outage);
@@ -342,6 +345,12 @@ static void check_grace(struct daemon *d)
             (unsigned long long)info.session_grace_ms, d->config->dir);
 }
 
+static void open_socket(struct daemon *d)
+{
+    proxy_listen(d->proxy);
+    proxy_serve_all(d->proxy);
+}
+
 static void on_mount_usable(void *arg)
 {
     struct daemon *d = arg;
@@ -349,6 +358,7 @@ static void on_mount_usable(void *arg)
                                        .path = d->config->inherited->socket_path,
                                        .host = d->host,
                                        .tls = d->tls,
+                                       .fatal = d->config->inherited->fatal,
                                        .on_session = on_proxy_session,
                                        .arg = d};
     if (d->fs.locks_stay_local)
@@ -359,7 +369,10 @@ static void on_mount_usable(void *arg)
     check_grace(d);
     if (proxy.listen_fd >= 0)
         d->proxy = proxy_open(&d->fs, &proxy);
-    heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy);
+    if (!is_restarted(d))
+        open_socket(d);
+    heartbeat_start(&d->heartbeat, d->config->inherited->link, &d->fs, d->proxy,
+                    d->config->inherited->n_crashes > 0);
     d->channel.heartbeat = &d->heartbeat;
     if (is_restarted(d))
         LOG_INFO("mount resumed", "dir=%s restarts=%u", log_quote(bytes_str(d->config->dir)),
@@ -499,6 +512,20 @@ static void refuse(struct daemon *d, int error)
     exit(DAEMON_EXIT_MOUNT);
 }
 
+static void on_gate_open(void *arg)
+{
+    struct daemon *d = arg;
+    fuse_channel_settle(&d->channel); /* The next daemon must know the new deadlines. */
+    fuse_channel_replay(&d->channel);
+}
+
+static enum replay_isolation isolation_of(const struct inheritance *i)
+{
+    if (i->n_unexplained >= CRASHES_ALL)
+        return ISOLATE_ALL;
+    return i->n_crashes >= CRASHES_RECENT ? ISOLATE_RECENT : ISOLATE_NONE;
+}
+
 /* Restore the previous daemon's state and resume its mount, in the order that
  * raftstore/client/resume.h requires. */
 static void adopt(struct daemon *d)
@@ -516,10 +543,20 @@ static void adopt(struct daemon *d)
     if (r < 0)
         refuse(d, r);
     const struct inheritance *i = d->config->inherited;
-    r = fuse_channel_adopt(&d->channel, &d->fs, i->fuse_fd, i->n_crashes >= CRASHES_CAREFUL,
-                           i->killed, on_unmounted, d);
+    r = fuse_channel_adopt(&d->channel, &d->fs, i->fuse_fd, isolation_of(i),
+                           i->killed || i->fatal.source == REQUEST_SOCKET, on_unmounted, d);
     if (r < 0)
         refuse(d, r);
+    if (i->killed && i->n_explained < CRASHES_RECENT) {
+        open_socket(d);
+        fuse_channel_replay(&d->channel);
+        return;
+    }
+    d->gate.client = d->client;
+    d->gate.proxy = d->proxy;
+    d->gate.on_open = on_gate_open;
+    d->gate.arg = d;
+    restart_gate_start(&d->gate);
 }
 
 /* Save the daemon's state before the client sends anything to a node, so that a restarted daemon
@@ -742,6 +779,7 @@ static int start(struct daemon *d)
         return r;
     (void)uv_timer_init(&d->loop, &d->retry); /* Never fails. */
     d->retry.data = d;
+    (void)uv_timer_init(&d->loop, &d->gate.timer);
     (void)uv_timer_init(&d->loop, &d->look);
     uv_unref((uv_handle_t *)&d->look);
     d->look.data = d;

@@ -10,6 +10,7 @@
 #include "fs/recovery/detached_calls.h"
 #include "fs/recovery/inflight.h"
 #include "fs/recovery/restore.h"
+#include "fs/sys/crash_context.h"
 #include "fs/sys/host.h"
 #include "fs/sys/mount_point.h"
 #include "fs/sys/stderr_capture.h"
@@ -34,8 +35,11 @@
 #define MESSAGES_MAX 64u   /* Requests to read before yielding to the event loop. */
 #define TAKEN_MAX    4096u /* Requests to read when a caller drains the kernel's queue. */
 
-#define TRIAL_TICK_MS 10u
-#define TRIAL_TICKS   10u
+/* An isolated request runs alone until its reply, which takes a round trip or more.  A wait for a
+ * lock may never get one, and so has less time. */
+#define TRIAL_TICK_MS    10u
+#define TRIAL_TICKS      100u
+#define TRIAL_TICKS_WAIT 10u
 
 /* The last message from libfuse or fusermount3, for the error message of a failed mount. */
 static char last_message[256];
@@ -147,11 +151,17 @@ static void check_state(const struct fuse_channel *c)
         flock_check_requests(c->fs);
 }
 
+static struct active_request enter(const struct fuse_in_header *head)
+{
+    return crash_context_enter(REQUEST_FUSE, head->uid, fuse_stats_name(head->opcode));
+}
+
 static void process(struct fuse_channel *c, struct bytes message)
 {
     const struct fuse_in_header *head = message.data; /* The kernel sends whole messages. */
     uint64_t unique = head->unique;
     bool is_init = head->opcode == FUSE_INIT;
+    struct active_request outer = enter(head);
     if (is_init) {
         c->fs->init_unique = head->unique;
         mount_record_set_init(c->fs, message);
@@ -165,6 +175,7 @@ static void process(struct fuse_channel *c, struct bytes message)
         fuse_stats_end(c->stats);
     }
     inflight_done(c->inflight);
+    crash_context_leave(outer);
     check_state(c);
     if (is_init)
         c->fs->on_init(c->fs->arg);
@@ -428,15 +439,15 @@ int fuse_channel_open(struct fuse_channel *c,
 
 static void on_trial(uv_timer_t *timer);
 
-/* Replay the requests that the previous daemon left without a reply, then start reading new ones.
- */
-static void replay_requests(struct fuse_channel *c)
+void fuse_channel_replay(struct fuse_channel *c)
 {
     struct bytes message;
-    while (inflight_next(c->inflight, c->careful, &message)) {
+    while (inflight_next(c->inflight, c->isolation, &message)) {
+        struct fuse_in_header head = *(const struct fuse_in_header *)message.data;
         process(c, message);
         if (inflight_is_tried(c->inflight)) {
-            c->n_ticks = 0;
+            (void)enter(&head); /* Until on_trial() ends the wait. */
+            c->n_ticks = head.opcode == FUSE_SETLKW ? TRIAL_TICKS_WAIT : TRIAL_TICKS;
             (void)uv_timer_start(&c->trial, on_trial, TRIAL_TICK_MS, TRIAL_TICK_MS);
             return;
         }
@@ -448,22 +459,23 @@ static void replay_requests(struct fuse_channel *c)
 static void on_trial(uv_timer_t *timer)
 {
     struct fuse_channel *c = timer->data;
-    if (inflight_is_tried(c->inflight) && ++c->n_ticks < TRIAL_TICKS)
+    if (inflight_is_tried(c->inflight) && --c->n_ticks > 0)
         return;
     (void)uv_timer_stop(timer);
-    replay_requests(c);
+    crash_context_leave((struct active_request){0});
+    fuse_channel_replay(c);
 }
 
 int fuse_channel_adopt(struct fuse_channel *c,
                        struct fs *fs,
                        int fd,
-                       bool careful,
+                       enum replay_isolation isolation,
                        bool killed,
                        void (*on_gone)(void *arg),
                        void *arg)
 {
     int r = open_session(c, fs, on_gone, arg);
-    c->careful = careful;
+    c->isolation = isolation;
     if (r == 0)
         r = begin(c, fd);
     if (r == 0)
@@ -474,7 +486,6 @@ int fuse_channel_adopt(struct fuse_channel *c,
     dispatch(c, bytes_of(fs->life.init.data, fs->life.init.size));
     c->greeting = false;
     fs->on_init(fs->arg);
-    replay_requests(c);
     return 0;
 }
 

@@ -6,8 +6,7 @@
 #define HOLDFAST_FS_DAEMON_FUSE_SESSION_H
 
 #include "fs/core/fs.h"
-
-struct inflight;
+#include "fs/recovery/inflight.h"
 
 struct fuse_channel {
     /* Checked before each reply is sent.  The daemon sets it once the mount is usable. */
@@ -30,11 +29,8 @@ struct fuse_channel {
     uint64_t read_turn;       /* The last iteration in which /dev/fuse was readable. */
     bool mounted;
     bool greeting; /* The saved FUSE_INIT request is being replayed to libfuse. */
-    /* Previous daemons crashed repeatedly, so replay their requests one at a time to find the
-     * cause. */
-    bool careful;
-    /* Ticks of the `trial` timer spent waiting for the request that is being replayed on its own.
-     */
+    enum replay_isolation isolation;
+    /* Ticks of the `trial` timer for which an isolated request may still wait for its reply. */
     unsigned n_ticks;
     uv_timer_t trial;
     void (*on_gone)(void *arg); /* Called after an external unmount or a read error. */
@@ -58,19 +54,21 @@ int fuse_channel_open(struct fuse_channel *c,
                       void *arg,
                       char **ret_message);
 
-/* Resume a previous daemon's mount after fs_restore(), and replay its pending requests.
+/* Resume a previous daemon's mount after fs_restore().  Call fuse_channel_replay() next.
  *
  * @fd: /dev/fuse; ownership is transferred.
- * @careful: several daemons have crashed in a row, so replay requests one at a time.
- * @killed: the previous daemon died of SIGKILL.
+ * @killed: the previous daemon died of SIGKILL, or of another cause than a FUSE request.
  * Return: 0; -EBADMSG if the saved requests are corrupt; another negative errno. */
 int fuse_channel_adopt(struct fuse_channel *c,
                        struct fs *fs,
                        int fd,
-                       bool careful,
+                       enum replay_isolation isolation,
                        bool killed,
                        void (*on_gone)(void *arg),
                        void *arg);
+
+/* Replay the requests that the previous daemon left without a reply, then start reading new ones. */
+void fuse_channel_replay(struct fuse_channel *c);
 
 /* Commit the changed state, then write the queued replies. */
 void fuse_channel_settle(struct fuse_channel *c);

@@ -1,8 +1,13 @@
 #include "fs/daemon/heartbeat.h"
 
 #include "fs/supervisor/lost_signal.h"
+#include "fs/supervisor/supervisor.h"
 #include "fs/supervisor/watchdog.h"
 #include "raftstore/base/clock.h"
+
+/* The longest timeout soon after a crash.  Other programs wait for each stall, also with their
+ * explicit renewals. */
+#define ALERT_TIMEOUT_MS 500u
 
 static uint64_t earlier(uint64_t a, uint64_t b)
 {
@@ -40,6 +45,8 @@ void heartbeat_send(struct heartbeat *h)
     uint64_t now_boot_ns = clock_boot_ns(clock_system());
     h->deadline_boot_ns = next_deadline_boot_ns(h, now_boot_ns);
     uint64_t timeout_ms = watchdog_timeout_ms(h->deadline_boot_ns, now_boot_ns);
+    if (now_boot_ns < h->alert_until_boot_ns)
+        timeout_ms = earlier(timeout_ms, ALERT_TIMEOUT_MS);
     daemon_link_heartbeat(h->link, timeout_ms, h->deadline_boot_ns);
     (void)uv_timer_start(&h->timer, on_timer, timeout_ms / WATCHDOG_CHECKS, 0); /* Never fails. */
 }
@@ -47,9 +54,12 @@ void heartbeat_send(struct heartbeat *h)
 void heartbeat_start(struct heartbeat *h,
                      struct daemon_link *link,
                      const struct fs *fs,
-                     const struct proxy *proxy)
+                     const struct proxy *proxy,
+                     bool follows_crash)
 {
     *h = (struct heartbeat){.link = link, .fs = fs, .proxy = proxy};
+    if (follows_crash)
+        h->alert_until_boot_ns = clock_boot_ns(clock_system()) + SUPERVISOR_SOUND_MS * NS_PER_MS;
     (void)uv_timer_init(fs->loop, &h->timer); /* Never fails. */
     h->timer.data = h;
     heartbeat_send(h);

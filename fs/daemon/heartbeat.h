@@ -17,15 +17,18 @@ struct heartbeat {
     uv_timer_t timer;
     struct daemon_link *link; /* NULL: not started, or closed. */
     const struct fs *fs;
-    const struct proxy *proxy; /* The proxy for local clients, or NULL. */
-    uint64_t deadline_boot_ns; /* The deadline sent in the last heartbeat. */
+    const struct proxy *proxy;    /* The proxy for local clients, or NULL. */
+    uint64_t alert_until_boot_ns; /* Until then, a stall is detected quickly. */
+    uint64_t deadline_boot_ns;    /* The deadline sent in the last heartbeat. */
 };
 
-/* Send the first heartbeat.  `h` must stay in place until it is closed and the loop has run. */
+/* Send the first heartbeat.  `h` must stay in place until it is closed and the loop has run.
+ * @follows_crash: the previous daemon crashed or hung, so this one may soon do the same. */
 void heartbeat_start(struct heartbeat *h,
                      struct daemon_link *link,
                      const struct fs *fs,
-                     const struct proxy *proxy);
+                     const struct proxy *proxy,
+                     bool follows_crash);
 
 /* heartbeat_send(), heartbeat_check_leases() and heartbeat_close() do nothing on a zeroed or closed
  * heartbeat. */

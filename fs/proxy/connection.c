@@ -58,6 +58,10 @@ void proxy_connection_close(struct proxy_connection *l)
     stream_close(l->near); /* Flushes pending output. */
     stream_close(l->far);
     LIST_REMOVE(l, entry);
+    if (l->session_ttl_ms != 0) {
+        l->proxy->n_sessions--;
+        crash_context_set_session(l->user.pid, false);
+    }
     if (l->admitted)
         proxy_quota_release(&l->proxy->quota, l->user.uid);
     proxy_connection_unref(l);
@@ -73,8 +77,10 @@ static void refuse(struct proxy_connection *l, Hf__Failure__Code code, const cha
 
 void proxy_connection_set_ttl(struct proxy_connection *l, uint64_t ttl_ms)
 {
-    if (ttl_ms == 0 || ttl_ms > LOCK_TTL_MS_MAX)
+    if (ttl_ms == 0 || ttl_ms > LOCK_TTL_MS_MAX || l->closed)
         return;
+    l->proxy->n_sessions += l->session_ttl_ms == 0;
+    crash_context_set_session(l->user.pid, true);
     l->session_ttl_ms = ttl_ms > TTL_MIN_MS ? ttl_ms : TTL_MIN_MS;
     l->proxy->on_session(l->proxy->arg);
 }
@@ -210,9 +216,11 @@ static int on_far_frame(void *arg, struct bytes body)
         on_node_hello(l, body);
         return 0;
     }
+    struct active_request outer = crash_context_enter(REQUEST_SOCKET, l->user.uid, "response");
     check_for_members(l->proxy, body);
     if (!proxy_intercept_response(l, body))
         frame_add(stream_out(l->near), body);
+    crash_context_leave(outer);
     if (stream_pending_bytes(l->near) > BACKLOG_BYTES)
         on_backlog(l);
     return 0;
@@ -407,9 +415,8 @@ static void on_hello(struct proxy_connection *l, const Hf__ClientHello *h)
     find_node(l, h->member, !has_key);
 }
 
-static int on_near_frame(void *arg, struct bytes body)
+static int handle_frame(struct proxy_connection *l, struct bytes body)
 {
-    struct proxy_connection *l = arg;
     if (l->hello.size > 0) {
         int r = proxy_request(l, body);
         if (r == 0)
@@ -425,6 +432,16 @@ static int on_near_frame(void *arg, struct bytes body)
         on_hello(l, frame->hello);
     arena_deinit(&arena);
     return greets ? 0 : -EPROTO;
+}
+
+static int on_near_frame(void *arg, struct bytes body)
+{
+    struct proxy_connection *l = arg;
+    struct active_request outer =
+        crash_context_enter(REQUEST_SOCKET, l->user.uid, l->hello.size > 0 ? "request" : "hello");
+    int r = handle_frame(l, body);
+    crash_context_leave(outer);
+    return r;
 }
 
 static void on_near_ended(void *arg, int status)
@@ -473,6 +490,8 @@ static void admit(struct proxy_connection *l)
     l->admitted = refusal == NULL;
     if (!l->admitted)
         refuse(l, HF__FAILURE__CODE__BUSY, refusal);
+    else if (!l->proxy->serves_all && !crash_context_has_session(l->user.pid))
+        stream_pause(l->near);
     free(refusal);
 }
 
@@ -495,6 +514,10 @@ void proxy_connection_accept(struct proxy *r, uv_stream_t *server)
     else if (!r->fs->options->allow_other && l->user.uid != geteuid())
         refuse(l, HF__FAILURE__CODE__DENIED,
                "the mount belongs to another user and was mounted without allow_other");
+    else if (l->user.uid == r->fatal.uid && uv_now(r->hub.loop) < r->barred_until_ms)
+        refuse(l, HF__FAILURE__CODE__BUSY,
+               "a request of this user has just crashed the mount's daemon; retry in a second, "
+               "and report a bug with the mount's log");
     else
         admit(l);
 }

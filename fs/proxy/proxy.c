@@ -14,11 +14,23 @@
 /* Time allowed from accepting a client until the node's handshake response arrives. */
 #define GREETING_MS 10000u
 /* A client that leaves its pending output unread for this long is disconnected. */
-#define STUCK_MS 30000u
+#define STUCK_MS  30000u
+#define BARRED_MS 500u /* See proxy_listen().  The user's own sessions must outlast this time. */
+
+unsigned proxy_flush(struct proxy *r)
+{
+    if (r == NULL || r->closed)
+        return 0;
+    stream_hub_flush(&r->hub);
+    return r->n_sessions;
+}
 
 static void on_prepare(uv_prepare_t *prepare)
 {
-    stream_hub_flush(&((struct proxy *)prepare->data)->hub);
+    struct proxy *r = prepare->data;
+    unsigned n_sessions = proxy_flush(r);
+    if (r->serves_all) /* Otherwise the clients may still be reconnecting. */
+        crash_context()->n_socket_sessions = n_sessions;
 }
 
 static void on_sweep(uv_timer_t *timer)
@@ -62,15 +74,36 @@ static bool has_word(const struct buf *list, const char *word)
     return false;
 }
 
-/* Listen on `fd`, taking ownership of it. Return: 0 or a negative errno. */
-static int listen_on(struct proxy *r, int fd)
+static void give_up(struct proxy *r, int status)
 {
-    int status = uv_pipe_open(&r->server, fd);
-    if (status < 0) {
-        (void)close(fd);
-        return status;
+    LOG_ERROR("cannot accept connections on the mount's socket", "path=%s error=%d",
+              log_quote(bytes_str(r->fs->socket)), -status);
+    proxy_close(r); /* The daemon frees the closed proxy after the event loop exits. */
+}
+
+void proxy_listen(struct proxy *r)
+{
+    if (r == NULL || r->closed)
+        return;
+    if (r->fatal.source == REQUEST_SOCKET)
+        r->barred_until_ms = UINT64_MAX;
+    int status = uv_listen((uv_stream_t *)&r->server, PROXY_BACKLOG, on_connection);
+    if (status < 0)
+        give_up(r, status);
+}
+
+void proxy_serve_all(struct proxy *r)
+{
+    struct proxy_connection *l;
+    if (r == NULL || r->closed)
+        return;
+    r->serves_all = true;
+    if (r->barred_until_ms != 0)
+        r->barred_until_ms = uv_now(r->hub.loop) + BARRED_MS;
+    LIST_FOREACH(l, &r->links, entry) {
+        if (l->hello.size == 0)
+            stream_resume(l->near);
     }
-    return uv_listen((uv_stream_t *)&r->server, PROXY_BACKLOG, on_connection);
 }
 
 struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config)
@@ -81,6 +114,7 @@ struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config)
     r->host = config->host;
     r->on_session = config->on_session;
     r->arg = config->arg;
+    r->fatal = config->fatal;
     proxy_quota_init(&r->quota, descriptors_max());
     r->is_open =
         tls == NULL && !fs->options->is_local && strstr(fs->options->source, "unix:") == NULL;
@@ -92,16 +126,15 @@ struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config)
     (void)uv_prepare_init(fs->loop, &r->prepare);
     (void)uv_timer_init(fs->loop, &r->sweep);
     r->server.data = r->prepare.data = r->sweep.data = r;
-    int status = listen_on(r, config->listen_fd);
+    fs->socket = config->path;
+    int status = uv_pipe_open(&r->server, config->listen_fd);
     if (status < 0) {
-        LOG_ERROR("cannot accept connections on the mount's socket", "path=%s error=%d",
-                  log_quote(bytes_str(config->path)), -status);
-        proxy_close(r);
-        return r; /* The caller frees the closed proxy after the event loop exits. */
+        (void)close(config->listen_fd);
+        give_up(r, status);
+        return r;
     }
     (void)uv_prepare_start(&r->prepare, on_prepare);
     (void)uv_timer_start(&r->sweep, on_sweep, SWEEP_MS, SWEEP_MS);
-    fs->socket = config->path;
     if (fs->life.socket_key[0] == '\0') { /* After a restart, clients keep using the saved key. */
         (void)snprintf(fs->life.socket_key, sizeof fs->life.socket_key, "%016" PRIx64 "%016" PRIx64,
                        random_system(), random_system());

@@ -20,6 +20,7 @@
 #define HOLDFAST_FS_PROXY_PROXY_H
 
 #include "fs/core/fs.h"
+#include "fs/sys/crash_context.h"
 
 struct proxy;
 
@@ -29,17 +30,28 @@ struct proxy_config {
     const char *path; /* The socket's path; must outlive the proxy. */
     /* The host name that the mount reports to the cluster; must outlive the proxy. */
     const char *host;
-    struct tls_context *tls; /* For connections to nodes; NULL: plaintext. */
+    struct tls_context *tls;     /* For connections to nodes; NULL: plaintext. */
+    struct active_request fatal; /* The request that the previous daemon died in. */
     /* Called when the result of proxy_shortest_ttl_ms() may have decreased. */
     void (*on_session)(void *arg);
     void *arg;
 };
 
-/* Start accepting local clients on the mount's socket, and set fs->socket and fs->socket_key. A
- * failure is logged, and the mount continues without the socket.
+/* Take over the mount's socket, and set fs->socket and fs->socket_key. A failure is logged, and the
+ * mount continues without the socket.
  *
  * Return: the proxy, for proxy_close() and proxy_free(). */
 struct proxy *proxy_open(struct fs *fs, const struct proxy_config *config);
+
+/* Start accepting local clients, and serve those that had a session with the previous daemon.  The
+ * others wait for proxy_serve_all().  If a client's request crashed that daemon, its user is refused
+ * until shortly after that, so that a repeated request cannot keep all other users out.  Both ignore NULL. */
+void proxy_listen(struct proxy *r);
+void proxy_serve_all(struct proxy *r);
+
+/* Send the pending output, and return the number of connected clients that have a session.
+ * NULL has none. */
+unsigned proxy_flush(struct proxy *r);
 
 /* Return: the shortest session TTL among the connected clients; 0 if none has a session. */
 uint64_t proxy_shortest_ttl_ms(const struct proxy *r);

@@ -51,6 +51,9 @@ struct proxy {
     uv_timer_t sweep;
     LIST_HEAD(, proxy_connection) links;
     struct proxy_quota quota;
+    unsigned n_sessions;         /* Connections whose session_ttl_ms is set. */
+    struct active_request fatal; /* The request that the previous daemon died in. */
+    uint64_t barred_until_ms;    /* Loop time until which that request's user is refused. */
     /* All users get the mount's full rights, because they could connect to the nodes directly over
      * plaintext TCP anyway. */
     bool is_open;
@@ -58,7 +61,8 @@ struct proxy {
     /* The cluster's members, from the most recent handshake with a node. */
     struct proxy_node members[PROXY_NODES_MAX];
     unsigned n_members;
-    bool read_only; /* The mount is read-only, so acquires are rejected. */
+    bool serves_all; /* See proxy_serve_all(). */
+    bool read_only;  /* The mount is read-only, so acquires are rejected. */
     bool closed;
 };
 

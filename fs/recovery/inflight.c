@@ -20,8 +20,9 @@
 #define PAGE_BYTES 4096u
 #define MESSAGE_BYTES                                                                              \
     (RECORDS_LANDING_BYTES - INFLIGHT_SLOTS_BYTES) /* Exceeds libfuse's maximum request size. */
-#define SUSPECT_AGE_MAX_NS (5 * NS_PER_S)          /* An older request is not blamed for a crash. */
-#define INTERRUPT_BIT      UINT64_C(1) /* FUSE_INT_REQ_BIT, which the kernel does not export. */
+/* The age up to which ISOLATE_RECENT applies.  Includes the time to detect two stalls. */
+#define RECENT_NS     (10 * NS_PER_S)
+#define INTERRUPT_BIT UINT64_C(1) /* FUSE_INT_REQ_BIT, which the kernel does not export. */
 
 /* Precedes the FUSE message in a SAVED_REQUEST record.  A daemon of another version may read it, so
  * the layout must never change. */
@@ -473,9 +474,14 @@ static void find_current(struct inflight *in, uint64_t forgotten, bool killed)
     if (!is_message(head, head->len))
         return;
     in->forget_first = is_forget(head) && head->unique != forgotten;
+    /* The kernel resends an interrupt for as long as its request waits. */
+    struct waiting *w = find(in, head->opcode == FUSE_INTERRUPT
+                                     ? ((const struct fuse_interrupt_in *)(head + 1))->unique
+                                     : head->unique);
+    if (head->opcode == FUSE_INTERRUPT && w != NULL && !w->suspect && !killed)
+        suspect(in, w, false);
     if (!needs_reply(head) || !is_needed(in, head->unique))
         return;
-    struct waiting *w = find(in, head->unique);
     if (w == NULL) {
         w = add(in, head->unique);
         w->size = head->len;
@@ -527,21 +533,53 @@ int inflight_restore(struct inflight *in, bool killed)
     return 0;
 }
 
-/* Drop a restored request if its caller no longer waits, or fail it with EIO if it has crashed the
- * daemon too often.  Return: false if the request must be replayed. */
+static bool only_reads(uint32_t opcode)
+{
+    switch (opcode) {
+    case FUSE_ACCESS:
+    case FUSE_GETATTR:
+    case FUSE_GETLK:
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+    case FUSE_LOOKUP:
+    case FUSE_OPENDIR:
+    case FUSE_POLL:
+    case FUSE_READ:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+    case FUSE_READLINK:
+    case FUSE_STATFS:
+        return true;
+    default:
+        return false;
+    }
+}
+
+static void fail(struct inflight *in, const struct waiting *w)
+{
+    const struct fuse_in_header *message = (const struct fuse_in_header *)w->message;
+    bool is_read = only_reads(message->opcode);
+    struct fuse_out_header head = {
+        .len = sizeof head, .error = is_read ? -EIO : -ETIMEDOUT, .unique = w->unique};
+    LOG_ERROR("a request fails because it repeatedly crashed or stalled the daemon; report a bug",
+              "times=%" PRIu32 " opcode=%" PRIu32 " operation=%s pid=%" PRIu32 " uid=%" PRIu32
+              " errno=%s",
+              w->head.n_tries + w->head.n_kills, message->opcode, fuse_stats_name(message->opcode),
+              message->pid, message->uid, is_read ? "EIO" : "ETIMEDOUT");
+    ssize_t n = write(in->fd, &head, sizeof head);
+    (void)n; /* Fails only if the caller no longer waits. */
+}
+
+/* Drop a restored request if its caller no longer waits, or fail it if it has crashed the daemon too
+ * often.  Return: false if the request must be replayed. */
 static bool is_settled(struct inflight *in, struct waiting *w)
 {
-    struct fuse_out_header head = {.len = sizeof head, .error = -EIO, .unique = w->unique};
     if (is_needed(in, w->unique)) {
-        const struct fuse_in_header *message = (const struct fuse_in_header *)w->message;
         if (w->head.n_tries < INFLIGHT_TRIES_MAX && w->head.n_kills < INFLIGHT_KILLS_MAX)
             return false;
-        LOG_ERROR("a request fails with EIO because it repeatedly crashed the daemon",
-                  "times=%" PRIu32 " opcode=%" PRIu32 " pid=%" PRIu32 " uid=%" PRIu32,
-                  w->head.n_tries + w->head.n_kills, message->opcode, message->pid, message->uid);
-        ssize_t n = write(in->fd, &head, sizeof head);
-        (void)n; /* Fails only if the caller no longer waits. */
+        fail(in, w);
     }
+    request_progress_end(in->fs, w->unique);
     records_remove(in->records, &w->place);
     forget(in, w);
     return true;
@@ -566,13 +604,15 @@ bool inflight_is_tried(const struct inflight *in)
     return in->trial != 0 && find(in, in->tried) != NULL;
 }
 
-bool inflight_next(struct inflight *in, bool careful, struct bytes *ret)
+bool inflight_next(struct inflight *in, enum replay_isolation isolation, struct bytes *ret)
 {
     uint64_t now = clock_boot_ns(clock_system());
     /* The request last replayed in isolation caused no crash. */
     records_remove(in->records, &in->trial);
-    if (in->forget_first) {
-        in->forget_first = false;
+    /* A FORGET cannot fail.  If it may be what crashes the daemons, its inodes are leaked. */
+    bool forgets = in->forget_first && isolation == ISOLATE_NONE;
+    in->forget_first = false;
+    if (forgets) {
         *ret = bytes_of(in->read_buffer, current_request(in)->len);
         return true;
     }
@@ -580,7 +620,8 @@ bool inflight_next(struct inflight *in, bool careful, struct bytes *ret)
         struct waiting *w = in->old[in->next_old++];
         if (is_settled(in, w))
             continue;
-        if (careful && now - w->head.since_boot_ns < SUSPECT_AGE_MAX_NS)
+        bool is_likely = w->head.n_tries > 0 || now - w->head.since_boot_ns < RECENT_NS;
+        if (isolation == ISOLATE_ALL || (isolation == ISOLATE_RECENT && is_likely))
             try_alone(in, w);
         memcpy(in->read_buffer, w->message, w->size);
         free(w->message);

@@ -14,10 +14,10 @@
  * A FORGET has no reply but must be applied exactly once, so SAVED_FORGOTTEN holds the ID of the
  * last one applied.  An INTERRUPT needs no record, because the kernel resends it on request.
  *
- * A request fails with EIO if the daemon has crashed INFLIGHT_TRIES_MAX times while processing it.
- * A request can also cause a crash later, when the cluster responds.  After consecutive crashes,
- * the next daemon therefore replays recent requests one at a time and records the current one in
- * SAVED_TRIAL.
+ * A request fails if the daemon has crashed or hung INFLIGHT_TRIES_MAX times while processing it:
+ * with EIO if it only reads, and otherwise with ETIMEDOUT, because its command may have run.  A
+ * request can also cause a crash later, when the cluster responds.  After consecutive crashes, the
+ * next daemon therefore replays requests one at a time and records the current one in SAVED_TRIAL.
  *
  * SIGKILL usually comes from outside and is unrelated to the current request, and a long wait for a
  * lock may span many kills.  But the OOM killer also sends SIGKILL, so a request fails if it was
@@ -32,6 +32,13 @@
 
 #define INFLIGHT_TRIES_MAX 3u
 #define INFLIGHT_KILLS_MAX 10u
+
+/* Which requests are replayed one at a time, so that a crash can be attributed to one of them. */
+enum replay_isolation {
+    ISOLATE_NONE,
+    ISOLATE_RECENT, /* Spares the long waits for a lock, of which there can be thousands. */
+    ISOLATE_ALL,
+};
 
 struct inflight;
 
@@ -75,9 +82,8 @@ int inflight_restore(struct inflight *in, bool killed);
 /* Get the next restored request that the kernel still waits for, in the original order. The caller
  * processes it like the result of inflight_read().
  *
- * @careful: replay recent requests one at a time, so that a crash can be attributed to one of them.
  * Return: false if no request remains. */
-bool inflight_next(struct inflight *in, bool careful, struct bytes *ret);
+bool inflight_next(struct inflight *in, enum replay_isolation isolation, struct bytes *ret);
 
 /* Return whether the last request is being replayed in isolation and has no reply yet.  If so, the
  * caller should wait briefly before replaying the next one. */

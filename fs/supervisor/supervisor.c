@@ -65,10 +65,14 @@ struct supervisor {
      * unmounting. */
     bool left;
     uint64_t ready_boot_ns; /* When the current daemon became ready. */
+    bool has_session;       /* The mount's session was live when `until_boot_ns` was set. */
     uint64_t until_boot_ns; /* Deadline for the next daemon to become ready. */
     unsigned n_deaths;      /* Number of consecutive daemons that died soon after starting. */
     unsigned n_crashes;     /* Consecutive daemon crashes. */
-    bool killed;            /* The last daemon died of a SIGKILL that was not due to a hang. */
+    unsigned n_unexplained; /* See struct inheritance. */
+    unsigned n_explained;
+    struct active_request fatal;
+    bool killed; /* The last daemon died of a SIGKILL that was not due to a hang. */
 };
 
 static uint64_t now(void)
@@ -151,6 +155,9 @@ static int run_daemon(struct supervisor *k, int link_fd, pid_t supervisor_pid)
                             .socket_path = k->place.socket,
                             .killed = k->killed,
                             .n_crashes = k->n_crashes,
+                            .n_unexplained = k->n_unexplained,
+                            .n_explained = k->n_explained,
+                            .fatal = k->fatal,
                             .foreign = k->foreign};
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* Fails only for an invalid signal number. */
     if (getppid() != supervisor_pid)
@@ -182,6 +189,7 @@ static int start(struct supervisor *k, int *ret_status)
     int fds[2];
     pid_t supervisor_pid = getpid();
     ensure_socket(k);
+    crash_context_leave((struct active_request){0});
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) < 0)
         return -errno;
     k->pid = fork();
@@ -360,6 +368,7 @@ static int set_limit(struct supervisor *k)
     }
     uint64_t t = now(), deadline_boot_ns = client_records_deadline_boot_ns(r, NULL);
     uint64_t patience_boot_ns = t + SUPERVISOR_PATIENCE_MS * NS_PER_MS;
+    k->has_session = deadline_boot_ns > t;
     k->until_boot_ns = deadline_boot_ns;
     if (deadline_boot_ns <= t || (k->stall != WATCHDOG_OK && deadline_boot_ns < patience_boot_ns))
         k->until_boot_ns = patience_boot_ns;
@@ -475,10 +484,11 @@ static bool must_give_up(struct supervisor *k)
 {
     uint64_t t = now();
     bool young = !k->ready || t - k->ready_boot_ns < SUPERVISOR_YOUNG_MS * NS_PER_MS;
-    k->n_deaths = young ? k->n_deaths + 1 : 1;
+    k->n_deaths = young && k->fatal.source == REQUEST_NONE ? k->n_deaths + 1 : 1;
     if ((k->ready || k->until_boot_ns == 0) && set_limit(k) < 0)
         return true;
-    return k->n_deaths > SUPERVISOR_DEATHS_MAX || t >= k->until_boot_ns;
+    bool may_keep_locks = k->ready && k->has_session;
+    return (k->n_deaths > SUPERVISOR_DEATHS_MAX && !may_keep_locks) || t >= k->until_boot_ns;
 }
 
 /* Back off exponentially, so that a crash loop does not occupy a CPU. */
@@ -510,21 +520,31 @@ static int end(struct supervisor *k, bool reaped, int status)
     return EXIT_FAILED;
 }
 
-/* Update the count of consecutive daemon crashes.  SIGKILL counts as a crash only if the daemon was
+/* Update the counts of consecutive daemon crashes.  SIGKILL counts as a crash only if the daemon was
  * stuck, which a request may have caused. */
 static void count_crash(struct supervisor *k, int status)
 {
     k->killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && k->stall != WATCHDOG_STUCK;
     if (k->ready && now() - k->ready_boot_ns >= SUPERVISOR_SOUND_MS * NS_PER_MS)
-        k->n_crashes = 0;
+        k->n_crashes = k->n_unexplained = k->n_explained = 0;
+    struct active_request request = crash_context()->request;
+    bool is_explained = request.source != REQUEST_NONE;
     k->n_crashes += !k->killed;
+    k->n_unexplained = is_explained ? 0 : k->n_unexplained + !k->killed;
+    k->n_explained = is_explained ? k->n_explained + 1 : 0;
+    k->fatal = k->killed ? (struct active_request){0} : request;
 }
 
 static void log_death(const struct supervisor *k, int status)
 {
     const char *name = WIFSIGNALED(status) ? sigabbrev_np(WTERMSIG(status)) : NULL;
-    LOG_WARN("the daemon has died; restarting it", "pid=%d signal=%s in_a_row=%u", (int)k->pid,
-             name != NULL ? name : "unknown", k->n_deaths);
+    char request[80] = "";
+    if (k->fatal.source != REQUEST_NONE)
+        (void)snprintf(request, sizeof request, " operation=%s%.*s uid=%u",
+                       k->fatal.source == REQUEST_SOCKET ? "socket_" : "",
+                       (int)sizeof k->fatal.operation, k->fatal.operation, k->fatal.uid);
+    LOG_WARN("the daemon has died; restarting it", "pid=%d signal=%s in_a_row=%u%s", (int)k->pid,
+             name != NULL ? name : "unknown", k->n_deaths, request);
 }
 
 /* Return whether the daemon's exit ends the mount.  A daemon that exits before it is ready is
@@ -639,15 +659,15 @@ static int supervise(struct supervisor *k)
             return idle_after_takeover(k);
         if (!died || is_end(k, reaped, status))
             return end(k, reaped, status);
+        if (!reaped)
+            status = read_status(k->pid);
+        count_crash(k, status);
         if (must_give_up(k)) {
             LOG_ERROR("cannot keep the mount's daemon running; shutting down the mount", "times=%u",
                       k->n_deaths);
             return end(k, reaped, status);
         }
-        if (!reaped)
-            status = read_status(k->pid);
         log_death(k, status);
-        count_crash(k, status);
         if (is_to_upgrade(k))
             upgrade(k);
         back_off(k);
@@ -688,6 +708,7 @@ int supervisor_run(const struct supervisor_config *config)
         return EXIT_FAILED;
     }
     signaled_share();
+    crash_context_share();
     if (k.fuse_fd < 0)
         begin_records(&k);
     else if (begin_mounted(&k) < 0)

@@ -19,14 +19,17 @@
  * - While no daemon is ready, the supervisor sends the `lost=` signal itself (lost_signal.h).
  *   During a live upgrade or a restart by systemd, a standby process does so (standby.h).
  * - If the supervisor dies, the daemon is killed.  That closes /dev/fuse and ends the mount.
- * - The supervisor gives up if no daemon is ready by the session's deadline, or after
- *   SUPERVISOR_DEATHS_MAX consecutive early deaths.  The mount then ends before the cluster can
- *   grant its locks to other clients. */
+ * - The supervisor gives up if no daemon is ready by the session's deadline.  The mount then ends
+ *   before the cluster can grant its locks to other clients.
+ * - It also gives up after SUPERVISOR_DEATHS_MAX consecutive early deaths, unless the daemons still
+ *   become ready and keep the session alive.  A crash in a request is not an early death.  Any user
+ *   could otherwise end the mount by repeating a request. */
 #ifndef HOLDFAST_FS_SUPERVISOR_SUPERVISOR_H
 #define HOLDFAST_FS_SUPERVISOR_SUPERVISOR_H
 
 #include "fs/config/options.h"
 #include "fs/supervisor/live_upgrade.h"
+#include "fs/sys/crash_context.h"
 #include "raftstore/base/records.h"
 
 #include <stdbool.h>
@@ -50,8 +53,12 @@ struct inheritance {
     const char *socket_path;
     /* Another mount.holdfast program, perhaps of another version, wrote the saved state. */
     bool foreign;
-    bool killed;        /* The previous daemon died of SIGKILL. */
-    unsigned n_crashes; /* Consecutive crashes of previous daemons. */
+    bool killed;            /* The previous daemon died of SIGKILL. */
+    unsigned n_crashes;     /* Consecutive crashes of previous daemons. */
+    unsigned n_unexplained; /* How many of the latest crashes happened outside any request. */
+    /* How many of the latest deaths, also by SIGKILL, happened in a request. */
+    unsigned n_explained;
+    struct active_request fatal; /* The request that the previous daemon crashed or hung in. */
 };
 
 struct supervisor_config {

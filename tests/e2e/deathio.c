@@ -1,6 +1,8 @@
 /* A preload library that crashes a mount's daemon at a chosen point, to test crash recovery.
  *
  * DEATHIO_READ    crash after reading this text, as if the request were fatal
+ * DEATHIO_HANDLE  crash at the end of the handler of a FUSE request that contains this text
+ * DEATHIO_PARSE   crash when a protobuf message contains this text, as on the mount's socket
  * DEATHIO_WRITE   crash before writing this text, when the request is about to reach the cluster
  * DEATHIO_UNLINK  crash after reading the kernel's request to remove this name, once the writer of
  *                 the FIFO DEATHIO_UNTIL closes it
@@ -25,7 +27,7 @@ static void die(void)
         if (strcmp(hang, "sleep") == 0)
             (void)pause();
     (void)setrlimit(RLIMIT_CORE, &none);
-    (void)raise(SIGSEGV);
+    abort();
 }
 
 static void die_of(const char *variable, const void *data, ssize_t size)
@@ -57,6 +59,37 @@ ssize_t read(int fd, void *data, size_t size)
     die_of("DEATHIO_READ", data, n);
     die_of_unlink(data, n);
     return n;
+}
+
+/* The beginning of libfuse's struct fuse_buf. */
+struct request_buffer {
+    size_t size;
+    int flags;
+    void *data;
+};
+
+void fuse_session_process_buf(void *session, const struct request_buffer *request);
+
+void fuse_session_process_buf(void *session, const struct request_buffer *request)
+{
+    static void (*real)(void *, const struct request_buffer *);
+    if (real == NULL)
+        real = (void (*)(void *, const struct request_buffer *))dlsym(RTLD_NEXT,
+                                                                      "fuse_session_process_buf");
+    real(session, request);
+    die_of("DEATHIO_HANDLE", request->data, (ssize_t)request->size);
+}
+
+void *protobuf_c_message_unpack(const void *type, void *allocator, size_t size, const void *data);
+
+void *protobuf_c_message_unpack(const void *type, void *allocator, size_t size, const void *data)
+{
+    static void *(*real)(const void *, void *, size_t, const void *);
+    if (real == NULL)
+        real = (void *(*)(const void *, void *, size_t, const void *))dlsym(
+            RTLD_NEXT, "protobuf_c_message_unpack");
+    die_of("DEATHIO_PARSE", data, (ssize_t)size);
+    return real(type, allocator, size, data);
 }
 
 static void __attribute__((constructor)) spare_children(void)

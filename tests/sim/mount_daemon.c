@@ -268,17 +268,19 @@ void daemon_start(struct mount *m)
 
 int daemon_go_on(struct mount *m, struct records *records)
 {
-    struct bytes message;
     world_trace(m->site.world, "mount %u goes on", m->site.number);
     begin(m, records);
     m->daemon->had_session = m->daemon->fs.root_stale = true;
     int error = fs_restore(&m->daemon->fs);
-    if (error == 0)
-        error = inflight_restore(m->kernel.inflight, true);
-    if (error < 0)
-        return error;
-    while (inflight_next(m->kernel.inflight, false, &message))
+    m->daemon->fs.take_requests = NULL;
+    return error == 0 ? inflight_restore(m->kernel.inflight, true) : error;
+}
+
+void daemon_replay(struct mount *m)
+{
+    struct bytes message;
+    while (inflight_next(m->kernel.inflight, ISOLATE_NONE, &message))
         process(m, message);
     fs_restored(&m->daemon->fs);
-    return 0;
+    m->daemon->fs.take_requests = take_requests;
 }

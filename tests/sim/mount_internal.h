@@ -55,6 +55,8 @@ void mount_check_lockers(struct mount *m);
 void daemon_start(struct mount *m);
 /* Start a daemon from the saved state, which it takes over.  Return: 0 or -EBADMSG. */
 int daemon_go_on(struct mount *m, struct records *records);
+/* Let that daemon replay the pending requests. */
+void daemon_replay(struct mount *m);
 /* kernel.on_readable */
 void daemon_read(void *mount);
 /* Free the daemon, and then call keeper_next(). */

@@ -131,7 +131,7 @@ void keeper_kill(struct mount *m)
         return;
     world_trace(w, "mount %u: SIGKILL of its daemon", m->site.number);
     m->counts.killed_daemons++;
-    if (!m->kernel.is_down)
+    if (!m->kernel.is_down || world_has_gates(w))
         m->daemon->deadline_boot_ns = client_info(m->daemon->client).session_deadline_boot_ns;
     m->incidents.n_deaths++;
     copy_landing(m->daemon);
@@ -226,7 +226,6 @@ static void take_over(struct mount *m)
     m->awake_ns = mount_now_ns(m);
     m->counts.gone_on++;
     world_trace(m->site.world, "mount %u is there again", m->site.number);
-    check_session_kept(m);
     daemon_read(m);
     if (m->site.is_dead)
         return;
@@ -240,6 +239,26 @@ static void take_over(struct mount *m)
         if (process_chance(p, 500))
             m->counts.kept += process_confirms(p);
     }
+}
+
+static void replay(struct mount *m)
+{
+    daemon_replay(m);
+    if (!m->site.is_dead)
+        take_over(m);
+}
+
+static void on_gate_open(struct call *c)
+{
+    struct mount *m = c->arg;
+    struct world *w = m->site.world;
+    if (m->incidents.n_deaths != c->a || m->daemon->client == NULL || m->daemon->ending)
+        return;
+    site_enter(&m->site);
+    if (m->asleep_ns > world_now_ns(w))
+        world_call(w, m->asleep_ns - world_now_ns(w), on_gate_open, m)->a = c->a;
+    else
+        replay(m);
 }
 
 static void on_next(struct call *c)
@@ -271,11 +290,19 @@ static void on_next(struct call *c)
     if (world_chance(w, 200))
         keeper_plan(m, STEPS_MAX); /* Kill the new daemon soon. */
     error = daemon_go_on(m, records);
-    if (error < 0)
+    if (error < 0) {
         world_fail(w, "mount %u: the new daemon cannot resume: %s", m->site.number,
                    strerror(-error));
+        return;
+    }
+    if (!m->site.is_dead)
+        check_session_kept(m);
+    if (!world_has_gates(w))
+        replay(m);
     else if (!m->site.is_dead)
-        take_over(m);
+        world_call(w, world_below(w, (world_chance(w, 800) ? 30 : 500) * NS_PER_MS), on_gate_open,
+                   m)
+            ->a = m->incidents.n_deaths;
 }
 
 /* Choose the delay before the next daemon starts. */

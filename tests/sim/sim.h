@@ -273,6 +273,7 @@ struct lasting {
 };
 
 struct options {
+    bool gates;   /* A new daemon's loop runs before the replay, as after a crash. */
     bool lasting; /* Run lasting.c instead of clients and passing faults. */
     uint64_t seed;
     uint64_t seconds;

@@ -70,6 +70,11 @@ uint64_t world_between(struct world *w, uint64_t low, uint64_t high)
     return low + world_below(w, high - low + 1);
 }
 
+bool world_has_gates(const struct world *w)
+{
+    return w->options.gates;
+}
+
 uint64_t world_lasting(struct world *w, uint64_t low, uint64_t high)
 {
     return w->stretch * world_between(w, low, high);

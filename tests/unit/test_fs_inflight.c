@@ -68,6 +68,7 @@ struct rig {
     struct inflight *inflight;
     int kernel; /* The kernel's end of /dev/fuse.  It treats every request as pending. */
     int fuse;
+    int error; /* With which the request fails, if it does. */
 };
 
 static void begin_daemon(struct rig *r, struct records *records)
@@ -84,24 +85,31 @@ static void end_daemon(struct rig *r)
     records_close(r->fs.saved.records);
 }
 
-/* The request waits for a lock. */
-static void begin(struct rig *r)
+/* The request has been handled and waits for the cluster. */
+static void begin_request(struct rig *r, uint32_t opcode, int error)
 {
     int fds[2];
     struct records *records;
     struct bytes message;
     struct fuse_in_header head = {
-        .len = sizeof head + sizeof(struct fuse_lk_in), .opcode = FUSE_SETLKW, .unique = UNIQUE};
+        .len = sizeof head + sizeof(struct fuse_lk_in), .opcode = opcode, .unique = UNIQUE};
     char text[sizeof head + sizeof(struct fuse_lk_in)] = {0};
     memcpy(text, &head, sizeof head);
     assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, fds), 0);
     r->kernel = fds[0];
     r->fuse = fds[1];
+    r->error = error;
     assert_int_equal(records_new(&records), 0);
     begin_daemon(r, records);
     assert_int_equal(write(r->kernel, text, sizeof text), sizeof text);
     assert_int_equal(inflight_read(r->inflight, &message), 0);
     inflight_done(r->inflight);
+}
+
+/* The request waits for a lock. */
+static void begin(struct rig *r)
+{
+    begin_request(r, FUSE_SETLKW, ETIMEDOUT);
 }
 
 static void end(struct rig *r)
@@ -112,7 +120,7 @@ static void end(struct rig *r)
 }
 
 /* Simulate the daemon's death and pass the pending requests to a new daemon.  Return: true if the
- * request is replayed, false if it failed with EIO. */
+ * request is replayed, false if it failed. */
 static bool dies(struct rig *r, bool killed)
 {
     struct records *records;
@@ -123,11 +131,11 @@ static bool dies(struct rig *r, bool killed)
     assert_int_equal(records_open(fd, &records), 0);
     begin_daemon(r, records);
     assert_int_equal(inflight_restore(r->inflight, killed), 0);
-    bool is_there = inflight_next(r->inflight, false, &message);
+    bool is_there = inflight_next(r->inflight, ISOLATE_NONE, &message);
     while (read(r->kernel, &answer, sizeof answer) == (ssize_t)sizeof answer)
         /* The other messages probe whether the request is still pending. */
         last = answer.unique == UNIQUE ? answer : last;
-    assert_int_equal(last.error, is_there ? 0 : -EIO);
+    assert_int_equal(last.error, is_there ? 0 : -r->error);
     return is_there;
 }
 
@@ -155,6 +163,46 @@ static void request_that_crashes_daemons_fails(void **state)
         assert_true(dies(&r, true));
     }
     assert_false(dies(&r, false));
+    end(&r);
+}
+
+static void only_a_request_without_an_effect_fails_with_eio(void **state)
+{
+    static const uint32_t cases[][2] = {{FUSE_LOOKUP, EIO},       {FUSE_READ, EIO},
+                                        {FUSE_WRITE, ETIMEDOUT},  {FUSE_UNLINK, ETIMEDOUT},
+                                        {FUSE_CREATE, ETIMEDOUT}, {FUSE_OPEN, ETIMEDOUT}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct rig r;
+        begin_request(&r, cases[i][0], (int)cases[i][1]);
+        for (unsigned n = 0; n < INFLIGHT_TRIES_MAX; n++)
+            assert_true(dies(&r, false));
+        assert_false(dies(&r, false));
+        end(&r);
+    }
+}
+
+/* Let the daemon read a message that needs no reply.  Its body starts with `argument`. */
+static void deliver(struct rig *r, uint32_t opcode, uint64_t argument)
+{
+    struct bytes received;
+    struct {
+        struct fuse_in_header head;
+        uint64_t argument;
+    } message = {{.len = sizeof message, .opcode = opcode, .unique = UNIQUE + 1}, argument};
+    assert_int_equal(write(r->kernel, &message, sizeof message), sizeof message);
+    assert_int_equal(inflight_read(r->inflight, &received), 0);
+}
+
+static void request_whose_interrupt_crashes_daemons_fails(void **state)
+{
+    struct rig r;
+    (void)state;
+    begin(&r);
+    for (unsigned n = 1; n <= INFLIGHT_TRIES_MAX; n++) {
+        deliver(&r, FUSE_INTERRUPT, UNIQUE);
+        assert_int_equal(dies(&r, false), n < INFLIGHT_TRIES_MAX);
+    }
     end(&r);
 }
 
@@ -238,10 +286,27 @@ static void new_daemon_requests_interrupts_again(void **state)
     begin(&r);
     assert_true(dies(&r, true));
     inflight_done(r.inflight);
-    assert_false(inflight_next(r.inflight, false, &message));
+    assert_false(inflight_next(r.inflight, ISOLATE_NONE, &message));
     while (read(r.kernel, &reply, sizeof reply) == (ssize_t)sizeof reply)
         is_requested |= reply.unique == (UNIQUE | 1) && reply.error == -EAGAIN;
     assert_true(is_requested);
+    end(&r);
+}
+
+static void forget_is_dropped_after_repeated_crashes(void **state)
+{
+    struct rig r;
+    struct bytes message;
+    (void)state;
+    begin(&r);
+    deliver(&r, FUSE_FORGET, 1);
+    for (enum replay_isolation isolation = ISOLATE_NONE; isolation <= ISOLATE_RECENT; isolation++) {
+        take_over(&r);
+        assert_int_equal(inflight_restore(r.inflight, false), 0);
+        assert_true(inflight_next(r.inflight, isolation, &message));
+        assert_int_equal(((const struct fuse_in_header *)message.data)->opcode,
+                         isolation == ISOLATE_NONE ? FUSE_FORGET : FUSE_SETLKW);
+    }
     end(&r);
 }
 
@@ -251,6 +316,9 @@ int main(void)
         cmocka_unit_test(waiting_request_survives_many_daemon_kills),
         cmocka_unit_test(new_daemon_requests_interrupts_again),
         cmocka_unit_test(request_that_crashes_daemons_fails),
+        cmocka_unit_test(only_a_request_without_an_effect_fails_with_eio),
+        cmocka_unit_test(request_whose_interrupt_crashes_daemons_fails),
+        cmocka_unit_test(forget_is_dropped_after_repeated_crashes),
         cmocka_unit_test(request_active_at_every_kill_fails),
         cmocka_unit_test(expired_grant_is_undone_before_the_error_reply),
     };
