@@ -53,6 +53,7 @@ static int usage(void)
             "usage: sim [--seed N | --seeds A-B] [--seconds S] [--nodes N] [--trace]\n"
             "           [--members]          change the membership, with two spare nodes\n"
             "           [--mounts]           all clients are mounts\n"
+            "           [--gates]            with --mounts: a new daemon runs before it replays\n"
             "           [--lasting]          slow disks and links that never recover\n"
             "           [--overlap]          writers and tree waiters against overlapping readers\n"
             "           [--reads]            bursts of reads from deposed leaders\n"
@@ -126,6 +127,8 @@ static bool arguments_parse(struct arguments *a, int argc, char **argv)
             a->options.members = true;
         else if (strcmp(argv[i], "--mounts") == 0)
             a->options.mounts = true;
+        else if (strcmp(argv[i], "--gates") == 0)
+            a->options.gates = true;
         else if (strcmp(argv[i], "--lasting") == 0)
             a->options.lasting = true;
         else if (strcmp(argv[i], "--overlap") == 0)
@@ -342,6 +345,8 @@ static bool seed_run(struct arguments *a, uint64_t seed, struct world *w, struct
                w->failure);
         printf("once more, with a trace: tests/sim/run --seed %llu%s%s", (unsigned long long)seed,
                a->options.members ? " --members" : "", a->options.mounts ? " --mounts" : "");
+        if (a->options.gates)
+            printf(" --gates");
         if (a->options.lasting)
             printf(" --lasting");
         if (a->options.reads)

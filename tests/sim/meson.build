@@ -137,6 +137,13 @@ test(
   timeout: 180,
 )
 test(
+  'sim-gates',
+  sim_exe,
+  args: ['--seeds', '1-16', '--mounts', '--gates'],
+  suite: ['sim', 'slow'],
+  timeout: 180,
+)
+test(
   'sim-single',
   sim_exe,
   args: ['--seeds', '1-20', '--nodes', '1'],
