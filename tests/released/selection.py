@@ -35,6 +35,13 @@ SHORT = {
         "nodes": "http_count name_descriptors",
         "clients": "http_count name_descriptors",
     },
+    "0.6.0": {
+        None: "fs_acquire fs_authority fs_commands fs_error_causes fs_files fs_idioms fs_lines fs_pinned_leases "
+              "fs_refused fs_run_late_loss by_token cli history http http_count http_wait mount_deadly "
+              "name_descriptors policy run_at_least",
+        "nodes": "cli history http_count name_descriptors",
+        "clients": "cli history http_count name_descriptors",
+    },
 }
 
 # Tests in those modules that --short leaves out, because they race with a TTL or a sleep of less than a second.

@@ -4,8 +4,9 @@
     case_stored.py BUILDDIR COMMIT
 
 The data is in tests/released/data-COMMIT.tar.xz.  Its ls.json is the release's `holdfast ls --json`.  Its files.txt,
-if the release has small files, lists the mode, link count and SHA-256 of those in state/.  The data fixes the
-nodes' ports, so the case needs its own network namespace (tests/isolate).
+if the release has small files, lists the mode, link count and SHA-256 of those in state/.  Its history.json, if the
+release has a history, is `holdfast history cron --json`.  The data fixes the nodes' ports, so the case needs its own
+network namespace (tests/isolate).
 """
 # seconds: 6
 # releases: each
@@ -21,10 +22,12 @@ from types import SimpleNamespace
 E2E = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [E2E, os.path.join(E2E, "lib")]
 from cluster import Mount, check, equal, run_case  # noqa: E402
+from released import is_at_least  # noqa: E402
 from restored import restore  # noqa: E402
 
 RAFT_PORT, CLIENT_PORT = 28000, 28100  # Plus the node's id.  The stored data fixes these ports.
 MOUNT_OPTIONS = "ttl=10m,timeout=60s"
+HISTORY_AGE = "3650d"  # The stored records must not expire as the archive ages.
 PATIENT = ("--timeout", "60s")
 # These fields change as time passes and sessions expire.
 CHANGES = ("remaining_ms", "expires", "since", "session", "lapsed", "host")
@@ -50,6 +53,8 @@ ARCHIVES = {
     "49b1d49b": Contents("jobs/renamed/job1", "api/semaphore", 1798512991052988, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
     "510a2547": Contents("jobs/renamed/job1", "api/semaphore", 1798714935672052, [f"local {i}" for i in range(1, 4)],
+                         {"file": b"text\n"}, ["dir"], "lease"),
+    "7b647ed9": Contents("jobs/renamed/job1", "api/semaphore", 1798786667170040, [f"local {i}" for i in range(1, 4)],
                          {"file": b"text\n"}, ["dir"], "lease"),
 }
 
@@ -117,6 +122,19 @@ def check_locks(m, wanted):
             check(m.try_acquire(os.path.dirname(path) + "/new") is None, f"a lock below {path} was granted")
 
 
+def check_history(c, path):
+    """Each node has every stored record, with the same values in the fields of the release."""
+    wanted = json.loads(read(path))
+    for node in c.nodes.values():
+        if c.wait_leader() is not node:
+            c.cli("leader", "transfer", node.id, *PATIENT)
+        got = c.cli_json("history", "cron", "--since", HISTORY_AGE, *PATIENT)
+        equal(len(got["records"]), len(wanted["records"]), f"node {node.id}: number of history records")
+        for record, old in zip(got["records"], wanted["records"]):
+            equal({k: record.get(k) for k in old}, old, f"node {node.id}: history record")
+        equal(got["gaps"], wanted["gaps"], f"node {node.id}: gaps in the history")
+
+
 def use(c, contents, wanted, listing):
     """Mounts can show, renew and release the stored locks, and new tokens are higher."""
     highest = max(h["token"] for lock in wanted["locks"] for h in lock["holds"])
@@ -171,7 +189,7 @@ def main(t):
     wanted = essence(read(os.path.join(stored, "ls.json")))
     listing = read(os.path.join(stored, "files.txt")).decode().splitlines() if "files" in wanted else []
 
-    c = t.cluster(0)
+    c = t.cluster(0, options=["--history-age", HISTORY_AGE])
     for number in (1, 2, 3):
         c.add_node(number, ports=(RAFT_PORT + number, CLIENT_PORT + number))
     for node in c.nodes.values():
@@ -179,6 +197,8 @@ def main(t):
     c.start()
     c.wait_digests_equal()
     compare(essence(c.cli("ls", "--json", *PATIENT).stdout), wanted, "three nodes")
+    if is_at_least(commit, "0.6.0"):
+        check_history(c, os.path.join(stored, "history.json"))
     use(c, contents, wanted, listing)
     c.wait_digests_equal()
     for node in c.nodes.values():
