@@ -1,4 +1,4 @@
-# Helpers of the end-to-end tests; tests/e2e/run finds them in the build directory.
+# Helpers of the end-to-end tests, which find them in the build directory.
 executable('client_heirs', files('client_heirs.c'), dependencies: client_dep)
 executable('flock_diff', files('flock_diff.c'))
 executable('lockf_locker', files('lockf_locker.c'))

@@ -5,7 +5,7 @@ import sys
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from catalog import CASE_RUNNER, E2E, MOUNT_RUNNER, UnknownName, entries, groups, select  # noqa: E402
+from catalog import E2E, UnknownName, entries, groups, select  # noqa: E402
 from released import RELEASES  # noqa: E402
 
 ENTRIES = entries()
@@ -20,16 +20,16 @@ class Catalog(unittest.TestCase):
             self.assertTrue(descriptions[entry.group], f"tests/e2e/{entry.group}/__init__.py needs a docstring")
             self.assertNotIn(entry.name, descriptions, f"{entry.path} has the name of a subject or tier")
 
-    def test_each_name_goes_to_its_runner(self):
+    def test_cases_and_mount_tests_are_told_apart(self):
         names = ["restore", "fs_flock", "chaos", "fs_commands.test_keep", str(E2E / "locking/case_close.py")]
-        self.assertEqual(select(ENTRIES, names), {CASE_RUNNER: ["chaos", "close", "restore"],
-                                                  MOUNT_RUNNER: ["fs_commands.test_keep", "fs_flock."]})
+        self.assertEqual(select(ENTRIES, names),
+                         (["chaos", "close", "restore"], ["fs_commands.test_keep", "fs_flock."]))
 
     def test_name_without_suffix_selects_all_variants(self):
-        self.assertEqual(select(ENTRIES, ["upgrade"]), {CASE_RUNNER: sorted(f"upgrade-{v}" for v in RELEASES)})
+        self.assertEqual(select(ENTRIES, ["upgrade"]), (sorted(f"upgrade-{v}" for v in RELEASES), []))
 
     def test_subject_includes_cases_outside_its_folder(self):
-        self.assertLessEqual({"backup", "restore"}, set(select(ENTRIES, ["recovery"])[CASE_RUNNER]))
+        self.assertLessEqual({"backup", "restore"}, set(select(ENTRIES, ["recovery"])[0]))
 
     def test_wrong_name_is_rejected_with_a_suggestion(self):
         for wrong, suggestion in (("retsore", "restore"), ("revoke", "cert_revoke"), ("smoke", "tests/run smoke"),

@@ -1,4 +1,4 @@
-"""Which tests of the releases tests/released/old-tests runs.
+"""Which tests of the releases old_tests.py runs.
 
 A name is a case ("cli" is case_cli.py) or a module of mount tests ("fs_acquire").  Tests are grouped by the
 programs that come from the release: None (no program), "nodes" or "clients".

@@ -24,7 +24,7 @@ PROBE = """
 
 def main(t):
     if "HOLDFAST_TEST_HIDDEN" not in os.environ:
-        raise Skip("this case mounts over /usr/local/sbin, so it runs only under tests/e2e/run")
+        raise Skip("this case mounts over /usr/local/sbin, so it runs only under tests/isolate")
     c, a, b = two_mounts(t, nodes=1)
     os.close(a.acquire("job"))
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/usr/local/sbin"], check=True)

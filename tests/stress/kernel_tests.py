@@ -1,15 +1,16 @@
-"""The tests that tests/stress/old_kernel runs."""
-import glob
+"""The tests that run on older kernels, and their jobs."""
 import os
 import re
+import subprocess
 import sys
-from dataclasses import dataclass
 from pathlib import Path
 
-E2E = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "e2e")
-sys.path.insert(0, os.path.join(E2E, "lib"))
-from cases import all_cases  # noqa: E402
-from seed import SEED  # noqa: E402,F401
+from cases import all_cases
+from runner.end_to_end import MOUNT_TESTS, EndToEnd
+from runner.job import SKIPPED, TESTS, Job
+from user_mode_linux import RELEASES, Kernel
+
+FUNCTION = re.compile(r"^def (test_\w+)", re.M)
 
 # All mount tests, the differential test, and the cluster cases in which a mount loses its cluster or its daemon.
 ALL = """
@@ -40,44 +41,51 @@ TOO_SLOW = {
 }
 
 
-@dataclass
-class Job:
-    """The tests that share one boot of the kernel."""
-    name: str
-    path: str
-    runner: str
-    tests: list[str]
-
-    def command(self, build):
-        return [os.path.join(E2E, self.runner), build, *self.tests]
-
-    def seconds(self):
-        found = re.search(r"^# seconds: (\d+)$", Path(self.path).read_text(encoding="utf-8"), re.M)
-        return int(found[1]) if found else 0
-
-
-def all_jobs():
-    for path in sorted(glob.glob(os.path.join(E2E, "fs", "fs_*.py"))):
-        module = Path(path).stem
-        functions = re.findall(r"^def (test_\w+)", Path(path).read_text(encoding="utf-8"), re.M)
-        yield Job(module, path, "fs/run", [f"{module}.{function}" for function in functions])
-    for case in all_cases():
-        yield Job(case.name, case.path, "run", [case.name])
-
-
 def matches(test, name):
     return test.startswith(name) if name.startswith("fs_") else test == name
 
 
-def select(names, is_short):
-    """Return the jobs, longest first, and the entries of TOO_SLOW that they omit."""
+def select(build, names, is_short):
+    """Return the jobs that a kernel runs, each in a boot of its own, and the entries of TOO_SLOW that they omit."""
     wanted = names or (SHORT if is_short else ALL)
-    jobs = list(all_jobs())
+    e2e, cases = EndToEnd(build), all_cases()
+    modules = {path.stem: [f"{path.stem}.{name}" for name in FUNCTION.findall(path.read_text("utf-8"))]
+               for path in sorted(MOUNT_TESTS.glob("fs_*.py"))}
+    tests = [*(case.name for case in cases), *(test for tests in modules.values() for test in tests)]
     for name in (*wanted, *TOO_SLOW):
-        if not any(matches(test, name) for job in jobs for test in job.tests):
+        if not any(matches(test, name) for test in tests):
             sys.exit(f"tests/stress/old_kernel: unknown test '{name}'; tests/cases lists the tests")
-    omitted = {test: reason for test, reason in TOO_SLOW.items()
-               if test not in names and any(matches(test, name) for name in wanted)}
-    for job in jobs:
-        job.tests = [test for test in job.tests if test not in omitted and any(matches(test, name) for name in wanted)]
-    return sorted((job for job in jobs if job.tests), key=Job.seconds, reverse=True), omitted
+    selected = {test for test in tests if any(matches(test, name) for name in wanted)}
+    omitted = {test: reason for test, reason in TOO_SLOW.items() if test in selected and test not in names}
+    chosen = {module: tuple(test for test in tests if test in selected and test not in omitted)
+              for module, tests in modules.items()}
+    return [*(e2e.case(case) for case in cases if case.name in selected),
+            *(e2e.module(module, tests) for module, tests in chosen.items() if tests)], omitted
+
+
+def skipped(name, reason):
+    return Job(name, ["sh", "-c", f'echo "skipped: $0"; exit {SKIPPED}', reason])
+
+
+def jobs(build: Path, versions=tuple(RELEASES), names=(), is_short=False) -> list[Job]:
+    """Return the jobs for these kernels, after downloading them if necessary."""
+    if os.uname().machine != "x86_64":
+        return [skipped("old-kernels", "User-mode Linux needs an x86-64 host")]
+    inner, omitted = select(build, names, is_short)
+    inner.sort(key=lambda job: -job.seconds)
+    processors = sorted(os.sched_getaffinity(0))
+    found = []
+    for version in versions:
+        try:
+            Kernel(version, str(build))
+        except subprocess.CalledProcessError:
+            sys.exit(f"tests/stress/old_kernel: cannot download Linux {version}; check that apt's mirror has Debian "
+                     f"{RELEASES[version]}")
+        found += [skipped(f"linux-{version}/{test}", reason) for test, reason in omitted.items()]
+        for i, job in enumerate(inner):
+            # Each system call switches between two processes, which is much faster on one processor.
+            boot = ["taskset", "--cpu-list", str(processors[i % len(processors)]), str(TESTS / "python"), "-m",
+                    "user_mode_linux", version, str(build)]
+            found.append(Job(f"linux-{version}/{job.name}", [*boot, *job.command], 3 * job.seconds + 15, 1800,
+                             has_totals=job.has_totals))
+    return found

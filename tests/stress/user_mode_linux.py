@@ -1,16 +1,17 @@
 #!/usr/bin/python3
 """Run a command on the kernel of a Debian release, which runs as a process (the package user-mode-linux).
 
+    python3 -m user_mode_linux VERSION BUILDDIR COMMAND...
+
 The guest sees the host's files read-only, and keeps what it writes in memory.  This file is also its first process."""
-import contextlib
 import ctypes
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import tempfile
-import threading
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 RELEASES = {"5.10": "bullseye", "6.1": "bookworm", "6.12": "trixie"}
@@ -32,7 +33,7 @@ if ! all/usr/bin/linux.uml --version 2>&1; then
     patchelf --set-interpreter "$libraries/ld-linux-x86-64.so.2" --set-rpath "$libraries" all/usr/bin/linux.uml
 fi
 """
-LIMIT_S = 1800  # Catches a hung kernel.  The tests have their own, shorter limits.
+STATUS = "exit status in the guest:"
 POWER_OFF = 0x4321FEDC  # Argument of reboot(2).
 
 
@@ -40,8 +41,6 @@ class Kernel:
     def __init__(self, version, build):
         self.build = build
         self.directory = os.path.join(build, "user-mode-linux-" + version)
-        self.mutex = threading.Lock()
-        self.running = {}  # The processor of each process.
         if not os.path.exists(self.directory):
             with tempfile.TemporaryDirectory(dir=build) as work:
                 os.chmod(work, 0o755)
@@ -56,36 +55,24 @@ class Kernel:
                 "init=" + os.path.abspath(__file__), "--", job]
 
     def run(self, command):
-        """Boot the kernel, run the command and return its output."""
+        """Boot the kernel, run the command, print its output and return its exit status."""
         env = {name: value for name, value in os.environ.items() if name in ("PATH", "HOLDFAST_TEST_SEED")}
         with tempfile.TemporaryDirectory(prefix="holdfast-", dir="/dev/shm") as work, \
                 tempfile.NamedTemporaryFile("w", dir=self.directory) as job:
             # The kernel's command line has room for only 32 arguments.
             json.dump({"directory": self.directory, "build": self.build, "command": command, "env": env}, job)
             job.flush()
-            with self.mutex:
-                # Each system call switches between two processes, which is much faster on one processor.
-                processor = min(os.sched_getaffinity(0), key=list(self.running.values()).count)
-                process = subprocess.Popen(
-                    ["taskset", "--cpu-list", str(processor), *self.argv(work, job.name)], stdin=subprocess.DEVNULL,
-                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
-                    env=dict(env, TMPDIR=work, LD_PRELOAD=self.build + "/tests/e2e/full_xstate.so"),
-                    start_new_session=True)
-                self.running[process] = processor
-            try:
-                return process.communicate(timeout=LIMIT_S)[0]
-            except subprocess.TimeoutExpired:
-                os.killpg(process.pid, signal.SIGKILL)
-                return process.communicate()[0]
-            finally:
-                with self.mutex:
-                    del self.running[process]
-
-    def kill_all(self):
-        with self.mutex:
-            for process in self.running:
-                with contextlib.suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGKILL)
+            process = subprocess.Popen(
+                self.argv(work, job.name), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                text=True, errors="replace", start_new_session=True,
+                env=dict(env, TMPDIR=work, LD_PRELOAD=self.build + "/tests/e2e/full_xstate.so"))
+            signal.signal(signal.SIGTERM, lambda *_: os.killpg(process.pid, signal.SIGKILL))
+            output = process.communicate()[0]
+        print(re.sub(rf"^({STATUS}|reboot:).*\n", "", output, flags=re.M), end="")
+        status = re.search(rf"^{STATUS} (\d+)$", output, re.M)
+        if not status:
+            print("FAILED: the kernel exited without a result")
+        return int(status[1]) if status else 1
 
 
 # ---- In the guest ----
@@ -122,8 +109,9 @@ def first_process(directory, build, command, env):
         mount_file_systems(build)
         enable_modules(directory)
         process = subprocess.Popen(command)
-        while os.wait()[0] != process.pid:  # As PID 1, also reap orphans.
+        while (ended := os.wait())[0] != process.pid:  # As PID 1, also reap orphans.
             pass
+        print(STATUS, os.waitstatus_to_exitcode(ended[1]))
     except (OSError, subprocess.CalledProcessError) as error:  # No traceback appears after the power-off.
         print(f"cannot run {command[0]} in User-mode Linux: {error}")
     finally:
@@ -131,6 +119,8 @@ def first_process(directory, build, command, env):
         ctypes.CDLL(None).reboot(POWER_OFF)
 
 
-if __name__ == "__main__":
+if __name__ == "__main__" and os.getpid() != 1:
+    sys.exit(Kernel(*sys.argv[1:3]).run(sys.argv[3:]))
+elif __name__ == "__main__":
     with open(next(word for word in sys.argv[1:] if word.startswith("/"))) as description:
         first_process(**json.load(description))

@@ -1,4 +1,4 @@
-"""The names, subjects and summaries of the end-to-end tests of both runners, for tests/cases."""
+"""The names, subjects and summaries of the end-to-end tests, for tests/cases."""
 import difflib
 import re
 import sys
@@ -8,8 +8,6 @@ from pathlib import Path
 from cases import TESTS, TIERS, all_cases
 
 E2E = Path(TESTS).resolve() / "e2e"
-CASE_RUNNER = E2E / "run"
-MOUNT_RUNNER = E2E / "fs" / "run"
 
 
 class UnknownName(Exception):
@@ -77,17 +75,17 @@ def remedy(tests: list[Entry], name: str) -> str:
     return "run tests/cases to list all tests"
 
 
-def select(tests: list[Entry], names: list[str]) -> dict[Path, list[str]]:
-    """Return the arguments for each runner that has one of the named tests."""
+def select(tests: list[Entry], names: list[str]) -> tuple[list[str], list[str]]:
+    """Return the named cases, and the beginnings of the named mount tests' MODULE.FUNCTION."""
     cases, mount_tests = set(), set()
     for name in names:
         path = Path(name).resolve()
         if matches := [entry for entry in tests if name in entry.aliases() or path == entry.path]:
             cases |= {entry.name for entry in matches if entry.group != "fs"}
-            # The mount runner selects by substring.  The dot keeps fs_flock from selecting fs_flock_diff.
+            # The dot keeps fs_flock from selecting fs_flock_diff.
             mount_tests |= {entry.name + "." for entry in matches if entry.group == "fs"}
-        elif any(name in entry.functions() for entry in tests):
+        elif ".test_" in name and any(test.startswith(name) for entry in tests for test in entry.functions()):
             mount_tests.add(name)
         else:
             raise UnknownName(f"unknown test '{name}'; {remedy(tests, name)}")
-    return {runner: sorted(chosen) for runner, chosen in ((MOUNT_RUNNER, mount_tests), (CASE_RUNNER, cases)) if chosen}
+    return sorted(cases), sorted(mount_tests)

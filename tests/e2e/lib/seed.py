@@ -1,4 +1,4 @@
-"""The seed of all random choices in end-to-end tests.  The runners print it.
+"""The seed of all random choices in end-to-end tests.  tests/run and tests/cases print it.
 
 It is 1 unless HOLDFAST_TEST_SEED is set.  `tests/run stress` sets a new one for each run."""
 import os

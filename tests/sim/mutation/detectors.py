@@ -9,7 +9,7 @@ from pathlib import Path
 RECORD = Path(__file__).with_name("detected-by")
 HEADER = "# The test or seed that detects each mutation.  `tests/sim/mutations --record` updates this file.\n"
 SEEDED = {"sim": "tests/sim/sim", "model": "tests/model/model", "fairness": "tests/model/model_fairness"}
-RUNNERS = {"mount": "tests/e2e/fs/run", "e2e": "tests/e2e/run"}
+END_TO_END = ("mount", "e2e")
 PRODUCT = ["fs/mount.holdfast", "raftstore/node/holdfastd", "tools/holdfast", "tools/gateway/holdfast-gateway"]
 # The lines that explain a failure, most specific first.
 REASONS = [r"^seed \d+ failed.*?: (.*)", r"(Assertion .* failed)", r"^\[  FAILED  \] (\w+)$",
@@ -23,7 +23,7 @@ def is_seeded(detector: str) -> bool:
 def targets(detector: str) -> list[str]:
     """Return the programs that the detector needs, relative to a build directory."""
     kind, name = detector.split()[:2]
-    if kind in RUNNERS:
+    if kind in END_TO_END:
         return PRODUCT
     return [f"tests/unit/test_{name}" if kind == "unit" else SEEDED[kind]]
 
@@ -31,14 +31,15 @@ def targets(detector: str) -> list[str]:
 def command(detector: str, build: str) -> list[str]:
     """Return the detector's command line, relative to the source tree."""
     kind, *arguments = detector.split()
-    if kind in RUNNERS:
-        return [RUNNERS[kind], build, *arguments]
+    if kind in END_TO_END:
+        return ["tests/cases", "--no-rebuild", "-C", build, *arguments]
     program = f"{build}/{targets(detector)[0]}"
     return ["tests/isolate", program] if kind == "unit" else [program, *arguments]
 
 
 def reason(output: str) -> str:
     """Return one line that explains why a detector failed."""
+    output = re.sub(r"^  \| ", "", output, flags=re.MULTILINE)  # tests/cases indents the output of a test.
     matches = (re.search(pattern, output, re.MULTILINE) for pattern in REASONS)
     return next((match[1][:200] for match in matches if match), "no output")
 
