@@ -1,5 +1,5 @@
-# .ci/run, or one suite of tests/run if another workflow names one.  It runs on Debian 13; the deploy tier creates root
-# file systems of the other releases.
+# The suites of .ci/run as parallel jobs, or one suite of tests/run if another workflow names one.  It runs on Debian 13;
+# the deploy tier creates root file systems of the other releases.
 name: Tests
 
 on:
@@ -27,7 +27,13 @@ defaults:
 
 jobs:
   run:
-    name: ${{ inputs.suite || '.ci/run' }}
+    strategy:
+      fail-fast: false
+      matrix:
+        suites: >-
+          ${{ fromJSON(inputs.suite && format('["{0}"]', inputs.suite) ||
+          '["unit model sim smoke old-kernel-short", "lint", "asan-unit", "e2e"]') }}
+    name: ${{ matrix.suites }}
     runs-on: ubuntu-24.04
     timeout-minutes: 100
     container:
@@ -50,16 +56,25 @@ jobs:
           fetch-depth: 0 # Tests build what was released from the history.
           persist-credentials: false
       - run: .ci/container
+      - name: Restore the caches of the compiler and of clang-tidy
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            ~/.cache/ccache
+            ~/.cache/holdfast/clang-tidy
+          key: compiler-${{ matrix.suites }}-${{ github.sha }}
+          restore-keys: compiler-${{ matrix.suites }}-
       - name: Install micromamba # Tests install Terraform, Kubernetes and MinIO with it.
         if: inputs.suite
         uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
       - name: Run the tests
-        run: if [ -n "$SUITE" ]; then tests/run "$SUITE"; else .ci/run; fi
+        run: read -r -a suites <<<"$SUITES" && tests/run "${suites[@]}"
         timeout-minutes: 85
         env:
-          SUITE: ${{ inputs.suite }}
+          SUITES: ${{ matrix.suites }}
+          CCACHE_MAXSIZE: 1G # GitHub keeps 10 GB of caches for a repository.
           HOLDFAST_TEST_KEEP: cases # That failed; "1" would keep whole systems.
       - name: Gather what may tell why
         if: failure()
@@ -67,6 +82,6 @@ jobs:
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:
-          name: remains-${{ inputs.suite || 'ci' }}
+          name: remains-${{ matrix.suites }}
           path: remains
           retention-days: 14
