@@ -3,7 +3,12 @@
  * Every effect of an applied command is copied, unencoded, into a ring buffer, so that a
  * reconnecting client can resume after the last event that it received. The ring grows on demand up
  * to EVENTS_RECORDS_MAX records and EVENTS_BYTES_MAX bytes, and drops events older than
- * EVENTS_AGE_MS. An effect is encoded once, and only if a subscriber matches. Loop thread only. */
+ * EVENTS_AGE_MS. An effect is encoded only if a subscriber matches. Loop thread only.
+ *
+ * An effect finds its subscribers in an index of prefixes. Each turn of the event loop has a budget
+ * for deliveries. A subscriber that the budget does not cover, or that resumes from an earlier
+ * index, is behind: it leaves the index and has a position in the ring. events_flush() serves these
+ * subscribers round-robin until they have caught up. */
 #ifndef HOLDFAST_LISTENER_EVENTS_H
 #define HOLDFAST_LISTENER_EVENTS_H
 
@@ -18,22 +23,39 @@
 #define EVENTS_BYTES_MAX    (16u * 1024u * 1024u)
 #define EVENTS_AGE_MS       UINT64_C(120000)
 #define EVENTS_PREFIXES_MAX 256u /* Path prefixes per subscriber. */
+/* Budget of events_flush(), and of the effects between two of its calls. A step takes about 10 ns. */
+#define EVENTS_TURN_STEPS UINT64_C(300000)
 
 struct events;
+struct events_prefix;
+
+/* The place of an effect in the ring buffer. */
+struct events_position {
+    const struct chunk *chunk;
+    uint64_t chunk_number; /* Tells whether `chunk` still exists. */
+    size_t offset;
+};
 
 /* A subscriber to events. The caller allocates it and zeroes it before first use. */
 struct events_sub {
-    uint64_t session_id;    /* Session whose events are delivered; 0 = none. */
-    struct bytes *prefixes; /* The array and each prefix are owned. */
+    uint64_t session_id;            /* Session whose events are delivered; 0 = none. */
+    struct events_prefix *prefixes; /* Owned; sorted and without duplicates. */
     unsigned n_prefixes;
     uint64_t after_index; /* Only events after this log index are delivered. */
     uint64_t last_serial; /* Serial number of the last delivered effect. */
+    uint64_t last_turn;   /* The turn of that delivery. */
+    uint64_t number;      /* Orders the subscribers of one prefix. */
     bool active;
+    bool is_behind;
+    struct events_position next;         /* If it is behind: the next effect to examine. */
     LIST_ENTRY(events_sub) session_link; /* In the hash bucket of `session_id`. */
-    LIST_ENTRY(events_sub) prefix_link;  /* In the list of subscribers with prefixes. */
+    TAILQ_ENTRY(events_sub) behind_link;
     /* Called with each event, encoded as one `events` field of the protobuf message Events,
      * including its tag. The bytes are valid only during the call. */
     void (*deliver)(void *arg, struct bytes field);
+    /* Called if the ring has dropped events that the subscriber has yet to receive. The
+     * subscription has then ended. */
+    void (*overrun)(void *arg);
     /* Optional filter for matching effects. Returns `effect`, a modified copy in `room`, or NULL to
      * drop the event. */
     const struct lock_effect *(*filter)(void *arg,
@@ -78,7 +100,7 @@ void events_unsubscribe(struct events *e, struct events_sub *sub);
 struct events_sub *
 events_subscriber(struct events *e, uint64_t session_id, const struct events_sub *after);
 
-/* Send one subscriber an event that does not come from the log.
+/* Send one subscriber an event that does not come from the log, after events_catch_up().
  *
  * @index: the last applied log index. */
 void events_send(struct events *e,
@@ -89,8 +111,18 @@ void events_send(struct events *e,
 /* Return true if all events after `from_index` are still stored. */
 bool events_can_replay(const struct events *e, uint64_t from_index);
 
-/* Deliver the stored events after `sub->after_index` that match the subscription. */
+/* Start to deliver the stored events after `sub->after_index` that match the subscription. */
 void events_replay(struct events *e, struct events_sub *sub, int64_t wall_offset_ns);
+
+/* Serve the subscribers that are behind, and renew the budget. Call once per turn. */
+void events_flush(struct events *e);
+
+/* Return true if a subscriber is behind, so that events_flush() must be called without waiting. */
+bool events_are_pending(const struct events *e);
+
+/* Deliver all pending events of one subscriber now, before output that must not overtake them. If
+ * the turn has already used three times its budget, call `sub->overrun` instead. Accepts NULL. */
+void events_catch_up(struct events *e, struct events_sub *sub);
 
 unsigned events_n_subs(const struct events *e);
 uint64_t events_bytes(const struct events *e); /* Memory used by the ring buffer. */
@@ -106,6 +138,7 @@ struct events_counts {
     uint64_t other_ends; /* Holds that were broken, lost with their session, and so on. */
     uint64_t sessions_ended;
     uint64_t delivered; /* Events sent, counted once per subscriber. */
+    uint64_t steps;     /* Work for subscribers, in the unit of EVENTS_TURN_STEPS. */
 };
 struct events_counts events_counts(const struct events *e);
 

@@ -8,8 +8,10 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -19,6 +21,7 @@ struct sink {
     unsigned n;
     uint64_t first_index, last_index;
     char last_path[64];
+    bool is_overrun;
 };
 
 static void sink_deliver(void *arg, struct bytes field)
@@ -44,6 +47,11 @@ static void sink_deliver(void *arg, struct bytes field)
     arena_deinit(&arena);
 }
 
+static void sink_overrun(void *arg)
+{
+    ((struct sink *)arg)->is_overrun = true;
+}
+
 static void
 subscribe(struct events *e, struct sink *s, uint64_t session_id, const char *prefix, uint64_t after)
 {
@@ -56,6 +64,7 @@ subscribe(struct events *e, struct sink *s, uint64_t session_id, const char *pre
         request.n_prefixes = 1;
     }
     s->sub.deliver = sink_deliver;
+    s->sub.overrun = sink_overrun;
     s->sub.arg = s;
     assert_int_equal(events_subscribe(e, &s->sub, &request), 0);
     s->sub.after_index = after;
@@ -71,6 +80,19 @@ static void add(struct events *e, uint64_t index, uint64_t session_id, const cha
                                  .text = bytes_str("ann on a")};
     struct lock_effects effects = {.list = &effect, .n = 1};
     events_add(e, index, index, 0, &effects, 0);
+}
+
+/* Run turns until no event is pending. Return: the most events that one of them delivered. */
+static uint64_t drain(struct events *e)
+{
+    uint64_t n_max = 0;
+    do {
+        struct events_counts before = events_counts(e);
+        events_flush(e);
+        assert_true(events_counts(e).steps - before.steps < 2 * EVENTS_TURN_STEPS);
+        n_max = MAX(n_max, events_counts(e).delivered - before.delivered);
+    } while (events_are_pending(e));
+    return n_max;
 }
 
 static void test_subscribers_receive_events_by_prefix(void **state)
@@ -93,6 +115,10 @@ static void test_subscribers_receive_events_by_prefix(void **state)
         events_unsubscribe(e, &s.sub);
         add(e, 2, 9, cases[i].path);
         assert_int_equal(s.n, cases[i].matches);
+        subscribe(e, &s, 0, cases[i].prefix, 1);
+        events_replay(e, &s.sub, 0);
+        assert_int_equal(s.n, 2 * cases[i].matches);
+        events_unsubscribe(e, &s.sub);
         events_free(e);
     }
 }
@@ -159,6 +185,7 @@ static void test_replay_finds_every_session(void **state)
         struct sink s = {0};
         subscribe(e, &s, id, NULL, 0);
         events_replay(e, &s.sub, 0);
+        (void)drain(e);
         assert_int_equal(s.n, id <= SESSIONS ? 2 : 0);
         events_unsubscribe(e, &s.sub);
     }
@@ -180,6 +207,7 @@ static void test_full_ring_drops_the_oldest_events(void **state)
     struct sink s = {0};
     subscribe(e, &s, 0, "even", n - 30000);
     events_replay(e, &s.sub, 0);
+    (void)drain(e);
     assert_int_equal(s.n, 15000);
     assert_true(s.first_index > n - 30000);
     assert_int_equal(s.last_index, n - n % 2);
@@ -225,6 +253,136 @@ static void test_too_many_prefixes_are_rejected(void **state)
     events_free(e);
 }
 
+enum { WATCHERS = 5000 };
+
+static void free_watchers(struct events *e, struct sink *sinks)
+{
+    for (unsigned i = 0; i < WATCHERS; i++)
+        events_unsubscribe(e, &sinks[i].sub);
+    events_free(e);
+    free(sinks);
+}
+
+static void test_watchers_of_other_prefixes_add_few_steps(void **state)
+{
+    struct events *e = events_new();
+    struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
+    (void)state;
+    for (unsigned i = 0; i < WATCHERS; i++) {
+        char prefix[32];
+        (void)snprintf(prefix, sizeof prefix, "services/web%u", i);
+        subscribe(e, &sinks[i], 0, prefix, 0);
+    }
+    add(e, 1, 9, "services/web/a/b/c/d/e/f");
+    assert_int_equal(events_counts(e).delivered, 0);
+    assert_uint_in_range(events_counts(e).steps, 1, 100);
+    add(e, 2, 9, "services/web17/a");
+    assert_int_equal(events_counts(e).delivered, 1);
+    assert_int_equal(sinks[17].n, 1);
+    free_watchers(e, sinks);
+}
+
+static void test_overlapping_prefixes_deliver_an_event_once(void **state)
+{
+    static const char *const paths[] = {"a/b", "z", "a-b", "a", "a/b", "a/b/c"};
+    struct events *e = events_new();
+    struct sink s = {.sub = {.deliver = sink_deliver, .arg = &s}};
+    Hf__Subscribe request = HF__SUBSCRIBE__INIT;
+    ProtobufCBinaryData prefixes[6];
+    (void)state;
+    for (request.prefixes = prefixes; request.n_prefixes < 6; request.n_prefixes++)
+        prefixes[request.n_prefixes] = pack_binary(bytes_str(paths[request.n_prefixes]));
+    add(e, 1, 9, "a/b/c");
+    add(e, 2, 9, "a-c");
+    assert_int_equal(events_subscribe(e, &s.sub, &request), 0);
+    events_replay(e, &s.sub, 0);
+    add(e, 3, 9, "a/b/c");
+    add(e, 4, 9, "a-c");
+    assert_int_equal(s.n, 2);
+    events_unsubscribe(e, &s.sub);
+    events_free(e);
+}
+
+static void test_watchers_of_one_prefix_are_served_over_several_turns(void **state)
+{
+    struct events *e = events_new();
+    struct sink *sinks = calloc(WATCHERS, sizeof *sinks), owner = {0};
+    uint64_t index = 0;
+    (void)state;
+    for (unsigned i = 0; i < WATCHERS; i++)
+        subscribe(e, &sinks[i], 0, "jobs", 0);
+    subscribe(e, &owner, 9, NULL, 0);
+    for (unsigned turn = 0; turn < 5; turn++) {
+        struct events_counts before = events_counts(e);
+        for (unsigned i = 0; i < 20; i++)
+            add(e, ++index, 9, "jobs/a");
+        assert_uint_in_range(events_counts(e).delivered - before.delivered, 1, 2 * WATCHERS);
+        assert_int_equal(owner.n, index);
+        events_flush(e);
+    }
+    assert_uint_in_range(drain(e), 1, 2 * WATCHERS);
+    add(e, ++index, 9, "jobs/a"); /* The watchers are in the index again. */
+    (void)drain(e);
+    for (unsigned i = 0; i < WATCHERS; i++)
+        assert_int_equal(sinks[i].n, index);
+    events_unsubscribe(e, &owner.sub);
+    free_watchers(e, sinks);
+}
+
+static void test_resuming_watchers_are_served_over_several_turns(void **state)
+{
+    struct events *e = events_new();
+    struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
+    (void)state;
+    for (uint64_t i = 1; i <= 2000; i++)
+        add(e, i, 9, i % 100 == 0 ? "jobs/a" : "other");
+    for (unsigned i = 0; i < WATCHERS; i++) {
+        subscribe(e, &sinks[i], 0, "jobs", 100);
+        events_replay(e, &sinks[i].sub, 0);
+    }
+    add(e, 2001, 9, "jobs/a");
+    assert_true(events_counts(e).steps < 2 * EVENTS_TURN_STEPS);
+    (void)drain(e);
+    for (unsigned i = 0; i < WATCHERS; i++)
+        assert_int_equal(sinks[i].n, 20);
+    free_watchers(e, sinks);
+}
+
+static void test_only_watchers_that_are_behind_the_ring_are_overrun(void **state)
+{
+    struct events *e = events_new();
+    struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
+    const unsigned n = EVENTS_RECORDS_MAX + 5000;
+    (void)state;
+    for (unsigned i = 0; i < WATCHERS; i++)
+        subscribe(e, &sinks[i], 0, "", 0);
+    for (unsigned i = 0; i < n; i++)
+        add(e, 1, 9, "a");
+    (void)drain(e);
+    assert_int_equal(sinks[0].n, n);
+    for (unsigned i = 0; i < WATCHERS; i++)
+        assert_int_equal(sinks[i].is_overrun, sinks[i].n < n);
+    free_watchers(e, sinks);
+}
+
+static void test_catching_up_out_of_turn_is_limited(void **state)
+{
+    struct events *e = events_new();
+    struct sink *sinks = calloc(WATCHERS, sizeof *sinks);
+    (void)state;
+    for (uint64_t i = 1; i <= 1000; i++)
+        add(e, i, 9, "a");
+    for (unsigned i = 0; i < WATCHERS; i++) {
+        subscribe(e, &sinks[i], 0, "a", 0);
+        events_replay(e, &sinks[i].sub, 0);
+        events_catch_up(e, &sinks[i].sub);
+        assert_int_equal(sinks[i].is_overrun, sinks[i].n < 1000);
+    }
+    assert_false(sinks[0].is_overrun);
+    assert_true(events_counts(e).steps < 4 * EVENTS_TURN_STEPS);
+    free_watchers(e, sinks);
+}
+
 static void test_histogram_reports_recent_quantiles(void **state)
 {
     struct histogram h = {0};
@@ -252,6 +410,12 @@ int main(void)
         cmocka_unit_test(test_full_ring_drops_the_oldest_events),
         cmocka_unit_test(test_ring_frees_the_memory_of_old_events),
         cmocka_unit_test(test_too_many_prefixes_are_rejected),
+        cmocka_unit_test(test_watchers_of_other_prefixes_add_few_steps),
+        cmocka_unit_test(test_overlapping_prefixes_deliver_an_event_once),
+        cmocka_unit_test(test_watchers_of_one_prefix_are_served_over_several_turns),
+        cmocka_unit_test(test_resuming_watchers_are_served_over_several_turns),
+        cmocka_unit_test(test_only_watchers_that_are_behind_the_ring_are_overrun),
+        cmocka_unit_test(test_catching_up_out_of_turn_is_limited),
         cmocka_unit_test(test_histogram_reports_recent_quantiles),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
