@@ -137,6 +137,13 @@ void conn_event(void *arg, struct bytes field)
         conn_seal_events(c);
 }
 
+void conn_overrun(void *arg)
+{
+    struct conn *c = arg;
+    (void)stream_out(c->stream); /* Schedules the flush that closes the connection. */
+    c->doomed = true;
+}
+
 static void conn_flushing(void *arg)
 {
     struct conn *c = arg;
@@ -293,8 +300,10 @@ static void admit_queued(struct scheduler *s, uint64_t now_ns)
         conn_dequeued(q, FRAME_OVERDUE);
 }
 
-static uint64_t schedulers_due_ns(const struct listener *l)
+static uint64_t work_due_ns(const struct listener *l)
 {
+    if (events_are_pending(l->config.events))
+        return 0;
     uint64_t commands_ns = scheduler_due_ns(&l->schedulers[LANE_COMMANDS]);
     uint64_t reads_ns = scheduler_due_ns(&l->schedulers[LANE_READS]);
     return commands_ns < reads_ns ? commands_ns : reads_ns;
@@ -304,13 +313,14 @@ uint64_t listener_flush(struct listener *l, uint64_t now_ns)
 {
     for (unsigned lane = 0; lane < LANES; lane++)
         admit_queued(&l->schedulers[lane], now_ns);
-    uint64_t probe_ns = holder_probe_flush(l, now_ns), queued_ns = schedulers_due_ns(l);
+    events_flush(l->config.events);
+    uint64_t probe_ns = holder_probe_flush(l, now_ns), queued_ns = work_due_ns(l);
     return probe_ns < queued_ns ? probe_ns : queued_ns;
 }
 
 bool listener_can_admit(const struct listener *l)
 {
-    return schedulers_due_ns(l) == 0;
+    return work_due_ns(l) == 0;
 }
 
 void listener_sweep(struct listener *l)

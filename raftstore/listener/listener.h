@@ -214,7 +214,8 @@ void listener_drain(struct listener *l);
 uint64_t listener_flush(struct listener *l, uint64_t now_ns);
 
 /* Return true if requests have completed since listener_flush() and queued ones can take their
- * place.  The caller must then call listener_flush() again without waiting. */
+ * place, or if events are pending.  The caller must then call listener_flush() again without
+ * waiting. */
 bool listener_can_admit(const struct listener *l);
 
 /* Close connections whose hello has timed out. Call about once a second. */

@@ -182,6 +182,9 @@ void conn_seal_events(struct conn *c);
 /* Add one encoded event to the connection's next Events frame (events_sub.deliver callback). */
 void conn_event(void *arg, struct bytes field);
 
+/* Disconnect a client that is too far behind its events (events_sub.overrun callback). */
+void conn_overrun(void *arg);
+
 /* Submit a command to the node, unless its client has disconnected.
  *
  * Return: false if the command was not submitted. The request is then freed, and a connected client

@@ -611,8 +611,11 @@ static void on_subscribe(struct conn *c, uint64_t frame_id, const Hf__Subscribe 
     if (c->sub == NULL) {
         c->sub = xcalloc(1, sizeof *c->sub);
         c->sub->deliver = conn_event;
+        c->sub->overrun = conn_overrun;
         c->sub->arg = c;
     }
+    if (s->from_index == 0) /* The new subscription starts where the old one ends. */
+        events_catch_up(l->config.events, c->sub);
     c->sub->filter = l->policy != NULL || c->access.level < LEVEL_NEWEST ? conn_filter : NULL;
     if (events_subscribe(l->config.events, c->sub, s) < 0) {
         fail(c, frame_id, HF__FAILURE__CODE__BAD_REQUEST,
@@ -825,6 +828,9 @@ void listener_command_done(struct listener *l,
         fail_status(c, frame_id, status, NULL);
         return;
     }
+    /* A result follows the events before it, but a session's renewal must not depend on them. */
+    if (!batched || result->code != LOCK_OK)
+        events_catch_up(l->config.events, c->sub);
     struct buf *out = conn_out(c);
     if (out == NULL)
         return;

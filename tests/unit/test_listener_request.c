@@ -345,6 +345,71 @@ static void test_events_resume(void **state)
     lt_end(&t);
 }
 
+/* Subscribe with more stored events than one turn delivers.  This harness runs no further turns. */
+static void begin_behind(struct listener_test *t, struct raw *r)
+{
+    lt_begin(t);
+    for (unsigned i = 0; i < 2000; i++)
+        add_event(t, 10, 5, "mine");
+    lt_greet(t, r);
+    send_subscribe(r, 5, NULL, 9);
+    expect_subscribed(t, r, 9, false);
+    assert_true(listener_can_admit(t->listener));
+}
+
+static unsigned n_events_before(struct listener_test *t, struct raw *r, unsigned body_case)
+{
+    for (unsigned n = 0;;) {
+        const Hf__NodeFrame *f = lt_receive(t, r);
+        assert_non_null(f);
+        if (f->body_case == body_case)
+            return n;
+        n += (unsigned)f->events->n_events;
+    }
+}
+
+static void test_only_the_result_of_a_keepalive_overtakes_pending_events(void **state)
+{
+    (void)state;
+    for (unsigned is_keepalive = 0; is_keepalive < 2; is_keepalive++) {
+        struct listener_test t;
+        struct raw r;
+        begin_behind(&t, &r);
+        lt_send_command(&r, 6, is_keepalive ? LOCK_OP_SESSION_KEEPALIVE : LOCK_OP_ACQUIRE);
+        assert_true(net_run(&t.net, one_submitted, &t, 2000));
+        done(&t, 0, LOCK_OK);
+        assert_int_equal(n_events_before(&t, &r, HF__NODE_FRAME__BODY_RESULT) < 2000, is_keepalive);
+        raw_close(&r);
+        lt_end(&t);
+    }
+}
+
+static void test_new_subscription_follows_the_pending_events_of_the_old_one(void **state)
+{
+    struct listener_test t;
+    struct raw r;
+    (void)state;
+    begin_behind(&t, &r);
+    send_subscribe(&r, 5, "more", 0);
+    assert_int_equal(n_events_before(&t, &r, HF__NODE_FRAME__BODY_SUBSCRIBED), 2000);
+    raw_close(&r);
+    lt_end(&t);
+}
+
+static void test_client_whose_pending_events_are_dropped_is_disconnected(void **state)
+{
+    struct listener_test t;
+    struct raw r;
+    (void)state;
+    begin_behind(&t, &r);
+    assert_non_null(lt_receive(&t, &r));
+    events_lost(t.events, 10);
+    (void)listener_flush(t.listener, 0);
+    assert_true(raw_is_closed(&t.net, &r));
+    raw_close(&r);
+    lt_end(&t);
+}
+
 static void add_file_event(struct listener_test *t, uint64_t index, enum lock_effect_type type)
 {
     struct lock_effect effect = {.type = type, .token = index, .path = bytes_str("a/file")};
@@ -421,6 +486,9 @@ int main(void)
         cmocka_unit_test(test_query_outlives_its_frame),
         cmocka_unit_test(test_events_keep_their_order),
         cmocka_unit_test(test_events_resume),
+        cmocka_unit_test(test_only_the_result_of_a_keepalive_overtakes_pending_events),
+        cmocka_unit_test(test_new_subscription_follows_the_pending_events_of_the_old_one),
+        cmocka_unit_test(test_client_whose_pending_events_are_dropped_is_disconnected),
         cmocka_unit_test(test_old_clients_receive_no_small_file_events),
         cmocka_unit_test(test_admin_rejection_includes_the_reason),
     };
