@@ -13,6 +13,7 @@
 #define IDLE_FLUSH_NS   (60 * NS_PER_S)
 #define STALL_NS        (15 * NS_PER_S)
 #define STOP_S          2
+#define STEP_OPCODES    1000 /* A search checks this often whether it must stop. */
 
 STAILQ_HEAD(history_tasks, history_task);
 
@@ -33,7 +34,11 @@ struct history {
     struct history_tasks todo, done;
     struct wakeup *wakeup; /* NULL once the history is stopping. */
 
-    struct history_db db; /* Used only by the thread. */
+    atomic_size_t backlog_bytes; /* The tasks in `todo`. */
+
+    /* Used only by the thread. */
+    struct history_db db;
+    struct history_task *search;
 };
 
 struct history_task *history_task_new(enum history_task_type type, const Hf__Query *query)
@@ -49,7 +54,7 @@ struct history_task *history_task_new(enum history_task_type type, const Hf__Que
     return t;
 }
 
-static void task_free(struct history_task *t)
+void history_task_free(struct history_task *t)
 {
     if (t == NULL)
         return;
@@ -58,15 +63,37 @@ static void task_free(struct history_task *t)
     free(t);
 }
 
+/* The present holds of a search do not count, so that queries cannot displace batches. */
 static size_t task_bytes(const struct history_task *t)
 {
-    return sizeof *t + t->records.size;
+    return sizeof *t + (t->type == HISTORY_WRITE ? t->records.size : 0);
 }
 
 /* ---- The thread ---- */
 
-static bool try_task(struct history_db *d, struct history_task *t)
+/* Batches wait behind a search, which therefore stops long before they would be dropped. */
+static int search_must_stop(void *arg)
 {
+    struct history *h = arg;
+    h->search->n_steps++;
+    return h->search->is_canceled || h->backlog_bytes > QUEUE_BYTES_MAX / 2;
+}
+
+static void search_until_stopped(struct history *h, struct history_task *t)
+{
+    struct history_db *d = &h->db;
+    h->search = t;
+    sqlite3_progress_handler(d->sqlite, STEP_OPCODES, search_must_stop, h);
+    search_run(d, t);
+    sqlite3_progress_handler(d->sqlite, 0, NULL, NULL);
+    t->is_interrupted = d->error == SQLITE_INTERRUPT;
+    if (t->is_interrupted)
+        d->error = SQLITE_OK; /* The file is intact. */
+}
+
+static bool try_task(struct history *h, struct history_task *t)
+{
+    struct history_db *d = &h->db;
     bool writes = t->type == HISTORY_WRITE || t->type == HISTORY_IMPORT;
     if ((writes && !retention_has_room(d)) || !db_begin(d))
         return false;
@@ -77,6 +104,8 @@ static bool try_task(struct history_db *d, struct history_task *t)
         recorder_import(d, t);
     else if (t->type == HISTORY_NEXT_GAP)
         search_next_gap(d, &t->query);
+    else if (t->type == HISTORY_SEARCH)
+        search_until_stopped(h, t);
     else
         search_run(d, t);
     if (writes)
@@ -99,7 +128,8 @@ static void *run_thread(void *arg)
         }
         STAILQ_REMOVE_HEAD(&h->todo, link);
         pthread_mutex_unlock(&h->mutex);
-        t->status.is_failing = !try_task(&h->db, t);
+        h->backlog_bytes -= task_bytes(t);
+        t->status.is_failing = !try_task(h, t);
         t->status.n_gaps = h->db.n_gaps;
         pthread_mutex_lock(&h->mutex);
         STAILQ_INSERT_TAIL(&h->done, t, link);
@@ -127,10 +157,10 @@ static void complete(struct history *h, struct history_task *t)
         t->done(t->arg, t);
     }
     if (t->status.jobs == NULL || t->status.is_failing) {
-        task_free(t);
+        history_task_free(t);
         return;
     }
-    task_free(h->jobs_task);
+    history_task_free(h->jobs_task);
     buf_deinit(&t->records);
     h->jobs_task = t;
     h->status.jobs = t->status.jobs;
@@ -161,6 +191,7 @@ static void enqueue(struct history *h, uint64_t now_ns, struct history_task *t)
     if (h->queued_bytes == 0)
         h->progress_mono_ns = clock_mono_ns(clock_system());
     h->queued_bytes += task_bytes(t);
+    h->backlog_bytes += task_bytes(t);
     pthread_mutex_lock(&h->mutex);
     STAILQ_INSERT_TAIL(&h->todo, t, link);
     pthread_mutex_unlock(&h->mutex);
@@ -234,8 +265,8 @@ struct history_status history_status(const struct history *h)
 static void history_free(struct history *h)
 {
     for (struct history_task *t; (t = take_done(h)) != NULL;)
-        task_free(t);
-    task_free(h->jobs_task);
+        history_task_free(t);
+    history_task_free(h->jobs_task);
     wakeup_free(h->wakeup);
     pthread_mutex_destroy(&h->mutex);
     pthread_cond_destroy(&h->wake);

@@ -15,6 +15,7 @@
 #include "raftstore/lock/record.h"
 #include "raftstore/wire/pack.h"
 
+#include <stdatomic.h>
 #include <sys/queue.h>
 #include <uv.h>
 
@@ -71,6 +72,10 @@ struct history_task {
     struct history_position after, last; /* The range of the log that the task follows or stores. */
     uint64_t now_ns;                     /* Cluster time. */
     struct history_status status;
+    atomic_bool is_canceled; /* SEARCH: the loop sets this to stop the search. */
+    /* SEARCH: it was canceled, or gave way to a backlog of batches.  `page` is not valid. */
+    bool is_interrupted;
+    uint64_t n_steps; /* SEARCH: SQLite instructions that it has executed, in thousands. */
     /* Called on the loop.  The task is freed afterwards. */
     void (*done)(void *arg, struct history_task *task);
     void *arg;
@@ -100,6 +105,9 @@ void history_flush(struct history *h, uint64_t now_ns, bool always);
 
 /* Create a task with a copy of `query`, for history_submit(). */
 struct history_task *history_task_new(enum history_task_type type, const Hf__Query *query);
+
+/* Free a task that was not submitted.  NULL is accepted. */
+void history_task_free(struct history_task *t);
 
 /* Append a copy of a record to history_task.records. */
 void history_append(struct buf *records, uint64_t index, const struct lock_record *record);

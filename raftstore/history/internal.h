@@ -10,7 +10,7 @@
 
 #define SHARES         (HF__SHARE__SHARE_FREQUENT + 1)
 #define NAME_SLOTS     4096u
-#define STATEMENTS_MAX 48u
+#define STATEMENTS_MAX 64u
 
 /* An element of a batch.  The record's texts follow it.  A record with token 0 announces that the
  * wall clock showed `end_ns` at the cluster time `start_ns`. */
@@ -127,6 +127,30 @@ bool retention_has_room(const struct history_db *d);
 
 void search_run(struct history_db *d, struct history_task *task);
 void search_next_gap(struct history_db *d, Hf__Query *q);
+
+/* ranking.c */
+
+/* The totals of one name. */
+struct name_totals {
+    struct bytes path;
+    uint64_t holds, failed, waited_us, held_us;
+};
+
+/* Keeps the first `n_max` names in the order of a summary, in memory for twice that number. */
+struct ranking {
+    size_t n_max;
+    size_t n;
+    struct name_totals *names; /* Owned, with their paths. */
+    bool is_full;              /* The first `n_max` names are sorted, and others were dropped. */
+    struct name_totals after;  /* Only later names are ranked, unless `holds` is 0.  Owned. */
+};
+
+void ranking_add(struct ranking *r, const struct name_totals *t);
+/* Sort the names, and drop those beyond `n_max`. */
+void ranking_sort(struct ranking *r);
+/* Empty the ranking, for the names after its last one. */
+void ranking_continue(struct ranking *r);
+void ranking_deinit(struct ranking *r);
 
 /* jobs.c */
 

@@ -6,6 +6,7 @@ history_lib = static_library(
     'database.c',
     'history.c',
     'jobs.c',
+    'ranking.c',
     'record.c',
     'recorder.c',
     'retention.c',

@@ -80,24 +80,49 @@ static void on_searched(void *arg, struct history_task *task)
     if (task->status.is_failing)
         abort();
     result->is_done = true;
+    result->is_interrupted = task->is_interrupted;
+    result->n_steps = task->n_steps;
+    result->cursor = task->page->cursor;
     result->n_records = task->page->n_records;
+    result->n_names = task->page->n_totals;
+    for (size_t i = 0; i < task->page->n_records; i++)
+        result->keys[i] = task->page->records[i]->token;
+    for (size_t i = 0; i < task->page->n_totals; i++)
+        result->keys[i] = task->page->totals[i]->waited_ms;
     for (size_t i = 0; i < task->page->n_totals; i++)
         result->n_holds += task->page->totals[i]->holds;
     for (size_t i = 0; i < task->page->n_gaps; i++)
         result->gaps[task->page->gaps[i]->reason] |= 1u << task->page->gaps[i]->share;
 }
 
+struct history_task *history_rig_task(const Hf__Query *query, struct history_result *ret)
+{
+    struct history_task *task = history_task_new(HISTORY_SEARCH, query);
+    *ret = (struct history_result){0};
+    task->done = on_searched;
+    task->arg = ret;
+    return task;
+}
+
+void history_rig_run(struct history_rig *rig, struct history_task *task)
+{
+    const struct history_result *result = task->arg;
+    history_submit(rig->history, rig->at.stamp_ns, task);
+    while (!result->is_done)
+        (void)uv_run(&rig->loop, UV_RUN_ONCE);
+}
+
+uint64_t history_rig_wall_ns(const struct history_rig *rig, uint64_t ago_ns)
+{
+    return 20000 * DAY_NS - NS_PER_S + rig->at.stamp_ns - ago_ns;
+}
+
 struct history_result history_rig_search(struct history_rig *rig, const char *path, bool summary)
 {
-    struct history_result result = {0};
+    struct history_result result;
     Hf__Query query = HF__QUERY__INIT;
     query.path = pack_binary(bytes_str(path));
     query.summary = summary;
-    struct history_task *task = history_task_new(HISTORY_SEARCH, &query);
-    task->done = on_searched;
-    task->arg = &result;
-    history_submit(rig->history, rig->at.stamp_ns, task);
-    while (!result.is_done)
-        (void)uv_run(&rig->loop, UV_RUN_ONCE);
+    history_rig_run(rig, history_rig_task(&query, &result));
     return result;
 }

@@ -17,9 +17,14 @@ struct history_rig {
 
 struct history_result {
     bool is_done;
+    bool is_interrupted;
+    uint64_t n_steps;
+    uint64_t cursor;
     uint64_t n_records;
-    uint64_t n_holds; /* The sum of a summary. */
-    unsigned gaps[4]; /* For each reason, a bit for each share that has a gap. */
+    uint64_t n_names;
+    uint64_t keys[LOCK_LIST_MAX]; /* Each record's token, or each name's milliseconds waited. */
+    uint64_t n_holds;             /* The sum of a summary. */
+    unsigned gaps[4];             /* For each reason, a bit for each share that has a gap. */
 };
 
 /* Start an empty history that keeps 30 days. */
@@ -34,6 +39,15 @@ void history_rig_hold(struct history_rig *rig,
                       const char *path,
                       uint64_t held_ns,
                       struct lock_record record);
+
+/* Create a search that fills `ret`. */
+struct history_task *history_rig_task(const Hf__Query *query, struct history_result *ret);
+
+/* Submit such a search, and wait for it. */
+void history_rig_run(struct history_rig *rig, struct history_task *task);
+
+/* Return the wall-clock time `ago_ns` before the last entry. */
+uint64_t history_rig_wall_ns(const struct history_rig *rig, uint64_t ago_ns);
 
 /* Return the first page for a path. */
 struct history_result history_rig_search(struct history_rig *rig, const char *path, bool summary);

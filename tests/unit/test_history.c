@@ -1,7 +1,8 @@
-/* The history's limits, shares and gaps. */
+/* The history's limits, shares and gaps, and the cost of its searches. */
 #include "tests/unit/history_harness.h"
 
 #include <stdio.h>
+#include <sys/resource.h>
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -121,15 +122,159 @@ static void test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job(v
     history_rig_close(&rig);
 }
 
+static struct history_result search(const char *path, Hf__Query query)
+{
+    struct history_result result;
+    query.path = pack_binary(bytes_str(path));
+    history_rig_run(&rig, history_rig_task(&query, &result));
+    return result;
+}
+
+static long peak_kib(void)
+{
+    struct rusage usage;
+    assert_int_equal(getrusage(RUSAGE_SELF, &usage), 0);
+    return usage.ru_maxrss;
+}
+
+/* This test runs first, because it reads the peak memory of the process. */
+static void test_summary_does_not_keep_all_names_in_memory(void **state)
+{
+    (void)state;
+#ifdef __SANITIZE_ADDRESS__
+    skip(); /* Freed memory is not reused. */
+#endif
+    history_rig_open(&rig, 256);
+    for (unsigned i = 0; i < 40000; i++) {
+        char path[512];
+        (void)snprintf(path, sizeof path, "%0200u/%0200u", 0, i);
+        history_rig_hold(&rig, path, NS_PER_S, released);
+    }
+    long before_kib = peak_kib();
+    assert_int_equal(history_rig_search(&rig, "", true).n_names, LOCK_LIST_MAX);
+    assert_uint_in_range(peak_kib() - before_kib, 0, 8192); /* The names have 16 MB. */
+    history_rig_close(&rig);
+}
+
+static void test_every_page_of_a_summary_is_ranked_by_time_waited(void **state)
+{
+    enum { NAMES = 17000 }; /* More than one pass ranks. */
+    static const unsigned cursors[] = {0, 1000, 15384, 16000, 16384, NAMES};
+    (void)state;
+    history_rig_open(&rig, 256);
+    for (unsigned i = 0; i < 2 * NAMES; i++) {
+        char path[32];
+        struct lock_record r = released;
+        r.waited_ns = i % NAMES * 7919 % NAMES * NS_PER_MS;
+        (void)snprintf(path, sizeof path, "orders/%u", i % NAMES);
+        history_rig_hold(&rig, path, NS_PER_S, r);
+    }
+    for (unsigned k = 0; k < sizeof cursors / sizeof cursors[0]; k++) {
+        uint64_t n_left = NAMES - cursors[k];
+        struct history_result r =
+            search("", (Hf__Query){.summary = true, .limit = 1000, .token = cursors[k]});
+        assert_int_equal(r.n_names, n_left < 1000 ? n_left : 1000);
+        assert_int_equal(r.cursor, n_left > 1000 ? cursors[k] + 1000 : 0);
+        for (unsigned i = 0; i < r.n_names; i++)
+            assert_int_equal(r.keys[i], 2 * (n_left - 1 - i));
+    }
+    history_rig_close(&rig);
+}
+
+static void test_steps_of_a_recent_period_do_not_grow_with_the_history(void **state)
+{
+    static const char *const paths[] = {"", "orders", "orders/7"};
+    uint64_t n_steps[2] = {0};
+    (void)state;
+    history_rig_open(&rig, 256);
+    for (unsigned round = 0; round < 2; round++) {
+        hold_names(round == 0 ? 2000 : 30000, NS_PER_S, released);
+        Hf__Query q = {.since_ns = history_rig_wall_ns(&rig, 100 * NS_PER_S - 1)};
+        for (unsigned i = 0; i < 12; i++) {
+            q.summary = i % 2 == 1;
+            q.failed = i % 4 >= 2;
+            struct history_result r = search(paths[i / 4], q);
+            assert_int_equal(r.n_records + r.n_holds, q.failed || i >= 8 ? 0 : 100);
+            n_steps[round] += r.n_steps;
+        }
+    }
+    assert_uint_in_range(n_steps[1], 1, 2 * n_steps[0]);
+    history_rig_close(&rig);
+}
+
+static void test_period_includes_older_holds_that_reach_into_it(void **state)
+{
+    struct lock_record old = {.token = 2, .ending = LOCK_ENDING_RELEASED};
+    (void)state;
+    history_rig_open(&rig, 256);
+    rig.at.index = old.token;
+    history_rig_hold(&rig, "orders/open", NS_PER_S, (struct lock_record){0});
+    hold_names(3000, NS_PER_S, released);
+    old.end_ns = rig.at.stamp_ns;
+    old.texts[RECORD_PATH] = bytes_str("orders/long");
+    history_add(rig.history, rig.at.index + 1, &old);
+    history_rig_hold(&rig, "other", NS_PER_S, released);
+    for (unsigned i = 0; i < 2; i++) {
+        Hf__Query q = {.since_ns = history_rig_wall_ns(&rig, 2 * NS_PER_S - 1), .limit = 2};
+        q.token = rig.at.index;
+        struct history_result r = search(i == 0 ? "" : "orders", q);
+        assert_int_equal(r.keys[0], rig.at.index - 1);
+        assert_int_equal(r.keys[1], 3);
+        q.token = r.cursor;
+        r = search(i == 0 ? "" : "orders", q);
+        assert_int_equal(r.n_records, 1);
+        assert_int_equal(r.keys[0], old.token);
+    }
+    history_rig_close(&rig);
+}
+
+static void test_canceled_search_stops_and_leaves_the_history_usable(void **state)
+{
+    struct history_result result;
+    (void)state;
+    history_rig_open(&rig, 256);
+    hold_names(5000, NS_PER_S, released);
+    struct history_task *task = history_rig_task(&(Hf__Query){.summary = true}, &result);
+    task->is_canceled = true;
+    history_rig_run(&rig, task);
+    assert_true(result.is_interrupted);
+    assert_int_equal(result.n_steps, 1);
+    assert_int_equal(n_records("orders/4999"), 1);
+    history_rig_close(&rig);
+}
+
+static void test_present_holds_of_a_search_do_not_displace_records(void **state)
+{
+    static const char note[1 << 20];
+    struct history_result result;
+    (void)state;
+    history_rig_open(&rig, 256);
+    struct history_task *task = history_rig_task(&(Hf__Query){.token = 1}, &result);
+    for (uint64_t token = 1; token <= 65; token++)
+        history_append(&task->records, 0,
+                       &(struct lock_record){.token = token,
+                                             .texts[RECORD_NOTE] = bytes_of(note, sizeof note)});
+    history_submit(rig.history, rig.at.stamp_ns, task);
+    history_rig_hold(&rig, "nightly", NS_PER_S, job);
+    assert_int_equal(n_records("nightly"), 1);
+    history_rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_summary_does_not_keep_all_names_in_memory),
         cmocka_unit_test(test_full_history_evicts_only_its_largest_share),
         cmocka_unit_test(test_hot_lock_is_counted_and_leaves_other_names_complete),
         cmocka_unit_test(test_flood_of_expiring_names_is_counted_and_jobs_are_stored),
         cmocka_unit_test(test_records_expire_after_thirty_days),
         cmocka_unit_test(test_replayed_entries_count_once_and_skipped_ones_are_a_gap),
         cmocka_unit_test(test_jobs_that_ran_once_do_not_displace_the_metrics_of_a_daily_job),
+        cmocka_unit_test(test_every_page_of_a_summary_is_ranked_by_time_waited),
+        cmocka_unit_test(test_steps_of_a_recent_period_do_not_grow_with_the_history),
+        cmocka_unit_test(test_period_includes_older_holds_that_reach_into_it),
+        cmocka_unit_test(test_canceled_search_stops_and_leaves_the_history_usable),
+        cmocka_unit_test(test_present_holds_of_a_search_do_not_displace_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
