@@ -16,11 +16,28 @@ struct node_history_copy {
     Hf__Query query;
 };
 
+#define NODE_HISTORY_QUERIES_MAX 32u
+
+/* The clients' queries.  Only the first is being served. */
+struct node_history_queries {
+    uint64_t request_ids[NODE_HISTORY_QUERIES_MAX];
+    unsigned n;
+    struct history_task *task; /* For the first query; NULL until it starts. */
+    bool is_submitted;         /* The history owns `task`. */
+    /* The walk over the present holds, which come before the search. */
+    struct buf last_path; /* The walk continues after this name. */
+    bool is_walking;
+    unsigned n_visited; /* Names and holds. */
+    struct buf tokens;  /* The holds that the walk has found, as uint64_t. */
+    size_t n_copied;    /* Those of them that are in `task`. */
+};
+
 struct node_history {
     struct history *history;  /* NULL if the history is off. */
     uint64_t stamp_ns;        /* Cluster time of the last applied command. */
     int64_t logged_offset_ns; /* Wall clock minus cluster time, according to the log. */
     Hf__History *page;        /* The result that node_history_respond() is about to send. */
+    struct node_history_queries queries;
     struct node_history_copy copy;
 };
 
@@ -44,6 +61,10 @@ uint64_t node_cluster_now_ns(const struct node *n);
 /* If a confirmed read is a query of the history, take it over and return true.  This module then
  * calls listener_read_done(), which leads to node_history_respond(). */
 bool node_history_read(struct node *n, uint64_t request_id);
+/* Do a bounded part of the queries' work.  Call once per turn of the event loop. */
+void node_history_serve(struct node *n);
+/* Stop the history, and free the queries. */
+void node_history_stop(struct node *n);
 void node_history_respond(struct node *n,
                           const struct access *access,
                           uint64_t frame_id,
