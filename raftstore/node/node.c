@@ -4,7 +4,6 @@
 #include "raftstore/base/clock.h"
 #include "raftstore/base/log.h"
 #include "raftstore/base/random.h"
-#include "raftstore/history/history.h"
 #include "raftstore/wire/level.h"
 
 #include <assert.h>
@@ -141,6 +140,7 @@ static void on_check(uv_check_t *check)
     node_deliver_deferred(n);
     if (node_is_alive(n))
         flush_replica(n);
+    node_history_serve(n);
     stream_hub_flush(&n->hub);
     write_log(n);
     node_trust_enforce(n);
@@ -438,7 +438,7 @@ static void maybe_free(struct node *n)
         shadow_abandon(n->shadow);
     else
         shadow_stop(n->shadow);
-    history_stop(n->history.history);
+    node_history_stop(n);
     /* Close the store before replica_free(), because pending writes use the replica's memory. */
     store_close(n->store);
     if (!n->config.exits_after_stop)
