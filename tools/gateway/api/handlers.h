@@ -17,6 +17,8 @@ void handle_terraform_lock(struct http_request *request);
 void handle_terraform_unlock(struct http_request *request);
 void handle_show(struct http_request *request);
 void handle_history(struct http_request *request);
+/* Close the connection for the history, after all requests have ended. */
+void history_queue_close(struct gateway *gw);
 void handle_list(struct http_request *request);
 void handle_events(struct http_request *request);
 void handle_health(struct http_request *request);

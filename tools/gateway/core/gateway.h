@@ -40,6 +40,7 @@ struct authenticator;
 struct metrics;
 struct server;
 struct subject_quota;
+struct history_queue;
 struct show;
 struct streams;
 struct wait_poll;
@@ -57,11 +58,12 @@ struct gateway {
     const struct options *options; /* Owned by the caller of gateway_start(). */
     /* TLS configuration for connections to the cluster nodes; NULL for plaintext. */
     struct tls_context *tls;
-    struct client *client;       /* Cluster client with a session, for commands and queries. */
-    struct client_outage outage; /* Tracks cluster outages seen by `client`. */
-    struct authenticator *guard; /* Checks access tokens, policy and rate limits. */
-    struct server *server;       /* The HTTP server. */
-    struct streams *streams;     /* Open server-sent event streams. */
+    struct client *client;         /* Cluster client with a session, for commands and queries. */
+    struct client_outage outage;   /* Tracks cluster outages seen by `client`. */
+    struct authenticator *guard;   /* Checks access tokens, policy and rate limits. */
+    struct server *server;         /* The HTTP server. */
+    struct streams *streams;       /* Open server-sent event streams. */
+    struct history_queue *history; /* Requests for the history; NULL before the first. */
     struct metrics *metrics;
     struct subject_quota *quotas; /* In-flight request counts by subject (http/subject_quota.h). */
     /* Process start time, cached so that the metric is stable; 0 until first read. */

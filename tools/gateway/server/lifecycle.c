@@ -8,6 +8,7 @@
 #include "raftstore/tls/pem.h"
 #include "tools/gateway/api/acquire.h"
 #include "tools/gateway/api/event_stream.h"
+#include "tools/gateway/api/handlers.h"
 #include "tools/gateway/core/certificate.h"
 #include "tools/gateway/core/certificate_expiry.h"
 #include "tools/gateway/core/metrics.h"
@@ -328,6 +329,7 @@ static void on_server_closed(void *arg)
 {
     struct gateway *gw = arg;
     gw->server = NULL;
+    history_queue_close(gw);
     if (gw->streams != NULL)
         event_streams_close(gw->streams, on_streams_closed, gw);
     else
