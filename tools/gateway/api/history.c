@@ -1,5 +1,10 @@
-/* GET /history: lists the past and present holds that the client may read, with pagination. */
+/* GET /history: lists the past and present holds that the client may read, with pagination.
+ *
+ * A node stops a search when its connection closes, and has no other way to cancel one.  These
+ * queries therefore have their own cluster client, which sends one at a time and is closed to abandon
+ * it.  A node also searches for one query at a time, so the queue adds little delay. */
 #include "raftstore/base/duration.h"
+#include "raftstore/base/version.h"
 #include "raftstore/base/wall_time.h"
 #include "raftstore/wire/pack.h"
 #include "tools/gateway/api/handlers.h"
@@ -22,11 +27,20 @@ static const struct problem unreadable = {500, "history-unavailable",
 
 struct history_request {
     struct http_request *request; /* NULL after the client disconnects. */
+    TAILQ_ENTRY(history_request) link;
+    uint64_t deadline_boot_ns; /* For the next page. */
     Hf__Query query;
     struct buf path;
     struct wall_time since, at;
     uint64_t limit;
     unsigned n_pages;
+};
+
+struct history_queue {
+    struct gateway *gw;
+    struct client *client; /* NULL until it is needed. */
+    struct history_request *in_flight;
+    TAILQ_HEAD(, history_request) waiting;
 };
 
 static const char *parse_parameter(void *arg, struct bytes name, struct bytes value)
@@ -141,12 +155,104 @@ static void history_request_free(struct history_request *h)
     free(h);
 }
 
-static void on_gone(struct http_request *request)
+static int open_client(struct history_queue *q)
 {
-    ((struct history_request *)request->op)->request = NULL;
+    struct gateway *gw = q->gw;
+    struct client_node nodes[CLIENT_ADDRESSES_MAX];
+    struct buf addresses = BUF_INIT;
+    char agent[VERSION_AGENT_BYTES];
+    /* The members may have changed since the gateway was started. */
+    unsigned n = client_nodes(gw->client, nodes, CLIENT_ADDRESSES_MAX);
+    for (unsigned i = 0; i < n; i++)
+        buf_printf(&addresses, "%s%c", nodes[i].address, i + 1 < n ? ',' : '\0');
+    struct client_config config = {
+        .loop = gw->loop,
+        .addresses = (const char *)addresses.data,
+        .agent = version_agent("holdfast-gateway", agent),
+        .tls = gw->tls,
+        .spans = gw->spans,
+    };
+    int rv = client_new(&config, &q->client);
+    buf_deinit(&addresses);
+    return rv;
 }
 
-static void query_page(struct history_request *h);
+static void close_client(struct history_queue *q)
+{
+    if (q->client != NULL)
+        client_close(q->client, 0, NULL, NULL);
+    q->client = NULL;
+    q->in_flight = NULL;
+}
+
+static void respond_failure(struct http_request *request, int status)
+{
+    if (status == -ETIMEDOUT && client_in_touch(request->gw->client))
+        problem_respond(request, &unreadable,
+                        "the search timed out: narrow it, or check the leader's disk");
+    else
+        problem_respond_errno(request, status);
+}
+
+static void on_page(void *arg, const struct client_reply *reply);
+
+static int query_page(struct history_queue *q, struct history_request *h)
+{
+    uint64_t now_ns = clock_boot_ns(clock_system());
+    if (now_ns + NS_PER_MS > h->deadline_boot_ns)
+        return -ETIMEDOUT;
+    int rv = q->client == NULL ? open_client(q) : 0;
+    if (rv < 0)
+        return rv;
+    client_set_tls(q->client, q->gw->tls); /* The gateway may have reloaded its certificate. */
+    return client_query_traced(q->client, &h->query, &h->request->trace,
+                               (h->deadline_boot_ns - now_ns) / NS_PER_MS, false, on_page, h);
+}
+
+/* Deadlines increase along the queue, so the waiting requests need no timers. */
+static void send_next(struct history_queue *q)
+{
+    struct history_request *h;
+    while (q->in_flight == NULL && (h = TAILQ_FIRST(&q->waiting)) != NULL) {
+        TAILQ_REMOVE(&q->waiting, h, link);
+        int rv = query_page(q, h);
+        if (rv == 0) {
+            q->in_flight = h;
+        } else {
+            respond_failure(h->request, rv);
+            history_request_free(h);
+        }
+    }
+}
+
+static void on_gone(struct http_request *request)
+{
+    struct history_queue *q = request->gw->history;
+    struct history_request *h = request->op;
+    if (h == q->in_flight) {
+        h->request = NULL; /* on_page() frees it. */
+        close_client(q);
+        send_next(q);
+    } else {
+        TAILQ_REMOVE(&q->waiting, h, link);
+        history_request_free(h);
+    }
+}
+
+static void enqueue(struct history_request *h)
+{
+    struct gateway *gw = h->request->gw;
+    if (gw->history == NULL) {
+        gw->history = xcalloc(1, sizeof *gw->history);
+        gw->history->gw = gw;
+        TAILQ_INIT(&gw->history->waiting);
+    }
+    h->deadline_boot_ns = clock_boot_ns(clock_system()) + gw->options->timeout_ms * NS_PER_MS;
+    h->request->op = h;
+    h->request->on_gone = on_gone;
+    TAILQ_INSERT_TAIL(&gw->history->waiting, h, link);
+    send_next(gw->history);
+}
 
 static void on_page(void *arg, const struct client_reply *reply)
 {
@@ -155,34 +261,29 @@ static void on_page(void *arg, const struct client_reply *reply)
         history_request_free(h);
         return;
     }
-    if (reply->status == -ETIMEDOUT && client_in_touch(h->request->gw->client)) {
-        problem_respond(h->request, &unreadable,
-                        "the search timed out: narrow it, or check the leader's disk");
-    } else if (reply->status < 0) {
-        problem_respond_errno(h->request, reply->status);
+    struct history_queue *q = h->request->gw->history;
+    q->in_flight = NULL;
+    if (reply->status < 0) {
+        close_client(q); /* The node may still be searching. */
+        respond_failure(h->request, reply->status);
     } else if (wire_history_error(reply->query) != NULL) {
         bool is_off = reply->query->history == NULL || reply->query->history->is_off;
         problem_respond(h->request, is_off ? &no_history : &unreadable, "%s",
                         wire_history_error(reply->query));
     } else if (!respond_page(h, reply->query->history)) {
-        query_page(h);
+        enqueue(h);
         return;
     }
     history_request_free(h);
+    send_next(q);
 }
 
-static void query_page(struct history_request *h)
+void history_queue_close(struct gateway *gw)
 {
-    struct http_request *request = h->request;
-    int rv = client_query_traced(request->gw->client, &h->query, &request->trace,
-                                 request->gw->options->timeout_ms, false, on_page, h);
-    if (rv < 0) {
-        problem_respond_errno(request, rv);
-        history_request_free(h);
-        return;
-    }
-    request->op = h;
-    request->on_gone = on_gone;
+    if (gw->history != NULL)
+        close_client(gw->history);
+    free(gw->history);
+    gw->history = NULL;
 }
 
 void handle_history(struct http_request *request)
@@ -203,5 +304,5 @@ void handle_history(struct http_request *request)
     h->query.since_ns = h->since.first_ns + h->at.first_ns;
     h->query.until_ns = h->at.last_ns;
     h->query.limit = (uint32_t)h->limit;
-    query_page(h);
+    enqueue(h);
 }
