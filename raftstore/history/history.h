@@ -38,6 +38,7 @@ struct history_config {
 /* The latest runs of one job.  Times are wall-clock times; 0 = never. */
 struct history_job {
     struct bytes path;
+    struct bytes label; /* From history_add_label(), so that the loop need not escape the path. */
     uint64_t unfinished_token; /* The latest run, if it has neither a result nor an end. */
     uint64_t start_ns, success_ns, failure_ns;
     uint64_t interval_ns; /* The longest recent time between two scheduled runs; 0 = unknown. */
@@ -119,6 +120,9 @@ bool history_is_busy(const struct history *h);
 void history_submit(struct history *h, uint64_t now_ns, struct history_task *task);
 
 struct history_status history_status(const struct history *h);
+
+/* Append `path` as the first label of a Prometheus sample, without the closing brace. */
+void history_add_label(struct buf *out, struct bytes path);
 
 /* Return true if the RECORD_MODES `modes` let a user read the hold.  Directories at and below the
  * queried `path` must also be readable, because the response lists their entries. */

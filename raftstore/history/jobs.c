@@ -1,6 +1,9 @@
 /* Keeps the latest start, success and failure of each job, for the node's metrics. */
 #include "raftstore/history/internal.h"
 
+#include "raftstore/base/prometheus.h"
+#include "raftstore/base/utf8.h"
+
 void jobs_update(struct history_db *d, const struct lock_record *r)
 {
     bool has_outcome = r->outcome != LOCK_OUTCOME_UNKNOWN;
@@ -30,6 +33,15 @@ static uint64_t wall_or_never(struct history_db *d, uint64_t stamp_ns)
     return stamp_ns != 0 ? wall_clock_at(d, stamp_ns) : 0;
 }
 
+/* The name is escaped, because two names that are not UTF-8 must not become one series. */
+void history_add_label(struct buf *out, struct bytes path)
+{
+    struct buf text = BUF_INIT;
+    utf8_escape(&text, path);
+    prometheus_label(&(struct prometheus){.out = out}, "lock", bytes_of(text.data, text.size));
+    buf_deinit(&text);
+}
+
 void jobs_report(struct history_db *d, struct history_task *task)
 {
     /* Names that were used only once go first, so that they do not displace a recurring job. */
@@ -50,6 +62,12 @@ void jobs_report(struct history_db *d, struct history_task *task)
                                          .success_ns = wall_or_never(d, sql_u64(s, 3)),
                                          .failure_ns = wall_or_never(d, sql_u64(s, 4)),
                                          .interval_ns = sql_u64(s, 5)};
+    for (size_t i = 0; i < n; i++) {
+        struct buf label = BUF_INIT;
+        history_add_label(&label, jobs[i].path);
+        jobs[i].label = arena_copy(&task->arena, bytes_of(label.data, label.size));
+        buf_deinit(&label);
+    }
     task->status.jobs = jobs;
     task->status.n_jobs = n;
     d->jobs_changed = false;

@@ -2,21 +2,18 @@
 #include "raftstore/node/node_internal.h"
 
 #include "raftstore/base/prometheus.h"
-#include "raftstore/base/utf8.h"
 #include "raftstore/history/history.h"
 
 #define WAITERS_MAX  4096u /* Only the oldest waiters are examined. */
 #define BLOCKERS_MAX 100u
 
-/* The name is escaped, because two names that are not UTF-8 must not become one series. */
-static void add_sample(struct prometheus *p, struct bytes name, uint64_t ns)
+/* @label: from history_add_label(). */
+static void add_sample(struct prometheus *p, struct bytes label, uint64_t ns)
 {
-    struct buf text = BUF_INIT;
-    utf8_escape(&text, name);
     prometheus_sample(p, "");
-    prometheus_label(p, "lock", bytes_of(text.data, text.size));
+    buf_add(p->out, label.data, label.size);
+    p->labels = true;
     prometheus_seconds(p, ns);
-    buf_deinit(&text);
 }
 
 static uint64_t age_ns(const struct node *n, uint64_t since_ns)
@@ -44,7 +41,7 @@ static void add_jobs(const struct node *n, const struct history_status *s, struc
             bool runs = lock_describe(replica_table(n->replica), job->unfinished_token, &room, &r);
             const uint64_t values[] = {job->start_ns, job->success_ns, job->failure_ns,
                                        job->interval_ns, runs ? age_ns(n, r.start_ns) : 0};
-            add_sample(&p, job->path, values[k]);
+            add_sample(&p, job->label, values[k]);
         }
     }
 }
@@ -68,7 +65,11 @@ static bool add_blocker(void *arg, const struct lock_waiter_view *w)
         while (l->locks[i] != l->locks[l->n_locks])
             i++;
         if (i == l->n_locks) {
-            add_sample(&l->family, b.path, age_ns(l->node, hold.since_ns));
+            struct buf label = BUF_INIT;
+            history_add_label(&label, b.path);
+            add_sample(&l->family, bytes_of(label.data, label.size),
+                       age_ns(l->node, hold.since_ns));
+            buf_deinit(&label);
             l->n_locks++;
         }
     }
