@@ -141,8 +141,8 @@ static long peak_kib(void)
 static void test_summary_does_not_keep_all_names_in_memory(void **state)
 {
     (void)state;
-#ifdef __SANITIZE_ADDRESS__
-    skip(); /* Freed memory is not reused. */
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+    skip(); /* The sanitizer adds its own memory. */
 #endif
     history_rig_open(&rig, 256);
     for (unsigned i = 0; i < 40000; i++) {
